@@ -536,3 +536,6 @@ pub(crate) fn validate(op: &Op) -> Result<(), String> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests;

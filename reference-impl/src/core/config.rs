@@ -339,3 +339,23 @@ impl Config {
         self.nodes.iter().copied().filter(|node| *node != self.id)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lease_of_the_slowest_leader_ends_with_the_grant_of_the_fastest_acceptor() {
+        let timing = Timing { drift_ppm: 200_000, ..Timing::default() };
+        let (leader, acceptor) = (timing.usable_lease().div_f64(0.8), timing.lease.div_f64(1.2));
+        assert!(leader.abs_diff(acceptor) < Duration::from_micros(1), "{leader:?}, {acceptor:?}");
+    }
+
+    /// Simulations that loop over these protocols would pass without trying one.
+    #[test]
+    fn all_protocols_but_one_decide_on_a_log() {
+        assert_eq!(Protocol::of_consensus().count(), Protocol::value_variants().len() - 1);
+        let without: Vec<Protocol> = Protocol::of_consensus().filter(|one| !one.has_learners()).collect();
+        assert_eq!(without, [Protocol::Bft]);
+    }
+}

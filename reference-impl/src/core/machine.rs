@@ -382,7 +382,7 @@ impl Machine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::ReadMode;
+    use crate::core::{Member, ReadMode};
 
     fn run(machine: &mut Machine, slot: Slot, seq: u64, op: Op) -> Applied {
         machine.apply(slot, &Command { client: 1, seq, op }, Hooks::default())
@@ -440,6 +440,10 @@ mod tests {
             |line: Option<&'static str>| Ok(Output::Txn { done: true, found: vec![line.map(Bytes::from)] });
         assert_eq!(run(&mut m, 4, 0, take()).result, took(Some("t\n")));
         assert_eq!(run(&mut m, 5, 0, take()).result, took(None));
+        run(&mut m, 6, 0, transfer(3));
+        assert_eq!(m.get("a"), Some("0".into()), "exactly the least amount may be left");
+        run(&mut m, 7, 0, Op::Txn { steps: vec![Step::Take { key: key("absent") }] });
+        assert_eq!(m.get("absent"), None);
     }
 
     #[test]
@@ -489,5 +493,29 @@ mod tests {
         assert!(again.duplicate);
         assert_eq!(run(&mut m, 4, 1, Op::Delete { key: key() }).result, Err(Failure::StaleSeq));
         assert_eq!(m.get("a"), Some("y".into()));
+    }
+
+    #[test]
+    fn a_repeated_change_of_members_succeeds_only_if_it_is_the_one_in_force() {
+        let mut m = Machine::default();
+        let mut change = |from, node| {
+            let applied =
+                run(&mut m, 1, 0, Op::Reconfigure { from, nodes: [(node, Member::default())].into() });
+            (applied.result.is_ok(), applied.duplicate)
+        };
+        assert_eq!([change(0, 1), change(1, 2)], [(true, false); 2]);
+        assert_eq!(change(1, 2), (true, true));
+        assert_eq!([change(1, 3), change(0, 2)], [(false, true); 2]);
+        assert_eq!(m.piece(&Cursor::default(), 1).0.members.as_ref(), m.members());
+    }
+
+    #[test]
+    fn a_read_is_not_answered_from_the_session_of_its_client() {
+        let mut m = Machine::default();
+        run(&mut m, 1, 2, Op::Delete { key: key() });
+        assert_eq!(
+            run(&mut m, 2, 1, Op::Get { key: key(), mode: ReadMode::Log }).result,
+            Ok(Output::Value(None))
+        );
     }
 }

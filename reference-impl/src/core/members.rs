@@ -96,6 +96,7 @@ mod tests {
         }
         let many: Vec<_> = (1..=MEMBERS_MAX as NodeId + 1).map(|node| (node, "a:1")).collect();
         assert!(refused(&many).contains("at most"));
+        assert_eq!(validate(&nodes(&many[1..])), Ok(()));
     }
 
     #[test]

@@ -236,7 +236,8 @@ mod tests {
     #[test]
     fn a_value_that_was_learned_against_the_own_vote_is_shown_without_a_ballot() {
         let mut core = follower();
-        accept(&mut core, 1, 0);
+        let voted = token(&accept(&mut core, 1, 0));
+        core.step(Mono::default(), Input::Persisted(voted));
         let other = entry(99);
         let effects = says(
             &mut core,

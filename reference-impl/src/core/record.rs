@@ -171,3 +171,22 @@ impl FromIterator<Record> for Durable {
         durable
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::Protocol::{Bft, MultiPaxos};
+
+    #[test]
+    fn a_node_with_an_empty_disk_asks_the_others_or_draws_its_incarnation() {
+        let starts_as = |epoch, nodes, protocol, groups| {
+            let config = Config { groups, nonce: 77 << 12, ..Config::new(1, 1..=nodes, protocol) };
+            let mut disk = Durable { epoch, ..Durable::default() };
+            disk.start(&config).map(|_| disk.epoch)
+        };
+        assert_eq!(starts_as(0, 3, MultiPaxos, 1), None);
+        assert_eq!(starts_as(0, 1, MultiPaxos, 1), Some(1));
+        assert_eq!([starts_as(0, 3, MultiPaxos, 2), starts_as(0, 4, Bft, 1)], [Some(78); 2]);
+        assert_eq!([starts_as(5, 3, MultiPaxos, 1), starts_as(5, 4, Bft, 1)], [Some(6); 2]);
+    }
+}

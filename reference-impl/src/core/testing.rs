@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{Ballot, Command, Config, Core, Durable, Effect, Entry, EntryId, Input, Message, Mono};
-use super::{NodeId, Op, Protocol, Scope, Terms};
+use super::{NodeId, Op, Protocol, Reply, Scope, Terms};
 
 /// Node 1 of so many, which has met the others, with what its disk remembers.
 pub(super) fn node(nodes: NodeId, protocol: Protocol, mut durable: Durable) -> Core {
@@ -43,11 +43,17 @@ pub(super) fn ask(op: Op) -> Input {
 
 /// Steps, and has everything on the disk before anything else happens. Returns the other effects.
 pub(super) fn step(core: &mut Core, at: Mono, input: Input) -> Vec<Effect> {
+    step_with_disk(core, &mut Durable::default(), at, input)
+}
+
+/// Like [`step`], and keeps the written records in `disk` for a restart.
+pub(super) fn step_with_disk(core: &mut Core, disk: &mut Durable, at: Mono, input: Input) -> Vec<Effect> {
     let (mut inputs, mut others) = (vec![input], Vec::new());
     while let Some(input) = inputs.pop() {
         for effect in core.step(at, input) {
             match effect {
-                Effect::Persist { token, .. } | Effect::Truncate { token, .. } => {
+                Effect::Persist { token, records } | Effect::Truncate { token, records } => {
+                    records.into_iter().for_each(|record| disk.apply(record));
                     inputs.push(Input::Persisted(token));
                 }
                 Effect::Snapshot(snapshot) => inputs.push(Input::SnapshotSaved(snapshot.slot)),
@@ -71,4 +77,32 @@ pub(super) fn sent(effects: Vec<Effect>) -> Vec<(NodeId, Message)> {
 pub(super) fn tell(core: &mut Core, from: NodeId, message: Message) -> Vec<Message> {
     let sent = sent(step(core, Mono(0), Input::Message { from, message }));
     sent.into_iter().filter(|(to, _)| *to == from).map(|(_, message)| message).collect()
+}
+
+/// Feeds a message at the moment `at`; returns the effects.
+pub(super) fn hear(core: &mut Core, at: Mono, from: NodeId, message: Message) -> Vec<Effect> {
+    step(core, at, Input::Message { from, message })
+}
+
+/// The answer to a client, if there is one among the effects.
+pub(super) fn reply(effects: Vec<Effect>) -> Option<Reply> {
+    effects.into_iter().find_map(|effect| match effect {
+        Effect::Reply { reply, .. } => Some(*reply),
+        _ => None,
+    })
+}
+
+/// A heartbeat of the leader of `ballot`, which has committed nothing.
+pub(super) fn heartbeat(ballot: Ballot) -> Message {
+    Message::Heartbeat { ballot, commit: 0, round: 1, lease: Duration::ZERO, any: 0 }
+}
+
+/// A write of a value of this length.
+pub(super) fn put(bytes: usize) -> Op {
+    Op::Put { key: "a".to_owned(), value: vec![b'x'; bytes].into() }
+}
+
+/// The moment so many milliseconds after the start.
+pub(super) const fn ms(millis: u64) -> Mono {
+    Mono(millis * 1_000_000)
 }

@@ -202,6 +202,7 @@ mod tests {
                 assert_eq!(machine.take_part(&part, Hooks::default()), yes, "the first vote stands");
                 assert_eq!((balance(&machine, "a"), balance(&machine, "b")), meanwhile, "{style:?}");
                 assert_eq!(machine.open_votes().count(), 1);
+                assert_eq!(machine.votes.locks.is_empty(), style != Style::Rigid);
                 for _ in 0..2 {
                     machine.take_part(&Part::Finish { txn: TXN, commit }, Hooks::default());
                     let end = if commit { (7, 3) } else { (10, 0) };
@@ -242,5 +243,17 @@ mod tests {
         assert_eq!(machine.take_part(&other, Hooks::default()), Voted::No);
         machine.take_part(&Part::Finish { txn: TXN, commit: true }, Hooks::default());
         assert!(!machine.is_locked(&read, Hooks::default()));
+    }
+
+    /// A late end must not turn a committed transaction into an aborted one.
+    #[test]
+    fn a_forgotten_transaction_stays_forgotten() {
+        let mut machine = bank();
+        let (finish, forget) =
+            (Part::Finish { txn: TXN, commit: true }, Part::Forget { upto: EntryId { n: 9, ..TXN } });
+        for part in [&vote(Style::Saga, vec![add("a", -3)]), &finish, &forget, &finish] {
+            machine.take_part(part, Hooks::default());
+        }
+        assert_eq!(machine.known(TXN), Some(Voted::Gone));
     }
 }
