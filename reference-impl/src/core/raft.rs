@@ -153,7 +153,9 @@ impl Decides for Raft {
         }
         let snapshot = durable.snapshot.as_ref().map(|snapshot| snapshot.end()).unwrap_or_default();
         let first = core.acceptor.votes_from(1).next().map(|vote| (vote.ballot, vote.slot));
-        core.raft.base = first.filter(|first| first.1 > 1).unwrap_or(snapshot);
+        // An entry can be sent only with the term of the entry before it. Unless the snapshot has
+        // that term, the first entry counts as forgotten. Such an entry is committed.
+        core.raft.base = first.filter(|first| first.1 != snapshot.1 + 1).unwrap_or(snapshot);
     }
 
     /// The own log begins with the last entry that was applied, under the ballot that the others
