@@ -48,7 +48,8 @@ impl Core {
         }
         match message {
             _ if height < own => {}
-            BftMessage::Propose { round, block, seals, valid, seal } => {
+            // The proposer has not signed `seals` and `valid`: another node could spoil them.
+            BftMessage::Propose { round, block, seals, valid, seal } if from == self.proposer(round) => {
                 self.on_proposal(round, block, seals, valid, &seal);
             }
             BftMessage::Vote(vote) => self.on_signed_vote(from, vote),
