@@ -73,6 +73,9 @@ pub(super) trait Decides {
     /// This node has started with what its disk remembers.
     fn recovered(&self, _core: &mut Core, _durable: &Durable) {}
 
+    /// A member has greeted this node again as an incarnation that is known here.
+    fn greeted_again(&self, _core: &mut Core, _member: NodeId, _now: Mono) {}
+
     /// This node had lost its disk, has learned everything that its forgotten votes can have been
     /// about, and is about to vote again. Returns what has to be written with that; `None` if that
     /// is not known yet.

@@ -37,6 +37,8 @@ pub(super) struct State {
     open: Map<Slot, Mono>,
     /// At the leader: the answers to its question about a single slot.
     asked: Map<Slot, Map<NodeId, Option<Vote>>>,
+    /// When the latest series of each member's greetings began, and when the member greeted last.
+    greetings: Map<NodeId, (Mono, Mono)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -175,6 +177,14 @@ impl Decides for FastPaxos {
         core.fast_round().map(|(_, from)| from)
     }
 
+    fn greeted_again(&self, core: &mut Core, member: NodeId, now: Mono) {
+        let (first, last) = core.fast.greetings.entry(member).or_insert((now, now));
+        if now.since(*last) >= core.config.timing.presence() {
+            *first = now;
+        }
+        *last = now;
+    }
+
     fn installed(&self, core: &mut Core, snapshot: &Snapshot) {
         let later = core.fast.offers.split_off(&(snapshot.slot + 1));
         for offer in std::mem::replace(&mut core.fast.offers, later).into_values() {
@@ -308,8 +318,17 @@ impl Core {
         }
     }
 
+    /// Whether a member keeps greeting, as one does that has lost its disk. That member needs the
+    /// leader's next slot to vote again, and in a fast round the leader does not know that slot.
+    fn member_lacks_vote(&self, now: Mono) -> bool {
+        let presence = self.config.timing.presence();
+        let goes_on =
+            |(first, last): &(Mono, Mono)| last.since(*first) >= presence && now.since(*last) < presence;
+        self.fast.greetings.values().any(goes_on)
+    }
+
     /// Opens a fast round when enough nodes are there and nothing else is under way. When they are
-    /// gone, another phase 1 closes it.
+    /// gone, or a member lacks its vote, another phase 1 closes it.
     ///
     /// A vote of the leader's first round is a promise for all later slots. A single slot that is
     /// decided again would take that vote's place on the disk, and the promise with it. So all
@@ -318,11 +337,12 @@ impl Core {
         let Role::Leader(leader) = &self.role else { return };
         let (ballot, next, presence) = (leader.ballot, leader.next, self.config.timing.presence());
         let heard = self.config.nodes.iter().filter(|node| leader.lease.hears(**node, now, presence)).count();
-        let (enough, applied) = (heard >= self.fast_quorum(), self.learner.applied());
+        let enough = heard >= self.fast_quorum() && !self.member_lacks_vote(now);
+        let applied = self.learner.applied();
         let idle = leader.queue.is_empty() && self.proposals.is_empty() && applied + 1 == next;
         if self.fast_round().is_some() {
             if !enough {
-                self.step_down("too few nodes are left for a fast round", now);
+                self.step_down("too few nodes vote for a fast round to go on", now);
                 return self.stand(now);
             }
             // A proposer that is gone may have left a gap.
@@ -393,3 +413,6 @@ pub(super) fn most_voted<'a>(votes: impl Iterator<Item = &'a Vote> + Clone) -> O
     };
     votes.clone().max_by_key(|vote| (vote.ballot, alike(vote)))
 }
+
+#[cfg(test)]
+mod tests;

@@ -215,6 +215,8 @@ impl Core {
             self.persist(vec![Record::Known { node: from, epoch }], now);
             self.joining.noted.insert(from, epoch);
             self.joining.noting.insert(self.issued, from);
+        } else if epoch != 0 && self.config.nodes.contains(&from) {
+            self.decider().greeted_again(self, from, now);
         }
         if self.config.nodes.contains(&from) || epoch == 0 {
             // An empty disk: whatever it was, it is not that any more.
