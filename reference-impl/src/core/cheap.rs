@@ -90,7 +90,10 @@ impl Decides for CheapPaxos {
     fn spares(&self, core: &Core, node: NodeId, now: Mono) -> bool {
         let quiet = match &core.role {
             Role::Leader(leader) => {
+                // A quorum that needed an auxiliary member does not show that the main ones answer.
+                let mut mains = core.config.nodes.difference(&core.cheap.auxiliary);
                 now.since(leader.lease.last_quorum()) <= core.config.timing.heartbeat * SILENCE
+                    && mains.all(|main| leader.lease.keeps_up(*main))
             }
             _ => true,
         };
@@ -177,5 +180,17 @@ mod tests {
         let asked = |to| sent.contains(&(to, Message::Fetch { from: 1 }));
         assert!(asked(1) && asked(2), "{sent:?}");
         assert!(!sent.iter().any(|(_, message)| matches!(message, Message::Prepare { .. })), "{sent:?}");
+    }
+
+    /// The main member that has the other copy may be gone for ever.
+    #[test]
+    fn an_auxiliary_member_keeps_its_votes_while_a_change_is_only_proposed() {
+        let mut core = testing::node(3, Protocol::CheapPaxos, Durable::default());
+        core.cheap.auxiliary = [1].into();
+        for (slot, op) in [(1, testing::put(1)), (2, Op::Reconfigure { from: 0, nodes: Nodes::new() })] {
+            let (ballot, entry) = (testing::ballot(1, 2), testing::entry(slot, Some(op)));
+            testing::tell(&mut core, 2, Message::Accept { ballot, slot, entry, commit: 0 });
+        }
+        assert_eq!(core.acceptor.votes_from(1).count(), 2);
     }
 }

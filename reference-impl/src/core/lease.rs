@@ -140,6 +140,11 @@ impl Lease {
         self.confirmed
     }
 
+    /// Whether the acknowledgements of `node` are at most one round behind those of a quorum.
+    pub(super) fn keeps_up(&self, node: NodeId) -> bool {
+        self.heard.get(&node).copied().unwrap_or(0) + 1 >= self.confirmed
+    }
+
     /// Whether `node` has acknowledged a round lately.
     pub fn hears(&self, node: NodeId, now: Mono, presence: Duration) -> bool {
         now.since(self.period) < presence * 2 && self.present.iter().any(|nodes| nodes.contains(&node))
