@@ -122,6 +122,11 @@ fn multi_paxos_takes_one_round_trip_and_a_lease_read_takes_none() {
     assert_eq!(took, Duration::ZERO);
     let (reply, took) = bench.run(leader, 21, get(ReadMode::Log));
     assert_eq!((reply.served.path, took), (Path::OneRtt, ONE_WAY * 2));
+    for (mode, path) in [(ReadMode::ReadIndex, Path::ReadIndex), (ReadMode::Quorum, Path::QuorumRead)] {
+        let served = bench.run(leader, 0, get(mode)).0.served;
+        assert_eq!((served.path, served.commit), (path, ONE_WAY * 2));
+        assert_eq!((served.node, served.slot), (leader, reply.served.slot));
+    }
     let (reply, took) = bench.run(leader % 3 + 1, 22, put("2"));
     assert!(reply.served.forwarded);
     assert_eq!((reply.served.commit, took), (ONE_WAY * 2, ONE_WAY * 4), "one hop more each way");
@@ -138,6 +143,7 @@ fn basic_paxos_takes_two_round_trips_at_every_node() {
         assert_eq!((reply.result, reply.served.path), (Ok(Output::Done), Path::TwoRtt));
         assert_eq!((reply.served.commit, took), (ONE_WAY * 4, ONE_WAY * 4));
         assert_eq!((reply.served.rounds, reply.served.node), (1, node));
+        assert_eq!(reply.served.phase1, ONE_WAY * 2);
         // The others hear what was chosen before the next command starts.
         let heard = bench.now + ONE_WAY;
         bench.until(|bench| bench.now > heard);

@@ -193,4 +193,14 @@ mod tests {
         }
         assert_eq!(core.acceptor.votes_from(1).count(), 2);
     }
+
+    #[test]
+    fn a_new_leader_gives_the_main_members_two_seconds_to_answer() {
+        let mut core = testing::node(3, Protocol::CheapPaxos, Durable::default());
+        testing::elect(&mut core);
+        for (millis, removes) in [(1_999, false), (2_000, true)] {
+            core.mend_members(testing::ms(millis));
+            assert_eq!(core.proposals.values().any(|proposal| proposal.entry.is_change()), removes);
+        }
+    }
 }

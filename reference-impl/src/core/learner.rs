@@ -265,4 +265,11 @@ mod tests {
         assert_eq!(of(&[1, 2, 3]), of(&[1, 2, 3]));
         assert_ne!(of(&[1, 2, 3]), of(&[2, 1, 3]));
     }
+
+    /// The checker `node-invariants` tells the values of a slot apart by this hash.
+    #[test]
+    fn entries_that_differ_only_in_their_commands_have_different_hashes() {
+        use crate::core::testing::{entry, put};
+        assert_ne!(entry_hash(&entry(1, Some(put(1)))), entry_hash(&entry(1, Some(put(2)))));
+    }
 }

@@ -471,6 +471,7 @@ mod tests {
             assert_eq!(copy, whole, "pieces of {bytes} bytes");
             assert!(pieces > 100 || bytes > 1);
         }
+        assert_eq!(whole.without_sessions().piece(&Cursor::default(), usize::MAX).0.size(), whole.size());
         let mut empty = whole.clone();
         for n in 1..=300 {
             empty.apply(

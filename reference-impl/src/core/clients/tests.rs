@@ -160,3 +160,14 @@ fn keys_and_values_are_valid_up_to_their_limits() {
     assert!(validate(&Op::Txn { steps: vec![] }).is_err());
     assert_eq!(validate(&Op::Part(Part::Refuse { txn: EntryId::default() })), Ok(()));
 }
+
+#[test]
+fn a_quorum_read_that_must_not_be_forwarded_waits_for_its_slot() {
+    let mut core = follower();
+    let terms = Terms { no_forward: true, ..Terms::default() };
+    let asked = sent(step(&mut core, ms(0), call(0, get(ReadMode::Quorum), terms)));
+    let (_, Message::ReadQuery { config, id }) = asked[0] else { panic!("{asked:?}") };
+    hear(&mut core, ms(0), 2, Message::ReadAnswer { config, id, last: 1 });
+    core.reads_tick(ms(1_000));
+    assert_eq!(failure(core.effects), None);
+}

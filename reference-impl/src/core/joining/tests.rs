@@ -217,3 +217,16 @@ fn a_node_with_another_disk_is_greeted_again() {
         assert!(!greets(welcome(1, 1, Ballot::ZERO, None)));
     }
 }
+
+/// The others have not written this incarnation down, and would never count its votes.
+#[test]
+fn a_late_answer_to_the_greeting_of_an_empty_disk_does_not_end_the_greetings() {
+    for (epoch, greets) in [(0, true), (1, false)] {
+        let mut core = testing::node(2, Protocol::MultiPaxos, Durable::default());
+        let promised = Ballot::ZERO;
+        let welcome =
+            Message::Welcome { epoch, nonce: 0, known: 0, promised, slot: 0, leading: None, config: 0 };
+        testing::tell(&mut core, 2, welcome);
+        assert_eq!(core.joining_wakeup() != Mono::NEVER, greets);
+    }
+}

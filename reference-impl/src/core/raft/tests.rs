@@ -260,7 +260,7 @@ fn a_candidate_counts_only_votes_for_its_term_and_only_while_it_stands() {
     let (earlier, ballot) = (stand(&mut core), stand(&mut core));
     let leads = |mut core: Core, vote| {
         hears(&mut core, LATER, 2, vote);
-        core.status().leading.is_some()
+        core.status().elections_won == 1
     };
     assert!(leads(core.clone(), grants(false, ballot)));
     assert!(!leads(core.clone(), grants(false, earlier)) && !leads(core.clone(), grants(true, ballot)));
@@ -281,4 +281,22 @@ fn a_node_votes_again_with_its_last_entry_under_the_original_term() {
     Raft.learned(&mut core, (term(3, 2), 1));
     assert_eq!(Raft.votes_again(&mut core), Some(vec![Record::Accepted(entry(1, 3))]));
     assert_eq!(Raft.votes_again(&mut core), Some(vec![]), "the log has the entry");
+}
+
+#[test]
+fn an_unanswered_entry_is_sent_again_with_the_term_of_the_entry_before_it() {
+    let mut core = elected(node(&[entry(1, 1)]));
+    appended(&mut core, true, 1);
+    let again = testing::step(&mut core, ms(150), Input::Tick);
+    assert_eq!(copied(again.clone()), Some((2, 2)));
+    assert!(matches!(said(again)[0], RaftMessage::AppendEntries { after, .. } if after == (term(1, 2), 1)));
+}
+
+#[test]
+fn an_answer_says_how_long_the_disk_of_the_leader_took() {
+    let mut core = elected(node(&[]));
+    core.step(ms(1), ask(put(1)));
+    appended(&mut core, true, 2);
+    let reply = testing::reply(core.step(ms(4), Input::Persisted(core.issued))).unwrap();
+    assert_eq!(reply.served.fsync, Duration::from_millis(3));
 }
