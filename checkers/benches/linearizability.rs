@@ -14,13 +14,10 @@ mod simulate;
 
 use std::sync::Arc;
 
-use checkers::{
-    Budget, Checker, History, ModelName, Validity, linearizable, linearizable_by,
-    models::{Kv, Unpartitioned},
-};
+use checkers::{Budget, Checker, History, ModelName, Validity, linearizable};
 use criterion::{Criterion, criterion_group, criterion_main};
 use rayon::prelude::*;
-use simulate::{LOAD, Load, all_at_once, appends::appends, make_stale, simulate};
+use simulate::{LOAD, Load, all_at_once, make_stale, simulate};
 
 fn etcd(stale: bool) -> Vec<History> {
     (0..102)
@@ -64,15 +61,6 @@ fn judge(c: &mut Criterion) {
     group.bench_function("etcd, 102 histories, one on each core", |b| {
         b.iter(|| histories.par_iter().map(|history| cas.check(history, &budget).validity).max());
     });
-    let whole = linearizable_by(Unpartitioned::new(Kv::default()));
-    for (name, operations, wrong) in [("valid", 337, false), ("invalid", 405, true)] {
-        let history = appends(operations, 10, 10, wrong, 3);
-        let expected = if wrong { Validity::Invalid } else { Validity::Valid };
-        assert_eq!(whole.check(&history, &budget).validity, expected, "kv, {name}");
-        group.bench_function(format!("kv unpartitioned, {name}"), |b| {
-            b.iter(|| whole.check(&history, &budget))
-        });
-    }
     let register = linearizable(ModelName::Register);
     for (operations, clients, crashed) in [(500, 5, 0.05), (1000, 5, 0.03), (2000, 10, 0.01), (5000, 5, 0.01)]
     {

@@ -17,7 +17,6 @@ mod locks;
 mod multi_register;
 mod nondeterministic;
 pub(crate) mod register;
-mod unpartitioned;
 
 use std::{fmt, hash::Hash, str::FromStr};
 
@@ -31,7 +30,6 @@ pub use self::{
     multi_register::MultiRegister,
     nondeterministic::{Nondeterministic, NondeterministicModel, UnorderedQueue},
     register::Register,
-    unpartitioned::Unpartitioned,
 };
 use crate::{Op, Ret, Value};
 
@@ -39,7 +37,7 @@ use crate::{Op, Ret, Value};
 pub mod models {
     pub use super::{
         CasRegister, Counter, FifoQueue, Kv, MultiRegister, Mutex, Nondeterministic, NondeterministicModel,
-        OwnedMutex, Register, Semaphore, Set, Stack, UnorderedQueue, Unpartitioned,
+        OwnedMutex, Register, Semaphore, Set, Stack, UnorderedQueue,
     };
 }
 

@@ -7,8 +7,6 @@
 
 // Each user needs a part of these.
 #[allow(dead_code)]
-pub(crate) mod appends;
-#[allow(dead_code)]
 pub(crate) mod collections;
 
 use checkers::{Event, Events, Header, History, Kind, Meta, Op, Process, ReadMode, Ret, Value};
