@@ -10,12 +10,13 @@
 use crate::clock::Clock;
 use anyhow::{Context, Result, bail};
 use checkers::{Event, Header, Kind, Meta, Op, Process, Ret, jsonl};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{
     fs::File,
     io::{BufWriter, Read, Seek, SeekFrom, Write},
     path::{Path, PathBuf},
     sync::{
-        Arc, Condvar, Mutex, MutexGuard,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     thread::JoinHandle,
@@ -143,7 +144,7 @@ impl Journal {
             None => pending.events.push(event),
             Some((kept, watch)) => {
                 watch.iter_mut().for_each(|watch| watch(&event));
-                kept.lock().unwrap_or_else(|e| e.into_inner()).push(event);
+                kept.lock().push(event);
             }
         }
         time
@@ -161,16 +162,15 @@ impl Journal {
     }
 
     fn lock(&self) -> MutexGuard<'_, Pending> {
-        self.shared.pending.lock().unwrap_or_else(|e| e.into_inner())
+        self.shared.pending.lock()
     }
 
     fn write_all(&self, mut out: impl Write, mut watch: Option<Watch>) -> std::io::Result<()> {
         let mut batch = Vec::new();
         loop {
             let closed = {
-                let pending = self.lock();
-                let waited = self.shared.closing.wait_timeout_while(pending, FLUSH, |p| !p.closed);
-                let mut pending = waited.unwrap_or_else(|e| e.into_inner()).0;
+                let mut pending = self.lock();
+                self.shared.closing.wait_while_for(&mut pending, |p| !p.closed, FLUSH);
                 std::mem::swap(&mut batch, &mut pending.events);
                 pending.closed
             };

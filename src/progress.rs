@@ -9,12 +9,13 @@ use crate::{clock::Clock, journal::Journal, time};
 use hosts::console::plain;
 use indicatif::{ProgressBar, ProgressStyle};
 use nemesis::Notice;
+use parking_lot::Mutex;
 use sorted::Map;
 use std::{
     fs::File,
     io::{IsTerminal, Write},
     path::Path,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 use tokio::task::JoinHandle;
@@ -51,7 +52,7 @@ struct Log(Arc<Mutex<(Option<File>, Option<Clock>)>>);
 
 impl Log {
     fn line(&self, text: &str) {
-        let mut log = self.0.lock().unwrap_or_else(|e| e.into_inner());
+        let mut log = self.0.lock();
         let time = log.1.map_or("-".to_owned(), |clock| format!("{:.3}", clock.now() as f64 / 1e9));
         if let Some(file) = &mut log.0 {
             let _ = writeln!(file, "{time:>9} {}", plain(text));
@@ -69,7 +70,7 @@ pub struct Faults {
 impl Faults {
     /// Keeps up with the nemesis.
     pub fn notice(&self, notice: &Notice) {
-        let mut map = self.in_force.lock().unwrap_or_else(|e| e.into_inner());
+        let mut map = self.in_force.lock();
         let observed = notice.observed.as_deref().unwrap_or_default();
         self.log.line(&format!("{} {} ({}) {observed}", notice.phase, notice.fault, notice.on));
         match notice.phase {
@@ -80,7 +81,7 @@ impl Faults {
     }
 
     fn describe(&self) -> String {
-        let map = self.in_force.lock().unwrap_or_else(|e| e.into_inner());
+        let map = self.in_force.lock();
         map.values().cloned().collect::<Vec<_>>().join(", ")
     }
 }
@@ -114,12 +115,12 @@ impl Progress {
 
     /// The run's clock has started.
     pub fn starts(&self, clock: Clock) {
-        self.log.0.lock().unwrap_or_else(|e| e.into_inner()).1 = Some(clock);
+        self.log.0.lock().1 = Some(clock);
     }
 
     /// The run's clock tells no time any more.
     pub fn ends(&self) {
-        self.log.0.lock().unwrap_or_else(|e| e.into_inner()).1 = None;
+        self.log.0.lock().1 = None;
     }
 
     /// A new phase begins.
@@ -162,7 +163,7 @@ impl Progress {
                 }
             }
         });
-        *self.ticker.lock().unwrap_or_else(|e| e.into_inner()) = Some(task);
+        *self.ticker.lock() = Some(task);
     }
 
     /// Nothing more to draw.
@@ -174,7 +175,7 @@ impl Progress {
     }
 
     fn stop_ticker(&self) {
-        if let Some(task) = self.ticker.lock().unwrap_or_else(|e| e.into_inner()).take() {
+        if let Some(task) = self.ticker.lock().take() {
             task.abort();
         }
     }

@@ -25,11 +25,12 @@ use anyhow::{Context, Result, anyhow};
 use checkers::{Budget, Event, Header, History, Kind, Meta, Online, Op, Process};
 use hosts::TestedCluster;
 use nemesis::{Nemesis, Notice};
+use parking_lot::Mutex;
 use rand::RngExt;
 use std::{
     path::PathBuf,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -88,7 +89,7 @@ fn watched(trial: &Trial) -> (Option<Watched>, Option<Watch>) {
     let (violation, violated) = watch::channel(false);
     let shown = judge.clone();
     let see = move |event: &Event| {
-        let mut judge = shown.lock().unwrap_or_else(|e| e.into_inner());
+        let mut judge = shown.lock();
         judge.see(event);
         violation.send_if_modified(|known| {
             let news = !*known && judge.violation().is_some();
@@ -276,7 +277,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
         nodes.close(whole && !record.interrupted).await;
     }
     watching.shutdown().await;
-    record.leaders = std::mem::take(&mut *leaders.lock().unwrap_or_else(|e| e.into_inner()));
+    record.leaders = std::mem::take(&mut *leaders.lock());
     record.arrived = shared.arrivals.arrived();
     record.dropped_arrivals = shared.arrivals.dropped();
     record.late_starts = shared.lateness.late.load(Relaxed);
@@ -288,7 +289,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
         record.troubles.push(format!("{error:#}"));
     }
     if let Some(watched) = watched.filter(|_| trial.online || scenario.online || record.stopped_early) {
-        record.online = Some(watched.judge.lock().unwrap_or_else(|e| e.into_inner()).finish());
+        record.online = Some(watched.judge.lock().finish());
     }
     Ok(())
 }
@@ -421,7 +422,7 @@ async fn agreement(trial: &Trial) {
                 }
                 // Without an alarm: by time, the same run would not always end the same.
                 Book::Memory(kept) => {
-                    let events = kept.lock().unwrap_or_else(|e| e.into_inner()).clone();
+                    let events = kept.lock().clone();
                     let history = History::new(Header::new("", plan.seed, "", vec![]), events);
                     checker.check(&history, &Budget::unlimited())
                 }
@@ -581,7 +582,7 @@ async fn watch_leaders(defendant: Arc<dyn TestedCluster>, journal: Journal, seen
             let node = now.as_deref().unwrap_or_default().to_owned();
             let op = Op::Custom { f: "leader".into(), key: None, value: node.clone().into() };
             let since_ns = journal.record(Process::Observer, Kind::Info, op, None, Meta::default());
-            seen.lock().unwrap_or_else(|e| e.into_inner()).push(Leader { since_ns, node });
+            seen.lock().push(Leader { since_ns, node });
             last = now;
         }
         time::sleep(Duration::from_millis(150)).await;

@@ -195,7 +195,7 @@ pub fn carry_out(plan: &TestPlan, means: Means<'_>) -> Run {
     record.inside = Some(inside);
     let nodes = plan.nodes.iter().map(|node| node.to_string()).collect();
     let header = Header::new(plan.scenario.name.clone(), plan.seed, trial.started, nodes);
-    let events = std::mem::take(&mut *kept.lock().unwrap_or_else(|e| e.into_inner()));
+    let events = std::mem::take(&mut *kept.lock());
     Run {
         simulated_ns,
         events: world.events(),

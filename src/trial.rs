@@ -349,7 +349,7 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<V
         run::all_ready(&defendant, &adapter, scenario.bounds.set_up.0).await.map_err(anyhow::Error::msg)?;
         let session = Session::first(defendant.members(), "register", scenario.load.op_timeout.0);
         let mut client = adapter.connect(&session).await.map_err(anyhow::Error::msg)?;
-        let taken = || std::mem::take(&mut *trace.lock().unwrap_or_else(|e| e.into_inner()));
+        let taken = || std::mem::take(&mut *trace.lock());
         drop(taken());
         let mut all = Vec::new();
         for op in ops {

@@ -19,11 +19,12 @@ use crate::{
 };
 use checkers::{Kind, Meta, Op, Process, Ret, Value, convergence::NO_COPY};
 use nemesis::Timeline;
+use parking_lot::{Mutex, MutexGuard};
 use rand_chacha::ChaCha8Rng;
 use sorted::Map;
 use std::{
     sync::{
-        Arc, Mutex, MutexGuard,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -312,7 +313,7 @@ impl Arrivals {
     }
 
     fn lock(&self) -> MutexGuard<'_, Source> {
-        self.source.lock().unwrap_or_else(|e| e.into_inner())
+        self.source.lock()
     }
 }
 

@@ -19,13 +19,14 @@ mod run;
 mod supervise;
 
 use crate::owner;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::{
     io::{BufRead, Read, Seek, SeekFrom, Write},
     net::SocketAddr,
     path::PathBuf,
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
 /// The most bytes that [`Request::Read`] answers at once.
@@ -322,7 +323,7 @@ impl Agent {
             }))),
             Request::Run { argv, input } => value(run::run(&argv, input.as_deref())),
             Request::AtEnd { argv } => {
-                self.at_end.lock().unwrap_or_else(|e| e.into_inner()).push(argv);
+                self.at_end.lock().push(argv);
                 Ok(Value::Null)
             }
             Request::Read { path, from } => {
@@ -356,7 +357,7 @@ impl Agent {
     #[cfg(target_os = "linux")]
     fn clocks(&self, request: &Request) -> Result<Value, String> {
         // One tracer at a time.
-        let _guard = self.clock.lock().unwrap_or_else(|e| e.into_inner());
+        let _guard = self.clock.lock();
         match request {
             Request::SetClock { pid, offset_ns } => {
                 value(clock::set_tree(*pid, *offset_ns).map_err(|e| e.to_string()))
@@ -385,7 +386,7 @@ impl Agent {
     fn undo(&self) {
         self.nodes.kill_all();
         self.disks.unmount_all();
-        let programs = std::mem::take(&mut *self.at_end.lock().unwrap_or_else(|e| e.into_inner()));
+        let programs = std::mem::take(&mut *self.at_end.lock());
         for argv in programs.iter().rev() {
             // It may be gone already, with the namespace that it was in.
             let _ = run::run(argv, None);

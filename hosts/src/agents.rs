@@ -9,13 +9,14 @@
 
 use crate::agent::{Answer, Call, Request};
 use anyhow::{Context, Result, bail};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use sorted::Map;
 use std::{
     process::Stdio,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -132,8 +133,8 @@ impl Agent {
         }
     }
 
-    fn lock_waiting(&self) -> std::sync::MutexGuard<'_, Open> {
-        self.waiting.lock().unwrap_or_else(|e| e.into_inner())
+    fn lock_waiting(&self) -> parking_lot::MutexGuard<'_, Open> {
+        self.waiting.lock()
     }
 }
 
@@ -150,13 +151,13 @@ async fn pass_on(mut said: BufReader<ChildStderr>) {
 async fn listen(mut lines: Lines<BufReader<ChildStdout>>, waiting: Waiting) {
     while let Ok(Some(line)) = lines.next_line().await {
         let Ok(answer) = serde_json::from_str::<Answer>(&line) else { continue };
-        let mut all = waiting.lock().unwrap_or_else(|e| e.into_inner());
+        let mut all = waiting.lock();
         if let Some(reply) = all.as_mut().and_then(|all| all.remove(&answer.id)) {
             let _ = reply.send(answer.result);
         }
     }
     // The agent is gone: dropping the senders tells those who wait.
-    waiting.lock().unwrap_or_else(|e| e.into_inner()).take();
+    waiting.lock().take();
 }
 
 /// A command as a person would type it, nearly.

@@ -16,6 +16,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use nemesis::{Capability, NodeName, NodeState};
+use parking_lot::{Mutex, MutexGuard};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::{
     ffi::OsString,
@@ -23,7 +24,7 @@ use std::{
     path::PathBuf,
     process::{Child, Command, Stdio},
     sync::{
-        Arc, Mutex, MutexGuard,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -92,7 +93,7 @@ impl Children {
     }
 
     fn slot(&self, i: usize) -> MutexGuard<'_, Slot> {
-        let mut slot = self.slots[i].lock().unwrap_or_else(|e| e.into_inner());
+        let mut slot = self.slots[i].lock();
         // Each look first finds out whether the node ended by itself.
         if let Slot::Running(child) | Slot::Paused(child) = &mut *slot
             && let Ok(Some(status)) = child.try_wait()
@@ -101,7 +102,7 @@ impl Children {
             if !self.excused[i].load(Relaxed) && !self.asked[i].load(Relaxed) {
                 let place = &self.places[i];
                 let death = format!("{} ended by itself ({how}); see {}", place.name, place.log.display());
-                self.deaths.lock().unwrap_or_else(|e| e.into_inner()).push(death);
+                self.deaths.lock().push(death);
             }
             *slot = Slot::Dead(how);
         }
@@ -111,7 +112,7 @@ impl Children {
     /// Whether a node that was asked to end has ended. Not by [`Children::slot`]: this end is no
     /// death by itself.
     fn ended_as_asked(&self, i: usize) -> Result<bool, String> {
-        let mut slot = self.slots[i].lock().unwrap_or_else(|e| e.into_inner());
+        let mut slot = self.slots[i].lock();
         let (Slot::Running(child) | Slot::Paused(child)) = &mut *slot else { return Ok(true) };
         let Some(status) = child.try_wait().map_err(|e| e.to_string())? else { return Ok(false) };
         *slot = Slot::Dead(ended(status));
@@ -288,7 +289,7 @@ impl Processes for Children {
         for i in 0..self.places.len() {
             drop(self.slot(i));
         }
-        self.deaths.lock().unwrap_or_else(|e| e.into_inner()).clone()
+        self.deaths.lock().clone()
     }
 
     async fn pid(&self, i: usize) -> Option<i32> {
@@ -302,7 +303,7 @@ impl Processes for Children {
 impl Drop for Children {
     fn drop(&mut self) {
         for slot in &mut self.slots {
-            let slot = slot.get_mut().unwrap_or_else(|e| e.into_inner());
+            let slot = slot.get_mut();
             if let Slot::Running(child) | Slot::Paused(child) = slot {
                 let _ = send(child, Signal::KILL);
                 let _ = child.wait();

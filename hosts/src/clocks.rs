@@ -11,10 +11,8 @@ use super::{Part, agents::Agent};
 use crate::agent::Request;
 use async_trait::async_trait;
 use nemesis::Capability;
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use parking_lot::Mutex;
+use std::{sync::Arc, time::Duration};
 
 /// How often it is looked whose offset is to be put back.
 const KEPT: Duration = Duration::from_millis(50);
@@ -41,10 +39,6 @@ struct Clock {
     kept: Mutex<bool>,
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(|e| e.into_inner())
-}
-
 impl Clocks {
     /// Clocks that are set by these agents, one for each node (they may be the same), or the reason
     /// why they cannot be.
@@ -65,7 +59,7 @@ impl Clocks {
         }
         let mut wanted = clock.wanted.lock().await;
         *wanted = offset_ns;
-        *locked(&clock.pid) = pid.clone().ok();
+        *clock.pid.lock() = pid.clone().ok();
         if offset_ns != 0 {
             clock.clone().keep(self.agent(i)?.clone());
         }
@@ -80,7 +74,7 @@ impl Clocks {
     /// to its vDSO. This is a short look, once for each process, so that most faults that cannot
     /// work are refused; [`Clocks::raw_calls`] looks again.
     async fn refuse_the_unreachable(&self, i: usize, pid: i32) -> Result<(), String> {
-        if *locked(&self.all[i].watched) == Some(pid) {
+        if *self.all[i].watched.lock() == Some(pid) {
             return Ok(());
         }
         // A process that cannot be watched cannot be changed either: that error says why.
@@ -91,7 +85,7 @@ impl Clocks {
                  vDSO reaches"
             ));
         }
-        *locked(&self.all[i].watched) = Some(pid);
+        *self.all[i].watched.lock() = Some(pid);
         Ok(())
     }
 
@@ -109,7 +103,7 @@ impl Clocks {
     /// A node was started.
     pub fn started(&self, i: usize, pid: i32) {
         let (Ok(agent), clock) = (self.agent(i), self.all[i].clone()) else { return };
-        *locked(&clock.pid) = Some(pid);
+        *clock.pid.lock() = Some(pid);
         let agent = agent.clone();
         tokio::spawn(async move { clock.put_back(&agent).await });
     }
@@ -118,7 +112,7 @@ impl Clocks {
 impl Clock {
     /// Puts the offset back until it is 0. Does nothing if another task does so already.
     fn keep(self: Arc<Self>, agent: Arc<Agent>) {
-        if std::mem::replace(&mut *locked(&self.kept), true) {
+        if std::mem::replace(&mut *self.kept.lock(), true) {
             return;
         }
         tokio::spawn(async move {
@@ -136,10 +130,10 @@ impl Clock {
     async fn put_back(&self, agent: &Agent) -> bool {
         let wanted = self.wanted.lock().await;
         if *wanted == 0 {
-            *locked(&self.kept) = false;
+            *self.kept.lock() = false;
             return false;
         }
-        let pid = *locked(&self.pid);
+        let pid = *self.pid.lock();
         if let Some(pid) = pid {
             // A node that is just going down is no trouble; what the fault came to is measured in
             // the end.

@@ -5,10 +5,11 @@ use super::{Part, agents::Agent};
 use crate::agent::Request;
 use async_trait::async_trait;
 use nemesis::{Capability, Damage, DiskStats, DiskTrouble};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
@@ -171,13 +172,13 @@ impl Disks {
         let truncate = damage == Damage::Truncate;
         let (words, undo): (String, Request) =
             agent.ask(Request::Damage { folder: folder.backing.clone(), truncate, seed }).await?;
-        *self.damaged[i].lock().unwrap_or_else(|e| e.into_inner()) = Some(undo);
+        *self.damaged[i].lock() = Some(undo);
         Ok(words)
     }
 
     /// Puts back what was damaged.
     pub async fn repair(&self, i: usize) -> Result<(), String> {
-        let undo = self.damaged[i].lock().unwrap_or_else(|e| e.into_inner()).take();
+        let undo = self.damaged[i].lock().take();
         match (undo, &self.folders[i].agent) {
             (Some(undo), Some(agent)) => agent.ask(undo).await,
             _ => Ok(()),

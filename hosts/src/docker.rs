@@ -29,13 +29,9 @@ use async_trait::async_trait;
 use containers::{Container, Containers, GROUPS};
 use engine::docker;
 use nemesis::{Capability, NodeName};
+use parking_lot::Mutex;
 use sorted::Set;
-use std::{
-    net::Ipv4Addr,
-    path::Path,
-    process::Command,
-    sync::{Arc, Mutex},
-};
+use std::{net::Ipv4Addr, path::Path, process::Command, sync::Arc};
 
 /// The first two bytes of the subnets.
 const SUBNETS: [u8; 2] = [10, 214];
@@ -229,7 +225,7 @@ impl Scaffold {
 
     /// Keeps an agent until the end.
     pub(super) fn keep(&self, agent: Arc<Agent>) -> Arc<Agent> {
-        self.agents.lock().unwrap_or_else(|e| e.into_inner()).push(agent.clone());
+        self.agents.lock().push(agent.clone());
         agent
     }
 }
@@ -237,7 +233,7 @@ impl Scaffold {
 #[async_trait]
 impl Part for Arc<Scaffold> {
     async fn tear_down(&self) -> Vec<String> {
-        let agents = std::mem::take(&mut *self.agents.lock().unwrap_or_else(|e| e.into_inner()));
+        let agents = std::mem::take(&mut *self.agents.lock());
         let mut left = Vec::new();
         // The last first: agents in containers end with them anyhow.
         for agent in agents.iter().rev() {

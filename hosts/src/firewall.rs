@@ -14,17 +14,18 @@ pub mod shaping;
 use super::{Part, agents::Agent, network::Network};
 use crate::agent::Request;
 use async_trait::async_trait;
+use futures_util::future::join_all;
 use nemesis::{
-    Capability, Cut, Link, LinkShape, LinkStats, NodeName, Probe, grudge::CLIENTS, inject::all,
-    inject::all_links,
+    Capability, Cut, Link, LinkShape, LinkStats, NodeName, Probe, grudge::CLIENTS, inject::all_links,
 };
+use parking_lot::RwLock;
 use rules::{ANSWERS, Clients, Rules};
 use shaping::Shaping;
 use sorted::{Map, Set};
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket},
     sync::{
-        Arc, RwLock,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -135,7 +136,7 @@ impl Firewall {
     /// The links over which no train arrives, though it was tried again and again.
     async fn silent(&self, mut links: Set<Link>) -> Set<Link> {
         for n in 0..TRIES {
-            let tried = all(links.iter().map(|link| Box::pin(self.send(link, TRIED)) as _).collect()).await;
+            let tried = join_all(links.iter().map(|link| self.send(link, TRIED))).await;
             let arrives = |p: &Option<Probe>| p.is_some_and(|p| p.arrived > 0);
             links = links.into_iter().zip(tried).filter(|(_, p)| !arrives(p)).map(|(l, _)| l).collect();
             if links.is_empty() || n + 1 == TRIES {
@@ -153,7 +154,7 @@ impl Firewall {
 
     /// A node as it is at the moment.
     fn spot(&self, i: usize) -> LinkEnd {
-        let agent = self.agents[i].read().unwrap_or_else(|e| e.into_inner()).clone();
+        let agent = self.agents[i].read().clone();
         LinkEnd { agent, ..self.spots[i].clone() }
     }
 
@@ -271,8 +272,8 @@ impl Network for Firewall {
             let (Ok(from), Ok(to)) = (self.index(&link.from), self.index(&link.to)) else { continue };
             senders.entry(from).or_default().push((to, *shape));
         }
-        let cuts = receivers.into_iter().map(|(to, shapes)| Box::pin(self.shape_receiver(to, shapes)) as _);
-        let mut results = all(cuts.collect()).await;
+        let cuts = receivers.into_iter().map(|(to, shapes)| self.shape_receiver(to, shapes));
+        let mut results = join_all(cuts).await;
         for (from, shapes) in senders {
             let mut state = self.states[from].lock().await;
             for (to, shape) in shapes {
@@ -292,7 +293,7 @@ impl Network for Firewall {
         if self.clients[i].is_some() {
             make_chain(&agent, &rules::answers(&self.chain), "OUTPUT").await?;
         }
-        *self.agents[i].write().unwrap_or_else(|e| e.into_inner()) = agent;
+        *self.agents[i].write() = agent;
         self.refresh(i, &mut state).await?;
         let shaped = state.shaping.begin_anew();
         for (to, shape) in shaped {

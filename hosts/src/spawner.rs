@@ -5,11 +5,12 @@
 //! the child ends, and so all spawning is done by one thread that lives as long as the process;
 //! elsewhere by its standard input, a pipe that ends when we do and that the bundled node watches.
 
+use parking_lot::Mutex;
 use std::{
     io,
     os::unix::process::CommandExt,
     process::{Child, Command},
-    sync::{LazyLock, Mutex, mpsc},
+    sync::{LazyLock, mpsc},
 };
 use tokio::sync::oneshot;
 
@@ -30,7 +31,7 @@ static SPAWNER: LazyLock<Mutex<mpsc::Sender<Job>>> = LazyLock::new(|| {
 pub async fn spawn(command: Command) -> io::Result<Child> {
     let (reply, child) = oneshot::channel();
     let gone = || io::Error::other("the spawner thread is gone");
-    SPAWNER.lock().unwrap_or_else(|e| e.into_inner()).send((command, reply)).map_err(|_| gone())?;
+    SPAWNER.lock().send((command, reply)).map_err(|_| gone())?;
     child.await.map_err(|_| gone())?
 }
 

@@ -6,10 +6,11 @@
 //!
 //! Not for timeouts, of which there are many and which need no precision: those use tokio's.
 
+use parking_lot::{Condvar, Mutex};
 use std::{
     cmp::Reverse,
     collections::BinaryHeap,
-    sync::{Condvar, LazyLock, Mutex},
+    sync::LazyLock,
     time::{Duration, Instant},
 };
 use tokio::sync::oneshot;
@@ -57,7 +58,7 @@ pub async fn sleep_until(at: Instant) {
     }
     let (wake, woken) = oneshot::channel();
     {
-        let mut heap = TIMER.heap.lock().unwrap_or_else(|e| e.into_inner());
+        let mut heap = TIMER.heap.lock();
         let first = heap.peek().is_none_or(|e| at < e.0.at);
         heap.push(Reverse(Entry { at, wake }));
         if first {
@@ -70,7 +71,7 @@ pub async fn sleep_until(at: Instant) {
 
 impl Timer {
     fn work(&self) {
-        let mut heap = self.heap.lock().unwrap_or_else(|e| e.into_inner());
+        let mut heap = self.heap.lock();
         loop {
             let now = Instant::now();
             while heap.peek().is_some_and(|e| e.0.at <= now || e.0.wake.is_closed()) {
@@ -80,10 +81,7 @@ impl Timer {
             }
             let wait =
                 heap.peek().map_or(Duration::from_secs(3600), |e| e.0.at.saturating_duration_since(now));
-            heap = match self.sooner.wait_timeout(heap, wait) {
-                Ok((heap, _)) => heap,
-                Err(e) => e.into_inner().0,
-            };
+            self.sooner.wait_for(&mut heap, wait);
         }
     }
 }

@@ -30,11 +30,10 @@ use crate::{
     target::Target,
 };
 use async_trait::async_trait;
+use futures_util::future::join_all;
+use parking_lot::Mutex;
 use sorted::{Map, Set};
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -156,7 +155,7 @@ impl Nemesis {
         if schedule.steps.iter().any(|step| step.fault.fault == FaultKind::Slow) {
             let links = all_links(self.cluster.nodes());
             let calm = self.probe_all(links.iter().collect()).await;
-            *self.calm.lock().unwrap_or_else(|e| e.into_inner()) = calm;
+            *self.calm.lock() = calm;
         }
         if schedule.one_at_a_time {
             return self.one_after_the_other(schedule, origin, stop).await;
@@ -371,8 +370,8 @@ impl Nemesis {
         self.lock_held().retain(|_, held| held.step != step);
     }
 
-    fn lock_held(&self) -> std::sync::MutexGuard<'_, Map<(NodeName, Resource), Held>> {
-        self.held.lock().unwrap_or_else(|e| e.into_inner())
+    fn lock_held(&self) -> parking_lot::MutexGuard<'_, Map<(NodeName, Resource), Held>> {
+        self.held.lock()
     }
 
     /// Sleeps; false if the run was stopped first.
@@ -472,30 +471,9 @@ pub fn all_links(nodes: &[NodeName]) -> Set<Link> {
 }
 
 /// Something that is under way.
-pub type Job<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
-
-/// Runs all jobs at the same time and returns what they returned, in their order.
-pub async fn all<T>(jobs: Vec<Job<'_, T>>) -> Vec<T> {
-    let mut jobs: Vec<(Job<'_, T>, Option<T>)> = jobs.into_iter().map(|job| (job, None)).collect();
-    std::future::poll_fn(|cx| {
-        for (job, done) in &mut jobs {
-            if done.is_none()
-                && let std::task::Poll::Ready(result) = job.as_mut().poll(cx)
-            {
-                *done = Some(result);
-            }
-        }
-        if jobs.iter().any(|(_, done)| done.is_none()) {
-            std::task::Poll::Pending
-        } else {
-            std::task::Poll::Ready(())
-        }
-    })
-    .await;
-    jobs.into_iter().filter_map(|(_, done)| done).collect()
-}
+type Job<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Runs all jobs at the same time and returns the first error, after all have ended.
 async fn all_of(jobs: Vec<Job<'_, Result<(), ClusterError>>>) -> Result<(), ClusterError> {
-    all(jobs).await.into_iter().collect()
+    join_all(jobs).await.into_iter().collect()
 }

@@ -8,9 +8,10 @@
 //! ```
 //! The loop knows nothing of the protocol.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use sorted::Map;
 use tokio::sync::{mpsc, oneshot};
 
@@ -148,7 +149,7 @@ impl Driver {
             if let Some(log) = &mut self.log {
                 log.status(self.clock.now(), &status);
             }
-            *self.status.lock().unwrap_or_else(PoisonError::into_inner) = status;
+            *self.status.lock() = status;
         }
     }
 

@@ -11,8 +11,9 @@
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use crate::core::{Failure, Message, Note, Path, Reply};
 
@@ -107,7 +108,7 @@ impl Metrics {
     }
 
     pub(crate) fn received(&self, messages: &[Message]) {
-        let mut received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut received = self.received.lock();
         for message in messages {
             *received.entry(message.kind()).or_default() += 1;
         }
@@ -217,7 +218,7 @@ pub fn render(metrics: &Metrics, s: &crate::proto::v1::StatusReply, queues: &Que
     let kind = |kind: &str| format!("kind=\"{kind}\"");
     let sent = s.sent.iter().map(|sent| (kind(&sent.kind), sent.count));
     page.family("counter", "messages_sent_total", "Messages put on links to other nodes.", sent);
-    let received = metrics.received.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let received = metrics.received.lock().clone();
     let received = received.into_iter().map(|(name, count)| (kind(name), count));
     page.family("counter", "messages_received_total", "Messages taken from other nodes.", received);
     page.histogram("fsync_seconds", "How long a sync of the log took.", &metrics.sync_us, 1e6);

@@ -8,9 +8,10 @@
 //! command is said in its `Reply`. No TLS and no authentication: this is a cluster for trials, to
 //! be kept on a private network.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use sorted::Map;
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
@@ -93,7 +94,7 @@ impl Handle {
 
     /// What the node believes at this moment.
     pub fn status(&self) -> v1::StatusReply {
-        let status = self.status.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let status = self.status.lock().clone();
         self.status_reply(status)
     }
 

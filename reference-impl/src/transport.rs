@@ -10,11 +10,12 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use prost::bytes::Bytes;
 use sorted::Map;
 use tokio_stream::{Stream, StreamExt};
@@ -92,7 +93,7 @@ impl Outbox {
         if messages.len() == 0 {
             return;
         }
-        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = self.queue.lock();
         for message in messages {
             if queue.messages.len() >= QUEUE_MAX {
                 queue.messages.pop_front();
@@ -108,7 +109,7 @@ impl Outbox {
     /// A stream of what is queued from now on; it replaces the one before, which ends. `hello` puts
     /// an empty batch first.
     fn attach(self: &Arc<Self>, hello: bool) -> Batches {
-        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = self.queue.lock();
         queue.stream += 1;
         queue.hello = hello;
         if let Some(before) = queue.reader.take() {
@@ -119,7 +120,7 @@ impl Outbox {
 
     /// Ends this stream, unless another one has replaced it.
     fn detach(&self, stream: u64) {
-        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = self.queue.lock();
         if queue.stream == stream {
             queue.stream += 1;
             if let Some(reader) = queue.reader.take() {
@@ -130,21 +131,21 @@ impl Outbox {
 
     /// Adds up, by kind, what went out.
     pub(crate) fn count_sent(&self, counts: &mut Map<&'static str, u64>) {
-        for (kind, count) in &self.queue.lock().unwrap_or_else(PoisonError::into_inner).sent {
+        for (kind, count) in &self.queue.lock().sent {
             *counts.entry(kind).or_default() += count;
         }
     }
 
     /// Messages that wait, and messages that were dropped.
     pub(crate) fn waiting(&self) -> (u64, u64) {
-        let queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let queue = self.queue.lock();
         (queue.messages.len() as u64, queue.dropped)
     }
 
     /// Whatever is queued when the connection can take something goes out as one batch. Nothing
     /// waits for more to come.
     fn next_batch(&self, stream: u64, context: &Context<'_>) -> Poll<Option<PeerBatch>> {
-        let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = self.queue.lock();
         if queue.stream != stream {
             return Poll::Ready(None);
         }
@@ -163,7 +164,7 @@ impl Outbox {
         let hello = std::mem::take(&mut queue.hello);
         drop(queue);
         let (config, members) = match hello {
-            true => self.configuration.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            true => self.configuration.lock().clone(),
             false => (0, vec![]),
         };
         Poll::Ready(Some(PeerBatch {
@@ -237,17 +238,17 @@ impl Outboxes {
 
     /// The node is in configuration `number`, with these members; none if it is not among them.
     pub fn belongs_to(&self, number: u64, members: Vec<NodeId>) {
-        *self.configuration.lock().unwrap_or_else(PoisonError::into_inner) = (number, members);
+        *self.configuration.lock() = (number, members);
     }
 
     /// The one for `peer`, if there is one.
     pub fn get(&self, peer: NodeId) -> Option<Arc<Outbox>> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner).get(&peer).cloned()
+        self.all.lock().get(&peer).cloned()
     }
 
     /// The one for `peer`, made if there is none. `None` if that would be one too many.
     pub fn open(&self, peer: NodeId) -> Option<Arc<Outbox>> {
-        let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.all.lock();
         if !all.contains_key(&peer) && all.len() >= OUTBOXES_MAX {
             return None;
         }
@@ -257,7 +258,7 @@ impl Outboxes {
 
     /// For each peer how much waits, and how much was dropped.
     pub(crate) fn waiting(&self) -> Vec<(NodeId, u64, u64)> {
-        let all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.all.lock();
         let waits = |(peer, outbox): (&NodeId, &Arc<Outbox>)| {
             let (waiting, dropped) = outbox.waiting();
             (*peer, waiting, dropped)
@@ -267,7 +268,7 @@ impl Outboxes {
 
     /// Adds up, by kind, what went out.
     pub(crate) fn count_sent(&self, counts: &mut Map<&'static str, u64>) {
-        let all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.all.lock();
         all.values().for_each(|outbox| outbox.count_sent(counts));
     }
 }
@@ -371,7 +372,7 @@ impl Inbound {
     /// # Errors
     /// Both lists.
     fn compare_members(&self, hello: &PeerBatch) -> Result<(), String> {
-        let ours = self.outboxes.configuration.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let ours = self.outboxes.configuration.lock().clone();
         if hello.members.is_empty() || ours.1.is_empty() || hello.config != ours.0 || hello.members == ours.1
         {
             return Ok(());
@@ -402,7 +403,7 @@ impl Inbound {
 
 /// Whether a sender's incarnation is its newest.
 fn is_current(epochs: &Mutex<Map<NodeId, u64>>, from: NodeId, epoch: u64) -> bool {
-    let mut epochs = epochs.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut epochs = epochs.lock();
     let newest = epochs.entry(from).or_default();
     *newest = epoch.max(*newest);
     epoch == *newest
@@ -464,7 +465,7 @@ mod tests {
         };
         assert_eq!(batch.messages.len(), BATCH_MAX);
         assert_eq!(codec::message_from(batch.messages[0].clone()), Some(Message::Fetch { from: 5 }));
-        assert_eq!(outbox.queue.lock().unwrap().dropped, 5);
+        assert_eq!(outbox.queue.lock().dropped, 5);
     }
 
     #[test]

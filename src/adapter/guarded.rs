@@ -8,12 +8,13 @@
 use super::{Adapter, Claim, Looker, Node, Session};
 use async_trait::async_trait;
 use checkers::Op;
+use parking_lot::Mutex;
 use std::{
     any::Any,
     panic::{AssertUnwindSafe, catch_unwind},
     pin::pin,
     process::Command,
-    sync::{Arc, Mutex},
+    sync::Arc,
     task::Poll,
 };
 use workloads::{Client, Outcome};
@@ -47,7 +48,7 @@ struct Panics(Arc<Mutex<(u64, String)>>);
 impl Panics {
     /// Notes a panic in a method and returns it as an error text.
     fn note(&self, method: &str, panic: &str) -> String {
-        let mut all = self.0.lock().unwrap_or_else(|e| e.into_inner());
+        let mut all = self.0.lock();
         all.0 += 1;
         if all.0 == 1 {
             all.1 = format!("in `{method}`: {panic}");
@@ -74,7 +75,7 @@ impl Guarded {
 
     /// What stands in the way of a pass: that the adapter panicked.
     pub fn trouble(&self) -> Option<String> {
-        let panics = self.panics.0.lock().unwrap_or_else(|e| e.into_inner());
+        let panics = self.panics.0.lock();
         let times = if panics.0 == 1 { "once".to_owned() } else { format!("{} times", panics.0) };
         (panics.0 > 0).then(|| format!("the adapter panicked {times}, first {}", panics.1))
     }

@@ -12,11 +12,12 @@ use super::{Judged, Run, judge, simulate};
 use crate::{plan::TestPlan, scenario::Scenario};
 use anyhow::{Result, anyhow};
 use checkers::Validity;
+use parking_lot::Mutex;
 use sorted::Map;
 use std::{
     ops::RangeInclusive,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
@@ -132,7 +133,7 @@ pub fn run(
         if !matches!(&one, Ok(one) if one.judged.validity() == Validity::Valid) {
             stop.fetch_min(seed, Relaxed);
         }
-        results.lock().unwrap_or_else(PoisonError::into_inner).insert(seed, one);
+        results.lock().insert(seed, one);
         told(done.fetch_add(1, Relaxed) + 1);
     };
     std::thread::scope(|scope| {
@@ -143,7 +144,7 @@ pub fn run(
         others.into_iter().try_for_each(|job| job.join().map_err(|_| anyhow!("a simulation panicked")))
     })?;
     let mut summary = Summary::default();
-    for (seed, one) in results.into_inner().unwrap_or_else(PoisonError::into_inner) {
+    for (seed, one) in results.into_inner() {
         let one = one?;
         summary.seeds += 1;
         summary.simulated_ns += one.simulated_ns;

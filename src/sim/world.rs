@@ -28,16 +28,13 @@ use nemesis::{
     Capability, Cluster, ClusterError, Damage, DiskStats, DiskTrouble, Link, LinkShape, LinkStats, NodeName,
     NodeState, grudge::CLIENTS,
 };
+use parking_lot::{Mutex, MutexGuard};
 use paxos_kv::proto::v1::{Command, Reply, Stamp, command, reply};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 use sorted::Map;
-use std::{
-    path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use workloads::{Client, Outcome};
 
@@ -110,7 +107,7 @@ impl World {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(|e| e.into_inner())
+        self.state.lock()
     }
 
     fn index(&self, node: &NodeName) -> usize {
@@ -322,7 +319,7 @@ impl Connection {
                 deadline_ms: op_timeout.as_millis() as u32,
                 level: self.world.terms.level(op),
                 style: self.world.terms.style,
-                seen: *self.seen.lock().unwrap_or_else(|e| e.into_inner()),
+                seen: *self.seen.lock(),
                 ..Command::default()
             };
             let Some(call) = state.cluster.ask(index, command) else {
@@ -336,7 +333,7 @@ impl Connection {
         };
         match answer {
             Some(Ok(reply)) => {
-                self.world.terms.see(&mut self.seen.lock().unwrap_or_else(|e| e.into_inner()), &reply);
+                self.world.terms.see(&mut self.seen.lock(), &reply);
                 paxos_kv_words::answer(op, *reply)
             }
             Some(Err(_)) => Attempt::Unclear("the connection broke".to_owned()),

@@ -32,18 +32,14 @@ use async_trait::async_trait;
 use checkers::{Op, jsonl, transactions::ConsistencyModel};
 use minijinja::Value;
 use nemesis::{NodeName, Span};
+use parking_lot::Mutex;
 use serde::{
     Serialize,
     de::{self, MapAccess},
 };
 use serde_json::{Value as Json, json};
 use sorted::Map;
-use std::{
-    net::SocketAddr,
-    path::PathBuf,
-    process::Command,
-    sync::{Arc, Mutex},
-};
+use std::{net::SocketAddr, path::PathBuf, process::Command, sync::Arc};
 use workloads::Client;
 
 /// What a file may say of such a system, beside its operations.

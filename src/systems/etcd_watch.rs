@@ -14,21 +14,14 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use checkers::{Op, Ret, Value};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::task::AbortHandle;
 use workloads::{Client, Outcome};
 
 /// The revision of each change, and the value.
 type Changes = Arc<Mutex<Vec<(i64, Json)>>>;
-
-fn lock(changes: &Changes) -> MutexGuard<'_, Vec<(i64, Json)>> {
-    changes.lock().unwrap_or_else(|e| e.into_inner())
-}
 
 /// The changes of a key.
 struct Watch {
@@ -77,7 +70,7 @@ impl Watcher {
             };
             let watch = self.watches.entry(key.to_owned()).insert_entry(watch).into_mut();
             let ended = watch.listener.is_finished();
-            let news = std::mem::take(&mut *lock(&watch.changes));
+            let news = std::mem::take(&mut *watch.changes.lock());
             if let Some((last, _)) = news.last() {
                 watch.next = last + 1;
                 return Ok(Ret::Custom(news.iter().map(|(at, value)| json!([at, value])).collect()));
@@ -134,7 +127,7 @@ async fn listen(mut body: Incoming, changes: Changes) {
             for event in told["result"]["events"].as_array().into_iter().flatten() {
                 let value = event["kv"]["value"].as_str().and_then(|value| STANDARD.decode(value).ok());
                 let value = value.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
-                lock(&changes).push((number(&event["kv"]["mod_revision"]), value));
+                changes.lock().push((number(&event["kv"]["mod_revision"]), value));
             }
         }
     }

@@ -6,8 +6,9 @@
 use crate::adapter::{Adapter, Session};
 use async_trait::async_trait;
 use checkers::{Key, Op, Ret, Value};
+use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use workloads::{Client, Outcome};
 
 /// The in-process register store.
@@ -32,7 +33,7 @@ impl Adapter for Null {
 #[async_trait]
 impl Client for Null {
     async fn invoke(&mut self, op: &Op) -> Outcome {
-        let mut map = self.map.lock().unwrap_or_else(|e| e.into_inner());
+        let mut map = self.map.lock();
         Outcome::ok(match op {
             Op::Read { key, .. } => Ret::Value(map.get(key).cloned().unwrap_or(Value::Nil)),
             Op::Write { key, value } => {

@@ -19,8 +19,9 @@ pub mod undo;
 
 use filesystem::{Filesystem, THREADS};
 use fuser::{BackgroundSession, Config, INodeNo, Notifier, Session, SessionACL};
-use gate::{Gate, lock};
+use gate::Gate;
 use inodes::{Inode, Inodes};
+use parking_lot::Mutex;
 use rustix::{
     fs::{CWD, Mode, OFlags},
     mount::{MountFlags, UnmountFlags},
@@ -33,7 +34,7 @@ use std::{
     io,
     os::fd::{AsRawFd, OwnedFd},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -193,7 +194,7 @@ impl Disk {
     ///
     /// On an error the other files are undone nevertheless.
     pub fn power_failure(&self, torn: Option<u64>) -> io::Result<Loss> {
-        let _one = lock(&self.failing);
+        let _one = self.failing.lock();
         self.gate.power_fails();
         let files = self.inodes.files();
         // Pages dirtied through a map come in now, as the un-synced writes they are, and not after

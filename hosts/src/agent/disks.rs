@@ -10,8 +10,10 @@ mod mounted {
     use sorted::Map;
     use std::{
         path::{Path, PathBuf},
-        sync::{Arc, Mutex},
+        sync::Arc,
     };
+
+    use parking_lot::Mutex;
 
     /// Mounted disks.
     #[derive(Default)]
@@ -80,8 +82,8 @@ mod mounted {
             serde_json::to_value(loss).map_err(|e| e.to_string())
         }
 
-        fn lock(&self) -> std::sync::MutexGuard<'_, Map<PathBuf, Arc<Disk>>> {
-            self.0.lock().unwrap_or_else(|e| e.into_inner())
+        fn lock(&self) -> parking_lot::MutexGuard<'_, Map<PathBuf, Arc<Disk>>> {
+            self.0.lock()
         }
     }
 }

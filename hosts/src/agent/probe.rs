@@ -7,12 +7,13 @@
 //! departure. What a link corrupts never arrives: the receiver's kernel drops it and counts it.
 
 use nemesis::Probe;
+use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use sorted::{Map, Set};
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr, UdpSocket},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
@@ -65,19 +66,19 @@ impl Receiver {
 
     /// Expects a train at an address of this host, the same for all trains. Returns the port.
     pub(super) fn expect(&self, train: u64, at: Ipv4Addr) -> Result<u16, String> {
-        let mut port = self.port.lock().unwrap_or_else(|e| e.into_inner());
+        let mut port = self.port.lock();
         let open = match *port {
             Some(open) => open,
             None => *port.insert(self.open(at).map_err(|e| format!("cannot receive probes at {at}: {e}"))?),
         };
         let fresh = Train { checksum_errors_before: checksum_errors(), ..Train::default() };
-        self.trains.lock().unwrap_or_else(|e| e.into_inner()).insert(train, fresh);
+        self.trains.lock().insert(train, fresh);
         Ok(open)
     }
 
     /// What arrived of a train. Only the sender knows how many packets it sent: `sent` is 0.
     pub(super) fn arrived(&self, train: u64) -> Result<Probe, String> {
-        let known = self.trains.lock().unwrap_or_else(|e| e.into_inner()).remove(&train);
+        let known = self.trains.lock().remove(&train);
         let Train { seen, sum_ns, checksum_errors_before, .. } =
             known.ok_or_else(|| format!("no probe expected train {train}"))?;
         Ok(Probe {
@@ -95,7 +96,7 @@ fn record(trains: &Mutex<Map<u64, Train>>, packet: &[u8], at: i64) {
     else {
         return;
     };
-    let mut trains = trains.lock().unwrap_or_else(|e| e.into_inner());
+    let mut trains = trains.lock();
     let Some(train) = trains.get_mut(&train) else { return };
     if train.numbers.last().is_some_and(|last| number < *last) && !train.numbers.contains(&number) {
         train.seen.overtaken += 1;
@@ -158,7 +159,7 @@ mod tests {
         assert_eq!(receiver.expect(8, Ipv4Addr::LOCALHOST), Ok(port));
         let to = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         assert_eq!(send(to, 7, 50, 100).unwrap(), 50);
-        let whole = || receiver.trains.lock().unwrap()[&7].seen.arrived == 50;
+        let whole = || receiver.trains.lock()[&7].seen.arrived == 50;
         while !whole() {
             std::thread::yield_now();
         }
@@ -176,7 +177,7 @@ mod tests {
             let packet: Vec<u8> = fields.iter().flat_map(|f| f.to_be_bytes()).collect();
             record(&trains, &packet, 150);
         }
-        let Train { seen: train, sum_ns, .. } = &trains.lock().unwrap()[&1];
+        let Train { seen: train, sum_ns, .. } = &trains.lock()[&1];
         assert_eq!((train.arrived, train.duplicates, train.overtaken, *sum_ns), (4, 1, 1, 200));
         assert_eq!(train.least_ns, 40, "of those that came for the first time");
     }

@@ -2,6 +2,7 @@
 //! behind ssh.
 
 use crate::program::{ended, state_letter};
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process_group};
 use sorted::Map;
 use std::{
@@ -9,7 +10,6 @@ use std::{
     os::unix::process::CommandExt,
     path::Path,
     process::{Child, Command, Stdio},
-    sync::Mutex,
 };
 
 /// The nodes of one agent, by their names.
@@ -92,7 +92,7 @@ impl Nodes {
         }
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Map<String, Child>> {
-        self.0.lock().unwrap_or_else(|e| e.into_inner())
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Map<String, Child>> {
+        self.0.lock()
     }
 }

@@ -7,12 +7,13 @@ use crate::{
 };
 use async_trait::async_trait;
 use nemesis::{Capability, Limits, NodeName, NodeState, Usage};
+use parking_lot::Mutex;
 use std::{
     fs::File,
     path::PathBuf,
     process::{Command, Stdio},
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -178,21 +179,21 @@ impl Containers {
         let _ = tokio::time::timeout(LOG, command.kill_on_drop(true).status()).await;
     }
 
-    fn lock_deaths(&self) -> std::sync::MutexGuard<'_, Vec<String>> {
-        self.deaths.lock().unwrap_or_else(|e| e.into_inner())
+    fn lock_deaths(&self) -> parking_lot::MutexGuard<'_, Vec<String>> {
+        self.deaths.lock()
     }
 }
 
 impl Seen {
     /// Whether a start is another than that which was seen before, which it replaces.
     fn is_another(&self, begun: &str) -> bool {
-        let before = self.begun.lock().unwrap_or_else(|e| e.into_inner()).replace(begun.to_owned());
+        let before = self.begun.lock().replace(begun.to_owned());
         before.is_some_and(|before| before != begun)
     }
 
     /// We start it: whatever runs from now on is what we wanted.
     fn forget_start(&self) {
-        *self.begun.lock().unwrap_or_else(|e| e.into_inner()) = None;
+        *self.begun.lock() = None;
     }
 }
 

@@ -9,13 +9,14 @@ use crate::{
 };
 use async_trait::async_trait;
 use nemesis::{NodeName, NodeState};
+use parking_lot::Mutex;
 use sorted::Map;
 use std::{
     io::Write,
     path::{Path, PathBuf},
     process::Command,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -73,7 +74,7 @@ impl RemoteProcesses {
             if !self.excused[i].load(Relaxed) {
                 let r = &self.all[i];
                 let death = format!("{} ended by itself ({word}); see {}", r.name, r.log.display());
-                self.deaths.lock().unwrap_or_else(|e| e.into_inner()).push(death);
+                self.deaths.lock().push(death);
             }
             self.collect_log(i).await;
         }
@@ -114,12 +115,12 @@ impl RemoteProcesses {
             return Ok(program.to_owned());
         }
         let key = (i, here.to_owned());
-        let known = self.uploaded.lock().unwrap_or_else(|e| e.into_inner()).get(&key).cloned();
+        let known = self.uploaded.lock().get(&key).cloned();
         let there = match known {
             Some(there) => there,
             None => {
                 let there = self.all[i].host.upload(here).await.map_err(|e| format!("{e:#}"))?;
-                self.uploaded.lock().unwrap_or_else(|e| e.into_inner()).insert(key, there.clone());
+                self.uploaded.lock().insert(key, there.clone());
                 there
             }
         };
@@ -221,7 +222,7 @@ impl Processes for RemoteProcesses {
                 let _ = self.look(i).await;
             }
         }
-        self.deaths.lock().unwrap_or_else(|e| e.into_inner()).clone()
+        self.deaths.lock().clone()
     }
 
     async fn pid(&self, i: usize) -> Option<i32> {

@@ -7,7 +7,7 @@
 
 mod heal;
 
-use super::{Effect, MS, Nemesis, Running, all, all_links, of_clients};
+use super::{Effect, MS, Nemesis, Running, all_links, of_clients};
 use crate::{
     cluster::{Capability, ClusterError, Cut, Link, LinkShape, LinkStats, NodeName, Probe},
     fault::{Fault, FaultKind},
@@ -17,6 +17,7 @@ use crate::{
     target::Target,
 };
 use async_trait::async_trait;
+use futures_util::future::join_all;
 use sorted::{Map, Set};
 
 /// Links are observed from a moment after they were cut, so that a write under way at the cut is
@@ -258,7 +259,7 @@ impl Nemesis {
 
     async fn send(&self, links: Vec<&Link>, packets: u32) -> Map<Link, Probe> {
         let links: Vec<&Link> = links.into_iter().filter(|l| !of_clients(l)).collect();
-        let sent = all(links.iter().map(|link| self.cluster.probe(link, packets)).collect()).await;
+        let sent = join_all(links.iter().map(|link| self.cluster.probe(link, packets))).await;
         links.into_iter().zip(sent).filter_map(|(l, p)| Some((l.clone(), p?))).collect()
     }
 
@@ -268,7 +269,7 @@ impl Nemesis {
             .filter(|l| of_clients(l))
             .map(|l| if &*l.from == CLIENTS { &l.to } else { &l.from })
             .collect();
-        let answers = all(nodes.iter().map(|node| self.cluster.answers(node)).collect()).await;
+        let answers = join_all(nodes.iter().map(|node| self.cluster.answers(node))).await;
         nodes.into_iter().zip(answers).filter(|(_, answers)| *answers).map(|(node, _)| node.clone()).collect()
     }
 }

@@ -3,7 +3,7 @@
 //! A kill is not a power failure: what a killed process has written, the kernel keeps. Only a power
 //! failure loses what was not synced, and it has an effect only if there was something to lose.
 
-use super::{MS, Nemesis, Running, all, all_of};
+use super::{MS, Nemesis, Running, all_of};
 use crate::{
     cluster::{Capability, ClusterError, NodeState},
     fault::FaultKind,
@@ -11,6 +11,7 @@ use crate::{
     schedule::Step,
 };
 use async_trait::async_trait;
+use futures_util::future::join_all;
 
 pub(crate) const KILL: Kind = Kind {
     name: "kill",
@@ -69,7 +70,7 @@ impl Method for Processes {
             }
             FaultKind::PowerFailure | FaultKind::TornWrite => {
                 let torn = (step.fault.fault == FaultKind::TornWrite).then_some(step.choice);
-                let lost = all(run.targets.iter().map(|x| c.power_failure(x, torn)).collect()).await;
+                let lost = join_all(run.targets.iter().map(|x| c.power_failure(x, torn))).await;
                 for (node, lost) in run.targets.iter().zip(lost) {
                     let (bytes, words) = lost?;
                     match bytes {

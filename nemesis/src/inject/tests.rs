@@ -148,12 +148,12 @@ async fn two_that_overlap(one_at_a_time: bool) -> (Vec<String>, Vec<Receipt>) {
     let told: Arc<Mutex<Vec<String>>> = Arc::default();
     let sink = {
         let told = told.clone();
-        Arc::new(move |n: Notice| told.lock().unwrap().push(format!("{} {}", n.phase, n.on)))
+        Arc::new(move |n: Notice| told.lock().push(format!("{} {}", n.phase, n.on)))
     };
     let nemesis =
         Nemesis::new(Arc::new(Fake::default()), Arc::new(Leap::default()), LinkShape::default(), sink);
     let receipts = nemesis.run(&schedule, 0, CancellationToken::new()).await;
-    let told = told.lock().unwrap().clone();
+    let told = told.lock().clone();
     (told, receipts)
 }
 

@@ -10,9 +10,11 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
 
 use super::snapshot::Store;
 use super::{Fsync, Log};
@@ -126,7 +128,7 @@ impl Writer {
                 true
             }
             Mode::Thread(shared, _) => {
-                let mut queue = shared.queue.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut queue = shared.queue.lock();
                 queue.writes.extend(writes);
                 drop(queue);
                 shared.filled.notify_one();
@@ -145,7 +147,7 @@ impl Drop for Writer {
             drop(saving.join());
         }
         if let Mode::Thread(shared, thread) = &mut self.mode {
-            shared.queue.lock().unwrap_or_else(PoisonError::into_inner).closed = true;
+            shared.queue.lock().closed = true;
             shared.filled.notify_one();
             if let Some(thread) = thread.take() {
                 // A writer that panicked has said so; there is nothing left to write for it.
@@ -164,11 +166,8 @@ fn run(
 ) {
     loop {
         let writes = {
-            let queue = shared.queue.lock().unwrap_or_else(PoisonError::into_inner);
-            let mut queue = shared
-                .filled
-                .wait_while(queue, |queue| queue.writes.is_empty() && !queue.closed)
-                .unwrap_or_else(PoisonError::into_inner);
+            let mut queue = shared.queue.lock();
+            shared.filled.wait_while(&mut queue, |queue| queue.writes.is_empty() && !queue.closed);
             if queue.writes.is_empty() {
                 return;
             }
@@ -177,7 +176,7 @@ fn run(
             {
                 drop(queue);
                 std::thread::sleep(lazily);
-                queue = shared.queue.lock().unwrap_or_else(PoisonError::into_inner);
+                queue = shared.queue.lock();
             }
             std::mem::take(&mut queue.writes)
         };

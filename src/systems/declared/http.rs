@@ -54,7 +54,7 @@ impl Question {
 
     fn note(&self, line: impl FnOnce() -> String) {
         if let Some(trace) = &self.trace {
-            trace.lock().unwrap_or_else(|e| e.into_inner()).push(line());
+            trace.lock().push(line());
         }
     }
 

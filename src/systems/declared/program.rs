@@ -68,7 +68,7 @@ pub(super) async fn connect(adapter: &DeclaredAdapter, session: &Session) -> Res
 impl ProgramClient {
     async fn exchange(&mut self, line: &Json) -> Result<Json, String> {
         let note = |line: String| {
-            self.trace.iter().for_each(|t| t.lock().unwrap_or_else(|e| e.into_inner()).push(line.clone()));
+            self.trace.iter().for_each(|t| t.lock().push(line.clone()));
         };
         note(format!("request  {line}"));
         let gone = |e: std::io::Error| format!("the client ended: {e}");

@@ -3,6 +3,7 @@
 //! One thread for each end, since a node is slow by nature: it is waited for.
 
 use anyhow::{Context, Result, bail};
+use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use std::{
     collections::HashMap,
@@ -10,7 +11,7 @@ use std::{
     net::{SocketAddr, TcpListener, TcpStream},
     process::{ChildStdin, Command, Stdio},
     sync::{
-        Arc, Mutex, MutexGuard,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
         mpsc::{RecvTimeoutError, Sender, channel},
     },
@@ -48,10 +49,6 @@ pub(crate) struct LineArgs {
 }
 
 type Shared<T> = Arc<Mutex<T>>;
-
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(|e| e.into_inner())
-}
 
 fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
@@ -109,7 +106,7 @@ pub(crate) fn carry(args: &LineArgs) -> Result<()> {
                 let _ = tell.send(());
                 continue;
             }
-            let mut known = lock(&known);
+            let mut known = known.lock();
             let next = match known.ways.get(to) {
                 Some(Way::Here(_)) => {
                     known.tell(to, &message);
@@ -127,7 +124,7 @@ pub(crate) fn carry(args: &LineArgs) -> Result<()> {
                 sent.fetch_add(u64::from(message["src"] == *own), Relaxed);
                 let _ = outbox.send(json!({"sent": now(), "from": own, "message": message}));
             } else {
-                let _ = writeln!(lock(&services), "{message}");
+                let _ = writeln!(services.lock(), "{message}");
             }
         }
     });
@@ -148,7 +145,7 @@ pub(crate) fn carry(args: &LineArgs) -> Result<()> {
 
 /// Gives a message to the node. Maelstrom numbers them.
 fn deliver(into: &Mutex<ChildStdin>, mut message: Json) {
-    let mut into = lock(into);
+    let mut into = into.lock();
     message["id"] = now().into();
     let _ = writeln!(into, "{message}").and_then(|()| into.flush());
 }
@@ -167,17 +164,17 @@ fn listen(stream: &TcpStream, own: &str, into: &Mutex<ChildStdin>, clients: &Mut
                 continue;
             };
             if let Some(client) = inner["dest"].as_str().filter(|dest| *dest != own) {
-                lock(clients).tell(client, &inner);
+                clients.lock().tell(client, &inner);
                 continue;
             }
             if src != from {
-                lock(clients).ways.insert(src.to_owned(), Way::Through(from.to_owned()));
+                clients.lock().ways.insert(src.to_owned(), Way::Through(from.to_owned()));
             }
             deliver(into, inner);
             continue;
         }
         if let (Some(from), Ok(stream)) = (message["src"].as_str(), stream.try_clone()) {
-            let mut clients = lock(clients);
+            let mut clients = clients.lock();
             clients.ways.entry(from.to_owned()).or_insert(Way::Here(stream));
             client = Some(from.to_owned());
             if message["body"]["type"] == "topology" && std::mem::replace(&mut clients.told, true) {
@@ -189,7 +186,7 @@ fn listen(stream: &TcpStream, own: &str, into: &Mutex<ChildStdin>, clients: &Mut
         deliver(into, message);
     }
     if let Some(client) = client {
-        lock(clients).ways.remove(&client);
+        clients.lock().ways.remove(&client);
     }
 }
 
@@ -231,7 +228,7 @@ fn report(sent: Arc<AtomicU64>, services: Shared<TcpStream>) {
         loop {
             std::thread::sleep(REPORTED);
             let more = sent.swap(0, Relaxed);
-            if more > 0 && writeln!(lock(&services), "{}", json!({"messages": more})).is_err() {
+            if more > 0 && writeln!(services.lock(), "{}", json!({"messages": more})).is_err() {
                 return;
             }
         }

@@ -5,13 +5,14 @@
 //! ```
 //! They live with the tester, where no fault reaches them.
 
+use parking_lot::Mutex;
 use rand::RngExt;
 use serde_json::{Value as Json, json};
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
     io::{BufRead, BufReader, Write},
     net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream},
-    sync::{Arc, LazyLock, Mutex},
+    sync::{Arc, LazyLock},
 };
 
 /// How many states back a read of `seq-kv` may see.
@@ -53,12 +54,12 @@ pub(in crate::systems) fn address() -> String {
 }
 
 fn services(run: &str) -> Arc<Mutex<Services>> {
-    RUNS.lock().unwrap_or_else(|e| e.into_inner()).entry(run.to_owned()).or_default().clone()
+    RUNS.lock().entry(run.to_owned()).or_default().clone()
 }
 
 /// How many messages nodes have sent so far, but for those to clients.
 pub(super) fn messages(run: &str) -> u64 {
-    services(run).lock().unwrap_or_else(|e| e.into_inner()).messages
+    services(run).lock().messages
 }
 
 /// Answers one node, until it hangs up.
@@ -70,11 +71,11 @@ fn serve(stream: &TcpStream) -> Option<()> {
     for line in lines.map_while(Result::ok) {
         let Ok(message) = serde_json::from_str::<Json>(&line) else { continue };
         if let Some(more) = message["messages"].as_u64() {
-            services.lock().unwrap_or_else(|e| e.into_inner()).messages += more;
+            services.lock().messages += more;
             continue;
         }
         let (who, service, body) = (message["src"].as_str()?, message["dest"].as_str()?, &message["body"]);
-        let mut answer = services.lock().unwrap_or_else(|e| e.into_inner()).answer(service, who, body);
+        let mut answer = services.lock().answer(service, who, body);
         answer["in_reply_to"] = body["msg_id"].clone();
         let mut out = stream;
         writeln!(out, "{}", json!({"src": service, "dest": who, "body": answer})).ok()?;

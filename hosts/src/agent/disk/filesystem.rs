@@ -9,12 +9,13 @@
 
 use super::{
     convert::{attributes, kind, open_flags, time_to_set},
-    gate::{Gate, lock},
+    gate::Gate,
     handles::Handles,
     inodes::{Inode, Inodes, adopt},
     syncs::{Sync, Syncs},
 };
 use fuser::*;
+use parking_lot::Mutex;
 use rustix::fs::{self, AtFlags, CWD, Dir, FallocateFlags, Mode, OFlags, SeekFrom, Stat, Timestamps};
 use std::{
     ffi::{OsStr, OsString},
@@ -22,7 +23,7 @@ use std::{
     io,
     os::{fd::AsFd, unix::ffi::OsStringExt, unix::fs::FileExt},
     path::Path,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::{Duration, SystemTime},
 };
 
@@ -417,7 +418,7 @@ impl fuser::Filesystem for Filesystem {
             Ok(folder) => folder,
             Err(error) => return reply.error(Errno::from(error)),
         };
-        let mut listing = lock(&folder.listing);
+        let mut listing = folder.listing.lock();
         if from == 0 {
             match self.list(&folder) {
                 Ok(fresh) => *listing = fresh,

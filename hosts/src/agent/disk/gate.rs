@@ -10,20 +10,16 @@
 //! It decides and counts; it touches no file.
 
 use super::{DiskStats, Troubles};
+use parking_lot::{Condvar, Mutex};
 use rustix::io::Errno;
 use std::{
     io,
     sync::{
-        Arc, Condvar, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::{Duration, Instant},
 };
-
-/// Locks even if a thread died holding it: what we guard is valid between any two statements.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 #[derive(Default)]
 struct State {
@@ -68,7 +64,7 @@ pub(super) struct Gate {
 impl Gate {
     /// Puts troubles in force; gives those that were.
     pub(super) fn set(&self, troubles: Troubles) -> Troubles {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.room = troubles.full_after_bytes;
         let before = std::mem::replace(&mut state.troubles, troubles);
         // Syncs already waiting go by the new delay, so that lifting the trouble frees them.
@@ -78,20 +74,20 @@ impl Gate {
 
     /// The power fails: syncs that wait will wait no longer, and fail.
     pub(super) fn power_fails(&self) {
-        lock(&self.state).failures += 1;
+        self.state.lock().failures += 1;
         self.changed.notify_all();
     }
 
     /// May something be read?
     pub(super) fn may_read(&self) -> io::Result<()> {
-        let fails = lock(&self.state).troubles.fail_reads;
+        let fails = self.state.lock().troubles.fail_reads;
         self.unless(fails)
     }
 
     /// How much of a write of `count` bytes is let through. A full disk takes what still has room,
     /// as a real one does, and refuses the next write.
     pub(super) fn may_write(&self, count: u64) -> io::Result<u64> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         self.unless(state.troubles.fail_writes)?;
         let Some(room) = &mut state.room else { return Ok(count) };
         let taken = count.min(*room);
@@ -104,7 +100,7 @@ impl Gate {
 
     /// May a file grow by so much (zero: cut or changed in place)? All or nothing.
     pub(super) fn may_grow(&self, by: u64) -> io::Result<()> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         self.unless(state.troubles.fail_writes)?;
         match &mut state.room {
             Some(room) if *room < by || (*room == 0 && by > 0) => Err(self.full()),
@@ -118,7 +114,7 @@ impl Gate {
 
     /// Room left, if the disk is going to be full.
     pub(super) fn room(&self) -> Option<u64> {
-        lock(&self.state).room
+        self.state.lock().room
     }
 
     /// A write went through.
@@ -131,7 +127,7 @@ impl Gate {
     /// then.
     pub(super) fn arrive(&self) -> Arrival {
         self.counters.syncs.fetch_add(1, Relaxed);
-        let state = lock(&self.state);
+        let state = self.state.lock();
         Arrival {
             fails: state.troubles.fail_syncs,
             waits: state.troubles.sync_delay_ms > 0,
@@ -143,13 +139,13 @@ impl Gate {
     /// Keeps the sync for as long as the troubles want; EIO if it is to fail, or the power failed
     /// meanwhile.
     pub(super) fn hold(&self, sync: Arrival) -> io::Result<()> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         while state.failures == sync.life {
             let delay = Duration::from_millis(state.troubles.sync_delay_ms);
             let Some(left) = delay.checked_sub(sync.at.elapsed()).filter(|left| !left.is_zero()) else {
                 break;
             };
-            state = self.changed.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
+            self.changed.wait_for(&mut state, left);
         }
         drop(state);
         if sync.waits {
@@ -163,7 +159,7 @@ impl Gate {
 
     /// EIO if the power failed since the sync arrived: it must not be reported as done.
     pub(super) fn same_life(&self, sync: Arrival) -> io::Result<()> {
-        let dead = lock(&self.state).failures != sync.life;
+        let dead = self.state.lock().failures != sync.life;
         if dead { Err(Errno::IO.into()) } else { Ok(()) }
     }
 

@@ -1,11 +1,12 @@
 //! Numbers for what is open, as the kernel names it by number. Nothing is known here of what it is.
 
 use fuser::FileHandle;
+use parking_lot::RwLock;
 use std::{
     collections::HashMap,
     io,
     sync::{
-        Arc, PoisonError, RwLock,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
@@ -25,18 +26,18 @@ impl<T> Handles<T> {
     /// The kernel will name it by this.
     pub(super) fn add(&self, opened: T) -> FileHandle {
         let handle = self.next.fetch_add(1, Relaxed);
-        self.open.write().unwrap_or_else(PoisonError::into_inner).insert(handle, Arc::new(opened));
+        self.open.write().insert(handle, Arc::new(opened));
         FileHandle(handle)
     }
 
     /// What the kernel names.
     pub(super) fn get(&self, handle: FileHandle) -> io::Result<Arc<T>> {
-        let open = self.open.read().unwrap_or_else(PoisonError::into_inner);
+        let open = self.open.read();
         Ok(open.get(&handle.0).ok_or(rustix::io::Errno::BADF)?.clone())
     }
 
     /// The kernel is done with it.
     pub(super) fn close(&self, handle: FileHandle) {
-        self.open.write().unwrap_or_else(PoisonError::into_inner).remove(&handle.0);
+        self.open.write().remove(&handle.0);
     }
 }

@@ -7,10 +7,8 @@
 //! With a descriptor instead of a path, renaming changes nothing, and an unlinked file that is
 //! still open goes on working.
 
-use super::{
-    gate::lock,
-    undo::{Log, Pre, SECTOR, Ticket, Undo, dice},
-};
+use super::undo::{Log, Pre, SECTOR, Ticket, Undo, dice};
+use parking_lot::{Mutex, RwLock};
 use rustix::fs::{self, AtFlags, CWD, FallocateFlags, FileType, Mode, OFlags, Stat};
 use std::{
     collections::HashMap,
@@ -23,7 +21,7 @@ use std::{
         unix::fs::FileExt,
     },
     sync::{
-        Arc, Mutex, PoisonError, RwLock,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
@@ -90,7 +88,7 @@ impl Inode {
 
     /// Writes through, saving what stood there. `file` must be open for reading and writing.
     pub(super) fn write(&self, file: &Arc<File>, at: u64, bytes: &[u8]) -> io::Result<()> {
-        let mut data = lock(&self.data);
+        let mut data = self.data.lock();
         let len = length(file)?;
         let saved = data.log.before_write(len, at, bytes.len() as u64, |range| read_range(file, range));
         data.file.get_or_insert_with(|| file.clone());
@@ -101,7 +99,7 @@ impl Inode {
 
     /// Cuts or extends it.
     pub(super) fn resize(&self, file: &Arc<File>, new: u64) -> io::Result<()> {
-        let mut data = lock(&self.data);
+        let mut data = self.data.lock();
         let saved = data.log.before_resize(length(file)?, new, |range| read_range(file, range));
         data.file.get_or_insert_with(|| file.clone());
         let done = saved.and_then(|()| file.set_len(new));
@@ -116,7 +114,7 @@ impl Inode {
         mode: FallocateFlags,
         range: Range<u64>,
     ) -> io::Result<()> {
-        let mut data = lock(&self.data);
+        let mut data = self.data.lock();
         let len = length(file)?;
         let zeroes = mode.intersects(FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE);
         // Setting aside changes no byte, only the length; beyond the end there is nothing to save.
@@ -132,19 +130,19 @@ impl Inode {
 
     /// A sync arrived.
     pub(super) fn sync_begin(&self) -> Ticket {
-        lock(&self.data).log.sync_begin()
+        self.data.lock().log.sync_begin()
     }
 
     /// A sync is over.
     pub(super) fn sync_end(&self, ticket: Ticket, success: bool) {
-        let mut data = lock(&self.data);
+        let mut data = self.data.lock();
         data.log.sync_end(ticket, success);
         data.settle();
     }
 
     /// Undoes what was not synced; none if there was nothing, or the file is gone anyway.
     pub(super) fn power_failure(&self, torn: Option<u64>) -> io::Result<Option<Undo>> {
-        let mut data = lock(&self.data);
+        let mut data = self.data.lock();
         let Some(file) = data.file.clone() else { return Ok(None) };
         let stat = fs::fstat(&file)?;
         let len = stat.st_size as u64;
@@ -158,7 +156,7 @@ impl Inode {
 
     /// It is not open and has no name, or nothing is to be undone: it may be forgotten.
     fn expendable(&self) -> bool {
-        lock(&self.data).log.is_empty() || self.stat().is_ok_and(|stat| stat.st_nlink == 0)
+        self.data.lock().log.is_empty() || self.stat().is_ok_and(|stat| stat.st_nlink == 0)
     }
 }
 
@@ -226,7 +224,7 @@ impl Inodes {
 
     /// The inode the kernel speaks of.
     pub(super) fn get(&self, id: u64) -> io::Result<Arc<Inode>> {
-        let table = self.table.read().unwrap_or_else(PoisonError::into_inner);
+        let table = self.table.read();
         let entry = table.by_id.get(&id).ok_or(rustix::io::Errno::STALE)?;
         Ok(entry.inode.clone())
     }
@@ -241,7 +239,7 @@ impl Inodes {
 
     /// The kernel gives back references.
     pub(super) fn forget(&self, id: u64, count: u64) {
-        let mut table = self.table.write().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.table.write();
         let Some(entry) = table.by_id.get_mut(&id) else { return };
         entry.refs = entry.refs.saturating_sub(count);
         if entry.refs == 0 && id != ROOT && entry.inode.expendable() {
@@ -251,7 +249,7 @@ impl Inodes {
 
     /// Lets go of parked inodes that have nothing to undo any more.
     pub(super) fn sweep(&self) {
-        let mut table = self.table.write().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.table.write();
         let idle = |entry: &&Entry| entry.refs == 0 && entry.inode.id != ROOT && entry.inode.expendable();
         let idle: Vec<u64> = table.by_id.values().filter(idle).map(|entry| entry.inode.id).collect();
         idle.into_iter().for_each(|id| table.remove(id));
@@ -259,7 +257,7 @@ impl Inodes {
 
     /// All regular files, in the order we met them.
     pub(super) fn files(&self) -> Vec<Arc<Inode>> {
-        let table = self.table.read().unwrap_or_else(PoisonError::into_inner);
+        let table = self.table.read();
         let all = table.by_id.values().map(|entry| &entry.inode);
         let mut files: Vec<_> = all.filter(|inode| inode.regular).cloned().collect();
         files.sort_by_key(|inode| inode.birth);
@@ -268,7 +266,7 @@ impl Inodes {
 
     fn meet(&self, fd: OwnedFd, stat: &Stat, id: Option<u64>) -> Arc<Inode> {
         let key = (stat.st_dev, stat.st_ino);
-        let mut table = self.table.write().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.table.write();
         if let Some(entry) = table.by_key.get(&key).copied().and_then(|id| table.by_id.get_mut(&id)) {
             entry.refs += 1;
             return entry.inode.clone();

@@ -89,7 +89,7 @@ impl Nemesis {
     /// The links whose trains show the fault.
     fn disturbed(&self, step: &Step, run: &Running, probes: &Map<Link, Probe>) -> Vec<String> {
         let asked = step.fault.link.unwrap_or_default();
-        let calm = self.calm.lock().unwrap_or_else(|e| e.into_inner());
+        let calm = self.calm.lock();
         let slowed = |link: &Link, p: &Probe| {
             let known = run.probes.get(link).map(|(before, _)| *before).filter(|p| p.arrived > 0);
             let Some(before) = known.or_else(|| calm.get(link).copied()).filter(|p| p.arrived > 0) else {
