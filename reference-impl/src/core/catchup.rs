@@ -211,9 +211,7 @@ impl Core {
         } else if now.since(at) >= if snapshot { PIECE_PATIENCE } else { ASK_AGAIN } {
             let next =
                 self.config.others().find(|other| *other > node).or_else(|| self.config.others().next());
-            if let Some(next) = next {
-                self.ask(next, now);
-            }
+            self.ask(next.unwrap_or(node), now);
         }
     }
 
@@ -380,5 +378,15 @@ mod tests {
             step(&mut core, Mono(0), Input::Message { from: 2, message: Message::Accepted { ballot, slot } });
         }
         assert_eq!((core.status().applied, core.proposals.len(), core.open_bytes), (3, 0, 0));
+    }
+
+    /// The configuration of one member may have ended long ago.
+    #[test]
+    fn the_only_member_asks_the_same_node_again() {
+        let mut core = testing::node(1, Protocol::CheapPaxos, Durable::default());
+        core.want(9, 2, Mono(0));
+        core.effects.clear();
+        core.catch_up_tick(Mono(0) + ASK_AGAIN);
+        assert_eq!(testing::sent(core.effects), [(2, Message::Fetch { from: 1 })]);
     }
 }
