@@ -11,7 +11,7 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use paxos_kv::core::{Command, Op, Protocol, ReadMode, Terms};
-use paxos_kv::sim::{Cluster, Cut, Happened, Link, Loss, World};
+use paxos_kv::sim::{Cluster, Cut, Happened, Invariant, Link, Loss, World};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -133,4 +133,15 @@ fn a_tick_before_the_moment_that_a_core_asks_for_changes_nothing() {
             assert_eq!(run(seldom).0, run(often).0, "seed {seed}, {protocol}");
         }
     }
+}
+
+#[test]
+fn a_node_that_wants_ticks_for_ever_is_reported_and_does_not_stop_the_time() {
+    let mut cluster = Cluster::new(1, 3, Protocol::MultiPaxos);
+    cluster.timing.heartbeat = Duration::ZERO;
+    let mut world = World::new(cluster);
+    world.start(1);
+    world.timer(STEP, 0);
+    assert!(matches!(world.next(), Some(Happened::Broken(broken)) if broken.invariant == Invariant::Wakeup));
+    assert!(matches!(world.next(), Some(Happened::Timer(_))));
 }

@@ -132,6 +132,10 @@ impl World {
             {
                 let what = format!("node {id} was ticked at {} and wants a tick at {}", now.0, due.0);
                 self.check(Err((Invariant::Wakeup, what)));
+                // The next tick is put off, or the time of the world would stand still.
+                let node = &mut self.nodes[id as usize];
+                node.wake_at = self.now + IDLE_TICK;
+                self.queue.push(node.wake_at, Event::Tick { node: id, life: node.life });
             }
         } else {
             self.wake(id);
