@@ -86,6 +86,8 @@ pub(crate) fn draw(seed: u64, on: On) -> Scenario {
         retries: if repeats { 12 } else { 0 },
         ..Load::default()
     };
+    // On slow links thousands of final reads take minutes if each needs a slot of the log.
+    let logs_reads = basic || matches!(protocol, Protocol::FastPaxos | Protocol::Bft);
     let mut scenario = Scenario {
         name: ANY.to_owned(),
         fail_fast: true,
@@ -93,8 +95,10 @@ pub(crate) fn draw(seed: u64, on: On) -> Scenario {
         system: SystemSpec { snapshot_every, keep, ..system },
         workload,
         load,
-        // Five proposers that meet on slow links need long to answer all of the final reads.
-        bounds: Bounds { final_reads: Span::ms(if basic { 180_000 } else { 30_000 }), ..Bounds::default() },
+        bounds: Bounds {
+            final_reads: Span::ms(if logs_reads { 600_000 } else { 30_000 }),
+            ..Bounds::default()
+        },
         ..Scenario::default()
     };
     let mut plan = faults(rng, &|plan| {

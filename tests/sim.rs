@@ -53,6 +53,13 @@ fn what_is_said_does_not_depend_on_the_number_of_jobs() {
     }
 }
 
+/// This seed draws Fast Paxos, slow links and hundreds of keys.
+#[test]
+fn a_drawn_test_leaves_time_for_final_reads_that_go_through_the_log() {
+    let (code, stdout, _) = sim(tempfile::tempdir().unwrap().path(), "--seeds 1436 --no-shrink");
+    assert_eq!(code, 0, "{stdout}");
+}
+
 /// Five proposers that meet are slow. Clients that gave up long before their commands did once left
 /// them no time for anything but commands of clients that had gone.
 #[test]
