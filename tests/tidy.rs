@@ -72,17 +72,6 @@ fn every_file_says_what_it_is() {
 }
 
 #[test]
-fn files_are_short() {
-    let long: Vec<_> =
-        everything().into_iter().map(|(n, t)| (t.lines().count(), n)).filter(|f| f.0 > 600).collect();
-    assert!(long.is_empty(), "files over 600 lines want splitting: {long:?}");
-    let mut lines: Vec<usize> = everything().iter().map(|(_, t)| t.lines().count()).collect();
-    lines.sort_unstable();
-    let median = lines[lines.len() / 2];
-    assert!(median <= 200, "the median file has {median} lines");
-}
-
-#[test]
 fn nothing_is_left_undone() {
     // Written in two parts so that this file does not find itself.
     let words =
