@@ -205,7 +205,7 @@ pub enum Request {
         /// Where its output is appended.
         log: PathBuf,
     },
-    /// Sends a signal to the process group of that name: KILL, TERM, STOP or CONT.
+    /// Sends a signal to the processes of that name: KILL, TERM, STOP or CONT.
     Signal {
         /// Its name.
         name: String,

@@ -10,19 +10,19 @@ use super::{
     twins::Twins,
 };
 use crate::{
-    program::{ended, state_letter},
+    process_tree::{self, ProcessTree},
+    program::ended,
     proxy::Detours,
     trap,
 };
 use async_trait::async_trait;
 use nemesis::{Capability, NodeName, NodeState};
 use parking_lot::{Mutex, MutexGuard};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::Signal;
 use std::{
     ffi::OsString,
-    fs::OpenOptions,
     path::PathBuf,
-    process::{Child, Command, Stdio},
+    process::Command,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -66,8 +66,7 @@ pub struct Children {
 #[derive(Debug)]
 enum Slot {
     Never,
-    Running(Child),
-    Paused(Child),
+    Running(ProcessTree),
     Dead(String),
 }
 
@@ -95,7 +94,7 @@ impl Children {
     fn slot(&self, i: usize) -> MutexGuard<'_, Slot> {
         let mut slot = self.slots[i].lock();
         // Each look first finds out whether the node ended by itself.
-        if let Slot::Running(child) | Slot::Paused(child) = &mut *slot
+        if let Slot::Running(child) = &mut *slot
             && let Ok(Some(status)) = child.try_wait()
         {
             let how = ended(status);
@@ -113,30 +112,25 @@ impl Children {
     /// death by itself.
     fn ended_as_asked(&self, i: usize) -> Result<bool, String> {
         let mut slot = self.slots[i].lock();
-        let (Slot::Running(child) | Slot::Paused(child)) = &mut *slot else { return Ok(true) };
+        let Slot::Running(child) = &mut *slot else { return Ok(true) };
         let Some(status) = child.try_wait().map_err(|e| e.to_string())? else { return Ok(false) };
         *slot = Slot::Dead(ended(status));
         Ok(true)
     }
 
-    fn signal(&self, i: usize, signal: Signal) -> Result<(), String> {
-        let mut slot = self.slot(i);
-        let taken = std::mem::replace(&mut *slot, Slot::Never);
-        let (next, result) = match taken {
-            Slot::Running(child) | Slot::Paused(child) => {
-                let result = send(&child, signal).map_err(|e| e.to_string());
-                (if signal == Signal::STOP { Slot::Paused(child) } else { Slot::Running(child) }, result)
-            }
-            other => (other, Err("it is not running".to_owned())),
-        };
-        *slot = next;
-        result
+    fn signal(&self, i: usize, send: fn(&mut ProcessTree) -> std::io::Result<()>) -> Result<(), String> {
+        match &mut *self.slot(i) {
+            Slot::Running(tree) => send(tree).map_err(|e| e.to_string()),
+            Slot::Never | Slot::Dead(_) => Err("it is not running".to_owned()),
+        }
     }
-}
 
-fn send(child: &Child, signal: Signal) -> std::io::Result<()> {
-    let pid = Pid::from_raw(child.id() as i32).ok_or_else(|| std::io::Error::other("no process id"))?;
-    Ok(kill_process_group(pid, signal)?)
+    /// Signals a node to exit, if it is running.
+    fn end(&self, i: usize, send: fn(&mut ProcessTree) -> std::io::Result<()>) -> Result<(), String> {
+        let Slot::Running(tree) = &mut *self.slot(i) else { return Ok(()) };
+        self.asked[i].store(true, Relaxed);
+        send(tree).map_err(|e| e.to_string())
+    }
 }
 
 /// The same command with something before it. Its environment and folder stay.
@@ -180,18 +174,13 @@ impl Part for Children {
 #[async_trait]
 impl Processes for Children {
     async fn start(&self, i: usize, command: Option<Command>) -> Result<(), String> {
-        if matches!(*self.slot(i), Slot::Running(_) | Slot::Paused(_)) {
+        if matches!(*self.slot(i), Slot::Running(_)) {
             return Ok(());
         }
         let command = command.ok_or(NO_COMMAND)?;
-        let path = &self.places[i].log;
-        let log = OpenOptions::new().create(true).append(true).open(path);
-        let log = log.map_err(|e| format!("cannot write {}: {e}", path.display()))?;
-        let copy = log.try_clone().map_err(|e| e.to_string())?;
         let program = command.get_program().to_string_lossy().into_owned();
         let mut command = prefixed(command, &self.places[i].prefix);
-        // The pipe stays with us: when we end, however that happens, it ends too.
-        command.stdin(Stdio::piped()).stdout(log).stderr(copy).env("TRIBUNAL_RUN", &self.run);
+        let log = process_tree::prepare(&mut command, &self.run, &self.places[i].log)?;
         let child = match &self.places[i].detours {
             Some(detours) => trap::spawn(command, detours).await,
             None => spawner::spawn(command).await,
@@ -199,18 +188,15 @@ impl Processes for Children {
         let child = child.map_err(|e| format!("cannot run `{program}`: {e}"))?;
         let mut slot = self.slot(i);
         self.asked[i].store(false, Relaxed);
-        *slot = Slot::Running(child);
+        *slot = Slot::Running(ProcessTree::new(child, log));
         Ok(())
     }
 
     async fn strike(&self, i: usize) -> Result<(), String> {
-        match &*self.slot(i) {
-            Slot::Running(child) | Slot::Paused(child) => {
-                self.asked[i].store(true, Relaxed);
-                send(child, Signal::KILL).map_err(|e| e.to_string())
-            }
-            Slot::Never | Slot::Dead(_) => Ok(()),
-        }
+        // Finding a node's processes takes milliseconds. Nodes that are killed together all stop first.
+        self.end(i, |tree| tree.signal_group(Signal::STOP))?;
+        tokio::task::yield_now().await;
+        self.end(i, ProcessTree::kill)
     }
 
     async fn reap(&self, i: usize) -> Result<(), String> {
@@ -227,10 +213,7 @@ impl Processes for Children {
     }
 
     async fn stop(&self, i: usize) -> Result<(), String> {
-        if let Slot::Running(child) | Slot::Paused(child) = &*self.slot(i) {
-            self.asked[i].store(true, Relaxed);
-            send(child, Signal::TERM).map_err(|e| e.to_string())?;
-        }
+        self.end(i, ProcessTree::terminate)?;
         let deadline = tokio::time::Instant::now() + GRACE;
         while tokio::time::Instant::now() < deadline {
             if self.ended_as_asked(i)? {
@@ -242,7 +225,7 @@ impl Processes for Children {
     }
 
     async fn pause(&self, i: usize) -> Result<(), String> {
-        self.signal(i, Signal::STOP)?;
+        self.signal(i, ProcessTree::pause)?;
         // The signal is delivered to each thread in turn.
         for _ in 0..200 {
             if self.state(i).await == NodeState::Paused {
@@ -254,7 +237,7 @@ impl Processes for Children {
     }
 
     async fn resume(&self, i: usize) -> Result<(), String> {
-        self.signal(i, Signal::CONT)
+        self.signal(i, ProcessTree::resume)
     }
 
     async fn twin(&self, i: usize, theirs: &[usize], command: Command) -> Result<(), String> {
@@ -270,13 +253,13 @@ impl Processes for Children {
     }
 
     async fn state(&self, i: usize) -> NodeState {
-        match &*self.slot(i) {
+        match &mut *self.slot(i) {
             Slot::Never => NodeState::Dead("never started".to_owned()),
             Slot::Dead(how) => NodeState::Dead(how.clone()),
             // What the kernel says, not what we asked for.
-            Slot::Running(child) | Slot::Paused(child) => match state_letter(child.id()) {
-                Some('T' | 't') => NodeState::Paused,
-                _ => NodeState::Running,
+            Slot::Running(child) => match child.is_paused() {
+                true => NodeState::Paused,
+                false => NodeState::Running,
             },
         }
     }
@@ -294,20 +277,8 @@ impl Processes for Children {
 
     async fn pid(&self, i: usize) -> Option<i32> {
         match &*self.slot(i) {
-            Slot::Running(child) | Slot::Paused(child) => Some(child.id() as i32),
+            Slot::Running(child) => Some(child.pid()),
             Slot::Never | Slot::Dead(_) => None,
-        }
-    }
-}
-
-impl Drop for Children {
-    fn drop(&mut self) {
-        for slot in &mut self.slots {
-            let slot = slot.get_mut();
-            if let Slot::Running(child) | Slot::Paused(child) = slot {
-                let _ = send(child, Signal::KILL);
-                let _ = child.wait();
-            }
         }
     }
 }

@@ -32,6 +32,8 @@ pub mod network;
 pub mod owner;
 pub mod ports;
 pub mod process;
+mod process_table;
+mod process_tree;
 pub mod processes;
 pub mod program;
 pub mod proxy;

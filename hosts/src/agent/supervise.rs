@@ -1,20 +1,17 @@
 //! Nodes that an agent starts and watches: where the controller cannot be their parent, on hosts
 //! behind ssh.
 
-use crate::program::{ended, state_letter};
-use parking_lot::Mutex;
-use rustix::process::{Pid, Signal, kill_process_group};
-use sorted::Map;
-use std::{
-    fs::OpenOptions,
-    os::unix::process::CommandExt,
-    path::Path,
-    process::{Child, Command, Stdio},
+use crate::{
+    process_tree::{self, ProcessTree},
+    program::ended,
 };
+use parking_lot::Mutex;
+use sorted::Map;
+use std::{os::unix::process::CommandExt, path::Path, process::Command};
 
 /// The nodes of one agent, by their names.
 #[derive(Default)]
-pub(super) struct Nodes(Mutex<Map<String, Child>>);
+pub(super) struct Nodes(Mutex<Map<String, ProcessTree>>);
 
 impl Nodes {
     /// Starts one. Answers its process id.
@@ -30,30 +27,26 @@ impl Nodes {
         if let Some(child) = self.lock().get_mut(name)
             && matches!(child.try_wait(), Ok(None))
         {
-            return Ok(child.id());
+            return Ok(child.pid() as u32);
         }
-        let file = OpenOptions::new().create(true).append(true).open(log);
-        let file = file.map_err(|e| format!("cannot write {}: {e}", log.display()))?;
-        let copy = file.try_clone().map_err(|e| e.to_string())?;
         // We are the program that a host was given.
         let own = std::env::current_exe().map_err(|e| e.to_string())?;
         let mut command = if program == "tribunal" { Command::new(own) } else { Command::new(program) };
-        command.args(arguments).envs(env).env("TRIBUNAL_RUN", run).process_group(0);
-        // The pipe stays with us: a node that watches it ends with us.
-        command.stdin(Stdio::piped()).stdout(file).stderr(copy);
+        command.args(arguments).envs(env).process_group(0);
+        let log = process_tree::prepare(&mut command, run, log)?;
         let child = command.spawn().map_err(|e| format!("cannot run `{program}`: {e}"))?;
         let pid = child.id();
-        self.lock().insert(name.to_owned(), child);
+        self.lock().insert(name.to_owned(), ProcessTree::new(child, log));
         Ok(pid)
     }
 
-    /// Sends a signal to the group of one.
+    /// Sends a signal to the processes of one.
     pub(super) fn signal(&self, name: &str, signal: &str) -> Result<(), String> {
-        let signal = match signal {
-            "KILL" => Signal::KILL,
-            "TERM" => Signal::TERM,
-            "STOP" => Signal::STOP,
-            "CONT" => Signal::CONT,
+        let send = match signal {
+            "KILL" => ProcessTree::kill,
+            "TERM" => ProcessTree::terminate,
+            "STOP" => ProcessTree::pause,
+            "CONT" => ProcessTree::resume,
             other => return Err(format!("no agent sends the signal {other}")),
         };
         let mut nodes = self.lock();
@@ -61,9 +54,7 @@ impl Nodes {
         if matches!(child.try_wait(), Ok(Some(_))) {
             return Ok(());
         }
-        let pid = Pid::from_raw(child.id() as i32).ok_or("no process id")?;
-        kill_process_group(pid, signal).map_err(|e| e.to_string())?;
-        Ok(())
+        send(child).map_err(|e| e.to_string())
     }
 
     /// What the operating system says of one.
@@ -75,24 +66,17 @@ impl Nodes {
         match child.try_wait() {
             Ok(Some(status)) => ("dead".to_owned(), ended(status)),
             _ => {
-                let paused = matches!(state_letter(child.id()), Some('T' | 't'));
-                ((if paused { "paused" } else { "running" }).to_owned(), child.id().to_string())
+                let paused = child.is_paused();
+                ((if paused { "paused" } else { "running" }).to_owned(), child.pid().to_string())
             }
         }
     }
 
     pub(super) fn kill_all(&self) {
-        let names: Vec<String> = self.lock().keys().cloned().collect();
-        for name in names {
-            // It may have ended by itself.
-            let _ = self.signal(&name, "KILL");
-        }
-        for child in self.lock().values_mut() {
-            let _ = child.wait();
-        }
+        self.lock().clear();
     }
 
-    fn lock(&self) -> parking_lot::MutexGuard<'_, Map<String, Child>> {
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Map<String, ProcessTree>> {
         self.0.lock()
     }
 }

@@ -8,49 +8,19 @@
 //! offset.
 
 use super::{ClockError, patch};
+use crate::process_table;
 use sorted::Set;
-use std::{fs, time::Duration};
+use std::time::Duration;
 
 /// How often new members are looked for while the clocks are set.
 const ROUNDS: u32 = 4;
 
-/// One process, of all that there are.
-struct Entry {
-    pid: i32,
-    parent: i32,
-    group: i32,
-}
-
-/// Reads `/proc/PID/stat`. Nothing of one that has ended.
-fn entry(pid: i32) -> Option<Entry> {
-    let text = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name stands in parentheses and may hold any character.
-    let mut words = text.rsplit_once(')')?.1.split_ascii_whitespace();
-    let alive = !matches!(words.next()?, "Z" | "X");
-    let mut number = || words.next()?.parse().ok();
-    let (parent, group) = (number()?, number()?);
-    alive.then_some(Entry { pid, parent, group })
-}
-
 /// A process, its living descendants and the rest of its group, in an order in which parents come
 /// first.
 pub(super) fn members(root: i32) -> Vec<i32> {
-    let pids = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = pids.filter_map(|e| e.file_name().to_str()?.parse::<i32>().ok());
-    let all: Vec<Entry> = pids.filter_map(entry).collect();
-    let mut members = vec![root];
-    members.extend(all.iter().filter(|e| e.group == root && e.pid != root).map(|e| e.pid));
-    let mut known: Set<i32> = members.iter().copied().collect();
-    let mut next = 0;
-    while let Some(&parent) = members.get(next) {
-        for child in all.iter().filter(|e| e.parent == parent) {
-            if known.insert(child.pid) {
-                members.push(child.pid);
-            }
-        }
-        next += 1;
-    }
-    members
+    let tree = process_table::with_descendants(&process_table::all(), |e| e.pid == root || e.group == root);
+    let others = tree.iter().filter(|e| e.pid != root && !matches!(e.state, 'Z' | 'X'));
+    std::iter::once(root).chain(others.map(|e| e.pid)).collect()
 }
 
 /// Sets the offset of each of them, also of those that are started meanwhile. Returns the measured
