@@ -60,6 +60,10 @@ use std::{
 };
 pub use system::{Claim, Node, Peer, System};
 
+/// The file in a data directory that marks its set-up as complete. It lists the configuration files
+/// that the tester wrote, one per line. Faults that damage data leave those alone.
+pub const SET_UP_MARKER: &str = ".tribunal-made";
+
 /// What a test file says of the places where nodes live. Its section `cluster` explains each field.
 #[derive(Clone, Debug, Default)]
 #[allow(missing_docs)]

@@ -21,6 +21,9 @@ pub(super) fn damage(folder: &Path, truncate: bool, seed: u64) -> Result<(String
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut files = Vec::new();
     collect(folder, &mut files).map_err(|e| format!("cannot look into {}: {e}", folder.display()))?;
+    let marker = folder.join(crate::SET_UP_MARKER);
+    let configuration = fs::read_to_string(&marker).unwrap_or_default();
+    files.retain(|file| *file != marker && configuration.lines().all(|name| *file != folder.join(name)));
     files.sort();
     // The largest: what a node cannot do without, and not a hint beside it.
     let file = files.iter().max_by_key(|file| file.metadata().map(|m| m.len()).unwrap_or(0));
@@ -196,5 +199,17 @@ mod tests {
     fn nothing_to_damage_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
         assert!(damage(folder.path(), false, 1).unwrap_err().contains("no bytes"));
+    }
+
+    #[test]
+    fn configuration_is_not_damaged_even_if_it_is_the_largest_file() {
+        let parent = tempfile::tempdir().unwrap();
+        let data = parent.path().join("n1");
+        fs::create_dir(&data).unwrap();
+        fs::write(data.join(crate::SET_UP_MARKER), "./server.conf\n").unwrap();
+        fs::write(data.join("server.conf"), [1; 1000]).unwrap();
+        fs::write(data.join("log"), [1; 8]).unwrap();
+        let (description, _) = damage(&data, true, 1).unwrap();
+        assert!(description.starts_with("log was cut off"), "{description}");
     }
 }

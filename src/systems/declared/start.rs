@@ -79,14 +79,21 @@ pub(super) fn command(
         return Some(command);
     }
     let data = quoted(&data.to_string_lossy());
-    let made = format!("{data}/.tribunal-made");
+    let made = format!("{data}/{}", hosts::SET_UP_MARKER);
     let mut script = format!("set -e\nif [ ! -e {made} ]; then\nmkdir -p {data}\n");
     for (name, text) in files {
         let file = format!("{data}/{}", quoted(name));
         script += &format!("mkdir -p \"$(dirname {file})\"\nprintf %s {} > {file}\n", quoted(text));
     }
     before.iter().for_each(|words| script += &format!("{}\n", run(words)));
-    script += &format!(": > {made}\nfi\n");
+    let names: String = files.iter().map(|(name, _)| format!("{name}\n")).collect();
+    script += &format!("printf %s {} > {made}.new\n", quoted(&names));
+    // A power failure must not undo the set-up. It exists only on our FUSE file system, which never
+    // sees sync(2): `sync FILE` calls fsync.
+    script += &format!(
+        "if [ \"$(stat -f -c %t {data} 2>/dev/null)\" = {FUSE_MAGIC} ]; then find {data} -type f -exec sync {{}} +; fi\n"
+    );
+    script += &format!("mv {made}.new {made}\nfi\n");
     script += END_WITH_US;
     match start {
         [one] => script += &format!("exec {}\n", run(one)),
@@ -108,6 +115,9 @@ pub(super) fn command(
     command.args(["-c", &script]);
     Some(command)
 }
+
+/// `FUSE_SUPER_MAGIC` of statfs(2), in hexadecimal.
+const FUSE_MAGIC: &str = "65735546";
 
 /// Ends the node's whole process group when the tester is gone. The kernel does that for a single
 /// process only, and not if that changes its user. The tester holds the other end of standard
