@@ -97,11 +97,10 @@ pub(super) fn command(
     script += END_WITH_US;
     match start {
         [one] => script += &format!("exec {}\n", run(one)),
-        // When one of them ends, all do, and the node has ended.
         several => {
-            script += "set +e\ntrap : TERM\n";
-            several.iter().for_each(|words| script += &format!("({}; kill 0) &\n", run(words)));
-            script += "wait\nwait\n";
+            let job = |words: &Vec<String>| format!("(trap : TERM; {} >&3 3>&-; echo $?) &\n", run(words));
+            let jobs: String = several.iter().map(job).collect();
+            script += &format!("set +e\nexec 3>&1\n{{\n{jobs}}} | {FIRST_EXIT_CODE}");
         }
     }
     if let Some(user) = user {
@@ -119,11 +118,27 @@ pub(super) fn command(
 /// `FUSE_SUPER_MAGIC` of statfs(2), in hexadecimal.
 const FUSE_MAGIC: &str = "65735546";
 
-/// Ends the node's whole process group when the tester is gone. The kernel does that for a single
-/// process only, and not if that changes its user. The tester holds the other end of standard
-/// input.
-const END_WITH_US: &str =
-    "if [ -p /dev/stdin ]; then exec 3<&0; (cat <&3 >/dev/null && kill -9 0) & exec 3<&-; fi\n";
+/// Reads the exit codes of commands that run side by side, and exits with the first; the host then
+/// kills the other commands. After SIGTERM it waits for all and exits with the highest. A container
+/// engine signals only process 1, which has to pass the signal on.
+const FIRST_EXIT_CODE: &str = r#"{ trap 'exit $(sort -n | tail -n 1)' TERM; read -r code; exit $code; } &
+trap 'trap "" TERM; [ $$ != 1 ] || kill 0; wait $!; exit $?' TERM
+wait $!
+"#;
+
+/// Kills the node's processes when the tester is gone. The kernel does that for a single process
+/// only, and not if that changes its user. The tester holds the other end of standard input.
+///
+/// The watchdog forks twice: a server may treat the death of an unknown child as a crash. It ignores
+/// the SIGHUP that a paused process group gets when it is orphaned.
+const END_WITH_US: &str = r#"tribunal_tree() {
+echo "$1"
+for child in $(grep -ls "^PPid:.$1\$" /proc/[0-9]*/status | cut -d/ -f3); do tribunal_tree "$child"; done
+}
+if [ -p /dev/stdin ]; then
+( (set +e; trap '' HUP; cat <&3 >/dev/null && kill -9 $(tribunal_tree $$) 0) & ) 3<&0
+fi
+"#;
 
 /// A word as the shell takes it for itself.
 fn quoted(word: &str) -> String {
@@ -133,6 +148,11 @@ fn quoted(word: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hosts::{
+        children::{Children, Place},
+        processes::Processes,
+    };
+    use nemesis::NodeState;
 
     #[test]
     fn files_and_commands_before_are_made_once() {
@@ -155,15 +175,41 @@ mod tests {
         assert_eq!(std::fs::read_to_string(&log).unwrap(), "before\nport 'x'\nport 'x'\n");
     }
 
-    #[test]
-    fn when_one_of_several_ends_all_do() {
-        let folder = tempfile::tempdir().unwrap();
-        let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
-        let start = [words(&["sleep", "1000"]), words(&["sh", "-c", "exit 3"])];
-        let mut command = command(&start, &[], &[], folder.path(), None).unwrap();
-        // `kill 0` is for the node's own group.
-        std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        command.status().unwrap();
+    /// Starts shell scripts side by side as one node, in `directory`.
+    async fn side_by_side(scripts: [&str; 2], directory: &Path) -> Children {
+        let start = scripts.map(|script| ["sh", "-c", script].map(str::to_owned).to_vec());
+        let mut command = command(&start, &[], &[], directory, None).unwrap();
+        command.current_dir(directory);
+        let place = Place { name: "n1".into(), log: directory.join("log"), prefix: vec![], detours: None };
+        let node = Children::new("test", vec![place]);
+        node.start(0, Some(command)).await.unwrap();
+        node
+    }
+
+    #[tokio::test]
+    async fn the_first_command_to_exit_ends_the_node_with_its_exit_code() {
+        for scripts in [["sleep 60", "exit 7"], ["exit 7", "trap '' TERM; sleep 60"]] {
+            let directory = tempfile::tempdir().unwrap();
+            let node = side_by_side(scripts, directory.path()).await;
+            node.reap(0).await.unwrap();
+            assert_eq!(node.state(0).await, NodeState::Dead("exit code 7".to_owned()));
+        }
+    }
+
+    #[tokio::test]
+    async fn stop_lets_every_command_shut_down() {
+        let directory = tempfile::tempdir().unwrap();
+        let script =
+            |delay| format!("trap 'sleep {delay}; echo down; exit 0' TERM; sleep 60 & echo up; wait");
+        let node = side_by_side([&script("0"), &script("0.3")], directory.path()).await;
+        let count =
+            |line| std::fs::read_to_string(directory.path().join("log")).unwrap().matches(line).count();
+        while count("up") < 2 {
+            assert_eq!(node.state(0).await, NodeState::Running);
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+        node.stop(0).await.unwrap();
+        assert_eq!(count("down"), 2);
     }
 
     #[test]
