@@ -250,11 +250,8 @@ impl Cluster for Assembly {
         self.p.processes.excuse(i, false);
         on(WHAT, node, gone)?;
         let (held, lost) = (on(WHAT, node, held)?, on(WHAT, node, lost)?);
-        // Bytes without a request to sync them are lost as well, but a node that asks for nothing
-        // is not tested by that.
-        let bytes = if held { lost.lost_bytes } else { 0 };
         let under_way = if held { "" } else { " (no sync was under way)" };
-        Ok((bytes, format!("{}{under_way}", lost.words(torn.is_some()))))
+        Ok((lost.lost_bytes, format!("{}{under_way}", lost.words(torn.is_some()))))
     }
 
     async fn set_clock(&self, node: &NodeName, offset_ns: i64) -> Result<i64, ClusterError> {
