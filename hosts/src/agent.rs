@@ -5,8 +5,8 @@
 //!            ◀─ {"id":7,"result":{"Ok":…}} ──                            on a host behind ssh, or beside the controller
 //! ```
 //! When the input ends, the agent undoes what it did: programs that it was told to run at the end
-//! ([`Request::AtEnd`]), mounts, nodes that it started. So nothing is left on a host whose
-//! controller has died.
+//! ([`Request::AtEnd`]), mounts, clock offsets, nodes that it started. So nothing is left on a host
+//! whose controller has died.
 
 #[cfg(target_os = "linux")]
 pub mod clock;
@@ -234,8 +234,9 @@ struct Agent {
     at_end: Mutex<Vec<Vec<String>>>,
     disks: disks::Disks,
     nodes: supervise::Nodes,
+    /// The processes whose clocks were changed, with their start times.
     #[cfg(target_os = "linux")]
-    clock: Mutex<()>,
+    clock: Mutex<sorted::Map<i32, u64>>,
 }
 
 /// Serves requests until the standard input ends, then undoes everything. `run` marks what is left
@@ -357,7 +358,10 @@ impl Agent {
     #[cfg(target_os = "linux")]
     fn clocks(&self, request: &Request) -> Result<Value, String> {
         // One tracer at a time.
-        let _guard = self.clock.lock();
+        let mut changed = self.clock.lock();
+        if let Request::SetClock { pid, .. } | Request::KeepClock { pid, .. } = request {
+            changed.extend(crate::process_table::entry(*pid).map(|entry| (entry.pid, entry.started)));
+        }
         match request {
             Request::SetClock { pid, offset_ns } => {
                 value(clock::set_tree(*pid, *offset_ns).map_err(|e| e.to_string()))
@@ -385,6 +389,13 @@ impl Agent {
     /// below them.
     fn undo(&self) {
         self.nodes.kill_all();
+        #[cfg(target_os = "linux")]
+        for (&pid, &started) in self.clock.lock().iter() {
+            let reused = crate::process_table::entry(pid).is_some_and(|entry| entry.started != started);
+            if !reused && let Err(error) = clock::keep_tree(pid, 0) {
+                errln!("tribunal agent: cannot reset a clock: {error}");
+            }
+        }
         self.disks.unmount_all();
         let programs = std::mem::take(&mut *self.at_end.lock());
         for argv in programs.iter().rev() {

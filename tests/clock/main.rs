@@ -346,3 +346,15 @@ fn raw_calls_of_a_server_behind_a_shell_are_seen() {
     assert_eq!(raw_calls(shell, span), Ok(0));
     makes_raw_calls(|| raw_calls_of_tree(shell, span).unwrap());
 }
+
+#[tokio::test]
+async fn an_agent_resets_clocks_when_its_input_ends() {
+    let mut kid = Kid::start("clock");
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_tribunal"));
+    command.args(["agent", "--run", &hosts::owner::fresh_run()]);
+    let agent = hosts::agents::Agent::open("the agent", command).await.unwrap();
+    agent.ask::<i64>(hosts::agent::Request::SetClock { pid: kid.pid, offset_ns: 5 * SECOND }).await.unwrap();
+    assert_close(kid.ask("")[0], 5 * SECOND, "the clock during the fault");
+    assert_eq!(agent.close().await, None);
+    assert_close(kid.ask("")[0], 0, "the clock afterwards");
+}
