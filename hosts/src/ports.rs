@@ -1,9 +1,8 @@
 //! Ports that stay ours for the whole run, also while the node that listens on them is dead.
 //!
-//! ```text
-//! TCP 12345   the node's, while it lives
-//! UDP 12345   the controller's, all along: the claim that other runs respect
-//! ```
+//! A claim is a lock named after the port, which other runs respect. The port itself stays free for
+//! the node, for both TCP and UDP.
+//!
 //! The claim vanishes with its process, however that ends. Ports come from below the range from
 //! which the system takes the local ports of outgoing connections, so that none of those can land
 //! on a dead node's port.
@@ -13,6 +12,7 @@ use rand::RngExt;
 use std::{
     io::{self, ErrorKind},
     net::{Ipv4Addr, TcpListener, UdpSocket},
+    os::fd::OwnedFd,
 };
 
 /// A port of 127.0.0.1 that is free and will be given to no other program.
@@ -20,7 +20,7 @@ use std::{
 pub struct Claim {
     /// The port.
     pub port: u16,
-    _claim: UdpSocket,
+    _lock: OwnedFd,
 }
 
 const RANGE: std::ops::Range<u16> = 10_000..32_000;
@@ -52,10 +52,35 @@ pub fn claim(port: u16) -> Result<Claim> {
 }
 
 fn try_claim(port: u16) -> io::Result<Claim> {
+    // First, so that the probes never get in the way of another run's node.
+    let lock = lock(port)?;
     // Bound and closed again without ever accepting: leaves nothing behind that would stop the node
     // from binding it.
-    let _probe = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
-    Ok(Claim { port, _claim: UdpSocket::bind((Ipv4Addr::LOCALHOST, port))? })
+    TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+    UdpSocket::bind((Ipv4Addr::LOCALHOST, port))?;
+    Ok(Claim { port, _lock: lock })
+}
+
+/// An abstract socket has the scope of a port, the network namespace, and leaves no file.
+#[cfg(target_os = "linux")]
+fn lock(port: u16) -> io::Result<OwnedFd> {
+    use std::os::{
+        linux::net::SocketAddrExt,
+        unix::net::{SocketAddr, UnixDatagram},
+    };
+    let name = SocketAddr::from_abstract_name(format!("tribunal-port-{port}"))?;
+    Ok(UnixDatagram::bind_addr(&name)?.into())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn lock(port: u16) -> io::Result<OwnedFd> {
+    let path = std::env::temp_dir().join(format!("tribunal-port-{port}.lock"));
+    let file = std::fs::File::options().create(true).append(true).open(path)?;
+    match file.try_lock() {
+        Ok(()) => Ok(file.into()),
+        Err(std::fs::TryLockError::WouldBlock) => Err(ErrorKind::AddrInUse.into()),
+        Err(std::fs::TryLockError::Error(error)) => Err(error),
+    }
 }
 
 /// What helps against an error that no other port would mend.
@@ -76,5 +101,12 @@ mod tests {
         assert!(error.contains(&format!("port {port}")) && error.contains("base-port"), "{error}");
         drop(one);
         crate::eventually(|| claim(port).is_ok());
+    }
+
+    #[test]
+    fn a_node_can_bind_its_port_for_tcp_and_udp() {
+        let claim = claim_any().unwrap();
+        let address = (Ipv4Addr::LOCALHOST, claim.port);
+        crate::eventually(|| TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok());
     }
 }
