@@ -222,6 +222,10 @@ impl Cluster for Assembly {
         }
     }
 
+    fn leaks_udp(&self, link: &Link) -> bool {
+        self.p.network.leaks_udp(link)
+    }
+
     async fn probe(&self, link: &Link, packets: u32) -> Option<Probe> {
         self.p.network.probe(link, packets).await
     }

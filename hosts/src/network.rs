@@ -16,6 +16,10 @@ pub trait Network: Part {
     }
     /// Counters of a link.
     async fn stats(&self, link: &Link) -> LinkStats;
+    /// Whether the link may carry UDP traffic that faults do not affect.
+    fn leaks_udp(&self, _link: &Link) -> bool {
+        false
+    }
     /// Sends a train of packets over a link, if there is a way to.
     async fn probe(&self, _link: &Link, _packets: u32) -> Option<Probe> {
         None
@@ -53,6 +57,10 @@ impl Network for Net {
             }
         }
         Ok(())
+    }
+
+    fn leaks_udp(&self, link: &Link) -> bool {
+        self.has_udp_receiver(link)
     }
 
     async fn stats(&self, link: &Link) -> LinkStats {

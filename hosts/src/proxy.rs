@@ -52,6 +52,8 @@ pub struct LinkState {
     resets: AtomicU64,
     delayed_chunks: AtomicU64,
     delayed_ns: AtomicU64,
+    /// The receiver has bound a UDP port. Datagrams bypass the proxies.
+    udp_receiver: AtomicBool,
 }
 
 impl LinkState {
@@ -64,7 +66,13 @@ impl LinkState {
             resets: AtomicU64::new(0),
             delayed_chunks: AtomicU64::new(0),
             delayed_ns: AtomicU64::new(0),
+            udp_receiver: AtomicBool::new(false),
         }
+    }
+
+    #[cfg(target_os = "linux")]
+    pub(crate) fn note_udp_receiver(&self) {
+        self.udp_receiver.store(true, Relaxed);
     }
 
     /// Ends all connections. New ones go to these addresses instead of the receiver's own.
@@ -213,6 +221,11 @@ impl Net {
             state.shape.send_replace(shape);
             true
         })
+    }
+
+    /// Whether the receiver of a link has bound a UDP port.
+    pub(crate) fn has_udp_receiver(&self, link: &Link) -> bool {
+        self.links.get(link).is_some_and(|state| state.udp_receiver.load(Relaxed))
     }
 
     /// What passed a link so far.

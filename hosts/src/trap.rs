@@ -1,11 +1,14 @@
 //! Leads a node's connections to the others through the proxies of its links (Linux).
 //!
 //! ```text
-//! n1: connect(address of n2) ─ stopped ─▶ the address of the proxy n1→n2 is written over it ─ goes on
+//! n1: connect(address of n2) ─ stopped ─▶ the socket is connected to the proxy n1→n2 ─ goes on
 //! ```
 //! So a system is configured as its manual says, with one address a node, and every directed link
-//! can be cut. All that a node starts inherits the filter, see seccomp_unotify(2). Only `connect`
-//! and `bind` are looked at (see [`twins`](crate::twins)); data never comes here.
+//! can be cut. All that a node starts inherits the filter, see seccomp_unotify(2). Only `connect`,
+//! `getpeername` and `bind` are looked at (see [`twins`](crate::twins)); data never comes here.
+
+mod redirect;
+mod sockaddr;
 
 use crate::{proxy::Detours, spawner};
 use rustix::{
@@ -21,10 +24,10 @@ use std::{
     fs::{File, OpenOptions},
     io::{self, IoSlice, IoSliceMut, Read, Write},
     mem::MaybeUninit,
-    net::{Ipv4Addr, SocketAddrV4},
-    os::unix::{fs::FileExt, process::CommandExt},
+    net::SocketAddr,
+    os::unix::process::CommandExt,
     process::{Child, Command, Stdio},
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::Arc,
 };
 use tokio::{
     io::{Interest, unix::AsyncFd},
@@ -89,7 +92,7 @@ impl Trap {
     }
 }
 
-/// Loads the filter that stops each `connect` and `bind` of this process, for good.
+/// Loads the filter that stops each `connect`, `bind` and `getpeername` of this process, for good.
 #[allow(unsafe_code)]
 fn filter() -> io::Result<OwnedFd> {
     // Without this only root may load a filter.
@@ -103,6 +106,7 @@ fn filter() -> io::Result<OwnedFd> {
     let refused = libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32;
     let mut rules = [
         rule(load as u16, 0, 0, 0),
+        rule(equals as u16, 2, 0, libc::SYS_getpeername as u32),
         rule(equals as u16, 1, 0, libc::SYS_connect as u32),
         rule(equals as u16, 0, 1, libc::SYS_bind as u32),
         rule(answer as u16, 0, 0, libc::SECCOMP_RET_USER_NOTIF),
@@ -130,7 +134,7 @@ fn filter() -> io::Result<OwnedFd> {
     }
 }
 
-/// Tells of the `connect` and `bind` calls of one process and its descendants, each of which waits.
+/// Tells of the trapped calls of one process and its descendants, each of which waits.
 struct Filter(OwnedFd);
 
 impl AsRawFd for Filter {
@@ -154,7 +158,10 @@ impl Filter {
             loop {
                 let Ok(mut ready) = filter.readable().await else { return };
                 match filter.get_ref().next() {
-                    Ok(Some(call)) => call.lead(filter.get_ref(), &detours),
+                    Ok(Some(call)) => {
+                        let filter = filter.get_ref();
+                        filter.answer(&call, redirect::handle(&call, filter, &detours));
+                    }
                     Ok(None) => ready.clear_ready(),
                     Err(_) => return,
                 }
@@ -184,11 +191,10 @@ impl Filter {
                 unsafe { libc::ioctl(self.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_RECV, &raw mut call) };
             match done(received) {
                 Ok(()) => {
-                    let binds = i64::from(call.data.nr) == libc::SYS_bind;
                     return Ok(Some(Call {
                         id: call.id,
                         thread: call.pid,
-                        binds,
+                        number: call.data.nr.into(),
                         arguments: call.data.args,
                     }));
                 }
@@ -199,15 +205,14 @@ impl Filter {
         }
     }
 
-    /// Lets a call go on, or fail with `error`.
+    /// Releases a call.
     #[allow(unsafe_code)]
-    fn answer(&self, call: &Call, error: Option<i32>) {
-        let mut answer = libc::seccomp_notif_resp {
-            id: call.id,
-            val: 0,
-            error: error.map_or(0, |error| -error),
-            flags: if error.is_none() { libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32 } else { 0 },
+    fn answer(&self, call: &Call, reply: Reply) {
+        let (error, flags) = match reply {
+            Reply::Continue => (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
+            Reply::Return(result) => (result.err().map_or(0, |error| -error.raw_os_error()), 0),
         };
+        let mut answer = libc::seccomp_notif_resp { id: call.id, val: 0, error, flags };
         // SAFETY: the kernel reads a `seccomp_notif_resp`. An error means that the caller is gone.
         unsafe { libc::ioctl(self.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SEND, &raw mut answer) };
     }
@@ -225,93 +230,32 @@ impl Filter {
 struct Call {
     id: u64,
     thread: u32,
-    /// Whether it is `bind`.
-    binds: bool,
+    /// The system call number.
+    number: libc::c_long,
     /// Socket, place and length of the address.
     arguments: [u64; 6],
 }
 
-impl Call {
-    fn lead(self, filter: &Filter, detours: &Detours) {
-        if self.binds {
-            self.place(filter, detours);
-            return filter.answer(&self, None);
-        }
-        let mut error = None;
-        // What cannot be read is left to the kernel, which will say why.
-        if let Ok((memory, mut name)) = self.address()
-            && let Some(detour) = meant(&name).and_then(|address| detours.get(&address))
-            && filter.waits(&self)
-        {
-            let cut = detour.links.iter().filter(|link| link.keeps_out()).count();
-            if detour.closed.load(Relaxed) || cut == 0 && !listens(detour.target) {
-                // As it would be without a proxy in between.
-                error = Some(libc::ECONNREFUSED);
-            } else {
-                write_address(&mut name, detour.proxy);
-                let _ = memory.write_all_at(&name, self.arguments[1]);
-            }
-        }
-        filter.answer(&self, error);
-    }
-
-    /// Has another port bound than the node's own, if this is a second process of the node.
-    fn place(&self, filter: &Filter, detours: &Detours) {
-        if let Ok((memory, mut name)) = self.address()
-            && let [a, b, high, low, ..] = name[..]
-            && matches!(i32::from(u16::from_ne_bytes([a, b])), libc::AF_INET | libc::AF_INET6)
-            && let own = SocketAddrV4::new(Ipv4Addr::LOCALHOST, u16::from_be_bytes([high, low]))
-            && let Some(spare) = detours.get(&own)
-            && filter.waits(self)
-        {
-            name[2..4].copy_from_slice(&spare.proxy.port().to_be_bytes());
-            let _ = memory.write_all_at(&name, self.arguments[1]);
-        }
-    }
-
-    /// The memory of the caller, and the address that is in it.
-    fn address(&self) -> io::Result<(File, Vec<u8>)> {
-        let memory = memory(self.thread)?;
-        let mut name = vec![0; self.arguments[2].min(28) as usize];
-        memory.read_exact_at(&mut name, self.arguments[1])?;
-        Ok((memory, name))
-    }
+/// How a trapped call ends.
+enum Reply {
+    /// The kernel carries it out.
+    Continue,
+    /// It returns this result.
+    Return(Result<(), Errno>),
 }
 
 fn memory(thread: u32) -> io::Result<File> {
     OpenOptions::new().read(true).write(true).open(format!("/proc/{thread}/mem"))
 }
 
-/// Where the IPv4 address stands in a `sockaddr`: in one of IPv6 as a mapped address, which is what
-/// the JVM uses.
-fn place(name: &[u8]) -> Option<usize> {
-    let family = i32::from(u16::from_ne_bytes([*name.first()?, *name.get(1)?]));
-    match family {
-        libc::AF_INET if name.len() >= 8 => Some(4),
-        libc::AF_INET6 if name.len() >= 24 && name[8..20] == *b"\0\0\0\0\0\0\0\0\0\0\xff\xff" => Some(20),
-        _ => None,
-    }
-}
-
-/// The address that a `sockaddr` means.
-fn meant(name: &[u8]) -> Option<SocketAddrV4> {
-    let at = place(name)?;
-    let ip: [u8; 4] = name[at..at + 4].try_into().ok()?;
-    Some(SocketAddrV4::new(ip.into(), u16::from_be_bytes([name[2], name[3]])))
-}
-
-fn write_address(name: &mut [u8], address: SocketAddrV4) {
-    let Some(at) = place(name) else { return };
-    name[2..4].copy_from_slice(&address.port().to_be_bytes());
-    name[at..at + 4].copy_from_slice(&address.ip().octets());
-}
-
 /// Whether some socket listens there. Found out without connecting, which a node would notice: only
 /// a listener keeps an address from being bound by a socket that may share it.
-fn listens(address: SocketAddrV4) -> bool {
-    let bound = TcpSocket::new_v4().and_then(|socket| {
+fn listens(address: impl Into<SocketAddr>) -> bool {
+    let address = address.into();
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
+    let bound = socket.and_then(|socket| {
         socket.set_reuseaddr(true)?;
-        socket.bind(address.into())
+        socket.bind(address)
     });
     bound.is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
 }
@@ -355,22 +299,7 @@ fn looked_into(child: &mut Child) -> io::Result<()> {
 mod tests {
     use super::*;
     use crate::proxy::{Detour, LinkState};
-
-    #[test]
-    fn addresses_are_found_and_replaced() {
-        let (n2, proxy) = ("127.0.0.1:7001".parse().unwrap(), "127.0.0.1:40000".parse().unwrap());
-        let v4 = [&2u16.to_ne_bytes()[..], &7001u16.to_be_bytes(), &[127, 0, 0, 1], &[0; 8]].concat();
-        let v6 =
-            [&10u16.to_ne_bytes()[..], &7001u16.to_be_bytes(), &[0; 14], &[255, 255, 127, 0, 0, 1], &[0; 4]];
-        for mut name in [v4, v6.concat()] {
-            assert_eq!(meant(&name), Some(n2));
-            write_address(&mut name, proxy);
-            assert_eq!(meant(&name), Some(proxy));
-        }
-        // A Unix socket, and an address that is cut off.
-        assert_eq!(meant(b"\x01\0/run/x"), None);
-        assert_eq!(meant(&[2, 0, 1]), None);
-    }
+    use std::net::Ipv4Addr;
 
     /// A shell that connects, and the child of another one.
     #[tokio::test]

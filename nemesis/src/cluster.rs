@@ -436,6 +436,10 @@ pub trait Cluster: Send + Sync {
     /// Until told otherwise, a death of this node is the doing of a fault, and not to be held
     /// against it.
     fn excuse(&self, _node: &NodeName, _excused: bool) {}
+    /// Whether the link may carry UDP traffic that faults do not affect.
+    fn leaks_udp(&self, _link: &Link) -> bool {
+        false
+    }
     /// Sends a train of packets over a link; `None` where there is no way to.
     async fn probe(&self, _link: &Link, _packets: u32) -> Option<Probe> {
         None

@@ -55,3 +55,13 @@ pub struct Receipt {
     #[serde(default)]
     pub unhealed: bool,
 }
+
+/// Ends the effect of a network fault that UDP traffic could bypass.
+pub(crate) const TCP_ONLY: &str = " (TCP only: UDP was not affected)";
+
+impl Receipt {
+    /// Whether nodes listen for UDP on the fault's links, and the fault affected only TCP.
+    pub fn missed_udp(&self) -> bool {
+        self.effect.what.contains(TCP_ONLY)
+    }
+}

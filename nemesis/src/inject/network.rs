@@ -13,6 +13,7 @@ use crate::{
     fault::{Fault, FaultKind},
     grudge::{self, CLIENTS, Shape},
     kind::{Field, Kind, Method, lacks},
+    receipt::TCP_ONLY,
     schedule::{Step, sides},
     target::Target,
 };
@@ -202,6 +203,9 @@ impl Method for Links {
         } else {
             shape_effect(step, run, &after)
         };
+        if run.links.iter().any(|link| nemesis.cluster.leaks_udp(link)) {
+            run.receipt.effect.what += TCP_ONLY;
+        }
     }
 
     async fn heal(&self, nemesis: &Nemesis, step: &Step, run: &mut Running) -> Result<(), ClusterError> {
