@@ -189,12 +189,15 @@ impl Firewall {
             (peer.name.clone(), peer.address, shape)
         });
         let shaped = shaped.collect();
-        let mut rules = Rules::new(&self.chain, shaped);
+        let receiver = self.spot(to);
+        // No train has the number 0: this only asks for the port.
+        let probe_port = receiver.agent.ask(Request::Expect { train: 0, at: receiver.address }).await?;
+        let mut rules = Rules::new(&self.chain, shaped).with_probes(probe_port);
         if let Some(clients) = &self.clients[to] {
             let of = |name: &str| state.incoming.get(name).copied().unwrap_or_default();
             rules = rules.with_clients(clients.clone(), of(CLIENTS), of(ANSWERS));
         }
-        self.spot(to).agent.run(&["iptables-restore", "-w", "10", "--noflush"], Some(rules.text())).await?;
+        receiver.agent.run(&["iptables-restore", "-w", "10", "--noflush"], Some(rules.text())).await?;
         Ok(())
     }
 

@@ -10,6 +10,7 @@ pub struct Rules {
     chain: String,
     peers: Vec<(NodeName, Ipv4Addr, LinkShape)>,
     clients: Option<(Clients, LinkShape, LinkShape)>,
+    probe_port: Option<u16>,
 }
 
 /// How the clients are told from everybody else at a node.
@@ -43,7 +44,13 @@ pub fn of(incoming: &Map<NodeName, LinkShape>) -> Vec<(NodeName, Cut, u64, u64)>
 impl Rules {
     /// The rules for these peers.
     pub fn new(chain: &str, peers: Vec<(NodeName, Ipv4Addr, LinkShape)>) -> Self {
-        Rules { chain: chain.to_owned(), peers, clients: None }
+        Rules { chain: chain.to_owned(), peers, clients: None, probe_port: None }
+    }
+
+    /// Gives the tester's probes, which arrive at this UDP port, rules of their own. They meet the
+    /// same faults as the system's packets, but stay out of the counters.
+    pub fn with_probes(self, port: u16) -> Self {
+        Rules { probe_port: Some(port), ..self }
     }
 
     /// With rules for what clients ask and for what they are answered.
@@ -68,6 +75,14 @@ impl Rules {
                     jump(what)
                 );
             };
+            let lossy = format!(" -m statistic --mode random --probability {:.6}", shape.loss);
+            if let Some(port) = self.probe_port {
+                let probes = format!(" -p udp --dport {port}");
+                if shape.loss > 0.0 {
+                    rule("probe-dropped", &format!("{probes}{lossy}"));
+                }
+                rule(if shape.cut == Cut::Open { "probe-passed" } else { "probe-dropped" }, &probes);
+            }
             match shape.cut {
                 Cut::Hold => rule("held", ""),
                 Cut::Reset => {
@@ -78,7 +93,7 @@ impl Rules {
                 }
                 Cut::Open => {
                     if shape.loss > 0.0 {
-                        rule("lost", &format!(" -m statistic --mode random --probability {:.6}", shape.loss));
+                        rule("lost", &lossy);
                     }
                     if shape.reset_probability > 0.0 {
                         let p = shape.reset_probability;
@@ -126,7 +141,8 @@ fn cut(cut: Cut) -> Vec<(&'static str, &'static str)> {
 
 fn jump(what: &str) -> &'static str {
     match what {
-        "held" | "lost" => " -j DROP",
+        "held" | "lost" | "probe-dropped" => " -j DROP",
+        "probe-passed" => " -j RETURN",
         "reset" => " -j REJECT --reject-with tcp-reset",
         "answers" => " -j ACCEPT",
         _ => "",

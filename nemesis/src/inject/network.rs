@@ -305,7 +305,6 @@ fn cut_effect(run: &Running, after: &Map<Link, LinkStats>) -> Effect {
     let probes = if probed > 0 { format!(", none of {probed} probes arrived") } else { String::new() };
     match (leaks.is_empty(), held) {
         (false, _) => Effect::missing(leaks.join(", ")),
-        // Probes count: what was dropped of them, the rules have counted too.
         (true, (0, _)) => Effect::missing("nothing tried to pass the cut links"),
         (true, (n, bytes)) => {
             Effect::seen(format!("{n} of {} links silent, {bytes} B held{probes}", run.links.len()))
@@ -358,6 +357,10 @@ fn shape_effect(step: &Step, run: &Running, after: &Map<Link, LinkStats>) -> Eff
         FaultKind::Reorder => probe.overtaken > 0 || hurried > 0,
         _ => probe.corrupted > 0,
     };
+    // Probes show what a link does, not that the system uses it.
+    if probe.sent > 0 && sum(|s| s.delivered_bytes) + lost + resets == 0 {
+        return Effect::missing(format!("the system sent nothing over the links; {}", text.join(", ")));
+    }
     let text = if text.is_empty() { "nothing passed the links".to_owned() } else { text.join(", ") };
     if seen { Effect::seen(text) } else { Effect::missing(text) }
 }
