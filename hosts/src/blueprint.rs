@@ -114,13 +114,13 @@ impl Blueprint {
     }
 
     /// The ports at which clients reach such a node, if the plan wants to cut them off: all but the
-    /// peers', unless there is only one.
+    /// peers', if the system is known to have a port for peers alone.
     pub fn client_ports(&self) -> Vec<u16> {
         if !self.needs.contains(&Capability::Clients) {
             return vec![];
         }
         let all: Vec<u16> = self.port_numbers().into_iter().map(|(_, port)| port).collect();
-        if all.len() > 1 { all[1..].to_vec() } else { all }
+        if all.len() > 1 && self.adapter.heeds_peers() { all[1..].to_vec() } else { all }
     }
 
     /// The arguments of an agent of this run.
