@@ -433,6 +433,11 @@ pub trait Cluster: Send + Sync {
     /// Who leads, by the nodes' own claims (the highest rank wins), if anyone claims to.
     async fn leader(&self) -> Option<NodeName>;
 
+    /// Whether the cluster is simulated. Its history names every fault as planned, because a seed
+    /// must give the same history in every release.
+    fn is_simulated(&self) -> bool {
+        false
+    }
     /// Until told otherwise, a death of this node is the doing of a fault, and not to be held
     /// against it.
     fn excuse(&self, _node: &NodeName, _excused: bool) {}

@@ -17,6 +17,7 @@ pub(crate) mod members;
 pub(crate) mod network;
 pub(crate) mod process;
 pub(crate) mod promote;
+mod role;
 #[cfg(test)]
 mod tests;
 pub(crate) mod twin;
@@ -299,12 +300,14 @@ impl Nemesis {
         };
         let mut rng = step.rng();
         let mut run = Running::nothing(step);
-        let leader = match (&step.fault.target, step.fault.shape) {
-            (Target::Leader | Target::Follower, _) => self.cluster.leader().await,
-            (Target::Bridge, _) => bridge(nodes, &self.cut_links().await),
-            (_, Some(shape)) if shape.needs_leader() => self.cluster.leader().await,
-            _ => None,
+        let (role, leader) = match &step.fault.target {
+            Target::Bridge => (Some("bridge"), bridge(nodes, &self.cut_links().await)),
+            _ if role::needs_leader(&step.fault) => (Some("leader"), self.cluster.leader().await),
+            _ => (None, None),
         };
+        if let (Some(role), None) = (role, &leader) {
+            run.receipt.fault = role::describe_as_random(&step.fault, role);
+        }
         let wanted = step.fault.target.resolve(nodes, leader.as_ref(), &mut rng);
         step.fault.fault.kind().method.choose(self, step, leader.as_ref(), wanted, &mut run)?;
         run.receipt.targets = run.targets.iter().map(|x| x.to_string()).collect();
@@ -362,7 +365,8 @@ impl Nemesis {
 
     fn tell(&self, run: &Running, phase: &'static str, observed: Option<String>) {
         let r = &run.receipt;
-        let (step, kind, fault, on) = (r.step, r.kind, r.fault.clone(), r.on.clone());
+        let fault = if self.cluster.is_simulated() { &run.planned } else { &r.fault };
+        let (step, kind, fault, on) = (r.step, r.kind, fault.clone(), r.on.clone());
         (self.sink)(Notice { step, kind, phase, fault, on, observed });
     }
 
@@ -386,6 +390,8 @@ impl Nemesis {
 
 /// A step in force.
 pub(crate) struct Running {
+    /// The fault as the plan states it.
+    planned: String,
     targets: Vec<NodeName>,
     links: Set<Link>,
     at_cut: Map<Link, LinkStats>,
@@ -405,6 +411,7 @@ pub(crate) struct Running {
 impl Running {
     fn nothing(step: &Step) -> Self {
         Running {
+            planned: step.fault.describe(),
             targets: vec![],
             links: Set::new(),
             at_cut: Map::new(),

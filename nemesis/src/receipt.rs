@@ -30,7 +30,7 @@ pub struct Receipt {
     pub step: usize,
     /// The kind of fault.
     pub kind: FaultKind,
-    /// The fault in words, as the plan states it.
+    /// The fault in words, as the plan states it, unless its target had to be picked at random.
     pub fault: String,
     /// The nodes it was done to.
     pub targets: Vec<String>,
@@ -59,7 +59,15 @@ pub struct Receipt {
 /// Ends the effect of a network fault that UDP traffic could bypass.
 pub(crate) const TCP_ONLY: &str = " (TCP only: UDP was not affected)";
 
+/// Marks the description of a fault whose target was picked at random instead of by its role.
+pub(crate) const RANDOM_TARGET: &str = "random target";
+
 impl Receipt {
+    /// Whether the plan aimed at a role, such as the leader, that no node was known to have.
+    pub fn has_random_target(&self) -> bool {
+        self.fault.contains(RANDOM_TARGET)
+    }
+
     /// Whether nodes listen for UDP on the fault's links, and the fault affected only TCP.
     pub fn missed_udp(&self) -> bool {
         self.effect.what.contains(TCP_ONLY)

@@ -435,6 +435,10 @@ impl Cluster for World {
         open && state.cluster.is_ready(index)
     }
 
+    fn is_simulated(&self) -> bool {
+        true
+    }
+
     async fn leader(&self) -> Option<NodeName> {
         self.lock().cluster.leader()
     }

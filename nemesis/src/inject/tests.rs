@@ -35,6 +35,7 @@ impl Timeline for Leap {
 struct Fake {
     nodes: Vec<NodeName>,
     state: NodeState,
+    leader: Option<NodeName>,
     disk: fn(u64) -> DiskStats,
     link: fn(u64) -> LinkStats,
     looks: AtomicU64,
@@ -52,6 +53,7 @@ impl Default for Fake {
         Fake {
             nodes,
             state: NodeState::Running,
+            leader: None,
             disk,
             link,
             looks: AtomicU64::new(0),
@@ -103,7 +105,7 @@ impl Cluster for Fake {
         }
     }
     async fn leader(&self) -> Option<NodeName> {
-        None
+        self.leader.clone()
     }
     async fn trouble_disk(&self, _: &NodeName, _: DiskTrouble) -> Result<(), ClusterError> {
         Ok(())
@@ -262,4 +264,31 @@ async fn a_clock_whose_process_is_just_ending_is_looked_at_again() {
     assert!(killed.effect.seen && killed.healed.seen && !killed.unhealed, "{killed:?}");
     let stuck = of(u64::MAX).await;
     assert!(!stuck.healed.seen && stuck.unhealed, "{stuck:?}");
+}
+
+#[tokio::test]
+async fn without_a_known_leader_the_target_is_reported_as_random() {
+    for (fault, expected) in [
+        ("{fault: kill, target: leader}", "kill one"),
+        ("{fault: pause, target: follower}", "pause one"),
+        ("{fault: partition, shape: isolate-leader}", "partition isolate-one"),
+        ("{fault: partition, shape: leader-deaf}", "partition one-way"),
+        ("{fault: partition, shape: clients, target: leader}", "partition clients one"),
+        ("{fault: slow, target: all, peers: leader, link: {delay: 5ms}}", "slow all to one"),
+    ] {
+        let receipt = carry_out(Fake::default(), fault).await;
+        assert_eq!(receipt.fault, format!("{expected} (random target: no leader known)"));
+        assert!(receipt.has_random_target());
+        let receipt = carry_out(Fake { leader: Some("n2".into()), ..Fake::default() }, fault).await;
+        assert!(!receipt.has_random_target(), "{receipt:?}");
+    }
+}
+
+#[tokio::test]
+async fn peers_can_name_the_leader() {
+    for leader in ["n2", "n3"] {
+        let fake = Fake { leader: Some(leader.into()), ..Fake::default() };
+        let receipt = carry_out(fake, "{fault: slow, target: n1, peers: leader, link: {delay: 5ms}}").await;
+        assert_eq!(receipt.on, format!("n1 to {leader}"));
+    }
 }
