@@ -49,6 +49,7 @@ mod logs;
 mod node_watch;
 mod objectives;
 mod progress;
+mod readiness;
 mod record;
 mod run;
 mod swarm;

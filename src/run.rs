@@ -120,7 +120,9 @@ pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
         record.load_end_ns = record.load_end_ns.max(record.load_start_ns);
         record.troubles.push(format!("the run ended early: {error:#}"));
     }
-    record.troubles.extend(trial.defendant.deaths().await);
+    let mut deaths = trial.defendant.deaths().await;
+    deaths.retain(|death| !record.troubles.iter().any(|trouble| trouble.contains(death)));
+    record.troubles.extend(deaths);
     record.troubles.extend(left);
     Ok(record)
 }
@@ -506,24 +508,14 @@ pub(crate) async fn all_ready(
                 Some(Err(why)) => why,
                 None => "it does not answer".to_owned(),
             };
-            let death = defendant.deaths().await.into_iter().find(|d| d.starts_with(&*node.name));
-            if time::now() >= deadline || death.is_some() {
-                let log = defendant.log_tail(node);
-                let log =
-                    if log.is_empty() { log } else { format!("\n  the end of its log:\n{}", indent(&log)) };
-                return Err(match death {
-                    Some(death) => format!("{death}{log}"),
-                    None => format!("{} was not ready within {limit:?}: {why}{log}", node.name),
-                });
+            let expired = (time::now() >= deadline).then_some(limit);
+            if let Some(failure) = crate::readiness::failure(&**defendant, node, &why, expired).await {
+                return Err(failure);
             }
             time::sleep(Duration::from_millis(20)).await;
         }
     }
     Ok(())
-}
-
-fn indent(text: &str) -> String {
-    text.lines().map(|l| format!("    {l}")).collect::<Vec<_>>().join("\n")
 }
 
 /// Reads everything through every node, with a few connections to each.

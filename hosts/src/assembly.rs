@@ -337,8 +337,14 @@ impl TestedCluster for Assembly {
         self.p.processes.deaths().await
     }
 
+    async fn fetch_log(&self, node: &Node) {
+        if let Ok(i) = self.index("log", &node.name) {
+            self.p.processes.fetch_log(i).await;
+        }
+    }
+
     fn log_tail(&self, node: &Node) -> String {
-        self.index("log", &node.name).map(|i| tail(&self.p.logs[i], 5)).unwrap_or_default()
+        self.index("log", &node.name).map(|i| tail(&self.p.logs[i])).unwrap_or_default()
     }
 
     fn as_cluster(self: Arc<Self>) -> Arc<dyn Cluster> {

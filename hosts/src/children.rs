@@ -10,6 +10,7 @@ use super::{
     twins::Twins,
 };
 use crate::{
+    deaths::Deaths,
     process_tree::{self, ProcessTree},
     program::ended,
     proxy::Detours,
@@ -58,7 +59,7 @@ pub struct Children {
     excused: Vec<AtomicBool>,
     /// Nodes that were told to end: once they have, they did not do it by themselves.
     asked: Vec<AtomicBool>,
-    deaths: Mutex<Vec<String>>,
+    deaths: Deaths,
     /// What a second process of a node needs, if there may be one.
     twins: Option<Twins>,
 }
@@ -78,7 +79,7 @@ impl Children {
             slots: places.iter().map(|_| Mutex::new(Slot::Never)).collect(),
             excused: places.iter().map(|_| AtomicBool::new(false)).collect(),
             asked: places.iter().map(|_| AtomicBool::new(false)).collect(),
-            deaths: Mutex::default(),
+            deaths: Deaths::default(),
             twins: None,
             places,
         }
@@ -100,8 +101,7 @@ impl Children {
             let how = ended(status);
             if !self.excused[i].load(Relaxed) && !self.asked[i].load(Relaxed) {
                 let place = &self.places[i];
-                let death = format!("{} ended by itself ({how}); see {}", place.name, place.log.display());
-                self.deaths.lock().push(death);
+                self.deaths.exited(&place.name, &how, &place.log);
             }
             *slot = Slot::Dead(how);
         }
@@ -272,7 +272,7 @@ impl Processes for Children {
         for i in 0..self.places.len() {
             drop(self.slot(i));
         }
-        self.deaths.lock().clone()
+        self.deaths.all()
     }
 
     async fn pid(&self, i: usize) -> Option<i32> {

@@ -22,6 +22,7 @@ pub mod blueprint;
 pub mod children;
 pub mod clean;
 pub mod clocks;
+mod deaths;
 pub mod disks;
 pub mod docker;
 pub mod external;
@@ -50,6 +51,7 @@ pub mod twins;
 use anyhow::Result;
 use async_trait::async_trait;
 pub use blueprint::Blueprint;
+pub use deaths::quote_log;
 use nemesis::{Capability, Cluster};
 use sorted::Map;
 use std::{
@@ -93,6 +95,8 @@ pub trait TestedCluster: Cluster {
     async fn tear_down(&self) -> Vec<String>;
     /// Nodes that ended by themselves, in words.
     async fn deaths(&self) -> Vec<String>;
+    /// Brings the local copy of a node's log up to date, if the node logs elsewhere.
+    async fn fetch_log(&self, _node: &Node) {}
     /// The last lines of a node's log, if it has one.
     fn log_tail(&self, node: &Node) -> String;
     /// As the nemesis sees it.
@@ -129,11 +133,14 @@ fn end_of(path: &Path, most: u64) -> std::io::Result<String> {
 }
 
 /// The last lines of a file, for error messages.
-pub(crate) fn tail(path: &Path, lines: usize) -> String {
+pub(crate) fn tail(path: &Path) -> String {
+    const LINES: usize = 8;
     // A log may have any size.
     let text = end_of(path, 16 << 10).unwrap_or_default();
-    let all: Vec<&str> = text.lines().collect();
-    all[all.len().saturating_sub(lines)..].join("\n")
+    // Stack frames would crowd out the message above them.
+    let useful = |line: &&str| !line.trim().is_empty() && !line.starts_with("\tat ");
+    let all: Vec<&str> = text.lines().filter(useful).collect();
+    all[all.len().saturating_sub(LINES)..].join("\n")
 }
 
 /// Waits until a condition holds, for ten seconds at most.

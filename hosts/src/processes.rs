@@ -39,6 +39,8 @@ pub trait Processes: Part {
     fn excuse(&self, i: usize, excused: bool);
     /// Nodes that ended by themselves, in words.
     async fn deaths(&self) -> Vec<String>;
+    /// Brings the local copy of its log up to date, if it logs elsewhere.
+    async fn fetch_log(&self, _i: usize) {}
     /// Its process id, as the agent sees it that sets clocks.
     async fn pid(&self, i: usize) -> Option<i32>;
     /// Starts a second process with this command. From now on the nodes `theirs` reach it instead

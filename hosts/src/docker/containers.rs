@@ -3,6 +3,7 @@
 use super::engine::docker;
 use crate::{
     Part,
+    deaths::Deaths,
     processes::{NO_COMMAND, Processes},
 };
 use async_trait::async_trait;
@@ -10,7 +11,7 @@ use nemesis::{Capability, Limits, NodeName, NodeState, Usage};
 use parking_lot::Mutex;
 use std::{
     fs::File,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::{
         Arc,
@@ -48,7 +49,7 @@ pub struct Container {
 pub struct Containers {
     all: Vec<Container>,
     states: Vec<Seen>,
-    deaths: Mutex<Vec<String>>,
+    deaths: Deaths,
 }
 
 /// What we know of a container.
@@ -81,7 +82,7 @@ impl Containers {
     /// None of them is started yet.
     pub fn new(all: Vec<Container>) -> Self {
         let states = all.iter().map(|_| Seen::default()).collect();
-        Containers { all, states, deaths: Mutex::default() }
+        Containers { all, states, deaths: Deaths::default() }
     }
 
     /// Containers that run already.
@@ -121,11 +122,11 @@ impl Containers {
             && seen.should_run.swap(false, Relaxed)
         {
             let c = &self.all[i];
-            if !seen.excused.load(Relaxed) {
-                let death = format!("{} ended by itself ({}); see {}", c.name, now.how(), c.log.display());
-                self.lock_deaths().push(death);
-            }
+            let excused = seen.excused.load(Relaxed);
             self.collect_log(i).await;
+            if !excused {
+                self.deaths.exited(&c.name, &now.how(), &c.log);
+            }
         }
         if should_run && now.status == "running" && seen.is_another(&now.begun) && !seen.excused.load(Relaxed)
         {
@@ -136,7 +137,7 @@ impl Containers {
                 now.begun,
                 c.log.display()
             );
-            self.lock_deaths().push(death);
+            self.deaths.push(&c.name, death);
         }
         Ok(now)
     }
@@ -170,18 +171,18 @@ impl Containers {
 
     /// Copies what the container has said so far into the node's log.
     async fn collect_log(&self, i: usize) {
-        let c = &self.all[i];
-        let Ok(out) = File::create(&c.log) else { return };
-        let Ok(err) = out.try_clone() else { return };
-        let mut command = tokio::process::Command::new("docker");
-        command.args(["logs", &c.container]).stdin(Stdio::null()).stdout(out).stderr(err).process_group(0);
-        // A log that the engine does not hand out in time is cut short.
-        let _ = tokio::time::timeout(LOG, command.kill_on_drop(true).status()).await;
+        save_log(&self.all[i].container, &self.all[i].log).await;
     }
+}
 
-    fn lock_deaths(&self) -> parking_lot::MutexGuard<'_, Vec<String>> {
-        self.deaths.lock()
-    }
+/// Copies a container's output so far into a file.
+pub(super) async fn save_log(container: &str, log: &Path) {
+    let Ok(out) = File::create(log) else { return };
+    let Ok(err) = out.try_clone() else { return };
+    let mut command = tokio::process::Command::new("docker");
+    command.args(["logs", container]).stdin(Stdio::null()).stdout(out).stderr(err).process_group(0);
+    // A log that the engine does not hand out in time is cut short.
+    let _ = tokio::time::timeout(LOG, command.kill_on_drop(true).status()).await;
 }
 
 impl Seen {
@@ -334,7 +335,11 @@ impl Processes for Containers {
                 let _ = self.look(i).await;
             }
         }
-        self.lock_deaths().clone()
+        self.deaths.all()
+    }
+
+    async fn fetch_log(&self, i: usize) {
+        self.collect_log(i).await;
     }
 
     async fn pid(&self, i: usize) -> Option<i32> {

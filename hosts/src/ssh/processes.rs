@@ -5,6 +5,7 @@ use crate::{
     Part,
     agent::Request,
     agents::Agent,
+    deaths::Deaths,
     processes::{NO_COMMAND, Processes},
 };
 use async_trait::async_trait;
@@ -42,7 +43,7 @@ pub struct RemoteProcesses {
     all: Vec<Remote>,
     should_run: Vec<AtomicBool>,
     excused: Vec<AtomicBool>,
-    deaths: Mutex<Vec<String>>,
+    deaths: Deaths,
     /// Programs that were copied to a host, with their paths there.
     uploaded: Mutex<Map<(usize, PathBuf), PathBuf>>,
 }
@@ -54,7 +55,7 @@ impl RemoteProcesses {
             should_run: all.iter().map(|_| AtomicBool::new(false)).collect(),
             excused: all.iter().map(|_| AtomicBool::new(false)).collect(),
             all,
-            deaths: Mutex::default(),
+            deaths: Deaths::default(),
             uploaded: Mutex::default(),
         }
     }
@@ -71,12 +72,11 @@ impl RemoteProcesses {
     async fn look(&self, i: usize) -> Result<NodeState, String> {
         let (state, word) = self.ask(i).await?;
         if state == "dead" && self.should_run[i].swap(false, Relaxed) {
-            if !self.excused[i].load(Relaxed) {
-                let r = &self.all[i];
-                let death = format!("{} ended by itself ({word}); see {}", r.name, r.log.display());
-                self.deaths.lock().push(death);
-            }
+            let excused = self.excused[i].load(Relaxed);
             self.collect_log(i).await;
+            if !excused {
+                self.deaths.exited(&self.all[i].name, &word, &self.all[i].log);
+            }
         }
         Ok(match state.as_str() {
             "running" => NodeState::Running,
@@ -222,7 +222,11 @@ impl Processes for RemoteProcesses {
                 let _ = self.look(i).await;
             }
         }
-        self.deaths.lock().clone()
+        self.deaths.all()
+    }
+
+    async fn fetch_log(&self, i: usize) {
+        self.collect_log(i).await;
     }
 
     async fn pid(&self, i: usize) -> Option<i32> {
