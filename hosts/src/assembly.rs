@@ -81,6 +81,15 @@ impl Assembly {
         [&*self.p.processes, &*self.p.network, &self.p.disks, &self.p.clocks, &*self.p.ground]
     }
 
+    /// A node's command. Its environment says where clients connect from, for access lists.
+    fn command(&self, node: &Node) -> Option<Command> {
+        let clients: Vec<String> =
+            self.p.network.client_addresses().iter().map(ToString::to_string).collect();
+        let mut command = self.p.adapter.command(node)?;
+        command.env("TRIBUNAL_CLIENT_ADDRESSES", clients.join(" "));
+        Some(command)
+    }
+
     async fn pid(&self, i: usize) -> Result<i32, String> {
         self.p.processes.pid(i).await.ok_or_else(|| "it is not running".to_owned())
     }
@@ -127,7 +136,7 @@ impl Cluster for Assembly {
 
     async fn start(&self, node: &NodeName) -> Result<(), ClusterError> {
         let i = self.index("start", node)?;
-        let command = self.p.adapter.command(&self.p.members[i]);
+        let command = self.command(&self.p.members[i]);
         on("start", node, self.p.processes.start(i, command).await)?;
         on("start", node, self.p.network.started(i).await)?;
         if let Ok(pid) = self.pid(i).await {
@@ -206,7 +215,7 @@ impl Cluster for Assembly {
         let copied = copy_folder(&member.data, &data).await;
         on(WHAT, node, self.p.processes.resume(i).await)?;
         on(WHAT, node, copied)?;
-        let command = self.p.adapter.command(&Node { data, ..member.clone() });
+        let command = self.command(&Node { data, ..member.clone() });
         let command = on(WHAT, node, command.ok_or_else(|| NO_COMMAND.to_owned()))?;
         on(WHAT, node, self.p.processes.twin(i, &theirs, command).await)
     }

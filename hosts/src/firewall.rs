@@ -305,6 +305,10 @@ impl Network for Firewall {
         Ok(())
     }
 
+    fn client_addresses(&self) -> Set<Ipv4Addr> {
+        self.spots.iter().flat_map(controllers).flatten().collect()
+    }
+
     async fn stats(&self, link: &Link) -> LinkStats {
         let Ok((at, sender)) = self.place(link) else { return LinkStats::default() };
         let state = self.states[at].lock().await;

@@ -3,7 +3,8 @@
 use super::{Part, proxy::Net};
 use async_trait::async_trait;
 use nemesis::{Capability, Link, LinkShape, LinkStats, Probe};
-use sorted::Map;
+use sorted::{Map, Set};
+use std::net::Ipv4Addr;
 
 /// All links of a cluster. Errors are in words.
 #[async_trait]
@@ -13,6 +14,10 @@ pub trait Network: Part {
     /// A node was started: its network may be a new one, into which what is in force must be put.
     async fn started(&self, _i: usize) -> Result<(), String> {
         Ok(())
+    }
+    /// The source addresses of the tester's clients, as the nodes see them.
+    fn client_addresses(&self) -> Set<Ipv4Addr> {
+        Set::from([Ipv4Addr::LOCALHOST])
     }
     /// Counters of a link.
     async fn stats(&self, link: &Link) -> LinkStats;

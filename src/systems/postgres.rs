@@ -5,6 +5,7 @@
 //! with its SQLSTATE and "ready" back.
 
 use super::shipped::{Reached, Shipped, Speaker};
+use crate::readiness::NEEDS_CREDENTIALS;
 use async_trait::async_trait;
 use checkers::{Mop, Op, ReadMode, Ret, Value};
 use std::{io, net::SocketAddr, time::Duration};
@@ -23,28 +24,50 @@ claims: "{{ {'serializable': 'strong-session-serializable', 'repeatable read': '
 user: postgres
 before:
   - - sh
-    - -c
+    - -ec
     - |
-      PATH="$PATH:$(echo /usr/lib/postgresql/*/bin)"
-      data={{ node.data }}/pg
+      newest=$(printf '%s\n' /usr/lib/postgresql/*/bin/postgres | sort -V | tail -n 1)
+      PATH="$PATH:${newest%/*}"
+      data=$1/pg
+      rm -rf "$data"
       {% if node.id == 1 %}
       initdb -D "$data" -U t -A trust --no-sync -E UTF8 --locale=C
-      echo "host all,replication all all trust" >> "$data/pg_hba.conf"
+      for address in {{ nodes|map(attribute='main')|map('host')|join(' ') }} $TRIBUNAL_CLIENT_ADDRESSES
+      do echo "host all,replication t $address/32 trust"; done > "$data/pg_hba.conf"
       {% if settings.synchronous != 'off' and nodes|length > 1 %}
-      echo "synchronous_commit = {{ settings.synchronous }}" >> "$data/postgresql.conf"
+      echo "synchronous_commit = $2" >> "$data/postgresql.conf"
       echo "synchronous_standby_names = 'ANY {{ peers|length }} ({% for p in peers %}{{ p.name }}{{ ',' if not loop.last }}{% endfor %})'" >> "$data/postgresql.conf"
       {% endif %}
       {% else %}
+      pg_basebackup --version
       until pg_basebackup -D "$data" -h {{ nodes[0].main|host }} -p {{ nodes[0].main|port }} -U t -R -X stream -c fast --no-sync -d application_name={{ node.name }}
       do rm -rf "$data"; sleep 0.2; done
       {% endif %}
+    - sh
+    - "{{ node.data }}"
+    - "{{ settings.synchronous }}"
 start:
   - sh
   - -c
-  - >-
-    PATH="$PATH:$(echo /usr/lib/postgresql/*/bin)"; exec postgres -D {{ node.data }}/pg
-    -p {{ node.main|port }} -c listen_addresses={{ node.main|host }} -c unix_socket_directories=
-    -c wal_sender_timeout=3s -c wal_receiver_timeout=3s -c deadlock_timeout=100ms
+  - |
+    newest=$(printf '%s\n' /usr/lib/postgresql/*/bin/postgres | sort -V | tail -n 1)
+    PATH="$PATH:${newest%/*}"
+    lock=$1/pg/postmaster.pid
+    # The previous server is gone, but an unreaped zombie may still have its pid.
+    rm -f "$lock"
+    # SIGTERM would wait for all clients to disconnect; SIGINT is the fast shutdown.
+    trap 'kill -INT $server; wait $server; exit $?' TERM
+    # Without wal_keep_size the checkpoint of one base backup recycles WAL that another standby needs.
+    postgres -D "$1/pg" -p {{ node.main|port }} -c listen_addresses={{ node.main|host }} \
+      -c unix_socket_directories= -c dynamic_shared_memory_type=mmap -c deadlock_timeout=100ms \
+      -c wal_keep_size=1GB -c max_wal_senders={{ 10 + 2 * peers|length }} -c wal_retrieve_retry_interval=500ms \
+      -c wal_sender_timeout=3s -c wal_receiver_timeout=3s &
+    server=$!
+    # SIGKILL would leak the System V segment. This has the kernel free it with its last user.
+    (until id=$(sed -n '7s/.* //p' "$lock"); [ -n "$id" ]; do sleep 0.1; done; ipcrm -m "$id") 2>/dev/null &
+    wait $server
+  - sh
+  - "{{ node.data }}"
 "#,
     speaker: Some(&Postgres),
 };
@@ -57,6 +80,10 @@ const TABLE: &str = "CREATE TABLE IF NOT EXISTS kv (k text PRIMARY KEY, v text)"
 /// The timeline of a primary, with its end; nothing at a standby. A promotion begins a new one.
 const TIMELINE: &str =
     "SELECT CASE WHEN NOT pg_is_in_recovery() THEN pg_walfile_name(pg_current_wal_lsn()) END";
+
+/// One row on a standby that has the table and receives WAL.
+const STREAMING: &str =
+    "SELECT (SELECT 1 FROM kv LIMIT 1) FROM pg_stat_wal_receiver WHERE status = 'streaming'";
 
 #[async_trait]
 impl Speaker for Postgres {
@@ -72,9 +99,12 @@ impl Speaker for Postgres {
         let mut connection = Connection::open(at.own("main")).await.map_err(|e| e.to_string())?;
         let query = match timeline(&mut connection).await {
             Some(_) => TABLE,
-            None => "SELECT max(v) FROM kv",
+            None => STREAMING,
         };
         match connection.ask(query).await {
+            Ok(Answer { rows, error: None }) if query == STREAMING && rows.is_empty() => {
+                Err("the standby is not streaming WAL from the primary".to_owned())
+            }
             Ok(answer) if answer.error.is_none() => Ok(()),
             // Another client makes it at this moment.
             Ok(answer) => Err(answer.error.unwrap_or_default().to_string()),
@@ -197,14 +227,24 @@ impl Connection {
         self.0.flush().await?;
         let mut answer = Answer::default();
         loop {
-            let kind = self.0.read_u8().await?;
+            let kind = match (self.0.read_u8().await, &answer.error) {
+                // The server closes the connection after a fatal error, which says more than EOF.
+                (Err(_), Some(fatal)) => return Err(io::Error::other(fatal.to_string())),
+                (kind, _) => kind?,
+            };
             let length = (self.0.read_u32().await? as usize).saturating_sub(4);
             let mut body = vec![0; length];
             self.0.read_exact(&mut body).await?;
             match kind {
                 b'D' => answer.rows.push(first_column(&body)),
+                // Any authentication message but AuthenticationOk asks for credentials.
+                b'R' if body != [0; 4] => return Err(io::Error::other(NEEDS_CREDENTIALS)),
                 b'E' => {
                     let error = complaint(&body);
+                    // Class 28: invalid authorization specification.
+                    if error.sqlstate.starts_with("28") {
+                        return Err(io::Error::other(format!("{NEEDS_CREDENTIALS}: {error}")));
+                    }
                     // The connection may end after it.
                     if answer.error.is_none() {
                         answer.error = Some(error);
@@ -360,4 +400,29 @@ fn understood(op: &Op, rows: &[Option<String>]) -> Result<Ret, String> {
         _ => Ret::Done,
     };
     if op.accepts(&ret) { Ok(ret) } else { Err(format!("{ret} is no answer to a {}", op.f())) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_rejected_login_says_why() {
+        for (kind, body, expected) in [
+            (b'R', "\0\0\0\x0aSCRAM-SHA-256\0\0", NEEDS_CREDENTIALS.to_owned()),
+            (b'E', "C28000\0Mno such role\0\0", format!("{NEEDS_CREDENTIALS}: 28000 no such role")),
+            (b'E', "C57P03\0Mstarting up\0\0", "57P03 starting up".to_owned()),
+        ] {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let server = async {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                let length = (body.len() as u32 + 4).to_be_bytes();
+                stream.write_all(&[&[kind][..], &length, body.as_bytes()].concat()).await.unwrap();
+                stream.shutdown().await.unwrap();
+                stream
+            };
+            let (opened, _stream) = tokio::join!(Connection::open(listener.local_addr().unwrap()), server);
+            assert_eq!(opened.err().map(|error| error.to_string()), Some(expected));
+        }
+    }
 }
