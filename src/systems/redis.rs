@@ -9,9 +9,10 @@
 //! The protocol is RESP 2: an array of strings there, one reply back.
 
 use super::shipped::{Reached, Shipped, Speaker};
+use crate::{adapter::Node, readiness::NEEDS_CREDENTIALS};
 use async_trait::async_trait;
 use checkers::{Mop, Op, Ret, Value};
-use std::io;
+use std::{io, net::SocketAddr};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufStream},
     net::TcpStream,
@@ -29,7 +30,7 @@ files:
   redis.conf: |
     port {{ node.main|port }}
     bind {{ node.main|host }}
-    dir {{ node.data }}
+    protected-mode no
     appendonly yes
     repl-diskless-sync-delay 0
     min-replicas-to-write {{ settings['min-replicas'] }}
@@ -38,14 +39,14 @@ files:
   sentinel.conf: |
     port {{ node.sentinel|port }}
     bind {{ node.sentinel|host }}
-    dir {{ node.data }}
+    protected-mode no
     sentinel monitor m {{ nodes[0].main|host }} {{ nodes[0].main|port }} {{ nodes|length // 2 + 1 }}
     sentinel down-after-milliseconds m 1000
     sentinel failover-timeout m 3000
 start:
-  - [redis-server, "{{ node.data }}/redis.conf"]
+  - [redis-server, "{{ node.data }}/redis.conf", --dir, "{{ node.data }}"]
   # Sentinels ask for replicas every ten seconds only: those must be there before.
-  - [sh, -c, "sleep 1.5; exec redis-server {{ node.data }}/sentinel.conf --sentinel"]
+  - [sh, -c, 'sleep 1.5; exec redis-server "$1/sentinel.conf" --sentinel --dir "$1"', sh, "{{ node.data }}"]
 "#,
     speaker: Some(&Redis),
 };
@@ -60,30 +61,83 @@ impl Speaker for Redis {
     }
 
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
-        let master = master(at).await?;
+        query(at.own("main"), &["PING"]).await?;
+        let master = master(at.node).await?;
         let wanted = at.nodes() - 1;
         let [replicas, others] = ["num-slaves", "num-other-sentinels"].map(|name| number(&master, name));
-        if (replicas, others) == (wanted, wanted) {
+        // A sentinel that lost its data returns with a new id, and the old one is remembered.
+        if replicas >= wanted && others >= wanted {
             return Ok(());
         }
         Err(format!("its sentinel knows {replicas} replicas and {others} sentinels of {wanted}"))
     }
 
     async fn leads(&self, at: &Reached<'_>) -> Option<u64> {
-        let master = master(at).await.ok()?;
-        let own = at.own("main").port();
-        (number(&master, "port") == u64::from(own)).then(|| number(&master, "config-epoch"))
+        let master = master(at.node).await.ok()?;
+        if !names(&master, at.node.host.as_deref(), at.own("main")) {
+            return None;
+        }
+        open_primary(at.own("main")).await.ok().map(|_| number(&master, "config-epoch"))
     }
 
     async fn connect(&self, at: &Reached<'_>) -> Result<Box<dyn Client>, String> {
-        let master = master(at).await?;
-        let named = format!("{}:{}", text(&master, "ip"), text(&master, "port"));
-        // As clients reach it, so that they can be cut off.
-        let primary = at.node.peers.iter().find(|peer| peer.address.to_string() == named);
-        let address = primary.map_or(at.own("main"), |peer| peer.ports["main"]).to_string();
-        let connection = Connection::open(&address).await.map_err(|e| format!("{address}: {e}"))?;
+        let connection = find_primary(at.node).await?;
         let wait = at.setting("wait").as_u64().unwrap_or(0);
-        Ok(Box::new(RedisClient { connection, wait, workload: at.workload() }))
+        let (home, workload) = (at.node.clone(), at.workload());
+        Ok(Box::new(RedisClient { connection, home, demoted: false, wait, workload }))
+    }
+}
+
+/// Whether a sentinel's description of the primary names this server.
+fn names(master: &[Reply], host: Option<&str>, address: SocketAddr) -> bool {
+    let ip = text(master, "ip");
+    (ip == address.ip().to_string() || host == Some(&ip))
+        && number(master, "port") == u64::from(address.port())
+}
+
+/// Connects to the primary that the sentinel of `home` names. The connection uses the address that
+/// clients have for that node, which may be a proxy's, so that clients can be cut off.
+async fn find_primary(home: &Node) -> Result<Connection, String> {
+    let master = master(home).await?;
+    for peer in &home.peers {
+        let main = peer.ports["main"];
+        if [peer.address, main].into_iter().any(|address| names(&master, peer.host.as_deref(), address)) {
+            return open_primary(main).await;
+        }
+    }
+    let own = home.port("main");
+    let mut listens_on = own;
+    if !names(&master, home.host.as_deref(), own)
+        && let (_, Reply::List(config)) = query(own, &["CONFIG", "GET", "port"]).await?
+    {
+        listens_on.set_port(number(&config, "port") as u16);
+    }
+    if !names(&master, home.host.as_deref(), listens_on) {
+        let (ip, port) = (text(&master, "ip"), text(&master, "port"));
+        return Err(format!("the sentinel of {} names {ip}:{port}, which is not a node", home.name));
+    }
+    open_primary(own).await
+}
+
+/// Connects to a server if it confirms that it is a primary: a sentinel may be out of date.
+async fn open_primary(address: SocketAddr) -> Result<Connection, String> {
+    match query(address, &["ROLE"]).await? {
+        (connection, Reply::List(role)) if role.first() == Some(&Reply::Text("master".to_owned())) => {
+            Ok(connection)
+        }
+        _ => Err(format!("{address} is not a primary")),
+    }
+}
+
+/// Opens a connection and sends one command. An error reply is an error.
+async fn query(address: SocketAddr, command: &[&str]) -> Result<(Connection, Reply), String> {
+    let failed = |e: io::Error| format!("{address}: {e}");
+    let command: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
+    let mut connection = Connection::open(address).await.map_err(failed)?;
+    match connection.ask(&command).await.map_err(failed)? {
+        Reply::Error(why) if why.starts_with("NOAUTH") => Err(format!("{NEEDS_CREDENTIALS}: {why}")),
+        Reply::Error(why) => Err(format!("{address}: {why}")),
+        reply => Ok((connection, reply)),
     }
 }
 
@@ -100,7 +154,7 @@ enum Reply {
 struct Connection(BufStream<TcpStream>);
 
 impl Connection {
-    async fn open(address: &str) -> io::Result<Self> {
+    async fn open(address: SocketAddr) -> io::Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         Ok(Connection(BufStream::new(stream)))
@@ -151,12 +205,10 @@ impl Connection {
 }
 
 /// What the sentinel of a node says of the primary: names and values in turn.
-async fn master(at: &Reached<'_>) -> Result<Vec<Reply>, String> {
-    let words = ["SENTINEL", "MASTER", "m"].map(str::to_owned);
-    let asked = async { Connection::open(&at.own("sentinel").to_string()).await?.ask(&words).await };
-    match asked.await {
-        Ok(Reply::List(fields)) => Ok(fields),
-        Ok(other) => Err(format!("its sentinel said {other:?}")),
+async fn master(node: &Node) -> Result<Vec<Reply>, String> {
+    match query(node.port("sentinel"), &["SENTINEL", "MASTER", "m"]).await {
+        Ok((_, Reply::List(fields))) => Ok(fields),
+        Ok((_, other)) => Err(format!("its sentinel said {other:?}")),
         Err(e) => Err(format!("its sentinel: {e}")),
     }
 }
@@ -175,6 +227,10 @@ fn number(fields: &[Reply], name: &str) -> u64 {
 
 struct RedisClient {
     connection: Connection,
+    /// The node whose sentinel it asks for the primary.
+    home: Node,
+    /// The server refused a command as a replica does.
+    demoted: bool,
     /// How many replicas must have a write before it counts.
     wait: u64,
     workload: &'static str,
@@ -249,8 +305,15 @@ impl Client for RedisClient {
         let Some(commands) = self.commands(op) else {
             return Outcome::Fail(format!("there is no operation `{}`", op.f()));
         };
+        if self.demoted {
+            match find_primary(&self.home).await {
+                Ok(connection) => (self.connection, self.demoted) = (connection, false),
+                Err(why) => return Outcome::Fail(why),
+            }
+        }
         let reply = match self.ask(&commands).await {
             Ok(Reply::Error(why)) if REFUSALS.iter().any(|refusal| why.starts_with(refusal)) => {
+                self.demoted = !why.starts_with("NOREPLICAS");
                 return Outcome::Fail(why);
             }
             Ok(Reply::Error(why)) => return Outcome::Info(why),
@@ -301,5 +364,67 @@ fn value(reply: Reply) -> Result<Value, String> {
         }
         Reply::List(list) => list.into_iter().map(value).collect(),
         Reply::Error(why) => Err(why),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use parking_lot::Mutex;
+    use sorted::Map;
+    use std::sync::Arc;
+    use tokio::net::TcpListener;
+
+    /// A node whose sentinel names `ip` and the node's own port, and whose server has `role`.
+    async fn node(ip: &'static str, role: Arc<Mutex<&'static str>>) -> Node {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let port = address.port();
+        let serve = move |mut connection: Connection, role: Arc<Mutex<&'static str>>| async move {
+            while let Ok(Reply::List(command)) = connection.reply().await {
+                let Reply::Text(name) = &command[0] else { return };
+                let reply = match name.as_str() {
+                    "SENTINEL" | "CONFIG" => format!("*4\r\n+ip\r\n+{ip}\r\n+port\r\n+{port}\r\n"),
+                    "ROLE" => format!("*1\r\n+{}\r\n", role.lock()),
+                    "SET" if *role.lock() == "slave" => "-READONLY\r\n".to_owned(),
+                    _ => "+1\r\n".to_owned(),
+                };
+                connection.0.get_mut().write_all(reply.as_bytes()).await.unwrap();
+            }
+        };
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(serve(Connection(BufStream::new(stream)), role.clone()));
+            }
+        });
+        let ports = Map::from([("main", address), ("sentinel", address)]);
+        Node { name: "n1".into(), host: None, id: 1, ports, peers: vec![], data: "".into() }
+    }
+
+    #[tokio::test]
+    async fn the_primary_is_identified_by_address_port_and_role() {
+        for (ip, role, primary) in
+            [("127.0.0.1", "master", true), ("127.0.0.2", "master", false), ("127.0.0.1", "slave", false)]
+        {
+            let node = node(ip, Arc::new(role.into())).await;
+            let at = Reached { node: &node, session: None, settings: &Map::new() };
+            assert_eq!(Redis.leads(&at).await.is_some(), primary, "{ip} {role}");
+            assert_eq!(Redis.connect(&at).await.is_ok(), primary, "{ip} {role}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_client_stops_reading_from_a_demoted_primary() {
+        let role = Arc::new(Mutex::new("master"));
+        let node = node("127.0.0.1", role.clone()).await;
+        let at = Reached { node: &node, session: None, settings: &Map::new() };
+        let mut client = Redis.connect(&at).await.unwrap();
+        let read = Op::Read { key: 1.into(), mode: Default::default() };
+        *role.lock() = "slave";
+        let write = client.invoke(&Op::Write { key: 1.into(), value: 1.into() }).await;
+        assert_eq!(write, Outcome::Fail("READONLY".to_owned()));
+        assert_eq!(client.invoke(&read).await, Outcome::Fail(format!("{} is not a primary", at.own("main"))));
+        *role.lock() = "master";
+        assert_eq!(client.invoke(&read).await, Outcome::ok(Ret::Value(1.into())));
     }
 }
