@@ -7,6 +7,7 @@ use super::{
     shipped::{Reached, Shipped, Speaker},
     versioned::{self, Held, Store, Versioned},
 };
+use crate::readiness::NEEDS_CREDENTIALS;
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value as Json, json};
@@ -54,6 +55,9 @@ impl Speaker for Etcd {
         // A linearizable read: there is a leader, and this member hears of it.
         let asked = Member::new(at).ask("kv/range", json!({"key": STANDARD.encode("ready")})).await;
         asked.map(|_| ()).map_err(|outcome| match outcome {
+            Outcome::Fail(why) if why.contains("user name is empty") || why.contains("HTTPS server") => {
+                format!("{NEEDS_CREDENTIALS}: {why}")
+            }
             Outcome::Fail(why) | Outcome::Info(why) => why,
             Outcome::Ok(..) => String::new(),
         })

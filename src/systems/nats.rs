@@ -9,6 +9,7 @@ use super::{
     shipped::{Reached, Shipped, Speaker},
     versioned::{self, Held, Store, Versioned},
 };
+use crate::readiness::NEEDS_CREDENTIALS;
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value as Json, json};
@@ -34,7 +35,7 @@ files:
   nats.conf: |
     server_name: {{ node.name }}
     listen: "{{ node.client }}"
-    jetstream { store_dir: "{{ node.data }}/jetstream", max_mem: 64M, max_file: 1G }
+    jetstream { store_dir: {{ (node.data ~ '/jetstream')|json }}, max_mem: 64M, max_file: 1G }
     {% if peers %}
     cluster {
       name: {{ run }}
@@ -108,6 +109,8 @@ struct Message {
 const NOT_FOUND: u64 = 10037;
 /// The last message of the subject is another than was expected.
 const CHANGED: u64 = 10071;
+/// Another write to the subject is in flight. Since 2.11; returned before anything is proposed.
+const CHANGING: u64 = 10164;
 /// Errors after which nothing has happened: there is no leader.
 const REFUSALS: [u64; 2] = [NO_RESPONDERS, 10008];
 /// Not by JetStream, but by the server: nothing listens there.
@@ -124,7 +127,12 @@ impl Server {
         let direct = at.setting("reads") == "direct";
         let mut server = Server { stream: BufStream::new(stream), inbox, asked: 0, direct };
         // What the server says of itself.
-        server.stream.read_line(&mut String::new()).await?;
+        let mut info = String::new();
+        server.stream.read_line(&mut info).await?;
+        let info: Json = serde_json::from_str(info.trim_start_matches("INFO")).unwrap_or_default();
+        if info["tls_required"] == true {
+            return Err(io::Error::other(NEEDS_CREDENTIALS));
+        }
         let options = json!({"verbose": false, "headers": true, "no_responders": true});
         let hello = format!("CONNECT {options}\r\nSUB {}.* 1\r\n", server.inbox);
         server.stream.write_all(hello.as_bytes()).await?;
@@ -154,6 +162,7 @@ impl Server {
                     self.stream.flush().await?;
                     continue;
                 }
+                ["-ERR", "'Authorization", ..] => return Err(io::Error::other(NEEDS_CREDENTIALS)),
                 ["-ERR", ..] => return Err(io::Error::other(line)),
                 _ => continue,
             };
@@ -235,7 +244,7 @@ impl Store for Server {
         let written = self.json(&subject(key), &header.unwrap_or_default(), text.as_bytes()).await;
         match written.map_err(broken)? {
             Ok(_) => Ok(true),
-            Err(CHANGED) => Ok(false),
+            Err(CHANGED | CHANGING) => Ok(false),
             Err(code) => Err(refused(code)),
         }
     }
@@ -267,5 +276,26 @@ fn of_the_leader(message: &Json) -> Result<Held, Outcome> {
             Ok(Held { text: Some(String::from_utf8_lossy(&bytes).into_owned()), version })
         }
         _ => Err(Outcome::Info(format!("{message} is no message"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn both_wrong_sequence_errors_mean_that_nothing_was_written() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = BufStream::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
+        let mut server = Server { stream, inbox: "inbox".to_owned(), asked: 0, direct: false };
+        let (mut remote, _) = listener.accept().await.unwrap();
+        let unknown = Err(Outcome::Info("error 10077".to_owned()));
+        for (code, expected) in [(10071, Ok(false)), (10164, Ok(false)), (10077, unknown)] {
+            let body = json!({"error": {"err_code": code}}).to_string();
+            let response = format!("MSG inbox.{} 1 {}\r\n{body}\r\n", server.asked + 1, body.len());
+            remote.write_all(response.as_bytes()).await.unwrap();
+            let (read, write) = (("k".to_owned(), Held::default()), ("k".to_owned(), "1".to_owned()));
+            assert_eq!(server.commit(&[read], &[write]).await, expected);
+        }
     }
 }
