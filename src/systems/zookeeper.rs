@@ -28,7 +28,7 @@ files:
     tickTime=500
     initLimit=10
     syncLimit=4
-    dataDir={{ node.data }}/data
+    dataDir=./data
     clientPort={{ node.client|port }}
     clientPortAddress={{ node.client|host }}
     admin.enableServer=false
@@ -45,8 +45,10 @@ start:
     /usr/share/java/snappy-java.jar /usr/share/java/metrics-core.jar /usr/share/java/commons-*.jar
     /usr/share/java/jackson-*.jar /usr/share/java/jetty9-*.jar /usr/share/java/servlet-api.jar)
     2>/dev/null | tr '\n' ':');
-    exec java -Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$CLASSPATH"
-    org.apache.zookeeper.server.quorum.QuorumPeerMain {{ node.data }}/zoo.cfg
+    cd "$1" && exec java -Xmx128m -XX:-UsePerfData -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$CLASSPATH"
+    org.apache.zookeeper.server.quorum.QuorumPeerMain "$1/zoo.cfg"
+  - sh
+  - "{{ node.data }}"
 "#,
     speaker: Some(&Zookeeper),
 };
@@ -70,7 +72,10 @@ impl Speaker for Zookeeper {
     }
 
     async fn leads(&self, at: &Reached<'_>) -> Option<u64> {
-        let said = stat(at).await.ok().filter(|said| said.contains("Mode: leader"))?;
+        let said = stat(at)
+            .await
+            .ok()
+            .filter(|said| said.contains("Mode: leader") || said.contains("Mode: standalone"))?;
         let zxid = said.split("Zxid: 0x").nth(1)?.split_whitespace().next()?;
         // The epoch is the upper half.
         Some(u64::from_str_radix(zxid, 16).ok()? >> 32)
