@@ -333,7 +333,10 @@ async fn outgrown(trial: &Trial) -> String {
 async fn set_up(trial: &Trial) -> Result<()> {
     trial.defendant.set_up().await?;
     let within = trial.plan.scenario.bounds.set_up.0;
-    all_ready(&trial.defendant, &trial.adapter, within).await.map_err(anyhow::Error::msg)
+    all_ready(&trial.defendant, &trial.adapter, within).await.map_err(anyhow::Error::msg)?;
+    // In a real deployment the kernel has long since written back what the first start created.
+    trial.defendant.sync_disks().await;
+    Ok(())
 }
 
 /// Waits for the next client to end its load and notes how it fared; true if none is left.

@@ -334,6 +334,10 @@ impl TestedCluster for Assembly {
         Ok(())
     }
 
+    async fn sync_disks(&self) {
+        self.p.disks.sync_all().await;
+    }
+
     async fn tear_down(&self) -> Vec<String> {
         let mut left = Vec::new();
         for part in self.parts() {

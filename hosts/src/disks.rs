@@ -87,6 +87,17 @@ impl Disks {
         }
     }
 
+    /// Calls fsync on every file of the disks that can fail.
+    pub async fn sync_all(&self) {
+        let syncs = (0..self.folders.len()).map(|i| async move {
+            let Ok((agent, at)) = self.mounted(i) else { return };
+            let find = ["find", &at.to_string_lossy(), "-type", "f", "-exec", "sync", "{}", "+"];
+            // The nodes are running: a file may be gone before its turn. The others are still synced.
+            let _ = agent.run(&find, None).await;
+        });
+        futures_util::future::join_all(syncs).await;
+    }
+
     /// Sets what goes wrong from now on.
     pub async fn trouble(&self, i: usize, trouble: DiskTrouble) -> Result<(), String> {
         if trouble == DiskTrouble::default() && self.mounted(i).is_err() {

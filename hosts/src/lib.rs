@@ -91,6 +91,8 @@ pub trait TestedCluster: Cluster {
     }
     /// Starts everything and returns when every process exists.
     async fn set_up(&self) -> Result<()>;
+    /// Makes all that the nodes have written so far safe from power failures.
+    async fn sync_disks(&self) {}
     /// Ends everything. Never fails: what could not be ended is returned in words.
     async fn tear_down(&self) -> Vec<String>;
     /// Nodes that ended by themselves, in words.
