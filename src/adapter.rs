@@ -47,6 +47,11 @@ pub trait Adapter: Send + Sync {
         &[]
     }
 
+    /// The numbers that its ports usually have, by name. They identify the ports of a compose service.
+    fn usual_ports(&self) -> &[(&'static str, u16)] {
+        &[]
+    }
+
     /// Whether nodes reach each other where [`Node::peers`] says. Outside of Linux only then their
     /// links can be cut.
     fn heeds_peers(&self) -> bool {
@@ -128,6 +133,9 @@ impl System for Nodes {
     }
     fn ports(&self) -> &[&'static str] {
         self.0.ports()
+    }
+    fn usual_ports(&self) -> &[(&'static str, u16)] {
+        self.0.usual_ports()
     }
     fn heeds_peers(&self) -> bool {
         self.0.heeds_peers()

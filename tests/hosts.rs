@@ -357,6 +357,25 @@ fn a_compose_project_is_put_on_trial_and_faults_outlast_a_restart() {
     image.remove();
 }
 
+#[test]
+fn a_compose_service_that_exits_is_shown_with_its_exit_code_and_log() {
+    if !can("docker", machine::docker()) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let image = Image(format!("tribunal-test:exits-{}", std::process::id()));
+    assert_eq!(run(tribunal(directory.path()).args(["image", "--tag", &image.0])).0, 0);
+    let project = format!("services: {{kv: {{image: '{}', command: [run, --no-such-flag]}}}}", image.0);
+    std::fs::write(directory.path().join("compose.yaml"), project).unwrap();
+    let args = "run register --on docker --compose compose.yaml --service kv --nodes 1 --nemesis none";
+    let (code, _, stderr) = run(tribunal(directory.path()).args(args.split(' ')));
+    assert_eq!(code, 255, "{stderr}");
+    assert!(
+        stderr.contains("n1 ended by itself (exit code 254)") && stderr.contains("--no-such-flag"),
+        "{stderr}"
+    );
+}
+
 /// An image of the test's own. Dropping it removes it.
 struct Image(String);
 

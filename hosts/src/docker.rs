@@ -52,16 +52,19 @@ pub async fn prepare(mut around: Blueprint) -> Result<Assembly> {
     engine::answers().await.map_err(|why| anyhow::anyhow!("`--on docker` cannot be used here: {why}"))?;
     let holders = image::of_program(&around.program).await?;
     let image = around.spec.image.clone().unwrap_or_else(|| holders.clone());
+    let mut project = None;
     if let Some(file) = &around.spec.compose {
-        let ports = compose::ports(file, &around.spec.services, around.adapter.ports())?;
+        let config = project.insert(compose::config(file, &around.run).await?);
+        let usual = if around.spec.base_port.is_none() { around.adapter.usual_ports() } else { &[] };
+        let ports = compose::ports(config, &around.spec.services, around.adapter.ports(), usual)?;
         for (port, number) in ports {
             around.spec.ports.entry(port).or_insert(number);
         }
     }
     let ground = Arc::new(Scaffold::new(&around.run, around.record.take()));
     let around = Arc::new(around);
-    let built = match around.spec.compose {
-        Some(_) => compose::build(&around, &ground, &holders).await,
+    let built = match project {
+        Some(config) => compose::build(&around, &config, &ground, &holders).await,
         None => build(&around, &ground, &holders, &image).await,
     };
     match built {

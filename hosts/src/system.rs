@@ -13,6 +13,10 @@ pub trait System: Send + Sync {
     /// What the ports of a node are called. The first is the one through which nodes reach each
     /// other.
     fn ports(&self) -> &[&'static str];
+    /// The numbers that its ports usually have, by name.
+    fn usual_ports(&self) -> &[(&'static str, u16)] {
+        &[]
+    }
     /// Whether nodes reach each other where [`Node::peers`] says: then their links can be cut even
     /// where connections cannot be trapped.
     fn heeds_peers(&self) -> bool;

@@ -103,6 +103,10 @@ impl Adapter for Guarded {
         self.adapter.ports()
     }
 
+    fn usual_ports(&self) -> &[(&'static str, u16)] {
+        self.adapter.usual_ports()
+    }
+
     fn heeds_peers(&self) -> bool {
         self.adapter.heeds_peers()
     }

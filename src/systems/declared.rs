@@ -470,6 +470,10 @@ impl Adapter for DeclaredAdapter {
         &self.ports
     }
 
+    fn usual_ports(&self) -> &[(&'static str, u16)] {
+        self.spec.speaker().map_or(&[], Speaker::usual_ports)
+    }
+
     fn heeds_peers(&self) -> bool {
         // The file may name any address of a node.
         false

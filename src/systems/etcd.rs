@@ -51,6 +51,10 @@ impl Speaker for Etcd {
         true
     }
 
+    fn usual_ports(&self) -> &'static [(&'static str, u16)] {
+        &[("peer", 2380), ("client", 2379)]
+    }
+
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
         // A linearizable read: there is a leader, and this member hears of it.
         let asked = Member::new(at).ask("kv/range", json!({"key": STANDARD.encode("ready")})).await;

@@ -61,6 +61,10 @@ impl Speaker for Nats {
         versioned::OPERATIONS_OF_ONE_KEY
     }
 
+    fn usual_ports(&self) -> &'static [(&'static str, u16)] {
+        &[("peer", 6222), ("client", 4222)]
+    }
+
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
         let mut server = Server::open(at).await.map_err(|e| e.to_string())?;
         let replicas = at.setting("replicas").as_u64().unwrap_or(3).min(at.nodes());

@@ -95,6 +95,10 @@ impl Speaker for Postgres {
         true
     }
 
+    fn usual_ports(&self) -> &'static [(&'static str, u16)] {
+        &[("main", 5432)]
+    }
+
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
         let mut connection = Connection::open(at.own("main")).await.map_err(|e| e.to_string())?;
         let query = match timeline(&mut connection).await {

@@ -60,6 +60,10 @@ impl Speaker for Redis {
         &["read", "write", "cas", "add", "txn", "enqueue", "dequeue", "generate"]
     }
 
+    fn usual_ports(&self) -> &'static [(&'static str, u16)] {
+        &[("main", 6379), ("sentinel", 26379)]
+    }
+
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
         query(at.own("main"), &["PING"]).await?;
         let master = master(at.node).await?;

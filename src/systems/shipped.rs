@@ -38,6 +38,11 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
     /// The operations that it speaks.
     fn operations(&self) -> &'static [&'static str];
 
+    /// The numbers that its ports usually have, by name.
+    fn usual_ports(&self) -> &'static [(&'static str, u16)] {
+        &[]
+    }
+
     /// Whether a read in the mode `stale` shows what the node at hand holds.
     fn shows_replicas(&self) -> bool {
         false

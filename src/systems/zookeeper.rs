@@ -66,6 +66,10 @@ impl Speaker for Zookeeper {
         true
     }
 
+    fn usual_ports(&self) -> &'static [(&'static str, u16)] {
+        &[("peer", 2888), ("election", 3888), ("client", 2181)]
+    }
+
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
         let said = stat(at).await.map_err(|e| e.to_string())?;
         if said.contains("Mode: ") { Ok(()) } else { Err(said.trim().to_owned()) }

@@ -10,7 +10,7 @@
 
 use super::{
     OWNER, RUN, Scaffold, clocks,
-    containers::{Container, Containers},
+    containers::{Container, Containers, save_log},
     engine::{BUILDING, docker, output},
     enter, hold,
 };
@@ -18,6 +18,7 @@ use crate::{
     Blueprint,
     agents::Agent,
     assembly::{Assembly, Parts},
+    deaths,
     disks::{Disks, Folder},
     firewall::{AgentOpener, Firewall, LinkEnd},
     owner::Owner,
@@ -26,7 +27,7 @@ use anyhow::{Context, Result, bail};
 use async_trait::async_trait;
 use nemesis::NodeName;
 use serde_yaml::{Mapping, Value};
-use sorted::Map;
+use sorted::{Map, Set};
 use std::{
     net::Ipv4Addr,
     path::{Path, PathBuf},
@@ -40,17 +41,27 @@ pub const DATA_IS_ITS_OWN: &str =
 /// Subnets that are tried.
 const ATTEMPTS: u8 = 16;
 
-/// Starts the project and joins its services.
-pub(super) async fn build(around: &Arc<Blueprint>, ground: &Arc<Scaffold>, side: &str) -> Result<Assembly> {
+/// The project as Compose resolves it, with `include`, `extends`, merge keys and variables applied.
+pub(super) async fn config(file: &Path, run: &str) -> Result<String> {
+    std::fs::metadata(file).with_context(|| format!("cannot read {}", file.display()))?;
+    Compose { project: format!("tribunal-{run}"), files: vec![file.to_owned()] }.run(&["config"]).await
+}
+
+/// Starts the project, given its [`config`], and joins its services.
+pub(super) async fn build(
+    around: &Arc<Blueprint>,
+    config: &str,
+    ground: &Arc<Scaffold>,
+    side: &str,
+) -> Result<Assembly> {
     let Some(file) = &around.spec.compose else { bail!("no compose file was given") };
     let project = format!("tribunal-{}", around.run);
     let override_file = around.store.file("compose-labels.yaml");
-    let text = std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
-    let compose = Compose { project, files: [file.clone(), override_file.clone()] };
+    let compose = Compose { project, files: vec![file.clone(), override_file.clone()] };
     let first = around.run.bytes().fold(0u8, u8::wrapping_add);
     for attempt in 0..ATTEMPTS {
         let subnet = first.wrapping_add(attempt * 16);
-        let added = override_for(&text, &around.run, &around.spec.services, subnet);
+        let added = override_for(config, &around.run, &around.spec.services, subnet);
         std::fs::write(&override_file, added.with_context(|| file.display().to_string())?)?;
         match compose.run(&["up", "-d"]).await {
             Ok(_) => break,
@@ -60,6 +71,28 @@ pub(super) async fn build(around: &Arc<Blueprint>, ground: &Arc<Scaffold>, side:
         }
     }
     let ids = compose.containers(&around.spec.services, around.names.len()).await?;
+    let joined = join(around, ground, side, &ids).await;
+    if joined.is_err() {
+        // A service that exits can make any step fail, and is the better explanation.
+        for (id, name) in ids.iter().zip(&around.names) {
+            let state = docker(&["inspect", "--format", "{{.State.Status}} {{.State.ExitCode}}", id]).await;
+            if let Some(("exited" | "restarting", code)) = state.unwrap_or_default().split_once(' ') {
+                let log = around.store.node_log(name);
+                save_log(id, &log).await;
+                bail!(deaths::describe(name, &format!("exit code {code}"), &log));
+            }
+        }
+    }
+    joined
+}
+
+/// Puts a side container into the network of each of the running containers.
+async fn join(
+    around: &Arc<Blueprint>,
+    ground: &Arc<Scaffold>,
+    side: &str,
+    ids: &[String],
+) -> Result<Assembly> {
     // An engine that starts what has ended would hide deaths, and put nodes into networks without
     // their faults.
     let update = ["update", "--restart=no"].into_iter().chain(ids.iter().map(String::as_str));
@@ -72,7 +105,7 @@ pub(super) async fn build(around: &Arc<Blueprint>, ground: &Arc<Scaffold>, side:
         around: around.clone(),
         ground: ground.clone(),
         image: side.to_owned(),
-        ids: ids.clone(),
+        ids: ids.to_vec(),
         seen: Mutex::default(),
     };
     let mut spots = Vec::new();
@@ -158,7 +191,7 @@ impl AgentOpener for Side {
 /// The compose command with its project.
 struct Compose {
     project: String,
-    files: [PathBuf; 2],
+    files: Vec<PathBuf>,
 }
 
 impl Compose {
@@ -184,7 +217,7 @@ impl Compose {
         const NUMBER: &str = "{{index .Config.Labels \"com.docker.compose.container-number\"}}";
         let mut all = Vec::new();
         for service in services {
-            let listed = self.run(&["ps", "-q", service]).await?;
+            let listed = self.run(&["ps", "-a", "-q", service]).await?;
             let mut numbered = Vec::new();
             for id in listed.split_whitespace() {
                 let number =
@@ -220,19 +253,27 @@ async fn command() -> Result<Vec<String>> {
 }
 
 /// On which ports the services listen, as far as the file says so: `expose`, and the containers'
-/// side of `ports`. If it names fewer than a node has, clients use the first of them.
-pub(super) fn ports(file: &Path, services: &[String], wanted: &[&str]) -> Result<Vec<(String, u16)>> {
-    let text = std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
-    let mut project: Value = serde_yaml::from_str(&text).with_context(|| file.display().to_string())?;
-    project.apply_merge().with_context(|| file.display().to_string())?;
+/// side of `ports`. The system's `usual` numbers apply unless the file lists only others. Those are
+/// assigned in order; if there are too few, clients use the first.
+pub(super) fn ports(
+    config: &str,
+    services: &[String],
+    wanted: &[&str],
+    usual: &[(&str, u16)],
+) -> Result<Vec<(String, u16)>> {
+    let project: Value = serde_yaml::from_str(config).context("`compose config` printed invalid YAML")?;
     let service = services.first().and_then(|first| project.get("services")?.get(first));
     let named = |field: &str| service.and_then(|s| s.get(field)?.as_sequence().cloned()).unwrap_or_default();
-    let numbers: Vec<u16> = named("expose").iter().chain(&named("ports")).filter_map(inside).collect();
-    let wanted: Vec<&str> = if numbers.len() < wanted.len() {
-        wanted.last().copied().into_iter().collect()
-    } else {
-        wanted.to_vec()
-    };
+    let mut numbers: Vec<u16> = named("expose").iter().chain(&named("ports")).filter_map(inside).collect();
+    let mut seen = Set::new();
+    numbers.retain(|number| seen.insert(*number));
+    // A service that lists one usual number uses the others too; its remaining ports are for metrics
+    // and the like.
+    let is_usual = !usual.is_empty() && (seen.is_empty() || usual.iter().any(|(_, n)| seen.contains(n)));
+    if is_usual {
+        return Ok(usual.iter().map(|(name, number)| ((*name).to_owned(), *number)).collect());
+    }
+    let wanted = if numbers.len() < wanted.len() { &wanted[wanted.len() - 1..] } else { wanted };
     Ok(wanted.iter().map(|port| (*port).to_owned()).zip(numbers).collect())
 }
 
@@ -247,9 +288,7 @@ fn inside(port: &Value) -> Option<u16> {
 /// on trial fixed addresses where that file has none: otherwise containers that are started again
 /// may swap theirs.
 fn override_for(text: &str, run: &str, services: &[String], subnet: u8) -> Result<String> {
-    let mut project: Value = serde_yaml::from_str(text).context("it is no YAML")?;
-    // Like the programs that will read the file.
-    project.apply_merge().context("a merge key (`<<`) in it leads nowhere")?;
+    let project: Value = serde_yaml::from_str(text).context("`compose config` printed invalid YAML")?;
     let mut out = Mapping::new();
     // Older programs want the same version everywhere.
     if let Some(version) = project.get("version") {
@@ -328,7 +367,11 @@ fn network_of(project: &Value, service: &str) -> Option<String> {
         Some(_) => return None,
     };
     let declared = project.get("networks").and_then(|n| n.get(&network));
-    let taken = declared.is_some_and(|n| n.get("external").is_some() || n.get("ipam").is_some());
+    // Some versions of Compose print `external: false` and `ipam: {}`.
+    let taken = declared.is_some_and(|n| {
+        n.get("external").is_some_and(|e| e.as_bool() != Some(false))
+            || n["ipam"].as_mapping().is_some_and(|ipam| !ipam.is_empty())
+    });
     (!taken).then_some(network)
 }
 
@@ -362,12 +405,10 @@ mod tests {
 
     #[test]
     fn the_ports_of_a_service_are_found() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("compose.yaml");
-        let found = |service: &str, wanted: &[&str]| {
-            std::fs::write(&file, format!("services: {{a: {{{service}}}}}")).unwrap();
-            ports(&file, &["a".to_owned()], wanted).unwrap()
+        let with_usual = |service: &str, wanted: &[&str], usual: &[(&str, u16)]| {
+            ports(&format!("services: {{a: {{{service}}}}}"), &["a".to_owned()], wanted, usual).unwrap()
         };
+        let found = |service: &str, wanted: &[&str]| with_usual(service, wanted, &[]);
         let all = |ports: &[(&str, u16)]| {
             ports.iter().map(|(name, n)| ((*name).to_owned(), *n)).collect::<Vec<_>>()
         };
@@ -378,16 +419,13 @@ mod tests {
         );
         assert_eq!(found("ports: ['80:81']", &["peer", "client"]), all(&[("client", 81)]));
         assert_eq!(found("image: x", &["main"]), all(&[]));
-    }
-
-    /// Whatever stands at `<<` belongs to the service like what stands below it.
-    #[test]
-    fn merge_keys_are_applied() {
-        let text = "x-node: &node {networks: {net: {ipv4_address: 10.1.0.5}}, build: .}\n\
-            services: {a: {<<: *node}}\nnetworks: {net: {}}\n";
-        let added = override_for(text, "t0123abcd", &["a".to_owned()], 9).unwrap();
-        assert!(!added.contains("10.216."), "{added}");
-        assert!(added.contains("build:"), "{added}");
+        assert_eq!(found("expose: [81], ports: ['80:81']", &["peer", "client"]), all(&[("client", 81)]));
+        let usual = [("peer", 2380), ("client", 2379)];
+        let etcd = |service| with_usual(service, &["peer", "client"], &usual);
+        for service in ["expose: [2379, 2380]", "expose: [2380, 2379]", "expose: [9100, 2379]", "image: x"] {
+            assert_eq!(etcd(service), all(&usual), "{service}");
+        }
+        assert_eq!(etcd("expose: [1, 2]"), all(&[("peer", 1), ("client", 2)]));
     }
 
     #[test]
