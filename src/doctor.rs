@@ -120,7 +120,7 @@ impl Here {
                 (Ok(()), Capability::Cpu | Capability::Memory) => limits(),
                 (Ok(()), _) => self.packets_or_data(capability),
             },
-            On::Docker => match (self.tried("docker", machine::docker), capability) {
+            On::Docker => match (self.tried("docker", machine::docker_nodes), capability) {
                 (Err(why), _) => Answer::No(why),
                 // Clocks are set from a container that may trace, so that the tester need not be
                 // root.

@@ -162,7 +162,7 @@ async fn claim(network: &str, run: &str) -> Result<u8> {
         arguments.push(network);
         match docker(&arguments).await {
             Ok(_) => return Ok(subnet),
-            Err(why) if why.contains("overlap") => {}
+            Err(why) if engine::subnet_is_taken(&why) => {}
             Err(why) => bail!("{why}"),
         }
     }

@@ -134,6 +134,18 @@ pub fn docker() -> Result<(), String> {
     }
 }
 
+/// Whether a Docker engine answers whose containers can be nodes.
+pub fn docker_nodes() -> Result<(), String> {
+    docker()?;
+    let info = output(Command::new("docker").args(["info", "--format", "{{json .}}"]), ENGINE);
+    if info.is_ok_and(|info| crate::docker::engine::is_rootless(&info.stdout)) {
+        return Err("the Docker engine is rootless, so clients cannot reach its containers by address; \
+                    use an engine that runs as root, or `--on netns`"
+            .to_owned());
+    }
+    Ok(())
+}
+
 /// Whether hosts can be reached over ssh.
 pub fn ssh() -> Result<(), String> {
     programs(&[("ssh", "openssh-client")])

@@ -11,7 +11,7 @@
 use super::{
     OWNER, RUN, Scaffold, clocks,
     containers::{Container, Containers, save_log},
-    engine::{BUILDING, docker, output},
+    engine::{BUILDING, docker, output, subnet_is_taken},
     enter, hold,
 };
 use crate::{
@@ -65,8 +65,7 @@ pub(super) async fn build(
         std::fs::write(&override_file, added.with_context(|| file.display().to_string())?)?;
         match compose.run(&["up", "-d"]).await {
             Ok(_) => break,
-            // The subnet is taken.
-            Err(why) if why.to_string().contains("overlap") && attempt + 1 < ATTEMPTS => {}
+            Err(why) if subnet_is_taken(&why.to_string()) && attempt + 1 < ATTEMPTS => {}
             Err(why) => return Err(why),
         }
     }

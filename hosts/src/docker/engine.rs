@@ -55,6 +55,18 @@ pub async fn answers() -> Result<(), String> {
     asked.unwrap_or_else(|e| Err(format!("the Docker engine could not be asked: {e}")))
 }
 
+/// Whether Docker or Podman refused to create a network because its subnet is in use.
+pub(super) fn subnet_is_taken(error: &str) -> bool {
+    error.contains("overlap") || error.contains("is already used")
+}
+
+/// Whether the output of `docker info --format '{{json .}}'` is that of a rootless Docker or Podman.
+pub(crate) fn is_rootless(info: &[u8]) -> bool {
+    let info: serde_json::Value = serde_json::from_slice(info).unwrap_or_default();
+    let mut options = info["SecurityOptions"].as_array().into_iter().flatten();
+    options.any(|option| option == "name=rootless") || info["host"]["security"]["rootless"] == true
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -65,5 +77,15 @@ mod tests {
         command.arg("60");
         let why = output(command, "docker ps", Duration::from_millis(50)).await.unwrap_err();
         assert!(why.contains("`docker ps` did not end within"), "{why}");
+    }
+
+    #[test]
+    fn docker_and_podman_are_both_understood() {
+        assert!(subnet_is_taken("Pool overlaps with other one on this address space"));
+        assert!(subnet_is_taken("subnet 10.214.0.0/24 is already used on the host or by another config"));
+        assert!(!subnet_is_taken("permission denied"));
+        assert!(is_rootless(br#"{"SecurityOptions": ["name=cgroupns", "name=rootless"]}"#));
+        assert!(is_rootless(br#"{"host": {"security": {"rootless": true}}}"#));
+        assert!(!is_rootless(br#"{"SecurityOptions": ["name=cgroupns"]}"#));
     }
 }
