@@ -5,7 +5,7 @@ inputs:
     description: The release, such as 0.1.0
     required: true
   args:
-    description: Arguments of `tribunal run`
+    description: Arguments of `tribunal run`; quotes group words, as in a shell
     default: ""
   artifact:
     description: The name under which the folder `store` is kept; each job of a matrix needs its own
@@ -27,9 +27,15 @@ runs:
         curl -fsSLO "$RELEASES/v$VERSION/tribunal-x86_64-linux.sha256"
         sha256sum --check tribunal-x86_64-linux.sha256
         chmod +x tribunal-x86_64-linux
-        ./tribunal-x86_64-linux run $ARGS
+        # xargs splits at spaces and honours quotes, but executes and expands nothing.
+        printf '%s\n' "$ARGS" | xargs printf '%s\n' run > tribunal-args
+        set --; while IFS= read -r arg; do set -- "$@" "$arg"; done < tribunal-args; rm tribunal-args
+        ./tribunal-x86_64-linux "$@"
     - if: always()
       uses: actions/upload-artifact@v4
       with:
         name: ${{ inputs.artifact }}
-        path: store
+        path: |
+          store
+          !store/latest
+          !store/*/*/data

@@ -15,11 +15,12 @@ fn run(script: &str, folder: &Path) -> i32 {
     fs::copy(env!("CARGO_BIN_EXE_tribunal"), release.join("tribunal-x86_64-linux")).unwrap();
     let sum = "sha256sum tribunal-x86_64-linux > tribunal-x86_64-linux.sha256";
     assert!(Command::new("sh").args(["-c", sum]).current_dir(&release).status().unwrap().success());
+    fs::write(work.join("my $(test).yaml"), "name: register").unwrap();
     let mut shell = Command::new("bash");
     shell.args(["-e", "-c", script]).current_dir(&work);
     shell
         .env("VERSION", "1.2.3")
-        .env("ARGS", "register --on sim --nemesis partition --time-limit 15s --seeds 1..2");
+        .env("ARGS", "\"./my $(test).yaml\" --on 'sim' --nemesis partition\n--time-limit 15s --seeds 1..2");
     shell.env("RELEASES", format!("file://{}", folder.join("releases").display()));
     shell.env("GITHUB_STEP_SUMMARY", folder.join("summary.md"));
     common::run(&mut shell).0
@@ -35,7 +36,9 @@ fn the_action_for_github_keeps_the_store_and_writes_a_summary() {
     let folder = tempfile::tempdir().unwrap();
     let steps = &template("action.yml")["runs"]["steps"];
     assert_eq!(run(steps[0]["run"].as_str().unwrap(), folder.path()), 0);
-    let kept = folder.path().join("work").join(steps[1]["with"]["path"].as_str().unwrap());
+    let paths: Vec<&str> = steps[1]["with"]["path"].as_str().unwrap().lines().collect();
+    assert_eq!(paths[1..], ["!store/latest", "!store/*/*/data"]);
+    let kept = folder.path().join("work").join(paths[0]);
     assert!(kept.join("latest/report.html").is_file());
     let summary = fs::read_to_string(folder.path().join("summary.md")).unwrap();
     assert_eq!(summary.matches("| VALID | register |").count(), 2, "{summary}");

@@ -9,9 +9,13 @@
     - curl -fsSLO "$RELEASES/v$VERSION/tribunal-x86_64-linux.sha256"
     - sha256sum --check tribunal-x86_64-linux.sha256
     - chmod +x tribunal-x86_64-linux
-    - ./tribunal-x86_64-linux run $ARGS
+    # xargs splits at spaces and honours quotes, but executes and expands nothing.
+    - printf '%s\n' "$ARGS" | xargs printf '%s\n' run > tribunal-args
+    - set --; while IFS= read -r arg; do set -- "$@" "$arg"; done < tribunal-args; rm tribunal-args
+    - ./tribunal-x86_64-linux "$@"
   artifacts:
     when: always
     paths: [store]
+    exclude: [store/latest, "store/*/*/data/**/*"]
     reports:
       junit: store/junit.xml
