@@ -19,7 +19,7 @@ mod op;
 pub(crate) mod operations;
 pub(crate) mod pairing;
 pub mod timeline;
-mod value;
+pub(crate) mod value;
 
 use serde::{Deserialize, Serialize};
 

@@ -9,6 +9,7 @@
 //! Tags, comments and unknown fields are passed over. Anything that could be damage is an error.
 
 mod parse;
+pub(crate) mod printed;
 
 use std::io::{self, Read, Write};
 

@@ -9,14 +9,17 @@
 //! Any program that can print one of these can have its histories judged.
 
 mod datum;
+mod etcd;
 mod export;
 mod form;
 pub(crate) mod forms;
 mod import;
 mod keyed;
 mod operation;
+mod records;
 mod source;
 pub(crate) mod strings;
+mod times;
 mod value;
 
 use std::{
@@ -28,6 +31,7 @@ use std::{
 pub(crate) use self::{
     datum::{Datum, push_quoted},
     export::{Node, fields},
+    source::{MAX_EVENT, check_event_size},
     value::{Dialect, push_json, push_value},
 };
 use self::{
@@ -37,7 +41,11 @@ use self::{
     keyed::Keyed,
     source::Source,
 };
-use crate::{History, edn, json, jsonl};
+use crate::{
+    History, Value,
+    edn::{self, printed},
+    json, jsonl,
+};
 
 /// A format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -162,17 +170,56 @@ impl From<FormError> for ReadError {
 /// # Errors
 /// See [`ReadError`]. Of our own format a torn last line is no error; see [`jsonl::read`].
 pub fn read<R: BufRead>(r: R, options: &Options) -> Result<(History, Format), ReadError> {
+    load(r, options).map(|loaded| (loaded.history, loaded.format))
+}
+
+/// A history, and what was learned about it while it was read.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Loaded {
+    /// The history.
+    pub history: History,
+    /// The syntax of the file.
+    pub format: Format,
+    /// What the user should know about how the file was interpreted.
+    pub notes: Vec<String>,
+    /// What a key that was never written reads as, if the file shows that this is not nil.
+    pub initial: Option<Value>,
+    /// Why no verdict is possible, if the file is only a part of a history.
+    pub incomplete: Option<String>,
+    /// Whether [`Options::keyed`] applies. Other files name their keys explicitly.
+    pub takes_keyed: bool,
+}
+
+impl Loaded {
+    fn new(history: History, format: Format) -> Self {
+        Loaded { history, format, notes: Vec::new(), initial: None, incomplete: None, takes_keyed: false }
+    }
+}
+
+/// Like [`read`], and also reports how the file was interpreted.
+///
+/// # Errors
+/// As [`read`].
+pub fn load<R: BufRead>(r: R, options: &Options) -> Result<Loaded, ReadError> {
     let mut source = Source::new(r);
-    let format = sniff(&mut source)?;
-    let history = match format {
+    let format = sniff(&mut source);
+    // A log may begin with anything, also with a bracketed timestamp or thread name.
+    let may_be_log = match source.window() {
+        [b'[', next, ..] if next.is_ascii_alphanumeric() => true,
+        _ => matches!(format, Err(ReadError::NotAHistory { .. })),
+    };
+    if may_be_log && printed::is_log(source.window()) {
+        return read_forms::<printed::Log, _>(source, Dialect::Edn, options);
+    }
+    match format? {
         Format::Jsonl => {
             let (start, rest) = source.into_rest();
-            jsonl::read(start.chain(rest))?
+            Ok(Loaded::new(jsonl::read(start.chain(rest))?, Format::Jsonl))
         }
-        Format::Edn => read_forms::<edn::Edn, _>(source, Dialect::Edn, options)?,
-        Format::Json => read_forms::<json::Json, _>(source, Dialect::Json, options)?,
-    };
-    Ok((history, format))
+        Format::Edn => read_forms::<edn::Edn, _>(source, Dialect::Edn, options),
+        Format::Json => read_forms::<json::Json, _>(source, Dialect::Json, options),
+    }
 }
 
 /// Writes a history in a format.
@@ -195,14 +242,7 @@ pub fn write<W: Write>(mut w: W, history: &History, format: Format) -> io::Resul
 fn sniff<R: Read>(source: &mut Source<R>) -> Result<Format, ReadError> {
     /// So much is read to find the end of the first line.
     const FIRST_LINE: usize = 1 << 16;
-    // Up to the end of the first line that has something in it, apart from a bracket that encloses
-    // all.
-    let told = |window: &[u8]| {
-        let window = window.strip_prefix(b"\xef\xbb\xbf").unwrap_or(window).trim_ascii_start();
-        let inner = window.strip_prefix(b"[").unwrap_or(window).trim_ascii_start();
-        inner.contains(&b'\n')
-    };
-    while !source.ended() && source.window().len() < FIRST_LINE && !told(source.window()) {
+    while !source.ended() && source.window().len() < FIRST_LINE {
         source.widen().map_err(|source| ReadError::Io { line: 1, source })?;
     }
     let text = source.window().strip_prefix(b"\xef\xbb\xbf").unwrap_or(source.window());
@@ -242,19 +282,12 @@ fn sniff<R: Read>(source: &mut Source<R>) -> Result<Format, ReadError> {
             Ok(if json { Format::Json } else { Format::Edn })
         }
         [b'[' | b'(' | b'#' | b';' | b',', ..] => Ok(Format::Edn),
-        _ if text[start] == b'[' || is_printed(first_line) => Ok(Format::Edn),
+        _ if text[start] == b'[' || printed::is_event(first_line) => Ok(Format::Edn),
         _ => {
             let place = source::Place::START.after(&text[..start]);
             Err(ReadError::NotAHistory { line: place.line, column: place.column, found: forms::found(rest) })
         }
     }
-}
-
-/// Whether this is an event as Jepsen prints it: `3 :ok :read 5`, with tabs.
-fn is_printed(line: &[u8]) -> bool {
-    let mut words = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
-    let process = words.next().is_some_and(|word| word[0] == b':' || word.iter().all(u8::is_ascii_digit));
-    process && matches!(words.next(), Some(b":invoke" | b":ok" | b":fail" | b":info"))
 }
 
 /// Reads a file of forms, from its start.
@@ -266,9 +299,10 @@ pub(crate) fn read_forms<S: Syntax, R: Read>(
     mut source: Source<R>,
     dialect: Dialect,
     options: &Options,
-) -> Result<History, ReadError> {
-    let (ours, keyed) = look_ahead::<S, R>(&mut source, dialect, options)?;
+) -> Result<Loaded, ReadError> {
+    let layout = look_ahead::<S, R>(&mut source, dialect, options)?;
     source.rewind();
+    let Layout::Events { ours, keyed } = layout else { return records::read::<S, R>(source, dialect) };
     let mut import = Import::new(dialect, ours, keyed, options);
     forms::each::<S, R>(&mut source, |datum, place| {
         import.add(datum, place).map(|()| Next::GoOn).map_err(|problem| FormError::At { place, problem })
@@ -282,7 +316,15 @@ pub(crate) fn read_from<S: Syntax, R: Read>(
     dialect: Dialect,
     options: &Options,
 ) -> Result<History, ReadError> {
-    read_forms::<S, R>(Source::new(r), dialect, options)
+    read_forms::<S, R>(Source::new(r), dialect, options).map(|loaded| loaded.history)
+}
+
+/// What the forms of a file are.
+enum Layout {
+    /// Invocations and completions.
+    Events { ours: Option<Ours>, keyed: bool },
+    /// One record per operation.
+    Records,
 }
 
 /// Whether we wrote it, and whether it has keys: from as many events as it takes.
@@ -290,13 +332,18 @@ fn look_ahead<S: Syntax, R: Read>(
     source: &mut Source<R>,
     dialect: Dialect,
     options: &Options,
-) -> Result<(Option<Ours>, bool), ReadError> {
+) -> Result<Layout, ReadError> {
     let mut names = jsonl::Names::default();
     let mut ours = None;
     let mut first = true;
     let mut keyed = Keyed::default();
     let mut answer = options.keyed;
+    let mut has_records = false;
     forms::each::<S, R>(source, |datum, place| {
+        if first && records::is_record(&datum) {
+            has_records = true;
+            return Ok(Next::Enough);
+        }
         let at = |problem| FormError::At { place, problem };
         let form = Form::new(datum, dialect, &mut names).map_err(at)?;
         if std::mem::take(&mut first) {
@@ -305,7 +352,8 @@ fn look_ahead<S: Syntax, R: Read>(
         answer = answer.or_else(|| keyed.look(&form));
         Ok(if ours.is_some() || answer.is_some() { Next::Enough } else { Next::GoOn })
     })?;
-    Ok((ours, answer.unwrap_or_else(|| keyed.at_the_end())))
+    let keyed = answer.unwrap_or_else(|| keyed.at_the_end());
+    Ok(if has_records { Layout::Records } else { Layout::Events { ours, keyed } })
 }
 
 #[cfg(test)]

@@ -25,6 +25,7 @@ use self::{
     decode::{decode, without_position},
     encode::encode,
 };
+use super::formats::{MAX_EVENT, check_event_size};
 use crate::{Cut, Event, Header, History, Kind, Meta, Op, Process};
 #[cfg(doc)]
 use crate::{ReadMode, Ret};
@@ -177,9 +178,9 @@ impl<R: BufRead> Reader<R> {
     /// See [`ReadError`].
     pub fn new(mut reader: R) -> Result<Self, ReadError> {
         let mut line = Vec::with_capacity(512);
-        let length = reader.read_until(b'\n', &mut line);
+        let length = read_line(&mut reader, &mut line);
         let offset = length.map_err(|source| ReadError::Io { line: 1, source })? as u64;
-        let header = read_header(&line)?;
+        let header = read_header(line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&line))?;
         Ok(Reader { reader, header, cut: None, names: Names::default(), line, number: 1, offset, events: 0 })
     }
 
@@ -193,7 +194,7 @@ impl<R: BufRead> Reader<R> {
         while self.cut.is_none() {
             self.line.clear();
             let number = self.number + 1;
-            let length = self.reader.read_until(b'\n', &mut self.line);
+            let length = read_line(&mut self.reader, &mut self.line);
             let length = length.map_err(|source| ReadError::Io { line: number, source })? as u64;
             if length == 0 {
                 return Ok(None);
@@ -215,6 +216,11 @@ impl<R: BufRead> Reader<R> {
         }
         Ok(None)
     }
+}
+
+fn read_line(reader: impl BufRead, line: &mut Vec<u8>) -> io::Result<usize> {
+    let length = reader.take(MAX_EVENT as u64).read_until(b'\n', line)?;
+    check_event_size(length).map(|()| length)
 }
 
 fn read_header(line: &[u8]) -> Result<Header, ReadError> {

@@ -7,6 +7,8 @@
 //!
 //! A view: what an operation says stays where the events are.
 
+use rustc_hash::FxHashSet;
+
 use super::{
     datum::{Datum, Values},
     events::{Asked, Events, Told},
@@ -96,6 +98,32 @@ impl<'a> Operations<'a> {
             operation.meta.complete(meta);
         }
         operation
+    }
+
+    /// The first operation of each name among those that `counts` accepts.
+    pub(crate) fn first_of_each(&self, counts: impl Fn(usize) -> bool) -> Vec<Operation> {
+        let (mut built_in, mut names) = (0_u64, FxHashSet::default());
+        let mut first = Vec::new();
+        for id in 0..self.len() {
+            let bit = self.asked(id).map_or(0, |asked| 1 << asked.f as u8);
+            if built_in & bit != 0 || !counts(id) {
+                continue;
+            }
+            built_in |= bit;
+            let operation = self.get(id);
+            if names.insert(operation.op.f().to_owned()) {
+                first.push(operation);
+            }
+        }
+        first
+    }
+
+    /// Names the first operation that may have taken effect and is not one of `known`.
+    pub(crate) fn unsupported(&self, known: &[&str]) -> Option<String> {
+        let kinds = self.first_of_each(|id| self.end(id) != End::Fail);
+        let other = kinds.iter().find(|operation| !known.contains(&operation.op.f()))?;
+        let (name, id, known) = (other.op.f(), other.id, known.join(", "));
+        Some(format!("this checker does not know \"{name}\" (operation {id}); it knows {known}"))
     }
 
     /// The number of the process that called it.

@@ -114,6 +114,22 @@ impl<'de> Deserialize<'de> for Value {
     }
 }
 
+/// The integer that a float such as `1.0` stands for. From 2^53 on, several integers round to the
+/// same float, so there is none.
+pub(crate) fn exact_integer(number: f64) -> Option<i64> {
+    (number.fract() == 0.0 && number.abs() < (1_u64 << 53) as f64).then_some(number as i64)
+}
+
+/// A copy in which floats such as `1.0` are integers, so that it can be compared.
+pub(crate) fn with_integers(json: &serde_json::Value) -> serde_json::Value {
+    use serde_json::Value as Json;
+    match json {
+        Json::Array(items) => items.iter().map(with_integers).collect(),
+        Json::Object(fields) => fields.iter().map(|(name, field)| (name, with_integers(field))).collect(),
+        _ => json.as_f64().and_then(exact_integer).map_or_else(|| json.clone(), Json::from),
+    }
+}
+
 struct Visitor;
 
 impl<'de> de::Visitor<'de> for Visitor {
@@ -137,6 +153,10 @@ impl<'de> de::Visitor<'de> for Visitor {
 
     fn visit_u64<E: de::Error>(self, v: u64) -> Result<Value, E> {
         i64::try_from(v).map(Value::Int).map_err(|_| E::invalid_value(de::Unexpected::Unsigned(v), &self))
+    }
+
+    fn visit_f64<E: de::Error>(self, v: f64) -> Result<Value, E> {
+        exact_integer(v).map(Value::Int).ok_or_else(|| E::invalid_type(de::Unexpected::Float(v), &self))
     }
 
     fn visit_str<E: de::Error>(self, v: &str) -> Result<Value, E> {
@@ -166,7 +186,7 @@ mod tests {
 
     #[test]
     fn refuses_what_has_no_plain_equality() {
-        for text in ["1.0", "1e3", "{}", "[{\"a\":1}]", "9223372036854775808"] {
+        for text in ["1.5", "9007199254740993.0", "{}", "[{\"a\":1}]", "9223372036854775808"] {
             let error = serde_json::from_str::<Value>(text).unwrap_err().to_string();
             assert!(error.contains("expected null, a boolean"), "{text}: {error}");
         }

@@ -9,6 +9,7 @@
 
 use std::borrow::Cow;
 
+use super::printed;
 use crate::history::formats::{
     Datum,
     forms::{MAX_DEPTH, Stop, Syntax, found, text_of},
@@ -32,22 +33,10 @@ impl Syntax for Edn {
     }
 
     fn event<'a>(text: &'a [u8], ended: bool) -> Result<(Datum<'a>, usize), Stop> {
-        if !matches!(text, [b'0'..=b'9' | b':', ..]) {
-            return Self::form(text, 0, ended);
+        match text.first() {
+            Some(first) if first.is_ascii_alphanumeric() || *first == b':' => printed::event(text, ended),
+            _ => Self::form(text, 0, ended),
         }
-        let mut parser = Parser { text, at: 0, ended, depth: 0 };
-        let mut items = (0..4).map(|_| parser.form()).collect::<Result<Vec<_>, _>>()?;
-        // Behind the value there may be an error, in any words.
-        let end = match text[parser.at..].iter().position(|byte| *byte == b'\n') {
-            Some(length) => parser.at + length,
-            None if ended => text.len(),
-            None => return Err(Stop::More),
-        };
-        let error = text_of(text, parser.at, end)?.trim();
-        if !error.is_empty() {
-            items.push(Datum::Text(error.into()));
-        }
-        Ok((Datum::List(items), end))
     }
 
     fn is_item(text: &[u8]) -> bool {
@@ -261,7 +250,10 @@ impl<'a> Parser<'a> {
                 "##-Inf" => Ok(Datum::Float(f64::NEG_INFINITY)),
                 other => self.bad(start, format!("expected ##NaN, ##Inf or ##-Inf, found {other}")),
             },
-            Some(byte) if byte.is_ascii_alphabetic() => {
+            Some(b'"') => self.regex(),
+            Some(b'\'') => Ok(Datum::Other(self.token()?.to_owned())),
+            // The namespace of a map, as in `#:ns{…}`, is kept as its tag.
+            Some(byte) if byte.is_ascii_alphabetic() || byte == b':' => {
                 let tag = &self.token()?[1..];
                 self.enter()?;
                 let inner = self.form()?;
@@ -271,6 +263,19 @@ impl<'a> Parser<'a> {
             Some(_) => {
                 let what = found(&self.text[start + 1..]);
                 self.bad(start, format!("expected a tag or a set behind '#', found {what}"))
+            }
+        }
+    }
+
+    /// `#"…"`, in which a backslash may precede any character.
+    fn regex(&mut self) -> Result<Datum<'a>, Stop> {
+        let start = self.at;
+        self.at += 2;
+        loop {
+            let byte = self.peek(0).ok_or(Stop::More)?;
+            self.at += if byte == b'\\' { 2 } else { 1 };
+            if byte == b'"' {
+                return Ok(Datum::Other(text_of(self.text, start, self.at)?.to_owned()));
             }
         }
     }

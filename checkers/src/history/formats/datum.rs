@@ -10,6 +10,8 @@
 
 use std::borrow::Cow;
 
+use crate::history::value::exact_integer;
+
 /// A form.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Datum<'a> {
@@ -42,6 +44,36 @@ impl<'a> Datum<'a> {
             Datum::Text(word) => Some(word),
             _ => None,
         }
+    }
+
+    /// Replaces floats and decimals such as `1.0` and `1M` by integers, at any depth.
+    pub(crate) fn normalise_numbers(&mut self) {
+        let integer = match self {
+            Datum::Float(number) => exact_integer(*number),
+            Datum::Other(text) => text.strip_suffix('M').and_then(|digits| digits.parse().ok()),
+            Datum::List(items) | Datum::Set(items) => {
+                return items.iter_mut().for_each(Datum::normalise_numbers);
+            }
+            Datum::Map(entries) => {
+                return entries
+                    .iter_mut()
+                    .flat_map(|(key, value)| [key, value])
+                    .for_each(Datum::normalise_numbers);
+            }
+            Datum::Tagged(_, inner) => return inner.normalise_numbers(),
+            _ => None,
+        };
+        if let Some(integer) = integer {
+            *self = Datum::Int(integer);
+        }
+    }
+
+    /// The field of a map that has one of these names, ignoring case. `None` if it is nil.
+    pub(crate) fn field(&self, names: &[&str]) -> Option<&Datum<'a>> {
+        let Datum::Map(entries) = self.untagged() else { return None };
+        let named = |key: &str| names.iter().any(|name| key.eq_ignore_ascii_case(name));
+        let found = entries.iter().find(|(key, value)| !value.is_nil() && key.word().is_some_and(named));
+        found.map(|(_, value)| value)
     }
 
     /// Whether there is nothing.

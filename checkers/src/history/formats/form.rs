@@ -13,9 +13,14 @@ use std::{borrow::Cow, sync::Arc};
 
 use super::{
     Datum,
+    operation::is_transaction,
+    times::Stamp,
     value::{Dialect, to_value},
 };
-use crate::{Kind, Meta, Process, ReadMode, Value, history::jsonl::Names};
+use crate::{
+    Kind, Meta, Process, ReadMode, Value,
+    history::{jsonl::Names, op::BUILT_IN, value::exact_integer},
+};
 
 /// What is wrong with an event that names no process.
 pub(crate) const NO_PROCESS: &str =
@@ -25,6 +30,10 @@ pub(crate) const NO_PROCESS: &str =
 pub(crate) struct Form<'a> {
     /// Who; `None` if the file does not say.
     pub(crate) process: Option<Process>,
+    /// The name of the process, if that may be a client's.
+    pub(crate) name: Option<Arc<str>>,
+    /// The time as the file gives it.
+    pub(crate) stamp: Option<Stamp>,
     pub(crate) kind: Kind,
     pub(crate) f: Option<Arc<str>>,
     pub(crate) value: Option<Datum<'a>>,
@@ -50,6 +59,8 @@ impl<'a> Form<'a> {
         let mut kind = None;
         let mut form = Form {
             process: None,
+            name: None,
+            stamp: None,
             kind: Kind::Info,
             f: None,
             value: None,
@@ -67,8 +78,7 @@ impl<'a> Form<'a> {
             Datum::Map(entries) => {
                 for (name, field) in entries {
                     match name.word() {
-                        Some("process") if field.is_nil() => {}
-                        Some("process") => once(&mut form.process, as_process(&field)?, "process")?,
+                        Some("process") => form.set_process(&field, names)?,
                         Some("type") => once(&mut kind, as_kind(&field)?, "type")?,
                         Some("value") => once(&mut form.value, field, "value")?,
                         Some("f") => {
@@ -86,8 +96,7 @@ impl<'a> Form<'a> {
             Datum::List(items) if items.len() >= 3 => {
                 let mut items = items.into_iter();
                 let mut next = || items.next().unwrap_or(Datum::Nil);
-                form.process =
-                    Some(next()).filter(|who| !who.is_nil()).map(|who| as_process(&who)).transpose()?;
+                form.set_process(&next(), names)?;
                 kind = Some(as_kind(&next())?);
                 form.f = as_f(&next(), names)?;
                 form.value = Some(next());
@@ -109,6 +118,31 @@ impl<'a> Form<'a> {
         Ok(form)
     }
 
+    fn set_process(&mut self, field: &Datum<'_>, names: &mut Names) -> Result<(), String> {
+        if field.is_nil() {
+            return Ok(());
+        }
+        let process = as_process(field)?;
+        if !matches!(process, Process::Client(_)) {
+            let name = field.word().filter(|name| !name.to_ascii_lowercase().contains("nemesis"));
+            self.name = names.share(name.map(Cow::Borrowed));
+        }
+        once(&mut self.process, process, "process")
+    }
+
+    /// Whether this event shows that its named process is a client: it invokes an operation, or
+    /// reports the outcome of a built-in one.
+    pub(crate) fn is_named_client(&self) -> bool {
+        self.name.is_some()
+            && match self.kind {
+                Kind::Invoke => true,
+                Kind::Ok | Kind::Fail => self.f.as_deref().is_none_or(|f| BUILT_IN.contains(&f)),
+                Kind::Info => {
+                    self.value.as_ref().is_some_and(|value| is_transaction(self.f.as_deref(), value))
+                }
+            }
+    }
+
     fn other(
         &mut self,
         name: &str,
@@ -123,7 +157,10 @@ impl<'a> Form<'a> {
         };
         match name {
             "index" => self.index = as_u64(&field),
-            "time" => self.time = as_time(&field),
+            "time" => (self.time, self.stamp) = (as_time(&field), Stamp::of(&field)),
+            "final?" | "final" | "seek-to-beginning?" if field == Datum::Bool(true) => {
+                meta.phase = names.share(Some("final".into()));
+            }
             "key" => self.key = Some(to_value(&field, dialect)?),
             "mode" => self.mode = field.word().and_then(|mode| mode.parse().ok()).unwrap_or_default(),
             "swapped" => self.swapped = as_bool(&field),
@@ -174,11 +211,11 @@ fn untag(mut datum: Datum<'_>) -> Datum<'_> {
 
 fn as_process(field: &Datum<'_>) -> Result<Process, String> {
     match field {
-        Datum::Int(_) | Datum::Big(_) => as_u64(field).map(Process::Client),
+        Datum::Int(_) | Datum::Big(_) | Datum::Float(_) => as_u64(field).map(Process::Client),
         other => other.word().map(|name| match name {
             "observer" => Process::Observer,
-            // Whatever breaks things, whatever its name.
-            _ => Process::Nemesis,
+            // Until it turns out to be a client.
+            _ => name.parse::<u32>().map_or(Process::Nemesis, |number| Process::Client(number.into())),
         }),
     }
     .ok_or_else(|| format!("a process is a number from 0 or a name such as nemesis, not {}", field.brief()))
@@ -205,6 +242,7 @@ fn as_u64(field: &Datum<'_>) -> Option<u64> {
     match field {
         Datum::Int(number) => u64::try_from(*number).ok(),
         Datum::Big(digits) => digits.parse().ok(),
+        Datum::Float(number) => exact_integer(*number)?.try_into().ok(),
         _ => None,
     }
 }

@@ -10,23 +10,29 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use rustc_hash::FxHashMap;
+use indexmap::{IndexMap, IndexSet};
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::{
-    Datum, NilReads, Options,
+    Datum, Loaded, NilReads, Options,
     form::{Form, NO_PROCESS},
-    operation::{Reading, is_transaction},
+    operation::{Reading, is_transaction, synonym},
+    records::zero_value,
     source::Place,
+    times::{self, Order, Stamp},
     value::{Dialect, to_json, to_value},
 };
-use crate::{Event, Header, History, Key, Kind, Meta, Op, Process, Ret, Value, history::jsonl::Names};
+use crate::{
+    Event, Header, History, Key, Kind, Meta, Op, Process, Ret, Value, edn::printed, history::jsonl::Names,
+};
 
 /// Process numbers from here on are our own, until the highest number in the file is known.
 const FRESH: u64 = 1 << 63;
 
 /// A history while it is read.
 ///
-/// The order of the file is the order of real time, as for Knossos. Times that are missing, equal
+/// The order of the file is the order of real time, as for Knossos, unless [`times::order`] finds
+/// that the timestamps contradict it. Otherwise, times that are missing, equal
 /// or go backwards are moved up by just so much that they strictly increase. A history that we
 /// wrote ourselves says so in its first event, and is taken as it is.
 ///
@@ -53,6 +59,16 @@ pub(crate) struct Import {
     /// The first index that is not higher than the one before: where, and what.
     disordered: Option<(Place, String)>,
     names: Names,
+    /// The timestamp of each event, as the file gives it.
+    stamps: Vec<Option<Stamp>>,
+    /// The numbers that named clients were given.
+    named: IndexMap<Arc<str>, u64>,
+    /// Whether Maelstrom's log has announced the final reads.
+    recovered: bool,
+    /// Whether there is a `broadcast`.
+    broadcasts: bool,
+    /// Whether there is a `get`.
+    gets: bool,
 }
 
 /// A process of the file.
@@ -131,6 +147,11 @@ impl Import {
             unsorted: false,
             disordered: None,
             names: Names::default(),
+            stamps: Vec::new(),
+            named: IndexMap::new(),
+            recovered: false,
+            broadcasts: false,
+            gets: false,
         }
     }
 
@@ -138,8 +159,12 @@ impl Import {
     ///
     /// # Errors
     /// It is none, or it cannot follow the events before it.
-    pub(crate) fn add(&mut self, datum: Datum<'_>, place: Place) -> Result<(), String> {
+    pub(crate) fn add(&mut self, mut datum: Datum<'_>, place: Place) -> Result<(), String> {
+        if !self.reading.ours {
+            datum.normalise_numbers();
+        }
         let mut form = Form::new(datum, self.reading.dialect, &mut self.names)?;
+        let is_named_client = form.is_named_client();
         let value = form.value.take().unwrap_or(Datum::Nil);
         if self.reading.ours {
             let event = self.as_it_is(form, &value)?;
@@ -147,6 +172,14 @@ impl Import {
             return Ok(());
         }
         self.number(&mut form, place);
+        if let Some(name) = form.name.take().filter(|name| is_named_client || self.named.contains_key(name)) {
+            let process = *self.named.entry(name.clone()).or_insert_with(|| {
+                self.fresh += 1;
+                FRESH + self.fresh - 1
+            });
+            let added = self.client(process, form, &value);
+            return added.map_err(|problem| problem.replacen(&process.to_string(), &name, 1));
+        }
         match form.process {
             Some(Process::Client(process @ FRESH..)) => {
                 Err(format!("the process number {process} is too large; it must be below 2^63"))
@@ -157,6 +190,10 @@ impl Import {
             }
             None => self.nameless(form, &value),
             Some(_) => {
+                if form.f.as_deref() == Some(printed::TEST_STARTS) && !self.clients.is_empty() {
+                    return Err("a second test starts here; check the log of each test separately".into());
+                }
+                self.recovered |= form.f.as_deref() == Some(printed::RECOVERY);
                 let op = self.reading.remark(form.f.as_ref(), &value)?;
                 let ret = (form.kind == Kind::Ok).then_some(Ret::Done);
                 self.push(form, op, ret);
@@ -169,8 +206,11 @@ impl Import {
     ///
     /// # Errors
     /// Where the event is that breaks the order of the indexes, and how.
-    pub(crate) fn finish(mut self) -> Result<History, (Place, String)> {
+    pub(crate) fn finish(mut self) -> Result<Loaded, (Place, String)> {
+        let mut notes = Vec::new();
         if !self.reading.ours {
+            notes.extend(self.apply_timestamps());
+            notes.extend(self.client_numbers());
             if self.unsorted {
                 self.unnumbered = true;
                 self.events.sort_by_key(|event| event.time);
@@ -190,7 +230,50 @@ impl Import {
                 }
             }
         }
-        Ok(History::new(self.header, self.events))
+        let initial = self.gets.then(|| zero_value(&mut self.events, &["".into()])).flatten();
+        let loaded = Loaded::new(History::new(self.header, self.events), self.reading.dialect.format());
+        Ok(Loaded { notes, initial, takes_keyed: !self.reading.ours, ..loaded })
+    }
+
+    /// Restores the timestamps if they contradict the lines, and returns a note about it.
+    fn apply_timestamps(&mut self) -> Option<String> {
+        let indexed = !self.unnumbered && self.disordered.is_none();
+        let consequence = match times::order(&self.events, &self.stamps, self.reading.dialect, indexed) {
+            Order::Lines => return None,
+            Order::Unusable(why) => format!("the lines count, because {why}"),
+            Order::Times(times) => {
+                self.events.iter_mut().zip(times).for_each(|(event, time)| event.time = time);
+                self.unsorted = true;
+                "events are ordered by their times, which must come from one clock".to_owned()
+            }
+        };
+        Some(format!("the timestamps contradict the order of the lines: {consequence}"))
+    }
+
+    /// A note on the process numbers under which named clients appear in reports.
+    fn client_numbers(&self) -> Option<String> {
+        const LISTED: usize = 10;
+        let pair = |(name, number): (_, &u64)| format!("{name} is {}", number - FRESH + self.highest + 1);
+        let pairs: Vec<String> = self.named.iter().take(LISTED).map(pair).collect();
+        let more = if self.named.len() > LISTED { ", …" } else { "" };
+        (!pairs.is_empty()).then(|| format!("named clients have process numbers: {}{more}", pairs.join(", ")))
+    }
+
+    /// The built-in name of an operation. A `get` or `put` whose argument may contain its key keeps
+    /// its own name: read as one register, it would show violations that did not happen.
+    fn canonical(&mut self, f: &Arc<str>, has_key: bool, argument: &Datum<'_>) -> Arc<str> {
+        let Some(built_in) = synonym(f) else { return f.clone() };
+        let ambiguous = match &**f {
+            "get" => !argument.is_nil(),
+            "put" => matches!(argument, Datum::Map(_) | Datum::List(_)),
+            _ => false,
+        };
+        if ambiguous && !has_key {
+            return f.clone();
+        }
+        self.broadcasts |= &**f == "broadcast";
+        self.gets |= &**f == "get";
+        built_in.into()
     }
 
     /// An event that we wrote.
@@ -240,7 +323,11 @@ impl Import {
         }
     }
 
-    fn push(&mut self, form: Form<'_>, op: Op, ret: Option<Ret>) {
+    fn push(&mut self, mut form: Form<'_>, op: Op, ret: Option<Ret>) {
+        if self.recovered && form.kind == Kind::Invoke {
+            form.meta.phase = Some("final".into());
+        }
+        self.stamps.push(form.stamp);
         let (index, time) = (form.index.unwrap_or_default(), form.time.unwrap_or_default());
         self.events.push(Event {
             index,
@@ -290,6 +377,9 @@ impl Import {
         {
             if let Some(Client { state: State::Open(open, _), .. }) = self.clients.get(&process) {
                 self.unsorted |= self.events[*open].time != equal.since;
+                if self.events[*open].time != equal.since {
+                    self.stamps[*open] = None;
+                }
                 self.events[*open].time = equal.since;
             }
             if equal.open.is_empty() {
@@ -332,7 +422,8 @@ impl Import {
                         value.brief()
                     ));
                 }
-                let op = self.reading.request(&f, key, argument, form.mode)?;
+                let name = self.canonical(&f, key.is_some(), argument);
+                let op = self.reading.request(&name, key, argument, form.mode)?;
                 form.process = Some(self.open(process, f));
                 self.push(form, op, None);
                 Ok(())
@@ -394,6 +485,7 @@ impl Import {
             ret: None,
             meta: Meta::default(),
         });
+        self.stamps.push(None);
         self.unsorted = true;
         self.complete(process, form, value, open, &f)
     }
@@ -414,7 +506,7 @@ impl Import {
         {
             return Err(format!("process {process} completes {told}, but its open invocation is \"{op}\""));
         }
-        form.f = Some(f.clone());
+        form.f = Some(synonym(f).map_or_else(|| f.clone(), Arc::from));
         form.process = Some(self.events[open].process);
         if matches!(op, Op::Cas { .. }) && form.swapped == Some(false) && form.kind == Kind::Fail {
             form.kind = Kind::Ok;
@@ -435,7 +527,14 @@ impl Import {
                 "process {process} completes {f} of key {key}, but its open invocation is \"{op}\""
             ));
         }
-        let (told, ret) = self.reading.answer(&op, key.as_ref(), answer, &form)?;
+        let (told, mut ret) = self.reading.answer(&op, key.as_ref(), answer, &form)?;
+        // Maelstrom accepts a read that lists a broadcast message more than once.
+        if self.broadcasts
+            && let Some(Ret::Value(Value::List(messages))) = &mut ret
+        {
+            *messages =
+                messages.iter().collect::<IndexSet<_, FxBuildHasher>>().into_iter().cloned().collect();
+        }
         if self.nil_reads == NilReads::Unknown
             && matches!(op, Op::Read { .. })
             && ret == Some(Ret::Value(Value::Nil))

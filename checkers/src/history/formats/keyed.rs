@@ -9,7 +9,11 @@
 //! `jepsen.independent` prints `[key value]` as a plain vector. It wraps all values of a history or
 //! none, so the first event that can only be one of the two decides.
 
-use super::{Datum, form::Form, operation::is_mop};
+use super::{
+    Datum,
+    form::Form,
+    operation::{is_mop, synonym},
+};
 use crate::{Kind, Process};
 
 /// What the events so far say.
@@ -23,7 +27,7 @@ pub(crate) struct Keyed {
 impl Keyed {
     /// Looks at one more event; the answer, as soon as there is one.
     pub(crate) fn look(&mut self, form: &Form<'_>) -> Option<bool> {
-        if matches!(form.process, Some(Process::Nemesis | Process::Observer)) {
+        if matches!(form.process, Some(Process::Nemesis | Process::Observer)) && !form.is_named_client() {
             return None;
         }
         let value = form.value.as_ref().unwrap_or(&Datum::Nil);
@@ -49,6 +53,7 @@ impl Keyed {
             return Some(true);
         }
         let f = form.f.as_deref()?;
+        let f = synonym(f).unwrap_or(f);
         match (f, value.list()) {
             ("transfer", Some([_, Datum::Map(_)])) => Some(true),
             ("txn", Some([first, mops])) if !is_mop(first) => match mops.list() {

@@ -162,7 +162,9 @@ impl Reading {
             }
             Op::Custom { f, key, .. } => {
                 let told = Op::Custom { f: f.clone(), key: key.clone(), value: self.json(value)? };
-                (Some(told), Some(ret))
+                let response = custom_response(op, value).filter(|_| !self.ours && form.ret.is_none());
+                let response = response.map(|response| self.json(response)).transpose()?;
+                (Some(told), Some(response.map_or(ret, Ret::Custom)))
             }
             _ if value.is_nil() || self.ours => (None, Some(ret)),
             // Some answer with the new balances.
@@ -271,6 +273,25 @@ impl Reading {
             Some("append") => (Mop::Append { key, value }, None),
             _ => return Err(wrong()),
         })
+    }
+}
+
+/// The built-in operation that Maelstrom or Porcupine calls by this name.
+pub(crate) fn synonym(f: &str) -> Option<&'static str> {
+    match f {
+        "broadcast" => Some("add"),
+        "get" => Some("read"),
+        "put" => Some("write"),
+        _ => None,
+    }
+}
+
+/// The response in the value of a completion, for Maelstrom's `echo` and Jepsen's `kafka` workload.
+fn custom_response<'d, 'a>(op: &Op, value: &'d Datum<'a>) -> Option<&'d Datum<'a>> {
+    match op.f() {
+        "echo" => Some(value.field(&["echo"]).unwrap_or(value)),
+        "send" | "poll" => value.list().map(|_| value),
+        _ => None,
     }
 }
 

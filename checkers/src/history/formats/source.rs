@@ -15,6 +15,17 @@ use std::io::{self, Read};
 const FIRST_READ: usize = 1 << 12;
 const LARGEST_READ: usize = 1 << 18;
 
+/// The largest event that is read, in bytes.
+pub(crate) const MAX_EVENT: usize = 64 << 20;
+
+/// Fails if an event that is this long so far has reached [`MAX_EVENT`].
+pub(crate) fn check_event_size(length: usize) -> io::Result<()> {
+    if length < MAX_EVENT {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("an event may take at most {} MiB", MAX_EVENT >> 20)))
+}
+
 pub(crate) struct Source<R> {
     reader: R,
     buffer: Vec<u8>,
@@ -82,20 +93,13 @@ impl<R: Read> Source<R> {
             self.buffer.drain(..self.position);
             self.position = 0;
         }
-        let length = self.buffer.len();
+        check_event_size(self.window().len())?;
         // Doubling: a form of any length is parsed again a bounded number of times for each byte.
-        self.buffer.resize(length + self.chunk.max(self.window().len()), 0);
+        let wanted = self.chunk.max(self.window().len());
         self.chunk = (2 * self.chunk).min(LARGEST_READ);
-        let result = loop {
-            match self.reader.read(&mut self.buffer[length..]) {
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                result => break result,
-            }
-        };
-        let got = *result.as_ref().unwrap_or(&0);
-        self.buffer.truncate(length + got);
-        self.end = got == 0;
-        result.map(drop)
+        self.buffer.reserve(wanted);
+        self.end = self.reader.by_ref().take(wanted as u64).read_to_end(&mut self.buffer)? < wanted;
+        Ok(())
     }
 
     /// Goes on behind the first `count` bytes of the window.

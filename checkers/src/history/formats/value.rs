@@ -12,7 +12,7 @@ use std::borrow::Cow;
 
 use serde_json::Value as Json;
 
-use super::{Datum, datum::push_quoted};
+use super::{Datum, Format, datum::push_quoted};
 use crate::{
     Value,
     history::edn::{is_plain_word, whole},
@@ -26,6 +26,15 @@ const MAX_DEPTH: usize = 100;
 pub(crate) enum Dialect {
     Edn,
     Json,
+}
+
+impl Dialect {
+    pub(crate) fn format(self) -> Format {
+        match self {
+            Dialect::Edn => Format::Edn,
+            Dialect::Json => Format::Json,
+        }
+    }
 }
 
 /// Where a form goes, which decides what has a kind of its own there.
@@ -88,8 +97,7 @@ fn as_text<'d>(datum: &'d Datum<'_>, spot: Place, dialect: Dialect) -> Option<Co
 /// 1.50 1/3 \a sym      Text("#edn 1.5") …             1.5 1/3 \a sym
 /// ```
 ///
-/// In JSON, strings stay as they are. Numbers are not rounded: `1` and `1.0` differ, as they do in
-/// Clojure.
+/// In JSON, strings stay as they are.
 ///
 /// # Errors
 /// It nests too deep.

@@ -164,6 +164,9 @@ pub(super) fn decode(text: &[u8], names: &mut Names) -> Result<Event, Broken> {
         "transfer" => {
             let raw = line.value.ok_or_else(|| says("transfer needs a \"value\"".into()))?;
             let Transfer { from, to, amount } = parse(text, raw)?;
+            let Value::Int(amount) = amount else {
+                return Err(says(format!("the amount of a transfer is an integer, not {amount}")));
+            };
             Op::Transfer { from, to, amount }
         }
         "txn" => {
@@ -234,7 +237,7 @@ fn answer(text: &[u8], op: &Op, line: &Line<'_>, found: Vec<Value>) -> Result<Op
 struct Transfer {
     from: Value,
     to: Value,
-    amount: i64,
+    amount: Value,
 }
 
 /// `["r", key, found]`, `["w", key, value]` or `["append", key, value]`, and what a read found.

@@ -19,6 +19,7 @@ use crate::{
     history::{
         datum::{Carried, Datum},
         events::Batch,
+        formats::check_event_size,
     },
 };
 
@@ -67,6 +68,10 @@ impl<R: Read> Source<R> {
                 if let Some(last) = room[searched..].iter().rposition(|byte| *byte == b'\n') {
                     *length = searched + last + 1;
                     self.rest.extend_from_slice(&room[*length..]);
+                    return;
+                }
+                if let Err(error) = check_event_size(end) {
+                    (self.ended, self.failed, *length) = (true, Some(error), 0);
                     return;
                 }
                 searched = end;
