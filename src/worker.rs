@@ -504,6 +504,8 @@ fn is_told(outcome: &Outcome) -> bool {
 pub(crate) async fn final_reads(shared: Arc<Shared>, node: usize, ops: Vec<Op>, until: u64) -> usize {
     let mut ops = ops.into_iter();
     let mut current = ops.next();
+    // A replica that lags gets a third of the time to catch up.
+    let catch_up = shared.clock.now() + until.saturating_sub(shared.clock.now()) / 3;
     let mut process = shared.new_process();
     while current.is_some() && shared.clock.now() < until {
         let session = shared.session(process, node, false);
@@ -515,6 +517,13 @@ pub(crate) async fn final_reads(shared: Arc<Shared>, node: usize, ops: Vec<Op>, 
             let meta =
                 Meta { node: Some(session.home.name.clone()), phase: Some(FINAL.into()), ..Meta::default() };
             let outcome = shared.ask(&mut *client, process, op.clone(), meta).await;
+            let lags =
+                matches!(&outcome, Outcome::Ok(ret, _) if shared.arrivals.lock().generator.lags(&op, ret));
+            if lags && shared.clock.now() < catch_up {
+                current = Some(op);
+                sleep(5 * HOLD_BACK).await;
+                continue;
+            }
             if is_told(&outcome) {
                 current = ops.next();
                 continue;

@@ -107,7 +107,13 @@ impl Checker for Convergence {
     fn check(&self, history: &History, budget: &Budget) -> Verdict {
         match history.paired() {
             Err(error) => Verdict::unknown(NAME, format!("the history is malformed: {error}")),
-            Ok(operations) => judge(self.0, history, operations, budget),
+            Ok(operations) => {
+                match operations.unsupported(&["read", "write", "cas", "delete", "add", "append", "contains"])
+                {
+                    Some(why) => Verdict::unknown(NAME, why),
+                    None => judge(self.0, history, operations, budget),
+                }
+            }
         }
     }
 }

@@ -11,6 +11,7 @@
 
 mod budget;
 pub mod convergence;
+pub mod detect;
 mod history;
 mod linearizability;
 mod model;

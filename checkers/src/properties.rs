@@ -16,6 +16,7 @@ pub(crate) mod counter;
 pub(crate) mod echo;
 pub(crate) mod errors;
 pub(crate) mod final_counter;
+mod final_reads;
 pub(crate) mod final_set;
 pub(crate) mod latency;
 pub(crate) mod lock;
@@ -107,6 +108,18 @@ where
     F: Fn(Operations<'_>, &mut Findings) + Send + Sync,
 {
     checker_of_history(name, move |_, operations, findings| judge(operations, findings))
+}
+
+/// A checker that understands only the operations named in `known`. Any other one may explain what
+/// looks like a violation, or reveal one, so the verdict is then unknown.
+fn checker_for<F>(name: &'static str, known: &'static [&'static str], judge: F) -> impl Checker
+where
+    F: Fn(Operations<'_>, &mut Findings) + Send + Sync,
+{
+    checker(name, move |operations, findings| match operations.unsupported(known) {
+        Some(why) => findings.doubt(why),
+        None => judge(operations, findings),
+    })
 }
 
 /// One that looks at more than the operations: at what the nemesis and the observer had to tell.

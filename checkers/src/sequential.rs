@@ -89,6 +89,9 @@ impl Checker for Sequential {
             Ok(operations) => operations,
             Err(error) => return Verdict::unknown(NAME, format!("the history is malformed: {error}")),
         };
+        if let Some(why) = operations.unsupported(&["read", "write", "cas", "delete"]) {
+            return Verdict::unknown(NAME, why);
+        }
         let acts = Acts::new(operations, &self.options);
         let mut verdict = Verdict::valid(NAME);
         let mut steps = 0;
@@ -101,13 +104,6 @@ impl Checker for Sequential {
                     Some("there is no order that all processes and all answers agree with".into());
             }
             Answer::Unknown(why) => verdict = Verdict::unknown(NAME, why),
-            Answer::Valid if acts.foreign > 0 => {
-                let why = format!(
-                    "{} operations are none that it knows (read, write, cas, delete), and their keys were left out",
-                    acts.foreign
-                );
-                verdict = Verdict::unknown(NAME, why);
-            }
             Answer::Valid if acts.reads() == 0 => {
                 verdict = Verdict::unknown(NAME, "nothing was read: there is nothing to judge");
             }

@@ -41,7 +41,7 @@ pub use self::{
     rw_register::KeyAssumptions,
 };
 use crate::{
-    Budget, Checker, History, Verdict,
+    Budget, Checker, History, Value, Verdict,
     registry::{Entry, Setting, Settings},
 };
 
@@ -79,9 +79,30 @@ pub(crate) const APPENDS: Entry = Entry::with(
 pub(crate) const REGISTERS: Entry = Entry::with(
     RW_REGISTER,
     "transactions that overwrite registers keep their consistency model",
-    &[Setting::ConsistencyModel, Setting::Keys],
-    |settings| Ok(Box::new(rw_register(settings.into()))),
+    &[Setting::ConsistencyModel, Setting::Keys, Setting::Initial],
+    |settings| {
+        Ok(Box::new(Registers { checker: rw_register(settings.into()), initial: settings.initial.clone() }))
+    },
 );
+
+/// [`rw_register`] for keys that hold `initial` until they are first written.
+struct Registers {
+    checker: TransactionChecker,
+    initial: Value,
+}
+
+impl Checker for Registers {
+    fn name(&self) -> &str {
+        RW_REGISTER
+    }
+
+    fn check(&self, history: &History, budget: &Budget) -> Verdict {
+        match Transactions::of_history(history, Datatype::RwRegister) {
+            Ok(txns) => self.checker.judge(&txns.starting_at(&self.initial), budget),
+            Err(reason) => Verdict::unknown(RW_REGISTER, reason),
+        }
+    }
+}
 
 impl From<&Settings> for Options {
     fn from(settings: &Settings) -> Self {

@@ -29,6 +29,11 @@ pub trait Generator: Send {
     /// What is to be asked through every node once the cluster is healed: reads of all that was
     /// ever touched.
     fn final_ops(&self) -> Vec<Op>;
+    /// Whether the response to one of [`Generator::final_ops`] lacks an acknowledged write. The
+    /// replica may only be lagging, so the read is then repeated for a while.
+    fn lags(&self, _op: &Op, _ret: &Ret) -> bool {
+        false
+    }
     /// Reads of all that a replica holds, if replicas are to be watched: asked of every node, again
     /// and again, through the run and, instead of [`Generator::final_ops`], after it.
     fn samples(&self) -> Vec<Op> {

@@ -104,4 +104,8 @@ impl Generator for Logs {
         let from = |(key, last): (&Key, &i64)| [poll(key.clone(), 0), poll(key.clone(), *last)];
         self.sent.iter().flat_map(from).collect()
     }
+
+    fn lags(&self, _: &Op, ret: &Ret) -> bool {
+        matches!(ret, Ret::Custom(shown) if shown.as_array().is_some_and(Vec::is_empty))
+    }
 }

@@ -9,6 +9,7 @@
 use crate::{Asker, Generator, Workload, WorkloadSpec, keys::Keys};
 use checkers::{Key, Op, ReadMode, Ret, Value};
 use rand::{Rng, RngExt};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The set workload.
 #[derive(Debug)]
@@ -32,7 +33,39 @@ impl Workload for Set {
     }
 
     fn generator(&self, spec: &WorkloadSpec) -> Box<dyn Generator> {
-        Box::new(Additions::new(spec, |keys, _| keys.fresh()))
+        let additions = Additions::new(spec, |keys, _| keys.fresh());
+        Box::new(Sets { additions, acknowledged: BTreeMap::new() })
+    }
+}
+
+/// Additions to sets, with a record of what the final reads must contain.
+struct Sets {
+    additions: Additions,
+    acknowledged: BTreeMap<Key, Vec<Value>>,
+}
+
+impl Generator for Sets {
+    fn next(&mut self, asker: &Asker<'_>, rng: &mut dyn Rng) -> Op {
+        self.additions.next(asker, rng)
+    }
+
+    fn completed(&mut self, _: u64, op: &Op, _: &Ret) {
+        if let Op::Add { key, value } = op {
+            self.acknowledged.entry(key.clone()).or_default().push(value.clone());
+        }
+    }
+
+    fn final_ops(&self) -> Vec<Op> {
+        self.additions.final_ops()
+    }
+
+    fn lags(&self, op: &Op, ret: &Ret) -> bool {
+        let read: BTreeSet<&Value> = match ret {
+            Ret::Value(Value::List(elements)) => elements.iter().collect(),
+            _ => BTreeSet::new(),
+        };
+        let acknowledged = op.key().and_then(|key| self.acknowledged.get(key));
+        acknowledged.into_iter().flatten().any(|element| !read.contains(element))
     }
 }
 

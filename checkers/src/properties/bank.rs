@@ -10,7 +10,7 @@
 
 use serde_json::json;
 
-use super::checker;
+use super::checker_for;
 use crate::{Checker, Mop, Op, OpOutcome, Operations, Ret, Value, registry::Entry};
 
 const NAME: &str = "bank";
@@ -42,7 +42,8 @@ pub struct BankOptions {
 /// Judges reads of all accounts. Unknown if none succeeded, or if only one did and the total is not
 /// told.
 pub fn bank(options: BankOptions) -> impl Checker {
-    checker(if options.end { FINAL_NAME } else { NAME }, move |operations, findings| {
+    let known = &["read", "transfer", "txn", "cas"];
+    checker_for(if options.end { FINAL_NAME } else { NAME }, known, move |operations, findings| {
         let put = if options.end { put_in(operations) } else { None };
         let mut total = options.total.or(put).map(|total| (i128::from(total), None));
         let (mut wrong, mut looked) = (0, 0);

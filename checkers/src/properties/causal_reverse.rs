@@ -10,7 +10,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::json;
 
-use super::{Findings, checker, long_fork::reads};
+use super::{Findings, checker_for, long_fork::reads};
 use crate::{Checker, Key, Mop, Op, OpOutcome, Operation, Ret, Value, registry::Entry};
 
 const NAME: &str = "causal-reverse";
@@ -60,7 +60,8 @@ struct Set {
 /// has. Judged are sets (`add`, or `write` as Jepsen has it, and `read` of the whole), and
 /// transactions that read several keys, each written once.
 pub fn causal_reverse() -> impl Checker {
-    checker(NAME, |operations, findings| {
+    let known = &["add", "write", "read", "contains", "txn"];
+    checker_for(NAME, known, |operations, findings| {
         let mut sets: FxHashMap<Key, Set> = FxHashMap::default();
         let mut order: Vec<Key> = Vec::new();
         let mut keys: FxHashMap<Key, Option<Made>> = FxHashMap::default();

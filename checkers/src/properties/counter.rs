@@ -10,7 +10,7 @@
 
 use serde_json::json;
 
-use super::{Keyed, checker};
+use super::{Keyed, checker_for};
 use crate::{Checker, Op, OpOutcome, Operation, Ret, Value, registry::Entry};
 
 const NAME: &str = "counter";
@@ -57,7 +57,8 @@ struct Added {
 /// The lower bound of a read is all that was added for certain before it was called, and everything
 /// negative that may have been added until it returned. The upper bound is the other way round.
 pub fn counter() -> impl Checker {
-    checker(NAME, |operations, findings| {
+    let known = &["add", "read"];
+    checker_for(NAME, known, |operations, findings| {
         let mut counters: Keyed<Added> = Keyed::default();
         for operation in operations.iter() {
             let Some(key) = operation.op.key() else { continue };
@@ -70,6 +71,10 @@ pub fn counter() -> impl Checker {
                     if let (OpOutcome::Ok(_), Some(ret)) = (outcome, operation.ret) {
                         added.certain[down].0.push((ret, i128::from(*more)));
                     }
+                }
+                (Op::Add { value, .. }, OpOutcome::Ok(_) | OpOutcome::Info) => {
+                    return findings
+                        .doubt(format!("operation {} adds {value}, which is not an integer", operation.id));
                 }
                 (Op::Read { mode, .. }, OpOutcome::Ok(_)) if mode.claims_linearizability() => {
                     added.reads.push(operation);

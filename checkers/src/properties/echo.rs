@@ -8,8 +8,8 @@
 
 use serde_json::json;
 
-use super::checker;
-use crate::{Checker, Op, OpOutcome, Ret, registry::Entry};
+use super::checker_for;
+use crate::{Checker, Op, OpOutcome, Ret, history::value::with_integers, registry::Entry};
 
 const NAME: &str = "echo";
 
@@ -17,22 +17,20 @@ pub(crate) const ENTRY: Entry = Entry::new(NAME, "what was said comes back", || 
 
 /// Judges custom operations `echo`. Unknown if none succeeded.
 pub fn echo() -> impl Checker {
-    checker(NAME, |operations, findings| {
+    let known = &["echo"];
+    checker_for(NAME, known, |operations, findings| {
         let mut answered = 0_u64;
         for operation in operations.iter() {
-            let (Op::Custom { f, value, .. }, OpOutcome::Ok(answer)) = (&operation.op, &operation.outcome)
+            let (Op::Custom { value, .. }, OpOutcome::Ok(answer)) = (&operation.op, &operation.outcome)
             else {
                 continue;
             };
-            if &**f != NAME {
+            let Ret::Custom(back) = answer else {
+                findings.doubt(format!("the response to operation {} was not recorded", operation.id));
                 continue;
-            }
-            answered += 1;
-            let back = match answer {
-                Ret::Custom(back) => back,
-                _ => &serde_json::Value::Null,
             };
-            if back != value {
+            answered += 1;
+            if with_integers(back) != with_integers(value) {
                 let message = format!("operation {} said {value}, and {back} came back", operation.id);
                 findings.guilty(
                     "another-echo",

@@ -10,7 +10,7 @@
 use serde_json::json;
 use std::collections::BTreeSet;
 
-use super::{Keyed, checker};
+use super::{Keyed, checker_for, final_reads::FinalReads};
 use crate::{Checker, Op, OpOutcome, Ret, Value, registry::Entry};
 
 const NAME: &str = "final-counter";
@@ -32,9 +32,12 @@ struct Counter {
 
 /// Judges `add` and the reads of the phase `final`. Unknown if there is none.
 pub fn final_counter() -> impl Checker {
-    checker(NAME, |operations, findings| {
+    let known = &["add", "read"];
+    checker_for(NAME, known, |operations, findings| {
         let mut counters: Keyed<Counter> = Keyed::default();
+        let mut finals = FinalReads::default();
         for operation in operations.iter() {
+            finals.note(&operation);
             let Some(key) = operation.op.key() else { continue };
             let counter = counters.entry(key.clone()).or_default();
             match (&operation.op, &operation.outcome) {
@@ -43,6 +46,10 @@ pub fn final_counter() -> impl Checker {
                 }
                 (Op::Add { value: Value::Int(more), .. }, OpOutcome::Info) => {
                     counter.possible.push((*more).into())
+                }
+                (Op::Add { value, .. }, OpOutcome::Ok(_) | OpOutcome::Info) => {
+                    return findings
+                        .doubt(format!("operation {} adds {value}, which is not an integer", operation.id));
                 }
                 (Op::Read { .. }, OpOutcome::Ok(Ret::Value(read)))
                     if operation.meta.phase.as_deref() == Some("final") =>
@@ -81,6 +88,7 @@ pub fn final_counter() -> impl Checker {
                 }
             }
         }
+        finals.doubt_missing(findings);
         findings.stat("reads", reads);
         if reads == 0 {
             findings.doubt("no counter was read in the end");

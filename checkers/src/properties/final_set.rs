@@ -12,7 +12,7 @@
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::{Keyed, checker};
+use super::{Keyed, checker_for, final_reads::FinalReads};
 use crate::{Checker, Op, OpOutcome, Operation, Ret, Value, registry::Entry};
 
 const NAME: &str = "set";
@@ -30,21 +30,22 @@ struct Set {
     /// Values whose adds failed.
     failed: Vec<(Value, usize)>,
     last: Option<Operation>,
-    removals: bool,
 }
 
-/// Judges `add` and the last `read` of each set, by the time of its call. Unknown if a set was
-/// added to and never read, or removed from.
+/// Judges `add` and the last `read` of each set, by the time of its call, and the final read of
+/// every node. Unknown if a set was added to and never read, or removed from.
 pub fn set() -> impl Checker {
-    checker(NAME, |operations, findings| {
+    let known = &["add", "read"];
+    checker_for(NAME, known, |operations, findings| {
         let mut sets: Keyed<Set> = Keyed::default();
+        let mut finals = FinalReads::default();
         for operation in operations.iter() {
+            finals.note(&operation);
             let Some(key) = operation.op.key() else { continue };
             let set = sets.entry(key.clone()).or_default();
             match (&operation.op, &operation.outcome) {
                 (Op::Add { value, .. }, OpOutcome::Fail) => set.failed.push((value.clone(), operation.id)),
                 (Op::Add { value, .. }, _) => set.adds.push((value.clone(), operation)),
-                (Op::Remove { .. }, _) => set.removals = true,
                 (Op::Read { .. }, OpOutcome::Ok(Ret::Value(Value::List(_) | Value::Nil)))
                     if set.last.as_ref().is_none_or(|last| last.call <= operation.call) =>
                 {
@@ -54,11 +55,8 @@ pub fn set() -> impl Checker {
             }
         }
         let (mut added, mut acknowledged, mut recovered, mut read) = (0_u64, 0_u64, 0_u64, 0_u64);
-        for (key, Set { adds, failed, last, removals }) in &sets {
-            if *removals {
-                findings.doubt(format!("key {key} was removed from: this judge knows sets that only grow"));
-                continue;
-            }
+        for (key, Set { adds, failed, last }) in &sets {
+            let final_sets = finals.sets(key);
             let Some(last) = last else {
                 if !adds.is_empty() {
                     findings.doubt(format!("key {key} was added to and never read"));
@@ -80,6 +78,11 @@ pub fn set() -> impl Checker {
                     Some(known) => {
                         recovered += u64::from(!before && !*known);
                         *known = true;
+                        let lacking =
+                            add.ret.and_then(|time| final_sets.iter().find(|set| set.lacks(value, time)));
+                        if let Some(lacking) = lacking {
+                            lacking.report(key, value, add.id, findings);
+                        }
                     }
                     None if before => findings.guilty(
                         "lost",
@@ -108,6 +111,7 @@ pub fn set() -> impl Checker {
                 );
             }
         }
+        finals.doubt_missing(findings);
         if added == 0 {
             findings.doubt("nothing was added");
         }

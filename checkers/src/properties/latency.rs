@@ -11,9 +11,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Span, checker_of_history, notices};
+use super::{Findings, Span, checker_of_history, notices, set_full};
 use crate::{
-    Checker, OpOutcome, Operation,
+    Budget, Checker, History, OpOutcome, Operation,
     performance::{self, Latency, Performance, Series},
     registry::Entry,
 };
@@ -33,7 +33,8 @@ pub struct LatencyObjectives(pub Vec<LatencyObjective>);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct LatencyObjective {
-    /// Of which function, `read` or `write`; of all if it is left out.
+    /// Of which function, `read` or `write`; of all if it is left out. [`Self::STABLE`] stands for
+    /// the stable latency of a set's elements.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operation: Option<String>,
     /// Of which path, `lease-read` or `1-rtt`; of all if it is left out.
@@ -83,6 +84,29 @@ pub enum From {
 }
 
 impl LatencyObjective {
+    /// The `operation` that bounds how long an acknowledged element may be missing from reads.
+    pub const STABLE: &str = "stable";
+
+    /// Compares the bounds with the stable latencies that `set-full` measures.
+    fn check_stable(&self, history: &History, findings: &mut Findings) {
+        let stats = set_full(false).check(history, &Budget::unlimited()).stats;
+        let Some(measured) = stats.get("stable_latency_ns") else {
+            return findings.doubt("no element of a set became stable");
+        };
+        let bounds =
+            [("p50", self.p50), ("p90", self.p90), ("p99", self.p99), ("p999", self.p999), ("max", self.max)];
+        for (name, limit) in bounds {
+            if let (Some(limit), Some(was)) = (limit, measured[name].as_u64())
+                && was > limit.0
+            {
+                let message =
+                    format!("{name} of the stable latency was {}; the objective is {limit}", Span(was));
+                let details = json!({"of": Self::STABLE, "quantile": name, "ns": was, "limit_ns": limit.0});
+                findings.guilty("too-slow", vec![], message, details);
+            }
+        }
+    }
+
     /// Whose latencies, in words.
     fn whose(&self) -> String {
         let whose = match (&self.operation, &self.path) {
@@ -171,6 +195,10 @@ pub fn latency(objectives: LatencyObjectives) -> impl Checker {
         }
         let in_force = notices::in_force(history);
         for objective in &objectives.0 {
+            if objective.operation.as_deref() == Some(LatencyObjective::STABLE) {
+                objective.check_stable(history, findings);
+                continue;
+            }
             let whose = objective.whose();
             let covered = |operation: &&Operation| objective.covers(operation, &in_force);
             let part = objective.faults.map(|_| {

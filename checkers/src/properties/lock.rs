@@ -14,7 +14,7 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
-use super::{Findings, Keyed, Span, checker};
+use super::{Findings, Keyed, Span, checker_for};
 use crate::{Checker, Key, Op, OpOutcome, Operation, Ret, Value, registry::Entry};
 
 const NAME: &str = "lock";
@@ -75,7 +75,8 @@ struct Lock {
 /// locking*, 2016). Tokens must grow from one acquire to a later one. The service that checks them
 /// (`use`) must refuse a token that is older than another it has accepted.
 pub fn lock(options: LockOptions) -> impl Checker {
-    checker(NAME, move |operations, findings| {
+    let known = &["acquire", "release", "use"];
+    checker_for(NAME, known, move |operations, findings| {
         let mut locks: Keyed<Lock> = Keyed::default();
         let mut owners: FxHashMap<Result<Value, u64>, u32> = FxHashMap::default();
         for operation in operations.iter() {

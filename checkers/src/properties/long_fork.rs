@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::checker;
+use super::checker_for;
 use crate::{Checker, Key, Mop, Op, OpOutcome, Operation, Ret, Value, registry::Entry};
 
 const NAME: &str = "long-fork";
@@ -40,7 +40,8 @@ struct Seen {
 /// What the reads of the same keys have seen must grow from one to the next: sorted by how much it
 /// is, each must contain the one before.
 pub fn long_fork() -> impl Checker {
-    checker(NAME, |operations, findings| {
+    let known = &["txn", "read", "write"];
+    checker_for(NAME, known, |operations, findings| {
         let mut written: FxHashMap<Key, Written> = FxHashMap::default();
         for operation in operations.iter().filter(|operation| operation.outcome != OpOutcome::Fail) {
             for (key, value) in writes(&operation.op) {

@@ -11,7 +11,7 @@
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::{Findings, checker};
+use super::{Findings, checker_for};
 use crate::{Checker, Key, Op, OpOutcome, Operation, Ret, Value, registry::Entry};
 
 const NAME: &str = "monotonic";
@@ -52,7 +52,8 @@ struct Growing {
 /// that claim to see the latest write are compared across all processes, others within a process.
 /// What an add or a generator answers must be more, not just as much.
 pub fn monotonic() -> impl Checker {
-    checker(NAME, |operations, findings| {
+    let known = &["read", "add", "write", "generate"];
+    checker_for(NAME, known, |operations, findings| {
         let mut keys: FxHashMap<Key, Growing> = FxHashMap::default();
         let mut order = Vec::new();
         for operation in operations.iter().filter(|operation| operation.outcome != OpOutcome::Fail) {

@@ -8,15 +8,21 @@
 //! After Jepsen's workload `kafka`, which is Maelstrom's as well. Offsets may leave gaps, and a
 //! poll may end before the log does.
 
-use rustc_hash::{FxBuildHasher, FxHashMap};
+mod accesses;
+
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use serde_json::{Value as Json, json};
 use std::{
     collections::{BTreeMap, btree_map::Entry as Place},
     ops::Bound,
 };
 
-use super::{Findings, Keyed, checker};
-use crate::{Checker, Key, Op, OpOutcome, Operation, Ret, registry::Entry};
+use self::accesses::{Access, Consumers};
+use super::{
+    Findings, Keyed, checker_for,
+    final_reads::{Reader, is_final},
+};
+use crate::{Checker, Key, Operation, registry::Entry};
 
 const NAME: &str = "log";
 
@@ -31,7 +37,8 @@ struct Poll {
     shown: Vec<(i64, Json)>,
     id: usize,
     call: u64,
-    last: bool,
+    /// Who polled, if it is a final poll.
+    last: Option<Reader>,
 }
 
 #[derive(Default)]
@@ -41,6 +48,8 @@ struct Log {
     /// Offsets that were acknowledged: return, process, call.
     sent: Vec<(i64, u64, u64, u64, usize)>,
     polls: Vec<Poll>,
+    /// Values whose send definitely failed, as JSON text, and by which operation.
+    refused: FxHashMap<String, usize>,
 }
 
 /// Judges the custom operations `send`, which answers the offset of its value, and `poll`, whose
@@ -48,27 +57,30 @@ struct Log {
 /// must be sent once at most. Unknown if no poll showed anything.
 ///
 /// A last poll (phase `final`) from an offset that was acknowledged before must show something.
+/// Polls of several logs, and the operations of Jepsen's `kafka` workload, are understood too.
 pub fn log() -> impl Checker {
-    checker(NAME, |operations, findings| {
+    let known = &["send", "poll", "assign", "subscribe", "crash", "debug-topic-partitions"];
+    checker_for(NAME, known, |operations, findings| {
         let mut logs: Keyed<Log> = Keyed::default();
+        let mut consumers = Consumers::default();
         for operation in operations.iter() {
-            let Op::Custom { f, key, value } = &operation.op else { continue };
-            let OpOutcome::Ok(Ret::Custom(answer)) = &operation.outcome else { continue };
-            let key = key.clone().unwrap_or_default();
-            let log = logs.entry(key.clone()).or_default();
-            match &**f {
-                "send" => match answer.as_i64() {
-                    Some(offset) => {
+            let Some(accesses) = consumers.accesses(&operation) else {
+                let (id, f) = (operation.id, operation.op.f());
+                findings
+                    .doubt(format!("the response to operation {id} ({f}) has no offsets in a known form"));
+                continue;
+            };
+            for (key, access) in accesses {
+                let log = logs.entry(key.clone()).or_default();
+                match access {
+                    Access::Sent { offset, value } => {
                         let ret = operation.ret.unwrap_or(u64::MAX);
                         log.sent.push((offset, ret, operation.process, operation.call, operation.id));
-                        log.place(&key, offset, value, operation.id, findings);
+                        log.place(&key, offset, &value, operation.id, findings);
                     }
-                    None => {
-                        findings.doubt(format!("operation {} was told no offset: {answer}", operation.id))
-                    }
-                },
-                "poll" => log.poll(&key, &operation, value, answer, findings),
-                _ => {}
+                    Access::Refused(value) => drop(log.refused.insert(value.to_string(), operation.id)),
+                    Access::Polled { from, shown } => log.poll(&key, &operation, from, shown, findings),
+                }
             }
         }
         let (mut sent, mut shown) = (0, 0);
@@ -78,6 +90,10 @@ pub fn log() -> impl Checker {
             log.values_that_moved(key, findings);
             log.values_passed_by(key, findings);
             log.values_lost(key, findings);
+            log.refused_values_shown(key, findings);
+            if consumers.are_used() {
+                log.values_never_polled(key, consumers.drained_at(), findings);
+            }
             log.sends_that_went_back(key, findings);
         }
         findings.stat("sent", sent);
@@ -110,18 +126,11 @@ impl Log {
         &mut self,
         key: &Key,
         operation: &Operation,
-        from: &Json,
-        answer: &Json,
+        from: i64,
+        shown: Vec<(i64, Json)>,
         findings: &mut Findings,
     ) {
         let id = operation.id;
-        let pair = |pair: &Json| Some((pair[0].as_i64()?, pair.get(1)?.clone()));
-        let shown = answer.as_array().and_then(|pairs| pairs.iter().map(pair).collect::<Option<Vec<_>>>());
-        let (Some(from), Some(shown)) = (from.as_i64(), shown) else {
-            findings
-                .doubt(format!("operation {id} answered {answer}, which are no pairs of offset and value"));
-            return;
-        };
         let mut least = from;
         for (offset, value) in &shown {
             if *offset < least {
@@ -133,7 +142,7 @@ impl Log {
             least = offset.saturating_add(1);
             self.place(key, *offset, value, id, findings);
         }
-        let last = operation.meta.phase.as_deref() == Some("final");
+        let last = is_final(operation).then(|| Reader::of(operation));
         self.polls.push(Poll { from, shown, id, call: operation.call, last });
     }
 
@@ -173,7 +182,14 @@ impl Log {
 
     /// What was acknowledged, and is not there at the end.
     fn values_lost(&self, key: &Key, findings: &mut Findings) {
-        for poll in self.polls.iter().filter(|poll| poll.last && poll.shown.is_empty()) {
+        // A final poll is repeated while a replica catches up: the last attempt counts.
+        let mut seen = FxHashSet::default();
+        let last = self
+            .polls
+            .iter()
+            .rev()
+            .filter(|poll| poll.last.is_some() && seen.insert((&poll.last, poll.from)));
+        for poll in last.filter(|poll| poll.shown.is_empty()) {
             let lost = self.sent.iter().filter(|(offset, ret, ..)| *offset >= poll.from && *ret < poll.call);
             if let Some((offset, .., id)) = lost.min() {
                 let message = format!(
@@ -185,9 +201,42 @@ impl Log {
         }
     }
 
+    /// A value that is in the log although its send definitely failed.
+    fn refused_values_shown(&self, key: &Key, findings: &mut Findings) {
+        let acknowledged: FxHashSet<i64> = self.sent.iter().map(|(offset, ..)| *offset).collect();
+        for (offset, (value, id)) in self.places.iter().filter(|(offset, _)| !acknowledged.contains(offset)) {
+            if let Some(send) = self.refused.get(&value.to_string()) {
+                let message =
+                    format!("key {key}: operation {id} polled {value}, whose send (operation {send}) failed");
+                findings.guilty(
+                    "aborted-read",
+                    vec![*send, *id],
+                    message,
+                    json!({"key": key, "offset": offset}),
+                );
+            }
+        }
+    }
+
+    /// Jepsen's consumers do not record where they start, but together they read each log from its
+    /// beginning. An acknowledged value that none of them polled is lost if a later one was polled,
+    /// or if the final polls ran dry, at the time `drained`.
+    fn values_never_polled(&self, key: &Key, drained: Option<u64>, findings: &mut Findings) {
+        let polled: FxHashSet<i64> =
+            self.polls.iter().flat_map(|poll| &poll.shown).map(|pair| pair.0).collect();
+        let highest = polled.iter().max();
+        for (offset, ret, .., id) in self.sent.iter().filter(|(offset, ..)| !polled.contains(offset)) {
+            if Some(offset) < highest || Some(*ret) < drained {
+                let message =
+                    format!("key {key}: operation {id} was given offset {offset}, which no poll returned");
+                findings.guilty("lost", vec![*id], message, json!({"key": key, "offset": offset}));
+            }
+        }
+    }
+
     /// Of one process, a later send comes later in the log.
     fn sends_that_went_back(&mut self, key: &Key, findings: &mut Findings) {
-        self.sent.sort_unstable_by_key(|(_, _, process, call, _)| (*process, *call));
+        self.sent.sort_by_key(|(_, _, process, call, _)| (*process, *call));
         for pair in self.sent.windows(2) {
             let [(before, _, process, _, first), (offset, _, same, _, id)] = pair else { continue };
             if process == same && offset <= before {
@@ -209,7 +258,7 @@ impl Log {
 mod tests {
     use super::super::tests::{check, history};
     use super::*;
-    use crate::{Budget, Validity::*};
+    use crate::{Budget, Op, Ret, Validity::*};
 
     type Row = (u64, u64, u64, Op, Option<Ret>);
 

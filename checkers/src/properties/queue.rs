@@ -12,7 +12,7 @@
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::checker;
+use super::checker_for;
 use crate::{Checker, Key, Op, OpOutcome, Ret, Value, registry::Entry};
 
 const NAME: &str = "queue";
@@ -22,7 +22,8 @@ pub(crate) const ENTRY: Entry =
 
 /// Judges `enqueue`, `dequeue` and `drain`. Unknown if nothing came out.
 pub fn queue() -> impl Checker {
-    checker(NAME, |operations, findings| {
+    let known = &["enqueue", "dequeue", "drain"];
+    checker_for(NAME, known, |operations, findings| {
         // Time, whether it comes out, id, key and value: what goes in at the same time goes in
         // first.
         let mut moves: Vec<(u64, bool, usize, Key, Value)> = Vec::new();

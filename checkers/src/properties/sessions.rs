@@ -21,7 +21,7 @@ use self::{
     accesses::{Accesses, NONE},
     order::{Circle, Order, Why},
 };
-use super::{MAX_TOLD, checker};
+use super::{MAX_TOLD, checker_for};
 use crate::{
     Checker, Operations, Validity,
     registry::{Entry, Setting, Settings},
@@ -134,7 +134,8 @@ const STEPS: u64 = 400_000_000;
 /// [`SessionOptions::linearizable_writes`] says that they are not: then far more can be seen.
 /// Values that were written more than once are not judged.
 pub fn session(guarantee: Guarantee, options: SessionOptions) -> impl Checker {
-    checker(guarantee.name(), move |operations, findings| {
+    let known = &["read", "write", "cas", "delete", "add"];
+    checker_for(guarantee.name(), known, move |operations, findings| {
         let accesses = Accesses::new(operations);
         let mut judge = Judge::new(&accesses, operations, options.linearizable_writes);
         judge.judge(guarantee);

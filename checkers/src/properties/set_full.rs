@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::{Keyed, checker};
+use super::{Keyed, checker_for, final_reads::FinalReads};
 use crate::{Checker, Op, OpOutcome, Operation, Ret, Value, registry::Entry};
 
 const NAME: &str = "set-full";
@@ -27,6 +27,8 @@ struct Element {
     adds: Vec<usize>,
     /// An add of it was called that did not fail.
     wanted: bool,
+    /// When an add of it was first acknowledged, and which.
+    acknowledged: Option<(u64, usize)>,
     /// From when it is known, and by which operation.
     known: Option<(u64, usize)>,
     /// The call of the last read that had it, and of the last that did not.
@@ -45,8 +47,15 @@ impl Set {
     fn place(&mut self, value: &Value) -> usize {
         *self.places.entry(value.clone()).or_insert_with(|| {
             let value = value.clone();
-            let element =
-                Element { value, adds: vec![], wanted: false, known: None, present: None, absent: None };
+            let element = Element {
+                value,
+                adds: vec![],
+                wanted: false,
+                acknowledged: None,
+                known: None,
+                present: None,
+                absent: None,
+            };
             self.elements.push(element);
             self.elements.len() - 1
         })
@@ -83,14 +92,17 @@ impl Set {
 /// An element is *known* from when its add returned, or from when a read returned that had it. It
 /// is:
 /// * *lost* if a read that was called after that does not have it, and no read that was called
-///   later has it again;
+///   later has it again; or if it was acknowledged and the last final read of any node lacks it;
 /// * *stale* if a later read has it again, which is a fault with `linearizable` only;
 /// * *never read* if no read was called after it was known, or if it was never seen and never
 ///   acknowledged.
 pub fn set_full(linearizable: bool) -> impl Checker {
-    checker(NAME, move |operations, findings| {
+    let known = &["add", "read"];
+    checker_for(NAME, known, move |operations, findings| {
         let mut sets: Keyed<Set> = Keyed::default();
+        let mut finals = FinalReads::default();
         for operation in operations.iter() {
+            finals.note(&operation);
             let Some(key) = operation.op.key() else { continue };
             let set = sets.entry(key.clone()).or_default();
             match (&operation.op, &operation.outcome) {
@@ -102,6 +114,7 @@ pub fn set_full(linearizable: bool) -> impl Checker {
                     if let (OpOutcome::Ok(_), Some(ret)) = (outcome, operation.ret) {
                         let known = (ret, operation.id);
                         element.known = Some(element.known.map_or(known, |before| before.min(known)));
+                        element.acknowledged = element.known;
                     }
                 }
                 (Op::Read { .. }, OpOutcome::Ok(Ret::Value(read))) => {
@@ -135,6 +148,7 @@ pub fn set_full(linearizable: bool) -> impl Checker {
         let mut latencies: Vec<u64> = Vec::new();
         for (key, mut set) in sets {
             set.look();
+            let final_sets = finals.sets(&key);
             for element in &set.elements {
                 let value = &element.value;
                 let details = || json!({"key": key, "value": value});
@@ -153,6 +167,13 @@ pub fn set_full(linearizable: bool) -> impl Checker {
                     never += 1;
                     continue;
                 };
+                if let Some((time, add)) = element.acknowledged
+                    && let Some(lacking) = final_sets.iter().find(|set| set.lacks(value, time))
+                {
+                    lost += 1;
+                    lacking.report(&key, value, add, findings);
+                    continue;
+                }
                 // What was called when it became known may have come before.
                 let absent = element.absent.filter(|(call, _)| *call > known);
                 match (element.present, absent) {
@@ -193,12 +214,16 @@ pub fn set_full(linearizable: bool) -> impl Checker {
             findings.stat(name, count);
         }
         if let Some(worst) = latencies.last() {
-            let at = |share: usize| latencies[(latencies.len() - 1) * share / 100];
+            let at = |permille: usize| latencies[(latencies.len() - 1) * permille / 1000];
             findings.stat(
                 "stable_latency_ns",
-                json!({"p50": at(50), "p95": at(95), "p99": at(99), "max": worst}),
+                json!({
+                    "p50": at(500), "p90": at(900), "p95": at(950), "p99": at(990), "p999": at(999),
+                    "max": worst,
+                }),
             );
         }
+        finals.doubt_missing(findings);
         if stable + lost == 0 {
             findings.doubt("no element was read after it was added");
         }

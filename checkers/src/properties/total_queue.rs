@@ -11,7 +11,7 @@
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::{Keyed, checker};
+use super::{Keyed, checker_for};
 use crate::{Checker, Op, OpOutcome, Ret, Value, registry::Entry};
 
 const NAME: &str = "total-queue";
@@ -63,7 +63,8 @@ fn found_nothing(error: Option<&str>) -> bool {
 /// nothing by failing the dequeue.) Otherwise the element may still be inside, which is a reason to
 /// doubt and no proof.
 pub fn total_queue() -> impl Checker {
-    checker(NAME, |operations, findings| {
+    let known = &["enqueue", "dequeue", "drain"];
+    checker_for(NAME, known, |operations, findings| {
         let mut queues: Keyed<Queue> = Keyed::default();
         for operation in operations.iter() {
             let Some(key) = operation.op.key() else { continue };

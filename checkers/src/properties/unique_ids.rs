@@ -9,7 +9,7 @@
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::checker;
+use super::checker_for;
 use crate::{Checker, Op, OpOutcome, Ret, Value, registry::Entry};
 
 const NAME: &str = "unique-ids";
@@ -18,7 +18,8 @@ pub(crate) const ENTRY: Entry = Entry::new(NAME, "no id is given twice", || Box:
 
 /// Judges `generate`: whether all ids of one key are different. Unknown if none was given.
 pub fn unique_ids() -> impl Checker {
-    checker(NAME, |operations, findings| {
+    let known = &["generate"];
+    checker_for(NAME, known, |operations, findings| {
         let mut given: FxHashMap<(Value, Value), usize> = FxHashMap::default();
         let mut asked = 0;
         for operation in operations.iter() {

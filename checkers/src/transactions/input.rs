@@ -106,6 +106,15 @@ impl Transactions {
         builder.finish()
     }
 
+    /// Makes `initial` the value of registers that were never written, like nil.
+    pub(super) fn starting_at(mut self, initial: &Value) -> Self {
+        if let Some(number @ 1..) = self.values.iter().position(|value| value == initial) {
+            self.mops.iter_mut().filter(|mop| mop.at as usize == number).for_each(|mop| mop.at = NIL);
+            self.values[NIL as usize] = initial.clone();
+        }
+        self
+    }
+
     /// How many there are.
     pub fn len(&self) -> usize {
         self.process.len()
