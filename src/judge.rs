@@ -9,7 +9,6 @@ use crate::{
     guards::{Evidence, guards},
     objectives::{self, objectives},
     plan::TestPlan,
-    progress,
     record::Record,
     scenario::Bounds,
     systems::{EVENTUAL, declared::SEQUENTIAL},
@@ -17,20 +16,18 @@ use crate::{
 };
 use anyhow::{Context, Result};
 use checkers::{
-    Budget, Checker, Cut, Entry, History, OpOutcome, Operation, Settings, Validity, Value, Verdict,
-    formats::{self, Format, Options},
-    jsonl, node_state,
+    Budget, Checker, Entry, History, OpOutcome, Operation, Settings, Validity, Value, Verdict, jsonl,
+    node_state,
     performance::{self, Performance},
     properties::{self, DOUBTS},
     still_holds,
 };
-use indicatif::ProgressBar;
 use serde::Serialize;
 use sorted::Map;
 use std::{
     fs::File,
-    io::{BufReader, Read},
-    path::{Path, PathBuf},
+    io::BufReader,
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -154,44 +151,6 @@ pub(crate) fn read_history(path: &Path) -> Result<History> {
     jsonl::read(BufReader::with_capacity(1 << 16, file)).with_context(|| format!("in {}", path.display()))
 }
 
-/// Reads a history from a file in any format, and says in which it was. Draws how far it is.
-pub(crate) fn read_any(path: &Path, options: &Options) -> Result<(History, Format)> {
-    let file = hosts::store::open(path)?;
-    let (bar, file) = reading(path, file);
-    let read = formats::read(BufReader::with_capacity(1 << 16, file), options);
-    bar.finish_and_clear();
-    read.with_context(|| format!("in {}", path.display()))
-}
-
-/// Draws how far a file is read.
-pub(crate) fn reading(path: &Path, file: File) -> (ProgressBar, impl Read) {
-    let bytes = file.metadata().map_or(0, |known| known.len());
-    let bar = progress::of_work(&format!("reading {}", path.display()), Some(bytes));
-    (bar.clone(), bar.wrap_read(file))
-}
-
-/// The history that a path means: a file, or the one in a run's folder.
-pub(crate) fn history_file(path: &Path) -> PathBuf {
-    if path.is_dir() { path.join("history.jsonl") } else { path.to_owned() }
-}
-
-/// Says on stderr that a history was cut off, if it was.
-pub(crate) fn note_cut(path: &Path, history: &History) {
-    note_torn(path, history.cut.as_ref());
-}
-
-/// The same of a history that was not kept.
-pub(crate) fn note_torn(path: &Path, cut: Option<&Cut>) {
-    if let Some(cut) = cut {
-        errln!(
-            "note: {} is cut off at line {}: {}; going on with what is before",
-            path.display(),
-            cut.line,
-            cut.reason
-        );
-    }
-}
-
 /// Lets a checker work for a bounded time and with bounded memory. Both bounds end in `Unknown`.
 pub(crate) fn bounded(checker: &dyn Checker, history: &History, bounds: &Bounds) -> Verdict {
     let limit = bounds.check.0;
@@ -265,12 +224,16 @@ pub(crate) fn checker(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
         _ => name,
     };
     let entry = Entry::find(name).with_context(|| format!("there is no checker `{name}`"))?;
-    let settings = Settings {
+    entry.build(&settings(plan)).map_err(anyhow::Error::msg)
+}
+
+/// What the checkers of this plan are told.
+pub(crate) fn settings(plan: &TestPlan) -> Settings {
+    Settings {
         stand_still_ns: Some(plan.scenario.bounds.stand_still.ns()),
-        consistency_model: claims.and_then(|claims| claims.parse().ok()),
+        consistency_model: plan.scenario.system.claims().and_then(|claims| claims.parse().ok()),
         ..plan.scenario.workload.workload().settings()
-    };
-    entry.build(&settings).map_err(anyhow::Error::msg)
+    }
 }
 
 /// Judges a run from what is in its folder.

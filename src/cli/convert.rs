@@ -7,8 +7,8 @@
 //!
 //! Judges nothing: a history that is malformed as a whole is converted too.
 
-use super::{Failure, OrArguments};
-use crate::{exit, judge};
+use super::{Failure, OrArguments, check::input::Input};
+use crate::exit;
 use anyhow::{Context, anyhow, bail};
 use checkers::{
     History,
@@ -23,7 +23,7 @@ use std::{
 /// What to convert, and into what.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// A history (jsonl, edn or json, whatever its name), or a run's folder
+    /// A history or a run's directory, as for `check`, or `-` for standard input
     input: PathBuf,
     /// The file to write, or `-` for standard output
     output: PathBuf,
@@ -37,10 +37,15 @@ pub(super) struct Args {
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let format = target(&args).or_arguments()?;
-    let path = judge::history_file(&args.input);
     let options = Options { keyed: args.keyed, ..Options::default() };
-    let (history, from) = judge::read_any(&path, &options).or_arguments()?;
-    judge::note_cut(&path, &history);
+    let loaded = Input::locate(&args.input).and_then(|input| input.load(&options)).or_arguments()?;
+    if let Some(why) = &loaded.incomplete {
+        errln!("note: {why}");
+    }
+    if let Some(initial) = &loaded.initial {
+        errln!("note: missing keys read as {initial}; check the result with --initial '{initial}'");
+    }
+    let (history, from) = (loaded.history, loaded.format);
     match write(&args.output, &history, format) {
         // The reader has had enough.
         Err(error) if is_closed_pipe(&error) => return Ok(exit::VALID),

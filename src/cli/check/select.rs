@@ -1,0 +1,270 @@
+//! Chooses and configures the checkers for a history: by the flags, else by the run's directory,
+//! else by the operations.
+
+use super::{jepsen::JepsenTest, stored::StoredRun};
+use crate::{diagnostic::did_you_mean, judge};
+use anyhow::{Result, anyhow, bail};
+use checkers::{
+    CHECKERS, Checker, Entry, ModelName, Setting, Settings, Value, detect,
+    formats::Loaded,
+    properties::{BankOptions, bank},
+    transactions::{ConsistencyModel, KeyAssumptions},
+};
+use nemesis::Span;
+use std::sync::Arc;
+
+pub(super) const LINEARIZABLE: &str = "linearizable";
+
+/// The flags that choose and configure a checker.
+#[derive(Debug, clap::Args)]
+pub(super) struct Flags {
+    /// The checker [default: that of the run's workload, or the one that fits the operations]
+    #[arg(long)]
+    checker: Option<String>,
+    /// For linearizable: the model. As in elle-cli, it may also name a checker, such as list-append
+    #[arg(long, short)]
+    model: Option<String>,
+    /// For list-append and rw-register: the consistency models to check, by Elle's names and
+    /// separated by commas [default: the run's claim, or strict-serializable]
+    #[arg(long, short, visible_alias = "consistency-models", value_delimiter = ',')]
+    consistency_model: Vec<String>,
+    /// For rw-register: what may be assumed of each key over and above what the claimed model
+    /// promises; linearizable, sequential or wfr (writes follow reads). For session guarantees:
+    /// linearizable, if writes take effect in the order of real time
+    #[arg(long)]
+    keys: Option<String>,
+    /// For convergence: how long replicas must have stood still, and differed, to have diverged for
+    /// good [default: 10s]
+    #[arg(long)]
+    stand_still: Option<Span>,
+    /// What is there at first, as JSON: what each key holds, a counter's number, a list of
+    /// elements, a semaphore's permits. In edn and json histories reads of null say nothing then
+    #[arg(long, allow_negative_numbers = true)]
+    initial: Option<String>,
+    /// For bank and final-bank: the sum of all balances [default: that of the first read]
+    #[arg(long, visible_alias = "total", allow_negative_numbers = true)]
+    total_amount: Option<i64>,
+    /// For bank and final-bank: accounts may be overdrawn
+    #[arg(long)]
+    allow_negative_balances: bool,
+}
+
+/// What the flags ask for.
+#[derive(Clone)]
+pub(super) struct Request {
+    pub(super) entry: Option<&'static Entry>,
+    pub(super) settings: Settings,
+    /// Whether `--initial` was given, even as `null`.
+    pub(super) has_initial: bool,
+    consistency_models: Vec<ConsistencyModel>,
+    bank: BankOptions,
+}
+
+/// A checker with its settings.
+#[derive(Clone)]
+pub(super) struct Choice {
+    pub(super) entry: &'static Entry,
+    pub(super) settings: Settings,
+    bank: BankOptions,
+    /// The checker exactly as its run built it, if no flag changes it.
+    of_run: Option<Arc<dyn Checker>>,
+}
+
+fn is_bank(entry: &Entry) -> bool {
+    matches!(entry.name, "bank" | "final-bank")
+}
+
+impl Choice {
+    pub(super) fn build(&self) -> Result<Arc<dyn Checker>> {
+        if let Some(checker) = &self.of_run {
+            return Ok(checker.clone());
+        }
+        if is_bank(self.entry) {
+            return Ok(Arc::new(bank(BankOptions { end: self.entry.name == "final-bank", ..self.bank })));
+        }
+        self.entry.build(&self.settings).map(Arc::from).map_err(anyhow::Error::msg)
+    }
+
+    /// The flags that would choose it.
+    fn flags(&self) -> String {
+        let Choice { entry, settings, .. } = self;
+        let consistency = settings.consistency_model.unwrap_or_else(ConsistencyModel::strict_serializable);
+        let values = [
+            (Setting::Model, settings.model.map(|model| model.to_string())),
+            (Setting::ConsistencyModel, Some(consistency.to_string())),
+            (Setting::Initial, (settings.initial != Value::Nil).then(|| format!("'{}'", settings.initial))),
+        ];
+        let taken = values.into_iter().filter(|(setting, _)| entry.takes.contains(setting));
+        let flags: String =
+            taken.filter_map(|(setting, value)| Some(format!(" --{} {}", setting.name(), value?))).collect();
+        format!("--checker {}{flags}", entry.name)
+    }
+}
+
+fn not_found(what: &str, name: &str, known: &[&str]) -> anyhow::Error {
+    anyhow!("there is no {what} `{name}`{} (there is {})", did_you_mean(name, known), known.join(", "))
+}
+
+fn entry(name: &str) -> Result<&'static Entry> {
+    Entry::find(name).ok_or_else(|| {
+        not_found("checker", name, &CHECKERS.iter().map(|entry| entry.name).collect::<Vec<_>>())
+    })
+}
+
+impl Flags {
+    /// Validates the flags, as far as that is possible without the history.
+    pub(super) fn parse(&self) -> Result<Request> {
+        let initial = self.initial.as_deref().unwrap_or("null");
+        let initial = serde_json::from_str(initial)
+            .map_err(|error| anyhow!("--initial {initial}: {error}; write it as JSON: 0, \"text\", [1,2]"))?;
+        let (entry, model) = self.checker_and_model()?;
+        let models =
+            self.consistency_model.iter().map(|name| name.trim().parse().map_err(anyhow::Error::msg));
+        let consistency_models: Vec<ConsistencyModel> = models.collect::<Result<_>>()?;
+        let settings = Settings {
+            model,
+            initial,
+            consistency_model: consistency_models.first().copied(),
+            keys: self.assumptions()?,
+            stand_still_ns: self.stand_still.map(Span::ns),
+        };
+        let bank =
+            BankOptions { total: self.total_amount, negative: self.allow_negative_balances, end: false };
+        let request =
+            Request { entry, settings, has_initial: self.initial.is_some(), consistency_models, bank };
+        if let Some(entry) = entry {
+            request.refuse_unused(&[entry])?;
+            entry.build(&request.settings).map_err(anyhow::Error::msg)?;
+        }
+        Ok(request)
+    }
+
+    fn checker_and_model(&self) -> Result<(Option<&'static Entry>, Option<ModelName>)> {
+        let checker = self.checker.as_deref().map(entry).transpose()?;
+        let Some(name) = self.model.as_deref() else { return Ok((checker, None)) };
+        if let Ok(model) = name.parse() {
+            return Ok((checker.or(Entry::find(LINEARIZABLE)), Some(model)));
+        }
+        match (Entry::find(if name == "comments" { "causal-reverse" } else { name }), checker) {
+            (Some(named), Some(checker)) if named.name != checker.name => {
+                bail!("--model {name} and --checker {} name different checkers", checker.name)
+            }
+            (Some(named), _) => Ok((Some(named), None)),
+            (None, _) => Err(not_found(
+                "model",
+                name,
+                &ModelName::ALL.iter().map(|model| model.name()).collect::<Vec<_>>(),
+            )),
+        }
+    }
+
+    fn assumptions(&self) -> Result<KeyAssumptions> {
+        let none = KeyAssumptions::default();
+        Ok(match self.keys.as_deref() {
+            None => none,
+            Some("linearizable") => KeyAssumptions { linearizable: true, ..none },
+            Some("sequential") => KeyAssumptions { sequential: true, ..none },
+            Some("wfr") => KeyAssumptions { wfr: true, ..none },
+            Some(other) => return Err(not_found("--keys", other, &["linearizable", "sequential", "wfr"])),
+        })
+    }
+}
+
+impl Request {
+    /// Refuses a flag that none of these checkers takes.
+    pub(super) fn refuse_unused(&self, entries: &[&Entry]) -> Result<()> {
+        let unused =
+            self.settings.given().find(|setting| !entries.iter().any(|entry| entry.takes.contains(setting)));
+        let for_bank = self
+            .bank
+            .total
+            .map(|_| "total-amount")
+            .or(self.bank.negative.then_some("allow-negative-balances"));
+        let for_bank = for_bank.filter(|_| !entries.iter().any(|entry| is_bank(entry)));
+        let Some(flag) = unused.map(Setting::name).or(for_bank) else { return Ok(()) };
+        let names: Vec<&str> = entries.iter().map(|entry| entry.name).collect();
+        bail!("--{flag} means nothing to the checker {}", names.join(" or "))
+    }
+
+    /// The checkers for a history of one of our own runs.
+    pub(super) fn for_run(&self, run: &StoredRun) -> Result<Vec<Choice>> {
+        let built = judge::names(&run.plan).map(|name| judge::checker(name, &run.plan).map(Arc::from));
+        let built: Vec<Arc<dyn Checker>> = built.collect::<Result<_>>()?;
+        let entries = match self.entry {
+            Some(entry) => vec![entry],
+            None => built.iter().map(|checker| entry(checker.name())).collect::<Result<_>>()?,
+        };
+        let mut choices = self.over(&entries, &judge::settings(&run.plan))?;
+        if self.settings.given().next().is_none() && self.bank == BankOptions::default() {
+            for choice in &mut choices {
+                choice.of_run = built.iter().find(|checker| checker.name() == choice.entry.name).cloned();
+            }
+        }
+        self.announce(&choices, &format!("the run's workload, {}", run.plan.scenario.workload.name));
+        Ok(choices)
+    }
+
+    /// The checkers for any other history.
+    pub(super) fn for_history(&self, loaded: &Loaded, test: &JepsenTest) -> Result<Vec<Choice>> {
+        let mut request = self.clone();
+        let (entry, model, basis) = match (self.entry, test.checker) {
+            (Some(entry), _) => (entry, None, "the history".to_owned()),
+            (None, Some(name)) => (entry(name)?, None, "the test's workload".to_owned()),
+            (None, None) => {
+                let detected = detect::checker(&loaded.history);
+                let names = &detected.operations[..detected.operations.len().min(8)];
+                (entry(detected.checker)?, detected.model, format!("the operations ({})", names.join(", ")))
+            }
+        };
+        if request.consistency_models.is_empty() {
+            request.consistency_models.clone_from(&test.consistency_models);
+        }
+        if is_bank(entry) {
+            request.bank.total = self.bank.total.or(test.total_amount);
+            request.bank.negative |= test.negative_balances;
+        }
+        let initial = loaded.initial.clone().or(test.initial.map(Value::Int)).unwrap_or_default();
+        let choices = request.over(&[entry], &Settings { model, initial, ..Settings::default() })?;
+        self.announce(&choices, &basis);
+        Ok(choices)
+    }
+
+    /// These checkers with the flags laid over `defaults`; one choice for each consistency model.
+    fn over(&self, entries: &[&'static Entry], defaults: &Settings) -> Result<Vec<Choice>> {
+        self.refuse_unused(entries)?;
+        let given = &self.settings;
+        let settings = |consistency_model| Settings {
+            model: given.model.or(defaults.model),
+            initial: if self.has_initial { &given.initial } else { &defaults.initial }.clone(),
+            consistency_model,
+            keys: if given.keys == KeyAssumptions::default() { defaults.keys } else { given.keys },
+            stand_still_ns: given.stand_still_ns.or(defaults.stand_still_ns),
+        };
+        let mut choices = Vec::new();
+        for &entry in entries {
+            let choice = |model| Choice { entry, settings: settings(model), bank: self.bank, of_run: None };
+            if self.consistency_models.is_empty() || !entry.takes.contains(&Setting::ConsistencyModel) {
+                choices.push(choice(defaults.consistency_model));
+            } else {
+                choices.extend(self.consistency_models.iter().map(|model| choice(Some(*model))));
+            }
+        }
+        Ok(choices)
+    }
+
+    /// Says what was chosen, unless it is what the flags say, or the default: a register.
+    fn announce(&self, choices: &[Choice], basis: &str) {
+        for choice in choices {
+            let Choice { entry, settings, .. } = choice;
+            let is_default = entry.name == LINEARIZABLE && settings.model == Some(ModelName::CasRegister);
+            let has_claim =
+                entry.takes.contains(&Setting::ConsistencyModel) && settings.consistency_model.is_some();
+            if self.entry.is_none() && !is_default
+                || has_claim && self.consistency_models.is_empty()
+                || settings.initial != self.settings.initial
+            {
+                errln!("note: using {}, chosen from {basis}", choice.flags());
+            }
+        }
+    }
+}

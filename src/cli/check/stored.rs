@@ -1,0 +1,67 @@
+//! What the directory of one of Tribunal's own runs says about its test and its verdict.
+
+use super::input::Input;
+use crate::{plan::TestPlan, scenario::Scenario};
+use anyhow::{Context, Result};
+use checkers::{Entry, Header, Validity, Verdict};
+use serde::Deserialize;
+use std::{collections::BTreeMap, path::PathBuf};
+
+/// A stored run.
+pub(super) struct StoredRun {
+    /// Its test, without the faults.
+    pub(super) plan: TestPlan,
+    results: PathBuf,
+}
+
+#[derive(Deserialize)]
+struct Results {
+    checkers: BTreeMap<String, Verdict>,
+    #[serde(default)]
+    missed_objectives: Vec<String>,
+}
+
+impl StoredRun {
+    /// The run that recorded a history, if its `test.yaml` is next to it.
+    pub(super) fn find(input: &Input, header: &Header) -> Result<Option<StoredRun>> {
+        let file = input.directory.as_ref().map(|directory| directory.join("test.yaml"));
+        let Some(file) = file.filter(|file| file.is_file()) else { return Ok(None) };
+        let text =
+            std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
+        let scenario = Scenario::parse(&file.to_string_lossy(), &text);
+        // Next to a single file there may be an unrelated test.
+        if !input.whole_run && !scenario.as_ref().is_ok_and(|scenario| scenario.seed == Some(header.seed)) {
+            return Ok(None);
+        }
+        let scenario = scenario
+            .with_context(|| format!("cannot tell what the run tested (to ignore that, check {input})"))?;
+        let plan = TestPlan::with(&scenario, nemesis::Plan::default(), header.seed);
+        Ok(Some(StoredRun { plan, results: file.with_file_name("results.json") }))
+    }
+
+    /// The stored verdicts that kept the run from passing and are not those of its workload: the
+    /// guards', and those on the nodes' logs and state.
+    pub(super) fn objections(&self) -> Vec<Verdict> {
+        let text = std::fs::read(&self.results).ok();
+        let Some(results) = text.and_then(|text| serde_json::from_slice::<Results>(&text).ok()) else {
+            errln!(
+                "note: the run has no readable results.json: only its history is checked, without the guards"
+            );
+            return Vec::new();
+        };
+        let missed = &results.missed_objectives;
+        if !missed.is_empty() {
+            errln!("note: the run missed objectives, which are not checked again: {}", missed.join(", "));
+        }
+        let about_the_run = |name: &str| {
+            Entry::find(name).is_none()
+                || matches!(name, "log-patterns" | "node-invariants" | "availability" | "latency")
+        };
+        let objects = |verdict: &Verdict| {
+            verdict.validity != Validity::Valid
+                && about_the_run(&verdict.checker)
+                && !missed.contains(&verdict.checker)
+        };
+        results.checkers.into_values().filter(objects).collect()
+    }
+}
