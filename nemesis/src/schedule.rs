@@ -6,6 +6,8 @@
 //!                                                   time limit, everything healed before it
 //! ```
 
+mod kinds;
+
 use crate::{
     cluster::{Link, NodeName},
     fault::{Fault, FaultKind},
@@ -45,13 +47,32 @@ pub struct Schedule {
 }
 
 /// Draws the schedule of a plan for a load that lasts `limit`. Every step ends before it; a fault
-/// that would not is left out.
+/// that would not is left out. If every kind of fault in the plan can fit, the schedule has them all.
 pub fn schedule(plan: &Plan, limit: Span, rng: &mut impl Rng) -> Schedule {
+    let mut steps = draw(plan, limit, rng);
+    if !kinds::complete(plan, &mut steps) {
+        // Too few faults fit: draw nearer to the lower ends of the lanes' ranges.
+        for divisor in [2, 4, u32::MAX] {
+            let mut denser = draw(&kinds::narrowed(plan, divisor), limit, rng);
+            if kinds::complete(plan, &mut denser) {
+                steps = denser;
+                break;
+            }
+        }
+    }
+    let steps = steps.into_iter().enumerate().map(|(id, (_, step))| Step { id, ..step }).collect();
+    Schedule { steps, one_at_a_time: plan.one_at_a_time }
+}
+
+/// A step and the index of its lane, unless it is scripted.
+type Drawn = (Option<usize>, Step);
+
+fn draw(plan: &Plan, limit: Span, rng: &mut impl Rng) -> Vec<Drawn> {
     let mut steps = Vec::new();
-    let mut push = |at: Span, until: Span, fault: &Fault, choice| {
-        steps.push(Step { id: 0, at, until, fault: fault.clone(), choice });
+    let mut push = |lane: Option<usize>, at: Span, until: Span, fault: &Fault, choice| {
+        steps.push((lane, Step { id: 0, at, until, fault: fault.clone(), choice }));
     };
-    for lane in &plan.lanes {
+    for (index, lane) in plan.lanes.iter().enumerate() {
         // A stream of its own for each lane: a change of one does not move the others.
         let mut rng = ChaCha8Rng::seed_from_u64(rng.random());
         let mut bag: Vec<&Fault> = Vec::new();
@@ -67,7 +88,7 @@ pub fn schedule(plan: &Plan, limit: Span, rng: &mut impl Rng) -> Schedule {
                 bag.shuffle(&mut rng);
             }
             let Some(fault) = bag.pop() else { break };
-            push(Span(now), Span(until), fault, rng.random());
+            push(Some(index), Span(now), Span(until), fault, rng.random());
             now = until;
         }
     }
@@ -81,17 +102,17 @@ pub fn schedule(plan: &Plan, limit: Span, rng: &mut impl Rng) -> Schedule {
             for step in &plan.steps {
                 let (at, until) = (offset + step.at.0, offset + step.at.0 + step.lasts.0);
                 if until < limit.0 {
-                    push(Span(at), Span(until), &step.fault, rng.random());
+                    push(None, Span(at), Span(until), &step.fault, rng.random());
                 }
             }
         }
         offset += if plan.repeat_every.ns() == 0 { limit.0 } else { plan.repeat_every.0 };
     }
-    steps.sort_by_key(|s| (s.at, s.until));
+    steps.sort_by_key(|(_, s)| (s.at, s.until));
     if plan.one_at_a_time {
         // As if healing took no time. How long it takes is known when it happens.
         let mut free = std::time::Duration::ZERO;
-        steps.retain_mut(|step| {
+        steps.retain_mut(|(_, step)| {
             step.delay(free.saturating_sub(step.at.0));
             let fits = step.until < limit;
             if fits {
@@ -100,10 +121,7 @@ pub fn schedule(plan: &Plan, limit: Span, rng: &mut impl Rng) -> Schedule {
             fits
         });
     }
-    for (id, step) in steps.iter_mut().enumerate() {
-        step.id = id;
-    }
-    Schedule { steps, one_at_a_time: plan.one_at_a_time }
+    steps
 }
 
 impl Step {
