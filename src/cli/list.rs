@@ -11,7 +11,7 @@ use crate::{
 use nemesis::{FaultKind, PLANS, Plan, Shape};
 
 /// Fault plans that bugs need, and users too.
-const FOR_ALL: [&str; 6] = ["chaos", "none", "kill", "partition", "wipe", "storm"];
+const FOR_ALL: [&str; 7] = ["chaos", "none", "kill", "kill-all", "partition", "wipe", "storm"];
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
