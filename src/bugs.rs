@@ -2,7 +2,7 @@
 
 use crate::{
     diagnostic::Diagnostic,
-    scenario::{ANY, NemesisSpec, Scenario},
+    scenario::{ANY, NemesisSpec, Scenario, TestFile},
 };
 use anyhow::Result;
 use paxos_kv::bugs::{Bug, UnknownBug};
@@ -24,19 +24,29 @@ pub fn test_of(
     default: &str,
     any: impl FnOnce() -> Scenario,
 ) -> Result<Scenario, Diagnostic> {
+    file_of(test, bug, default, any)?.finish()
+}
+
+/// [`test_of`] before validation, so that flags can be applied.
+pub(crate) fn file_of(
+    test: Option<&str>,
+    bug: Option<&str>,
+    default: &str,
+    any: impl FnOnce() -> Scenario,
+) -> Result<TestFile, Diagnostic> {
     let bug = bug.map(find).transpose().map_err(|unknown| Diagnostic::plain(unknown.to_string()))?;
     let of_bug = bug.as_ref().map(|bug| bug.workload);
-    let mut s = match test.or(of_bug).unwrap_or(default) {
-        ANY => any(),
-        name => Scenario::load(name)?,
+    let mut file = match test.or(of_bug).unwrap_or(default) {
+        ANY => TestFile::drawn(any()),
+        name => TestFile::load(name)?,
     };
     if let Some(bug) = bug {
-        s.system.bug = Some(bug.name.to_owned());
-        if test.is_none() {
-            s.nemesis = NemesisSpec::Named(bug.plan.to_owned());
-        }
+        file.set("system.bug", Some(Some(bug.name.to_owned())), |s| &mut s.system.bug);
+        file.set("nemesis", test.is_none().then(|| NemesisSpec::Named(bug.plan.to_owned())), |s| {
+            &mut s.nemesis
+        });
     }
-    Ok(s)
+    Ok(file)
 }
 
 /// The scenario in which a bug is looked for; without the bug it is its control.

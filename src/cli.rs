@@ -17,6 +17,7 @@ mod paths;
 mod repairs;
 mod run;
 mod serve;
+mod settings;
 mod sim;
 mod transactions;
 mod try_system;
@@ -26,9 +27,11 @@ use crate::{
     adapter::guarded::said,
     exit::{self, Refused},
     helper::Helper,
+    scenario::limits,
 };
 use clap::{Parser, Subcommand, error::ErrorKind};
 use std::{
+    num::NonZeroUsize,
     panic::{AssertUnwindSafe, catch_unwind},
     process::ExitCode,
     time::Duration,
@@ -50,7 +53,8 @@ const EXIT_CODES: &str = "Exit codes: 0 valid, 1 invalid, 2 unknown (or a pass t
 enum Command {
     /// Runs a test and judges it. Without arguments: five nodes, ten clients, thirty seconds of
     /// faults
-    Run(run::Args),
+    #[command(visible_alias = "test")]
+    Run(Box<run::Args>),
     /// Starts a node of a system of your own, asks each operation once, and shows how the answers
     /// are understood
     Try(try_system::Args),
@@ -155,7 +159,7 @@ fn run_command() -> u8 {
 
 fn carry_out(command: Command) -> Result<u8, Failure> {
     match command {
-        Command::Run(args) => run::main(args),
+        Command::Run(args) => run::main(*args),
         Command::Try(args) => try_system::main(args),
         Command::Sim(args) => sim::main(args),
         Command::Check(args) => check::main(args),
@@ -177,6 +181,12 @@ fn carry_out(command: Command) -> Result<u8, Failure> {
             Ok(exit::VALID)
         }
     }
+}
+
+/// Parses `--jobs`.
+fn jobs(text: &str) -> Result<NonZeroUsize, String> {
+    let jobs = text.parse().ok().filter(|jobs: &NonZeroUsize| jobs.get() <= limits::JOBS);
+    jobs.ok_or_else(|| format!("it must be 1 to {}", limits::JOBS))
 }
 
 /// A runtime for commands that run tests.

@@ -22,6 +22,8 @@ pub(crate) const ENOUGH_FOR_A_CLIENT: f64 = 0.1;
 /// The least share of all that was planned that must succeed, of each kind: also where the system
 /// refuses operations by design, or is asked for more than it can serve.
 pub(crate) const ENOUGH_AT_LEAST: f64 = 0.1;
+/// The largest share of the load during which faults may have stopped all service.
+const LONGEST_OUTAGE: f64 = 0.8;
 /// The largest share of the load during which the tester itself may have stood still.
 pub(crate) const STANDSTILL: f64 = 0.1;
 
@@ -53,6 +55,27 @@ pub struct Coverage {
     pub clients: Vec<f64>,
     /// Why the system refuses operations by design, if it does.
     pub refuses_by_design: Option<String>,
+    /// The share of the load's time, from 0 to 1, spent in long gaps without a success that
+    /// overlap a fault.
+    pub outage: f64,
+}
+
+/// Computes [`Coverage::outage`]. Counting operations is not enough: a fast system answers seconds
+/// of backlog in the moment after a heal.
+fn outage(record: &Record, load: &[&Operation], planned: u64) -> f64 {
+    let (start, end) = (record.load_start_ns, record.deadline_ns.unwrap_or(record.load_end_ns));
+    let ok = load.iter().filter(|o| matches!(o.outcome, OpOutcome::Ok(_)));
+    let (mut times, mut latencies): (Vec<u64>, Vec<u64>) =
+        ok.filter_map(|o| Some((o.ret?.min(end), o.ret? - o.call))).unzip();
+    times.extend([start, end]);
+    times.sort_unstable();
+    latencies.sort_unstable();
+    // A low rate or a slow system explains gaps up to this length.
+    let (length, latency) = (end.saturating_sub(start), latencies.get(latencies.len() / 10).unwrap_or(&0));
+    let usual = (5 * length / planned.max(1)).max(3 * latency).max(1_000_000_000).min(length / 2);
+    let faulty = |gap: &&[u64]| record.faults.iter().any(|f| f.start_ns < gap[1] && gap[0] < f.end_ns);
+    let gaps = times.windows(2).filter(|gap| gap[1] - gap[0] > usual).filter(faulty);
+    share(gaps.map(|gap| gap[1] - gap[0]).sum::<u64>() as f64, length as f64)
 }
 
 fn share(part: f64, whole: f64) -> f64 {
@@ -85,7 +108,11 @@ impl Coverage {
             by_operation.insert(kind.clone(), Part { planned, ..Part::default() });
         }
         let mut asked: Map<&str, u64> = Map::new();
-        for operation in operations.iter().filter(|o| o.meta.phase.is_none()) {
+        // A backlog that is worked off after the load has ended met no faults.
+        let deadline = record.deadline_ns.unwrap_or(u64::MAX);
+        let load: Vec<&Operation> =
+            operations.iter().filter(|o| o.meta.phase.is_none() && o.call < deadline).collect();
+        for operation in &load {
             *asked.entry(operation.op.f()).or_default() += 1;
             let part = by_operation.entry(operation.op.f().to_owned()).or_default();
             match operation.outcome {
@@ -112,7 +139,8 @@ impl Coverage {
         }
         all.answered = answered(&all);
         let refuses_by_design = record.refuses_by_design.clone();
-        Some(Coverage { all, by_operation, clients, refuses_by_design })
+        let outage = outage(record, &load, all.planned);
+        Some(Coverage { all, by_operation, clients, refuses_by_design, outage })
     }
 
     /// Why so little was tested that a pass would mean nothing; empty if enough was.
@@ -141,6 +169,13 @@ impl Coverage {
                     .iter()
                     .filter_map(|(kind, part)| demand(&format!("`{kind}` operations"), part)),
             ),
+        }
+        if self.outage > LONGEST_OUTAGE {
+            reasons.push(format!(
+                "no operation succeeded during {} of the load; a pass allows {}",
+                percent(self.outage),
+                percent(LONGEST_OUTAGE)
+            ));
         }
         let alone: Vec<String> = (0..self.clients.len())
             .filter(|client| self.clients[*client] < ENOUGH_FOR_A_CLIENT)

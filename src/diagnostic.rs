@@ -10,6 +10,9 @@
 
 use std::fmt;
 
+/// How many characters of a line are quoted.
+const LONGEST_LINE: usize = 400;
+
 /// A mistake with its place.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
@@ -36,7 +39,19 @@ impl Diagnostic {
 
     /// A mistake that the YAML reader found.
     pub fn of_yaml(file: &str, text: &str, error: &serde_yaml::Error) -> Self {
-        let (line, column) = error.location().map_or((1, 1), |l| (l.line(), l.column()));
+        Diagnostic::near(file, text, error, error.location().map_or((1, 1), |l| (l.line(), l.column())))
+    }
+
+    /// An error in an edited copy of `text`, located by the path of keys that it begins with.
+    pub(crate) fn of_edited_yaml(file: &str, text: &str, error: &serde_yaml::Error) -> Self {
+        let message = error.to_string();
+        let path = message.split_once(": ").map_or("", |(path, _)| path);
+        let keys = path.split('.').filter_map(|key| key.split('[').next()).filter(|key| !key.is_empty());
+        let place = keys.fold((1, 1), |place, key| find(text, key, place.0).unwrap_or(place));
+        Diagnostic::near(file, text, error, place)
+    }
+
+    fn near(file: &str, text: &str, error: &serde_yaml::Error, (line, column): (usize, usize)) -> Self {
         let full = error.to_string();
         // The place stands in front of the message already.
         let message = full.split(" at line ").next().unwrap_or(&full).to_owned();
@@ -70,7 +85,7 @@ impl Diagnostic {
 impl Place {
     fn new(file: &str, text: &str, line: usize, column: usize) -> Self {
         let shown = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
-        Place { file: file.to_owned(), line, column, text: shown.to_owned() }
+        Place { file: file.to_owned(), line, column, text: shown.chars().take(LONGEST_LINE).collect() }
     }
 }
 
@@ -80,7 +95,7 @@ impl fmt::Display for Diagnostic {
         let Place { file, line, column, text } = place;
         writeln!(f, "{file}:{line}:{column}: {}", self.message)?;
         writeln!(f, "{line:4} | {text}")?;
-        write!(f, "     | {}^ {}", " ".repeat(column.saturating_sub(1)), self.hint)
+        write!(f, "     | {}^ {}", " ".repeat(column.saturating_sub(1).min(LONGEST_LINE)), self.hint)
     }
 }
 
@@ -90,7 +105,18 @@ fn in_words(expected: String) -> String {
         Some("u8" | "u16" | "u32" | "u64" | "usize") => "expected a whole number".to_owned(),
         Some("f32" | "f64") => "expected a number".to_owned(),
         Some("a boolean" | "bool") => "expected true or false".to_owned(),
+        Some(other) if other.starts_with("struct ") => "expected a mapping".to_owned(),
         _ => expected,
+    }
+}
+
+/// Prints a notice on standard error, once however many runs the process makes.
+pub(crate) fn notice(text: String) {
+    static SHOWN: parking_lot::Mutex<Vec<String>> = parking_lot::Mutex::new(Vec::new());
+    let mut shown = SHOWN.lock();
+    if !shown.contains(&text) {
+        errln!("note: {text}");
+        shown.push(text);
     }
 }
 

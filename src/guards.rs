@@ -11,7 +11,7 @@ use crate::{
     coverage::{Coverage, STANDSTILL},
     plan::TestPlan,
     record::Record,
-    scenario::ANY,
+    scenario::{ANY, faults::removes_leader},
     worker::SAMPLE,
 };
 use checkers::{Op, OpOutcome, Operation, Validity, Verdict};
@@ -46,6 +46,8 @@ pub(crate) struct Evidence<'a> {
     pub planned: Set<FaultKind>,
     /// Whether the faults were drawn at random: then one that bit is enough.
     pub drawn: bool,
+    /// Scripted faults that did not fit into the load.
+    pub left_out: Vec<String>,
     /// The faults that were scheduled.
     pub schedule: &'a Schedule,
 }
@@ -63,7 +65,14 @@ impl<'a> Evidence<'a> {
             operations,
             record,
             coverage,
-            failover_ns: plan.scenario.system.failover_ns(),
+            // A system without automatic failover need not serve during a fault that the user did not
+            // ask to be that long: `leader_never_replaced` reports it.
+            failover_ns: plan
+                .scenario
+                .system
+                .failover_ns()
+                .max(plan.stretched.map_or(0, |long| long.ns() + LONG_ENOUGH)),
+            left_out: plan.left_out(),
             kinds: workload.ops(),
             replicas: workload.samples_replicas(),
             planned: plan.faults.kinds(),
@@ -99,7 +108,31 @@ pub(crate) fn guards(evidence: &Evidence<'_>) -> Verdict {
     if evidence.record.links.is_some_and(|l| l.measured_ns < l.asked_ns) {
         reasons.push("the links did not delay as they were asked to".to_owned());
     }
-    verdict(reasons, faults_that_never_bit(evidence))
+    let unseen = faults_that_never_bit(evidence);
+    if unseen.is_empty() && !evidence.drawn {
+        reasons.extend(evidence.left_out.iter().cloned());
+    }
+    verdict(reasons, unseen)
+}
+
+/// A warning if faults were aimed at the leader and no other node was ever seen to lead.
+pub(crate) fn leader_never_replaced(plan: &TestPlan, record: &Record) -> Option<String> {
+    let [leader] = &record.leaders[..] else { return None };
+    let aimed = |step: usize| plan.schedule.steps.get(step).is_some_and(|step| removes_leader(&step.fault));
+    let lengths = record.faults.iter().filter(|f| aimed(f.step)).map(|f| f.end_ns.saturating_sub(f.start_ns));
+    let (longest, failover) =
+        (lengths.max().filter(|_| plan.voters > 1)?, plan.scenario.system.failover_ns());
+    let advice = match longest < failover {
+        true => "use a longer time limit or longer faults",
+        false => "raise `failover` if elections take longer",
+    };
+    Some(format!(
+        "faults targeted the leader, but no leader was replaced, so failover was not tested ({} led throughout; \
+         the longest such fault lasted {}, and `failover` is {}: {advice})",
+        leader.node,
+        seconds(longest),
+        seconds(failover)
+    ))
 }
 
 /// The verdict, from kinds of faults that never bit, each with the reason, and from what else there
@@ -355,6 +388,7 @@ mod tests {
             record,
             coverage: None,
             failover_ns: FAILOVER,
+            left_out: vec![],
             kinds: KINDS.to_vec(),
             replicas: false,
             planned: planned.iter().map(|name| serde_yaml::from_str(name).unwrap()).collect(),
@@ -446,6 +480,7 @@ mod tests {
             record: &record,
             coverage: None,
             failover_ns: FAILOVER,
+            left_out: vec![],
             kinds: KINDS.to_vec(),
             replicas: false,
             planned: Set::new(),
@@ -471,6 +506,7 @@ mod tests {
                 record: &record,
                 coverage: None,
                 failover_ns: FAILOVER,
+                left_out: vec![],
                 kinds: KINDS.to_vec(),
                 replicas,
                 planned: Set::new(),

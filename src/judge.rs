@@ -6,12 +6,12 @@
 use crate::{
     coverage::Coverage,
     exit,
-    guards::{Evidence, guards},
+    guards::{Evidence, guards, leader_never_replaced},
     objectives::{self, objectives},
     plan::TestPlan,
     record::Record,
-    scenario::Bounds,
-    systems::{EVENTUAL, declared::SEQUENTIAL},
+    scenario::{Bounds, claims},
+    systems::EVENTUAL,
     ways,
 };
 use anyhow::{Context, Result};
@@ -215,14 +215,12 @@ pub(crate) fn names(plan: &TestPlan) -> impl Iterator<Item = &'static str> {
 /// If there is none of that name.
 pub(crate) fn checker(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
     let claims = plan.scenario.system.claims();
-    let name = match (name, claims.as_deref()) {
-        ("linearizable", Some(SEQUENTIAL)) => SEQUENTIAL,
-        // Money on its way is not seen, until all has arrived.
-        ("bank", Some(EVENTUAL)) => "final-bank",
-        // Old sums may be read, but for the last.
-        ("counter", Some(SEQUENTIAL)) => "final-counter",
-        _ => name,
-    };
+    let claimed = claims.as_deref().and_then(|claim| claims::checker_for(name, claim));
+    if claimed == Some("set-full") && claims.as_deref() != Some(EVENTUAL) {
+        // The claim implies linearizability: stale reads are violations too.
+        return Ok(Box::new(properties::set_full(true)));
+    }
+    let name = claimed.unwrap_or(name);
     let entry = Entry::find(name).with_context(|| format!("there is no checker `{name}`"))?;
     entry.build(&settings(plan)).map_err(anyhow::Error::msg)
 }
@@ -271,6 +269,7 @@ pub(crate) fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder:
         let verdict = bounded(&properties::latency(wanted.latency.clone()), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);
     }
+    record.warnings.extend(plan.caveats.iter().cloned().chain(leader_never_replaced(plan, &record)));
     let coverage = Coverage::of(&record, &operations);
     let guarded = guards(&Evidence::of(plan, &operations, &record, coverage.as_ref()));
     checkers.insert(guarded.checker.clone(), guarded);

@@ -6,7 +6,9 @@
 //! A black-box run is not deterministic: when operations meet and what they return depends on the
 //! machine. The plan is: same seed, same faults at the same times, same stream of requests.
 
-use crate::scenario::{NemesisSpec, Scenario};
+mod stretch;
+
+use crate::scenario::{NemesisSpec, Scenario, claims, faults};
 use anyhow::Result;
 use nemesis::{FaultKind, NodeName, Plan, Schedule, Span};
 use rand::SeedableRng;
@@ -31,6 +33,10 @@ pub struct TestPlan {
     pub schedule: Schedule,
     /// The clients.
     pub clients: Vec<ClientPlan>,
+    /// The length of the leader faults that were stretched to outlast a failover, if any were.
+    pub stretched: Option<Span>,
+    /// Where the run differs from what was asked. Shown before the run and next to its verdict.
+    pub caveats: Vec<String>,
 }
 
 /// One client.
@@ -54,10 +60,32 @@ pub fn stream(seed: u64, role: &str) -> ChaCha8Rng {
     rng
 }
 
+/// Spreads clients over nodes: in pairs of one that sticks and one that fails over if that reaches
+/// every node, otherwise singly. Fewer clients than nodes move on during the run; see `worker::load`.
+fn seat(clients: usize, nodes: usize) -> Vec<ClientPlan> {
+    let client = |i: usize| match clients {
+        _ if clients.div_ceil(2) >= nodes => ClientPlan { home: (i / 2) % nodes, fails_over: i % 2 == 1 },
+        _ if clients > nodes => ClientPlan { home: i % nodes, fails_over: i >= nodes },
+        _ => ClientPlan { home: i, fails_over: i % 2 == 1 },
+    };
+    (0..clients).map(client).collect()
+}
+
 impl TestPlan {
     /// Decides a run.
     pub fn new(scenario: &Scenario, seed: u64) -> Result<TestPlan> {
-        Ok(TestPlan::with(scenario, scenario.plan().map_err(anyhow::Error::msg)?, seed))
+        let (faults, mut caveats) = faults::resolve(scenario).map_err(anyhow::Error::msg)?;
+        if scenario.system.declared.as_ref().is_some_and(|declared| declared.has_own_claim()) {
+            caveats.extend(claims::unverified(scenario));
+        }
+        let mut plan = TestPlan { caveats, ..TestPlan::with(scenario, faults, seed) };
+        let stretch = |wanted| stretch::schedule(&plan.faults, scenario.load.time_limit, wanted, seed);
+        if let Some((schedule, length)) = faults::long_fault(scenario).and_then(stretch) {
+            (plan.schedule, plan.stretched) = (schedule, Some(length));
+            // A plan that is written out is not stretched, so the stored test keeps the name.
+            plan.scenario.nemesis = scenario.nemesis.clone();
+        }
+        Ok(plan)
     }
 
     /// Decides a run under faults that the system may not claim to survive.
@@ -65,15 +93,23 @@ impl TestPlan {
         let nodes: Vec<NodeName> = scenario.node_names().into_iter().map(NodeName::from).collect();
         let schedule = nemesis::schedule(&faults, scenario.load.time_limit, &mut stream(seed, "nemesis"));
         let voters = scenario.cluster.nodes as usize;
-        let clients = (0..scenario.load.clients as usize)
-            .map(|i| ClientPlan { home: (i / 2) % voters, fails_over: i % 2 == 1 })
-            .collect();
+        let clients = seat(scenario.load.clients as usize, voters);
         let scenario = Scenario {
             seed: Some(seed),
             nemesis: NemesisSpec::Inline(Box::new(faults.clone())),
             ..scenario.clone()
         };
-        TestPlan { scenario, seed, nodes, voters, faults, schedule, clients }
+        TestPlan {
+            scenario,
+            seed,
+            nodes,
+            voters,
+            faults,
+            schedule,
+            clients,
+            stretched: None,
+            caveats: vec![],
+        }
     }
 
     /// The nodes that decide and serve clients: faults are drawn among them.
@@ -81,10 +117,26 @@ impl TestPlan {
         &self.nodes[..self.voters]
     }
 
+    /// The scripted faults that do not fit into the load.
+    pub(crate) fn left_out(&self) -> Vec<String> {
+        let limit = self.scenario.load.time_limit;
+        // A script that is repeated is done whole or not at all.
+        let late = self.faults.steps.iter().filter(|step| step.at.0 + step.lasts.0 >= limit.0);
+        late.map(|step| {
+            format!(
+                "the fault `{}` at {} for {} does not end before the load does, at {limit}: it is left out",
+                step.fault.describe(),
+                step.at,
+                step.lasts,
+            )
+        })
+        .collect()
+    }
+
     /// What is known to stand in the way of a pass, or to be in vain, before anything is started.
     pub fn warnings(&self) -> Vec<String> {
         let s = &self.scenario;
-        let mut all = Vec::new();
+        let mut all = self.caveats.clone();
         for kind in self.faults.kinds() {
             if !self.schedule.steps.iter().any(|step| step.fault.fault == kind) {
                 all.push(format!(
@@ -93,17 +145,7 @@ impl TestPlan {
                 ));
             }
         }
-        // A script that is repeated is done whole or not at all.
-        let late = |at: &Span, lasts: &Span| at.0 + lasts.0 >= s.load.time_limit.0;
-        for step in self.faults.steps.iter().filter(|step| late(&step.at, &step.lasts)) {
-            all.push(format!(
-                "the fault `{}` at {} for {} does not end before the load does, at {}: it is left out",
-                step.fault.describe(),
-                step.at,
-                step.lasts,
-                s.load.time_limit
-            ));
-        }
+        all.extend(self.left_out());
         let vain = self.schedule.steps.iter().filter(|step| {
             step.fault.fault == FaultKind::Partition && step.cut(self.voters(), None).is_empty()
         });
@@ -145,6 +187,9 @@ impl TestPlan {
         }
         if self.clients.len() > 10 {
             line(format!("client    … and {} more, in the same pattern", self.clients.len() - 10));
+        }
+        if self.clients.len() < self.voters {
+            line(format!("client    fewer than nodes: they move on until all {} have had load", self.voters));
         }
         if self.faults.links != nemesis::LinkShape::default() {
             let l = self.faults.links;
@@ -215,5 +260,13 @@ mod tests {
         );
         assert!(warnings("{load: {clients: 1}}")[0].contains("one client"));
         assert!(warnings("{workload: {read-mode: stale}}")[0].contains("claim nothing"));
+    }
+
+    #[test]
+    fn every_node_gets_a_client_if_there_are_enough() {
+        for (clients, nodes) in (1..30).flat_map(|clients| (1..26).map(move |nodes| (clients, nodes))) {
+            let homes: Set<usize> = seat(clients, nodes).iter().map(|client| client.home).collect();
+            assert_eq!(homes.len(), clients.min(nodes), "{clients} clients, {nodes} nodes");
+        }
     }
 }

@@ -53,6 +53,13 @@ pub struct Record {
     pub journal_failed: bool,
     /// What went wrong, in the tester or around the cluster, that stands in the way of a pass.
     pub troubles: Vec<String>,
+    /// What limits the meaning of the verdict without changing it. Shown next to it.
+    pub warnings: Vec<String>,
+    /// The program that the nodes ran, where that is known.
+    pub program: Option<Program>,
+    /// When the load was planned to end. Clients may work off their backlog until `load_end_ns`.
+    #[serde(skip)]
+    pub deadline_ns: Option<u64>,
     /// Whether the cluster did not serve again although everything was healed.
     pub lost_progress: bool,
     /// The run was interrupted (Ctrl-C).
@@ -71,6 +78,27 @@ impl Record {
     /// Messages between nodes for each operation of the load, where they are counted.
     pub fn messages_per_operation(&self) -> Option<f64> {
         self.messages.map(|messages| messages as f64 / self.load_operations.max(1) as f64)
+    }
+}
+
+/// The program under test.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Program {
+    /// Its path; for nodes that run elsewhere, their image, compose file, hosts or addresses.
+    pub path: String,
+    /// Its version, as it reports it.
+    pub version: Option<String>,
+    /// The CRC-32 of its file, which tells builds apart.
+    pub crc32: Option<String>,
+}
+
+impl std::fmt::Display for Program {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match (&self.version, &self.crc32) {
+            (Some(version), _) => write!(f, "{} ({version})", self.path),
+            (None, Some(crc32)) => write!(f, "{} (version unknown, CRC-32 {crc32})", self.path),
+            (None, None) => write!(f, "{} (version unknown)", self.path),
+        }
     }
 }
 

@@ -18,6 +18,7 @@ use crate::{
     plan::{TestPlan, stream},
     progress::Progress,
     record::{Leader, LinkDelay, Record, Stint},
+    scenario::claims,
     time,
     worker::{self, Arrivals, Shared},
 };
@@ -80,7 +81,7 @@ fn watched(trial: &Trial) -> (Option<Watched>, Option<Watch>) {
     let scenario = &trial.plan.scenario;
     let workload = scenario.workload.workload();
     let wanted = trial.fail_fast || scenario.fail_fast || trial.online || scenario.online;
-    let judged = workload.checkers().contains(&"linearizable") && scenario.system.claims().is_none();
+    let judged = claims::is_checked_online(scenario);
     let (true, true, Some(model)) = (wanted, judged, workload.settings().model) else {
         return (None, None);
     };
@@ -201,6 +202,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     let before = completed(&journal);
     let messages = trial.adapter.messages();
     let end = start + scenario.load.time_limit.ns();
+    record.deadline_ns = Some(end);
     shared.arrivals.open(start, end);
     let stop = CancellationToken::new();
     // However this function ends, the nemesis does not go on.

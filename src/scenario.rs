@@ -10,26 +10,33 @@
 //! ```
 //! Unknown fields are refused, with their place in the file; see `diagnostic`.
 
+pub(crate) mod claims;
 mod cluster;
+pub(crate) mod faults;
+mod file;
+pub(crate) mod legacy;
+pub(crate) mod limits;
 mod matrix;
 mod objectives;
+mod unused;
+mod yaml;
 
+pub use crate::{
+    diagnostic::Diagnostic,
+    systems::{Fsync, Protocol},
+};
 use crate::{
-    diagnostic::{self, Diagnostic},
     logs::LogsSpec,
-    systems::{
-        BUNDLED, Interface, Protocol, SystemSpec, own,
-        shipped::{SYSTEMS, Shipped},
-    },
-    zoo::Exhibit,
+    systems::{Interface, SystemSpec},
 };
 use checkers::ReadMode;
 pub use cluster::{ClusterSpec, On};
+pub(crate) use file::TestFile;
 pub use matrix::Matrix;
-use nemesis::{FaultKind, Plan, Span};
+use nemesis::{Plan, Span};
 pub use objectives::Objectives;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use std::{fmt, path::Path, time::Duration};
+use std::{fmt, time::Duration};
 use workloads::{Pace, WorkloadSpec};
 
 /// The tests that ship with the program: name and YAML text.
@@ -202,7 +209,8 @@ impl Default for Bounds {
 /// A fault plan by name, or in full.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NemesisSpec {
-    /// One of the plans that ship with the program, or a file's path.
+    /// One of the plans that ship with the program, or a file's path; several are separated by
+    /// commas.
     Named(String),
     /// Written out.
     Inline(Box<Plan>),
@@ -234,6 +242,15 @@ impl<'de> Deserialize<'de> for NemesisSpec {
             fn visit_str<E: de::Error>(self, s: &str) -> Result<NemesisSpec, E> {
                 Ok(NemesisSpec::Named(s.to_owned()))
             }
+            fn visit_seq<A: de::SeqAccess<'de>>(self, list: A) -> Result<NemesisSpec, A::Error> {
+                let names = Vec::<String>::deserialize(de::value::SeqAccessDeserializer::new(list))?;
+                if names.is_empty() {
+                    return Err(de::Error::custom(
+                        "the list of fault plans is empty; write `none` for no faults",
+                    ));
+                }
+                Ok(NemesisSpec::Named(names.join(",")))
+            }
             fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<NemesisSpec, A::Error> {
                 let plan = Plan::deserialize(de::value::MapAccessDeserializer::new(map))?;
                 Ok(NemesisSpec::Inline(Box::new(plan)))
@@ -247,38 +264,7 @@ impl Scenario {
     /// Reads a test from a file, or takes one that ships with the program, or a workload with the
     /// default of all else: what there is first.
     pub fn load(name_or_file: &str) -> Result<Scenario, Diagnostic> {
-        let path = Path::new(name_or_file);
-        if let Some(exhibit) = Exhibit::find(name_or_file).filter(|_| !path.is_file()) {
-            return Scenario::parse(&format!("workloads/{name_or_file}.yaml"), exhibit.test);
-        }
-        if !path.is_file() && !name_or_file.contains(['/', '.']) {
-            if let Some((name, text)) = TESTS.iter().find(|(name, _)| *name == name_or_file) {
-                return Scenario::parse(&format!("workloads/{name}.yaml"), text);
-            }
-            let workloads = workloads::WORKLOADS.iter().map(|workload| workload.name());
-            let alias = workloads::ALIASES.iter().find(|(alias, _)| *alias == name_or_file);
-            let wanted = alias.map_or(name_or_file, |(_, workload)| workload);
-            if let Some(workload) = workloads.clone().find(|name| *name == wanted) {
-                let workload = WorkloadSpec { name: workload.to_owned(), ..WorkloadSpec::default() };
-                return Ok(Scenario { name: name_or_file.to_owned(), workload, ..Scenario::default() });
-            }
-            let mut names: Vec<&str> = TESTS.iter().map(|t| t.0).collect();
-            names.extend(workloads.filter(|name| TESTS.iter().all(|test| test.0 != *name)));
-            let hint = match diagnostic::did_you_mean(name_or_file, &names) {
-                none if none.is_empty() => {
-                    format!(" (there is {}, or give the path of a test file)", names.join(", "))
-                }
-                hint => hint,
-            };
-            return Err(Diagnostic::plain(format!("there is no test `{name_or_file}`{hint}")));
-        }
-        let text = std::fs::read_to_string(path)
-            .map_err(|e| Diagnostic::plain(format!("cannot read the test file {name_or_file}: {e}")))?;
-        let mut scenario = Scenario::parse(name_or_file, &text)?;
-        if scenario.name.is_empty() {
-            scenario.name = path.file_stem().map(|s| s.to_string_lossy().into_owned()).unwrap_or_default();
-        }
-        Ok(scenario)
+        TestFile::load(name_or_file)?.finish()
     }
 
     /// The system of this name, or that of a test file.
@@ -286,64 +272,38 @@ impl Scenario {
     /// # Errors
     /// If there is none, or the file has a mistake.
     pub(crate) fn system(name_or_file: &str) -> Result<SystemSpec, Diagnostic> {
-        let own = own().is_some_and(|own| own.name() == name_or_file);
-        let ships = name_or_file == BUNDLED || own || Shipped::find(name_or_file).is_some();
-        if ships {
-            let text = format!("system: {{name: {name_or_file}}}");
-            return Scenario::parse(name_or_file, &text).map(|scenario| scenario.system);
-        }
-        if name_or_file.contains(['/', '.']) {
-            return Scenario::load(name_or_file).map(|scenario| scenario.system);
-        }
-        let names: Vec<&str> =
-            [BUNDLED].into_iter().chain(SYSTEMS.iter().map(|system| system.name)).collect();
-        Err(Diagnostic::plain(format!(
-            "there is no system `{name_or_file}`{} (there is {}, or give the path of a file that declares one)",
-            diagnostic::did_you_mean(name_or_file, &names),
-            names.join(", ")
-        )))
+        Ok(TestFile::of_system(name_or_file)?.scenario.system)
     }
 
     /// Reads a test from text. `file` is for messages.
     pub fn parse(file: &str, text: &str) -> Result<Scenario, Diagnostic> {
-        let scenario: Scenario = if text.trim().is_empty() {
-            Scenario::default()
-        } else {
-            serde_yaml::from_str(text).map_err(|e| match moved(&e.to_string()) {
-                Some(message) => Diagnostic::at_mention(file, text, message),
-                None => Diagnostic::of_yaml(file, text, &e),
-            })?
-        };
-        match scenario.mistake().or_else(|| scenario.bundled_mistake()) {
-            Some(mistake) => Err(Diagnostic::at_mention(file, text, mistake)),
-            None => Ok(scenario),
-        }
+        TestFile::parse(file, text)?.finish()
+    }
+
+    /// The name in a form that is safe in paths, URLs and configuration files.
+    pub(crate) fn slug(&self) -> String {
+        let plain = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' };
+        if self.name.is_empty() { "test".to_owned() } else { self.name.chars().map(plain).collect() }
     }
 
     /// What does not fit together, if anything, apart from what needs the machine to be looked at.
     /// The thing that is wrong stands in backticks first.
     pub fn mistake(&self) -> Option<String> {
-        if let Some(mistake) = self.workload.mistake() {
+        if let Some(mistake) = limits::exceeded(self).or_else(|| self.workload.mistake()) {
             return Some(mistake);
         }
-        let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-        if self.name == "latest" || self.name.starts_with('.') || !self.name.chars().all(plain) {
+        let unsafe_char = |c: char| c == '/' || c.is_control();
+        if self.name == "latest" || self.name.starts_with('.') || self.name.contains(unsafe_char) {
             return Some(format!(
                 "the name `{}` cannot be a folder in the store; use letters, digits and dashes, and not `latest`",
                 self.name
             ));
-        }
-        if self.cluster.nodes == 0 || self.cluster.nodes > 15 {
-            return Some(format!("`nodes` is {}; it must be 1 to 15", self.cluster.nodes));
         }
         if self.system.learners > 15 {
             return Some(format!("`learners` is {}; it must be 0 to 15", self.system.learners));
         }
         if self.load.clients == 0 || self.load.clients > 10_000 {
             return Some(format!("`clients` is {}; it must be 1 to 10000", self.load.clients));
-        }
-        if !(self.load.rate.is_finite() && self.load.rate >= 0.0) {
-            return Some(format!("`rate` is {}; it must be 0 (closed loop) or more", self.load.rate));
         }
         for (name, span) in [
             ("time-limit", self.load.time_limit),
@@ -380,10 +340,7 @@ impl Scenario {
         if let Some(mistake) = self.cluster.mistake(nodes).or_else(|| self.logs.mistake()) {
             return Some(mistake);
         }
-        if let Err(mistake) = self.plan() {
-            return Some(mistake);
-        }
-        None
+        self.plan().err()
     }
 
     /// What the bundled cluster cannot do, if anything. Not asked of other systems.
@@ -463,29 +420,19 @@ impl Scenario {
                     .to_owned(),
             });
         }
+        let declared = self.system.declared.as_ref();
+        if let Some(mistake) =
+            declared.and_then(|d| d.mistake_with(self.cluster.nodes)).or_else(|| claims::mistake(self))
+        {
+            return Some(mistake);
+        }
         (self.load.retries > 0)
             .then(|| "`retries` are for the bundled cluster: no other can tell them".to_owned())
     }
 
     /// The fault plan, wherever it is written, without what the protocol does not claim to survive.
     pub fn plan(&self) -> Result<Plan, String> {
-        let mut plan = match &self.nemesis {
-            NemesisSpec::Inline(plan) => (**plan).clone(),
-            NemesisSpec::Named(name) => named_plan(name)?,
-        };
-        if let (true, Some(why)) = (plan.kinds().contains(&FaultKind::Wipe), self.bears_no_wipe()) {
-            plan = plan.without(FaultKind::Wipe);
-            if plan.kinds().is_empty() {
-                return Err(format!("`wipe` is not for this cluster: {why}"));
-            }
-        }
-        // Stamps of a clock that was set back lose to those that were given before.
-        let clocks = [FaultKind::ClockBump, FaultKind::ClockStrobe, FaultKind::ClockDrift];
-        if !self.system.is_foreign() && self.system.goes_by_clocks() {
-            plan = clocks.into_iter().fold(plan, Plan::without);
-        }
-        plan.validate(&self.node_names()).map_err(|e| e.to_string())?;
-        Ok(plan)
+        faults::resolve(self).map(|(plan, _)| plan)
     }
 
     /// Why this cluster does not claim to survive the loss of a disk, if so.
@@ -513,40 +460,10 @@ impl Scenario {
     }
 }
 
-/// What to say of an old file, whose section `cluster` holds settings of the system.
-fn moved(error: &str) -> Option<String> {
-    let field = error.strip_prefix("cluster: unknown field `")?.split('`').next()?;
-    if field == "adapter" {
-        return Some("`adapter` is now `interface` (grpc or http), in the section `system`".to_owned());
-    }
-    let spec = SystemSpec { bug: Some(String::new()), ..SystemSpec::default() };
-    let fields = serde_yaml::to_value(spec).ok()?;
-    let now = || format!("`{field}` is a setting of the system: write it in the section `system`");
-    fields.get(field).map(|_| now())
-}
-
-fn named_plan(name: &str) -> Result<Plan, String> {
-    let shipped = nemesis::PLANS.iter().find(|(n, _)| *n == name).map(|(_, text)| (*text).to_owned());
-    let names: Vec<&str> = nemesis::PLANS.iter().map(|p| p.0).collect();
-    let text = match shipped {
-        Some(text) => text,
-        None if name.contains(['/', '.']) => {
-            std::fs::read_to_string(name).map_err(|e| format!("cannot read the fault plan `{name}`: {e}"))?
-        }
-        None => {
-            let hint = diagnostic::did_you_mean(name, &names);
-            return Err(format!(
-                "there is no fault plan `{name}`{hint} (there is {}, or give the path of a file)",
-                names.join(", ")
-            ));
-        }
-    };
-    serde_yaml::from_str(&text).map_err(|e| Diagnostic::of_yaml(name, &text, &e).to_string())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::systems::shipped::SYSTEMS;
 
     #[test]
     fn the_tests_that_ship_are_right() {
@@ -565,16 +482,6 @@ mod tests {
             // What a run saves can be run again.
             let saved = serde_yaml::to_string(&Scenario { system: system.clone(), ..Scenario::default() });
             assert_eq!(Scenario::parse("saved.yaml", &saved.unwrap()).unwrap().system, system);
-        }
-    }
-
-    #[test]
-    fn settings_that_moved_are_told_their_new_place() {
-        for (field, value) in [("lease", "1s"), ("bug", "first-vote"), ("adapter", "paxos-kv-http")] {
-            let text = format!("cluster:\n  nodes: 3\n  {field}: {value}\n");
-            let error = Scenario::parse("old.yaml", &text).unwrap_err().to_string();
-            assert!(error.starts_with("old.yaml:3:3: "), "{error}");
-            assert!(error.contains("the section `system`"), "{error}");
         }
     }
 

@@ -93,8 +93,16 @@ impl Judged {
     }
 }
 
+/// Why the system of this name cannot be simulated.
+pub(crate) fn only_bundled(name: &str) -> String {
+    format!("only the bundled cluster can be simulated; test {name} with `run`")
+}
+
 /// Why a test cannot be simulated, if so.
 pub fn refusal(plan: &TestPlan) -> Option<String> {
+    if plan.scenario.system.is_foreign() {
+        return Some(only_bundled(&plan.scenario.system.name));
+    }
     let workload = &plan.scenario.workload;
     if let Some(op) = workload.ops().into_iter().find(|op| !OPERATIONS.contains(op)) {
         return Some(format!(

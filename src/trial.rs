@@ -14,7 +14,7 @@ use crate::{
     logs,
     plan::TestPlan,
     progress::Progress,
-    record::Record,
+    record::{Program, Record},
     report,
     run::{self, Trial},
     scenario::{On, Scenario},
@@ -77,21 +77,60 @@ impl Options {
 
 const ONLY_BUNDLED: &str = "only the bundled cluster can be simulated: use `on: process`";
 
+/// Refuses what no machine could do, for `--dry-run`.
+pub(crate) fn refuse_anywhere(plan: &TestPlan) -> Result<()> {
+    if plan.scenario.cluster.on == On::Sim {
+        return sim::refusal(plan).map_or(Ok(()), |why| Err(Refused(why).into()));
+    }
+    refuse_unsupported(
+        plan,
+        &*plan.scenario.system.adapter(PathBuf::new(), String::new(), plan.seed, &plan.nodes),
+    )
+}
+
+/// Refuses what the system does not support on real nodes.
+fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
+    run::refuse_unspoken(plan, adapter)?;
+    let (needs, name) = (plan.faults.needs(), adapter.name());
+    let why = if adapter.ports().is_empty() && !needs.is_empty() {
+        format!("the plan has faults, but the tester does not start the nodes of {name}: use `nemesis: none`")
+    } else if needs.contains(&Capability::Promote) && !adapter.promotes() {
+        format!("the plan has the fault `promote`, and {name} does not say how a node is told to lead")
+    } else if needs.contains(&Capability::Members) {
+        "the plan has the fault `remove-member`, which only the bundled cluster supports, with `--on sim`"
+            .to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(Refused(why).into())
+}
+
+/// The program that the nodes will run.
+fn program(s: &Scenario, options: &Options) -> Result<Option<Program>> {
+    let c = &s.cluster;
+    let compose = c.compose.as_ref().map(|file| format!("{} of {}", c.services.join(", "), file.display()));
+    let hosts = (c.on == On::Ssh && s.system.is_foreign())
+        .then(|| format!("{} on {}", s.system.name, c.hosts.join(", ")));
+    if let Some(path) = compose.or(c.image.as_ref().map(|image| format!("image {image}"))).or(hosts) {
+        return Ok(Some(Program { path, version: None, crc32: None }));
+    }
+    match &s.system.declared {
+        Some(declared) => Ok(declared.program().map_err(Refused)?),
+        None if s.system.is_foreign() => Ok(None),
+        None => {
+            let version = Some(concat!("paxos-kv ", env!("CARGO_PKG_VERSION")).to_owned());
+            Ok(Some(Program { path: options.program.display().to_string(), version, crc32: None }))
+        }
+    }
+}
+
 /// Refuses what this machine cannot do, before anything is made.
 async fn refuse_the_impossible(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
-    run::refuse_unspoken(plan, adapter)?;
+    refuse_unsupported(plan, adapter)?;
     if adapter.ports().is_empty() {
-        // What cannot be started from here cannot be broken from here: the cluster itself says so.
         return Ok(());
     }
     let (cluster, needs) = (plan.scenario.cluster.clone(), plan.faults.needs());
-    if needs.contains(&Capability::Promote) && !adapter.promotes() {
-        let why = format!(
-            "the plan has the fault `promote`, and {} does not say how a node is told to lead",
-            adapter.name()
-        );
-        return Err(Refused(why).into());
-    }
     // Trying takes its time, on a thread that serves no tasks.
     match tokio::task::spawn_blocking(move || doctor::refusal(&cluster, &needs)).await? {
         Some(why) => Err(Refused(why).into()),
@@ -112,7 +151,7 @@ pub async fn try_bundled(scenario: &Scenario, options: &Options) -> Result<Resul
     if on == On::Sim {
         return simulate(plan, options).await;
     }
-    let run = format!("{}-{}-{}", plan.scenario.name, plan.seed, std::process::id());
+    let run = format!("{}-{}-{}", plan.scenario.slug(), plan.seed, std::process::id());
     let program = match on {
         On::Docker => docker::PROGRAM.into(),
         // The agent's own program.
@@ -167,8 +206,7 @@ pub async fn drive_null(scenario: &Scenario, options: &Options) -> Result<f64> {
 
 fn open_store(plan: &TestPlan, options: &Options) -> Result<(Store, String)> {
     let now = time_of_day();
-    let name = if plan.scenario.name.is_empty() { "test" } else { &plan.scenario.name };
-    let store = Store::create(&options.store, name, &folder_name(&now))?;
+    let store = Store::create(&options.store, &plan.scenario.slug(), &folder_name(&now))?;
     store.write("test.yaml", serde_yaml::to_string(&plan.scenario)?)?;
     Ok((store, now))
 }
@@ -220,6 +258,7 @@ async fn simulate(plan: TestPlan, options: &Options) -> Result<Results> {
     warn(&plan);
     let (store, _) = open_store(&plan, options)?;
     let progress = Progress::new(options.quiet, &store.file("tribunal.log"));
+    let program = program(&plan.scenario, options)?;
     let (options, test, history) = (options.clone(), plan.clone(), store.file("history.jsonl"));
     // It keeps a core busy: not on a thread that serves tasks.
     let ran = tokio::task::spawn_blocking(move || {
@@ -236,7 +275,7 @@ async fn simulate(plan: TestPlan, options: &Options) -> Result<Results> {
     match run.failed {
         // Nodes that break their invariants may well never serve.
         Some(error) if !broken => Err(error),
-        _ => conclude(plan, store, run.record, &progress).await,
+        _ => conclude(plan, store, Record { program, ..run.record }, &progress).await,
     }
 }
 
@@ -249,6 +288,8 @@ async fn carry_out(
 ) -> Result<Results> {
     warn(&plan);
     let progress = Progress::new(options.quiet, &store.file("tribunal.log"));
+    let (test, with) = (plan.scenario.clone(), options.clone());
+    let program = tokio::task::spawn_blocking(move || program(&test, &with)).await??;
     let guarded = Arc::new(Guarded::new(adapter));
     let adapter: Arc<dyn Adapter> = guarded.clone();
     let around = blueprint(&plan, &adapter, &store, options)?;
@@ -260,6 +301,7 @@ async fn carry_out(
     let defendant = defendant(on, around, adapter.clone(), plan.nodes.clone()).await?;
     let trial = trial(plan, adapter, defendant, &store, started, options);
     let mut record = run::run(&trial, &progress).await?;
+    record.program = program;
     record.troubles.extend(guarded.trouble());
     let plan = trial.plan;
     if !trial.adapter.ports().is_empty() {

@@ -31,7 +31,7 @@ fn a_mistake_in_a_test_file_is_shown_where_it_stands() {
     let cases = [
         ("unknown-field", "name: mine\nload:\n  clients: 5\n  op-timout: 1s\n"),
         ("wrong-type", "name: mine\nload:\n  clients: five\n"),
-        ("no-unit", "load:\n  time-limit: 30\n"),
+        ("no-unit", "nemesis:\n  links: {delay: 30}\n"),
         ("unknown-workload", "workload:\n  name: regster\n"),
         ("unknown-plan", "nemesis: chaoz\n"),
         (
@@ -72,7 +72,7 @@ fn wrong_arguments_are_told_what_there_is() {
         ("arg-no-such-file", &["run", "./missing.yaml"]),
         ("arg-unknown-nemesis", &["run", "--nemesis", "choas"]),
         ("arg-unknown-bug", &["run", "--bug", "ignore-acepted"]),
-        ("arg-bad-duration", &["run", "--time-limit", "30"]),
+        ("arg-bad-duration", &["run", "--time-limit", "soon"]),
         ("arg-unknown-model", &["check", "test.yaml", "--model", "regsiter"]),
         ("arg-not-a-history", &["check", "test.yaml"]),
         ("arg-unknown-checker", &["check", "test.yaml", "--checker", "list-apend"]),

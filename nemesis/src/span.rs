@@ -6,7 +6,11 @@ use rand::{Rng, RngExt};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::{fmt, str::FromStr, time::Duration};
 
-/// A length of time. Written as `10ms`, `1.5s` or `2m`, and read as `1m 30s`, too.
+/// 100 years: sums of a few such durations still fit in 64 bits of nanoseconds.
+const LONGEST: Duration = Duration::from_secs(36_525 * 86_400);
+
+/// A length of time. Written as `10ms`, `1.5s` or `2m`, and read as `1m 30s`, too. A number without
+/// a unit is seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Span(pub Duration);
 
@@ -31,9 +35,15 @@ impl FromStr for Span {
         if s.trim().starts_with('-') {
             return Err(format!("`{s}` is negative; a length of time cannot be"));
         }
-        humantime::parse_duration(s.trim())
-            .map(Span)
-            .map_err(|_| format!("`{s}` is no length of time; write for example 250ms, 1.5s or 2m"))
+        let duration = match s.trim().parse::<f64>() {
+            Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
+            Err(_) => humantime::parse_duration(s.trim()).ok(),
+        };
+        match duration {
+            Some(duration) if duration <= LONGEST => Ok(Span(duration)),
+            Some(_) => Err(format!("`{s}` is too long; the limit for a duration is 100 years")),
+            None => Err(format!("`{s}` is no length of time; write for example 250ms, 1.5s or 2m")),
+        }
     }
 }
 
@@ -79,10 +89,10 @@ impl de::Visitor<'_> for SpanVisitor {
         s.parse().map_err(E::custom)
     }
     fn visit_u64<E: de::Error>(self, n: u64) -> Result<Span, E> {
-        match n {
-            0 => Ok(Span::default()),
-            _ => Err(E::custom(format!("`{n}` has no unit; write for example {n}s or {n}ms"))),
-        }
+        self.visit_str(&n.to_string())
+    }
+    fn visit_f64<E: de::Error>(self, n: f64) -> Result<Span, E> {
+        self.visit_str(&n.to_string())
     }
 }
 
@@ -158,5 +168,18 @@ mod tests {
         assert!("fast".parse::<Span>().unwrap_err().contains("for example"));
         assert!("-1s".parse::<Span>().unwrap_err().contains("negative"));
         assert!("3s..1s".parse::<Range>().unwrap_err().contains("backwards"));
+    }
+
+    #[test]
+    fn a_bare_number_is_seconds() {
+        assert_eq!("20".parse(), Ok(Span::ms(20_000)));
+        assert_eq!(
+            serde_yaml::from_str::<[Span; 2]>("[30, 0.3]").unwrap(),
+            [Span::ms(30_000), Span::ms(300)]
+        );
+        assert_eq!(serde_yaml::from_str::<Range>("1..3").unwrap().to_string(), "1s..3s");
+        for text in ["nan", "inf", "1e30", "600years"] {
+            assert!(text.parse::<Span>().is_err(), "{text}");
+        }
     }
 }

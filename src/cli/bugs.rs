@@ -27,7 +27,7 @@ pub(super) struct Args {
     #[arg(long)]
     on: Option<On>,
     /// Seeds per bug
-    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=crate::scenario::limits::SEEDS_EACH))]
     seeds: u64,
     /// Seeds of the correct cluster per plan
     #[arg(long, default_value_t = 20)]
@@ -36,7 +36,7 @@ pub(super) struct Args {
     #[arg(long, default_value_t = 1)]
     first_seed: u64,
     /// Runs at the same time
-    #[arg(long, default_value = "1", value_name = "N")]
+    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs)]
     jobs: NonZeroUsize,
     /// Where runs are kept
     #[arg(long, default_value = "store", value_name = "FOLDER")]

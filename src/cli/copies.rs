@@ -1,6 +1,9 @@
 //! Flags of `run` and `sim` for copies that agree later.
 
-use crate::systems::{Level, Protocol, Repair, Stamps, SystemSpec};
+use crate::{
+    scenario::TestFile,
+    systems::{Level, Protocol, Repair, Stamps},
+};
 use clap::ValueEnum;
 
 /// Settings of the protocol `eventual`.
@@ -26,8 +29,9 @@ pub(super) struct Copies {
 
 impl Copies {
     /// Lays the flags that were given over a test's settings.
-    pub(super) fn lay_over(&self, system: &mut SystemSpec) {
-        system.copies = self.copies.or(system.copies);
+    pub(super) fn lay_over(&self, test: &mut TestFile) {
+        test.set("system.copies", self.copies.map(Some), |s| &mut s.system.copies);
+        let system = &mut test.scenario.system;
         system.repair = self.repair.clone().or(system.repair.take());
         system.stamps = self.stamps.or(system.stamps);
         system.write_level = self.write_level.or(system.write_level);

@@ -38,13 +38,13 @@ pub(super) struct Args {
     #[arg(long, default_value_t = 5)]
     nodes: u32,
     /// Runs of each kind, until one is broken
-    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=crate::scenario::limits::SEEDS_EACH))]
     seeds: u64,
     /// The fault plan
     #[arg(long, default_value = PLAN, value_name = "PLAN")]
     plan: String,
     /// Runs at the same time
-    #[arg(long, default_value = "1", value_name = "N")]
+    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs)]
     jobs: NonZeroUsize,
 }
 

@@ -1,26 +1,29 @@
 //! `tribunal run [FILE|NAME]`: the main job.
 
+mod resolve;
+
 use super::{
     Failure, OrArguments,
     batch::{self, Ended},
-    copies::{Copies, default_test},
+    copies::Copies,
     interrupts, runtime,
+    settings::Settings,
     sim::Seeds,
 };
 use crate::{
-    bugs,
     diagnostic::Diagnostic,
     exit::{self, Refused},
     judge::Results,
     plan::TestPlan,
     report,
-    scenario::{ANY, Matrix, NemesisSpec, On, Scenario},
-    swarm,
-    systems::{self, BUNDLED, Fsync, Protocol, SystemSpec},
-    trial::{Options, fresh_seed, try_bundled},
+    scenario::{ANY, Matrix, On, Scenario, limits},
+    systems::{BUNDLED, Fsync, Protocol},
+    trial::{Options, fresh_seed, refuse_anywhere, try_bundled},
 };
 use anyhow::Result;
 use nemesis::Span;
+pub(super) use resolve::resolve;
+use resolve::{Clients, default};
 use std::{
     num::NonZeroUsize,
     ops::RangeInclusive,
@@ -38,16 +41,15 @@ pub(super) struct Args {
     /// declares one
     #[arg(long, value_name = "FILE|NAME")]
     system: Option<String>,
-    /// A setting of the system
-    #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
-    set: Vec<(String, serde_json::Value)>,
-    /// By what the system is judged, instead of by its own claim: a consistency model of
-    /// transactions, `linearizable` or `sequential`
-    #[arg(long, value_name = "MODEL")]
-    claims: Option<String>,
-    /// The command of a node of Maelstrom; of other systems the folder of their programs
-    #[arg(long, value_name = "COMMAND")]
-    bin: Option<String>,
+    /// The workload, in place of the test's own
+    #[arg(short, long, value_name = "NAME")]
+    workload: Option<String>,
+    #[command(flatten)]
+    settings: Settings,
+    /// The consistency model to check, in place of the system's own claim: an isolation level for
+    /// transactions; `linearizable`, `sequential`, `causal` or a session guarantee for registers
+    #[arg(long, visible_alias = "consistency-models", value_name = "MODEL", value_delimiter = ',')]
+    claims: Vec<String>,
     /// Where the nodes live
     #[arg(long)]
     on: Option<On>,
@@ -58,21 +60,24 @@ pub(super) struct Args {
     #[arg(long, value_name = "NAME,…", requires = "compose", value_delimiter = ',')]
     service: Vec<String>,
     /// Number of nodes
-    #[arg(long)]
+    #[arg(long, visible_alias = "node-count")]
     nodes: Option<u32>,
     /// So many more nodes of the bundled cluster that learn and never vote
     #[arg(long, value_name = "N")]
     learners: Option<u32>,
-    /// Number of concurrent clients
-    #[arg(long)]
-    clients: Option<u32>,
+    /// Number of concurrent clients; `2n` is two per node
+    #[arg(long, visible_alias = "concurrency")]
+    clients: Option<Clients>,
+    /// Number of keys in use at any moment
+    #[arg(long, visible_alias = "key-count", value_name = "N")]
+    keys: Option<u32>,
     /// Operations per second over all clients, open loop; 0 for a closed loop
     #[arg(long)]
     rate: Option<f64>,
     /// How long load and faults last, for example 30s
     #[arg(long)]
     time_limit: Option<Span>,
-    /// A fault plan: a name (see `tribunal list`), a file, or `none`
+    /// A fault plan: a name (see `tribunal list`), a file, or `none`; several are separated by commas
     #[arg(long, value_name = "PLAN")]
     nemesis: Option<String>,
     /// How the bundled cluster agrees
@@ -84,8 +89,6 @@ pub(super) struct Args {
     /// Plant a bug; takes the test and the fault plan that reveal it, unless told otherwise
     #[arg(long, value_name = "NAME")]
     bug: Option<String>,
-    #[command(flatten)]
-    eventual: Copies,
     /// Fixes the plan
     #[arg(long)]
     seed: Option<u64>,
@@ -103,7 +106,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "K/N")]
     shard: Option<Shard>,
     /// Runs at the same time
-    #[arg(long, default_value = "1", value_name = "N")]
+    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs)]
     jobs: NonZeroUsize,
     /// Stop a run at its first violation, and a repetition at the first run that is not valid
     #[arg(long)]
@@ -117,6 +120,12 @@ pub(super) struct Args {
     /// Print the plan and start nothing
     #[arg(long)]
     dry_run: bool,
+    /// Accepted for compatibility; see docs/upgrading.md
+    #[arg(long, hide = true)]
+    stand_ins: bool,
+    // Last, since a heading applies to every flag after it.
+    #[command(flatten)]
+    eventual: Copies,
 }
 
 /// A share of all runs.
@@ -208,13 +217,28 @@ impl Runs {
     fn new(args: &Args) -> Result<Runs, Diagnostic> {
         let drawn = args.seed.unwrap_or_else(fresh_seed);
         // Without flags: they may be meant for the systems of the matrix.
-        let test =
-            bugs::test_of(args.test.as_deref(), args.bug.as_deref(), default(args), Scenario::default)?;
+        let test = resolve::load(args, Scenario::default)?.scenario;
+        let Matrix { system, protocol, nemesis, nodes } = &test.matrix;
+        if !protocol.is_empty() && !system.is_empty() && !system.iter().any(|name| name == BUNDLED) {
+            return Err(Diagnostic::plain(format!(
+                "`matrix.protocol` is for {BUNDLED}, which is not in `matrix.system`"
+            )));
+        }
+        let sizes = [system.len(), protocol.len(), nemesis.len(), nodes.len()];
+        if sizes.into_iter().fold(1, |cells: usize, n| cells.saturating_mul(n.max(1))) > limits::CELLS {
+            return Err(Diagnostic::plain(format!(
+                "`matrix` has more than the limit of {} cells",
+                limits::CELLS
+            )));
+        }
         let first = args.seed.or(test.seed).unwrap_or(drawn);
         let seeds = match (&args.seeds, args.repeat) {
             (Some(Seeds(seeds)), _) => seeds.clone(),
             (None, 0) => return Err(Diagnostic::plain("`--repeat 0` would judge nothing")),
-            (None, more) => first..=first.saturating_add(u64::from(more) - 1),
+            (None, more) => {
+                let last = first.checked_add(u64::from(more) - 1);
+                first..=last.ok_or_else(|| Diagnostic::plain("`--repeat` runs past the largest seed"))?
+            }
         };
         let mut cells: Vec<Cell> = Vec::new();
         for cell in args.cells(&test.matrix) {
@@ -239,6 +263,9 @@ impl Runs {
         let runs = Runs { cells, seeds, shard: args.shard.unwrap_or(Shard { number: 1, of: 1 }) };
         match runs.count() {
             0 => Err(Diagnostic::plain("this share of the runs is empty")),
+            n if n > limits::RUNS => {
+                Err(Diagnostic::plain(format!("{n} runs exceed the limit of {}", limits::RUNS)))
+            }
             _ => Ok(runs),
         }
     }
@@ -272,7 +299,7 @@ impl Runs {
             }
         }
         let args = &self.cells[cell].args;
-        if args.test.is_none() && args.bug.is_none() {
+        if args.test.is_none() && args.bug.is_none() && default(args) == ANY {
             // Which test is the default depends on how many runs there are.
             words.insert(words.len().min(1), default(args).to_owned());
         }
@@ -290,7 +317,16 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     if args.dry_run {
         for run in runs.all() {
             let test = runs.test(run).or_arguments()?;
-            out!("{}", TestPlan::new(&test, run.1).or_arguments()?.describe());
+            let plan = TestPlan::new(&test, run.1).or_arguments()?;
+            refuse_anywhere(&plan)?;
+            if args.json {
+                outln!(
+                    "{}",
+                    serde_json::json!({"test": plan.scenario, "schedule": plan.schedule, "warnings": plan.warnings()})
+                );
+            } else {
+                out!("{}", plan.describe());
+            }
         }
         return Ok(exit::VALID);
     }
@@ -372,98 +408,5 @@ fn tell(results: &Results, several: bool, json: bool) {
         outln!("{} {} (seed {}): {}", results.word(), results.test, results.seed, results.folder);
     } else {
         hosts::console::painted(&report::text::render(results), report::text::style);
-    }
-}
-
-/// `NAME=VALUE`, with the value as in a test file.
-fn setting(text: &str) -> Result<(String, serde_json::Value), String> {
-    let (name, value) = text.split_once('=').ok_or("it must be NAME=VALUE")?;
-    serde_yaml::from_str(value).map(|value| (name.to_owned(), value)).map_err(|e| e.to_string())
-}
-
-/// The test that is taken if none is named.
-fn default(args: &Args) -> &'static str {
-    let usual = if args.repeat > 1 || args.seeds.is_some() { ANY } else { "register" };
-    default_test(args.protocol, usual)
-}
-
-/// The test of a seed with the flags laid over it.
-pub(super) fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagnostic> {
-    let mut s = bugs::test_of(args.test.as_deref(), args.bug.as_deref(), default(args), || {
-        swarm::draw(seed, args.on.unwrap_or_default())
-    })?;
-    let c = &mut s.cluster;
-    c.on = args.on.unwrap_or(c.on);
-    if let Some(file) = &args.compose {
-        c.on = On::Docker;
-        c.compose = Some(file.clone());
-        c.services = args.service.clone();
-        if c.services.len() > 1 {
-            c.nodes = c.services.len() as u32;
-        }
-    }
-    c.nodes = args.nodes.unwrap_or(c.nodes);
-    if let Some(system) = &args.system {
-        s.system = Scenario::system(system)?;
-        let speaker = s.system.declared.as_ref().and_then(|declared| declared.speaker());
-        let told = args.test.as_deref().is_some_and(|test| test.contains(['/', '.']));
-        if !told && speaker.is_some_and(|speaker| speaker.is_for_learning()) {
-            s.load.rate = 10.0;
-            s.nemesis = NemesisSpec::Named("none".to_owned());
-            if s.workload.name == "lock" {
-                // There is one lock.
-                (s.workload.keys, s.workload.ops_per_key) = (1, u32::MAX);
-            }
-        }
-    } else if let (false, Some(own)) = (s.system.is_foreign(), systems::own()) {
-        s.system = SystemSpec::named(own.name());
-        // Nodes that are not started here are not the tester's to break.
-        if own.ports().is_empty() && args.test.is_none() {
-            s.nemesis = NemesisSpec::Named("none".to_owned());
-        }
-    }
-    if let Some(bin) = &args.bin {
-        let own = || Diagnostic::plain(format!("{} is this program itself", s.system.name));
-        s.system.declared.as_mut().ok_or_else(own)?.run(bin);
-    }
-    for (name, value) in &args.set {
-        let none = || Diagnostic::plain(format!("{} has no setting `{name}`", s.system.name));
-        let declared = s.system.declared.as_mut().ok_or_else(none)?;
-        declared.set(name, value.clone()).map_err(Diagnostic::plain)?;
-    }
-    if let Some(claims) = &args.claims {
-        let Some(declared) = &mut s.system.declared else {
-            let why = format!("{} is judged by the strictest model: it has no other claim", s.system.name);
-            return Err(Diagnostic::plain(why));
-        };
-        declared.claim(claims).map_err(Diagnostic::plain)?;
-    }
-    let bundled = [
-        args.protocol.map(|_| "protocol"),
-        args.fsync.map(|_| "fsync"),
-        args.bug.as_ref().map(|_| "bug"),
-        args.learners.map(|_| "learners"),
-        args.eventual.given().into_iter().find_map(|(name, value)| value.and(Some(name))),
-    ];
-    if let (true, Some(flag)) = (s.system.is_foreign(), bundled.into_iter().flatten().next()) {
-        return Err(Diagnostic::plain(format!(
-            "`--{flag}` is for the bundled cluster, and this is {}",
-            s.system.name
-        )));
-    }
-    s.system.protocol = args.protocol.unwrap_or(s.system.protocol);
-    args.eventual.lay_over(&mut s.system);
-    s.system.fsync = args.fsync.unwrap_or(s.system.fsync);
-    s.system.learners = args.learners.unwrap_or(s.system.learners);
-    s.load.clients = args.clients.unwrap_or(s.load.clients);
-    s.load.rate = args.rate.unwrap_or(s.load.rate);
-    s.load.time_limit = args.time_limit.unwrap_or(s.load.time_limit);
-    s.seed = args.seed.or(s.seed);
-    if let Some(plan) = &args.nemesis {
-        s.nemesis = NemesisSpec::Named(plan.clone());
-    }
-    match s.mistake().or_else(|| s.bundled_mistake()) {
-        Some(mistake) => Err(Diagnostic::plain(mistake)),
-        None => Ok(s),
     }
 }

@@ -12,18 +12,18 @@ use super::{
 };
 use crate::{
     bugs,
-    diagnostic::Diagnostic,
+    diagnostic::{Diagnostic, notice},
     exit, judge,
     plan::TestPlan,
     report,
-    scenario::{ANY, NemesisSpec, On, Scenario},
+    scenario::{ANY, NemesisSpec, On, Scenario, limits},
     sim::{
         self,
         seeds::{self, Summary},
         shrink::{self, Case, Shrunk},
     },
     swarm,
-    systems::Protocol,
+    systems::{self, Protocol},
 };
 use anyhow::{Context, anyhow};
 use checkers::{Validity, Value};
@@ -48,11 +48,11 @@ pub(super) struct Args {
     /// A fault plan: a name (`storm` is the hardest), a file, or `none` [default: the test's own]
     #[arg(long, visible_alias = "nemesis", value_name = "PLAN")]
     plan: Option<String>,
-    /// Which seeds, both ends included: 1..1000, or 17
-    #[arg(long, default_value = "1..100", value_name = "A..B")]
-    seeds: Seeds,
+    /// Which seeds, both ends included: 1..1000, or 17 [default: the test's `seed`, or 1..100]
+    #[arg(long, value_name = "A..B")]
+    seeds: Option<Seeds>,
     /// Seeds that are simulated at the same time
-    #[arg(long, default_value = "1", value_name = "N")]
+    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs)]
     jobs: NonZeroUsize,
     /// Number of nodes
     #[arg(long)]
@@ -82,14 +82,15 @@ pub(super) struct Args {
     /// Report a failure as it is
     #[arg(long)]
     no_shrink: bool,
-    #[command(flatten)]
-    eventual: Copies,
     /// Write the history of the only seed to this file
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
     /// Write what is left of a failure into this folder: its history and its plan
     #[arg(long, value_name = "FOLDER")]
     out: Option<PathBuf>,
+    // Last, since a heading applies to every flag after it.
+    #[command(flatten)]
+    eventual: Copies,
 }
 
 /// Seeds, both ends included.
@@ -103,6 +104,9 @@ impl FromStr for Seeds {
         let (from, to) = text.split_once("..").unwrap_or((text, text));
         let number = |text: &str| text.trim().parse::<u64>().map_err(|_| wrong());
         let (from, to) = (number(from)?, number(to)?);
+        if to.saturating_sub(from) >= limits::RUNS {
+            return Err(format!("`{text}` exceeds the limit of {} seeds", limits::RUNS));
+        }
         if from > to || to == u64::MAX { Err(wrong()) } else { Ok(Seeds(from..=to)) }
     }
 }
@@ -121,7 +125,7 @@ impl FromStr for Numbers {
         for part in text.split(',').filter(|part| !part.trim().is_empty()) {
             let Seeds(range) =
                 part.parse().map_err(|_| format!("`{part}` is no number and no range; write 3,7..9"))?;
-            if range.end() - range.start() > 10_000_000 {
+            if all.len() > 10_000_000 {
                 return Err(format!("`{part}` are too many operations"));
             }
             all.extend(range);
@@ -149,8 +153,9 @@ fn ranges(numbers: &[u64]) -> String {
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
-    let Seeds(seeds) = args.seeds.clone();
-    let scenario = resolve(&args, *seeds.start()).or_arguments()?;
+    let asked = args.seeds.clone().map(|Seeds(seeds)| seeds);
+    let scenario = resolve(&args, asked.as_ref().map_or(1, |seeds| *seeds.start())).or_arguments()?;
+    let seeds = asked.or(scenario.seed.map(|seed| seed..=seed)).unwrap_or(1..=100);
     if !scenario.matrix.is_empty() {
         let why = "`matrix` is for `tribunal run`, also with `--on sim`; here flags choose one of its cells";
         return Err(Failure::Arguments(anyhow!(why)));
@@ -188,7 +193,8 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         &told,
     )?;
     errln!("{}", speed(&summary, started.elapsed().as_secs_f64(), args.jobs.get()));
-    out!("{}", totals(&args, &scenario, &summary));
+    out!("{}", totals(&seeds, &scenario, &summary));
+    plan.caveats.iter().for_each(|caveat| outln!("warning: {caveat}"));
     if let Some((seed, judged)) = &summary.first {
         let case = Case { scenario: resolve(&args, *seed)?, seed: *seed, only };
         match judged.wrong() {
@@ -199,6 +205,9 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             _ => {
                 let run = sim::simulate(&TestPlan::new(&case.scenario, *seed)?, case.only.clone());
                 out!("{}", verdicts(judged, &run));
+                if let Some(folder) = &args.out {
+                    save(folder, &case, &run)?;
+                }
                 out!("\nto see it again: {}\n", replay(&args, &case, None));
             }
         }
@@ -208,6 +217,15 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
 
 fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
     std::fs::write(path, bytes).with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// Writes the plan and the history of a failure into a directory. Returns the plan's path.
+fn save(folder: &Path, case: &Case, run: &sim::Run) -> anyhow::Result<PathBuf> {
+    std::fs::create_dir_all(folder).with_context(|| format!("cannot make {}", folder.display()))?;
+    let file = folder.join(format!("seed-{}.yaml", case.seed));
+    write(&file, shrink::yaml(&case.scenario.plan().map_err(anyhow::Error::msg)?)?.as_bytes())?;
+    write(&file.with_extension("jsonl"), &sim::bytes(&run.history)?)?;
+    Ok(file)
 }
 
 fn speed(summary: &Summary, took: f64, jobs: usize) -> String {
@@ -220,9 +238,8 @@ fn speed(summary: &Summary, took: f64, jobs: usize) -> String {
     )
 }
 
-fn totals(args: &Args, scenario: &Scenario, summary: &Summary) -> String {
+fn totals(seeds: &RangeInclusive<u64>, scenario: &Scenario, summary: &Summary) -> String {
     let word = report::text::word(summary.validity());
-    let Seeds(seeds) = &args.seeds;
     let mut out = match &summary.first {
         Some((seed, _)) => format!(
             "{word} {}: seed {seed} is the first of {}..{}",
@@ -275,14 +292,10 @@ fn shrunken(args: &Args, shrunk: &Shrunk) -> anyhow::Result<String> {
     let case = &shrunk.case;
     let plan = case.scenario.plan().map_err(anyhow::Error::msg)?;
     let yaml = shrink::yaml(&plan)?;
-    let mut place = "FILE".to_owned();
-    if let Some(folder) = &args.out {
-        std::fs::create_dir_all(folder).with_context(|| format!("cannot make {}", folder.display()))?;
-        let file = folder.join(format!("seed-{}.yaml", case.seed));
-        write(&file, yaml.as_bytes())?;
-        write(&folder.join(format!("seed-{}.jsonl", case.seed)), &sim::bytes(&shrunk.run.history)?)?;
-        place = file.display().to_string();
-    }
+    let place = match &args.out {
+        Some(folder) => save(folder, case, &shrunk.run)?.display().to_string(),
+        None => "FILE".to_owned(),
+    };
     let [before, after] = shrunk.sizes;
     let mut out = verdicts(&shrunk.judged, &shrunk.run);
     let scenario = Scenario { load: load(args, case), ..case.scenario.clone() };
@@ -342,24 +355,28 @@ fn replay(args: &Args, case: &Case, plan: Option<&str>) -> String {
 
 /// The test of a seed with the flags laid over it.
 fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagnostic> {
-    let mut s =
-        bugs::test_of(args.test.as_deref(), args.bug.as_deref(), default_test(args.protocol, ANY), || {
-            swarm::draw(seed, On::Sim)
-        })?;
-    s.cluster.nodes = args.nodes.unwrap_or(s.cluster.nodes);
-    s.system.learners = args.learners.unwrap_or(s.system.learners);
-    s.system.protocol = args.protocol.unwrap_or(s.system.protocol);
-    args.eventual.lay_over(&mut s.system);
-    s.load.clients = args.clients.unwrap_or(s.load.clients);
-    s.load.rate = args.rate.unwrap_or(s.load.rate);
-    s.load.time_limit = args.time_limit.unwrap_or(s.load.time_limit);
-    if let Some(plan) = &args.plan {
-        s.nemesis = NemesisSpec::Named(plan.clone());
+    let draw = || swarm::draw(seed, On::Sim);
+    let mut test =
+        bugs::file_of(args.test.as_deref(), args.bug.as_deref(), default_test(args.protocol, ANY), draw)?;
+    let system = &test.scenario.system;
+    let own = systems::own().filter(|_| !test.chooses_system()).map(|own| own.name());
+    if let Some(name) = system.is_foreign().then_some(system.name.as_str()).or(own) {
+        return Err(Diagnostic::plain(sim::only_bundled(name)));
     }
-    match s.mistake().or_else(|| s.bundled_mistake()) {
-        Some(mistake) => Err(Diagnostic::plain(mistake)),
-        None => Ok(s),
+    let on = test.scenario.cluster.on;
+    if !matches!(on, On::Process | On::Sim) {
+        notice(format!("the test says `on: {on}`, and `tribunal sim` simulates the cluster instead"));
     }
+    test.set("cluster.on", Some(On::Sim), |s| &mut s.cluster.on);
+    test.set("cluster.nodes", args.nodes, |s| &mut s.cluster.nodes);
+    test.set("system.learners", args.learners, |s| &mut s.system.learners);
+    test.set("system.protocol", args.protocol, |s| &mut s.system.protocol);
+    args.eventual.lay_over(&mut test);
+    test.set("load.clients", args.clients, |s| &mut s.load.clients);
+    test.set("load.rate", args.rate, |s| &mut s.load.rate);
+    test.set("load.time-limit", args.time_limit, |s| &mut s.load.time_limit);
+    test.set("nemesis", args.plan.clone().map(NemesisSpec::Named), |s| &mut s.nemesis);
+    test.finish()
 }
 
 #[cfg(test)]

@@ -25,13 +25,13 @@ use std::num::NonZeroUsize;
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// Runs of each kind
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=crate::scenario::limits::SEEDS_EACH))]
     seeds: u64,
     /// The fault plan of half of the runs
     #[arg(long, default_value = "partition", value_name = "PLAN")]
     plan: String,
     /// Runs at the same time
-    #[arg(long, default_value = "1", value_name = "N")]
+    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs)]
     jobs: NonZeroUsize,
 }
 

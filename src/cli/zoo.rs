@@ -23,7 +23,7 @@ pub(super) struct Args {
     #[arg(long, default_value_t = 10, value_name = "N")]
     repeat: u32,
     /// Runs at the same time
-    #[arg(long, default_value = "1", value_name = "N")]
+    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs)]
     jobs: NonZeroUsize,
     /// Where runs are kept
     #[arg(long, default_value = "store", value_name = "FOLDER")]

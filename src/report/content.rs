@@ -127,6 +127,7 @@ fn reasons(r: &Results) -> Vec<String> {
         };
         all.push(format!("{}: {}", verdict.checker, why.unwrap_or("no reason was given")));
     }
+    all.extend(r.record.warnings.iter().map(|warning| format!("Warning: {warning}.")));
     if let Some(coverage) = &r.coverage {
         all.push(format!("{}.", coverage.words()));
     }
@@ -151,6 +152,7 @@ fn reasons(r: &Results) -> Vec<String> {
         words[..1].make_ascii_uppercase();
         all.push(format!("{words}."));
     }
+    all.extend(r.record.program.iter().map(|program| format!("Program: {program}.")));
     all
 }
 

@@ -90,7 +90,7 @@ mod tests {
         }
         let wrong = [
             "workload: {name: convergence}\nobjectives: {converge-withn: 5s}",
-            "workload: {name: convergence}\nobjectives: {converge-within: 5}",
+            "workload: {name: convergence}\nobjectives: {converge-within: soon}",
             "workload: {name: convergence}\nobjectives: {converge-within: 0s}",
             "objectives: {converge-within: 5s}",
             "objectives: {answers-per-second: .nan}",

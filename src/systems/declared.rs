@@ -7,14 +7,16 @@
 //!   read: {get: "/kv/{{ key }}", ok: "status in [200, 404]", value: body.value}
 //!   write: {post: "/kv/{{ key }}", json: {value: "{{ value }}"}}
 //! ```
-//! An answer that is neither `ok` nor `fail` leaves the outcome unknown: what a file forgets makes
-//! a verdict less sharp, and never wrong.
+//! An answer that is neither `ok` nor `fail` leaves the outcome unknown.
 
+mod executable;
 mod http;
 mod program;
 mod request;
+mod settings;
 mod start;
 pub(crate) mod template;
+mod validate;
 mod words;
 
 use self::{
@@ -23,13 +25,12 @@ use self::{
     template::{Expression, Template, known},
 };
 use super::{
-    BUNDLED,
     maelstrom::{self, MAELSTROM},
-    shipped::{Reached, SYSTEMS, Shipped, Speaker},
+    shipped::{Reached, Shipped, Speaker},
 };
-use crate::adapter::{Adapter, Claim, Node, Peer, Session};
+use crate::adapter::{Adapter, Claim, Node, Session};
 use async_trait::async_trait;
-use checkers::{Op, jsonl, transactions::ConsistencyModel};
+use checkers::{Op, ReadMode, jsonl};
 use minijinja::Value;
 use nemesis::{NodeName, Span};
 use parking_lot::Mutex;
@@ -43,7 +44,7 @@ use std::{net::SocketAddr, path::PathBuf, process::Command, sync::Arc};
 use workloads::Client;
 
 /// What a file may say of such a system, beside its operations.
-const FIELDS: [&str; 18] = [
+const FIELDS: [&str; 19] = [
     "doc",
     "path",
     "claims",
@@ -62,6 +63,7 @@ const FIELDS: [&str; 18] = [
     "refuses",
     "client",
     "operations",
+    "version",
 ];
 
 /// The operations that a file may declare, by their names in histories; in an order in which each
@@ -84,7 +86,7 @@ pub(crate) struct Declared {
     claims: Option<Template>,
     /// A folder whose programs come before all others.
     #[serde(skip_serializing_if = "Option::is_none")]
-    path: Option<PathBuf>,
+    pub(crate) path: Option<PathBuf>,
     /// As whom the nodes run if the tester is root.
     #[serde(skip_serializing_if = "Option::is_none")]
     user: Option<String>,
@@ -128,6 +130,9 @@ pub(crate) struct Declared {
     /// What such a client speaks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     operations: Vec<String>,
+    /// A command that prints the version of the program under test.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    version: Vec<Template>,
     /// The requests for each operation, if clients speak HTTP.
     #[serde(flatten)]
     requests: Map<String, Request>,
@@ -155,6 +160,7 @@ impl Default for Declared {
             refuses: None,
             client: vec![],
             operations: vec![],
+            version: vec![],
             requests: Map::new(),
         }
     }
@@ -190,6 +196,7 @@ impl Declared {
                 "fail" => it.fail = map.next_value()?,
                 "refuses" => it.refuses = map.next_value()?,
                 "client" => it.client = map.next_value()?,
+                "version" => it.version = map.next_value()?,
                 "operations" => it.operations = map.next_value()?,
                 _ if OPERATIONS.contains(&field.as_str()) => {
                     drop(it.requests.insert(field, map.next_value()?))
@@ -201,90 +208,6 @@ impl Declared {
             }
         }
         Ok(it)
-    }
-
-    /// What does not fit together, if anything. Each template is tried with sample values.
-    pub(crate) fn mistake(&self) -> Option<String> {
-        if self.ports.is_empty() {
-            return Some("`ports` must name at least one: clients use the last".to_owned());
-        }
-        if !self.at.is_empty() && !self.start.is_empty() {
-            return Some(
-                "`at` names nodes that run already, and `start` starts some: one of them".to_owned(),
-            );
-        }
-        match (self.client.is_empty(), self.requests.first_key_value()) {
-            (true, None) if self.speaker().is_none() => {
-                let known = SYSTEMS.iter().map(|system| system.name).collect::<Vec<_>>().join(", ");
-                return Some(format!(
-                    "`{}` is none of the systems that ship ({BUNDLED}, {known}), and nothing says how clients ask it: \
-                     declare `read`, `write` and so on, or a `client`",
-                    self.name
-                ));
-            }
-            (false, Some((name, _))) => {
-                return Some(format!("`{name}` declares a request, but the `client` speaks to the nodes"));
-            }
-            _ => {}
-        }
-        if self.start.is_empty() && self.at.is_empty() {
-            return Some("`start` is missing: the command of a node, or `at`: where nodes run".to_owned());
-        }
-        if let Some(path) = self.path.as_ref().filter(|path| !path.is_dir()) {
-            return Some(format!("{} is no folder with programs", path.display()));
-        }
-        if let Some(claims) = self.claims() {
-            match claims {
-                Ok(claims)
-                    if claims.parse::<ConsistencyModel>().is_ok() || OF_REGISTERS.contains(&&*claims) => {}
-                Ok(claims) => {
-                    return Some(format!("`{claims}` is no consistency model: see `tribunal check --help`"));
-                }
-                Err(why) => return Some(why),
-            }
-        }
-        let sample = self.sample();
-        let node = self.scope(&sample, "run", json!({}));
-        let whole = self.start.all().concat();
-        let words = [&whole[..], &self.before.all().concat(), &self.client].concat();
-        if let Some(mistake) = words.iter().chain(self.files.values()).find_map(|word| word.mistake(&node)) {
-            return Some(mistake);
-        }
-        let asked = |f: &str| self.scope(&sample, "run", words::scope(sample_operation(f)));
-        let answer = |f: &str| {
-            let mut all = words::scope(sample_operation(f));
-            all["status"] = 200.into();
-            all["body"] = Json::Null;
-            self.scope(&sample, "run", all)
-        };
-        let extra = [("ready", &self.ready), ("leader", &self.leader), ("promote", &self.promote)];
-        let extra = extra.into_iter().filter_map(|(name, request)| Some((name, request.as_ref()?)));
-        let requests = self.requests.iter().map(|(name, request)| (name.as_str(), request)).chain(extra);
-        for (name, request) in requests {
-            if request.line().is_none() {
-                return Some(format!("`{name}` needs a path: `get`, `post`, `put` or `delete`"));
-            }
-            let wants = match name {
-                "cas" if request.swapped.is_none() => Some("swapped"),
-                "leader" if request.claims.is_none() => Some("claims"),
-                "read" | "dequeue" | "drain" | "pop" | "generate" | "txn" | "contains" | "send" | "poll"
-                    if request.value.is_none() =>
-                {
-                    Some("value")
-                }
-                _ => None,
-            };
-            if let Some(field) = wants {
-                return Some(format!("`{name}` needs `{field}`: an expression over `status` and `body`"));
-            }
-            let before = request.before().into_iter().find_map(|template| template.mistake(&asked(name)));
-            let after = || request.after().into_iter().find_map(|template| template.mistake(&answer(name)));
-            if let Some(mistake) = before.or_else(after) {
-                return Some(format!("{mistake}, in `{name}`"));
-            }
-        }
-        let fail = self.fail.as_ref();
-        fail.and_then(|fail| fail.0.mistake(&answer("read"))).map(|mistake| format!("{mistake}, in `fail`"))
     }
 
     /// What speaks to the nodes of a system that ships, where HTTP does not do.
@@ -304,55 +227,83 @@ impl Declared {
         Ok(())
     }
 
-    /// Changes a setting. Says which there are if this is none.
-    pub(crate) fn set(&mut self, name: &str, value: Json) -> Result<(), String> {
-        let Some(setting) = self.settings.get_mut(name) else {
-            let known: Vec<&str> = self.settings.keys().map(String::as_str).collect();
-            let hint = crate::diagnostic::did_you_mean(name, &known);
-            return Err(format!(
-                "{} has no setting `{name}`{hint} (there is {})",
-                self.name,
-                known.join(", ")
-            ));
-        };
-        *setting = value;
-        Ok(())
+    /// The definition of the built-in system of the same name.
+    fn built_in(&self) -> Option<Declared> {
+        super::section::built_in(&self.name)?.ok()
     }
 
-    /// Changes the program of a node, or the folder of its programs.
-    pub(crate) fn run(&mut self, bin: &str) {
-        if self.set("bin", bin.into()).is_err() {
-            self.path = Some(bin.into());
+    /// Whether the claim is the user's rather than that of a built-in system.
+    pub(crate) fn has_own_claim(&self) -> bool {
+        self.claims != self.built_in().and_then(|system| system.claims)
+    }
+
+    /// `HOST:PORT` of each node that already runs.
+    pub(crate) fn addresses(&self) -> Vec<&str> {
+        self.at.iter().map(|at| at.strip_prefix("http://").unwrap_or(at).trim_end_matches('/')).collect()
+    }
+
+    pub(crate) fn has_port(&self, name: &str) -> bool {
+        self.ports.iter().any(|port| port == name)
+    }
+
+    /// The operations that its clients support.
+    pub(crate) fn speaks(&self) -> Vec<&str> {
+        match (self.client.is_empty(), self.operations.is_empty()) {
+            (true, _) if let Some(speaker) = self.speaker() => speaker.operations().to_vec(),
+            (true, _) => self.requests.keys().map(String::as_str).collect(),
+            (false, true) => vec!["read", "write", "cas"],
+            (false, false) => self.operations.iter().map(String::as_str).collect(),
         }
     }
 
-    /// The first of three nodes, as it might be.
-    fn sample(&self) -> Node {
-        let ports = |id: u16| -> Map<&'static str, SocketAddr> {
-            let address = |at: u16| SocketAddr::from(([127, 0, 0, 1], 7000 + 10 * id + at));
-            (0..).zip(kept(&self.ports)).map(|(at, name)| (name, address(at))).collect()
-        };
-        let peer = |id: u16| Peer {
-            name: format!("n{id}").as_str().into(),
-            host: None,
-            id: id.into(),
-            address: ([127, 0, 0, 1], 7000).into(),
-            ports: ports(id),
-        };
-        let peers = vec![peer(2), peer(3)];
-        Node { name: "n1".into(), host: None, id: 1, ports: ports(1), peers, data: "data/n1".into() }
+    /// Whether this mode of a read reaches the system.
+    pub(crate) fn passes_mode(&self, mode: ReadMode) -> bool {
+        if let Some(speaker) = self.speaker() {
+            return mode == ReadMode::Stale && speaker.shows_replicas();
+        }
+        // A request that asks for the mode heeds it; a program is told it.
+        let read = self.requests.get("read");
+        !self.client.is_empty()
+            || read.is_some_and(|read| read.before().iter().any(|template| template.wants("mode")))
+    }
+
+    /// Replaces the words of commands that are file names by what `locate` finds for them.
+    pub(crate) fn locate_files(&mut self, locate: &dyn Fn(&str) -> Option<String>) {
+        let locate = |word: &str| word.contains(['/', '.']).then(|| locate(word)).flatten();
+        let commands = [&mut self.start, &mut self.before].into_iter().flat_map(|commands| match commands {
+            Commands::None => &mut [],
+            Commands::One(words) => std::slice::from_mut(words),
+            Commands::Several(all) => &mut all[..],
+        });
+        for word in commands.chain([&mut self.client, &mut self.version]).flatten() {
+            if let Some(found) = locate(word.source()).and_then(|path| Template::text(&path).ok()) {
+                *word = found;
+            }
+        }
+        if let Some(found) = self.settings.get("bin").and_then(Json::as_str).and_then(locate) {
+            self.settings.insert("bin".to_owned(), found.into());
+        }
     }
 
     /// What templates know: the node, the others, all of them, the settings, and `more`.
     fn scope(&self, node: &Node, run: &str, more: Json) -> Value {
+        let running = self.addresses();
         let one = |name: &NodeName, id: u32, ports: &Map<&'static str, SocketAddr>| {
             let mut it = json!({"name": name.to_string(), "id": id});
             ports.iter().for_each(|(port, address)| it[*port] = address.to_string().into());
+            if let (Some(address), Some(port)) = (running.get(id as usize - 1), self.ports.last()) {
+                it[port] = (*address).into();
+            }
             it
         };
         let mut own = one(&node.name, node.id, &node.ports);
         own["data"] = json!(std::path::absolute(&node.data).unwrap_or_else(|_| node.data.clone()));
-        let peers: Vec<Json> = node.peers.iter().map(|peer| one(&peer.name, peer.id, &peer.ports)).collect();
+        let peers: Vec<Json> = if running.is_empty() {
+            node.peers.iter().map(|peer| one(&peer.name, peer.id, &peer.ports)).collect()
+        } else {
+            let others = (1..=running.len() as u32).filter(|id| *id != node.id);
+            others.map(|id| one(&format!("n{id}").into(), id, &Map::new())).collect()
+        };
         let mut nodes = peers.clone();
         nodes.push(own.clone());
         nodes.sort_by_key(|node| node["id"].as_u64());
@@ -390,12 +341,10 @@ fn sample_operation(f: &str) -> Json {
 
 /// A claim that is none of transactions: registers are judged by the checker of this name.
 pub(crate) const SEQUENTIAL: &str = "sequential";
-/// What registers can claim. All are linearizable unless told.
-const OF_REGISTERS: [&str; 2] = ["linearizable", SEQUENTIAL];
 
 /// Names that live as long as the program: they are as few as the test files that it reads.
-fn kept(names: &[String]) -> Vec<&'static str> {
-    names.iter().map(|name| &*name.clone().leak()).collect()
+fn kept(names: &[impl AsRef<str>]) -> Vec<&'static str> {
+    names.iter().map(|name| &*name.as_ref().to_owned().leak()).collect()
 }
 
 /// What was sent, what came back, and what it was taken for: for people who write such a file.
@@ -413,12 +362,7 @@ pub(crate) struct DeclaredAdapter {
 impl DeclaredAdapter {
     /// `trace` is told of each request and answer.
     pub(crate) fn new(spec: Declared, run: String, trace: Option<Trace>) -> Self {
-        let speaks = match (spec.client.is_empty(), spec.operations.is_empty()) {
-            (true, _) if let Some(speaker) = spec.speaker() => speaker.operations().to_vec(),
-            (true, _) => kept(&spec.requests.keys().cloned().collect::<Vec<_>>()),
-            (false, true) => vec!["read", "write", "cas"],
-            (false, false) => kept(&spec.operations),
-        };
+        let speaks = kept(&spec.speaks());
         let ports = if spec.at.is_empty() { kept(&spec.ports) } else { vec![] };
         DeclaredAdapter { ports, operations: speaks, spec: Arc::new(spec), run, trace }
     }
@@ -435,8 +379,8 @@ impl DeclaredAdapter {
 
     /// Where clients reach a node.
     fn address(&self, node: &Node) -> String {
-        match self.spec.at.get(node.id as usize - 1) {
-            Some(address) => address.clone(),
+        match self.spec.addresses().get(node.id as usize - 1) {
+            Some(address) => (*address).to_owned(),
             None => self.ports.last().map(|port| node.port(port).to_string()).unwrap_or_default(),
         }
     }
@@ -453,13 +397,7 @@ impl Adapter for DeclaredAdapter {
     }
 
     fn shows_replicas(&self) -> bool {
-        if let Some(speaker) = self.spec.speaker() {
-            return speaker.shows_replicas();
-        }
-        // A request that asks for the mode heeds it; a program is told it.
-        let read = self.spec.requests.get("read");
-        !self.spec.client.is_empty()
-            || read.is_some_and(|read| read.before().iter().any(|template| template.wants("mode")))
+        self.spec.passes_mode(ReadMode::Stale)
     }
 
     fn refuses_by_design(&self) -> Option<&str> {
@@ -482,8 +420,7 @@ impl Adapter for DeclaredAdapter {
     fn command(&self, node: &Node) -> Option<Command> {
         let scope = self.spec.scope(node, &self.run, json!({}));
         // The templates have been tried: what fails here fails in the node's log.
-        let words =
-            |words: &[Template]| words.iter().map(|word| word.render(&scope).unwrap_or_else(|e| e)).collect();
+        let words = |words: &[Template]| template::command(words, &scope).unwrap_or_else(|e| vec![e]);
         let start: Vec<Vec<String>> = self.spec.start.all().into_iter().map(words).collect();
         let before: Vec<Vec<String>> = self.spec.before.all().into_iter().map(words).collect();
         let files = self
@@ -493,9 +430,7 @@ impl Adapter for DeclaredAdapter {
             .map(|(name, text)| (name.as_str(), text.render(&scope).unwrap_or_else(|e| e)));
         let files = files.collect::<Vec<_>>();
         let mut command = start::command(&start, &before, &files, &node.data, self.spec.user.as_deref())?;
-        if let Some(path) = self.spec.path.as_ref().and_then(|path| std::path::absolute(path).ok()) {
-            command.env("PATH", format!("{}:{}", path.display(), std::env::var("PATH").unwrap_or_default()));
-        }
+        command.envs(self.spec.path_variable());
         Some(command)
     }
 

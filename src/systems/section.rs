@@ -27,13 +27,18 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<SystemSpec,
     d.deserialize_map(Section)
 }
 
+/// The definition of a built-in system.
+pub(super) fn built_in(name: &str) -> Option<Result<Declared, serde_yaml::Error>> {
+    Shipped::find(name).map(|system| serde_yaml::from_str(system.spec).map(|Boxed(declared)| declared))
+}
+
 struct Section;
 
 impl<'de> de::Visitor<'de> for Section {
     type Value = SystemSpec;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the settings of a system, `name` first")
+        f.write_str("the settings of a system")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<SystemSpec, A::Error> {
@@ -51,10 +56,7 @@ impl<'de> de::Visitor<'de> for Section {
                 Some(field) => Err(de::Error::unknown_field(&field, &["name"])),
             };
         }
-        let base = match Shipped::find(&name) {
-            Some(system) => serde_yaml::from_str::<Boxed>(system.spec).map_err(de::Error::custom)?.0,
-            None => Declared::default(),
-        };
+        let base = built_in(&name).transpose().map_err(de::Error::custom)?.unwrap_or_default();
         let declared = Box::new(base.read(name.clone(), map)?);
         Ok(SystemSpec { declared: Some(declared), ..SystemSpec::named(&name) })
     }

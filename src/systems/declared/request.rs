@@ -66,4 +66,29 @@ impl Request {
         let all = [&self.ok, &self.fail, &self.value, &self.swapped, &self.found, &self.claims, &self.rank];
         all.into_iter().flatten().map(|expression| &expression.0).collect()
     }
+
+    /// A field that contradicts another one, or that the request of this name would ignore.
+    pub(super) fn conflict(&self, name: &str) -> Option<String> {
+        if [&self.get, &self.post, &self.put, &self.delete].into_iter().flatten().count() > 1 {
+            return Some("a request has only one of `get`, `post`, `put` and `delete`".to_owned());
+        }
+        if self.json.is_some() && self.body.is_some() {
+            return Some("a request has `json` or `body`, not both".to_owned());
+        }
+        let path = self.line()?.1.source();
+        if !path.is_empty() && !path.starts_with(['/', '?', '{']) {
+            return Some(format!(
+                "`{path}` must be a path that begins with `/`: requests go to the node's last port"
+            ));
+        }
+        let fields = [
+            ("swapped", &self.swapped, name == "cas"),
+            ("found", &self.found, name == "cas"),
+            ("claims", &self.claims, name == "leader"),
+            ("rank", &self.rank, name == "leader"),
+            ("value", &self.value, !["cas", "ready", "leader", "promote"].contains(&name)),
+        ];
+        let (field, ..) = fields.into_iter().find(|(_, given, used)| given.is_some() && !used)?;
+        Some(format!("`{field}` would have no effect"))
+    }
 }

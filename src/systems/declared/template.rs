@@ -18,6 +18,7 @@ use std::{collections::HashSet, fmt, sync::Arc, sync::LazyLock};
 static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut engine = Environment::new();
     engine.set_undefined_behavior(UndefinedBehavior::Chainable);
+    engine.set_formatter(|out, _, value| Ok(out.write_str(&plain(value))?));
     engine.add_filter("b64", |value: Value| STANDARD.encode(plain(&value)));
     engine.add_filter("unb64", |value: Value| -> Result<Value, Error> {
         let Some(text) = value.as_str() else { return Ok(Value::UNDEFINED) };
@@ -28,7 +29,7 @@ static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     // What is no number is nil: an empty text, what is not there.
     engine.add_filter("int", |value: Value| match value.kind() {
         ValueKind::Number => value,
-        _ => plain(&value).trim().parse::<i64>().map_or(Value::UNDEFINED, Value::from),
+        _ => plain(&value).trim().trim_end_matches(".0").parse::<i64>().map_or(Value::UNDEFINED, Value::from),
     });
     engine.add_filter("host", |address: String| part(&address).0.to_owned());
     engine.add_filter("port", |address: String| part(&address).1.to_owned());
@@ -43,7 +44,26 @@ pub(crate) fn known(json: Json) -> Value {
 
 /// A value as text; nothing, if there is none.
 fn plain(value: &Value) -> String {
-    if value.is_undefined() || value.is_none() { String::new() } else { value.to_string() }
+    match value.kind() {
+        ValueKind::Undefined | ValueKind::None => String::new(),
+        ValueKind::Bool => value.is_true().to_string(),
+        _ => value.to_string(),
+    }
+}
+
+/// The words of a command. A template whose value is a list gives one word for each element.
+pub(super) fn command(templates: &[Template], scope: &Value) -> Result<Vec<String>, String> {
+    let mut words = Vec::new();
+    for template in templates {
+        let value = template.value(scope)?;
+        match value.kind() {
+            ValueKind::Seq | ValueKind::Iterable => {
+                words.extend(value.try_iter().into_iter().flatten().map(|word| plain(&word)));
+            }
+            _ => words.push(plain(&value)),
+        }
+    }
+    Ok(words)
 }
 
 /// Host and port of an address.
@@ -62,15 +82,15 @@ pub(crate) struct Template {
 trait Compiled: Send + Sync {
     fn value(&self, scope: Value) -> Result<Value, Error>;
     /// The names that it wants from its scope.
-    fn names(&self) -> HashSet<String>;
+    fn names(&self, nested: bool) -> HashSet<String>;
 }
 
 impl Compiled for minijinja::Template<'static, 'static> {
     fn value(&self, scope: Value) -> Result<Value, Error> {
         self.render(scope).map(Value::from)
     }
-    fn names(&self) -> HashSet<String> {
-        self.undeclared_variables(false)
+    fn names(&self, nested: bool) -> HashSet<String> {
+        self.undeclared_variables(nested)
     }
 }
 
@@ -78,8 +98,8 @@ impl Compiled for minijinja::Expression<'static, 'static> {
     fn value(&self, scope: Value) -> Result<Value, Error> {
         self.eval(scope)
     }
-    fn names(&self) -> HashSet<String> {
-        self.undeclared_variables(false)
+    fn names(&self, nested: bool) -> HashSet<String> {
+        self.undeclared_variables(nested)
     }
 }
 
@@ -120,15 +140,35 @@ impl Template {
         serde_json::to_value(self.value(scope)?).map_err(|e| format!("`{}`: {e}", self.source))
     }
 
+    /// The text that it was compiled from.
+    pub(crate) fn source(&self) -> &str {
+        &self.source
+    }
+
+    /// What it reads from its scope, with attributes: `body.value`.
+    pub(super) fn paths(&self) -> HashSet<String> {
+        self.compiled.names(true)
+    }
+
+    /// Whether this text prints something undefined without providing for that case.
+    pub(super) fn is_undefined_in(&self, scope: &Value) -> bool {
+        let mut strict = ENGINE.clone();
+        strict.set_undefined_behavior(UndefinedBehavior::SemiStrict);
+        !["default(", " or ", " if "].iter().any(|fallback| self.source.contains(fallback))
+            && strict
+                .render_str(&self.source, scope.clone())
+                .is_err_and(|e| e.kind() == ErrorKind::UndefinedError)
+    }
+
     /// Whether it uses a name of its scope.
     pub(crate) fn wants(&self, name: &str) -> bool {
-        self.compiled.names().contains(name)
+        self.compiled.names(false).contains(name)
     }
 
     /// What is wrong with it in a scope of sample values, if anything.
     pub(crate) fn mistake(&self, scope: &Value) -> Option<String> {
         let known: Set<String> = scope.try_iter().into_iter().flatten().map(|k| k.to_string()).collect();
-        if let Some(name) = self.compiled.names().into_iter().find(|name| !known.contains(name)) {
+        if let Some(name) = self.compiled.names(false).into_iter().find(|name| !known.contains(name)) {
             let known = known.into_iter().collect::<Vec<_>>();
             let hint =
                 crate::diagnostic::did_you_mean(&name, &known.iter().map(String::as_str).collect::<Vec<_>>());
@@ -269,6 +309,7 @@ mod tests {
             ("{{ key }}", json!(7)),
             ("{{ key }}{{ key }}", json!("77")),
             ("k{{ key }}", json!("k7")),
+            ("?m={{ none }}&t={{ true }}", json!("?m=&t=true")),
             ("{{ node.main|port }}", json!("7001")),
             ("{{ key|b64 }}", json!("Nw==")),
             ("{{ key|b64|unb64|int }}", json!(7)),

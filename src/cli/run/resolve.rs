@@ -1,0 +1,146 @@
+//! Applies the flags of `tribunal run` to its test.
+
+use super::Args;
+use crate::{
+    bugs,
+    cli::copies::default_test,
+    diagnostic::{Diagnostic, notice},
+    scenario::{ANY, NemesisSpec, On, Scenario, TestFile, claims, legacy::STAND_INS},
+    swarm,
+    systems::{self, BUNDLED, SystemSpec},
+};
+use checkers::transactions::ConsistencyModel;
+use std::{path::Path, str::FromStr};
+
+/// A number of clients: `10`, or `2n` for two per node.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Clients {
+    count: u32,
+    per_node: bool,
+}
+
+impl FromStr for Clients {
+    type Err = &'static str;
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let count = text.strip_suffix('n').unwrap_or(text).parse();
+        let count = count.map_err(|_| "write a number such as 10, or 2n for two clients per node")?;
+        Ok(Clients { count, per_node: text.ends_with('n') })
+    }
+}
+
+/// The test that is taken if none is named.
+pub(super) fn default(args: &Args) -> &str {
+    // A drawn test varies the settings of the bundled cluster, so it suits no other system.
+    let bundled = args.system.as_ref().map_or(systems::own().is_none(), |system| system == BUNDLED)
+        && args.settings.bin.is_none()
+        && args.compose.is_none();
+    let usual = if bundled && (args.repeat > 1 || args.seeds.is_some()) { ANY } else { "register" };
+    args.workload.as_deref().unwrap_or(default_test(args.protocol, usual))
+}
+
+/// The test that the arguments name, against the system that they name.
+pub(super) fn load(args: &Args, any: impl FnOnce() -> Scenario) -> Result<TestFile, Diagnostic> {
+    let mut test = bugs::file_of(args.test.as_deref(), args.bug.as_deref(), default(args), any)?;
+    let chosen = test.scenario.system.is_foreign() || test.chooses_system();
+    if let Some(system) = &args.system {
+        let system = TestFile::of_system(system)?;
+        let whole =
+            args.test.is_none() && args.workload.is_none() && args.bug.is_none() && system.chooses_system();
+        test = if whole { system } else { test.against(system)? };
+    } else if let (false, Some(own)) =
+        (test.scenario.system.is_foreign() || test.user_sets("system"), systems::own())
+    {
+        test.scenario.system = SystemSpec::named(own.name());
+        // Nodes that are not started here are not the tester's to break.
+        if own.ports().is_empty() && args.test.is_none() {
+            test.scenario.nemesis = NemesisSpec::Named("none".to_owned());
+        }
+    } else if !chosen && args.settings.bin.as_ref().is_some_and(|bin| !Path::new(bin).is_dir()) {
+        test = test.against(TestFile::of_system("maelstrom")?)?;
+    }
+    if let Some(workload) = &args.workload {
+        test.set_workload(workload);
+    }
+    Ok(test)
+}
+
+/// The test of a seed with the flags laid over it.
+pub(in crate::cli) fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagnostic> {
+    let mut test = load(args, || swarm::draw(seed, args.on.unwrap_or_default()))?;
+    if let Some(file) = &args.compose {
+        let c = &mut test.scenario.cluster;
+        (c.compose, c.services) = (Some(file.clone()), args.service.clone());
+        test.set("cluster.on", Some(On::Docker), |s| &mut s.cluster.on);
+        test.set("cluster.nodes", Some(args.service.len() as u32).filter(|n| *n > 1), |s| {
+            &mut s.cluster.nodes
+        });
+    }
+    test.set("cluster.on", args.on, |s| &mut s.cluster.on);
+    test.set("cluster.nodes", args.nodes, |s| &mut s.cluster.nodes);
+    args.settings.apply(&mut test)?;
+    apply_claim(&args.claims, &mut test.scenario).map_err(Diagnostic::plain)?;
+    apply_bundled(args, &mut test)?;
+    let nodes = |per_node: bool| if per_node { test.with_defaults().cluster.nodes } else { 1 };
+    let clients = args.clients.map(|clients| clients.count.saturating_mul(nodes(clients.per_node)));
+    test.set("load.clients", clients, |s| &mut s.load.clients);
+    test.set("load.rate", args.rate, |s| &mut s.load.rate);
+    test.set("load.time-limit", args.time_limit, |s| &mut s.load.time_limit);
+    test.set("workload.keys", args.keys, |s| &mut s.workload.keys);
+    test.set("nemesis", args.nemesis.clone().map(NemesisSpec::Named), |s| &mut s.nemesis);
+    test.set("online", args.online.then_some(true), |s| &mut s.online);
+    test.set("seed", args.seed.map(Some), |s| &mut s.seed);
+    let scenario = test.finish()?;
+    if args.stand_ins {
+        notice(format!("`--stand-ins`: {STAND_INS}"));
+    }
+    if (args.fail_fast || scenario.fail_fast && test.user_sets("fail-fast"))
+        && !claims::is_checked_online(&scenario)
+    {
+        notice(format!(
+            "`fail-fast` cannot end this run of `{}` early: only linearizability is checked during a run",
+            scenario.workload.name
+        ));
+    }
+    Ok(scenario)
+}
+
+/// Of several models, one must imply the others.
+fn apply_claim(models: &[String], s: &mut Scenario) -> Result<(), String> {
+    if models.is_empty() {
+        return Ok(());
+    }
+    let Some(declared) = &mut s.system.declared else {
+        return Err(format!("{} is judged by the strictest model: it has no other claim", s.system.name));
+    };
+    let model = |name: &String| name.parse::<ConsistencyModel>().ok();
+    let implies =
+        |a: &String, b: &String| a == b || model(a).zip(model(b)).is_some_and(|(a, b)| a.implies(b));
+    let strongest = models.iter().find(|a| models.iter().all(|b| implies(a, b)));
+    declared.claim(strongest.ok_or_else(|| {
+        format!("none of {} implies the others; make one run for each", models.join(", "))
+    })?)?;
+    s.workload.mistake().or_else(|| claims::unverified(s)).map_or(Ok(()), Err)
+}
+
+fn apply_bundled(args: &Args, test: &mut TestFile) -> Result<(), Diagnostic> {
+    let given = [
+        args.protocol.map(|_| "protocol"),
+        args.fsync.map(|_| "fsync"),
+        args.bug.as_ref().map(|_| "bug"),
+        args.learners.map(|_| "learners"),
+        args.eventual.given().into_iter().find_map(|(name, value)| value.and(Some(name))),
+    ];
+    let system = &test.scenario.system;
+    if let (true, Some(flag)) = (system.is_foreign(), given.into_iter().flatten().next()) {
+        return Err(Diagnostic::plain(format!(
+            "`--{flag}` is for the bundled cluster, and this is {}",
+            system.name
+        )));
+    }
+    test.set("system.protocol", args.protocol, |s| &mut s.system.protocol);
+    test.set("system.fsync", args.fsync, |s| &mut s.system.fsync);
+    test.set("system.bug", args.bug.clone().map(Some), |s| &mut s.system.bug);
+    test.set("system.learners", args.learners, |s| &mut s.system.learners);
+    args.eventual.lay_over(test);
+    Ok(())
+}

@@ -1,0 +1,72 @@
+//! Which checker verifies the consistency model that a system claims.
+
+use super::Scenario;
+use crate::systems::{EVENTUAL, declared::SEQUENTIAL};
+use checkers::transactions::ConsistencyModel;
+
+pub(crate) const LINEARIZABLE: &str = "linearizable";
+/// Each has a checker of the same name.
+const SESSION_GUARANTEES: [&str; 5] =
+    ["causal", "read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"];
+
+/// The checker that verifies `claim` in place of a workload's `checker`, or `None` if the workload
+/// cannot verify that claim.
+pub(crate) fn checker_for<'a>(checker: &'a str, claim: &str) -> Option<&'a str> {
+    let model = claim.parse::<ConsistencyModel>().ok();
+    let claim = model.map_or(claim, |model| model.name());
+    let implies = |weaker: &str| model.zip(weaker.parse().ok()).is_some_and(|(m, w)| m == w || m.implies(w));
+    match (checker, claim) {
+        ("list-append" | "rw-register", _) => model.filter(|model| model.is_judged()).map(|_| checker),
+        // Money on its way is not seen, until all has arrived.
+        ("bank", EVENTUAL) => Some("final-bank"),
+        ("bank" | "long-fork", _) => {
+            ["snapshot-isolation", "repeatable-read"].into_iter().any(implies).then_some(checker)
+        }
+        (LINEARIZABLE | "counter" | "lock" | "set-full", _) if implies(LINEARIZABLE) => Some(checker),
+        (LINEARIZABLE, SEQUENTIAL) => Some(SEQUENTIAL),
+        (LINEARIZABLE, _) => SESSION_GUARANTEES.into_iter().find(|name| *name == claim),
+        // Old sums may be read, but for the last.
+        ("counter", SEQUENTIAL | EVENTUAL) => Some("final-counter"),
+        ("convergence" | "set-full" | "final-counter", EVENTUAL) => Some(checker),
+        _ => None,
+    }
+}
+
+/// Whether the test is checked for linearizability, the one check that can follow a run.
+pub(crate) fn is_checked_online(s: &Scenario) -> bool {
+    let weaker = |claim: String| {
+        claim == EVENTUAL || checker_for(LINEARIZABLE, &claim).is_some_and(|c| c != LINEARIZABLE)
+    };
+    s.workload.workload().checkers().contains(&LINEARIZABLE) && !s.system.claims().is_some_and(weaker)
+}
+
+/// Says so if the workload cannot verify the claim of a declared system.
+pub(crate) fn unverified(s: &Scenario) -> Option<String> {
+    let claim = s.system.declared.as_ref()?.claims()?.ok()?;
+    let checkers = s.workload.workload().checkers();
+    // Samples of replicas belong to no session.
+    let applies = |checker: &str| !(s.workload.samples_replicas() && SESSION_GUARANTEES.contains(&checker));
+    let verifies =
+        |claim: &str| checkers.iter().any(|checker| checker_for(checker, claim).is_some_and(applies));
+    (!verifies(&claim)).then(|| {
+        let all = ConsistencyModel::all().map(ConsistencyModel::name).chain([EVENTUAL]);
+        let possible: Vec<&str> = all.filter(|claim| verifies(claim)).collect();
+        format!(
+            "the claim `{claim}` does not apply to the workload `{}`, which is checked by `{}` (claims that apply: {})",
+            s.workload.name,
+            checkers[0],
+            if possible.is_empty() { "none".to_owned() } else { possible.join(", ") }
+        )
+    })
+}
+
+/// Refuses a claim in a test file if the workload would hold the system to more than it claims. One
+/// file serves several workloads, so an isolation level is accepted from a system with transactions.
+pub(super) fn mistake(s: &Scenario) -> Option<String> {
+    let declared = s.system.declared.as_ref().filter(|declared| declared.has_own_claim())?;
+    let claim = s.system.claims()?;
+    let isolation = checker_for("list-append", &claim).is_some() && declared.speaks().contains(&"txn");
+    let strict = [LINEARIZABLE, "counter", "list-append", "rw-register"];
+    let demands_more = s.workload.workload().checkers().iter().any(|checker| strict.contains(checker));
+    unverified(s).filter(|_| demands_more && !isolation)
+}

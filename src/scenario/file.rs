@@ -1,0 +1,327 @@
+//! From a name or a file to a [`Scenario`]. A [`TestFile`] remembers which keys were written, so
+//! that defaults can depend on the system and flags can be applied before validation.
+
+use super::{
+    NemesisSpec, On, Scenario, TESTS, faults, legacy, unused,
+    yaml::{self, Document},
+};
+use crate::{
+    diagnostic::{self, Diagnostic},
+    systems::{BUNDLED, own, shipped::SYSTEMS},
+    zoo::Exhibit,
+};
+use serde_yaml::{Mapping, Value};
+use std::path::{Path, PathBuf};
+use workloads::WorkloadSpec;
+
+/// A test that has been read but not validated.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TestFile {
+    pub(crate) scenario: Scenario,
+    document: Document,
+    /// The keys that flags have set.
+    flags: Vec<&'static str>,
+    /// Whether the user wrote it, as opposed to a built-in or drawn test.
+    from_user: bool,
+    /// The directory of the file that declares the system.
+    directory: Option<PathBuf>,
+}
+
+impl TestFile {
+    /// A file, a built-in test, or a workload with all defaults: the first that exists.
+    pub(crate) fn load(name: &str) -> Result<TestFile, Diagnostic> {
+        if Path::new(name).is_file() {
+            return TestFile::read(name);
+        }
+        let test = TESTS.iter().find(|test| test.0 == name).map(|test| test.1);
+        if let Some(text) = test.or(Exhibit::find(name).map(|exhibit| exhibit.test)) {
+            return TestFile::parse(&format!("workloads/{name}.yaml"), text);
+        }
+        if yaml::is_path(name) {
+            return TestFile::read(name);
+        }
+        if is_workload(name) {
+            return TestFile::parse(name, &format!("{{name: {name}, workload: {name}}}"));
+        }
+        let workloads = workloads::WORKLOADS.iter().map(|workload| workload.name());
+        let mut names: Vec<&str> = TESTS.iter().map(|t| t.0).collect();
+        names.extend(workloads.filter(|name| TESTS.iter().all(|test| test.0 != *name)));
+        let hint = match diagnostic::did_you_mean(name, &names) {
+            none if none.is_empty() => {
+                format!(" (there is {}, or give the path of a test file)", names.join(", "))
+            }
+            hint => hint,
+        };
+        Err(Diagnostic::plain(format!("there is no test `{name}`{hint}")))
+    }
+
+    /// The default test of a built-in system, or the file that declares a system.
+    pub(crate) fn of_system(name: &str) -> Result<TestFile, Diagnostic> {
+        let names: Vec<&str> =
+            [BUNDLED].into_iter().chain(SYSTEMS.iter().map(|system| system.name)).collect();
+        if names.contains(&name) || own().is_some_and(|own| own.name() == name) {
+            return TestFile::parse(name, &serde_json::json!({"system": name}).to_string());
+        }
+        if !yaml::is_path(name) {
+            return Err(Diagnostic::plain(format!(
+                "there is no system `{name}`{} (there is {}, or give the path of a file that declares one)",
+                diagnostic::did_you_mean(name, &names),
+                names.join(", ")
+            )));
+        }
+        let file = TestFile::load(name)?;
+        if !file.sets("system") {
+            return Err(Diagnostic::plain(format!("{name} declares no system: it has no section `system`")));
+        }
+        Ok(file)
+    }
+
+    /// A test that was generated, with every value chosen.
+    pub(crate) fn drawn(scenario: Scenario) -> TestFile {
+        TestFile { scenario, flags: vec!["nemesis", "load.time-limit"], ..TestFile::default() }
+    }
+
+    fn read(name: &str) -> Result<TestFile, Diagnostic> {
+        let text = yaml::read(name)
+            .map_err(|e| Diagnostic::plain(format!("cannot read the test file {name}: {e}")))?;
+        let mut document = Document::parse(name, &text)?;
+        if document.root.is_empty() {
+            return Err(Diagnostic::plain(format!(
+                "the test file {name} is empty; `tribunal run` without a file runs the default test"
+            )));
+        }
+        let path = Some(Path::new(name)).filter(|path| path.is_file());
+        let directory = path.and_then(Path::parent).map(Path::to_owned);
+        if let Some(directory) = &directory {
+            locate_files(&mut document.root, directory);
+        }
+        let mut file = TestFile { from_user: true, directory, ..TestFile::new(document)? };
+        if file.scenario.name.is_empty() {
+            let stem = path.and_then(Path::file_stem).map(|stem| stem.to_string_lossy().into_owned());
+            file.scenario.name = stem.unwrap_or_else(|| "test".to_owned());
+        }
+        Ok(file)
+    }
+
+    /// Reads a test from text. `file` is for messages.
+    pub(crate) fn parse(file: &str, text: &str) -> Result<TestFile, Diagnostic> {
+        TestFile::new(Document::parse(file, text)?)
+    }
+
+    fn new(mut document: Document) -> Result<TestFile, Diagnostic> {
+        let migrated = normalize(&mut document.root).and_then(|()| legacy::migrate(&mut document.root));
+        if let Some(notice) = migrated.map_err(|why| document.error(why))? {
+            diagnostic::notice(format!("{}: {notice}", document.file));
+        }
+        let mut scenario: Scenario = document.deserialize()?;
+        scenario.workload.name = workload_name(&scenario.workload.name).to_owned();
+        Ok(TestFile { scenario, document, ..TestFile::default() })
+    }
+
+    /// Runs this test against another system. The other sections of a system's file apply where this
+    /// test is silent, and throughout if this test is only the name of a workload.
+    pub(crate) fn against(mut self, mut system: TestFile) -> Result<TestFile, Diagnostic> {
+        if !system.from_user || self.document.root.is_empty() {
+            // A bare name keeps the settings that the test has for that same system.
+            if system.directory.is_some()
+                || system.sets("name")
+                || system.scenario.system.name != self.scenario.system.name
+            {
+                (self.scenario.system, self.directory) = (system.scenario.system, system.directory);
+            }
+            return Ok(self);
+        }
+        let Scenario { name, doc, workload, .. } = self.scenario;
+        let (mine, theirs) = (&mut self.document.root, &mut system.document.root);
+        mine.remove("system");
+        theirs.remove("matrix");
+        if system.scenario.workload.name != workload.name {
+            // These are the settings of another workload.
+            theirs.remove("workload");
+        }
+        let only_workload = !self.from_user && is_workload(&name);
+        let (mut first, second) =
+            if only_workload { (theirs.clone(), &*mine) } else { (mine.clone(), &*theirs) };
+        for (section, value) in second {
+            let known = first.entry(section.clone()).or_insert(value.clone());
+            if let (Some(known), Some(keys), true) =
+                (known.as_mapping_mut(), value.as_mapping(), section != "nemesis")
+            {
+                for (key, value) in keys {
+                    known.entry(key.clone()).or_insert(value.clone());
+                }
+            }
+        }
+        system.document.root = first;
+        system.scenario = Scenario { name, doc, ..system.document.deserialize()? };
+        system.scenario.workload.name = workload.name;
+        Ok(system)
+    }
+
+    /// Whether the test or a flag sets a key, such as `load.rate`.
+    pub(crate) fn sets(&self, key: &str) -> bool {
+        self.flags.contains(&key) || self.document.get(key).is_some()
+    }
+
+    /// Whether the user set a key, by a flag or in a file of their own. A stored `test.yaml` lists
+    /// every key, whether its run used it or not.
+    pub(crate) fn user_sets(&self, key: &str) -> bool {
+        let listed = |key: &str| self.document.get(key).is_some();
+        let stored =
+            ["doc", "seed", "fail-fast", "load.max-wait", "bounds.check-memory-mb"].into_iter().all(listed);
+        self.flags.contains(&key) || self.from_user && !stored && listed(key)
+    }
+
+    /// Overrides a key with the value of a flag, if the flag was given.
+    pub(crate) fn set<T>(&mut self, key: &'static str, flag: Option<T>, field: fn(&mut Scenario) -> &mut T) {
+        if let Some(value) = flag {
+            *field(&mut self.scenario) = value;
+            self.mark(key);
+        }
+    }
+
+    /// Records that a flag has set a key.
+    pub(crate) fn mark(&mut self, key: &'static str) {
+        self.flags.push(key);
+    }
+
+    /// Whether the user's own file has a `system` section.
+    pub(crate) fn chooses_system(&self) -> bool {
+        self.from_user && self.sets("system")
+    }
+
+    /// Replaces the workload by the one of this name or alias.
+    pub(crate) fn set_workload(&mut self, name: &str) {
+        let name = workload_name(name).to_owned();
+        if !self.from_user && name != self.scenario.workload.name {
+            self.scenario.workload = WorkloadSpec::default();
+        }
+        self.scenario.workload.name = name;
+    }
+
+    /// The test with the defaults that depend on its system.
+    pub(crate) fn with_defaults(&self) -> Scenario {
+        let mut s = self.scenario.clone();
+        let no_faults = NemesisSpec::Named("none".to_owned());
+        if let Some(declared) = &mut s.system.declared {
+            if let (Some(directory), On::Process | On::Netns) = (&self.directory, s.cluster.on) {
+                declared
+                    .locate_files(&|word| beside(directory, word).filter(|path| Path::new(path).is_file()));
+            }
+            let running = declared.addresses().len() as u32;
+            if running > 0 && !self.sets("cluster.nodes") {
+                s.cluster.nodes = running;
+            }
+            let learning =
+                declared.speaker().is_some_and(|speaker| speaker.is_for_learning()) && !self.from_user;
+            if (running > 0 || learning) && !self.sets("nemesis") {
+                s.nemesis = no_faults;
+            }
+            if learning && !self.flags.contains(&"load.rate") {
+                s.load.rate = 10.0;
+            }
+            if learning && s.workload.name == "lock" && !self.sets("workload.keys") {
+                // There is one lock.
+                (s.workload.keys, s.workload.ops_per_key) = (1, u32::MAX);
+            }
+        }
+        if s.cluster.services.len() > 1 && !self.sets("cluster.nodes") {
+            s.cluster.nodes = s.cluster.services.len() as u32;
+        }
+        if !self.sets("load.clients") {
+            s.load.clients = s.load.clients.max(s.cluster.nodes);
+        }
+        if !self.sets("load.time-limit") {
+            s.load.time_limit = faults::default_time_limit(&s);
+        }
+        s
+    }
+
+    /// Applies the defaults and validates.
+    pub(crate) fn finish(&self) -> Result<Scenario, Diagnostic> {
+        let scenario = self.with_defaults();
+        let Some(mistake) = self.mistake(&scenario) else { return Ok(scenario) };
+        // The error points into the file only if it is there without the flags too.
+        let alone =
+            self.document.deserialize().map(|scenario| TestFile { scenario, flags: vec![], ..self.clone() });
+        match alone.is_ok_and(|alone| alone.mistake(&alone.with_defaults()).as_ref() == Some(&mistake)) {
+            true => Err(self.document.error(mistake)),
+            false => Err(Diagnostic::plain(mistake)),
+        }
+    }
+
+    fn mistake(&self, scenario: &Scenario) -> Option<String> {
+        let mistake = scenario.mistake().or_else(|| scenario.bundled_mistake());
+        mistake.or_else(|| unused::key(scenario, &|key| self.user_sets(key)))
+    }
+}
+
+fn workload_name(name: &str) -> &str {
+    workloads::ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, workload)| workload)
+}
+
+fn is_workload(name: &str) -> bool {
+    workloads::WORKLOADS.iter().any(|workload| workload.name() == workload_name(name))
+}
+
+/// Expands `workload: NAME` and `system: NAME`, and moves the system's name to the front, where its
+/// deserializer needs it.
+fn normalize(root: &mut Mapping) -> Result<(), String> {
+    for key in ["workload", "system"] {
+        let Some(section) = root.get_mut(key) else { continue };
+        match section {
+            Value::Null => return Err(format!("`{key}` is empty; remove it to take the default")),
+            Value::String(_) => *section = Mapping::from_iter([("name".into(), section.clone())]).into(),
+            Value::Mapping(map) if key == "system" => {
+                let name = map.shift_remove_entry("name");
+                if name.is_none() && ["start", "at", "settings"].iter().any(|key| map.contains_key(key)) {
+                    return Err("`system` needs a `name`".to_owned());
+                }
+                *map = name.into_iter().chain(std::mem::take(map)).collect();
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Rewrites the paths of files that are next to the test file.
+fn locate_files(root: &mut Mapping, directory: &Path) {
+    let keys: [&[&str]; 6] = [
+        &["nemesis"],
+        &["cluster", "compose"],
+        &["cluster", "ssh-key"],
+        &["matrix", "system"],
+        &["matrix", "nemesis"],
+        &["system", "path"],
+    ];
+    for path in keys {
+        let value = root.get_mut(path[0]).and_then(|v| path[1..].iter().try_fold(v, |v, key| v.get_mut(key)));
+        let values = match value {
+            Some(Value::Sequence(list)) => list.iter_mut().collect(),
+            one => Vec::from_iter(one),
+        };
+        let may_be_name = ["nemesis", "matrix"].contains(&path[0]);
+        for value in values {
+            let written = value.as_str().filter(|word| !may_be_name || yaml::is_path(word));
+            if let Some(found) = written.and_then(|word| beside(directory, word)) {
+                *value = found.into();
+            }
+        }
+    }
+}
+
+/// The absolute form of a path that exists in `directory` and not in the working directory.
+fn beside(directory: &Path, path: &str) -> Option<String> {
+    let there = directory.join(path).canonicalize().ok()?;
+    let Ok(here) = Path::new(path).canonicalize() else {
+        return std::path::absolute(directory.join(path)).ok()?.to_str().map(str::to_owned);
+    };
+    if here != there && here.is_file() {
+        diagnostic::notice(format!(
+            "`{path}` is taken from the working directory, not from {}",
+            directory.display()
+        ));
+    }
+    None
+}

@@ -1,0 +1,182 @@
+//! Which program the nodes of a system run, and its version.
+
+use super::{Declared, template};
+use crate::record::Program;
+use serde_json::json;
+use std::{
+    ffi::OsString,
+    os::unix::fs::PermissionsExt,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
+
+/// Each built-in system's server. All but ZooKeeper, a jar, support `--version`.
+const SERVERS: [(&str, &str); 5] = [
+    ("etcd", "etcd"),
+    ("redis", "redis-server"),
+    ("postgres", "postgres"),
+    ("nats", "nats-server"),
+    (ZOOKEEPER, ZOOKEEPER),
+];
+const ZOOKEEPER: &str = "zookeeper";
+/// Programs that only run another one, by name without a version suffix.
+const LAUNCHERS: [&str; 10] =
+    ["sh", "bash", "env", "exec", "sleep", "python", "node", "ruby", "perl", "java"];
+
+impl Declared {
+    /// `PATH` for the system's commands, if it has a directory of its own.
+    pub(super) fn path_variable(&self) -> Option<(&'static str, OsString)> {
+        let mut path = std::path::absolute(self.path.as_ref()?).ok()?.into_os_string();
+        path.push(":");
+        path.push(std::env::var_os("PATH").unwrap_or_default());
+        Some(("PATH", path))
+    }
+
+    /// Says so if `path` lacks the program, so that an installed one would be tested in its place.
+    pub(super) fn wrong_path(&self) -> Option<String> {
+        let path = self.path.as_ref()?;
+        if !path.is_dir() {
+            return Some(format!("`{}` is not a directory of programs", path.display()));
+        }
+        let words = self.command_words();
+        let (found, wanted) = match self.server() {
+            Some(ZOOKEEPER) => {
+                (zookeeper_jar(&path.join("../lib")).is_some(), "../lib/zookeeper-VERSION.jar")
+            }
+            Some(server) => (is_executable(&path.join(server)), server),
+            // A script of the user's may run any program.
+            None if self
+                .own_program()
+                .is_some_and(|program| !words.iter().any(|w| self.on_path(w).as_ref() == Some(&program))) =>
+            {
+                (entries(path).any(|entry| is_executable(&entry)), "any program")
+            }
+            None => (
+                words.iter().any(|w| !w.contains('/') && is_executable(&path.join(w))),
+                "a program that the system runs",
+            ),
+        };
+        (!found).then(|| format!("`{}` does not contain {wanted}", path.display()))
+    }
+
+    /// The program that the nodes run on this machine. A user's program is asked for its version only
+    /// through `version`: given an option that it does not know, it might start serving.
+    pub(crate) fn program(&self) -> Result<Option<Program>, String> {
+        let server = self.server();
+        let path = match server {
+            _ if !self.at.is_empty() => Some(self.addresses().join(", ").into()),
+            Some(ZOOKEEPER) => {
+                let first = std::env::split_paths(&self.search_path()).next().unwrap_or_default();
+                zookeeper_jar(&first.join("../lib")).or_else(|| zookeeper_jar("/usr/share/java".as_ref()))
+            }
+            Some("postgres") => self.on_path("postgres").or_else(debian_postgres),
+            Some(server) => self.on_path(server),
+            None => self.own_program(),
+        };
+        let Some(path) = path else { return Ok(None) };
+        let asked = template::command(&self.version, &self.scope(&self.sample(1), "run", json!({})))?;
+        let version = match (asked.split_first(), server) {
+            (Some((program, arguments)), _) => {
+                let mut command = Command::new(self.on_path(program).unwrap_or(program.into()));
+                Some(
+                    first_line(command.args(arguments))
+                        .map_err(|why| format!("the command `version` failed: {why}"))?,
+                )
+            }
+            (None, Some(ZOOKEEPER)) => path.file_stem().map(|stem| stem.to_string_lossy().into_owned()),
+            (None, Some(_)) => first_line(Command::new(&path).arg("--version")).ok(),
+            (None, None) => None,
+        };
+        let crc32 = std::fs::read(&path).ok().map(|bytes| format!("{:08x}", crc32fast::hash(&bytes)));
+        Ok(Some(Program { path: path.display().to_string(), version, crc32 }))
+    }
+
+    /// The server of a built-in system, unless the test starts something else.
+    fn server(&self) -> Option<&'static str> {
+        let (_, server) = SERVERS.iter().find(|(system, _)| *system == self.name)?;
+        let named = |word: &String| word == server || *server == ZOOKEEPER && word.contains(ZOOKEEPER);
+        (self.built_in()?.start == self.start || self.command_words().iter().any(named)).then_some(server)
+    }
+
+    /// The words of the system's commands, with those inside shell scripts.
+    fn command_words(&self) -> Vec<String> {
+        let scope = self.scope(&self.sample(3), "run", json!({}));
+        let bin = self.settings.get("bin").and_then(|bin| bin.as_str()).map(str::to_owned);
+        let commands = self.start.all().into_iter().chain(self.before.all()).chain([&self.client[..]]);
+        let words =
+            bin.into_iter().chain(commands.flat_map(|c| template::command(c, &scope).unwrap_or_default()));
+        let split = |word: String| match Path::new(&word).is_file() {
+            true => vec![word],
+            false => {
+                // A script usually prepares first, and ends with the server.
+                let commands = word.rsplit(['\n', ';', '&']);
+                commands
+                    .flat_map(|c| c.split([' ', '\'', '"']))
+                    .filter(|w| !w.is_empty())
+                    .map(str::to_owned)
+                    .collect()
+            }
+        };
+        words.flat_map(split).collect()
+    }
+
+    /// The first program or script of `start` that is not a launcher, or else the launcher.
+    fn own_program(&self) -> Option<PathBuf> {
+        let file = |word: &String| {
+            self.on_path(word).or_else(|| std::path::absolute(word).ok().filter(|p| p.is_file()))
+        };
+        let files: Vec<PathBuf> = self.command_words().iter().filter_map(file).collect();
+        let launches = |path: &PathBuf| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            LAUNCHERS.contains(&name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
+        };
+        files.iter().find(|path| !launches(path)).or(files.first()).cloned()
+    }
+
+    fn search_path(&self) -> OsString {
+        self.path_variable().map_or_else(hosts::program::path, |(_, path)| path)
+    }
+
+    fn on_path(&self, name: &str) -> Option<PathBuf> {
+        let found =
+            std::env::split_paths(&self.search_path()).map(|dir| dir.join(name)).find(|p| is_executable(p));
+        found.filter(|_| !name.contains('/'))
+    }
+}
+
+fn is_executable(path: &Path) -> bool {
+    path.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
+}
+
+fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> {
+    std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+fn zookeeper_jar(directory: &Path) -> Option<PathBuf> {
+    entries(&directory.canonicalize().ok()?).find(|path| {
+        let version =
+            path.file_name().and_then(|name| name.to_str()?.strip_prefix("zookeeper-")?.strip_suffix(".jar"));
+        version.is_some_and(|version| version.starts_with(|c: char| c.is_ascii_digit()))
+    })
+}
+
+/// The newest of Debian's servers, which are not on the `PATH`.
+fn debian_postgres() -> Option<PathBuf> {
+    let servers = entries("/usr/lib/postgresql".as_ref()).filter_map(|directory| {
+        let major: u32 = directory.file_name()?.to_str()?.parse().ok()?;
+        Some((major, directory.join("bin/postgres"))).filter(|(_, server)| is_executable(server))
+    });
+    servers.max().map(|(_, server)| server)
+}
+
+fn first_line(command: &mut Command) -> Result<String, String> {
+    let output = hosts::program::output(command, Duration::from_secs(10))?;
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let line: String = text.trim().lines().next().unwrap_or_default().chars().take(200).collect();
+    if output.status.success() {
+        Ok(line)
+    } else {
+        Err(format!("{}: {line}", hosts::program::ended(output.status)))
+    }
+}

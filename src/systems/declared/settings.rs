@@ -1,0 +1,106 @@
+//! Changes the settings of a system, and refuses values that it would misread or ignore.
+
+use super::{Declared, Request, template::Template};
+use serde_json::Value as Json;
+
+/// System, setting, and its values, for the built-in settings that are one of several words.
+const CHOICES: [(&str, &str, &[&str]); 5] = [
+    ("postgres", "isolation", &["serializable", "repeatable read", "read committed", "read uncommitted"]),
+    ("postgres", "synchronous", &["off", "on", "local", "remote_write", "remote_apply"]),
+    ("postgres", "reads", &["primary", "local"]),
+    ("nats", "reads", &["leader", "direct"]),
+    ("zookeeper", "reads", &["quorum", "local"]),
+];
+
+impl Declared {
+    /// Changes a setting. Says which there are if this is none.
+    pub(crate) fn set(&mut self, name: &str, mut value: Json) -> Result<(), String> {
+        let Some(default) = self.settings.get(name) else {
+            let known: Vec<&str> = self.settings.keys().map(String::as_str).collect();
+            let hint = crate::diagnostic::did_you_mean(name, &known);
+            return Err(format!(
+                "{} has no setting `{name}`{hint} (there is {})",
+                self.name,
+                known.join(", ")
+            ));
+        };
+        let choices =
+            CHOICES.iter().find(|choice| (choice.0, choice.1) == (&self.name, name)).map(|choice| choice.2);
+        if let (Some(on), Some(["off", "on", ..])) = (value.as_bool(), choices) {
+            // YAML 1.1 tools rewrite `on` and `off` as booleans.
+            value = if on { "on" } else { "off" }.into();
+        }
+        let built_in = self.speaker().is_some();
+        let expected = match choices {
+            Some(words) if !words.iter().any(|word| value == *word) => format!("one of {}", words.join(", ")),
+            _ if default.is_boolean() && !value.is_boolean() => "true or false".to_owned(),
+            _ if built_in && default.is_u64() && !value.is_u64() => "a whole number, 0 or more".to_owned(),
+            _ if !built_in && !self.uses(name) => {
+                return Err(format!(
+                    "the setting `{name}` would have no effect: no template of {} uses it",
+                    self.name
+                ));
+            }
+            _ => {
+                self.settings.insert(name.to_owned(), value);
+                return Ok(());
+            }
+        };
+        Err(format!("the setting `{name}` of {} is {value}; it must be {expected}", self.name))
+    }
+
+    /// Changes the program of a node, or the folder of its programs.
+    pub(crate) fn run(&mut self, bin: &str) -> Result<(), String> {
+        if self.settings.contains_key("bin") {
+            return self.set("bin", bin.into());
+        }
+        self.path = Some(bin.into());
+        Ok(())
+    }
+
+    /// Whether a template may read a setting. A client program is given all of them.
+    fn uses(&self, name: &str) -> bool {
+        let reads = |template: &Template| {
+            template.paths().iter().any(|path| {
+                let mut parts = path.split('.');
+                parts.next() == Some("settings") && parts.next().is_none_or(|part| part == name)
+            })
+        };
+        let in_request = |request: &Request| request.before().into_iter().chain(request.after()).any(reads);
+        let commands = self.start.all().into_iter().chain(self.before.all()).flatten();
+        !self.client.is_empty()
+            || commands
+                .chain(self.files.values())
+                .chain(&self.claims)
+                .chain(self.fail.iter().map(|e| &e.0))
+                .any(reads)
+            || self
+                .requests
+                .values()
+                .chain(&self.ready)
+                .chain(&self.leader)
+                .chain(&self.promote)
+                .any(in_request)
+    }
+
+    /// A changed setting of a built-in system that cannot take effect with so few nodes.
+    pub(super) fn setting_needs_more(&self, nodes: u32) -> Option<String> {
+        let defaults = self.built_in()?.settings;
+        self.settings.iter().filter(|(name, value)| defaults.get(*name) != Some(value)).find_map(
+            |(name, value)| {
+                let needed = match (self.name.as_str(), name.as_str()) {
+                    ("nats", "replicas") if *value == 0 => {
+                        return Some("the setting `replicas` must be at least 1".to_owned());
+                    }
+                    ("nats", "replicas") => value.as_u64()?,
+                    ("redis", "wait" | "min-replicas") => value.as_u64()?.saturating_add(1),
+                    ("postgres", "synchronous") => 2,
+                    _ => return None,
+                };
+                (needed > nodes.into()).then(|| {
+                    format!("the setting `{name}` is {value}, which needs {needed} nodes, not {nodes}")
+                })
+            },
+        )
+    }
+}

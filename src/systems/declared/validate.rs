@@ -1,0 +1,204 @@
+//! Finds what is wrong with a declared system before any node starts.
+
+use super::{Declared, OPERATIONS, kept, sample_operation, words};
+use crate::{
+    adapter::{Node, Peer},
+    systems::{BUNDLED, EVENTUAL, shipped::SYSTEMS},
+};
+use checkers::transactions::ConsistencyModel;
+use serde_json::{Value as Json, json};
+use sorted::Map;
+use std::net::SocketAddr;
+
+impl Declared {
+    /// What does not fit together, if anything. Each template is tried with sample values.
+    pub(crate) fn mistake(&self) -> Option<String> {
+        if self.ports.is_empty() {
+            return Some("`ports` must name at least one: clients use the last".to_owned());
+        }
+        if let Some(mistake) = self.unused_key().or_else(|| self.wrong_address()) {
+            return Some(mistake);
+        }
+        if !self.at.is_empty() && !self.start.is_empty() {
+            return Some(
+                "`at` names nodes that run already, and `start` starts some: one of them".to_owned(),
+            );
+        }
+        match (self.client.is_empty(), self.requests.first_key_value()) {
+            (true, None) if self.speaker().is_none() => {
+                let known = SYSTEMS.iter().map(|system| system.name).collect::<Vec<_>>().join(", ");
+                return Some(format!(
+                    "`{}` is none of the systems that ship ({BUNDLED}, {known}), and nothing says how clients ask it: \
+                     declare `read`, `write` and so on, or a `client`",
+                    self.name
+                ));
+            }
+            (false, Some((name, _))) => {
+                return Some(format!("`{name}` declares a request, but the `client` speaks to the nodes"));
+            }
+            _ => {}
+        }
+        if self.start.is_empty() && self.at.is_empty() {
+            return Some("`start` is missing: the command of a node, or `at`: where nodes run".to_owned());
+        }
+        if let Some(mistake) = self.wrong_path() {
+            return Some(mistake);
+        }
+        if let Some(claims) = self.claims() {
+            match claims {
+                Ok(claims) if claims.parse::<ConsistencyModel>().is_ok() || claims == EVENTUAL => {}
+                Ok(claims) => {
+                    return Some(format!("`{claims}` is no consistency model: see `tribunal check --help`"));
+                }
+                Err(why) => return Some(why),
+            }
+        }
+        let sample = self.sample(3);
+        let node = self.scope(&sample, "run", json!({}));
+        let whole = self.start.all().concat();
+        let words = [&whole[..], &self.before.all().concat(), &self.client, &self.version].concat();
+        if let Some(mistake) = words.iter().chain(self.files.values()).find_map(|word| word.mistake(&node)) {
+            return Some(mistake);
+        }
+        let asked = |f: &str| self.scope(&sample, "run", words::scope(sample_operation(f)));
+        let answer = |f: &str| {
+            let mut all = words::scope(sample_operation(f));
+            all["status"] = 200.into();
+            all["body"] = Json::Null;
+            self.scope(&sample, "run", all)
+        };
+        let extra = [("ready", &self.ready), ("leader", &self.leader), ("promote", &self.promote)];
+        let extra = extra.into_iter().filter_map(|(name, request)| Some((name, request.as_ref()?)));
+        let requests = self.requests.iter().map(|(name, request)| (name.as_str(), request)).chain(extra);
+        for (name, request) in requests {
+            if request.line().is_none() {
+                return Some(format!("`{name}` needs a path: `get`, `post`, `put` or `delete`"));
+            }
+            if let Some(mistake) = request.conflict(name) {
+                return Some(format!("{mistake}, in `{name}`"));
+            }
+            let wants = match name {
+                "cas" if request.swapped.is_none() => Some("swapped"),
+                "leader" if request.claims.is_none() => Some("claims"),
+                "read" | "dequeue" | "drain" | "pop" | "generate" | "txn" | "contains" | "send" | "poll"
+                    if request.value.is_none() =>
+                {
+                    Some("value")
+                }
+                _ => None,
+            };
+            if let Some(field) = wants {
+                return Some(format!("`{name}` needs `{field}`: an expression over `status` and `body`"));
+            }
+            let before = request.before().into_iter().find_map(|template| template.mistake(&asked(name)));
+            let after = || request.after().into_iter().find_map(|template| template.mistake(&answer(name)));
+            if let Some(mistake) = before.or_else(after) {
+                return Some(format!("{mistake}, in `{name}`"));
+            }
+        }
+        let fail = self.fail.as_ref();
+        fail.and_then(|fail| fail.0.mistake(&answer("read"))).map(|mistake| format!("{mistake}, in `fail`"))
+    }
+
+    /// A key that this kind of system would ignore.
+    fn unused_key(&self) -> Option<String> {
+        let first = |keys: &[(&'static str, bool)]| keys.iter().find(|key| key.1).map(|key| key.0);
+        let name = &self.name;
+        let probes = [
+            ("ready", self.ready.is_some()),
+            ("leader", self.leader.is_some()),
+            ("promote", self.promote.is_some()),
+        ];
+        if self.speaker().is_some() {
+            if !self.at.is_empty() {
+                return Some(format!(
+                    "`at` is not supported by the built-in client of {name}, which needs nodes that the tester has \
+                     configured; give the system another `name` and declare its requests or a `client`"
+                ));
+            }
+            let ports =
+                self.built_in().is_some_and(|system| system.ports.iter().any(|port| !self.has_port(port)));
+            let others =
+                [("client", !self.client.is_empty()), ("fail", self.fail.is_some()), ("ports", ports)];
+            let request = self.requests.keys().next().map(String::as_str);
+            if let Some(key) = request.or(first(&others)).or(first(&probes)) {
+                return Some(format!(
+                    "`{key}` cannot be changed: {name} has a built-in client; give your system another `name`"
+                ));
+            }
+        }
+        if self.client.is_empty() && !self.operations.is_empty() {
+            return Some("`operations` lists what a `client` supports, and there is none".to_owned());
+        }
+        if let Some(unknown) =
+            self.operations.iter().find(|f| *f != "echo" && !OPERATIONS.contains(&f.as_str()))
+        {
+            return Some(format!(
+                "`{unknown}` is not an operation of any workload (there is {}, echo)",
+                OPERATIONS.join(", ")
+            ));
+        }
+        if self.fail.is_some() && !self.client.is_empty() && first(&probes).is_none() {
+            return Some("`fail` classifies HTTP responses; a `client` reports failures itself".to_owned());
+        }
+        let of_start = [
+            ("files", !self.files.is_empty()),
+            ("before", !self.before.is_empty()),
+            ("user", self.user.is_some()),
+        ];
+        let key = first(&of_start).filter(|_| !self.at.is_empty())?;
+        Some(format!("`{key}` would have no effect: the nodes of `at` already run"))
+    }
+
+    fn wrong_address(&self) -> Option<String> {
+        self.addresses().into_iter().find_map(|address| {
+            if address.starts_with("https://") {
+                return Some(format!(
+                    "`{address}`: TLS is not supported; reach the service through a `client` program"
+                ));
+            }
+            let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
+            (port.is_none() || address.contains('/'))
+                .then(|| format!("`{address}` in `at` must be HOST:PORT"))
+        })
+    }
+
+    /// What is wrong in a cluster of this size.
+    pub(crate) fn mistake_with(&self, nodes: u32) -> Option<String> {
+        if !self.at.is_empty() && self.at.len() != nodes as usize {
+            return Some(format!(
+                "`nodes` is {nodes}, but `at` lists {}: one address for each node",
+                self.at.len()
+            ));
+        }
+        let scope = self.scope(&self.sample(nodes as u16), "run", json!({}));
+        let commands = self.start.all().into_iter().chain(self.before.all()).flatten();
+        let mut all = commands.chain(&self.client).chain(self.files.values());
+        if let Some(word) = all.find(|word| word.is_undefined_in(&scope)) {
+            return Some(format!(
+                "`{}` names a node, port or setting that does not exist with `nodes: {nodes}`; add `|default('')` if \
+                 it may be empty",
+                word.source()
+            ));
+        }
+        self.setting_needs_more(nodes)
+    }
+
+    /// The first of so many nodes, as it might be.
+    pub(super) fn sample(&self, nodes: u16) -> Node {
+        let names = kept(&self.ports);
+        let ports = |id: u16| -> Map<&'static str, SocketAddr> {
+            let address = |at: u16| SocketAddr::from(([127, 0, 0, 1], 7000 + 10 * id + at));
+            (0..).zip(&names).map(|(at, name)| (*name, address(at))).collect()
+        };
+        let peer = |id: u16| Peer {
+            name: format!("n{id}").as_str().into(),
+            host: None,
+            id: id.into(),
+            address: ([127, 0, 0, 1], 7000).into(),
+            ports: ports(id),
+        };
+        let peers = (2..=nodes).map(peer).collect();
+        Node { name: "n1".into(), host: None, id: 1, ports: ports(1), peers, data: "data/n1".into() }
+    }
+}
