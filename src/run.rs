@@ -8,6 +8,9 @@
 //! ```
 //! Every phase is bounded, and every way out of it tears the cluster down.
 
+mod keys;
+mod warm_up;
+
 use crate::{
     adapter::{Adapter, guarded::caught},
     clock::Clock,
@@ -19,11 +22,13 @@ use crate::{
     progress::Progress,
     record::{Leader, LinkDelay, Record, Stint},
     scenario::claims,
+    systems::declared::RunState,
     time,
     worker::{self, Arrivals, Shared},
 };
 use anyhow::{Context, Result, anyhow};
 use checkers::{Budget, Event, Header, History, Kind, Meta, Online, Op, Process};
+use futures_util::future::join_all;
 use hosts::TestedCluster;
 use nemesis::{Nemesis, Notice};
 use parking_lot::Mutex;
@@ -50,6 +55,8 @@ pub(crate) struct Trial {
     pub plan: TestPlan,
     /// How to speak to the system.
     pub adapter: Arc<dyn Adapter>,
+    /// What its clients share with the run, if the user has declared them.
+    pub(crate) declared: Option<Arc<RunState>>,
     /// The system.
     pub defendant: Arc<dyn TestedCluster>,
     /// Where the history is kept.
@@ -182,21 +189,23 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     let slowed = nemesis.prepare().await?;
 
     let shared = Arc::new(shared(trial, &journal, clock));
-    let kinds = scenario.workload.ops();
     progress.phase("warming up");
-    let until = clock.now() + scenario.bounds.set_up.ns();
-    let cold = tokio::select! {
+    let warm = async {
+        let warning = warm_up::warm_up(trial, &shared).await?;
+        // Client programs take time to start, which must not be taken from the load.
+        let early = trial.plan.clients.iter().filter(|_| shared.client_programs);
+        anyhow::Ok((warning, join_all(early.map(|client| worker::connect_early(&shared, client))).await))
+    };
+    let (warning, connections) = tokio::select! {
         biased;
-        cold = worker::each_kind(shared.clone(), "warm-up", &kinds, until) => cold,
+        warm = warm => warm?,
         () = interrupted(&mut interrupt) => {
             record.interrupted = true;
             return Ok(());
         }
     };
-    if !cold.is_empty() {
-        let (cold, within) = (cold.join(", no "), scenario.bounds.set_up);
-        return Err(NoProgress(format!("no {cold} succeeded within {within} before the load began")).into());
-    }
+    record.warnings.extend(warning);
+    let mut connections = connections.into_iter();
     let start = clock.now();
     record.load_start_ns = start;
     let before = completed(&journal);
@@ -210,7 +219,8 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     progress.load(&journal, clock, start, end);
     let mut workers = JoinSet::new();
     for (i, client) in trial.plan.clients.iter().enumerate() {
-        let load = worker::load(shared.clone(), client.clone(), stop.clone());
+        let load =
+            worker::load_on(connections.next().flatten(), shared.clone(), client.clone(), stop.clone());
         workers.spawn(async move { (i, load.await) });
     }
     let (phase, sampled) = watch::channel(Some(worker::SAMPLE));
@@ -399,7 +409,11 @@ async fn aftermath(
     }
     for f in worker::each_kind(shared.clone(), "settle", &kinds, until).await {
         *lost_progress = true;
-        troubles.push(format!("after healing no {f} succeeded within {}", bounds.heal));
+        troubles.push(format!(
+            "after healing no {f} succeeded within {}{}",
+            bounds.heal,
+            shared.last_error(f)
+        ));
     }
     progress.phase("final reads");
     if let Some((phase, _)) = watched {
@@ -410,7 +424,11 @@ async fn aftermath(
     time::sleep(scenario.workload.workload().rest().max(scenario.system.rest())).await;
     let left = final_reads(shared, bounds.final_reads.ns()).await;
     if left > 0 {
-        troubles.push(format!("{left} final reads were not answered within {}", bounds.final_reads));
+        troubles.push(format!(
+            "{left} final reads were not answered within {}{}",
+            bounds.final_reads,
+            shared.last_error(worker::FINAL)
+        ));
     }
 }
 
@@ -458,6 +476,9 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
         load.max_wait.ns(),
         trial.only.clone(),
     );
+    let client_programs =
+        trial.plan.scenario.system.declared.as_ref().is_some_and(|d| d.has_client_program());
+    let start_up = if client_programs { trial.plan.scenario.bounds.set_up } else { load.op_timeout };
     Shared {
         adapter: trial.adapter.clone(),
         members: trial.defendant.members().into(),
@@ -473,6 +494,10 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
         workload: trial.plan.scenario.workload.workload().name(),
         next_process: AtomicU64::new(0),
         arrivals,
+        clients: trial.plan.clients.len(),
+        client_programs,
+        connect_timeout: start_up.max(load.op_timeout).0,
+        errors: Mutex::default(),
         lateness: worker::Lateness::default(),
     }
 }
@@ -506,13 +531,14 @@ pub(crate) async fn all_ready(
 ) -> Result<(), String> {
     let deadline = time::now() + limit.as_nanos() as u64;
     for node in defendant.members() {
+        let mut why = "it does not answer".to_owned();
         loop {
             let asked = time::timeout(Duration::from_secs(1), adapter.ready(node)).await;
-            let why = match asked {
+            match asked {
                 Some(Ok(())) => break,
-                Some(Err(why)) => why,
-                None => "it does not answer".to_owned(),
-            };
+                Some(Err(error)) => why = error,
+                None => {}
+            }
             let expired = (time::now() >= deadline).then_some(limit);
             if let Some(failure) = crate::readiness::failure(&**defendant, node, &why, expired).await {
                 return Err(failure);
@@ -525,12 +551,12 @@ pub(crate) async fn all_ready(
 
 /// Reads everything through every node, with a few connections to each.
 async fn final_reads(shared: &Arc<Shared>, limit: u64) -> usize {
-    const CONNECTIONS: usize = 8;
+    let connections = if shared.client_programs { 2 } else { 8 };
     let ops = shared.arrivals.final_ops();
     let until = shared.clock.now() + limit;
     let mut readers = JoinSet::new();
     for node in 0..shared.voters {
-        for part in ops.chunks(ops.len().div_ceil(CONNECTIONS).max(1)) {
+        for part in ops.chunks(ops.len().div_ceil(connections).max(1)) {
             readers.spawn(worker::final_reads(shared.clone(), node, part.to_vec(), until));
         }
     }

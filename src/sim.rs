@@ -170,6 +170,7 @@ pub fn carry_out(plan: &TestPlan, means: Means<'_>) -> Run {
     let trial = Trial {
         plan: plan.clone(),
         adapter: world.clone(),
+        declared: None,
         defendant: world.clone(),
         book: Book::Memory(kept.clone()),
         logs: vec![],

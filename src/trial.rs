@@ -21,7 +21,7 @@ use crate::{
     sim,
     systems::{
         SystemSpec,
-        declared::{DeclaredAdapter, Trace},
+        declared::{DeclaredAdapter, RunState, Trace},
         null::Null,
     },
 };
@@ -33,7 +33,7 @@ use hosts::{
 };
 use nemesis::{Capability, NodeName};
 use rand::RngExt;
-use std::{path::PathBuf, sync::Arc, time::SystemTime};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::SystemTime};
 use tokio::sync::watch;
 use workloads::Outcome;
 
@@ -158,10 +158,17 @@ pub async fn try_bundled(scenario: &Scenario, options: &Options) -> Result<Resul
         On::Ssh => "tribunal".into(),
         _ => options.program.clone(),
     };
-    let adapter = plan.scenario.system.adapter(program, run, plan.seed, &plan.nodes);
+    let system = &plan.scenario.system;
+    let (adapter, declared) = match system.declared.as_deref().filter(|spec| spec.speaker().is_none()) {
+        Some(spec) => {
+            let adapter = Arc::new(DeclaredAdapter::new(spec.clone(), run, None));
+            (adapter.clone() as Arc<dyn Adapter>, Some(adapter.state.clone()))
+        }
+        None => (system.adapter(program, run, plan.seed, &plan.nodes), None),
+    };
     refuse_the_impossible(&plan, &*adapter).await?;
     let (store, started) = open_store(&plan, options)?;
-    carry_out(plan, adapter, store, started, options).await
+    carry_out(plan, adapter, declared, store, started, options).await
 }
 
 /// Puts a system on trial that is reached through an adapter. If the adapter starts nodes, they are
@@ -184,7 +191,7 @@ pub async fn put_on_trial(
     let plan = TestPlan::new(&scenario, scenario.seed.unwrap_or_else(fresh_seed))?;
     refuse_the_impossible(&plan, &*adapter).await?;
     let (store, started) = open_store(&plan, options)?;
-    carry_out(plan, adapter, store, started, options).await
+    carry_out(plan, adapter, None, store, started, options).await
 }
 
 /// Drives the in-process store that answers at once, writes the history down and does not judge it.
@@ -233,6 +240,7 @@ fn trial(
         logs: plan.nodes.iter().map(|node| store.node_log(node)).collect(),
         plan,
         adapter,
+        declared: None,
         defendant,
         book: Book::File(store.file("history.jsonl")),
         started,
@@ -282,6 +290,7 @@ async fn simulate(plan: TestPlan, options: &Options) -> Result<Results> {
 async fn carry_out(
     plan: TestPlan,
     adapter: Arc<dyn Adapter>,
+    declared: Option<Arc<RunState>>,
     store: Store,
     started: String,
     options: &Options,
@@ -299,7 +308,10 @@ async fn carry_out(
         progress.phase(&format!("preparing run {} on {on}", around.run));
     }
     let defendant = defendant(on, around, adapter.clone(), plan.nodes.clone()).await?;
-    let trial = trial(plan, adapter, defendant, &store, started, options);
+    let mut trial = Trial { declared, ..trial(plan, adapter, defendant, &store, started, options) };
+    if let Some(state) = &trial.declared {
+        trial.logs.push(state.client_log.get_or_init(|| store.file("clients.log")).clone());
+    }
     let mut record = run::run(&trial, &progress).await?;
     record.program = program;
     record.troubles.extend(guarded.trouble());
@@ -382,26 +394,41 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<V
     let adapter = DeclaredAdapter::new(*declared, format!("try-{}", std::process::id()), Some(trace.clone()));
     let ops = adapter.samples();
     let adapter: Arc<dyn Adapter> = Arc::new(adapter);
+    if let Some(why) = doctor::refusal(&scenario.cluster, &plan.faults.needs()) {
+        return Err(Refused(why).into());
+    }
     let (store, _) = open_store(&plan, options)?;
     let progress = Progress::new(options.quiet, &store.file("tribunal.log"));
     let around = blueprint(&plan, &adapter, &store, options)?;
-    let defendant = defendant(On::Process, around, adapter.clone(), plan.nodes.clone()).await?;
+    let defendant = defendant(scenario.cluster.on, around, adapter.clone(), plan.nodes.clone()).await?;
     let asked = async {
         defendant.set_up().await?;
         run::all_ready(&defendant, &adapter, scenario.bounds.set_up.0).await.map_err(anyhow::Error::msg)?;
-        let session = Session::first(defendant.members(), "register", scenario.load.op_timeout.0);
-        let mut client = adapter.connect(&session).await.map_err(anyhow::Error::msg)?;
         let taken = || std::mem::take(&mut *trace.lock());
-        drop(taken());
-        let mut all = Vec::new();
-        for op in ops {
-            let answer = tokio::time::timeout(session.op_timeout, client.invoke(&op)).await;
-            let outcome = answer.unwrap_or_else(|_| Outcome::Info("no answer in time".to_owned()));
-            let gave_up = matches!(outcome, Outcome::Info(_));
-            all.push(Asked { op, trace: taken(), outcome });
-            if gave_up {
-                client = adapter.connect(&session).await.map_err(anyhow::Error::msg)?;
+        let (mut all, mut kept) = (Vec::new(), BTreeMap::new());
+        for (workload, op) in ops {
+            // A follower may refuse what its leader serves.
+            let mut nodes = defendant.members().to_vec();
+            for left in (0..nodes.len()).rev() {
+                let session = Session::first(&nodes, workload, scenario.load.op_timeout.0);
+                let mut client = match kept.remove(&(workload, left)) {
+                    Some(client) => client,
+                    None => tokio::time::timeout(scenario.bounds.set_up.0, adapter.connect(&session))
+                        .await
+                        .with_context(|| format!("no client was ready within {}", scenario.bounds.set_up))?
+                        .map_err(anyhow::Error::msg)?,
+                };
                 drop(taken());
+                let answer = tokio::time::timeout(session.op_timeout, client.invoke(&op)).await;
+                let outcome = answer.unwrap_or_else(|_| Outcome::Info("no answer in time".to_owned()));
+                if !matches!(outcome, Outcome::Info(_)) {
+                    kept.insert((workload, left), client);
+                }
+                if left == 0 || !matches!(outcome, Outcome::Fail(_)) {
+                    all.push(Asked { op, trace: taken(), outcome });
+                    break;
+                }
+                nodes.rotate_left(1);
             }
         }
         anyhow::Ok(all)

@@ -23,6 +23,7 @@ use parking_lot::{Mutex, MutexGuard};
 use rand_chacha::ChaCha8Rng;
 use sorted::Map;
 use std::{
+    collections::BTreeMap,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -44,6 +45,8 @@ pub(crate) const SAMPLE_EVERY: Duration = Duration::from_millis(100);
 pub(crate) const SAMPLE: &str = "sample";
 /// The phase of what is read at the end.
 pub(crate) const FINAL: &str = "final";
+
+const CONNECT: &str = "connect";
 
 /// Longer error texts are cut, in bytes: a system may answer every request with a page.
 const LONGEST_ERROR: usize = 1000;
@@ -126,6 +129,13 @@ pub(crate) struct Shared {
     pub arrivals: Arrivals,
     /// The tester's own lateness.
     pub lateness: Lateness,
+    /// How many clients the load has.
+    pub(crate) clients: usize,
+    /// Whether connecting a client starts a process.
+    pub(crate) client_programs: bool,
+    pub(crate) connect_timeout: Duration,
+    /// The last error outside the load, by operation, by phase, and of [`CONNECT`].
+    pub(crate) errors: Mutex<BTreeMap<String, (u64, String)>>,
 }
 
 /// How late clients that were free asked what was due: the tester's fault, not the system's.
@@ -265,6 +275,11 @@ impl Arrivals {
         self.lock().planned.clone()
     }
 
+    /// Replaces the generator, before any operation was drawn.
+    pub(crate) fn use_generator(&self, generator: Box<dyn Generator>) {
+        self.lock().generator = generator;
+    }
+
     /// The load begins now (`start`) and lasts until `end`.
     pub(crate) fn open(&self, start: u64, end: u64) {
         let mut source = self.lock();
@@ -293,7 +308,7 @@ impl Arrivals {
     }
 
     /// What a process of the load still does before it goes.
-    fn parting(&self, process: u64) -> Option<Op> {
+    pub(crate) fn parting(&self, process: u64) -> Option<Op> {
         self.lock().generator.parting(process)
     }
 
@@ -318,7 +333,7 @@ impl Arrivals {
 }
 
 impl Shared {
-    fn session(&self, process: u64, home: usize, fails_over: bool) -> Session {
+    pub(crate) fn session(&self, process: u64, home: usize, fails_over: bool) -> Session {
         let n = self.voters;
         let others =
             if fails_over { (1..n).map(|i| self.members[(home + i) % n].clone()).collect() } else { vec![] };
@@ -336,12 +351,12 @@ impl Shared {
         }
     }
 
-    fn new_process(&self) -> u64 {
+    pub(crate) fn new_process(&self) -> u64 {
         self.next_process.fetch_add(1, Relaxed)
     }
 
     /// Asks one operation and writes it down. Returns what came of it.
-    async fn ask(&self, client: &mut dyn Client, process: u64, op: Op, invoke: Meta) -> Outcome {
+    pub(crate) async fn ask(&self, client: &mut dyn Client, process: u64, op: Op, invoke: Meta) -> Outcome {
         let who = Process::Client(process);
         let (node, phase) = (invoke.node.clone(), invoke.phase.clone());
         let call = self.journal.record(who, Kind::Invoke, op.clone(), None, invoke);
@@ -364,6 +379,12 @@ impl Shared {
                 self.arrivals.completed(process, &op, ret, call, sample);
             }
             Outcome::Fail(why) | Outcome::Info(why) => {
+                if let Some(phase) = &meta.phase {
+                    let error = format!("{op} at {}: {why}", meta.node.as_deref().unwrap_or_default());
+                    self.errors
+                        .lock()
+                        .extend([op.f(), phase].map(|of| (of.to_owned(), (call, error.clone()))));
+                }
                 meta.error = Some(why.as_str().into());
                 let kind = if matches!(outcome, Outcome::Fail(_)) { Kind::Fail } else { Kind::Info };
                 self.journal.record(who, kind, op, None, meta);
@@ -372,27 +393,82 @@ impl Shared {
         outcome
     }
 
-    async fn connect(&self, session: &Session) -> Result<Box<dyn Client>, String> {
-        let connected = timeout(self.op_timeout, self.adapter.connect(session)).await;
-        connected.unwrap_or_else(|| Err(format!("no connection to {} in time", session.home.name)))
+    pub(crate) async fn connect(&self, session: &Session) -> Result<Box<dyn Client>, String> {
+        let (limit, node) = (self.connect_timeout, &session.home.name);
+        let connected = timeout(limit, self.adapter.connect(session)).await;
+        let connected =
+            connected.unwrap_or_else(|| Err(format!("no client of {node} was ready within {limit:?}")));
+        connected.inspect_err(|why| {
+            drop(self.errors.lock().insert(CONNECT.to_owned(), (self.clock.now(), why.clone())))
+        })
+    }
+
+    /// A clause with the last error of an operation or a phase, and any later one of connecting.
+    pub(crate) fn last_error(&self, of: &str) -> String {
+        let errors = self.errors.lock();
+        // An operation may never have been sent because another one must succeed first.
+        let Some((at, error)) = errors.get(of).or_else(|| errors.values().max()) else {
+            return String::new();
+        };
+        match errors.get(CONNECT).filter(|(later, _)| later > at) {
+            Some((_, later)) => format!("; last error: {error}; then: {later}"),
+            None => format!("; last error: {error}"),
+        }
     }
 }
 
+/// A process number and its client.
+pub(crate) type Connection = (u64, Box<dyn Client>);
+
+/// Connects a client of the load before the load begins.
+pub(crate) async fn connect_early(shared: &Shared, plan: &ClientPlan) -> Option<Connection> {
+    let session = shared.session(shared.new_process(), plan.home, plan.fails_over);
+    Some((session.process, shared.connect(&session).await.ok()?))
+}
+
 /// Works until the arrivals end or `stop` is cancelled. Returns how the client fared.
-pub(crate) async fn load(shared: Arc<Shared>, plan: ClientPlan, stop: CancellationToken) -> Stint {
+pub async fn load(shared: Arc<Shared>, plan: ClientPlan, stop: CancellationToken) -> Stint {
+    load_on(None, shared, plan, stop).await
+}
+
+/// [`load`], starting with a connection that is already open.
+pub(crate) async fn load_on(
+    mut early: Option<Connection>,
+    shared: Arc<Shared>,
+    plan: ClientPlan,
+    stop: CancellationToken,
+) -> Stint {
+    let (start, end) = {
+        let source = shared.arrivals.lock();
+        (source.start, source.end)
+    };
+    // With fewer clients than nodes, each serves several nodes, for equal parts of the load.
+    let nodes = (shared.voters - plan.home).div_ceil(shared.clients) as u64;
+    let mut moves = (1..nodes)
+        .map(|i| (start + (end - start) / nodes * i, plan.home + i as usize * shared.clients))
+        .peekable();
     let mut home = plan.home;
     let turn = |home: usize| if plan.fails_over { (home + 1) % shared.voters } else { home };
-    let mut process = shared.new_process();
+    let mut process = early.as_ref().map_or_else(|| shared.new_process(), |(process, _)| *process);
     let mut stint = Stint::default();
     let by_design = shared.adapter.refuses_by_design().is_some();
     while !stop.is_cancelled() {
         let session = shared.session(process, home, plan.fails_over);
         let began = shared.clock.now();
-        let Ok(mut client) = shared.connect(&session).await else {
+        let connected = match early.take() {
+            Some((_, client)) => Some(Ok(client)),
+            // A program that is slow to start must not hold up the end of the load.
+            None if shared.client_programs => {
+                let left = Duration::from_nanos(end.saturating_sub(began));
+                stop.run_until_cancelled(timeout(left, shared.connect(&session))).await.flatten()
+            }
+            None => Some(shared.connect(&session).await),
+        };
+        let Some(Ok(mut client)) = connected else {
             home = turn(home);
             let stopped = rest(&stop).await;
             stint.unserved_ns += shared.clock.now() - began;
-            if stopped || shared.clock.now() >= shared.arrivals.lock().end {
+            if stopped || shared.clock.now() >= end {
                 return stint;
             }
             continue;
@@ -400,14 +476,19 @@ pub(crate) async fn load(shared: Arc<Shared>, plan: ClientPlan, stop: Cancellati
         loop {
             // A system that answers at once leaves the others no turn: neither faults nor timers.
             tokio::task::consume_budget().await;
-            let Some((due, op)) = shared.arrivals.next(shared.clock.now(), process, &session.home.name)
-            else {
+            let now = shared.clock.now();
+            let moving = moves.next_if(|(at, _)| *at <= now);
+            let arrival =
+                if moving.is_none() { shared.arrivals.next(now, process, &session.home.name) } else { None };
+            let Some((due, op)) = arrival else {
                 if let Some(op) = shared.arrivals.parting(process) {
                     let phase = Some("settle".into());
                     let meta = Meta { node: Some(session.home.name.clone()), phase, ..Meta::default() };
                     shared.ask(&mut *client, process, op, meta).await;
                 }
-                return stint;
+                let Some((_, node)) = moving else { return stint };
+                (home, process) = (node, shared.new_process());
+                break;
             };
             if due > shared.clock.now() {
                 tokio::select! {

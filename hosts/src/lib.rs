@@ -135,7 +135,7 @@ fn end_of(path: &Path, most: u64) -> std::io::Result<String> {
 }
 
 /// The last lines of a file, for error messages.
-pub(crate) fn tail(path: &Path) -> String {
+pub fn tail(path: &Path) -> String {
     const LINES: usize = 8;
     // A log may have any size.
     let text = end_of(path, 16 << 10).unwrap_or_default();

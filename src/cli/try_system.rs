@@ -7,38 +7,44 @@
 //!   ok
 //! ```
 
-use super::{Failure, OrArguments, runtime};
+use super::{Failure, OrArguments, batch::quoted, runtime, settings::Settings};
 use crate::{
+    diagnostic::Diagnostic,
     exit,
-    scenario::{NemesisSpec, Scenario},
+    scenario::{NemesisSpec, On, Scenario, TestFile},
     trial::{Asked, Options, ask_once},
 };
 use checkers::{Op, Ret, Value};
 use std::path::PathBuf;
-use workloads::Outcome;
+use workloads::{Outcome, WorkloadSpec};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// A file that declares a system, or the name of one that ships with the program
     #[arg(value_name = "FILE|NAME")]
     system: String,
-    /// How many nodes to start
-    #[arg(long, default_value_t = 1)]
-    nodes: u32,
+    /// How many nodes to start [default: as the file says, or 1]
+    #[arg(long)]
+    nodes: Option<u32>,
+    /// Where the nodes run [default: as the file says]
+    #[arg(long)]
+    on: Option<On>,
+    #[command(flatten)]
+    settings: Settings,
     /// Where the logs of the nodes are kept
     #[arg(long, default_value = "store", value_name = "FOLDER")]
     store: PathBuf,
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
-    let mut scenario = Scenario { name: "try".to_owned(), ..Scenario::default() };
-    scenario.system = Scenario::system(&args.system).or_arguments()?;
-    scenario.cluster.nodes = args.nodes;
-    scenario.nemesis = NemesisSpec::Named("none".to_owned());
-    if !scenario.system.is_foreign() {
+    let scenario = resolve(&args).or_arguments()?;
+    let Some(declared) = &scenario.system.declared else {
         return Err(Failure::Arguments(anyhow::anyhow!(
             "the bundled cluster needs no trying: `tribunal run`"
         )));
+    };
+    if scenario.cluster.on == On::Netns {
+        hosts::machine::become_root().map_err(|why| anyhow::anyhow!("`--on netns`: {why}")).or_arguments()?;
     }
     let asked = runtime()?.block_on(async {
         let options = Options { quiet: true, ..Options::new(&args.store)? };
@@ -46,22 +52,62 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     })?;
     let (text, understood) = render(&asked);
     out!("{text}");
+    if understood {
+        outln!("{}", next_step(&scenario, &declared.speaks(), &quoted(&args.system)));
+    }
     Ok(if understood { exit::VALID } else { exit::UNKNOWN })
+}
+
+fn resolve(args: &Args) -> Result<Scenario, Diagnostic> {
+    let mut test = TestFile::of_system(&args.system)?;
+    test.scenario.name = "try".to_owned();
+    test.set("nemesis", Some(NemesisSpec::Named("none".to_owned())), |s| &mut s.nemesis);
+    test.set("cluster.on", args.on, |s| &mut s.cluster.on);
+    test.set("cluster.nodes", args.nodes, |s| &mut s.cluster.nodes);
+    args.settings.apply(&mut test)?;
+    let mut single = test.clone();
+    if !test.sets("cluster.nodes") {
+        single.scenario.cluster.nodes = 1;
+    }
+    single.finish().or_else(|_| test.finish())
+}
+
+/// Names a workload whose operations the system supports: that of its file, if possible.
+fn next_step(scenario: &Scenario, speaks: &[&str], system: &str) -> String {
+    let others = workloads::WORKLOADS
+        .iter()
+        .map(|w| WorkloadSpec { name: w.name().to_owned(), ..WorkloadSpec::default() });
+    let mut all = [scenario.workload.clone()].into_iter().chain(others);
+    match all.find(|workload| workload.ops().iter().all(|op| speaks.contains(op))) {
+        Some(workload) => format!("Next: tribunal run {} --system {system}", workload.name),
+        None => "No workload has only these operations; leave one out, as in `workload: {mix: {cas: 0}}`."
+            .to_owned(),
+    }
 }
 
 /// What happened, and whether all of it was understood.
 fn render(asked: &[Asked]) -> (String, bool) {
     let mut out = String::new();
     let mut to_mend = Vec::new();
-    let mut written: Option<&Value> = None;
+    let mut written: Vec<&Op> = Vec::new();
     for Asked { op, trace, outcome } in asked {
         out += &format!("{op}\n");
         trace.iter().for_each(|line| out += &format!("  {line}\n"));
         let (how, mend) = match outcome {
             Outcome::Ok(Ret::Done, _) => ("ok".to_owned(), None),
             Outcome::Ok(ret, _) => {
-                let wrong = match (op, ret, written) {
-                    (Op::Read { .. }, Ret::Value(read), Some(written)) if written != read => {
+                let wrong = match (op, ret, written.iter().find(|write| write.key() == op.key())) {
+                    (Op::Read { .. }, Ret::Value(read), Some(Op::Add { value, .. })) => {
+                        // The key may be a set or a counter.
+                        let seen = matches!(read, Value::List(all) if all.contains(value))
+                            || matches!(read, Value::Int(1..));
+                        (!seen).then(|| {
+                            format!("{op}: {value} was added and {read} was read: is `value` right?")
+                        })
+                    }
+                    (Op::Read { .. }, Ret::Value(read), Some(Op::Write { value: written, .. }))
+                        if written != read =>
+                    {
                         Some(format!("{op}: {written} was written and {read} was read: is `value` right?"))
                     }
                     _ => None,
@@ -76,14 +122,17 @@ fn render(asked: &[Asked]) -> (String, bool) {
                 )),
             ),
         };
-        if let (Op::Write { value, .. }, Outcome::Ok(..)) = (op, outcome) {
-            written = Some(value);
+        if let (Op::Write { .. } | Op::Add { .. }, Outcome::Ok(..)) = (op, outcome) {
+            written.push(op);
         }
         out += &format!("  {how}\n\n");
         to_mend.extend(mend);
     }
+    if to_mend.is_empty() && !asked.iter().any(|asked| matches!(asked.outcome, Outcome::Ok(..))) {
+        to_mend.push("no operation succeeded".to_owned());
+    }
     if to_mend.is_empty() {
-        out += "Each operation was understood. Now put it on trial: tribunal run register --system FILE\n";
+        out += "Each operation was understood.\n";
     } else {
         out += "To mend:\n";
         to_mend.iter().for_each(|mend| out += &format!("  {mend}\n"));

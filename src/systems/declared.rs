@@ -11,8 +11,10 @@
 
 mod executable;
 mod http;
+pub(crate) mod mapping;
 mod program;
 mod request;
+mod response;
 mod settings;
 mod start;
 pub(crate) mod template;
@@ -40,7 +42,12 @@ use serde::{
 };
 use serde_json::{Value as Json, json};
 use sorted::Map;
-use std::{net::SocketAddr, path::PathBuf, process::Command, sync::Arc};
+use std::{
+    net::SocketAddr,
+    path::PathBuf,
+    process::Command,
+    sync::{Arc, OnceLock},
+};
 use workloads::Client;
 
 /// What a file may say of such a system, beside its operations.
@@ -242,6 +249,11 @@ impl Declared {
         self.at.iter().map(|at| at.strip_prefix("http://").unwrap_or(at).trim_end_matches('/')).collect()
     }
 
+    /// Whether each client is a process.
+    pub(crate) fn has_client_program(&self) -> bool {
+        !self.client.is_empty()
+    }
+
     pub(crate) fn has_port(&self, name: &str) -> bool {
         self.ports.iter().any(|port| port == name)
     }
@@ -350,6 +362,14 @@ fn kept(names: &[impl AsRef<str>]) -> Vec<&'static str> {
 /// What was sent, what came back, and what it was taken for: for people who write such a file.
 pub(crate) type Trace = Arc<Mutex<Vec<String>>>;
 
+/// What the clients of a declared system share with their run.
+#[derive(Debug, Default)]
+pub(crate) struct RunState {
+    pub(crate) mapping: mapping::Mapping,
+    /// Where client programs write their standard error; the terminal if it is not set.
+    pub(crate) client_log: OnceLock<PathBuf>,
+}
+
 /// Starts the nodes of a declared system, and connects clients to them.
 pub(crate) struct DeclaredAdapter {
     spec: Arc<Declared>,
@@ -357,6 +377,7 @@ pub(crate) struct DeclaredAdapter {
     operations: Vec<&'static str>,
     run: String,
     trace: Option<Trace>,
+    pub(crate) state: Arc<RunState>,
 }
 
 impl DeclaredAdapter {
@@ -364,13 +385,33 @@ impl DeclaredAdapter {
     pub(crate) fn new(spec: Declared, run: String, trace: Option<Trace>) -> Self {
         let speaks = kept(&spec.speaks());
         let ports = if spec.at.is_empty() { kept(&spec.ports) } else { vec![] };
-        DeclaredAdapter { ports, operations: speaks, spec: Arc::new(spec), run, trace }
+        DeclaredAdapter { ports, operations: speaks, spec: Arc::new(spec), run, trace, state: Arc::default() }
     }
 
-    /// One operation of each kind that clients speak.
-    pub(crate) fn samples(&self) -> Vec<Op> {
-        let spoken = OPERATIONS.into_iter().filter(|f| self.operations.contains(f));
-        spoken.filter_map(|f| jsonl::operation(sample_operation(f).as_object()?.clone()).ok()).collect()
+    /// One operation of each kind that clients speak, with the workload that it belongs to.
+    pub(crate) fn samples(&self) -> Vec<(&'static str, Op)> {
+        let speaks = |f: &str| self.operations.contains(&f);
+        let mut all = Vec::new();
+        for f in OPERATIONS.into_iter().filter(|f| speaks(f)) {
+            let workload = match f {
+                "read" if speaks("add") && !speaks("write") => continue,
+                "add" | "contains" | "remove" => "set",
+                "txn" => "append",
+                "enqueue" | "dequeue" | "drain" => "queue",
+                "acquire" | "release" => "lock",
+                "generate" => "unique-ids",
+                "transfer" => "bank",
+                "send" | "poll" => "log",
+                _ => "register",
+            };
+            all.push((workload, sample_operation(f)));
+            if f == "add" && speaks("read") {
+                all.push((workload, json!({"f": "read", "key": sample_operation(f)["key"]})));
+            }
+        }
+        let parsed =
+            |(workload, op): (_, Json)| Some((workload, jsonl::operation(op.as_object()?.clone()).ok()?));
+        all.into_iter().filter_map(parsed).collect()
     }
 
     fn reached<'a>(&'a self, node: &'a Node, session: Option<&'a Session>) -> Reached<'a> {
@@ -454,9 +495,9 @@ impl Adapter for DeclaredAdapter {
             return Some(Claim { rank: (rank, 0), node: node.name.clone() });
         }
         let request = self.spec.leader.as_ref()?;
-        let scope = http::Question::new(self, node).ask(request, &json!({})).await.ok()?;
-        let claims = request.claims.as_ref()?.holds(&scope).ok()?;
-        let rank = request.rank.as_ref().and_then(|rank| rank.0.render(&scope).ok()?.parse().ok());
+        let response = http::Question::new(self, node).ask(request, &json!({})).await.ok()?;
+        let claims = response.holds(request.claims.as_ref()?).ok()?;
+        let rank = request.rank.as_ref().and_then(|rank| response.value(rank).ok()?.to_string().parse().ok());
         claims.then(|| Claim { rank: (rank.unwrap_or(0), 0), node: node.name.clone() })
     }
 

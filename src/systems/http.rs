@@ -14,7 +14,10 @@ use hyper_util::{
 };
 use tonic::codegen::{
     Bytes,
-    http::{Request, Response, StatusCode, header::LOCATION},
+    http::{
+        Request, Response, StatusCode,
+        header::{CONTENT_ENCODING, CONTENT_LENGTH, LOCATION, TRANSFER_ENCODING},
+    },
 };
 
 /// In bytes. A longer answer is none.
@@ -37,6 +40,12 @@ pub(super) struct Answer {
     pub(super) body: Bytes,
     /// Where the request is to be made again, as it is.
     pub(super) elsewhere: Option<String>,
+    /// The `Location` of a 301 or 302, which is safe to follow for a GET only.
+    pub(super) moved: Option<String>,
+    /// The `Content-Encoding`, unless it is `identity`.
+    pub(super) encoding: Option<String>,
+    /// Whether the body ends with the connection, so that a truncated one looks complete.
+    pub(super) unframed: bool,
 }
 
 impl Http {
@@ -59,8 +68,16 @@ impl Http {
         let same = [StatusCode::TEMPORARY_REDIRECT, StatusCode::PERMANENT_REDIRECT].contains(&status);
         let location = answer.headers().get(LOCATION).and_then(|place| place.to_str().ok());
         let elsewhere = location.filter(|_| same).map(str::to_owned);
+        let moved = location.filter(|_| matches!(status.as_u16(), 301 | 302)).map(str::to_owned);
+        let headers = answer.headers();
+        let encoding =
+            headers.get(CONTENT_ENCODING).map(|e| String::from_utf8_lossy(e.as_bytes()).to_lowercase());
+        let encoding = encoding.filter(|encoding| !["", "identity", "utf-8"].contains(&encoding.as_str()));
+        let unframed = status != StatusCode::NO_CONTENT
+            && !headers.contains_key(CONTENT_LENGTH)
+            && !headers.contains_key(TRANSFER_ENCODING);
         match Limited::new(answer.into_body(), LONGEST_ANSWER).collect().await {
-            Ok(body) => Ok(Answer { status, body: body.to_bytes(), elsewhere }),
+            Ok(body) => Ok(Answer { status, body: body.to_bytes(), elsewhere, moved, encoding, unframed }),
             Err(e) => Err(Unanswered::Unclear(e.to_string())),
         }
     }

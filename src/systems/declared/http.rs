@@ -5,17 +5,20 @@
 //!                                             ─ fail? ─▶ Fail          neither ─▶ Info
 //! ```
 
-use super::{Declared, DeclaredAdapter, Request, Trace, template::known, words};
+use super::{
+    Declared, DeclaredAdapter, Request, RunState, Trace, response::Response, template::known, words,
+};
 use crate::{
     adapter::{Node, Session},
     systems::http::{Answer, Http, Unanswered},
 };
 use async_trait::async_trait;
 use checkers::{Op, jsonl};
+use fluent_uri::{Uri, UriRef};
 use minijinja::{Value, value::merge_maps};
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Value as Json, json};
 use std::sync::Arc;
-use tonic::codegen::http::Request as HttpRequest;
+use tonic::codegen::http::{Request as HttpRequest, Uri as HttpUri};
 use workloads::{Client, Outcome};
 
 /// A request that is sent on more often goes in circles.
@@ -58,26 +61,61 @@ impl Question {
         }
     }
 
-    /// The scope in which the answer is looked at, if it is one.
-    pub(super) async fn ask(&self, request: &Request, more: &Json) -> Result<Value, Unclear> {
+    /// The response, if it is `ok`.
+    pub(super) async fn ask(&self, request: &Request, more: &Json) -> Result<Response, Unclear> {
         let scope = merge_maps([known(more.clone()), self.nodes.clone()]);
-        let answer = self.send(request, &scope).await?;
-        let text = String::from_utf8_lossy(&answer.body);
-        let body = serde_json::from_str(&text).unwrap_or_else(|_| Json::String(text.clone().into_owned()));
-        let status = answer.status.as_u16();
-        self.note(|| format!("answer   {status} {text}"));
-        let scope = merge_maps([known(json!({"status": status, "body": body})), scope]);
-        let holds = |expression: &super::Expression| expression.holds(&scope).map_err(Unclear::Info);
-        if request.ok.as_ref().map_or(Ok(status == 200), holds)? {
-            return Ok(scope);
-        }
-        let why: String = format!("{status} {text}").chars().take(200).collect();
-        for fail in [&request.fail, &self.spec.fail].into_iter().flatten() {
-            if holds(fail)? {
-                return Err(Unclear::Fail(why));
+        let (method, path) = request.line().ok_or_else(|| Unclear::Fail("no path".to_owned()))?;
+        let mut url = format!("http://{}{}", self.address, path.render(&scope).map_err(Unclear::Fail)?);
+        for _ in 0..MOST_REDIRECTS {
+            let answer = self.send(request, method, &url, &scope).await?;
+            self.note(|| {
+                format!("answer   {} {}", answer.status.as_u16(), String::from_utf8_lossy(&answer.body))
+            });
+            if let Some(place) = &answer.elsewhere {
+                url = self.redirected(&url, place)?;
+                continue;
+            }
+            let response = Response::new(request, answer, scope.clone());
+            let ok = response.is_ok(request);
+            if ok == Ok(true) {
+                return Ok(response);
+            }
+            // If `ok` has no value for a 2xx response, the request may well have succeeded.
+            let doubtful = ok.is_err() && response.answer().status.is_success();
+            let mut fails = [&request.fail, &self.spec.fail].into_iter().flatten();
+            if !doubtful && fails.any(|fail| response.holds(fail) == Ok(true)) {
+                return Err(Unclear::Fail(response.summary()));
+            }
+            match &response.answer().moved {
+                // `ready` and `leader` are about this node: another one cannot respond for it.
+                Some(place) if method == "GET" && more.get("f").is_some() => {
+                    url = self.redirected(&url, place)?
+                }
+                _ => return Err(Unclear::Info(ok.err().unwrap_or_else(|| response.summary()))),
             }
         }
-        Err(Unclear::Info(why))
+        Err(Unclear::Fail(format!("it was sent on more than {MOST_REDIRECTS} times")))
+    }
+
+    fn redirected(&self, from: &str, location: &str) -> Result<String, Unclear> {
+        match resolve(from, location) {
+            Some(url) if url.starts_with("http://") => Ok(self.reachable(&url)),
+            _ => Err(Unclear::Fail(format!(
+                "cannot follow the redirect to {location}: only http:// is supported"
+            ))),
+        }
+    }
+
+    /// Whether a URL is on the host of a node. Declared headers may hold credentials, and go nowhere else.
+    fn is_in_cluster(&self, url: &str) -> bool {
+        let host = |url: &str| {
+            let host = url.parse::<HttpUri>().ok()?.host()?.to_lowercase();
+            Some(if host == "localhost" { "127.0.0.1".to_owned() } else { host })
+        };
+        let peers = self.node.peers.iter().flat_map(|peer| peer.ports.values()).map(ToString::to_string);
+        let running = self.spec.addresses().into_iter().map(str::to_owned);
+        let wanted = host(url);
+        [self.address.clone()].into_iter().chain(peers).chain(running).any(|address| host(&address) == wanted)
     }
 
     /// An address that a node has given, as clients reach it: nodes may know each other by the
@@ -97,38 +135,56 @@ impl Question {
         format!("http://{}{separator}{rest}", address.ip())
     }
 
-    async fn send(&self, request: &Request, scope: &Value) -> Result<Answer, Unclear> {
+    async fn send(
+        &self,
+        request: &Request,
+        method: &str,
+        url: &str,
+        scope: &Value,
+    ) -> Result<Answer, Unclear> {
         // What cannot be rendered is not sent.
         let render = |template: &super::Template| template.render(scope).map_err(Unclear::Fail);
-        let (method, path) = request.line().ok_or_else(|| Unclear::Fail("no path".to_owned()))?;
-        let mut url = format!("http://{}{}", self.address, render(path)?);
         let body = match (&request.json, &request.body) {
             (Some(json), _) => json.json(scope).map_err(Unclear::Fail)?.to_string(),
             (None, Some(text)) => render(text)?,
             (None, None) => String::new(),
         };
-        for _ in 0..MOST_REDIRECTS {
-            self.note(|| format!("request  {method} {url} {body}"));
-            let mut made = HttpRequest::builder().method(method).uri(&url);
-            if request.json.is_some() {
-                made = made.header("content-type", "application/json");
-            }
-            for (name, value) in &request.headers {
+        self.note(|| format!("request  {method} {url} {body}"));
+        let mut made = HttpRequest::builder().method(method).uri(url);
+        let trusted = request.headers.is_empty() || self.is_in_cluster(url);
+        for (name, value) in &request.headers {
+            if trusted || ["content-type", "accept"].iter().any(|safe| name.eq_ignore_ascii_case(safe)) {
                 made = made.header(name, render(value)?);
             }
-            let made = made.body(body.clone()).map_err(|e| Unclear::Fail(format!("{url}: {e}")))?;
-            let answer = self.http.ask(made).await.map_err(|why| match why {
-                Unanswered::Unsent(why) => Unclear::Fail(why),
-                Unanswered::Unclear(why) => Unclear::Info(why),
-            })?;
-            match &answer.elsewhere {
-                Some(place) if place.starts_with('/') => url = format!("http://{}{place}", self.address),
-                Some(place) => url = self.reachable(place),
-                None => return Ok(answer),
+        }
+        let defaults = [
+            ("accept-encoding", "identity", true),
+            ("content-type", "application/json", request.json.is_some()),
+            ("content-length", "0", body.is_empty() && ["POST", "PUT"].contains(&method)),
+        ];
+        for (name, value, wanted) in defaults {
+            if wanted && made.headers_ref().is_some_and(|headers| !headers.contains_key(name)) {
+                made = made.header(name, value);
             }
         }
-        Err(Unclear::Fail(format!("it was sent on more than {MOST_REDIRECTS} times")))
+        let made = made.body(body).map_err(|e| Unclear::Fail(format!("{url}: {e}")))?;
+        self.http.ask(made).await.map_err(|why| match why {
+            Unanswered::Unsent(why) => Unclear::Fail(why),
+            Unanswered::Unclear(why) => Unclear::Info(why),
+        })
     }
+}
+
+/// The target of a `Location`, relative to the URL that was requested (RFC 3986, section 5).
+fn resolve(from: &str, location: &str) -> Option<String> {
+    // Queries pass through unparsed: servers echo characters in them that the RFC does not allow.
+    let (from, _) = from.split_at(from.find('?').unwrap_or(from.len()));
+    let (target, query) = location.split_at(location.find('?').unwrap_or(location.len()));
+    if target.starts_with("http://") {
+        return Some(location.to_owned());
+    }
+    let target = UriRef::parse(target).ok()?.resolve_against(&Uri::parse(from).ok()?).ok()?;
+    Some(format!("{target}{query}"))
 }
 
 impl std::fmt::Display for Unclear {
@@ -139,7 +195,7 @@ impl std::fmt::Display for Unclear {
 }
 
 /// A client of one process.
-struct HttpClient(Question);
+struct HttpClient(Question, Arc<RunState>);
 
 /// Connects one. HTTP connects with the first request; a client of a node that does not listen
 /// shall fail here instead.
@@ -147,7 +203,7 @@ pub(super) async fn connect(adapter: &DeclaredAdapter, session: &Session) -> Res
     let question = Question::new(adapter, &session.home);
     let dialled = tokio::net::TcpStream::connect(&question.address).await;
     dialled.map_err(|e| format!("cannot connect to {}: {e}", session.home.name))?;
-    Ok(Box::new(HttpClient(question)))
+    Ok(Box::new(HttpClient(question, adapter.state.clone())))
 }
 
 #[async_trait]
@@ -157,8 +213,11 @@ impl Client for HttpClient {
             return Outcome::Fail(format!("no request is declared for `{}`", op.f()));
         };
         match self.0.ask(request, &words::scope(Json::Object(jsonl::words(op)))).await {
-            Ok(scope) => match told(request, &scope).and_then(|told| words::answered(op, &told)) {
-                Ok(ret) => Outcome::ok(ret),
+            Ok(response) => match response.told(request).and_then(|told| words::answered(op, &told)) {
+                Ok(ret) => {
+                    self.1.mapping.observe(op, &ret, || (response.summary(), response.lacks(request)));
+                    Outcome::ok(ret)
+                }
                 Err(why) => Outcome::Info(why),
             },
             Err(Unclear::Fail(why)) => Outcome::Fail(why),
@@ -167,19 +226,20 @@ impl Client for HttpClient {
     }
 }
 
-/// What an answer says, in the words of a history.
-fn told(request: &Request, scope: &Value) -> Result<Json, String> {
-    let mut told = Map::new();
-    for (name, expression) in
-        [("value", &request.value), ("swapped", &request.swapped), ("found", &request.found)]
-    {
-        if let Some(expression) = expression {
-            let json = match name {
-                "swapped" => expression.holds(scope)?.into(),
-                _ => expression.0.json(scope)?,
-            };
-            told.insert(name.to_owned(), json);
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_location_is_relative_to_the_last_url() {
+        for (location, expected) in [
+            ("//b:2/kv/1", "http://b:2/kv/1"),
+            ("/v2/1?q=[1]", "http://a:1/v2/1?q=[1]"),
+            ("../v2/1", "http://a:1/v2/1"),
+            ("?leader", "http://a:1/kv/1?leader"),
+            ("http://b:2/x", "http://b:2/x"),
+        ] {
+            assert_eq!(resolve("http://a:1/kv/1?x", location).as_deref(), Some(expected));
         }
     }
-    Ok(Json::Object(told))
 }

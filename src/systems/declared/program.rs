@@ -8,12 +8,16 @@
 //! One line each way, one operation at a time. No answer in time, a line that is no answer, and the
 //! end of the process leave the outcome unknown, so that an exception in a client does no harm.
 
-use super::{DeclaredAdapter, Trace, words};
+use super::{DeclaredAdapter, RunState, Trace, template, words};
 use crate::adapter::Session;
 use async_trait::async_trait;
 use checkers::{Op, jsonl};
 use serde_json::{Value as Json, json};
-use std::process::{Child, Command, Stdio};
+use std::{
+    fs::File,
+    process::{Child, Command, Stdio},
+    sync::Arc,
+};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines},
     process::{ChildStdin, ChildStdout},
@@ -25,19 +29,21 @@ struct ProgramClient {
     into: ChildStdin,
     from: Lines<BufReader<ChildStdout>>,
     trace: Option<Trace>,
+    state: Arc<RunState>,
 }
 
 /// Starts one and greets it.
 pub(super) async fn connect(adapter: &DeclaredAdapter, session: &Session) -> Result<Box<dyn Client>, String> {
     let node = &session.home;
     let scope = adapter.spec.scope(node, &adapter.run, json!({}));
-    let words: Vec<String> =
-        adapter.spec.client.iter().map(|w| w.render(&scope)).collect::<Result<_, _>>()?;
+    let words = template::command(&adapter.spec.client, &scope)?;
     let (program, arguments) = words.split_first().ok_or("`client` is empty")?;
     let mut command = Command::new(program);
-    // What it complains of is seen where the tester's own complaints are.
-    command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
+    command.args(arguments).envs(adapter.spec.path_variable()).stdin(Stdio::piped()).stdout(Stdio::piped());
     let failed = |e: std::io::Error| format!("cannot run the client `{program}`: {e}");
+    if let Some(log) = adapter.state.client_log.get() {
+        command.stderr(File::options().create(true).append(true).open(log).map_err(failed)?);
+    }
     let mut process = hosts::spawner::spawn(command).await.map_err(failed)?;
     let (into, from) =
         (process.stdin.take().expect("it is piped"), process.stdout.take().expect("it is piped"));
@@ -46,6 +52,7 @@ pub(super) async fn connect(adapter: &DeclaredAdapter, session: &Session) -> Res
         into: ChildStdin::from_std(into).map_err(failed)?,
         from: BufReader::new(ChildStdout::from_std(from).map_err(failed)?).lines(),
         trace: adapter.trace.clone(),
+        state: adapter.state.clone(),
     };
     let others: Vec<String> = session.others.iter().map(|node| adapter.address(node)).collect();
     let hello = json!({
@@ -88,7 +95,9 @@ impl Client for ProgramClient {
         };
         let why = || said["error"].as_str().unwrap_or("the client gave no reason").to_owned();
         match said["type"].as_str() {
-            Some("ok") => words::answered(op, &said).map_or_else(Outcome::Info, Outcome::ok),
+            Some("ok") => words::answered(op, &said)
+                .inspect(|ret| self.state.mapping.observe(op, ret, || (said.to_string(), None)))
+                .map_or_else(Outcome::Info, Outcome::ok),
             Some("fail") => Outcome::Fail(why()),
             Some("info") => Outcome::Info(why()),
             _ => Outcome::Info(format!("the client said {said}, whose `type` is not ok, fail or info")),

@@ -24,7 +24,7 @@ pub(super) struct Request {
     /// The body as text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) body: Option<Template>,
-    /// Which answers are answers; by default those of status 200.
+    /// Which answers are answers; by default those of status 200, 201 and 204.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) ok: Option<Expression>,
     /// Which answers mean that nothing happened.

@@ -229,13 +229,6 @@ impl<'de> Deserialize<'de> for Expression {
     }
 }
 
-impl Expression {
-    /// Whether it holds in a scope.
-    pub(crate) fn holds(&self, scope: &Value) -> Result<bool, String> {
-        Ok(self.0.value(scope)?.is_true())
-    }
-}
-
 /// JSON with templates as its leaves.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(untagged)]

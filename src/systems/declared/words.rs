@@ -32,7 +32,8 @@ pub(super) fn scope(mut asked: Json) -> Json {
 /// # Errors
 /// It was told something that is no answer to it.
 pub(super) fn answered(op: &Op, told: &Json) -> Result<Ret, String> {
-    let value = |json: &Json| Value::deserialize(json).map_err(|e| format!("{json} is no value: {e}"));
+    let value =
+        |json: &Json| Value::deserialize(integral(json)).map_err(|e| format!("{json} is no value: {e}"));
     let ret = match op {
         Op::Cas { .. } => {
             let swapped = told["swapped"].as_bool().ok_or("a cas must say whether it `swapped`")?;
@@ -43,13 +44,24 @@ pub(super) fn answered(op: &Op, told: &Json) -> Result<Ret, String> {
             let reads = parts.iter().filter(|part| part[0] == "r").map(|part| value(&part[2]));
             Ret::Txn(reads.collect::<Result<_, _>>()?)
         }
-        Op::Custom { .. } => told.get("value").map_or(Ret::Done, |json| Ret::Custom(json.clone())),
+        Op::Custom { .. } => told.get("value").map_or(Ret::Done, |json| Ret::Custom(integral(json))),
         _ => match told.get("value") {
             Some(json) => Ret::Value(value(json)?),
             None => Ret::Done,
         },
     };
     if op.accepts(&ret) { Ok(ret) } else { Err(format!("{told} is no answer to a {}", op.f())) }
+}
+
+/// The JSON with `1` in place of `1.0`, as far as a double holds integers exactly.
+fn integral(json: &Json) -> Json {
+    match json {
+        Json::Array(list) => list.iter().map(integral).collect(),
+        _ => match json.as_f64() {
+            Some(x) if json.is_f64() && x.fract() == 0.0 && x.abs() < 2_f64.powi(53) => (x as i64).into(),
+            _ => json.clone(),
+        },
+    }
 }
 
 #[cfg(test)]
@@ -70,6 +82,7 @@ mod tests {
         assert!(answered(&cas, &json!({})).is_err());
         let read = Op::Read { key: key(), mode: Default::default() };
         assert_eq!(answered(&read, &json!({"value": null})), Ok(Ret::Value(Value::Nil)));
+        assert_eq!(answered(&read, &json!({"value": [1.0]})), Ok(Ret::Value(Value::from_iter([1.into()]))));
         assert!(answered(&read, &json!({})).is_err(), "a read must say what it read");
         let mops = [Mop::Read { key: key() }, Mop::Append { key: key(), value: 2.into() }];
         let txn = Op::Txn { mops: mops.into() };

@@ -1,0 +1,143 @@
+//! Notices during warm-up that a test file misreads the system's responses.
+//!
+//! Workloads write integers. If a key that was written only ever reads back as another type, or from
+//! a field that no response has, the likely cause is the mapping, and a checker would blame the system.
+
+use checkers::{Key, Mop, Op, Ret, Value};
+use parking_lot::Mutex;
+use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Observes results between [`Mapping::start`] and [`Mapping::finish`].
+#[derive(Debug, Default)]
+pub(crate) struct Mapping(Mutex<Option<Seen>>);
+
+#[derive(Debug, Default)]
+struct Seen {
+    workload: &'static str,
+    written: BTreeSet<Key>,
+    /// By operation and result field.
+    results: BTreeMap<(String, &'static str), State>,
+}
+
+#[derive(Debug, PartialEq)]
+enum State {
+    /// Only empty results so far.
+    Open,
+    Suspect(String),
+    Confirmed,
+}
+
+impl Mapping {
+    pub(crate) fn start(&self, workload: &'static str) {
+        *self.0.lock() = Some(Seen { workload, ..Seen::default() });
+    }
+
+    /// `response` gives the response as text, and the expression whose fields it lacks.
+    pub(super) fn observe<'a>(
+        &self,
+        op: &Op,
+        ret: &Ret,
+        response: impl FnOnce() -> (String, Option<&'a str>),
+    ) {
+        if let Some(seen) = &mut *self.0.lock() {
+            let (text, lacking) = response();
+            seen.observe(op, ret, &text, lacking);
+        }
+    }
+
+    /// Whether each kind of result has been seen with a plausible value.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.0.lock().iter().flat_map(|seen| seen.results.values()).all(|state| *state == State::Confirmed)
+    }
+
+    /// The likely mistake, by what was seen so far.
+    pub(crate) fn suspicion(&self) -> Option<String> {
+        self.0.lock().as_ref()?.results.values().find_map(|state| match state {
+            State::Suspect(why) => Some(why.clone()),
+            _ => None,
+        })
+    }
+
+    pub(crate) fn finish(&self) -> Option<String> {
+        let suspicion = self.suspicion();
+        *self.0.lock() = None;
+        suspicion
+    }
+}
+
+impl Seen {
+    fn observe(&mut self, op: &Op, ret: &Ret, response: &str, lacking: Option<&str>) {
+        let f = op.f();
+        let suspect =
+            |why: String| State::Suspect(format!("{why}\n  operation  {op}\n  response   {response}"));
+        let missing = |field: &str| {
+            lacking
+                .map(|source| suspect(format!("`{field}: {source}` of `{f}` finds nothing in any response")))
+        };
+        let list = ["set", "g-set", "broadcast", "append", "log", "watch"].contains(&self.workload);
+        let typed = |value: &Value| match value {
+            _ if is_empty(value) => State::Open,
+            Value::Int(_) if !list => State::Confirmed,
+            Value::List(_) if list && only_integers(value) => State::Confirmed,
+            _ => suspect(format!(
+                "`{f}` returns {value} where the workload expects {}; convert it, for example with the filter `{}`",
+                if list { "a list of integers" } else { "an integer" },
+                if list { "map('int')" } else { "int" }
+            )),
+        };
+        let written = op.key().is_some_and(|key| self.written.contains(key));
+        let read = |value: &Value| missing("value").filter(|_| written).unwrap_or_else(|| typed(value));
+        let states = match (op, ret) {
+            (Op::Read { .. } | Op::Dequeue { .. }, Ret::Value(value)) => vec![("value", read(value))],
+            (_, Ret::Txn(reads)) if reads.is_empty() => vec![("value", State::Open)],
+            (_, Ret::Txn(reads)) => reads.iter().map(|value| ("value", typed(value))).collect(),
+            (_, Ret::Swapped { swapped, found }) => {
+                let state =
+                    if *swapped { State::Confirmed } else { missing("swapped").unwrap_or(State::Open) };
+                [("swapped", state)]
+                    .into_iter()
+                    .chain(found.iter().map(|found| ("found", typed(found))))
+                    .collect()
+            }
+            (_, Ret::Custom(json)) if f == "poll" => {
+                Value::deserialize(json).iter().map(|v| ("value", read(v))).collect()
+            }
+            _ if ["generate", "acquire", "send"].contains(&f) => {
+                vec![("value", missing("value").unwrap_or(State::Confirmed))]
+            }
+            _ => vec![],
+        };
+        for (field, state) in states {
+            let known = self.results.entry((f.to_owned(), field)).or_insert(State::Open);
+            if *known != State::Confirmed && state != State::Open {
+                *known = state;
+            }
+        }
+        if ["write", "add", "enqueue", "send"].contains(&f)
+            || matches!(ret, Ret::Swapped { swapped: true, .. })
+        {
+            self.written.extend(op.key().cloned());
+        }
+    }
+}
+
+/// Whether a value is what a key holds before any write.
+fn is_empty(value: &Value) -> bool {
+    matches!(value, Value::Nil | Value::Int(0)) || matches!(value, Value::List(list) if list.is_empty())
+}
+
+/// Whether an operation changes nothing.
+pub(crate) fn is_read(op: &Op) -> bool {
+    match op {
+        Op::Txn { mops } => mops.iter().all(|mop| matches!(mop, Mop::Read { .. })),
+        _ => matches!(op, Op::Read { .. }),
+    }
+}
+
+fn only_integers(value: &Value) -> bool {
+    match value {
+        Value::List(list) => list.iter().all(only_integers),
+        _ => matches!(value, Value::Int(_)),
+    }
+}
