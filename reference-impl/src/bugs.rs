@@ -9,6 +9,8 @@
 //! lease"), and answers `true` unless the bug of that name was planted. Bugs break the node's own
 //! promises, never its environment.
 
+mod removed;
+
 mod hooks;
 
 pub use hooks::Hooks;
@@ -268,6 +270,9 @@ fn names() -> String {
 }
 
 fn did_you_mean(name: &str) -> String {
+    if let Some(replacement) = removed::replacement(name) {
+        return format!(": it was removed; its nearest replacement is `{replacement}` (docs/upgrading.md)");
+    }
     CATALOGUE
         .iter()
         .map(|info| (strsim::jaro_winkler(name, info.name), info.name))
