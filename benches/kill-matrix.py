@@ -13,9 +13,9 @@ TRIBUNAL = os.path.join(HERE, "..", "target", "release", "tribunal")
 
 
 def bugs():
-    """All names, as `tribunal list` has them."""
-    text = subprocess.run([TRIBUNAL, "list"], capture_output=True, text=True, check=True).stdout
-    return re.findall(r"^  ([a-z-]+) ", text.split("Planted bugs")[1], re.M)
+    """All names, as `tribunal list bugs` has them."""
+    text = subprocess.run([TRIBUNAL, "list", "bugs"], capture_output=True, text=True, check=True).stdout
+    return re.findall(r"^  ([a-z-]+) ", text.split("\n\n")[0], re.M)
 
 
 def hunt(bug, on, first, seeds):

@@ -6,11 +6,13 @@
 //! accept-below-promise  30/30   4.1 s    |  20/20 valid
 //! ```
 
+mod matrix;
+
 use super::{Failure, OrArguments, batch, interrupts, runtime};
 use crate::{
     bugs::{BugInfo, catalogue, find, scenario},
     exit,
-    scenario::{On, Scenario, TESTS},
+    scenario::{NemesisSpec, On, Scenario, TESTS, limits::SEEDS_EACH},
     trial::{Options, try_bundled},
 };
 use anyhow::Result;
@@ -26,12 +28,12 @@ pub(super) struct Args {
     /// Where the nodes live
     #[arg(long)]
     on: Option<On>,
-    /// Seeds per bug
-    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=crate::scenario::limits::SEEDS_EACH))]
-    seeds: u64,
-    /// Seeds of the correct cluster per plan
-    #[arg(long, default_value_t = 20)]
-    controls: u64,
+    /// Seeds per bug [default: 30; 10 with --matrix]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=SEEDS_EACH))]
+    seeds: Option<u64>,
+    /// Seeds of the correct cluster per plan [default: 20; 3 with --matrix]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(..=SEEDS_EACH))]
+    controls: Option<u64>,
     /// The first seed
     #[arg(long, default_value_t = 1)]
     first_seed: u64,
@@ -41,6 +43,8 @@ pub(super) struct Args {
     /// Where runs are kept
     #[arg(long, default_value = "store", value_name = "FOLDER")]
     store: PathBuf,
+    #[command(flatten)]
+    of_matrix: matrix::Matrix,
 }
 
 /// One cell of the matrix.
@@ -49,6 +53,8 @@ struct Job {
     row: String,
     bug: bool,
     scenario: Scenario,
+    /// How many seeds it may take to find a violation: under its own plan, then under `storm`.
+    tries: [u64; 2],
 }
 
 struct Outcome {
@@ -61,6 +67,13 @@ struct Outcome {
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
+    if let Some(why) = args.of_matrix.removed() {
+        return Err(Failure::Arguments(anyhow::anyhow!(why)));
+    }
+    let matrix = args.of_matrix.matrix;
+    let (per_bug, controls) = if matrix { (10, 3) } else { (30, 20) };
+    let (per_bug, controls, tries) =
+        (args.seeds.unwrap_or(per_bug), args.controls.unwrap_or(controls), [1, 0]);
     let bugs: Vec<&BugInfo> = match args.bugs.as_slice() {
         [] => catalogue().iter().collect(),
         names => {
@@ -71,34 +84,50 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let seeds = |n: u64| args.first_seed..args.first_seed.saturating_add(n);
     let mut jobs = Vec::new();
     for bug in &bugs {
-        for seed in seeds(args.seeds) {
-            jobs.push(Job { row: bug.name.to_owned(), bug: true, scenario: scenario(bug, true, seed)? });
+        for seed in seeds(per_bug) {
+            jobs.push(Job {
+                row: bug.name.to_owned(),
+                bug: true,
+                scenario: scenario(bug, true, seed)?,
+                tries,
+            });
         }
     }
     let mut plans: Set<String> = Set::new();
     for bug in &bugs {
         let row = format!("{} + {}", bug.workload, bug.plan);
         if plans.insert(row.clone()) {
-            for seed in seeds(args.controls) {
-                jobs.push(Job { row: row.clone(), bug: false, scenario: scenario(bug, false, seed)? });
+            for seed in seeds(controls) {
+                jobs.push(Job { row: row.clone(), bug: false, scenario: scenario(bug, false, seed)?, tries });
             }
         }
     }
     if args.bugs.is_empty() {
-        for seed in seeds(args.controls) {
+        for seed in seeds(controls) {
             let scenario = Scenario { seed: Some(seed), ..Scenario::load(TESTS[0].0)? };
-            jobs.push(Job { row: "default".to_owned(), bug: false, scenario });
+            jobs.push(Job { row: "default".to_owned(), bug: false, scenario, tries });
         }
     }
     for job in &mut jobs {
         job.scenario.cluster.on = args.on.unwrap_or(job.scenario.cluster.on);
+    }
+    if matrix {
+        jobs = jobs.iter().flat_map(|job| args.of_matrix.spread(job, args.first_seed)).collect();
     }
     let wanted = jobs.len();
     let outcomes = runtime()?.block_on(async {
         let options = Options { quiet: true, interrupt: interrupts(), ..Options::new(&args.store)? };
         run_all(jobs, &options, args.jobs.get()).await
     })?;
-    let (table, right) = table(&outcomes);
+    let (table, mut right) = table(&outcomes);
+    if matrix {
+        // One part of the matrix is enough to find a bug.
+        let finds = |o: &Outcome, bug: &str| {
+            o.validity == Some(Validity::Invalid) && o.row.split(' ').next() == Some(bug)
+        };
+        right = bugs.iter().all(|bug| outcomes.iter().any(|o| finds(o, bug.name)))
+            && outcomes.iter().all(|o| o.bug || o.validity == Some(Validity::Valid));
+    }
     out!("{table}");
     if outcomes.len() < wanted {
         errln!("interrupted: {} of {wanted} runs were made", outcomes.len());
@@ -129,9 +158,21 @@ async fn run_all(jobs: Vec<Job>, options: &Options, at_once: usize) -> Result<Ve
     batch::each(jobs, at_once, &options.interrupt, work, go_on).await
 }
 
-async fn one(job: Job, options: &Options) -> Outcome {
+async fn one(mut job: Job, options: &Options) -> Outcome {
     let start = Instant::now();
-    let result = try_bundled(&job.scenario, options).await;
+    let mut result = try_bundled(&job.scenario, options).await;
+    for tried in 1..job.tries.iter().sum() {
+        if *options.interrupt.borrow()
+            || result.as_ref().is_ok_and(|results| results.valid == Validity::Invalid)
+        {
+            break;
+        }
+        if tried == job.tries[0] {
+            job.scenario.nemesis = NemesisSpec::Named("storm".to_owned());
+        }
+        job.scenario.seed = job.scenario.seed.map(|seed| seed.wrapping_add(1));
+        result = try_bundled(&job.scenario, options).await;
+    }
     let seconds = start.elapsed().as_secs_f64();
     let (validity, note) = match result {
         Ok(results) => {
