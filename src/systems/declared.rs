@@ -189,7 +189,7 @@ impl Declared {
                 "settings" if open => it.settings = map.next_value()?,
                 "settings" => {
                     for (name, value) in map.next_value::<Map<String, Json>>()? {
-                        it.set(&name, value).map_err(de::Error::custom)?;
+                        it.replace(&name, value).map_err(de::Error::custom)?;
                     }
                 }
                 "ports" => it.ports = map.next_value()?,

@@ -13,9 +13,26 @@ const CHOICES: [(&str, &str, &[&str]); 5] = [
 ];
 
 impl Declared {
-    /// Changes a setting. Says which there are if this is none.
-    pub(crate) fn set(&mut self, name: &str, mut value: Json) -> Result<(), String> {
-        let Some(default) = self.settings.get(name) else {
+    /// Changes a setting, if the new value is one that takes effect.
+    pub(crate) fn set(&mut self, name: &str, value: Json) -> Result<(), String> {
+        let old = self.replace(name, value)?;
+        if self.speaker().is_none() && !self.uses(name) {
+            return Err(format!(
+                "the setting `{name}` would have no effect: no template of {} uses it",
+                self.name
+            ));
+        }
+        self.wrong_value(name, &old).map_or(Ok(()), Err)
+    }
+
+    /// Changes a setting to any value, and returns the old one. Says which there are if this is none.
+    pub(super) fn replace(&mut self, name: &str, value: Json) -> Result<Json, String> {
+        let value = match (value.as_bool(), self.choices(name)) {
+            // YAML 1.1 tools rewrite `on` and `off` as booleans.
+            (Some(on), Some(words @ ["off", "on", ..])) => words[usize::from(on)].into(),
+            _ => value,
+        };
+        let Some(setting) = self.settings.get_mut(name) else {
             let known: Vec<&str> = self.settings.keys().map(String::as_str).collect();
             let hint = crate::diagnostic::did_you_mean(name, &known);
             return Err(format!(
@@ -24,29 +41,29 @@ impl Declared {
                 known.join(", ")
             ));
         };
-        let choices =
-            CHOICES.iter().find(|choice| (choice.0, choice.1) == (&self.name, name)).map(|choice| choice.2);
-        if let (Some(on), Some(["off", "on", ..])) = (value.as_bool(), choices) {
-            // YAML 1.1 tools rewrite `on` and `off` as booleans.
-            value = if on { "on" } else { "off" }.into();
-        }
-        let built_in = self.speaker().is_some();
-        let expected = match choices {
-            Some(words) if !words.iter().any(|word| value == *word) => format!("one of {}", words.join(", ")),
+        Ok(std::mem::replace(setting, value))
+    }
+
+    fn choices(&self, name: &str) -> Option<&'static [&'static str]> {
+        CHOICES.iter().find(|choice| (choice.0, choice.1) == (&self.name, name)).map(|choice| choice.2)
+    }
+
+    /// A setting of a built-in system with a value that it does not know.
+    pub(super) fn wrong_setting(&self) -> Option<String> {
+        self.built_in()?.settings.iter().find_map(|(name, default)| self.wrong_value(name, default))
+    }
+
+    fn wrong_value(&self, name: &str, default: &Json) -> Option<String> {
+        let value = self.settings.get(name)?;
+        let expected = match self.choices(name) {
+            Some(words) if !words.iter().any(|word| value == word) => format!("one of {}", words.join(", ")),
             _ if default.is_boolean() && !value.is_boolean() => "true or false".to_owned(),
-            _ if built_in && default.is_u64() && !value.is_u64() => "a whole number, 0 or more".to_owned(),
-            _ if !built_in && !self.uses(name) => {
-                return Err(format!(
-                    "the setting `{name}` would have no effect: no template of {} uses it",
-                    self.name
-                ));
+            _ if self.speaker().is_some() && default.is_u64() && !value.is_u64() => {
+                "a whole number, 0 or more".to_owned()
             }
-            _ => {
-                self.settings.insert(name.to_owned(), value);
-                return Ok(());
-            }
+            _ => return None,
         };
-        Err(format!("the setting `{name}` of {} is {value}; it must be {expected}", self.name))
+        Some(format!("the setting `{name}` of {} is {value}; it must be {expected}", self.name))
     }
 
     /// Changes the program of a node, or the folder of its programs.

@@ -41,7 +41,7 @@ impl Declared {
         if self.start.is_empty() && self.at.is_empty() {
             return Some("`start` is missing: the command of a node, or `at`: where nodes run".to_owned());
         }
-        if let Some(mistake) = self.wrong_path() {
+        if let Some(mistake) = self.wrong_setting().or_else(|| self.wrong_path()) {
             return Some(mistake);
         }
         if let Some(claims) = self.claims() {
