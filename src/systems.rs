@@ -187,6 +187,11 @@ impl SystemSpec {
         self.declared.as_ref()?.claims()?.ok()
     }
 
+    /// The built-in test that reveals its planted bug.
+    pub(crate) fn test_of_bug(&self) -> Option<&'static str> {
+        Some(paxos_kv::bugs::find(self.bug.as_ref()?).ok()?.info().workload)
+    }
+
     /// Whether transactions are seen in halves until they are over.
     fn is_flexible(&self) -> bool {
         self.style.is_some_and(|style| style != Style::Rigid)

@@ -1,7 +1,7 @@
 //! Keys that would have no effect in their test. They are refused, since a pass would suggest that
 //! they had been applied. A key at its default value asks for nothing and is accepted.
 
-use super::{On, Scenario, claims};
+use super::{ANY, On, Protocol, Scenario, TestFile, claims};
 use checkers::ReadMode;
 
 /// The first key without effect among those that the user has `set`, with the reason.
@@ -57,6 +57,11 @@ pub(super) fn key(s: &Scenario, set: &dyn Fn(&str) -> bool) -> Option<String> {
             s.online && !claims::is_checked_online(s),
             "only linearizability can be checked during a run",
         ),
+        (
+            "objectives.messages-per-operation",
+            s.system.name != "maelstrom" && (declared.is_some() || !s.system.is_foreign()),
+            "only the messages of Maelstrom nodes are counted",
+        ),
         ("logs", not_started && !s.logs.is_default(), no_nodes),
         ("cluster.on", running && on != On::Process, no_nodes),
         ("cluster.base-port", not_started && s.cluster.base_port.is_some(), no_nodes),
@@ -73,6 +78,11 @@ pub(super) fn key(s: &Scenario, set: &dyn Fn(&str) -> bool) -> Option<String> {
             "containers run the programs of their image",
         ),
         ("system.bug", compose && s.system.bug.is_some(), by_compose),
+        (
+            "system.bug",
+            bug_is_dormant(s),
+            "it is in code that this cluster does not run; `--bug` alone picks a test that reveals it",
+        ),
         ("system.fsync", compose && s.system.fsync != usual.system.fsync, by_compose),
         (
             "system.copies",
@@ -85,4 +95,17 @@ pub(super) fn key(s: &Scenario, set: &dyn Fn(&str) -> bool) -> Option<String> {
         Some((section, key)) => format!("`{key}` in `{section}` would have no effect: {why}"),
         None => format!("`{key}` would have no effect: {why}"),
     })
+}
+
+/// Whether the planted bug belongs to another protocol, or to `groups` in a cluster without them.
+fn bug_is_dormant(s: &Scenario) -> bool {
+    let Some(test) = s.system.test_of_bug().and_then(|test| TestFile::load(test).ok()) else { return false };
+    let home = test.scenario.system;
+    let runs = match home.protocol {
+        // The other consensus protocols share much of this code.
+        Protocol::MultiPaxos | Protocol::BasicPaxos => s.system.protocol.decides(),
+        // Each seed of a drawn test has a protocol of its own.
+        protocol => protocol == s.system.protocol || s.name == ANY,
+    };
+    !runs || home.groups.is_some() && s.system.groups.is_none()
 }

@@ -1,0 +1,318 @@
+//! Every flag and test-file key is honoured or refused with 254, for every kind of system.
+
+mod common;
+
+use common::{joined, results, run, tribunal};
+use serde_json::{Value as Json, json};
+use std::{fs, io::Write, process::Stdio};
+use tempfile::TempDir;
+
+const REQUESTS: &str = r#"read: {get: "/{{ key }}", value: body.v}, write: {put: "/{{ key }}"}, cas: {post: /, swapped: body.ok}"#;
+
+/// The `system` section of a kind: bundled, etcd, Maelstrom, HTTP, client program, `at`.
+fn system(kind: char) -> Json {
+    yaml(&match kind {
+        'b' => "{name: paxos-kv}".to_owned(),
+        'e' => "{name: etcd}".to_owned(),
+        'm' => "{name: maelstrom, settings: {bin: cat}}".to_owned(),
+        'h' => format!("{{name: kv, start: [cat], {REQUESTS}}}"),
+        'p' => "{name: kv, start: [cat], client: [cat]}".to_owned(),
+        _ => format!("{{name: kv, at: ['127.0.0.1:1'], {REQUESTS}}}"),
+    })
+}
+
+fn yaml(text: &str) -> Json {
+    serde_yaml::from_str(text).unwrap_or_else(|e| panic!("{text}: {e}"))
+}
+
+fn with_file(text: impl AsRef<[u8]>) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("t.yaml"), text).unwrap();
+    fs::create_dir(dir.path().join("empty")).unwrap();
+    dir
+}
+
+/// The resolved tests of `run ARGS --dry-run`, or the error.
+fn planned(dir: &TempDir, args: &str) -> Result<Vec<Json>, String> {
+    let (code, stdout, stderr) =
+        run(tribunal(dir.path()).args(["run", "--dry-run", "--json"]).args(args.split_whitespace()));
+    match code {
+        0 => Ok(stdout
+            .lines()
+            .map(|line| serde_json::from_str::<Json>(line).unwrap()["test"].take())
+            .collect()),
+        254 => Err(stderr),
+        _ => panic!("{args}: exit {code}: {stderr}"),
+    }
+}
+
+/// Flags of `run` | the key that they set | its value | the kinds that honour it. All others refuse.
+/// A row is tried with the key in the file, and with its flags if it has any.
+const TABLE: &str = "
+                          | name                     | my tést           | bemhpa
+                          | doc                      | text              | bemhpa
+--workload set            | workload.name            | set               | bem
+--keys 2                  | workload.keys            | 2                 | bemhpa
+                          | workload.ops-per-key     | 9                 | bemhpa
+                          | workload.mix.cas         | 0                 | bemhpa
+                          | workload.read-mode       | quorum            | bp
+--on sim                  | cluster.on               | sim               | b
+--on netns                | cluster.on               | netns             | bemhp
+--on docker               | cluster.on               | docker            | b
+--nodes 3                 | cluster.nodes            | 3                 | bemhp
+--node-count 25           | cluster.nodes            | 25                | emhp
+--nodes 51                | cluster.nodes            | 51                |
+                          | cluster.base-port        | 20000             | bemhp
+                          | cluster.ports.main       | 20000             |
+                          | cluster.image            | kv                |
+                          | cluster.hosts            | [h]               |
+                          | cluster.ssh-key          | k                 |
+                          | cluster.ssh-options      | [o]               |
+--service a               | cluster.services         | [a]               |
+--compose c.yaml          | cluster.compose          | c.yaml            |
+--clients 4               | load.clients             | 4                 | bemhpa
+--rate 7.5                | load.rate                | 7.5               | bemhpa
+--rate 1e12               | load.rate                | 1e12              |
+--time-limit 20           | load.time-limit          | 20s               | bemhpa
+--time-limit 10000h       | load.time-limit          | 10000h            |
+                          | load.pace                | constant          | bemhpa
+                          | load.op-timeout          | 3s                | bemhpa
+                          | load.attempt-timeout     | 100ms             |
+                          | load.retries             | 2                 | b
+                          | load.sessions            | false             | bemhpa
+                          | load.max-wait            | 1s                | bemhpa
+--nemesis members         | nemesis                  | members           |
+                          | nemesis.links.delay      | 5ms               | bemhp
+                          | objectives.converge-within | 5s              |
+                          | objectives.answers-per-second | 5.0          | bemhpa
+                          | objectives.messages-per-operation | 5.0      | m
+                          | fail-fast                | true              | bemhpa
+--online                  | online                   | true              | bemhpa
+--seed 9                  | seed                     | 9                 | bemhpa
+                          | bounds.set-up            | 5s                | bemhpa
+                          | bounds.heal              | 5s                | bemhpa
+                          | bounds.final-reads       | 5s                | bemhpa
+                          | bounds.stand-still       | 5s                |
+                          | bounds.check             | 5s                | bemhpa
+                          | bounds.check-memory-mb   | 5                 | bemhpa
+                          | bounds.store-mb          | 5                 | bemhpa
+--protocol raft           | system.protocol          | raft              | b
+--fsync none              | system.fsync             | none              | b
+--bug follower-reads      | system.bug               | follower-reads    | b
+--bug log-not-compared    | system.bug               | log-not-compared  |
+--learners 1              | system.learners          | 1                 | b
+--copies 2                | system.copies            | 2                 |
+--repair read             | system.repair            | [read]            |
+--stamps ordered          | system.stamps            | ordered           |
+--write-level all         | system.write-level       | all               |
+--read-level all          | system.read-level        | all               |
+                          | system.interface         | http              | b
+                          | system.heartbeat         | 20ms              | b
+                          | system.lease             | 1s                | b
+                          | system.election          | 1s..2s            | b
+                          | system.snapshot-every    | 5                 | b
+                          | system.keep              | 5                 | b
+                          | system.groups            | 2                 | b
+                          | system.style             | saga              |
+--claims causal           | system.claims            | causal            | emhpa
+--claims eventual         | system.claims            | eventual          |
+                          | system.path              | empty             |
+                          | system.failover          | 3s                | emhpa
+                          | system.user              | nobody            | emhp
+                          | system.files.a           | text              | emhp
+                          | system.before            | [cat]             | emhp
+                          | system.ready.get         | /up               | hpa
+                          | system.ready.get         | http://a/up       |
+                          | system.fail              | status == 503     | ha
+                          | system.client            | [cat]             | p
+                          | system.operations        | [reserve]         |
+                          | system.read.swapped      | body.ok           |
+                          | system.write.post        | /                 |
+                          | system.at                | ['http://[::1]:1'] | a
+                          | system.at                | ['https://[::1]:1'] |
+";
+
+fn rows() -> impl Iterator<Item = [&'static str; 4]> {
+    TABLE.lines().skip(1).map(|row| row.split('|').map(str::trim).collect::<Vec<_>>().try_into().unwrap())
+}
+
+#[test]
+fn each_flag_and_key_is_honoured_or_refused_by_each_kind_of_system() {
+    let mut wrong = Vec::new();
+    for ([flags, key, value, kinds], kind) in
+        rows().flat_map(|row| "bemhpa".chars().map(move |kind| (row, kind)))
+    {
+        let plain = json!({"system": system(kind)});
+        let mut with_key = plain.clone();
+        *key.split('.').fold(&mut with_key, |at, key| &mut at[key]) = yaml(value);
+        for (file, flags) in [(with_key, "")].into_iter().chain((!flags.is_empty()).then_some((plain, flags)))
+        {
+            let got = planned(&with_file(file.to_string()), &format!("t.yaml {flags}"));
+            let got = got.map(|tests| key.split('.').fold(&tests[0], |at, key| &at[key]).clone());
+            if got.clone().ok() != kinds.contains(kind).then(|| yaml(value)) {
+                wrong.push(format!("{kind}: {key}={value} {flags}: {got:?}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn every_key_of_a_stored_test_has_a_row() {
+    let stored = serde_json::to_value(tribunal::Scenario::default()).unwrap();
+    for (section, keys) in stored.as_object().unwrap() {
+        for key in keys.as_object().into_iter().flatten().map(|(key, _)| format!("{section}.{key}")) {
+            assert!(key == "system.name" || rows().any(|row| row[1].starts_with(&key)), "{key}");
+        }
+    }
+}
+
+#[test]
+fn what_would_be_substituted_or_is_beyond_a_limit_is_refused() {
+    let deep = format!("name: {}", "[".repeat(50_000));
+    let three = "system: {name: kv, client: [cat], start: [cat, '{{ nodes[2].main }}']}";
+    for (args, file, error) in [
+        ("sim zoo/redis-lost-writes", "", "only the bundled cluster"),
+        ("sim t.yaml", three, "only the bundled cluster"),
+        ("sim --seeds 1..99999999999", "", "limit"),
+        ("sim --protocol eventual --plan clock", "", "not for this cluster"),
+        ("run --protocol eventual --nemesis clock", "", "not for this cluster"),
+        ("run --protocol eventual --copies 9", "", "fewer nodes"),
+        ("run zoo/etcd-stale-reads --set serializable=yes", "", "true or false"),
+        ("run zoo/postgres-stale-standby --set reads=standby", "", "primary, local"),
+        ("run --system redis --set wait=all", "", "whole number"),
+        ("run --system nats --nodes 3 --set replicas=5", "", "needs 5 nodes"),
+        ("run --system nats --bin empty", "", "does not contain nats-server"),
+        ("try zookeeper --bin empty", "", "does not contain"),
+        ("try t.yaml --nodes 1", three, "nodes[2].main"),
+        ("run --bin empty", "", "needs `--system`"),
+        ("run --system etcd --claims read-committed", "", "does not apply"),
+        ("run queue --system etcd --claims causal", "", "does not apply"),
+        ("run append --online", "", "only linearizability"),
+        ("run unique-ids --keys 3", "", "does not use it"),
+        ("run --compose c.yaml --service a --on process", "", "on: docker"),
+        ("run --repeat 4000000000", "", "limit"),
+        ("run --jobs 99999", "", "1 to 1024"),
+        ("run --system t.yaml", "name: t", "declares no system"),
+        ("run --nemesis t.yaml", "# nothing\n", "is empty"),
+        ("run t.yaml", "\n# nothing\n", "is empty"),
+        ("run t.yaml", "system:\n", "is empty"),
+        ("run t.yaml", &deep, "128 levels"),
+        ("run t.yaml", "system: {name: etcd, user: a, user: b}", "duplicate"),
+        ("run t.yaml", "workload: {name: queue, mix: {read: 9}}", "does not use it"),
+        ("run t.yaml", "{cluster: {protocol: raft}, system: {protocol: bft}}", "contradicts"),
+        ("run t.yaml", "matrix: {system: [etcd], protocol: [raft]}", "matrix.protocol"),
+        ("run t.yaml", "nemesis: {lanes: [{every: 1us, for: 1us, faults: [{fault: kill}]}]}", "limit"),
+        ("run t.yaml", "x-a: 1\n\nload:\n  rate: []\n", "t.yaml:4:"),
+    ] {
+        let dir = with_file(file);
+        let (code, stdout, stderr) = run(tribunal(dir.path()).args(args.split(' ')));
+        assert!(code == 254 && stderr.contains(error), "{args}: exit {code}\n{stdout}{stderr}");
+    }
+}
+
+#[test]
+fn files_are_read_as_editors_and_scripts_write_them() {
+    let plain = "system: {name: etcd, failover: 2s}\nworkload: {name: append}\nload: {rate: 5, time-limit: 30s}\nnemesis: kill,pause\n";
+    let test = |text: &[u8]| planned(&with_file(text), "t.yaml --seed 1").unwrap();
+    let expected = test(plain.as_bytes());
+    let marked = format!("\u{feff}{}", plain.replace('\n', "\r\n"));
+    assert_eq!(test(marked.as_bytes()), expected);
+    assert_eq!(test(&marked.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()), expected);
+    let other = "x-a: &a {rate: 5, time-limit: 1}\nx-b: &b {<<: *a, time-limit: 30}\nload: {<<: [*b]}\n\
+                 nemesis: [kill, pause]\nsystem: {failover: 2, name: etcd}\nworkload: txn-list-append";
+    assert_eq!(test(other.as_bytes()), expected);
+}
+
+#[test]
+fn a_pipe_serves_every_run() {
+    for (args, text, expected) in [
+        ("/dev/stdin", "system: etcd", "nodes, etcd"),
+        ("-", "system: etcd", "nodes, etcd"),
+        ("set --system /dev/stdin", "system: etcd", "nodes, etcd"),
+        (
+            "register --nemesis /dev/stdin",
+            "steps: [{at: 1, for: 1, do: {fault: kill, target: n2}}]",
+            "kill n2",
+        ),
+    ] {
+        let dir = with_file("");
+        let mut command = tribunal(dir.path());
+        command.args(["run", "--dry-run", "--repeat", "2"]).args(args.split(' '));
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
+        let stdout = String::from_utf8(child.wait_with_output().unwrap().stdout).unwrap();
+        assert_eq!(stdout.matches(expected).count(), 2, "{args}: {stdout}");
+    }
+}
+
+#[test]
+fn a_system_file_keeps_its_other_sections_and_finds_files_next_to_it() {
+    let dir = with_file("");
+    let text = "{cluster: {nodes: 2}, load: {rate: 7}, nemesis: plan.yaml, \
+                system: {name: db, start: [sh, db.sh], client: [cat], operations: [txn]}}";
+    for (name, text) in [("db.yaml", text), ("db.sh", ""), ("plan.yaml", "doc: mine")] {
+        fs::write(dir.path().join("empty").join(name), text).unwrap();
+    }
+    let test = &planned(&dir, "append --system empty/db.yaml --concurrency 3n").unwrap()[0];
+    let got = json!([
+        test["workload"]["name"],
+        test["load"]["clients"],
+        test["load"]["rate"],
+        test["nemesis"]["doc"]
+    ]);
+    assert_eq!(got, json!(["append", 6, 7.0, "mine"]));
+    assert!(test["system"]["start"][1].as_str().unwrap().ends_with("/empty/db.sh"));
+}
+
+/// Simulates a test. Returns the exit code, the report and the directory.
+fn simulated(test: &str) -> (i32, String, TempDir) {
+    let dir = with_file(test);
+    let (code, stdout, stderr) =
+        run(tribunal(dir.path()).args(["run", "t.yaml", "--on", "sim", "--seed", "1"]));
+    assert!(code < 254, "{stderr}");
+    (code, joined(&stdout), dir)
+}
+
+#[test]
+fn a_backlog_is_not_coverage() {
+    for (fault, lasts) in [("kill", 9.8), ("pause", 9.8), ("pause", 8.5)] {
+        let (code, report, _) = simulated(&format!(
+            "{{load: {{time-limit: 10, rate: 100, op-timeout: 20}}, \
+             nemesis: {{steps: [{{at: 0.1, for: {lasts}, do: {{fault: {fault}, target: majority}}}}]}}}}"
+        ));
+        assert!(code == 2 && report.contains("no operation succeeded during"), "{report}");
+    }
+}
+
+#[test]
+fn the_report_says_what_was_not_tested() {
+    let steps = |second: &str| {
+        format!(
+            "load: {{time-limit: 4, rate: 100}}\nnemesis: {{steps: [{{at: 1, for: 0.1, do: {{fault: kill, target: leader}}}}, {second}]}}\n"
+        )
+    };
+    let (code, report, _) = simulated(&steps("{at: 9, for: 1, do: {fault: kill}}"));
+    assert!(code == 2 && report.contains("it is left out"), "{report}");
+    let (_, report, _) =
+        simulated(&(steps("{at: 2, for: 1, do: {fault: wipe}}") + "system: {protocol: cheap-paxos}"));
+    assert!(report.contains("Warning: the fault `wipe` was removed"), "{report}");
+    let (code, report, dir) = simulated(&steps("").replace("kill", "pause"));
+    assert!(code == 0 && report.contains("no leader was replaced"), "{report}");
+    assert!(report.contains(results(dir.path())["program"]["version"].as_str().unwrap()));
+}
+
+#[test]
+fn every_node_gets_load() {
+    for clients in [2, 10] {
+        let (code, report, dir) = simulated(&format!(
+            "{{nemesis: none, cluster: {{nodes: 7}}, load: {{clients: {clients}, time-limit: 2}}}}"
+        ));
+        assert_eq!(code, 0, "{report}");
+        let history = fs::read_to_string(dir.path().join("store/latest/history.jsonl")).unwrap();
+        for node in 1..=7 {
+            let loads = |line: &&str| line.contains("intended") && line.contains(&format!("\"n{node}\""));
+            assert!(history.lines().filter(loads).count() > 20, "{clients} clients, n{node}");
+        }
+    }
+}
