@@ -11,6 +11,8 @@ pub(crate) mod agreed;
 pub(crate) mod attempts;
 pub mod guarded;
 
+#[doc(hidden)]
+pub use crate::systems::{null, paxos_kv_grpc, paxos_kv_http};
 use async_trait::async_trait;
 use checkers::node_state::NodeState;
 use hosts::System;

@@ -6,7 +6,7 @@ use crate::{
 };
 use anyhow::Result;
 use paxos_kv::bugs::{Bug, UnknownBug};
-pub use paxos_kv::bugs::{BugInfo, catalogue};
+pub use paxos_kv::bugs::{BugInfo, BugInfo as Known, catalogue, catalogue as known};
 
 /// One of them.
 ///

@@ -4,7 +4,7 @@
 
 mod batch;
 pub mod bugs;
-mod check;
+pub(crate) mod check;
 mod clean;
 mod compare;
 mod convert;

@@ -121,7 +121,7 @@ pub(crate) fn notice(text: String) {
 }
 
 /// `; did you mean …?` if a name is close to the word, otherwise nothing.
-pub(crate) fn did_you_mean(word: &str, names: &[&str]) -> String {
+pub fn did_you_mean(word: &str, names: &[&str]) -> String {
     let score = |n: &&&str| (strsim::jaro_winkler(n, word) * 1000.0) as u32;
     match names.iter().max_by_key(score) {
         Some(name) if score(&name) > 780 => format!("; did you mean `{name}`?"),

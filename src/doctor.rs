@@ -18,7 +18,7 @@ use std::{cell::RefCell, fmt::Write};
 
 /// Whether something can be done.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub enum Answer {
     /// It can.
     Yes,
     /// It was not tried, and why: a run finds out.
@@ -37,7 +37,7 @@ impl From<Result<(), String>> for Answer {
 
 /// One kind of cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Kind {
+pub struct Kind {
     /// As for `--on`.
     pub name: String,
     /// In the order of [`Capability::ALL`].
@@ -45,7 +45,7 @@ pub(crate) struct Kind {
 }
 
 /// Looks at this machine, trying what has to be tried.
-pub(crate) fn examine() -> Vec<Kind> {
+pub fn examine() -> Vec<Kind> {
     let here = Here::default();
     let kind = |on: On| Kind {
         name: on.to_string(),
@@ -62,7 +62,7 @@ pub(crate) fn abilities(on: On) -> Set<Capability> {
 }
 
 /// Why this machine cannot carry out a test, if that is known before anything is made.
-pub(crate) fn refusal(cluster: &ClusterSpec, needs: &Set<Capability>) -> Option<String> {
+pub fn refusal(cluster: &ClusterSpec, needs: &Set<Capability>) -> Option<String> {
     let (here, on) = (Here::default(), cluster.on);
     if let Answer::No(why) = here.answer(on, Capability::Processes) {
         return Some(format!("`--on {on}` cannot be used here: {why}"));
@@ -169,7 +169,7 @@ impl Here {
 }
 
 /// The table, and below it the reasons and what to do.
-pub(crate) fn table(kinds: &[Kind]) -> String {
+pub fn table(kinds: &[Kind]) -> String {
     let mut out = String::new();
     let mut reasons: Vec<String> = Vec::new();
     let width = Capability::ALL.iter().map(|(_, what)| what.len()).max().unwrap_or(0) + 2;

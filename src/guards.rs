@@ -22,13 +22,13 @@ use std::collections::BTreeMap;
 
 /// What is left of all faults that lasted longer must add up to this, in nanoseconds, before
 /// something must have succeeded meanwhile.
-pub(crate) const LONG_ENOUGH: u64 = 2_000_000_000;
+pub const LONG_ENOUGH: u64 = 2_000_000_000;
 /// So many operations of several clients are a test even if none overlapped: then the system
 /// answers too fast for that.
 const MANY: usize = 100;
 
 /// What the guards look at.
-pub(crate) struct Evidence<'a> {
+pub struct Evidence<'a> {
     /// All operations of the history.
     pub operations: &'a [Operation],
     /// What the run left behind.
@@ -84,7 +84,7 @@ impl<'a> Evidence<'a> {
 
 /// All guards as one verdict, `Valid` or `Unknown`. In its stats: the kinds of faults that never
 /// bit, for a command that runs the test again because of them, and all other reasons.
-pub(crate) fn guards(evidence: &Evidence<'_>) -> Verdict {
+pub fn guards(evidence: &Evidence<'_>) -> Verdict {
     if evidence.record.stopped_early {
         // What was not reached cannot be demanded.
         return verdict(vec!["the run was ended early, at the first violation".to_owned()], vec![]);

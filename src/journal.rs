@@ -81,7 +81,7 @@ impl Counts {
 }
 
 /// Is shown every event.
-pub(crate) type Watch = Box<dyn FnMut(&Event) + Send>;
+pub type Watch = Box<dyn FnMut(&Event) + Send>;
 
 /// Ends the journal.
 pub struct Writer {
@@ -195,7 +195,7 @@ impl Journal {
 ///
 /// # Errors
 /// If the file cannot be read or written, or its end is torn: then nothing is added.
-pub(crate) fn append_observed(path: &Path, observed: Vec<Op>) -> Result<()> {
+pub fn append_observed(path: &Path, observed: Vec<Op>) -> Result<()> {
     let place = || format!("cannot add to {}", path.display());
     let mut file = File::options().read(true).write(true).open(path).with_context(place)?;
     let (next_index, time) = last_event(&mut file).with_context(place)?;

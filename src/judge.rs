@@ -36,6 +36,9 @@ use std::{
     time::Duration,
 };
 
+#[doc(hidden)]
+pub use crate::compat::judge::*;
+
 /// `results.json`. The schema is documented in `docs/results-json.md`.
 #[derive(Clone, Debug, Serialize)]
 pub struct Results {
@@ -146,13 +149,13 @@ impl Tallies {
 }
 
 /// Reads a history from a file in the tester's own format.
-pub(crate) fn read_history(path: &Path) -> Result<History> {
+pub fn read_history(path: &Path) -> Result<History> {
     let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
     jsonl::read(BufReader::with_capacity(1 << 16, file)).with_context(|| format!("in {}", path.display()))
 }
 
 /// Lets a checker work for a bounded time and with bounded memory. Both bounds end in `Unknown`.
-pub(crate) fn bounded(checker: &dyn Checker, history: &History, bounds: &Bounds) -> Verdict {
+pub fn bounded(checker: &dyn Checker, history: &History, bounds: &Bounds) -> Verdict {
     let limit = bounds.check.0;
     with_alarm(limit, bounds.check_memory_mb << 20, |budget| {
         let mut verdict = checker.check(history, budget);
@@ -185,7 +188,7 @@ fn seconds(d: Duration) -> String {
 }
 
 /// Says beside the verdict on linearizability, which is `Invalid`, what still holds.
-pub(crate) fn note_what_still_holds(verdict: &mut Verdict, history: &History, initial: Value) {
+pub fn note_what_still_holds(verdict: &mut Verdict, history: &History, initial: Value) {
     // A remark must not take longer than what it is a remark on.
     const MEMORY: u64 = 512 << 20;
     const LIMIT: Duration = Duration::from_secs(10);
@@ -213,7 +216,7 @@ pub(crate) fn names(plan: &TestPlan) -> impl Iterator<Item = &'static str> {
 ///
 /// # Errors
 /// If there is none of that name.
-pub(crate) fn checker(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
+pub fn checker(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
     let claims = plan.scenario.system.claims();
     let claimed = claims.as_deref().and_then(|claim| claims::checker_for(name, claim));
     if claimed == Some("set-full") && claims.as_deref() != Some(EVENTUAL) {
@@ -235,7 +238,7 @@ pub(crate) fn settings(plan: &TestPlan) -> Settings {
 }
 
 /// Judges a run from what is in its folder.
-pub(crate) fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path) -> Result<Results> {
+pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path) -> Result<Results> {
     let history = read_history(history)?;
     let operations = history.operations().context("the history that was recorded is broken")?;
     let mut checkers: Map<String, Verdict> =

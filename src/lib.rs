@@ -18,7 +18,7 @@ extern crate hosts;
 pub mod exit;
 pub mod report;
 
-// For the tests and benchmarks of this repository only: these may change at any time.
+// Internals, public because releases exposed them. New programs should not need them.
 #[doc(hidden)]
 pub mod adapter;
 #[doc(hidden)]
@@ -28,7 +28,25 @@ pub mod cli;
 #[doc(hidden)]
 pub mod clock;
 #[doc(hidden)]
+pub mod doctor;
+#[doc(hidden)]
+pub mod guards;
+#[doc(hidden)]
+pub mod journal;
+#[doc(hidden)]
+pub mod judge;
+#[doc(hidden)]
+pub mod logs;
+#[doc(hidden)]
+pub mod node_watch;
+#[doc(hidden)]
+pub mod objectives;
+#[doc(hidden)]
 pub mod plan;
+#[doc(hidden)]
+pub mod progress;
+#[doc(hidden)]
+pub mod run;
 #[doc(hidden)]
 pub mod scenario;
 #[doc(hidden)]
@@ -37,30 +55,25 @@ pub mod sim;
 pub mod systems;
 #[doc(hidden)]
 pub mod trial;
+#[doc(hidden)]
+pub mod worker;
 
+mod compat;
 mod coverage;
 mod diagnostic;
-mod doctor;
-mod guards;
 mod helper;
-mod journal;
-mod judge;
-mod logs;
-mod node_watch;
-mod objectives;
-mod progress;
 mod readiness;
 mod record;
-mod run;
 mod swarm;
 mod time;
 mod ways;
-mod worker;
 mod zoo;
 
 pub use adapter::{Adapter, Claim, Looker, Node, Session, Wanted};
 pub use async_trait::async_trait;
 pub use checkers::{Op, Ret, Validity, Value, node_state::NodeState};
+#[doc(hidden)]
+pub use compat::{agent, clean, cluster, machine, owner, store};
 pub use helper::serve_if_asked;
 pub use judge::Results;
 pub use scenario::Scenario;

@@ -83,7 +83,7 @@ const LONGEST: usize = 500;
 ///
 /// # Errors
 /// If a pattern is wrong or the history cannot be written.
-pub(crate) fn record(store: &Store, nodes: &[String], spec: &LogsSpec, quiet: bool) -> Result<()> {
+pub fn record(store: &Store, nodes: &[String], spec: &LogsSpec, quiet: bool) -> Result<()> {
     if spec.patterns.is_empty() {
         return Ok(());
     }

@@ -39,7 +39,7 @@ const LAST_SLOTS: u64 = 1024;
 const LAST_PAGES: usize = 100;
 
 /// All nodes of a run, being looked at.
-pub(crate) struct NodeWatch {
+pub struct NodeWatch {
     eyes: JoinSet<Watcher>,
     open: watch::Sender<bool>,
 }
@@ -47,7 +47,7 @@ pub(crate) struct NodeWatch {
 impl NodeWatch {
     /// Begins to look at the nodes that the adapter knows how to look at, if there are any. The
     /// first `voters` of all are the members; the others are learners.
-    pub(crate) fn start(
+    pub fn start(
         adapter: &Arc<dyn Adapter>,
         members: &[Node],
         voters: usize,
@@ -85,7 +85,7 @@ impl NodeWatch {
     }
 
     /// Looks once more at all nodes; and then, if `all_over`, for the last time.
-    pub(crate) async fn close(self, all_over: bool) {
+    pub async fn close(self, all_over: bool) {
         let _ = self.open.send(false);
         let mut eyes = self.eyes.join_all().await;
         if !all_over {

@@ -15,15 +15,11 @@ use serde_json::{Value as Json, json};
 use sorted::Map;
 
 /// The name of the verdict.
-pub(crate) const NAME: &str = "objectives";
+pub const NAME: &str = "objectives";
 
 /// All objectives as one verdict; `None` if nothing was demanded, or of what was demanded others
 /// have said that it failed.
-pub(crate) fn objectives(
-    wanted: &Objectives,
-    verdicts: &Map<String, Verdict>,
-    record: &Record,
-) -> Option<Verdict> {
+pub fn objectives(wanted: &Objectives, verdicts: &Map<String, Verdict>, record: &Record) -> Option<Verdict> {
     let all = [
         converge_within(wanted, verdicts),
         answers_per_second(wanted, record),

@@ -22,7 +22,7 @@ use tokio::task::JoinHandle;
 
 /// Draws work that may take long, on a terminal's stderr: of how many bytes, if that is known, else
 /// how long it has taken.
-pub(crate) fn of_work(what: &str, bytes: Option<u64>) -> ProgressBar {
+pub fn of_work(what: &str, bytes: Option<u64>) -> ProgressBar {
     // JSON and files must not be mixed with progress: nothing is drawn where there is no terminal.
     let (bar, template) = match bytes {
         Some(bytes) => (ProgressBar::new(bytes), "{msg}: {bytes} of {total_bytes}, {elapsed}"),

@@ -55,6 +55,8 @@ pub struct Record {
     pub troubles: Vec<String>,
     /// What limits the meaning of the verdict without changing it. Shown next to it.
     pub warnings: Vec<String>,
+    /// Always empty. Kept for readers of results schema 1, which listed substitutes for netem here.
+    pub stand_ins: Vec<String>,
     /// The program that the nodes ran, where that is known.
     pub program: Option<Program>,
     /// When the load was planned to end. Clients may work off their backlog until `load_end_ns`.

@@ -11,6 +11,7 @@
 mod keys;
 mod warm_up;
 
+pub use crate::record::{Leader, LinkDelay, Record};
 use crate::{
     adapter::{Adapter, guarded::caught},
     clock::Clock,
@@ -20,7 +21,7 @@ use crate::{
     node_watch::NodeWatch,
     plan::{TestPlan, stream},
     progress::Progress,
-    record::{Leader, LinkDelay, Record, Stint},
+    record::Stint,
     scenario::claims,
     systems::declared::RunState,
     time,
@@ -47,10 +48,10 @@ use tokio_util::sync::CancellationToken;
 /// A cluster that does not serve, though nothing has been done to it yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct NoProgress(pub String);
+pub struct NoProgress(pub String);
 
 /// What a run needs from outside.
-pub(crate) struct Trial {
+pub struct Trial {
     /// What is to be done.
     pub plan: TestPlan,
     /// How to speak to the system.
@@ -113,7 +114,7 @@ fn watched(trial: &Trial) -> (Option<Watched>, Option<Watch>) {
 ///
 /// # Errors
 /// If the trial ended before the load began. The cluster is torn down all the same.
-pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
+pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     let mut record = Record::default();
     let ended = match refuse_the_impossible(trial) {
         Ok(()) => caught(phases(trial, progress, &mut record)).await,
@@ -143,7 +144,7 @@ fn refuse_the_impossible(trial: &Trial) -> Result<()> {
 }
 
 /// Refuses a workload that asks for operations which an adapter does not speak.
-pub(crate) fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
+pub fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
     let (speaks, workload) = (adapter.operations(), &plan.scenario.workload);
     if workload.samples_replicas() && !adapter.shows_replicas() {
         return Err(Refused(format!(
@@ -497,6 +498,7 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
         clients: trial.plan.clients.len(),
         client_programs,
         connect_timeout: start_up.max(load.op_timeout).0,
+        spare: Mutex::default(),
         errors: Mutex::default(),
         lateness: worker::Lateness::default(),
     }

@@ -39,6 +39,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::{fmt, time::Duration};
 use workloads::{Pace, WorkloadSpec};
 
+/// The path of these items in release `9abe0e2`.
+pub mod diagnostic {
+    pub use crate::diagnostic::{Diagnostic, did_you_mean};
+}
+
 /// The tests that ship with the program: name and YAML text.
 pub const TESTS: &[(&str, &str)] = &[
     ("register", include_str!("../workloads/register.yaml")),

@@ -33,6 +33,11 @@ use tokio::{runtime::Builder, sync::watch};
 use world::World;
 pub(crate) use world::supports;
 
+/// The path of this function in release `9abe0e2`.
+pub mod faults {
+    pub use super::unsimulated as refusal;
+}
+
 /// The name of the verdict on what must hold inside of the nodes.
 pub const INVARIANTS: &str = "invariants";
 /// What is wrong with a run in which the tester had trouble: above all that the cluster did not
@@ -123,7 +128,7 @@ pub fn refusal(plan: &TestPlan) -> Option<String> {
 }
 
 /// Why a plan cannot be carried out by a simulator, if so: the fault by its name, and the reason.
-pub(crate) fn unsimulated(plan: &Plan) -> Option<String> {
+pub fn unsimulated(plan: &Plan) -> Option<String> {
     let of_link = |link: &LinkShape| {
         let mut needs = link.needs().into_iter();
         let corrupt = "simulated messages have no bits: what arrives broken is lost, so use loss";

@@ -4,10 +4,10 @@
 //! put_on_trial(scenario, adapter, options) ─▶ Results        (and the run's folder)
 //! ```
 
+pub use crate::exit::Refused;
 use crate::{
     adapter::{Adapter, Nodes, Session, guarded::Guarded},
     doctor,
-    exit::Refused,
     helper::serve_if_asked,
     journal::Book,
     judge::{self, Results},

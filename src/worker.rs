@@ -42,9 +42,9 @@ pub(crate) const HOLD_BACK: Duration = Duration::from_millis(50);
 pub(crate) const SAMPLE_EVERY: Duration = Duration::from_millis(100);
 
 /// The phase of samples of replicas during the load.
-pub(crate) const SAMPLE: &str = "sample";
+pub const SAMPLE: &str = "sample";
 /// The phase of what is read at the end.
-pub(crate) const FINAL: &str = "final";
+pub const FINAL: &str = "final";
 
 const CONNECT: &str = "connect";
 
@@ -100,7 +100,7 @@ fn size_of_answer(ret: &Ret) -> usize {
 }
 
 /// What all workers of a run share.
-pub(crate) struct Shared {
+pub struct Shared {
     /// The system.
     pub adapter: Arc<dyn Adapter>,
     /// Its nodes.
@@ -134,13 +134,15 @@ pub(crate) struct Shared {
     /// Whether connecting a client starts a process.
     pub(crate) client_programs: bool,
     pub(crate) connect_timeout: Duration,
+    /// An open connection, and the index of its node, for [`each_kind`] to go on with.
+    pub(crate) spare: Mutex<Option<(usize, Connection)>>,
     /// The last error outside the load, by operation, by phase, and of [`CONNECT`].
     pub(crate) errors: Mutex<BTreeMap<String, (u64, String)>>,
 }
 
 /// How late clients that were free asked what was due: the tester's fault, not the system's.
 #[derive(Debug, Default)]
-pub(crate) struct Lateness {
+pub struct Lateness {
     /// Times it was more than [`Lateness::NOTABLE`].
     pub late: AtomicU64,
     /// The most, in nanoseconds.
@@ -149,7 +151,7 @@ pub(crate) struct Lateness {
 
 impl Lateness {
     /// Ten milliseconds, in nanoseconds.
-    pub(crate) const NOTABLE: u64 = 10_000_000;
+    pub const NOTABLE: u64 = 10_000_000;
 
     fn note(&self, ns: u64) {
         self.max_ns.fetch_max(ns, Relaxed);
@@ -160,7 +162,7 @@ impl Lateness {
 }
 
 /// The stream of arrivals: what is asked, and when it is due. Workers take from it in turn.
-pub(crate) struct Arrivals {
+pub struct Arrivals {
     source: Mutex<Source>,
     dropped: AtomicU64,
     /// The numbers of those that are really asked, in ascending order; all if there is no list.
@@ -202,7 +204,7 @@ impl Arrivals {
     /// Arrivals that begin with [`Arrivals::open`]. A `rate` of 0 is a closed loop. `max_wait` is
     /// in nanoseconds. `only` names, by their numbers in ascending order, those that are really
     /// asked.
-    pub(crate) fn new(
+    pub fn new(
         generator: Box<dyn Generator>,
         (ops, times): (ChaCha8Rng, ChaCha8Rng),
         (pace, rate): (Pace, f64),
@@ -281,7 +283,7 @@ impl Arrivals {
     }
 
     /// The load begins now (`start`) and lasts until `end`.
-    pub(crate) fn open(&self, start: u64, end: u64) {
+    pub fn open(&self, start: u64, end: u64) {
         let mut source = self.lock();
         (source.start, source.due, source.end) = (start, start, end);
     }
@@ -298,12 +300,12 @@ impl Arrivals {
     }
 
     /// Whether an operation of this kind succeeded that was called at `since` or later.
-    pub(crate) fn succeeded(&self, kind: &str, since: u64) -> bool {
+    pub fn succeeded(&self, kind: &str, since: u64) -> bool {
         self.lock().succeeded.get(kind).is_some_and(|call| *call >= since)
     }
 
     /// What replicas are to be asked through the run; empty if they are not watched.
-    pub(crate) fn samples(&self) -> Vec<Op> {
+    pub fn samples(&self) -> Vec<Op> {
         self.lock().generator.samples()
     }
 
@@ -313,7 +315,7 @@ impl Arrivals {
     }
 
     /// The operations for after the faults.
-    pub(crate) fn final_ops(&self) -> Vec<Op> {
+    pub fn final_ops(&self) -> Vec<Op> {
         self.lock().generator.final_ops()
     }
 
@@ -323,7 +325,7 @@ impl Arrivals {
     }
 
     /// Arrivals that waited too long for a free client and were dropped.
-    pub(crate) fn dropped(&self) -> u64 {
+    pub fn dropped(&self) -> u64 {
         self.dropped.load(Relaxed)
     }
 
@@ -540,18 +542,24 @@ async fn rest(stop: &CancellationToken) -> bool {
 /// Asks, outside of the load, until every kind of operation has succeeded once: proof that the
 /// cluster works before the faults, and again after them. Returns the kinds that did not succeed in
 /// time.
-pub(crate) async fn each_kind(
+pub async fn each_kind(
     shared: Arc<Shared>,
     phase: &str,
     kinds: &[&'static str],
     until: u64,
 ) -> Vec<&'static str> {
     let mut missing = kinds.to_vec();
-    let mut home = 0;
-    let mut process = shared.new_process();
+    let (mut home, mut process, mut spare) = match shared.spare.lock().take() {
+        Some((home, (process, client))) => (home, process, Some(client)),
+        None => (0, shared.new_process(), None),
+    };
     while !missing.is_empty() && shared.clock.now() < until {
         let session = shared.session(process, home, false);
-        let Ok(mut client) = shared.connect(&session).await else {
+        let connected = match spare.take() {
+            Some(client) => Ok(client),
+            None => shared.connect(&session).await,
+        };
+        let Ok(mut client) = connected else {
             home = (home + 1) % shared.voters;
             sleep(HOLD_BACK).await;
             continue;
@@ -582,7 +590,7 @@ fn is_told(outcome: &Outcome) -> bool {
 
 /// Asks each operation through one node until it is answered, or the time is up. Returns how many
 /// stayed unanswered.
-pub(crate) async fn final_reads(shared: Arc<Shared>, node: usize, ops: Vec<Op>, until: u64) -> usize {
+pub async fn final_reads(shared: Arc<Shared>, node: usize, ops: Vec<Op>, until: u64) -> usize {
     let mut ops = ops.into_iter();
     let mut current = ops.next();
     // A replica that lags gets a third of the time to catch up.
@@ -621,7 +629,7 @@ pub(crate) async fn final_reads(shared: Arc<Shared>, node: usize, ops: Vec<Op>, 
 /// Looks at one replica again and again, under the phase that `phase` says at the time, until that
 /// is `None`. A sample that is not answered is written down like any other operation; while there
 /// is no connection, nothing is asked.
-pub(crate) async fn sample(
+pub async fn sample(
     shared: Arc<Shared>,
     node: usize,
     ops: Vec<Op>,

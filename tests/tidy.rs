@@ -183,6 +183,8 @@ fn a_function_of_the_core_asks_about_one_planted_bug_at_most() {
 
 /// The modules of the crate that a text imports: `a` and `b` of `crate::{a::x, b::{y, z}}`.
 fn imports(text: &str) -> BTreeSet<String> {
+    // A hidden re-export only keeps a released path alive.
+    let text = text.replace("#[doc(hidden)]\npub use crate::", "");
     let text: String = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
     let mut found = BTreeSet::new();
     for rest in text.split("crate::").skip(1) {

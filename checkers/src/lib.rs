@@ -33,6 +33,8 @@ pub use linearizability::{
     online::{MAX_KEYS as MAX_ONLINE_KEYS, Online},
 };
 pub use model::{Effect, Model, ModelName, RegisterLike, Special, models};
+#[doc(hidden)]
+pub use properties as bench;
 pub use registry::{CHECKERS, Entry, Setting, Settings};
 pub use sequential::{SequentialOptions, StillHolds, sequential, still_holds};
 pub use verdict::{Anomaly, Validity, Verdict};
@@ -45,4 +47,16 @@ pub trait Checker: Send + Sync {
     /// Judges. Never panics on a malformed history and never guesses: what cannot be decided within
     /// the budget is [`Validity::Unknown`], with the reason.
     fn check(&self, history: &History, budget: &Budget) -> Verdict;
+}
+
+/// The name and description of each of [`CHECKERS`].
+pub fn checkers() -> &'static [(&'static str, &'static str)] {
+    static ALL: std::sync::OnceLock<Vec<(&str, &str)>> = std::sync::OnceLock::new();
+    ALL.get_or_init(|| CHECKERS.iter().map(|entry| (entry.name, entry.doc)).collect())
+}
+
+/// [`Online::new`], under its name in release `9abe0e2`.
+#[doc(hidden)]
+pub fn online(model: ModelName, budget: Budget) -> Box<Online> {
+    Box::new(Online::new(model, budget))
 }

@@ -477,8 +477,11 @@ pub fn all_links(nodes: &[NodeName]) -> Set<Link> {
     nodes.iter().flat_map(|a| nodes.iter().filter(move |b| *b != a).map(move |b| Link::new(a, b))).collect()
 }
 
+#[doc(hidden)]
+pub use futures_util::future::join_all as all;
+
 /// Something that is under way.
-type Job<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub type Job<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Runs all jobs at the same time and returns the first error, after all have ended.
 async fn all_of(jobs: Vec<Job<'_, Result<(), ClusterError>>>) -> Result<(), ClusterError> {

@@ -1,7 +1,7 @@
 //! `tribunal check FILE…`: judges stored histories.
 
 mod encoding;
-pub(super) mod input;
+pub(crate) mod input;
 mod jepsen;
 mod offline;
 mod online;

@@ -11,6 +11,8 @@ use workloads::{Asker, Generator, Outcome, WorkloadSpec};
 
 /// How many keys are read.
 const PROBED: u32 = 8;
+/// After this many nanoseconds no further node is tried.
+const PATIENCE: u64 = 5_000_000_000;
 /// First keys are multiples of this below 2^31, so that they fit a 32-bit column.
 const STRIDE: i64 = 10_000;
 
@@ -72,7 +74,8 @@ async fn probe(shared: &Shared, spec: &WorkloadSpec, first: i64) -> Found {
         Value::List(list) => !list.is_empty(),
         _ => true,
     };
-    'nodes: for node in 0..shared.voters.min(PROBED as usize) {
+    let until = shared.clock.now() + PATIENCE;
+    'nodes: for node in (0..shared.voters).take_while(|_| shared.clock.now() < until) {
         let session = shared.session(shared.new_process(), node, false);
         let Ok(mut client) = shared.connect(&session).await else { continue };
         for op in &reads {
@@ -85,6 +88,7 @@ async fn probe(shared: &Shared, spec: &WorkloadSpec, first: i64) -> Found {
                 return Found::Data(format!("{op} returned {ret}").chars().take(200).collect());
             }
         }
+        *shared.spare.lock() = Some((node, (session.process, client)));
         return Found::Empty;
     }
     Found::Unknown

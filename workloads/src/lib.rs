@@ -29,8 +29,10 @@ pub mod unique_ids;
 pub mod wr;
 
 pub use client::{Client, Outcome, Served};
+pub use convergence::Convergence;
 pub use generator::{Asker, Generator};
 pub use pace::Pace;
+pub use register::Register;
 
 use checkers::{ReadMode, Settings};
 use serde::{Deserialize, Serialize};

@@ -20,7 +20,7 @@ const NAMES: [&str; 6] =
     ["history.jsonl", "history.edn", "history.json", "history.txt", "operations.json", "jepsen.log"];
 
 /// Where a history is.
-pub(in crate::cli) struct Input {
+pub(crate) struct Input {
     /// The file, or the directory if the history is spread over several files.
     path: PathBuf,
     files: Vec<PathBuf>,
@@ -48,7 +48,7 @@ fn plain_or_compressed(directory: &Path, name: &str) -> Option<PathBuf> {
 }
 
 impl Input {
-    pub(in crate::cli) fn locate(path: &Path) -> Result<Input> {
+    pub(crate) fn locate(path: &Path) -> Result<Input> {
         if is_stdin(path) || !path.is_dir() {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             if name.ends_with(".fressian") {
@@ -98,7 +98,7 @@ impl Input {
     }
 
     /// Reads the history, and prints notes on how it was interpreted.
-    pub(in crate::cli) fn load(&self, options: &Options) -> Result<Loaded> {
+    pub(crate) fn load(&self, options: &Options) -> Result<Loaded> {
         let (bar, text) = self.open()?;
         let loaded = formats::load(text, options);
         bar.finish_and_clear();
@@ -116,8 +116,13 @@ impl Input {
 
     /// Says that the file was cut off, if it was.
     pub(super) fn note_cut(&self, cut: Option<&Cut>) {
-        if let Some(Cut { line, reason, .. }) = cut {
-            errln!("note: {self} is cut off at line {line}: {reason}; going on with what is before");
-        }
+        note_torn(self.to_string().as_ref(), cut);
+    }
+}
+
+/// Says on standard error where a history is cut off, if it is.
+pub fn note_torn(path: &Path, cut: Option<&Cut>) {
+    if let Some(Cut { line, reason, .. }) = cut {
+        errln!("note: {} is cut off at line {line}: {reason}; going on with what is before", path.display());
     }
 }

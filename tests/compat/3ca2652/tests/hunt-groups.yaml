@@ -1,0 +1,7 @@
+name: hunt-groups
+doc: transactions over three groups of keys, each with a log of its own; strictly serializable
+fail-fast: true
+workload: {name: append, keys: 6, ops-per-key: 60}
+system: {groups: 3}
+cluster: {nodes: 3}
+load: {clients: 8, rate: 150, time-limit: 15s}

@@ -1,0 +1,10 @@
+name: postgres-lost-writes
+doc: What a primary acknowledged by itself is gone when a standby is promoted
+system: {name: postgres}
+cluster: {nodes: 3}
+workload: {name: set, mix: {read: 0, write: 1}}
+load: {rate: 200, time-limit: 16s}
+nemesis:
+  steps:
+    - {at: 3s, for: 10s, do: {fault: partition, shape: isolate-leader}}
+    - {at: 8s, for: 4s, do: {fault: promote, target: follower}}

@@ -1,0 +1,3 @@
+name: register-http
+doc: the register test through the cluster's HTTP face
+cluster: {adapter: paxos-kv-http}

@@ -1,0 +1,162 @@
+//! What releases stored and accepted keeps working. Each directory here is frozen: its run and node
+//! data were written by that release's binary. A new format version adds a directory.
+
+#[path = "../common/mod.rs"]
+mod common;
+#[cfg(target_os = "linux")]
+#[path = "9abe0e2/paths.rs"]
+mod paths;
+
+use common::{eventually, results, run, tribunal};
+use serde_json::Value as Json;
+use std::{
+    fs,
+    path::Path,
+    process::{Child, Command, Stdio},
+    time::Duration,
+};
+use tempfile::TempDir;
+use tribunal::Scenario;
+
+const RELEASES: [&str; 2] = ["9abe0e2", "3ca2652"];
+
+fn copy_of(release: &str) -> TempDir {
+    let copy = tempfile::tempdir().unwrap();
+    let fixtures = format!("{}/tests/compat/{release}/.", env!("CARGO_MANIFEST_DIR"));
+    assert!(Command::new("cp").args(["-R", &fixtures]).arg(copy.path()).status().unwrap().success());
+    copy
+}
+
+fn read(path: &Path) -> Json {
+    serde_yaml::from_str(&fs::read_to_string(path).unwrap()).unwrap()
+}
+
+#[test]
+fn command_lines_work_or_name_their_replacement() {
+    for copy in RELEASES.map(copy_of) {
+        for line in fs::read_to_string(copy.path().join("commands.txt")).unwrap().lines().skip(1) {
+            let [expected, args, text] = line.split('|').map(str::trim).collect::<Vec<_>>()[..] else {
+                panic!("{line}")
+            };
+            let (code, stdout, stderr) = run(tribunal(copy.path()).args(args.split(' ')));
+            let output = stdout + &stderr;
+            assert!(code.to_string() == expected && output.contains(text), "{line}\nexit {code}\n{output}");
+        }
+    }
+}
+
+/// Asserts that every value of `old` is in `new`.
+fn assert_kept(old: &Json, new: &Json, at: &str) {
+    let range = |value: &Json| value.as_str()?.parse::<nemesis::Range>().ok();
+    match old {
+        Json::Object(map) => {
+            map.iter().for_each(|(key, old)| assert_kept(old, &new[key], &format!("{at}.{key}")))
+        }
+        Json::Array(list) => list.iter().enumerate().for_each(|(i, old)| assert_kept(old, &new[i], at)),
+        Json::Number(number) => assert_eq!(number.as_f64(), new.as_f64(), "{at}"),
+        _ if range(old).is_some() => assert_eq!(range(old), range(new), "{at}"),
+        _ => assert_eq!(old, new, "{at}"),
+    }
+}
+
+#[test]
+fn test_files_keep_every_value() {
+    for copy in RELEASES.map(copy_of) {
+        let files = fs::read_dir(copy.path().join("tests")).unwrap().map(|entry| entry.unwrap().path());
+        for file in files.chain([copy.path().join("run/test.yaml")]) {
+            let name = file.to_str().unwrap();
+            let mut new =
+                serde_json::to_value(Scenario::load(name).unwrap_or_else(|e| panic!("{e}"))).unwrap();
+            for (key, value) in new["system"].as_object().unwrap().clone() {
+                new["cluster"][key] = value;
+            }
+            new["cluster"]["adapter"] =
+                format!("paxos-kv-{}", new["system"]["interface"].as_str().unwrap_or("")).into();
+            assert_kept(&read(&file), &new, name);
+        }
+    }
+}
+
+#[test]
+fn a_stored_run_is_read_whole_and_can_be_repeated() {
+    for copy in RELEASES.map(copy_of) {
+        let dir = copy.path();
+        for args in [
+            "check run",
+            "compare run run",
+            "convert run/history.jsonl again.jsonl",
+            "run run/test.yaml --on sim --rate 200",
+        ] {
+            let (code, stdout, stderr) = run(tribunal(dir).args(args.split(' ')));
+            assert_eq!(code, 0, "{args}\n{stdout}{stderr}");
+        }
+        let events = |file: &str| -> Vec<Json> {
+            fs::read_to_string(dir.join(file))
+                .unwrap()
+                .lines()
+                .map(|line| serde_json::from_str(line).unwrap())
+                .collect()
+        };
+        assert_eq!(events("again.jsonl"), events("run/history.jsonl"));
+        let (old, new) = (read(&dir.join("run/results.json")), results(dir));
+        for at in ["", "/operations", "/performance", "/performance/total", "/faults/0", "/checkers/guards"] {
+            for field in old.pointer(at).unwrap().as_object().unwrap().keys() {
+                assert!(new.pointer(&format!("{at}/{field}")).is_some(), "results.json lost {at}/{field}");
+            }
+        }
+    }
+}
+
+struct Node(Child);
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[test]
+fn a_data_directory_opens_with_every_key() {
+    for copy in RELEASES.map(copy_of) {
+        let claims = [(); 3].map(|()| hosts::ports::claim_any().unwrap());
+        let [peer, client, http] = claims.each_ref().map(|claim| format!("127.0.0.1:{}", claim.port));
+        let args = format!(
+            "node --id 1 --data data --peer-listen {peer} --client-listen {client} --http-listen {http}"
+        );
+        let _node = Node(tribunal(copy.path()).args(args.split(' ')).stdin(Stdio::piped()).spawn().unwrap());
+        for (key, value) in read(&copy.path().join("keys.json")).as_object().unwrap() {
+            let mut response = Json::Null;
+            eventually("the node serves reads", Duration::from_secs(60), || {
+                let url = format!("http://{http}/v1/kv/{key}");
+                let (code, body, _) = run(Command::new("curl").args(["-sf", "--noproxy", "*", &url]));
+                response = serde_json::from_str(&body).unwrap_or_default();
+                code == 0
+            });
+            assert_eq!(&response["result"]["value"], value, "{key}");
+        }
+    }
+}
+
+#[test]
+fn the_example_of_each_release_builds_and_finds_its_bug() {
+    let built = Path::new(env!("CARGO_BIN_EXE_tribunal")).parent().unwrap();
+    for (release, args) in [("9abe0e2", ""), ("3ca2652", "run --nodes 1 --rate 2000 --time-limit 2s")] {
+        let program = built.join(format!("examples/own-service-{release}"));
+        if !program.exists() {
+            // `cargo test` builds examples, but `cargo test --test compat` does not.
+            let profile = built.file_name().unwrap().to_str().unwrap().replace("debug", "dev");
+            assert!(
+                Command::new(env!("CARGO"))
+                    .args(["build", "--examples", "--profile", &profile])
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        }
+        let dir = tempfile::tempdir().unwrap();
+        let (code, stdout, stderr) =
+            run(Command::new(program).args(args.split_whitespace()).current_dir(dir.path()));
+        assert!(code == 1 && stdout.contains("INVALID"), "{release}: {stdout}{stderr}");
+    }
+}
