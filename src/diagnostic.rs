@@ -68,6 +68,7 @@ impl Diagnostic {
         let (line, column) = wrong.and_then(|w| find(text, w, line)).unwrap_or((line, column));
         let hint =
             format!("{}{expected}", near.strip_prefix("; ").map(|n| format!("{n} ")).unwrap_or_default());
+        let hint = pasted(text, line).unwrap_or(hint);
         Diagnostic { place: Some(Place::new(file, text, line, column)), message: head, hint }
     }
 
@@ -97,6 +98,19 @@ impl fmt::Display for Diagnostic {
         writeln!(f, "{line:4} | {text}")?;
         write!(f, "     | {}^ {}", " ".repeat(column.saturating_sub(1).min(LONGEST_LINE)), self.hint)
     }
+}
+
+/// What copying from a web page has left in or just before a line, and is hard to see there.
+fn pasted(text: &str, line: usize) -> Option<String> {
+    (1..).zip(text.lines()).take(line).skip(line.saturating_sub(2)).find_map(|(number, line)| {
+        let what = match line.trim_start_matches(' ') {
+            line if line.starts_with('\t') => "is indented with a tab; YAML needs spaces",
+            line if line.starts_with("```") => "is a Markdown fence; remove it",
+            line if line.starts_with('\u{a0}') || line.contains(":\u{a0}") => "has a non-breaking space; use a plain one",
+            _ => return None,
+        };
+        Some(format!("line {number} {what}"))
+    })
 }
 
 /// Rust's names of types mean nothing to the author of a test file.

@@ -274,7 +274,8 @@ fn normalize(root: &mut Mapping) -> Result<(), String> {
             Value::String(_) => *section = Mapping::from_iter([("name".into(), section.clone())]).into(),
             Value::Mapping(map) if key == "system" => {
                 let name = map.shift_remove_entry("name");
-                if name.is_none() && ["start", "at", "settings"].iter().any(|key| map.contains_key(key)) {
+                let external = ["start", "at", "settings"].iter().any(|key| map.contains_key(key));
+                if name.as_ref().map_or(external, |(_, name)| name.is_null() || name == "") {
                     return Err("`system` needs a `name`".to_owned());
                 }
                 *map = name.into_iter().chain(std::mem::take(map)).collect();
