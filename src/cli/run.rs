@@ -406,6 +406,7 @@ fn tell(results: &Results, several: bool, json: bool) {
         }
     } else if several && results.exit_code() == exit::VALID {
         outln!("{} {} (seed {}): {}", results.word(), results.test, results.seed, results.folder);
+        results.record.warnings.iter().for_each(|warning| outln!("  warning: {warning}"));
     } else {
         hosts::console::painted(&report::text::render(results), report::text::style);
     }
