@@ -46,6 +46,17 @@ fn a_service_that_a_file_declares_is_partitioned_and_its_lost_update_found() {
 }
 
 #[test]
+fn the_example_client_program_is_understood_from_any_directory() {
+    if !can("python3") {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/kv-client.yaml");
+    let (code, stdout, stderr) = run(tribunal(folder.path()).args(["try", file]));
+    assert!(code == 0 && stdout.contains("ok: swapped"), "{stdout}\n{stderr}");
+}
+
+#[test]
 fn etcd_is_right_and_its_serializable_reads_are_stale() {
     if !can("etcd") {
         return;
