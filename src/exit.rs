@@ -10,8 +10,8 @@ pub const INVALID: u8 = 1;
 pub const UNKNOWN: u8 = 2;
 /// Valid, but an objective was missed: slow is not wrong.
 pub const MISSED: u8 = 3;
-/// Bad arguments, a mistake in a test file, or a test that cannot be carried out here. No node was
-/// started.
+/// Bad arguments, a mistake in a test file, or a test that cannot be carried out here. No load was
+/// run.
 pub const BAD_ARGUMENTS: u8 = 254;
 /// The tester itself failed: it could not set up the cluster, or write its results.
 pub const FAILED: u8 = 255;
@@ -34,7 +34,7 @@ pub fn worst(codes: impl IntoIterator<Item = u8>) -> u8 {
 }
 
 /// Why a test cannot be carried out with this machine or these hosts, however often it is tried. No
-/// node was started.
+/// load was run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Refused(pub String);
