@@ -83,13 +83,13 @@ fn a_stored_run_is_checked_by_its_workload_its_claim_and_its_guards() {
     let scratch = Scratch::new();
     scratch.write("skew", WRITE_SKEW);
     let test = |claim| {
-        format!(
-            "workload: {{name: append}}\nsystem: {{name: maelstrom, claims: {claim}, settings: {{bin: ./gone}}}}"
-        )
+        format!("workload: {{name: append}}\nsystem: {{name: postgres, claims: {claim}, path: gone}}")
     };
     scratch.write("run/test.yaml", test("serializable"));
     scratch.expect("convert skew run/history.jsonl", 0, "4 events");
     scratch.expect("check run", 1, "not serializable");
+    scratch.write("run/test.yaml", test("snapshots"));
+    scratch.expect("check run", 254, "unknown consistency model");
     scratch.write("run/test.yaml", test("snapshot-isolation"));
     scratch.expect("check run", 0, "found 1 G2-item, which snapshot-isolation allows");
     scratch.expect("check run --checker list-append", 0, "--consistency-model snapshot-isolation");
@@ -157,7 +157,7 @@ fn each_checker_refuses_the_flags_that_it_does_not_use() {
     let tested = format!("--checker --help --to {general} {}", specific.map(|(flag, _)| flag).join(" "));
     for command in ["check", "convert"] {
         let (_, help, _) = run(tribunal(scratch.0.path()).args([command, "--help"]));
-        let options = help.lines().filter(|line| line.trim_start().starts_with('-'));
+        let options = help.lines().filter(|line| line.find('-').is_some_and(|indent| indent <= 6));
         for flag in options.filter_map(|line| line.split(' ').find(|word| word.starts_with("--"))) {
             assert!(tested.split(' ').any(|word| word == flag), "{command} {flag} is not in the table");
         }

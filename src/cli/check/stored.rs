@@ -1,15 +1,19 @@
 //! What the directory of one of Tribunal's own runs says about its test and its verdict.
 
 use super::input::Input;
-use crate::{plan::TestPlan, scenario::Scenario};
-use anyhow::{Context, Result};
-use checkers::{Entry, Header, Validity, Verdict};
+use crate::{
+    plan::TestPlan,
+    scenario::{Scenario, TestFile},
+    systems::EVENTUAL,
+};
+use anyhow::{Context, Result, bail};
+use checkers::{Entry, Header, Validity, Verdict, transactions::ConsistencyModel};
 use serde::Deserialize;
 use std::{collections::BTreeMap, path::PathBuf};
 
 /// A stored run.
 pub(super) struct StoredRun {
-    /// Its test, without the faults.
+    /// The parts of its test that choose checkers: workload, system and bounds.
     pub(super) plan: TestPlan,
     results: PathBuf,
 }
@@ -28,13 +32,22 @@ impl StoredRun {
         let Some(file) = file.filter(|file| file.is_file()) else { return Ok(None) };
         let text =
             std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
-        let scenario = Scenario::parse(&file.to_string_lossy(), &text);
+        // Not validated as a whole: the programs and files that it names may be gone.
+        let scenario = TestFile::parse(&file.to_string_lossy(), &text).map(|test| test.scenario);
         // Next to a single file there may be an unrelated test.
         if !input.whole_run && !scenario.as_ref().is_ok_and(|scenario| scenario.seed == Some(header.seed)) {
             return Ok(None);
         }
         let scenario = scenario
             .with_context(|| format!("cannot tell what the run tested (to ignore that, check {input})"))?;
+        let Scenario { workload, mut system, bounds, .. } = scenario;
+        let claim = system.declared.as_ref().and_then(|declared| declared.claims()).transpose();
+        let unknown = |claim: String| (claim != EVENTUAL).then(|| claim.parse::<ConsistencyModel>().err())?;
+        if let Some(mistake) = workload.mistake().or(claim.map_or_else(Some, |claim| unknown(claim?))) {
+            bail!("in {}: {mistake}", file.display());
+        }
+        system.learners = 0;
+        let scenario = Scenario { workload, system, bounds, ..Scenario::default() };
         let plan = TestPlan::with(&scenario, nemesis::Plan::default(), header.seed);
         Ok(Some(StoredRun { plan, results: file.with_file_name("results.json") }))
     }
