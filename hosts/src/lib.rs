@@ -23,6 +23,7 @@ pub mod children;
 pub mod clean;
 pub mod clocks;
 mod deaths;
+mod descriptors;
 pub mod disks;
 pub mod docker;
 pub mod external;

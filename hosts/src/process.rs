@@ -65,6 +65,7 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
             targets.insert(Link::new(from, to), used.map(|(_, address)| *address).collect::<Vec<_>>());
         }
     }
+    crate::descriptors::reserve_for_links(targets.values().map(Vec::len).sum());
     let mut net = Net::open(&targets, *seed).await?;
     let trapped = tokio::task::spawn_blocking(trap::possible).await?;
     net.bypassed = trapped.as_ref().err().filter(|_| !adapter.heeds_peers()).cloned();
