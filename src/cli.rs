@@ -13,6 +13,7 @@ mod doctor;
 mod image;
 mod lies;
 mod list;
+mod maelstrom;
 mod paths;
 mod repairs;
 mod run;

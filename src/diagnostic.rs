@@ -106,7 +106,9 @@ fn pasted(text: &str, line: usize) -> Option<String> {
         let what = match line.trim_start_matches(' ') {
             line if line.starts_with('\t') => "is indented with a tab; YAML needs spaces",
             line if line.starts_with("```") => "is a Markdown fence; remove it",
-            line if line.starts_with('\u{a0}') || line.contains(":\u{a0}") => "has a non-breaking space; use a plain one",
+            line if line.starts_with('\u{a0}') || line.contains(":\u{a0}") => {
+                "has a non-breaking space; use a plain one"
+            }
             _ => return None,
         };
         Some(format!("line {number} {what}"))

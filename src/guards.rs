@@ -42,6 +42,8 @@ pub struct Evidence<'a> {
     pub kinds: Vec<&'static str>,
     /// Whether stale reads are judged, too: replicas are watched.
     pub replicas: bool,
+    /// Whether a pass needs operations that overlap.
+    pub needs_overlap: bool,
     /// The kinds of faults that the plan names.
     pub planned: Set<FaultKind>,
     /// Whether the faults were drawn at random: then one that bit is enough.
@@ -75,6 +77,7 @@ impl<'a> Evidence<'a> {
             left_out: plan.left_out(),
             kinds: workload.ops(),
             replicas: workload.samples_replicas(),
+            needs_overlap: crate::scenario::maelstrom::needs_overlap(&plan.scenario),
             planned: plan.faults.kinds(),
             drawn: plan.scenario.name == ANY,
             schedule: &plan.schedule,
@@ -103,7 +106,7 @@ pub fn guards(evidence: &Evidence<'_>) -> Verdict {
     reasons.extend(evidence.coverage.into_iter().flat_map(Coverage::too_little));
     reasons.extend(the_tester_stood_still(evidence.record));
     reasons.extend(nothing_succeeded(evidence));
-    reasons.extend(nothing_overlapped(evidence));
+    reasons.extend(nothing_overlapped(evidence).filter(|_| evidence.needs_overlap));
     reasons.extend(nothing_seen(evidence));
     if evidence.record.links.is_some_and(|l| l.measured_ns < l.asked_ns) {
         reasons.push("the links did not delay as they were asked to".to_owned());
@@ -391,6 +394,7 @@ mod tests {
             left_out: vec![],
             kinds: KINDS.to_vec(),
             replicas: false,
+            needs_overlap: true,
             planned: planned.iter().map(|name| serde_yaml::from_str(name).unwrap()).collect(),
             drawn,
             schedule: &Schedule { steps: steps.collect(), ..Schedule::default() },
@@ -483,6 +487,7 @@ mod tests {
             left_out: vec![],
             kinds: KINDS.to_vec(),
             replicas: false,
+            needs_overlap: true,
             planned: Set::new(),
             drawn: false,
             schedule: &schedule,

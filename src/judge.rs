@@ -7,7 +7,7 @@ use crate::{
     coverage::Coverage,
     exit,
     guards::{Evidence, guards, leader_never_replaced},
-    objectives::{self, objectives},
+    objectives,
     plan::TestPlan,
     record::Record,
     scenario::{Bounds, claims},
@@ -276,7 +276,7 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
     let coverage = Coverage::of(&record, &operations);
     let guarded = guards(&Evidence::of(plan, &operations, &record, coverage.as_ref()));
     checkers.insert(guarded.checker.clone(), guarded);
-    let objectives = objectives(wanted, &checkers, &record);
+    let objectives = objectives::of_test(&plan.scenario, &checkers, &record);
     checkers.extend(objectives.map(|verdict| (verdict.checker.clone(), verdict)));
     let nodes: Vec<String> = plan.nodes.iter().map(ToString::to_string).collect();
     ways::note(&mut checkers, &history, &operations, &nodes);

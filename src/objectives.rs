@@ -8,7 +8,10 @@
 //! ```
 //! Availability and latencies have checkers of their own, which are told what is demanded.
 
-use crate::{record::Record, scenario::Objectives};
+use crate::{
+    record::Record,
+    scenario::{Objectives, Scenario, maelstrom},
+};
 use checkers::{Anomaly, Validity, Verdict, properties::DOUBTS};
 use nemesis::Span;
 use serde_json::{Value as Json, json};
@@ -20,7 +23,22 @@ pub const NAME: &str = "objectives";
 /// All objectives as one verdict; `None` if nothing was demanded, or of what was demanded others
 /// have said that it failed.
 pub fn objectives(wanted: &Objectives, verdicts: &Map<String, Verdict>, record: &Record) -> Option<Verdict> {
+    together_with(None, wanted, verdicts, record)
+}
+
+/// The same, with the objective that Maelstrom nodes have among their settings.
+pub(crate) fn of_test(test: &Scenario, verdicts: &Map<String, Verdict>, record: &Record) -> Option<Verdict> {
+    together_with(ok_fraction(test, record), &test.objectives, verdicts, record)
+}
+
+fn together_with(
+    other: Option<Verdict>,
+    wanted: &Objectives,
+    verdicts: &Map<String, Verdict>,
+    record: &Record,
+) -> Option<Verdict> {
     let all = [
+        other,
         converge_within(wanted, verdicts),
         answers_per_second(wanted, record),
         messages_per_operation(wanted, record),
@@ -60,6 +78,18 @@ fn bounded(field: &str, figures: Json, missed: Option<String>) -> Verdict {
         verdict.reason = Some(reason);
     }
     verdict
+}
+
+/// Maelstrom's `--availability`: the fraction of the load's operations that must succeed.
+fn ok_fraction(scenario: &Scenario, record: &Record) -> Option<Verdict> {
+    const FIELD: &str = "availability";
+    let limit = maelstrom::settings(scenario)?.required_availability()?;
+    let ok: u64 = record.clients.iter().map(|client| client.ok).sum();
+    let all = ok + record.clients.iter().map(|client| client.refused + client.unanswered).sum::<u64>();
+    let reached = ok as f64 / all.max(1) as f64;
+    let missed =
+        (reached < limit).then(|| format!("{ok} of {all} operations succeeded; `{FIELD}` is {limit}"));
+    Some(bounded(FIELD, json!({"limit": limit, "reached": reached}), missed))
 }
 
 fn answers_per_second(wanted: &Objectives, record: &Record) -> Option<Verdict> {

@@ -153,7 +153,7 @@ impl TestPlan {
         for fault in vain {
             all.push(format!("the fault `{fault}` cuts no link between {} nodes", self.voters));
         }
-        if s.load.clients == 1 {
+        if s.load.clients == 1 && crate::scenario::maelstrom::needs_overlap(s) {
             all.push("one client tests nothing concurrently: this run cannot pass".to_owned());
         }
         let judged = s.workload.read_mode.claims_linearizability() || s.workload.samples_replicas();

@@ -471,7 +471,7 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
     let load = &trial.plan.scenario.load;
     let seed = trial.plan.seed;
     let arrivals = Arrivals::new(
-        trial.plan.scenario.workload.workload().generator(&trial.plan.scenario.workload),
+        crate::scenario::maelstrom::generator(&trial.plan.scenario),
         (stream(seed, "operations"), stream(seed, "arrivals")),
         (load.pace, load.rate),
         load.max_wait.ns(),

@@ -16,6 +16,7 @@ pub(crate) mod faults;
 mod file;
 pub(crate) mod legacy;
 pub(crate) mod limits;
+pub(crate) mod maelstrom;
 mod matrix;
 mod objectives;
 mod unused;

@@ -158,6 +158,7 @@ pub async fn try_bundled(scenario: &Scenario, options: &Options) -> Result<Resul
         On::Ssh => "tribunal".into(),
         _ => options.program.clone(),
     };
+    let _environment = crate::scenario::maelstrom::prepare(&plan.scenario, &plan.faults, &run)?;
     let system = &plan.scenario.system;
     let (adapter, declared) = match system.declared.as_deref().filter(|spec| spec.speaker().is_none()) {
         Some(spec) => {

@@ -60,7 +60,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "NAME,…", requires = "compose", value_delimiter = ',')]
     service: Vec<String>,
     /// Number of nodes
-    #[arg(long, visible_alias = "node-count")]
+    #[arg(long, visible_alias = "node-count", value_parser = super::maelstrom::node_count)]
     nodes: Option<u32>,
     /// So many more nodes of the bundled cluster that learn and never vote
     #[arg(long, value_name = "N")]
@@ -97,7 +97,7 @@ pub(super) struct Args {
     store: PathBuf,
     /// Run so many times, with the seeds that follow on the first. Without the name of a test each
     /// seed draws one
-    #[arg(long, default_value_t = 1, value_name = "N")]
+    #[arg(long, visible_alias = "test-count", default_value_t = 1, value_name = "N")]
     repeat: u32,
     /// Run with each of these seeds, both ends included
     #[arg(long, value_name = "A..B", conflicts_with_all = ["seed", "repeat"])]
@@ -126,6 +126,8 @@ pub(super) struct Args {
     // Last, since a heading applies to every flag after it.
     #[command(flatten)]
     eventual: Copies,
+    #[command(flatten)]
+    maelstrom: super::maelstrom::MaelstromFlags,
 }
 
 /// A share of all runs.
@@ -291,7 +293,8 @@ impl Runs {
     /// The command that makes a run again whose folder is unknown.
     fn again(&self, (cell, seed): (usize, u64)) -> String {
         let mut words: Vec<String> = std::env::args().skip(1).collect();
-        for flag in ["--seeds", "--seed", "--repeat", "--shard", "--jobs"] {
+        let node_args = words.split_off(words.iter().position(|word| word == "--").unwrap_or(words.len()));
+        for flag in ["--seeds", "--seed", "--repeat", "--test-count", "--shard", "--jobs"] {
             let with = format!("{flag}=");
             words.retain(|word| !word.starts_with(&with));
             if let Some(at) = words.iter().position(|word| word == flag) {
@@ -307,7 +310,7 @@ impl Runs {
             words.extend([(*flag).to_owned(), value.clone()]);
         }
         words.extend(["--seed".to_owned(), seed.to_string()]);
-        let words: Vec<String> = words.iter().map(|word| batch::quoted(word)).collect();
+        let words: Vec<String> = words.iter().chain(&node_args).map(|word| batch::quoted(word)).collect();
         format!("tribunal {}", words.join(" "))
     }
 }

@@ -218,6 +218,14 @@ fn latency(r: &Results) -> Vec<Part<'static>> {
         )),
         Part::Table(Table { header, rows, numbers: 8 }),
     ];
+    if let Some(stable) = r.checkers.get("set-full").and_then(|set| set.stats.get("stable_latency_ns")) {
+        let [p50, p95, p99, max] =
+            ["p50", "p95", "p99", "max"].map(|at| ms(stable[at].as_u64().unwrap_or(0)));
+        parts.push(Part::Words(format!(
+            "Stable latency, until no read misses an acknowledged element: median {p50} ms, \
+             p95 {p95} ms, p99 {p99} ms, maximum {max} ms."
+        )));
+    }
     // Twice as long as it took, and long enough to be noticed.
     let (waited, served) = (p.total.response.p50_ns, p.total.service.p50_ns);
     if waited > 2 * served && waited - served > 10_000_000 {

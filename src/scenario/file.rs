@@ -2,7 +2,7 @@
 //! that defaults can depend on the system and flags can be applied before validation.
 
 use super::{
-    NemesisSpec, On, Scenario, TESTS, faults, legacy, unused,
+    NemesisSpec, On, Scenario, TESTS, faults, legacy, maelstrom, unused,
     yaml::{self, Document},
 };
 use crate::{
@@ -234,6 +234,7 @@ impl TestFile {
         if !self.sets("load.time-limit") {
             s.load.time_limit = faults::default_time_limit(&s);
         }
+        maelstrom::apply_defaults(&mut s, &|key| self.sets(key));
         s
     }
 
@@ -251,7 +252,10 @@ impl TestFile {
     }
 
     fn mistake(&self, scenario: &Scenario) -> Option<String> {
-        let mistake = scenario.mistake().or_else(|| scenario.bundled_mistake());
+        let mistake = scenario
+            .mistake()
+            .or_else(|| scenario.bundled_mistake())
+            .or_else(|| maelstrom::mistake(scenario));
         mistake.or_else(|| unused::key(scenario, &|key| self.user_sets(key)))
     }
 }

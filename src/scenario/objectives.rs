@@ -9,7 +9,7 @@
 //! Each objective is a field, left out if nothing is demanded. How they are judged:
 //! [`crate::objectives`].
 
-use checkers::properties::{AvailabilityOptions, LatencyObjectives};
+use checkers::properties::{AvailabilityOptions, LatencyObjective, LatencyObjectives};
 use nemesis::{FaultKind, Span};
 use serde::{Deserialize, Serialize};
 use workloads::WorkloadSpec;
@@ -56,6 +56,18 @@ impl Objectives {
                 with.join(", "),
                 workload.name
             ));
+        }
+        let is_stable =
+            |objective: &&LatencyObjective| objective.operation.as_deref() == Some(LatencyObjective::STABLE);
+        for stable in self.latency.0.iter().filter(is_stable) {
+            if !workload.workload().checkers().contains(&"set-full") {
+                return Some(
+                    "`stable` latency is measured only in the workloads set, broadcast and g-set".to_owned(),
+                );
+            }
+            if stable.path.is_some() || stable.faults.is_some() || stable.from != Default::default() {
+                return Some("`stable` latency takes no `path`, `faults` or `from`".to_owned());
+            }
         }
         let known = |kind: &&String| FaultKind::ALL.iter().any(|known| known.name() == kind.as_str());
         if let Some(kind) = self.availability.recover_after.keys().find(|kind| !known(kind)) {

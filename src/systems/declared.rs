@@ -21,6 +21,7 @@ pub(crate) mod template;
 mod validate;
 mod words;
 
+pub(crate) use self::start::quoted;
 use self::{
     request::Request,
     start::Commands,

@@ -42,18 +42,24 @@ pub(crate) struct Transactions {
     shares: [u32; 2],
     keys: Keys,
     write: fn(Key, Value) -> Mop,
+    max_length: u32,
 }
 
 impl Transactions {
     pub(crate) fn new(spec: &WorkloadSpec, write: fn(Key, Value) -> Mop) -> Self {
-        Transactions { shares: [spec.mix.read, spec.mix.write], keys: Keys::new(spec), write }
+        Transactions { shares: [spec.mix.read, spec.mix.write], keys: Keys::new(spec), write, max_length: 4 }
+    }
+
+    /// With at most this many micro-operations each.
+    pub(crate) fn up_to(self, max_length: u32) -> Self {
+        Transactions { max_length, ..self }
     }
 }
 
 impl Generator for Transactions {
     fn next(&mut self, _: &Asker<'_>, rng: &mut dyn Rng) -> Op {
         let [read, write] = self.shares;
-        let parts = (0..rng.random_range(1..=4)).map(|_| {
+        let parts = (0..rng.random_range(1..=self.max_length)).map(|_| {
             let key = Key::Int(self.keys.pick(rng));
             match rng.random_range(0..read + write) < read {
                 true => Mop::Read { key },

@@ -1,6 +1,6 @@
 //! The echo workload: the first that a new node is tried with.
 //!
-//! Operations: `echo n`.
+//! Operations: `echo text`. Nodes in typed languages expect a string, as Maelstrom sends it.
 //!
 //! Judged by `echo`.
 
@@ -39,7 +39,7 @@ struct Numbers(u64);
 impl Generator for Numbers {
     fn next(&mut self, _: &Asker<'_>, _: &mut dyn Rng) -> Op {
         self.0 += 1;
-        Op::Custom { f: "echo".into(), key: None, value: self.0.into() }
+        Op::Custom { f: "echo".into(), key: None, value: format!("Please echo {}", self.0).into() }
     }
 
     fn completed(&mut self, _: u64, _: &Op, _: &Ret) {}

@@ -21,6 +21,7 @@ mod keys;
 pub mod lock;
 pub mod log;
 pub mod long_fork;
+pub mod maelstrom;
 pub mod pace;
 pub mod queue;
 pub mod register;

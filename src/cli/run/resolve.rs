@@ -89,6 +89,7 @@ pub(in crate::cli) fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagno
     test.set("nemesis", args.nemesis.clone().map(NemesisSpec::Named), |s| &mut s.nemesis);
     test.set("online", args.online.then_some(true), |s| &mut s.online);
     test.set("seed", args.seed.map(Some), |s| &mut s.seed);
+    args.maelstrom.apply(&mut test)?;
     let scenario = test.finish()?;
     if args.stand_ins {
         notice(format!("`--stand-ins`: {STAND_INS}"));

@@ -141,7 +141,7 @@ fi
 "#;
 
 /// A word as the shell takes it for itself.
-fn quoted(word: &str) -> String {
+pub(crate) fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 

@@ -1,28 +1,34 @@
 //! `tribunal line`: between a node that speaks by standard input and output, and the others.
 //!
-//! One thread for each end, since a node is slow by nature: it is waited for.
+//! Tasks read from the node, from clients, from other lines and from the hub. One [`Router`] passes
+//! their messages on, and never waits for a receiver.
 
-use anyhow::{Context, Result, bail};
-use parking_lot::Mutex;
+use super::{
+    command,
+    settings::Environment,
+    transport::{self, BACKLOG, Delayed},
+    wire::{self, Connection, Frame, is_client},
+};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value as Json, json};
 use std::{
     collections::HashMap,
-    io::{BufRead, BufReader, Write},
-    net::{SocketAddr, TcpListener, TcpStream},
-    process::{ChildStdin, Command, Stdio},
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
-        mpsc::{RecvTimeoutError, Sender, channel},
-    },
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    net::SocketAddr,
+    process::Stdio,
+    time::{Duration, SystemTime},
+};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncRead, BufReader},
+    net::{TcpListener, TcpStream},
+    process::{Child, Command},
+    sync::mpsc::{Sender, UnboundedSender, channel, error::TrySendError},
 };
 
-/// What is longer on its way between two nodes is lost.
-const LOST: Duration = Duration::from_secs(1);
-/// After so much silence a node's line says that it is there.
-const IDLE: Duration = Duration::from_millis(200);
-/// So often the messages of a node are counted.
+/// The client that sends `init` and `topology`.
+const SET_UP: &str = "c0";
+/// The time between heartbeats on an idle link, per node of the cluster; at least ten times this.
+const HEARTBEAT: Duration = Duration::from_millis(20);
+/// How often the hub is told the number of messages.
 const REPORTED: Duration = Duration::from_millis(50);
 
 /// Given by the controller.
@@ -48,205 +54,311 @@ pub(crate) struct LineArgs {
     command: String,
 }
 
-type Shared<T> = Arc<Mutex<T>>;
-
-fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
+/// What reaches the router.
+enum Input {
+    Stdout(String),
+    Stderr(String),
+    StdoutClosed,
+    Accepted(TcpStream),
+    /// A client's request, and the way back to the client.
+    Request(Json, UnboundedSender<Frame>),
+    ClientLeft(String),
+    Peer(Json, SystemTime),
+    Hub(Json),
 }
 
-/// How a client is reached.
-enum Way {
-    /// It has a connection to this node.
-    Here(TcpStream),
-    /// The node of this name has handed on what it asked.
-    Through(String),
+/// Where a message goes when its latency has passed.
+enum Hop {
+    Node(Json),
+    Service(Json),
 }
 
-/// The clients of a node.
-#[derive(Default)]
-struct Clients {
-    ways: HashMap<String, Way>,
-    /// One of them has told the node its neighbours. That is done once.
-    told: bool,
-}
-
-impl Clients {
-    fn tell(&mut self, client: &str, message: &Json) {
-        if let Some(Way::Here(stream)) = self.ways.get_mut(client) {
-            let _ = stream.write_all(format!("{message}\n").as_bytes());
-        }
-    }
+struct Router<'a> {
+    args: &'a LineArgs,
+    names: Vec<&'a str>,
+    environment: Environment,
+    inputs: Sender<Input>,
+    stdin: Sender<Json>,
+    hub: UnboundedSender<Frame>,
+    peers: HashMap<&'a str, Sender<Frame>>,
+    /// The clients of this node; `None` once they have left.
+    clients: HashMap<String, Option<UnboundedSender<Frame>>>,
+    delayed: Delayed<Hop>,
+    /// The type of the set-up request that the node has yet to answer.
+    awaited: Option<&'static str>,
+    delivered: u64,
+    /// Messages to nodes that the hub has not counted yet.
+    uncounted: u64,
 }
 
 /// Carries messages until the node ends.
 pub(crate) fn carry(args: &LineArgs) -> Result<()> {
-    let mut command = Command::new("/bin/sh");
-    command.args(["-c", &format!("exec {}", args.command)]).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut node = command.spawn().with_context(|| format!("cannot run `{}`", args.command))?;
-    let (Some(into), Some(from)) = (node.stdin.take(), node.stdout.take()) else { bail!("it has no pipes") };
-    let (into, clients) = (Arc::new(Mutex::new(into)), Shared::<Clients>::default());
-    let names: Vec<&str> = args.nodes.iter().filter_map(|node| Some(node.split_once('=')?.0)).collect();
-    let mut outboxes = HashMap::new();
-    for (name, address) in args.nodes.iter().filter_map(|node| node.split_once('=')) {
-        outboxes.insert(name.to_owned(), outbox(address.parse()?));
-    }
-    let services = services(args, &into)?;
-    let sent = Arc::new(AtomicU64::new(0));
-    report(sent.clone(), services.clone());
-    let (tell, told) = channel();
-    let (known, own, into_again) = (clients.clone(), args.name.clone(), into.clone());
-    let reading = std::thread::spawn(move || {
-        for line in BufReader::new(from).lines().map_while(Result::ok) {
-            let Ok(message) = serde_json::from_str::<Json>(&line) else {
-                errln!("this is no message: {line}");
-                continue;
-            };
-            let to = message["dest"].as_str().unwrap_or_default();
-            if to == "c0" {
-                let _ = tell.send(());
-                continue;
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(run(args))
+}
+
+async fn run(args: &LineArgs) -> Result<()> {
+    let (inputs, mut received) = channel(1024);
+    let (hub, environment) = join(args, inputs.clone()).await.context("the tester does not answer")?;
+    let (mut node, stdin) = spawn(&args.command, environment.settings.log_stderr, &inputs)?;
+    let nodes: Vec<(&str, &str)> = args.nodes.iter().filter_map(|node| node.split_once('=')).collect();
+    let idle = environment.heartbeats.then(|| HEARTBEAT * nodes.len().max(10) as u32);
+    let others = nodes.iter().filter(|(name, _)| *name != args.name);
+    let peers = others.map(|(name, address)| Ok((*name, transport::to_peer(address.parse()?, idle))));
+    let mut router = Router {
+        args,
+        names: nodes.iter().map(|(name, _)| *name).collect(),
+        environment,
+        inputs,
+        stdin,
+        hub,
+        peers: peers.collect::<Result<_>>()?,
+        clients: HashMap::new(),
+        delayed: Delayed::new(),
+        awaited: None,
+        delivered: 0,
+        uncounted: 0,
+    };
+    router.request("init", json!({"msg_id": 1, "node_id": args.name, "node_ids": router.names}))?;
+    let mut report = tokio::time::interval(REPORTED);
+    report.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            biased;
+            _ = report.tick(), if router.uncounted > 0 => {
+                let count = std::mem::take(&mut router.uncounted);
+                router.tell_hub(Frame::Count(count))?;
             }
-            let mut known = known.lock();
-            let next = match known.ways.get(to) {
-                Some(Way::Here(_)) => {
-                    known.tell(to, &message);
-                    continue;
+            Some(hop) = router.delayed.next() => match hop {
+                Hop::Node(message) => router.deliver(message)?,
+                Hop::Service(message) => router.tell_hub(Frame::Message(message))?,
+            },
+            Some(input) = received.recv() => router.handle(input, &mut node).await?,
+        }
+    }
+}
+
+/// Connects to the hub.
+async fn join(args: &LineArgs, inputs: Sender<Input>) -> Result<(UnboundedSender<Frame>, Environment)> {
+    let Connection { mut reader, mut writer } = Connection::open(args.services).await?;
+    wire::write(&mut writer, &Frame::Join(args.run.clone())).await?;
+    let Some(Frame::Environment(environment)) = reader.next().await else { bail!("it hung up") };
+    tokio::spawn(async move {
+        while let Some(Frame::Message(message)) = reader.next().await {
+            let _ = inputs.send(Input::Hub(message)).await;
+        }
+    });
+    Ok((wire::queue(writer), environment))
+}
+
+/// Starts the node, and returns it with the queue of its standard input.
+fn spawn(bin: &str, log_stderr: bool, inputs: &Sender<Input>) -> Result<(Child, Sender<Json>)> {
+    let mut node = Command::new("/bin/sh")
+        .args(["-c", &format!("exec {}", command::resolve(bin).map_err(anyhow::Error::msg)?)])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(if log_stderr { Stdio::piped() } else { Stdio::inherit() })
+        .kill_on_drop(true)
+        .spawn()
+        .with_context(|| format!("cannot run `{bin}`"))?;
+    let (mut stdin, stdout) = node.stdin.take().zip(node.stdout.take()).context("it has no pipes")?;
+    let stderr =
+        node.stderr.take().map(|stderr| tokio::spawn(read_lines(stderr, Input::Stderr, inputs.clone())));
+    let inputs = inputs.clone();
+    tokio::spawn(async move {
+        read_lines(stdout, Input::Stdout, inputs.clone()).await;
+        if let Some(stderr) = stderr {
+            // The last lines tell why the node ended.
+            let _ = stderr.await;
+        }
+        let _ = inputs.send(Input::StdoutClosed).await;
+    });
+    let (queue, mut messages) = channel::<Json>(BACKLOG);
+    tokio::spawn(async move {
+        while let Some(message) = messages.recv().await {
+            // A node that has ended is noticed by its standard output.
+            let _ = wire::write(&mut stdin, &message).await;
+        }
+    });
+    Ok((node, queue))
+}
+
+async fn read_lines(pipe: impl AsyncRead + Unpin, input: fn(String) -> Input, inputs: Sender<Input>) {
+    let mut lines = BufReader::new(pipe).split(b'\n');
+    while let Ok(Some(line)) = lines.next_segment().await {
+        let _ = inputs.send(input(String::from_utf8_lossy(&line).into_owned())).await;
+    }
+}
+
+/// Reads from a client or another line until it hangs up.
+async fn receive(stream: TcpStream, ready: bool, inputs: Sender<Input>) -> Option<()> {
+    let Connection { mut reader, writer } = Connection::new(stream).ok()?;
+    let (back, mut client) = (wire::queue(writer), None);
+    back.send(Frame::Greeting { ready }).ok()?;
+    while let Some(frame) = reader.next().await {
+        let input = match frame {
+            Frame::Peer(message, sent) => Input::Peer(message, sent),
+            Frame::Message(request) => {
+                client.get_or_insert_with(|| name(&request["src"]).to_owned());
+                Input::Request(request, back.clone())
+            }
+            _ => continue,
+        };
+        inputs.send(input).await.ok()?;
+    }
+    inputs.send(Input::ClientLeft(client?)).await.ok()
+}
+
+fn name(json: &Json) -> &str {
+    json.as_str().unwrap_or_default()
+}
+
+fn enqueue<T>(queue: &Sender<T>, item: T, node: &str) -> Result<()> {
+    let full = matches!(queue.try_send(item), Err(TrySendError::Full(_)));
+    ensure!(!full, "more than {BACKLOG} messages are waiting for {node}");
+    Ok(())
+}
+
+impl Router<'_> {
+    async fn handle(&mut self, input: Input, node: &mut Child) -> Result<()> {
+        match input {
+            Input::Stdout(line) => match serde_json::from_str::<Json>(&line) {
+                Ok(message) if message["dest"] == SET_UP => self.continue_set_up(&message["body"]).await?,
+                Ok(message) if message["dest"].is_string() && message["body"].is_object() => {
+                    self.send(message)?
                 }
-                Some(Way::Through(node)) => node,
-                None if to.starts_with('c') => {
-                    give_back(&into_again, &message);
-                    continue;
+                _ => errln!("not a message (log to standard error instead): {line}"),
+            },
+            Input::Stderr(line) => {
+                errln!("{line}");
+                self.log("stderr", &line)?;
+            }
+            Input::StdoutClosed => {
+                let when = self.awaited.map(|request| format!(" before it had answered `{request}`"));
+                bail!("the node ended{} ({})", when.unwrap_or_default(), node.wait().await?);
+            }
+            Input::Accepted(stream) => {
+                drop(tokio::spawn(receive(stream, self.awaited.is_none(), self.inputs.clone())))
+            }
+            Input::Request(request, back) => {
+                self.clients.insert(name(&request["src"]).to_owned(), Some(back));
+                self.deliver(request)?;
+            }
+            Input::ClientLeft(client) => drop(self.clients.insert(client, None)),
+            Input::Peer(message, sent) => {
+                let transit = sent.elapsed().unwrap_or_default();
+                if self.environment.expiry.is_none_or(|expiry| transit < expiry) {
+                    self.delay(Hop::Node(message))?;
                 }
-                None => to,
-            };
-            if let Some(outbox) = outboxes.get(next) {
-                // As Maelstrom counts: what is handed on for a client is none.
-                sent.fetch_add(u64::from(message["src"] == *own), Relaxed);
-                let _ = outbox.send(json!({"sent": now(), "from": own, "message": message}));
-            } else {
-                let _ = writeln!(services.lock(), "{message}");
             }
+            Input::Hub(message) if is_client(&message["dest"]) => self.respond(message)?,
+            Input::Hub(message) => self.delay(Hop::Node(message))?,
         }
-    });
-    let body = json!({"type": "init", "msg_id": 1, "node_id": args.name, "node_ids": names});
-    deliver(&into, json!({"src": "c0", "dest": args.name, "body": body}));
-    told.recv().context("the node ended before it had answered `init`")?;
-    let (listener, own) = (TcpListener::bind(args.listen)?, args.name.clone());
-    std::thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            let (into, clients, own) = (into.clone(), clients.clone(), own.clone());
-            std::thread::spawn(move || listen(&stream, &own, &into, &clients));
-        }
-    });
-    let _ = reading.join();
-    let status = node.wait()?;
-    bail!("the node ended ({status})")
-}
-
-/// Gives a message to the node. Maelstrom numbers them.
-fn deliver(into: &Mutex<ChildStdin>, mut message: Json) {
-    let mut into = into.lock();
-    message["id"] = now().into();
-    let _ = writeln!(into, "{message}").and_then(|()| into.flush());
-}
-
-/// Takes messages from a client or another node.
-fn listen(stream: &TcpStream, own: &str, into: &Mutex<ChildStdin>, clients: &Mutex<Clients>) {
-    let _ = stream.set_nodelay(true);
-    let mut client = None;
-    for line in BufReader::new(stream).lines().map_while(Result::ok) {
-        let Ok(mut message) = serde_json::from_str::<Json>(&line) else { return };
-        if let Some(sent) = message["sent"].as_u64() {
-            let in_time = now().saturating_sub(sent) < LOST.as_millis() as u64;
-            let inner = message["message"].take();
-            let (Some(from), Some(src), true) = (message["from"].as_str(), inner["src"].as_str(), in_time)
-            else {
-                continue;
-            };
-            if let Some(client) = inner["dest"].as_str().filter(|dest| *dest != own) {
-                clients.lock().tell(client, &inner);
-                continue;
-            }
-            if src != from {
-                clients.lock().ways.insert(src.to_owned(), Way::Through(from.to_owned()));
-            }
-            deliver(into, inner);
-            continue;
-        }
-        if let (Some(from), Ok(stream)) = (message["src"].as_str(), stream.try_clone()) {
-            let mut clients = clients.lock();
-            clients.ways.entry(from.to_owned()).or_insert(Way::Here(stream));
-            client = Some(from.to_owned());
-            if message["body"]["type"] == "topology" && std::mem::replace(&mut clients.told, true) {
-                let body = json!({"type": "topology_ok", "in_reply_to": message["body"]["msg_id"]});
-                clients.tell(from, &json!({"src": own, "dest": from, "body": body}));
-                continue;
-            }
-        }
-        deliver(into, message);
+        Ok(())
     }
-    if let Some(client) = client {
-        clients.lock().ways.remove(&client);
+
+    /// Sends the node a set-up request.
+    fn request(&mut self, kind: &'static str, mut body: Json) -> Result<()> {
+        self.awaited = Some(kind);
+        body["type"] = kind.into();
+        self.deliver(json!({"src": SET_UP, "dest": self.args.name, "body": body}))
     }
-}
 
-/// Gives back the lock that a client has got after it had left.
-fn give_back(into: &Mutex<ChildStdin>, answer: &Json) {
-    if answer["body"]["type"] == "lock_ok" {
-        let body = json!({"type": "unlock", "msg_id": u32::MAX});
-        deliver(into, json!({"src": answer["dest"], "dest": answer["src"], "body": body}));
+    /// Handles a response to a set-up request. Others can reach the node only behind `topology`.
+    async fn continue_set_up(&mut self, response: &Json) -> Result<()> {
+        let Some(request) = self.awaited else { return Ok(()) };
+        if request == "topology" && response["type"] == "init_ok" {
+            // A library and the node's own handler may both answer `init`.
+            return Ok(());
+        }
+        ensure!(
+            response["type"] == format!("{request}_ok"),
+            "expected {request}_ok from the node, got {response}"
+        );
+        self.awaited = None;
+        if request != "init" {
+            return Ok(());
+        }
+        if self.environment.sends_topology {
+            let (names, topology) = (&self.names, self.environment.settings.topology);
+            let neighbours =
+                |node| topology.neighbours(node, names.len()).map(|other| names[other]).collect::<Json>();
+            let topology: Json =
+                names.iter().enumerate().map(|(node, name)| (*name, neighbours(node))).collect();
+            self.request("topology", json!({"msg_id": 2, "topology": topology}))?;
+        }
+        let (listener, inputs) = (TcpListener::bind(self.args.listen).await?, self.inputs.clone());
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let _ = inputs.send(Input::Accepted(stream)).await;
+            }
+        });
+        Ok(())
     }
-}
 
-/// Sends messages to another node. What cannot be sent at once is lost.
-fn outbox(address: SocketAddr) -> Sender<Json> {
-    let (send, sent) = channel::<Json>();
-    std::thread::spawn(move || {
-        let mut stream: Option<TcpStream> = None;
-        loop {
-            // What is cut shows by what is held up, also where nodes have nothing to say.
-            let message = match sent.recv_timeout(IDLE) {
-                Ok(message) => message,
-                Err(RecvTimeoutError::Timeout) => json!({"sent": now()}),
-                Err(RecvTimeoutError::Disconnected) => return,
-            };
-            if stream.is_none() {
-                stream = TcpStream::connect_timeout(&address, LOST).ok();
-            }
-            let written = stream.as_mut().map(|stream| stream.write_all(format!("{message}\n").as_bytes()));
-            if !matches!(written, Some(Ok(()))) {
-                stream = None;
-            }
+    /// Routes a message that the node sent.
+    fn send(&mut self, message: Json) -> Result<()> {
+        if self.environment.settings.log_net_send {
+            self.log("send", &message)?;
         }
-    });
-    send
-}
+        let to = name(&message["dest"]);
+        if self.clients.contains_key(to) {
+            return self.respond(message);
+        }
+        if is_client(&message["dest"]) {
+            return self.tell_hub(Frame::Message(message));
+        }
+        if !self.names.contains(&to) {
+            return self.delay(Hop::Service(message));
+        }
+        // As in Maelstrom, a request that is forwarded in a client's name does not count.
+        self.uncounted += u64::from(!is_client(&message["src"]));
+        match self.peers.get_key_value(to) {
+            Some((to, peer)) => enqueue(peer, Frame::Peer(message, SystemTime::now()), to),
+            None => self.delay(Hop::Node(message)),
+        }
+    }
 
-/// Tells the services now and then how many messages the node has sent to others.
-fn report(sent: Arc<AtomicU64>, services: Shared<TcpStream>) {
-    std::thread::spawn(move || {
-        loop {
-            std::thread::sleep(REPORTED);
-            let more = sent.swap(0, Relaxed);
-            if more > 0 && writeln!(services.lock(), "{}", json!({"messages": more})).is_err() {
-                return;
+    /// Passes a response on, if its client belongs to this node.
+    fn respond(&mut self, response: Json) -> Result<()> {
+        match self.clients.get(name(&response["dest"])) {
+            Some(Some(client)) => drop(client.send(Frame::Message(response))),
+            // A client that has left cannot release the lock itself.
+            Some(None) if response["body"]["type"] == "lock_ok" => {
+                let body = json!({"type": "unlock", "msg_id": u32::MAX});
+                self.deliver(json!({"src": response["dest"], "dest": self.args.name, "body": body}))?;
             }
+            _ => {}
         }
-    });
-}
+        Ok(())
+    }
 
-/// A connection to the services of this run.
-fn services(args: &LineArgs, into: &Shared<ChildStdin>) -> Result<Shared<TcpStream>> {
-    let mut stream = TcpStream::connect(args.services).context("the services do not answer")?;
-    stream.set_nodelay(true)?;
-    writeln!(stream, "{}", json!({"run": args.run}))?;
-    let (answers, into) = (BufReader::new(stream.try_clone()?), into.clone());
-    std::thread::spawn(move || {
-        for line in answers.lines().map_while(Result::ok) {
-            if let Ok(message) = serde_json::from_str(&line) {
-                deliver(&into, message);
-            }
+    /// Applies the network's latency, from which clients are exempt.
+    fn delay(&mut self, hop: Hop) -> Result<()> {
+        let (Hop::Node(message) | Hop::Service(message)) = &hop;
+        let latency = match is_client(&message["src"]) {
+            true => Duration::ZERO,
+            false => self.environment.settings.draw_latency(&mut rand::rng()),
+        };
+        self.delayed.push(latency, hop);
+        ensure!(self.delayed.len() <= BACKLOG, "more than {BACKLOG} messages are in flight");
+        Ok(())
+    }
+
+    /// Gives a message to the node. Maelstrom numbers them.
+    fn deliver(&mut self, mut message: Json) -> Result<()> {
+        message["id"] = self.delivered.into();
+        self.delivered += 1;
+        if self.environment.settings.log_net_recv {
+            self.log("recv", &message)?;
         }
-    });
-    Ok(Arc::new(Mutex::new(stream)))
+        enqueue(&self.stdin, message, &self.args.name)
+    }
+
+    fn log(&self, what: &str, text: &dyn std::fmt::Display) -> Result<()> {
+        self.tell_hub(Frame::Log(format!("{} {what}: {text}", self.args.name)))
+    }
+
+    fn tell_hub(&self, frame: Frame) -> Result<()> {
+        self.hub.send(frame).ok().context("the tester has hung up")
+    }
 }

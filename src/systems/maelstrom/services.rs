@@ -5,171 +5,109 @@
 //! ```
 //! They live with the tester, where no fault reaches them.
 
-use parking_lot::Mutex;
 use rand::RngExt;
 use serde_json::{Value as Json, json};
-use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
-    io::{BufRead, BufReader, Write},
-    net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream},
-    sync::{Arc, LazyLock},
-};
+use std::collections::{HashMap, VecDeque};
 
 /// How many states back a read of `seq-kv` may see.
 const PAST: usize = 32;
 
-type Store = BTreeMap<String, Json>;
-
-/// The services of one run.
+/// The services of one run. Keys are JSON texts.
 #[derive(Default)]
-struct Services {
-    linear: Store,
-    /// The states of `seq-kv`, the newest last, and how many are gone.
-    past: VecDeque<Store>,
-    gone: usize,
+pub(super) struct Services {
+    linear: HashMap<String, Json>,
+    /// The newest state of `seq-kv`, and its number.
+    sequential: HashMap<String, Json>,
+    version: usize,
+    /// Its latest writes, the newest last: the key, and what it held before.
+    undo: VecDeque<(String, Option<Json>)>,
     /// The newest state that each client of it has seen.
     seen: HashMap<String, usize>,
     /// Two replicas: each value with the time at which it was written.
-    replicas: [BTreeMap<String, (u64, Json)>; 2],
+    replicas: [HashMap<String, (u64, Json)>; 2],
+    /// For each replica, the keys that the other has written since they last merged.
+    unmerged: [Vec<String>; 2],
     clock: u64,
-    /// What nodes have sent to each other and to these services, with the answers of these.
-    messages: u64,
-}
-
-static RUNS: LazyLock<Mutex<HashMap<String, Arc<Mutex<Services>>>>> = LazyLock::new(Mutex::default);
-
-/// Where the services are. They are started when they are first asked for.
-pub(in crate::systems) fn address() -> String {
-    static ADDRESS: LazyLock<Option<SocketAddr>> = LazyLock::new(|| {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?;
-        let address = listener.local_addr().ok()?;
-        std::thread::spawn(move || {
-            for stream in listener.incoming().flatten() {
-                std::thread::spawn(move || serve(&stream));
-            }
-        });
-        Some(address)
-    });
-    ADDRESS.map(|address| address.to_string()).unwrap_or_default()
-}
-
-fn services(run: &str) -> Arc<Mutex<Services>> {
-    RUNS.lock().entry(run.to_owned()).or_default().clone()
-}
-
-/// How many messages nodes have sent so far, but for those to clients.
-pub(super) fn messages(run: &str) -> u64 {
-    services(run).lock().messages
-}
-
-/// Answers one node, until it hangs up.
-fn serve(stream: &TcpStream) -> Option<()> {
-    let _ = stream.set_nodelay(true);
-    let mut lines = BufReader::new(stream).lines();
-    let hello: Json = serde_json::from_str(&lines.next()?.ok()?).ok()?;
-    let services = services(hello["run"].as_str()?);
-    for line in lines.map_while(Result::ok) {
-        let Ok(message) = serde_json::from_str::<Json>(&line) else { continue };
-        if let Some(more) = message["messages"].as_u64() {
-            services.lock().messages += more;
-            continue;
-        }
-        let (who, service, body) = (message["src"].as_str()?, message["dest"].as_str()?, &message["body"]);
-        let mut answer = services.lock().answer(service, who, body);
-        answer["in_reply_to"] = body["msg_id"].clone();
-        let mut out = stream;
-        writeln!(out, "{}", json!({"src": service, "dest": who, "body": answer})).ok()?;
-    }
-    Some(())
 }
 
 fn error(code: u64, text: &str) -> Json {
     json!({"type": "error", "code": code, "text": text})
 }
 
-/// What a request does to a store.
-fn apply(store: &mut Store, body: &Json) -> Json {
-    let key = body["key"].to_string();
-    let found = store.get(&key);
-    match body["type"].as_str() {
-        Some("read") => match found {
-            Some(value) => json!({"type": "read_ok", "value": value}),
-            None => error(20, "key does not exist"),
-        },
-        Some("write") => {
-            store.insert(key, body["value"].clone());
-            json!({"type": "write_ok"})
+/// The response to a request whose key holds `found`, and the value that it writes.
+fn apply(found: Option<&Json>, body: &Json) -> (Json, Option<Json>) {
+    let response = match (body["type"].as_str(), found) {
+        (Some("read"), Some(value)) => json!({"type": "read_ok", "value": value}),
+        (Some("write"), _) => return (json!({"type": "write_ok"}), Some(body["value"].clone())),
+        (Some("cas"), Some(value)) if *value != body["from"] => {
+            error(22, &format!("expected {}, found {value}", body["from"]))
         }
-        Some("cas") => match found {
-            None if body["create_if_not_exists"] != true => error(20, "key does not exist"),
-            Some(value) if *value != body["from"] => {
-                error(22, &format!("expected {}, found {value}", body["from"]))
-            }
-            _ => {
-                store.insert(key, body["to"].clone());
-                json!({"type": "cas_ok"})
-            }
-        },
+        (Some("cas"), _) if found.is_some() || body["create_if_not_exists"] == true => {
+            return (json!({"type": "cas_ok"}), Some(body["to"].clone()));
+        }
+        (Some("read" | "cas"), _) => error(20, "key does not exist"),
         _ => error(10, "not supported"),
-    }
+    };
+    (response, None)
 }
 
 impl Services {
-    fn answer(&mut self, service: &str, who: &str, body: &Json) -> Json {
+    pub(super) fn answer(&mut self, service: &str, who: &str, body: &Json) -> Json {
         self.clock += 1;
-        self.messages += 2;
+        let key = body["key"].to_string();
         match service {
-            "lin-kv" => apply(&mut self.linear, body),
+            "lin-kv" => {
+                let (response, written) = apply(self.linear.get(&key), body);
+                self.linear.extend(written.map(|value| (key, value)));
+                response
+            }
             "lin-tso" if body["type"] == "ts" => json!({"type": "ts_ok", "ts": self.clock}),
-            "seq-kv" => self.sequential(who, body),
-            "lww-kv" => self.last_write_wins(body),
-            _ => error(10, "not supported"),
+            "lin-tso" => error(10, "not supported"),
+            "seq-kv" => self.sequential(who, key, body),
+            "lww-kv" => self.last_write_wins(key, body),
+            _ => error(1, "no such node or service"),
         }
     }
 
     /// A read may see any recent state that its client has not passed; a write sees the newest.
-    fn sequential(&mut self, who: &str, body: &Json) -> Json {
-        if self.past.is_empty() {
-            self.past.push_back(Store::new());
-        }
-        let newest = self.gone + self.past.len() - 1;
+    fn sequential(&mut self, who: &str, key: String, body: &Json) -> Json {
         let seen = self.seen.entry(who.to_owned()).or_default();
+        let newest = self.sequential.get(&key);
         if body["type"] == "read" {
-            *seen = rand::rng().random_range((*seen).max(self.gone)..=newest);
-            return apply(&mut self.past[*seen - self.gone], body);
+            let oldest = self.version - self.undo.len();
+            *seen = rand::rng().random_range((*seen).max(oldest)..=self.version);
+            let unseen = self.undo.iter().skip(*seen - oldest).find(|(written, _)| *written == key);
+            return apply(unseen.map_or(newest, |(_, before)| before.as_ref()), body).0;
         }
-        let mut state = self.past[newest - self.gone].clone();
-        let answer = apply(&mut state, body);
-        *seen = newest + 1;
-        self.past.push_back(state);
-        while self.past.len() > PAST {
-            self.past.pop_front();
-            self.gone += 1;
+        let (response, written) = apply(newest, body);
+        if let Some(value) = written {
+            self.undo.push_back((key.clone(), self.sequential.insert(key, value)));
+            self.version += 1;
+            if self.undo.len() == PAST {
+                self.undo.pop_front();
+            }
         }
-        answer
+        *seen = self.version;
+        response
     }
 
     /// Each request meets one of two replicas, which now and then take in what the other has.
-    fn last_write_wins(&mut self, body: &Json) -> Json {
-        let (at, time) = (rand::rng().random_range(0..2), self.clock);
-        let mut store: Store = self.replicas[at].iter().map(|(k, (_, v))| (k.clone(), v.clone())).collect();
-        let answer = apply(&mut store, body);
-        let key = body["key"].to_string();
-        if matches!(answer["type"].as_str(), Some("write_ok" | "cas_ok"))
-            && let Some(value) = store.remove(&key)
-        {
-            self.replicas[at].insert(key, (time, value));
+    fn last_write_wins(&mut self, key: String, body: &Json) -> Json {
+        let at = rand::rng().random_range(0..2);
+        let (response, written) = apply(self.replicas[at].get(&key).map(|(_, value)| value), body);
+        if let Some(value) = written {
+            self.replicas[at].insert(key.clone(), (self.clock, value));
+            self.unmerged[1 - at].push(key);
         }
         if rand::rng().random_bool(0.5) {
-            let other = self.replicas[1 - at].clone();
-            for (key, theirs) in other {
-                let ours = self.replicas[at].entry(key).or_insert_with(|| theirs.clone());
-                if ours.0 < theirs.0 {
-                    *ours = theirs;
+            for key in self.unmerged[at].drain(..) {
+                let theirs = self.replicas[1 - at][&key].clone();
+                if self.replicas[at].get(&key).is_none_or(|ours| ours.0 < theirs.0) {
+                    self.replicas[at].insert(key, theirs);
                 }
             }
         }
-        answer
+        response
     }
 }
 
@@ -197,5 +135,21 @@ mod tests {
         }
         let [one, two] = [0; 2].map(|_| ask("lin-tso", json!({"type": "ts"}))["ts"].as_u64());
         assert!(one < two);
+    }
+
+    #[test]
+    fn another_client_of_seq_kv_lags_within_bounds_and_never_goes_back() {
+        let mut services = Services::default();
+        let (mut previous, mut stale) = (0, 0);
+        for value in 1..=1000 {
+            services.answer("seq-kv", "n0", &json!({"type": "write", "key": 1, "value": value}));
+            if value % 5 == 0 {
+                let read = services.answer("seq-kv", "n1", &json!({"type": "read", "key": 1}));
+                let read = read["value"].as_u64().unwrap_or(0);
+                assert!(previous <= read && value - read < PAST as u64, "{previous}, {read}, {value}");
+                (previous, stale) = (read, stale + u32::from(read < value));
+            }
+        }
+        assert!(stale > 0);
     }
 }

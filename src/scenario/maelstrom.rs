@@ -1,0 +1,137 @@
+//! What is particular to a test of Maelstrom nodes: its defaults, its validation, and the
+//! environment of its nodes.
+
+use super::{NemesisSpec, On, Scenario};
+use crate::{
+    exit::Refused,
+    systems::maelstrom::{
+        MAELSTROM, command, hub,
+        settings::{Distribution, Environment, Settings, Topology, is_gossip},
+    },
+};
+use nemesis::{FaultKind, LinkShape, Plan, Range, Span};
+use serde_json::json;
+use std::time::Duration;
+use workloads::Generator;
+
+/// How long Maelstrom's clients wait for a response.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Maelstrom's mean time between the steps of its nemesis.
+const INTERVAL: Duration = Duration::from_secs(10);
+/// A cut link holds bytes back. Held for this much longer than its delay, a message counts as lost.
+const EXPIRY: Duration = Duration::from_millis(300);
+
+/// Whether a test is one of Maelstrom nodes.
+pub(crate) fn applies(s: &Scenario) -> bool {
+    s.system.name == MAELSTROM.name && s.system.declared.is_some()
+}
+
+fn parse(s: &Scenario) -> Option<serde_json::Result<Settings>> {
+    applies(s).then(|| serde_json::from_value(serde_json::to_value(&s.system.declared)?["settings"].take()))
+}
+
+/// The settings of a valid test of Maelstrom nodes.
+pub(crate) fn settings(s: &Scenario) -> Option<Settings> {
+    parse(s)?.ok()
+}
+
+/// Whether a pass needs operations that overlap. Echo and gossip test what happens between them.
+pub(crate) fn needs_overlap(s: &Scenario) -> bool {
+    !(applies(s) && (is_gossip(&s.workload.name) || s.workload.name == "echo"))
+}
+
+/// The operations of any test.
+pub(crate) fn generator(s: &Scenario) -> Box<dyn Generator> {
+    match settings(s) {
+        Some(settings) => workloads::maelstrom::generator(&s.workload, settings.max_txn_length),
+        None => s.workload.workload().generator(&s.workload),
+    }
+}
+
+/// Applies Maelstrom's defaults to the keys that a test does not set.
+pub(super) fn apply_defaults(s: &mut Scenario, sets: &dyn Fn(&str) -> bool) {
+    if !applies(s) {
+        return;
+    }
+    if !sets("load.op-timeout") {
+        s.load.op_timeout = Span(TIMEOUT);
+    }
+    let gossips = is_gossip(&s.workload.name);
+    if gossips && !sets("load.clients") {
+        s.load.clients = s.cluster.nodes;
+    }
+    if (gossips || s.workload.name == "log") && !sets("workload.mix") {
+        // Messages per operation depend on the share of writes.
+        s.workload.mix.read = s.workload.mix.write;
+    }
+    if matches!(&s.nemesis, NemesisSpec::Named(name) if name == "partition") {
+        let shapes = [("isolate-one", 1), ("majority-minority", 3), ("majorities-ring", 5)];
+        let shapes = shapes.into_iter().filter(|(_, nodes)| *nodes <= s.cluster.nodes);
+        let faults: Vec<_> = shapes.map(|(shape, _)| json!({"fault": "partition", "shape": shape})).collect();
+        let interval = around(INTERVAL.min(s.load.time_limit.0 / 4));
+        let plan = json!({"lanes": [{"every": interval, "for": interval, "faults": faults}]});
+        s.nemesis = NemesisSpec::Inline(serde_json::from_value(plan).expect("the plan is well-formed"));
+    }
+}
+
+/// Times with this mean.
+pub(crate) fn around(mean: Duration) -> Range {
+    let half = (mean.as_millis() as u64 / 2).max(1);
+    Range { min: Span::ms(half), max: Span::ms(half.saturating_mul(3)) }
+}
+
+/// The first setting that is malformed or would have no effect.
+pub(super) fn mistake(s: &Scenario) -> Option<String> {
+    let settings = match parse(s)? {
+        Ok(settings) => settings,
+        Err(error) => return Some(format!("in the `settings` of maelstrom: {error}")),
+    };
+    let workload = s.workload.name.as_str();
+    let is_fraction = settings.required_availability().is_some_and(|share| (0.0..=1.0).contains(&share));
+    let mistakes = [
+        (
+            matches!(workload, "set" | "counter"),
+            "Maelstrom's sets and counters are `g-set`, `g-counter` and `pn-counter`",
+        ),
+        (
+            matches!(s.cluster.on, On::Netns | On::Docker),
+            "`on` must be `process`: Maelstrom nodes reach their services over loopback",
+        ),
+        (settings.latency > 3_600_000, "`latency` is in milliseconds, and at most an hour"),
+        (
+            settings.latency == 0 && settings.latency_dist != Distribution::Constant,
+            "`latency-dist` needs a `latency`",
+        ),
+        (
+            settings.topology != Topology::Grid && workload != "broadcast",
+            "`topology` applies only to the workload broadcast",
+        ),
+        (
+            !settings.availability.is_null() && !is_fraction,
+            "`availability` must be total, or a fraction from 0 to 1",
+        ),
+        (!(1..=1000).contains(&settings.max_txn_length), "`max-txn-length` must be 1 to 1000"),
+        (
+            settings.max_txn_length != 4 && !matches!(workload, "append" | "wr"),
+            "`max-txn-length` applies only to txn-list-append and txn-rw-register",
+        ),
+    ];
+    mistakes.into_iter().find(|(wrong, _)| *wrong).map(|(_, message)| message.to_owned())
+}
+
+/// Prepares the environment of a run's nodes, if they are Maelstrom's.
+pub(crate) fn prepare(s: &Scenario, faults: &Plan, run: &str) -> Result<Option<hub::Registration>, Refused> {
+    let Some(settings) = settings(s) else { return Ok(None) };
+    command::resolve(&settings.bin).map_err(Refused)?;
+    let kinds = faults.kinds();
+    let loses = kinds.contains(&FaultKind::Partition) || kinds.contains(&FaultKind::Loss);
+    let delay = |link: LinkShape| link.delay.0 + link.jitter.0;
+    let slowest = faults.faults().filter_map(|fault| fault.link).map(delay).max().unwrap_or_default();
+    let environment = Environment {
+        settings,
+        sends_topology: s.workload.name == "broadcast",
+        heartbeats: !kinds.is_empty() || faults.links != LinkShape::default(),
+        expiry: loses.then(|| EXPIRY + delay(faults.links) + slowest),
+    };
+    Ok(Some(hub::register(run, environment)))
+}

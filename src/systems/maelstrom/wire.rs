@@ -1,0 +1,85 @@
+//! What clients, lines and the hub send each other: one JSON frame per line of text, over TCP.
+
+use super::settings::Environment;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use std::{io, net::SocketAddr, time::SystemTime};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncWrite, AsyncWriteExt, BufReader, Lines},
+    net::{
+        TcpStream,
+        tcp::{OwnedReadHalf, OwnedWriteHalf},
+    },
+    sync::mpsc::{UnboundedSender, unbounded_channel},
+};
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Frame {
+    /// From a line to whoever connects: whether its node has been set up.
+    Greeting {
+        ready: bool,
+    },
+    /// A message from or to a client or a service.
+    Message(Json),
+    /// A message between nodes, and when it was sent.
+    Peer(Json, SystemTime),
+    Heartbeat,
+    /// From a line to the hub: the name of its run. The reply is `Environment`.
+    Join(String),
+    Environment(Environment),
+    /// To the hub: the node has sent this many more messages to nodes.
+    Count(u64),
+    /// To the hub: a line of text for the user.
+    Log(String),
+}
+
+/// Whether a message's `src` or `dest` is a client.
+pub(super) fn is_client(name: &Json) -> bool {
+    name.as_str().and_then(|name| name.strip_prefix('c')).is_some_and(|number| number.parse::<u64>().is_ok())
+}
+
+pub(super) struct Connection {
+    pub(super) reader: Reader,
+    pub(super) writer: OwnedWriteHalf,
+}
+
+pub(super) struct Reader(Lines<BufReader<OwnedReadHalf>>);
+
+impl Connection {
+    pub(super) async fn open(address: SocketAddr) -> io::Result<Connection> {
+        Connection::new(TcpStream::connect(address).await?)
+    }
+
+    pub(super) fn new(stream: TcpStream) -> io::Result<Connection> {
+        stream.set_nodelay(true)?;
+        let (reader, writer) = stream.into_split();
+        Ok(Connection { reader: Reader(BufReader::new(reader).lines()), writer })
+    }
+}
+
+impl Reader {
+    /// The next frame; `None` when the connection has ended. Cancel safe.
+    pub(super) async fn next(&mut self) -> Option<Frame> {
+        serde_json::from_str(&self.0.next_line().await.ok()??).ok()
+    }
+}
+
+/// Writes one line of JSON.
+pub(super) async fn write(writer: &mut (impl AsyncWrite + Unpin), item: &impl Serialize) -> io::Result<()> {
+    let mut line = serde_json::to_vec(item)?;
+    line.push(b'\n');
+    writer.write_all(&line).await
+}
+
+/// A queue in front of a connection, so that senders never wait for a slow reader.
+pub(super) fn queue(mut writer: OwnedWriteHalf) -> UnboundedSender<Frame> {
+    let (queue, mut frames) = unbounded_channel();
+    tokio::spawn(async move {
+        while let Some(frame) = frames.recv().await {
+            if write(&mut writer, &frame).await.is_err() {
+                return;
+            }
+        }
+    });
+    queue
+}
