@@ -280,3 +280,10 @@ fn the_stable_latency_ends_at_the_last_read_that_misses_an_element() {
         assert_eq!(checker.check(&load(&text).history, &Budget::unlimited()).validity, expected);
     }
 }
+
+#[test]
+fn a_stale_read_is_not_a_loss_if_the_run_ended_before_its_final_reads() {
+    let cut_short = op(0, "add :phase \"warm-up\"", "1", "1") + &op(1, "read", "nil", "[]");
+    assert_eq!(validity(&cut_short), Unknown);
+    assert_eq!(validity(&(cut_short + &op(1, "read :phase \"final\"", "nil", "[]"))), Invalid);
+}
