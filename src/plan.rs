@@ -112,6 +112,11 @@ impl TestPlan {
         }
     }
 
+    /// A name that tells this run from others on the same machine.
+    pub(crate) fn run_name(&self) -> String {
+        format!("{}-{}-{}", self.scenario.slug(), self.seed, std::process::id())
+    }
+
     /// The nodes that decide and serve clients: faults are drawn among them.
     pub fn voters(&self) -> &[NodeName] {
         &self.nodes[..self.voters]

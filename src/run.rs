@@ -24,6 +24,7 @@ use crate::{
     record::Stint,
     scenario::claims,
     systems::declared::RunState,
+    systems::maelstrom::hub,
     time,
     worker::{self, Arrivals, Shared},
 };
@@ -262,6 +263,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     stop.cancel();
     while !ended(&mut workers, record).await {}
     record.load_operations = completed(&journal) - before;
+    record.warnings.extend(hub::congestion_warning(&trial.plan.run_name()));
     record.messages = trial.adapter.messages().zip(messages).map(|(after, before)| after - before);
     record.faults = faults.await.context("the nemesis ended early")?;
 
@@ -422,7 +424,11 @@ async fn aftermath(
         return agreement(trial).await;
     }
     let scenario = &trial.plan.scenario;
-    time::sleep(scenario.workload.workload().rest().max(scenario.system.rest())).await;
+    let rest = scenario.workload.workload().rest().max(scenario.system.rest());
+    time::sleep(rest).await;
+    if let Err(why) = hub::uncongested_for(&trial.plan.run_name(), rest, bounds.heal.0).await {
+        return troubles.push(why);
+    }
     let left = final_reads(shared, bounds.final_reads.ns()).await;
     if left > 0 {
         troubles.push(format!(
@@ -506,7 +512,9 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
 
 fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) -> Nemesis {
     let (journal, faults) = (journal.clone(), progress.faults());
+    let run = trial.plan.run_name();
     let sink = move |notice: Notice| {
+        hub::notice(&run, &notice);
         faults.notice(&notice);
         let value = serde_json::json!({
             "step": notice.step, "phase": notice.phase, "fault": notice.fault, "on": notice.on,

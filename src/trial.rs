@@ -151,7 +151,7 @@ pub async fn try_bundled(scenario: &Scenario, options: &Options) -> Result<Resul
     if on == On::Sim {
         return simulate(plan, options).await;
     }
-    let run = format!("{}-{}-{}", plan.scenario.slug(), plan.seed, std::process::id());
+    let run = plan.run_name();
     let program = match on {
         On::Docker => docker::PROGRAM.into(),
         // The agent's own program.

@@ -9,7 +9,7 @@ use crate::{
         settings::{Distribution, Environment, Settings, Topology, is_gossip},
     },
 };
-use nemesis::{FaultKind, LinkShape, Plan, Range, Span};
+use nemesis::{LinkShape, Plan, Range, Span};
 use serde_json::json;
 use std::time::Duration;
 use workloads::Generator;
@@ -18,8 +18,6 @@ use workloads::Generator;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Maelstrom's mean time between the steps of its nemesis.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// A cut link holds bytes back. Held for this much longer than its delay, a message counts as lost.
-const EXPIRY: Duration = Duration::from_millis(300);
 
 /// Whether a test is one of Maelstrom nodes.
 pub(crate) fn applies(s: &Scenario) -> bool {
@@ -123,15 +121,13 @@ pub(super) fn mistake(s: &Scenario) -> Option<String> {
 pub(crate) fn prepare(s: &Scenario, faults: &Plan, run: &str) -> Result<Option<hub::Registration>, Refused> {
     let Some(settings) = settings(s) else { return Ok(None) };
     command::resolve(&settings.bin).map_err(Refused)?;
-    let kinds = faults.kinds();
-    let loses = kinds.contains(&FaultKind::Partition) || kinds.contains(&FaultKind::Loss);
     let delay = |link: LinkShape| link.delay.0 + link.jitter.0;
     let slowest = faults.faults().filter_map(|fault| fault.link).map(delay).max().unwrap_or_default();
     let environment = Environment {
         settings,
         sends_topology: s.workload.name == "broadcast",
-        heartbeats: !kinds.is_empty() || faults.links != LinkShape::default(),
-        expiry: loses.then(|| EXPIRY + delay(faults.links) + slowest),
+        heartbeats: !faults.kinds().is_empty() || faults.links != LinkShape::default(),
+        link_delay: delay(faults.links) + slowest,
     };
     Ok(Some(hub::register(run, environment)))
 }

@@ -8,6 +8,7 @@
 
 mod client;
 pub(crate) mod command;
+mod faults;
 pub(crate) mod hub;
 pub(crate) mod line;
 mod services;

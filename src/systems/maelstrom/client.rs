@@ -70,7 +70,7 @@ impl MaelstromClient {
         self.asked += 1;
         body["msg_id"] = self.asked.into();
         let message = json!({"src": self.name, "dest": self.node, "body": body});
-        let sent = write(&mut self.line.writer, &Frame::Message(message)).await;
+        let sent = write(&mut self.line.writer, &[Frame::Message(message)]).await;
         sent.map_err(|error| Refusal::indefinite(error.to_string()))?;
         Ok(self.asked)
     }

@@ -2,10 +2,13 @@
 //! the services, counts messages, and relays responses to clients of other nodes.
 
 use super::{
+    faults::{Faults, HELD},
     services::Services,
     settings::Environment,
     wire::{self, Connection, Frame, is_client},
 };
+use crate::time;
+use nemesis::{FaultKind, Notice};
 use parking_lot::Mutex;
 use serde_json::json;
 use std::{
@@ -13,6 +16,7 @@ use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
     sync::{Arc, LazyLock},
+    time::Duration,
 };
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -26,6 +30,19 @@ struct Run {
     lines: Vec<UnboundedSender<Frame>>,
     /// What nodes have sent to each other and to the services, with the responses of these.
     messages: u64,
+    faults: Faults,
+    /// When a line last reported a late message.
+    congested_at: Option<u64>,
+}
+
+impl Run {
+    fn broadcast(&mut self, frame: &Frame) {
+        self.lines.retain(|line| line.send(frame.clone()).is_ok());
+    }
+
+    fn publish_faults(&mut self) {
+        self.broadcast(&Frame::Faults(self.faults));
+    }
 }
 
 static RUNS: LazyLock<Mutex<HashMap<String, Arc<Mutex<Run>>>>> = LazyLock::new(Mutex::default);
@@ -52,6 +69,46 @@ fn run(name: &str) -> Arc<Mutex<Run>> {
 /// How many messages nodes have sent so far, except those to clients.
 pub(super) fn messages(name: &str) -> u64 {
     run(name).lock().messages
+}
+
+/// Tells the lines of a run, if it has any, that a fault starts or stops.
+pub(crate) fn notice(name: &str, notice: &Notice) {
+    let Some(run) = RUNS.lock().get(name).cloned() else { return };
+    let mut run = run.lock();
+    run.faults.any.update(notice.phase);
+    if matches!(notice.kind, FaultKind::Partition | FaultKind::Loss) {
+        run.faults.lossy.update(notice.phase);
+    }
+    run.publish_faults();
+}
+
+fn congested_at(name: &str) -> Option<u64> {
+    RUNS.lock().get(name)?.lock().congested_at
+}
+
+/// Says so if the tester has held up messages of a run.
+pub(crate) fn congestion_warning(name: &str) -> Option<String> {
+    congested_at(name).map(|_| {
+        format!("some messages took over {HELD:?} longer than asked, so latencies may be this machine's")
+    })
+}
+
+/// Waits until the tester has delivered messages promptly for `wanted`: nodes cannot converge while
+/// it holds up their messages.
+///
+/// # Errors
+/// It still holds them up after `limit`.
+pub(crate) async fn uncongested_for(name: &str, wanted: Duration, limit: Duration) -> Result<(), String> {
+    let deadline = time::now() + limit.as_nanos() as u64;
+    while let Some(last) = congested_at(name) {
+        let Some(left) = wanted.checked_sub(Duration::from_nanos(time::now() - last)) else { break };
+        if last > deadline {
+            return Err("nodes send more messages than this machine can deliver: there were no final reads"
+                .to_owned());
+        }
+        time::sleep(left).await;
+    }
+    Ok(())
 }
 
 /// Where the hub listens. It is started when this is first asked.
@@ -83,14 +140,16 @@ async fn serve(stream: TcpStream) -> Option<()> {
     let (run, line) = (run(&name), wire::queue(writer));
     line.send(Frame::Environment(run.lock().environment.clone())).ok()?;
     run.lock().lines.push(line.clone());
+    run.lock().publish_faults();
     loop {
         let frame = reader.next().await?;
         let mut run = run.lock();
         match &frame {
             Frame::Count(more) => run.messages += more,
+            Frame::Congested => run.congested_at = Some(time::now()),
             Frame::Log(text) => errln!("{text}"),
             Frame::Message(message) if is_client(&message["dest"]) => {
-                run.lines.retain(|line| line.send(frame.clone()).is_ok());
+                run.broadcast(&frame);
             }
             Frame::Message(message) => {
                 let [node, service] = ["src", "dest"].map(|end| message[end].as_str().unwrap_or_default());
@@ -101,5 +160,22 @@ async fn serve(stream: TcpStream) -> Option<()> {
             }
             _ => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn nodes_get_their_time_to_converge_after_the_last_late_message() {
+        let (_registration, wanted) =
+            (register("congested", Environment::default()), Duration::from_millis(50));
+        assert_eq!(congestion_warning("congested"), None);
+        let late = time::now();
+        run("congested").lock().congested_at = Some(late);
+        assert_eq!(uncongested_for("congested", wanted, wanted).await, Ok(()));
+        assert!(Duration::from_nanos(time::now() - late) >= wanted);
+        assert!(congestion_warning("congested").is_some());
     }
 }

@@ -5,6 +5,7 @@
 
 use super::{
     command,
+    faults::{Fate, Faults},
     settings::Environment,
     transport::{self, BACKLOG, Delayed},
     wire::{self, Connection, Frame, is_client},
@@ -64,7 +65,7 @@ enum Input {
     Request(Json, UnboundedSender<Frame>),
     ClientLeft(String),
     Peer(Json, SystemTime),
-    Hub(Json),
+    Hub(Frame),
 }
 
 /// Where a message goes when its latency has passed.
@@ -89,6 +90,9 @@ struct Router<'a> {
     delivered: u64,
     /// Messages to nodes that the hub has not counted yet.
     uncounted: u64,
+    /// Whether a message was late since the hub was last told.
+    congested: bool,
+    faults: Faults,
 }
 
 /// Carries messages until the node ends.
@@ -117,6 +121,8 @@ async fn run(args: &LineArgs) -> Result<()> {
         awaited: None,
         delivered: 0,
         uncounted: 0,
+        congested: false,
+        faults: Faults::default(),
     };
     router.request("init", json!({"msg_id": 1, "node_id": args.name, "node_ids": router.names}))?;
     let mut report = tokio::time::interval(REPORTED);
@@ -124,9 +130,12 @@ async fn run(args: &LineArgs) -> Result<()> {
     loop {
         tokio::select! {
             biased;
-            _ = report.tick(), if router.uncounted > 0 => {
+            _ = report.tick(), if router.uncounted > 0 || router.congested => {
                 let count = std::mem::take(&mut router.uncounted);
                 router.tell_hub(Frame::Count(count))?;
+                if std::mem::take(&mut router.congested) {
+                    router.tell_hub(Frame::Congested)?;
+                }
             }
             Some(hop) = router.delayed.next() => match hop {
                 Hop::Node(message) => router.deliver(message)?,
@@ -140,11 +149,11 @@ async fn run(args: &LineArgs) -> Result<()> {
 /// Connects to the hub.
 async fn join(args: &LineArgs, inputs: Sender<Input>) -> Result<(UnboundedSender<Frame>, Environment)> {
     let Connection { mut reader, mut writer } = Connection::open(args.services).await?;
-    wire::write(&mut writer, &Frame::Join(args.run.clone())).await?;
+    wire::write(&mut writer, &[Frame::Join(args.run.clone())]).await?;
     let Some(Frame::Environment(environment)) = reader.next().await else { bail!("it hung up") };
     tokio::spawn(async move {
-        while let Some(Frame::Message(message)) = reader.next().await {
-            let _ = inputs.send(Input::Hub(message)).await;
+        while let Some(frame) = reader.next().await {
+            let _ = inputs.send(Input::Hub(frame)).await;
         }
     });
     Ok((wire::queue(writer), environment))
@@ -174,9 +183,11 @@ fn spawn(bin: &str, log_stderr: bool, inputs: &Sender<Input>) -> Result<(Child, 
     });
     let (queue, mut messages) = channel::<Json>(BACKLOG);
     tokio::spawn(async move {
-        while let Some(message) = messages.recv().await {
+        let mut batch = Vec::new();
+        while messages.recv_many(&mut batch, wire::BATCH).await > 0 {
             // A node that has ended is noticed by its standard output.
-            let _ = wire::write(&mut stdin, &message).await;
+            let _ = wire::write(&mut stdin, &batch).await;
+            batch.clear();
         }
     });
     Ok((node, queue))
@@ -245,13 +256,17 @@ impl Router<'_> {
             }
             Input::ClientLeft(client) => drop(self.clients.insert(client, None)),
             Input::Peer(message, sent) => {
-                let transit = sent.elapsed().unwrap_or_default();
-                if self.environment.expiry.is_none_or(|expiry| transit < expiry) {
+                let excess = sent.elapsed().unwrap_or_default().saturating_sub(self.environment.link_delay);
+                let fate = self.faults.fate(sent, excess);
+                self.congested |= fate == Fate::Late;
+                if fate != Fate::Lost {
                     self.delay(Hop::Node(message))?;
                 }
             }
-            Input::Hub(message) if is_client(&message["dest"]) => self.respond(message)?,
-            Input::Hub(message) => self.delay(Hop::Node(message))?,
+            Input::Hub(Frame::Message(message)) if is_client(&message["dest"]) => self.respond(message)?,
+            Input::Hub(Frame::Message(message)) => self.delay(Hop::Node(message))?,
+            Input::Hub(Frame::Faults(faults)) => self.faults = faults,
+            Input::Hub(_) => {}
         }
         Ok(())
     }

@@ -92,8 +92,8 @@ pub(crate) struct Environment {
     pub(crate) sends_topology: bool,
     /// Whether idle links carry heartbeats, by which a fault on them can be observed.
     pub(crate) heartbeats: bool,
-    /// A message that a link has held for this long is lost. `None` unless a fault may lose any.
-    pub(crate) expiry: Option<Duration>,
+    /// The longest delay that the fault plan gives a link.
+    pub(crate) link_delay: Duration,
 }
 
 #[cfg(test)]

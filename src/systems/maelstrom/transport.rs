@@ -1,8 +1,13 @@
 //! The queues through which a line passes messages on: to another node, and after a delay.
 
-use super::wire::{Connection, Frame, write};
+use super::wire::{BATCH, Connection, Frame, write};
 use crate::time;
-use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
+use std::{
+    collections::BTreeMap,
+    iter::{from_fn, once},
+    net::SocketAddr,
+    time::Duration,
+};
 use tokio::sync::mpsc::{Sender, channel};
 
 /// How many messages may wait for one node. Only a message storm gets there.
@@ -29,8 +34,9 @@ pub(super) fn to_peer(address: SocketAddr, idle: Option<Duration>) -> Sender<Fra
                 time::sleep(RECONNECT).await;
             }
             was_up = true;
+            let batch: Vec<_> = once(frame).chain(from_fn(|| frames.try_recv().ok())).take(BATCH).collect();
             if let Some(open) = &mut connection
-                && write(&mut open.writer, &frame).await.is_err()
+                && write(&mut open.writer, &batch).await.is_err()
             {
                 connection = None;
             }

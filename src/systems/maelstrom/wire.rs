@@ -1,6 +1,6 @@
 //! What clients, lines and the hub send each other: one JSON frame per line of text, over TCP.
 
-use super::settings::Environment;
+use super::{faults::Faults, settings::Environment};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use std::{io, net::SocketAddr, time::SystemTime};
@@ -29,6 +29,10 @@ pub(super) enum Frame {
     Environment(Environment),
     /// To the hub: the node has sent this many more messages to nodes.
     Count(u64),
+    /// To the hub: a message arrived late although no fault held it.
+    Congested,
+    /// From the hub, whenever a fault starts or stops.
+    Faults(Faults),
     /// To the hub: a line of text for the user.
     Log(String),
 }
@@ -64,11 +68,20 @@ impl Reader {
     }
 }
 
-/// Writes one line of JSON.
-pub(super) async fn write(writer: &mut (impl AsyncWrite + Unpin), item: &impl Serialize) -> io::Result<()> {
-    let mut line = serde_json::to_vec(item)?;
-    line.push(b'\n');
-    writer.write_all(&line).await
+/// How many waiting items are written at once.
+pub(super) const BATCH: usize = 256;
+
+/// Writes each item as a line of JSON.
+pub(super) async fn write(
+    writer: &mut (impl AsyncWrite + Unpin),
+    items: &[impl Serialize],
+) -> io::Result<()> {
+    let mut lines = Vec::new();
+    for item in items {
+        serde_json::to_writer(&mut lines, item)?;
+        lines.push(b'\n');
+    }
+    writer.write_all(&lines).await
 }
 
 /// A queue in front of a connection, so that senders never wait for a slow reader.
@@ -76,7 +89,7 @@ pub(super) fn queue(mut writer: OwnedWriteHalf) -> UnboundedSender<Frame> {
     let (queue, mut frames) = unbounded_channel();
     tokio::spawn(async move {
         while let Some(frame) = frames.recv().await {
-            if write(&mut writer, &frame).await.is_err() {
+            if write(&mut writer, &[frame]).await.is_err() {
                 return;
             }
         }
