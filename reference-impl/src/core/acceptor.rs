@@ -31,6 +31,8 @@ pub struct Acceptor {
     hooks: Hooks,
     promised: Ballot,
     promised_at: Map<Slot, Ballot>,
+    /// The maximum of `promised_at`, which every status reports.
+    highest_at: Ballot,
     votes: Map<Slot, Vote>,
 }
 
@@ -42,6 +44,7 @@ impl Acceptor {
             hooks,
             promised: durable.promised,
             promised_at: durable.promised_at.clone(),
+            highest_at: durable.promised_at.values().copied().max().unwrap_or_default(),
             votes: durable.votes.clone(),
         };
         if let Some(snapshot) = &durable.snapshot {
@@ -59,7 +62,10 @@ impl Acceptor {
     fn raise(&mut self, scope: Scope, ballot: Ballot) {
         let promised = match scope {
             Scope::From(_) => &mut self.promised,
-            Scope::Only(slot) => self.promised_at.entry(slot).or_default(),
+            Scope::Only(slot) => {
+                self.highest_at = self.highest_at.max(ballot);
+                self.promised_at.entry(slot).or_default()
+            }
         };
         *promised = (*promised).max(ballot);
     }
@@ -80,7 +86,7 @@ impl Acceptor {
 
     /// The highest ballot promised for any slot.
     pub fn highest_promise(&self) -> Ballot {
-        self.promised_at.values().copied().max().unwrap_or_default().max(self.promised)
+        self.highest_at.max(self.promised)
     }
 
     /// P1. Returns the record to be written before the promise is answered; `None` if it was given
@@ -168,6 +174,7 @@ impl Acceptor {
     pub fn forget(&mut self, floor: Slot) {
         self.votes = self.votes.split_off(&(floor + 1));
         self.promised_at = self.promised_at.split_off(&(floor + 1));
+        self.highest_at = self.promised_at.values().copied().max().unwrap_or_default();
     }
 
     /// The promise for all slots, if it may be written down at all.

@@ -9,9 +9,7 @@
 //! after every step of a node, so that it must be cheap: nothing is done unless the node has
 //! applied something. Knows no clients; what those see is judged elsewhere.
 
-use std::sync::Arc;
-
-use sorted::Map;
+use std::{collections::BTreeMap, sync::Arc};
 
 use super::disks::Disks;
 use crate::core::{Ballot, Checkpoint, Core, Entry, NodeId, Record, Scope, Slot};
@@ -77,7 +75,7 @@ pub(super) struct Oracle {
     /// By node; the highest promise of all slots (Multi-Paxos).
     promised: Vec<Ballot>,
     /// The same of single slots (Basic Paxos).
-    promised_at: Map<(NodeId, Slot), Ballot>,
+    promised_at: BTreeMap<(NodeId, Slot), Ballot>,
     disks: Disks,
 }
 
@@ -90,7 +88,7 @@ impl Oracle {
             prefixes: Vec::new(),
             applied: vec![0; ends],
             promised: vec![Ballot::ZERO; ends],
-            promised_at: Map::new(),
+            promised_at: BTreeMap::new(),
             disks: Disks::new(nodes, members),
         }
     }
