@@ -10,7 +10,7 @@ mod stretch;
 
 use crate::scenario::{NemesisSpec, Scenario, claims, faults};
 use anyhow::Result;
-use nemesis::{FaultKind, NodeName, Plan, Schedule, Span};
+use nemesis::{FaultKind, NodeName, Plan, Schedule, Span, Step};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use sorted::Set;
@@ -71,12 +71,35 @@ fn seat(clients: usize, nodes: usize) -> Vec<ClientPlan> {
     (0..clients).map(client).collect()
 }
 
+/// If only shapes were drawn that cut no link between so few nodes, replaces the first by one of its
+/// lane that does: otherwise the seed would decide whether the run can pass.
+fn cut_some_link(schedule: &mut Schedule, plan: &Plan, nodes: &[NodeName]) {
+    let is_partition = |step: &Step| step.fault.fault == FaultKind::Partition;
+    let cuts = |step: &Step| is_partition(step) && !step.cut(nodes, None).is_empty();
+    if schedule.steps.iter().any(cuts) {
+        return;
+    }
+    let drawn = |step: &&mut Step| is_partition(step) && plan.steps.iter().all(|own| own.fault != step.fault);
+    let Some(step) = schedule.steps.iter_mut().find(drawn) else { return };
+    let others =
+        plan.lanes.iter().filter(|lane| lane.faults.contains(&step.fault)).flat_map(|lane| &lane.faults);
+    if let Some(other) = others.map(|fault| Step { fault: fault.clone(), ..step.clone() }).find(cuts) {
+        *step = other;
+    }
+}
+
 impl TestPlan {
     /// Decides a run.
     pub fn new(scenario: &Scenario, seed: u64) -> Result<TestPlan> {
         let (faults, mut caveats) = faults::resolve(scenario).map_err(anyhow::Error::msg)?;
         if scenario.system.declared.as_ref().is_some_and(|declared| declared.has_own_claim()) {
             caveats.extend(claims::unverified(scenario));
+        }
+        if scenario.cluster.compose.is_some() && scenario.system.has_changed_settings() {
+            caveats.push(
+                "the compose file starts the nodes, so the system's settings apply to its clients only"
+                    .to_owned(),
+            );
         }
         let mut plan = TestPlan { caveats, ..TestPlan::with(scenario, faults, seed) };
         let stretch = |wanted| stretch::schedule(&plan.faults, scenario.load.time_limit, wanted, seed);
@@ -91,8 +114,9 @@ impl TestPlan {
     /// Decides a run under faults that the system may not claim to survive.
     pub(crate) fn with(scenario: &Scenario, faults: Plan, seed: u64) -> TestPlan {
         let nodes: Vec<NodeName> = scenario.node_names().into_iter().map(NodeName::from).collect();
-        let schedule = nemesis::schedule(&faults, scenario.load.time_limit, &mut stream(seed, "nemesis"));
+        let mut schedule = nemesis::schedule(&faults, scenario.load.time_limit, &mut stream(seed, "nemesis"));
         let voters = scenario.cluster.nodes as usize;
+        cut_some_link(&mut schedule, &faults, &nodes[..voters]);
         let clients = seat(scenario.load.clients as usize, voters);
         let scenario = Scenario {
             seed: Some(seed),
@@ -272,6 +296,18 @@ mod tests {
         for (clients, nodes) in (1..30).flat_map(|clients| (1..26).map(move |nodes| (clients, nodes))) {
             let homes: Set<usize> = seat(clients, nodes).iter().map(|client| client.home).collect();
             assert_eq!(homes.len(), clients.min(nodes), "{clients} clients, {nodes} nodes");
+        }
+    }
+
+    #[test]
+    fn a_short_run_of_three_nodes_always_cuts_a_link() {
+        let scenario = Scenario::parse("test", "{cluster: {nodes: 3}, load: {time-limit: 10s}}").unwrap();
+        for seed in 0..200 {
+            let plan = TestPlan::new(&scenario, seed).unwrap();
+            assert!(
+                plan.schedule.steps.iter().any(|step| !step.cut(&plan.nodes, None).is_empty()),
+                "seed {seed}"
+            );
         }
     }
 }

@@ -187,6 +187,14 @@ impl SystemSpec {
         self.declared.as_ref()?.claims()?.ok()
     }
 
+    /// Whether it has settings other than a built-in system's defaults.
+    pub(crate) fn has_changed_settings(&self) -> bool {
+        match &self.declared {
+            Some(declared) => declared.has_changed_settings(),
+            None => *self != SystemSpec { interface: self.interface, ..SystemSpec::named(&self.name) },
+        }
+    }
+
     /// The built-in test that reveals its planted bug.
     pub(crate) fn test_of_bug(&self) -> Option<&'static str> {
         Some(paxos_kv::bugs::find(self.bug.as_ref()?).ok()?.info().workload)

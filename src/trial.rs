@@ -94,6 +94,13 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
     let (needs, name) = (plan.faults.needs(), adapter.name());
     let why = if adapter.ports().is_empty() && !needs.is_empty() {
         format!("the plan has faults, but the tester does not start the nodes of {name}: use `nemesis: none`")
+    } else if adapter.ports().is_empty() && plan.scenario.cluster.on != On::Process {
+        format!(
+            "`on: {}` would have no effect: the tester does not start the nodes of {name}",
+            plan.scenario.cluster.on
+        )
+    } else if !plan.scenario.matrix.is_empty() {
+        "`matrix` is expanded by the command line; this function makes one run".to_owned()
     } else if needs.contains(&Capability::Promote) && !adapter.promotes() {
         format!("the plan has the fault `promote`, and {name} does not say how a node is told to lead")
     } else if needs.contains(&Capability::Members) {

@@ -44,6 +44,10 @@ impl Declared {
         Ok(std::mem::replace(setting, value))
     }
 
+    pub(crate) fn has_changed_settings(&self) -> bool {
+        self.settings != self.built_in().unwrap_or_default().settings
+    }
+
     fn choices(&self, name: &str) -> Option<&'static [&'static str]> {
         CHOICES.iter().find(|choice| (choice.0, choice.1) == (&self.name, name)).map(|choice| choice.2)
     }
