@@ -35,7 +35,7 @@ pub(super) struct Args {
     #[arg(long, value_parser = clap::value_parser!(u64).range(..=SEEDS_EACH))]
     controls: Option<u64>,
     /// The first seed
-    #[arg(long, default_value_t = 1)]
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(..u64::MAX - SEEDS_EACH))]
     first_seed: u64,
     /// Runs at the same time
     #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs)]

@@ -18,7 +18,7 @@ use crate::{
     sim::seeds,
     systems::{Lie, Protocol},
 };
-use anyhow::{Error, Result};
+use anyhow::Result;
 use checkers::Validity;
 use clap::ValueEnum;
 use std::num::NonZeroUsize;
@@ -109,10 +109,7 @@ fn test(args: &Args, lie: Lie, protocol: Protocol) -> Result<Scenario> {
     test.cluster.nodes = args.nodes;
     test.nemesis = NemesisSpec::Named(args.plan.clone());
     (test.load.rate, test.load.time_limit) = (100.0, nemesis::Span::ms(10_000));
-    match test.mistake().or_else(|| test.bundled_mistake()) {
-        Some(mistake) => Err(Error::msg(mistake)),
-        None => Ok(test),
-    }
+    super::sim::simulable(test)
 }
 
 /// Runs one seed after the other until clients were told something wrong.

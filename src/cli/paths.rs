@@ -37,7 +37,7 @@ pub(super) struct Args {
     #[arg(long, default_value = "multi-paxos,basic-paxos", value_parser = protocols, value_name = "NAMES")]
     protocol: Protocols,
     /// Number of nodes
-    #[arg(long, default_value_t = 5)]
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(..=15))]
     nodes: u32,
     /// Commands for each figure
     #[arg(long, default_value_t = 200)]

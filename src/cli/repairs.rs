@@ -57,6 +57,7 @@ const KINDS: [(&str, &[Repair]); 4] = [
 const READS: u32 = 1_200;
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
+    super::sim::simulable(test(&args, "eventual", &[Repair::Read])?)?;
     errln!("one of three copies is cut off for 2 s, and comes back …");
     out!("{}", costs());
     out!("\n{}", calm());

@@ -13,7 +13,8 @@ use super::{
 use crate::{
     bugs,
     diagnostic::{Diagnostic, notice},
-    exit, judge,
+    exit::{self, Refused},
+    judge,
     plan::TestPlan,
     report,
     scenario::{ANY, NemesisSpec, On, Scenario, limits},
@@ -213,6 +214,16 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         }
     }
     Ok(exit::of(summary.validity()))
+}
+
+/// Refuses a test that cannot be simulated, and says what is dropped from its plan.
+pub(super) fn simulable(test: Scenario) -> anyhow::Result<Scenario> {
+    if let Some(mistake) = test.mistake().or_else(|| test.bundled_mistake()) {
+        return Err(Refused(mistake).into());
+    }
+    let plan = TestPlan::new(&test, 1)?;
+    plan.caveats.iter().cloned().for_each(notice);
+    sim::refusal(&plan).map_or(Ok(test), |why| Err(Refused(why).into()))
 }
 
 fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {

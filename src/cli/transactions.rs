@@ -53,8 +53,8 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     for style in Style::value_variants() {
         let name = style.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
         errln!("{name} …");
-        let [calm, cut] = ["none", &args.plan].map(|plan| run(&args, *style, plan));
-        let (mut calm, cut) = (calm.or_arguments()?, cut.or_arguments()?);
+        let cut = run(&args, *style, &args.plan).or_arguments()?;
+        let mut calm = run(&args, *style, "none").or_arguments()?;
         calm.done.sort_unstable();
         let share = |part: usize, of: usize| format!("{:.0} %", 100.0 * part as f64 / of.max(1) as f64);
         let lost = calm.lost + cut.lost;
@@ -80,6 +80,7 @@ fn run(args: &Args, style: Style, plan: &str) -> Result<Seen> {
     let mut test = Scenario::load("bank-saga")?;
     test.system.style = Some(style);
     test.nemesis = NemesisSpec::Named(plan.to_owned());
+    let test = super::sim::simulable(test)?;
     let judge = Entry::find("final-bank").expect("it is one of the registry");
     let judge = judge.build(&Settings::default()).map_err(anyhow::Error::msg)?;
     let runs = seeds::each(&|seed| TestPlan::new(&test, seed), args.seeds, args.jobs.get(), &|run| {

@@ -20,7 +20,7 @@ pub(super) struct Args {
     #[arg(value_name = "NAME")]
     names: Vec<String>,
     /// How many runs of each, with the seeds from 1 on, and as many of its control
-    #[arg(long, default_value_t = 10, value_name = "N")]
+    #[arg(long, default_value_t = 10, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     repeat: u32,
     /// Runs at the same time
     #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs)]
