@@ -433,8 +433,8 @@ pub trait Cluster: Send + Sync {
     /// Who leads, by the nodes' own claims (the highest rank wins), if anyone claims to.
     async fn leader(&self) -> Option<NodeName>;
 
-    /// Whether the cluster is simulated. Its history names every fault as planned, because a seed
-    /// must give the same history in every release.
+    /// Whether the cluster is simulated. The notices in its history never change their wording,
+    /// because a seed must give the same history in every release.
     fn is_simulated(&self) -> bool {
         false
     }

@@ -402,6 +402,7 @@ pub(crate) struct Running {
     lost: Vec<String>,
     unlost: Vec<String>,
     clock: clock::Seen,
+    /// Nodes that have not served from their damaged data. It is repaired if they exit.
     refused: Set<NodeName>,
     still_in_force: bool,
     counted_late: bool,

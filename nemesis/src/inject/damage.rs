@@ -76,8 +76,15 @@ impl Method for Damages {
                 }
                 if nemesis.timeline.now() >= until {
                     let why = format!("{node} neither ended nor answered");
-                    // That a disk is lost does not depend on the answer.
-                    if run.receipt.kind == FaultKind::Wipe { &mut seen } else { &mut missing }.push(why);
+                    // The damage is done whether or not an election outlasts the fault.
+                    if run.receipt.kind == FaultKind::Wipe {
+                        seen.push(why);
+                    } else if nemesis.cluster.is_simulated() {
+                        missing.push(why);
+                    } else {
+                        seen.push(why);
+                        run.refused.insert(node);
+                    }
                     break;
                 }
                 nemesis.timeline.sleep_until(nemesis.timeline.now() + 10 * MS).await;
@@ -90,9 +97,6 @@ impl Method for Damages {
     }
 
     async fn heal(&self, nemesis: &Nemesis, _: &Step, run: &mut Running) -> Result<(), ClusterError> {
-        for node in &run.refused {
-            nemesis.cluster.repair(node).await?;
-        }
         nemesis.revive(run).await
     }
 }

@@ -148,6 +148,9 @@ impl Nemesis {
             for (node, before) in waiting {
                 let dead = matches!(self.cluster.state(node).await, NodeState::Dead(_));
                 if dead {
+                    if run.refused.contains(node) {
+                        self.cluster.repair(node).await?;
+                    }
                     self.cluster.start(node).await?;
                 } else if self.timeline.now() <= until {
                     let well =

@@ -35,6 +35,7 @@ impl Timeline for Leap {
 struct Fake {
     nodes: Vec<NodeName>,
     state: NodeState,
+    answers: bool,
     leader: Option<NodeName>,
     disk: fn(u64) -> DiskStats,
     link: fn(u64) -> LinkStats,
@@ -53,6 +54,7 @@ impl Default for Fake {
         Fake {
             nodes,
             state: NodeState::Running,
+            answers: true,
             leader: None,
             disk,
             link,
@@ -97,7 +99,10 @@ impl Cluster for Fake {
         (self.link)(self.looks.fetch_add(1, Relaxed))
     }
     async fn answers(&self, _: &NodeName) -> bool {
-        true
+        self.answers
+    }
+    async fn damage(&self, _: &NodeName, _: crate::Damage, _: u64) -> Result<String, ClusterError> {
+        Ok("a bit was flipped".to_owned())
     }
     fn excuse(&self, _: &NodeName, yes: bool) {
         if !yes {
@@ -291,4 +296,11 @@ async fn peers_can_name_the_leader() {
         let receipt = carry_out(fake, "{fault: slow, target: n1, peers: leader, link: {delay: 5ms}}").await;
         assert_eq!(receipt.on, format!("n1 to {leader}"));
     }
+}
+
+#[tokio::test]
+async fn damage_takes_effect_even_if_the_node_is_still_starting() {
+    let receipt =
+        carry_out(Fake { answers: false, ..Fake::default() }, "{fault: bit-flip, target: n1}").await;
+    assert_eq!(receipt.effect, Effect::seen("a bit was flipped, n1 neither ended nor answered"));
 }
