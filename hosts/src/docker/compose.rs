@@ -74,6 +74,8 @@ pub(super) async fn build(
     if joined.is_err() {
         // A service that exits can make any step fail, and is the better explanation.
         for (id, name) in ids.iter().zip(&around.names) {
+            // A restart policy may just have started it once more.
+            let _ = tokio::time::timeout(std::time::Duration::from_secs(2), docker(&["wait", id])).await;
             let state = docker(&["inspect", "--format", "{{.State.Status}} {{.State.ExitCode}}", id]).await;
             if let Some(("exited" | "restarting", code)) = state.unwrap_or_default().split_once(' ') {
                 let log = around.store.node_log(name);
