@@ -272,6 +272,7 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
         let verdict = bounded(&properties::latency(wanted.latency.clone()), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);
     }
+    record.warnings.extend(crate::fault_warnings::of(&record.faults));
     record.warnings.extend(plan.caveats.iter().cloned().chain(leader_never_replaced(plan, &record)));
     let coverage = Coverage::of(&record, &operations);
     let guarded = guards(&Evidence::of(plan, &operations, &record, coverage.as_ref()));

@@ -61,6 +61,7 @@ pub mod worker;
 mod compat;
 mod coverage;
 mod diagnostic;
+mod fault_warnings;
 mod helper;
 mod readiness;
 mod record;

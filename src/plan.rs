@@ -101,6 +101,7 @@ impl TestPlan {
                     .to_owned(),
             );
         }
+        caveats.extend(scenario.system.declared.iter().flat_map(|system| system.caveats(&faults)));
         let mut plan = TestPlan { caveats, ..TestPlan::with(scenario, faults, seed) };
         let stretch = |wanted| stretch::schedule(&plan.faults, scenario.load.time_limit, wanted, seed);
         if let Some((schedule, length)) = faults::long_fault(scenario).and_then(stretch) {

@@ -190,6 +190,13 @@ impl Fault {
         needs
     }
 
+    /// Whether its target depends on which node leads.
+    pub fn needs_leader(&self) -> bool {
+        let mut targets = std::iter::once(&self.target).chain(&self.peers);
+        targets.any(|target| matches!(target, Target::Leader | Target::Follower))
+            || self.shape.is_some_and(Shape::needs_leader)
+    }
+
     /// The nodes that `cut` and `groups` name, and perhaps the clients.
     pub fn named_ends(&self) -> impl Iterator<Item = &NodeName> {
         self.cut.iter().flat_map(|l| [&l.from, &l.to]).chain(self.groups.iter().flatten())

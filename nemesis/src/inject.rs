@@ -302,7 +302,7 @@ impl Nemesis {
         let mut run = Running::nothing(step);
         let (role, leader) = match &step.fault.target {
             Target::Bridge => (Some("bridge"), bridge(nodes, &self.cut_links().await)),
-            _ if role::needs_leader(&step.fault) => (Some("leader"), self.cluster.leader().await),
+            _ if step.fault.needs_leader() => (Some("leader"), self.cluster.leader().await),
             _ => (None, None),
         };
         if let (Some(role), None) = (role, &leader) {

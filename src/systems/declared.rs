@@ -9,6 +9,7 @@
 //! ```
 //! An answer that is neither `ok` nor `fail` leaves the outcome unknown.
 
+mod caveats;
 mod executable;
 mod http;
 pub(crate) mod mapping;

@@ -65,6 +65,13 @@ impl Speaker for Nats {
         &[("peer", 6222), ("client", 4222)]
     }
 
+    fn disclaimer(&self, settings: &sorted::Map<String, Json>) -> Option<&'static str> {
+        (settings.get("reads")? == "direct").then_some(
+            "NATS promises no consistency for direct reads: the claim that is checked is this test's, \
+             and a stale read is not a bug in NATS",
+        )
+    }
+
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
         let mut server = Server::open(at).await.map_err(|e| e.to_string())?;
         let replicas = at.setting("replicas").as_u64().unwrap_or(3).min(at.nodes());
@@ -300,6 +307,16 @@ mod tests {
             remote.write_all(response.as_bytes()).await.unwrap();
             let (read, write) = (("k".to_owned(), Held::default()), ("k".to_owned(), "1".to_owned()));
             assert_eq!(server.commit(&[read], &[write]).await, expected);
+        }
+    }
+
+    #[test]
+    fn with_direct_reads_the_claim_is_said_to_be_the_tests() {
+        for (reads, warns) in [("direct", true), ("leader", false)] {
+            let test = format!("system: {{name: nats, settings: {{reads: {reads}}}}}");
+            let scenario = crate::scenario::Scenario::parse("test.yaml", &test).unwrap();
+            let caveats = crate::plan::TestPlan::new(&scenario, 1).unwrap().caveats;
+            assert_eq!(caveats.iter().any(|caveat| caveat.contains("is this test's")), warns, "{caveats:?}");
         }
     }
 }

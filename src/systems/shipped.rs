@@ -43,6 +43,11 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
         &[]
     }
 
+    /// A warning if, with these settings, the system does not promise what it is checked for.
+    fn disclaimer(&self, _settings: &Map<String, Json>) -> Option<&'static str> {
+        None
+    }
+
     /// Whether a read in the mode `stale` shows what the node at hand holds.
     fn shows_replicas(&self) -> bool {
         false

@@ -83,6 +83,7 @@ fn a_leader_fault_without_a_leader_probe_is_reported_as_random() {
     let name = "partition isolate-one (random target: no leader known)";
     assert_eq!(run.fault(0)["fault"], name);
     assert!(run.file("history.jsonl").contains(name) && run.file("report.html").contains(name));
+    assert!(run.output.contains("warning: kv has no `leader` probe"), "{}", run.output);
     assert!(run.output.contains("Warning: 1 fault hit a random target"), "{}", run.output);
 }
 

@@ -1,17 +1,6 @@
-//! Faults that pick their target by role, and what they become when no node has that role.
+//! What a fault that picks its target by role becomes when no node has that role.
 
 use crate::{fault::Fault, grudge::Shape, receipt::RANDOM_TARGET, target::Target};
-
-fn depends_on_leader(target: &Target) -> bool {
-    matches!(target, Target::Leader | Target::Follower)
-}
-
-/// Whether the fault has to know the leader.
-pub(super) fn needs_leader(fault: &Fault) -> bool {
-    depends_on_leader(&fault.target)
-        || fault.peers.as_ref().is_some_and(depends_on_leader)
-        || fault.shape.is_some_and(Shape::needs_leader)
-}
 
 /// Describes the fault as it is injected when a random node stands in for `role`.
 pub(super) fn describe_as_random(fault: &Fault, role: &str) -> String {
