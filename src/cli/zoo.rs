@@ -48,27 +48,42 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         let mut as_known = true;
         outln!("| `tribunal run` | found | with | valid |\n|---|---|---|---|");
         for exhibit in chosen {
-            let found = count(exhibit, &[], Validity::Invalid, &args, &options).await?;
-            let valid = count(exhibit, exhibit.control, Validity::Valid, &args, &options).await?;
+            let runs = verdicts(exhibit, &[], &args, &options).await?;
+            let controls = verdicts(exhibit, exhibit.control, &args, &options).await?;
             if *interrupt.borrow() {
                 return Ok(exit::UNKNOWN);
             }
-            let (all, control) = (args.repeat, exhibit.control.join(" "));
-            outln!("| `{}` | {found} of {all} | `{control}` | {valid} of {all} |", exhibit.name);
-            as_known &= f64::from(found) >= RELIABLE * f64::from(all) && valid == all;
+            let (row, as_expected) = row(exhibit, &runs, &controls);
+            outln!("{row}");
+            as_known &= as_expected;
         }
         Ok(if as_known { exit::VALID } else { exit::INVALID })
     })
 }
 
-/// How many runs end like that.
-async fn count(
+/// The verdict of a run, and the version of the server.
+type Verdict = (Validity, Option<String>);
+
+/// A row of the table, and whether the runs ended as expected.
+fn row(exhibit: &Exhibit, runs: &[Verdict], controls: &[Verdict]) -> (String, bool) {
+    let count = |runs: &[Verdict], wanted| runs.iter().filter(|(valid, _)| *valid == wanted).count();
+    let (all, found, valid) = (runs.len(), count(runs, Validity::Invalid), count(controls, Validity::Valid));
+    let fixed = runs.iter().all(|(valid, version)| {
+        *valid == Validity::Valid && version.as_ref().is_some_and(|v| exhibit.is_fixed_in(v))
+    });
+    let note = if fixed { " (fixed in this version)" } else { "" };
+    let control = exhibit.control.iter().map(|word| batch::quoted(word)).collect::<Vec<_>>().join(" ");
+    let row = format!("| `{}` | {found} of {all}{note} | `{control}` | {valid} of {all} |", exhibit.name);
+    (row, (fixed || found as f64 >= RELIABLE * all as f64) && valid == all)
+}
+
+/// Runs an exhibit with these flags, once for each seed.
+async fn verdicts(
     exhibit: &Exhibit,
     flags: &[&str],
-    wanted: Validity,
     args: &Args,
     options: &Options,
-) -> Result<u32, Failure> {
+) -> Result<Vec<Verdict>, Failure> {
     /// The arguments of `tribunal run`, by themselves.
     #[derive(Parser)]
     struct Run {
@@ -91,9 +106,34 @@ async fn count(
         }
         results.is_ok()
     };
-    let mut count = 0;
+    let mut verdicts = Vec::new();
     for results in batch::each(tests, args.jobs.get(), &options.interrupt, work, told).await? {
-        count += u32::from(results?.valid == wanted);
+        let results = results?;
+        verdicts.push((results.valid, results.record.program.and_then(|program| program.version)));
     }
-    Ok(count)
+    Ok(verdicts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_violation_may_be_absent_only_from_a_fixed_version() {
+        let valid_in = |version: &str| {
+            let runs = [(Validity::Valid, Some(version.to_owned()))];
+            row(Exhibit::find("zoo/nats-double-cas").unwrap(), &runs, &runs)
+        };
+        let fixed =
+            "| `zoo/nats-double-cas` | 0 of 1 (fixed in this version) | `--set replicas=1` | 1 of 1 |";
+        assert_eq!(valid_in("v2.15.1"), (fixed.to_owned(), true));
+        assert!(!valid_in("v2.9.10").1);
+    }
+
+    #[test]
+    fn the_flags_of_a_control_can_be_pasted_into_a_shell() {
+        let exhibit = Exhibit::find("zoo/postgres-read-skew").unwrap();
+        let (row, as_expected) = row(exhibit, &[(Validity::Invalid, None)], &[(Validity::Valid, None)]);
+        assert!(as_expected && row.contains("`--set 'isolation=repeatable read'`"), "{row}");
+    }
 }
