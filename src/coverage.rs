@@ -58,6 +58,10 @@ pub struct Coverage {
     /// The share of the load's time, from 0 to 1, spent in long gaps without a success that
     /// overlap a fault.
     pub outage: f64,
+    /// The share of the load's time in leader faults that the tester stretched. A system need not
+    /// serve while it fails over, so the required share of operations is lower by as much.
+    #[serde(skip)]
+    pub(crate) stretched: f64,
 }
 
 /// Computes [`Coverage::outage`]. Counting operations is not enough: a fast system answers seconds
@@ -140,16 +144,17 @@ impl Coverage {
         all.answered = answered(&all);
         let refuses_by_design = record.refuses_by_design.clone();
         let outage = outage(record, &load, all.planned);
-        Some(Coverage { all, by_operation, clients, refuses_by_design, outage })
+        Some(Coverage { all, by_operation, clients, refuses_by_design, outage, stretched: 0.0 })
     }
 
     /// Why so little was tested that a pass would mean nothing; empty if enough was.
     pub fn too_little(&self) -> Vec<String> {
         let mut reasons = Vec::new();
+        let enough = ENOUGH * (1.0 - self.stretched);
         let demand = |what: &str, part: &Part| {
             let shown = part.words(what);
-            if part.answered < ENOUGH {
-                return Some(format!("{shown}; a pass needs {}", percent(ENOUGH)));
+            if part.answered < enough {
+                return Some(format!("{shown}; a pass needs {}", percent(enough)));
             }
             let succeeded = share(part.ok as f64, part.planned as f64);
             (succeeded < ENOUGH_AT_LEAST).then(|| {
@@ -265,6 +270,9 @@ mod tests {
         assert_eq!(coverage(1000, 400, 0, &[], false).too_little(), Vec::<String>::new());
         let reasons = coverage(1000, 399, 0, &[], false).too_little();
         assert_eq!(reasons, ["39.9 % of the 1000 planned operations succeeded; a pass needs 40 %"]);
+        let stretched =
+            |ok| Coverage { stretched: 0.25, ..coverage(1000, ok, 0, &[], false) }.too_little().len();
+        assert_eq!((stretched(301), stretched(299)), (0, 1));
     }
 
     #[test]

@@ -274,7 +274,8 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
     }
     record.warnings.extend(crate::fault_warnings::of(&record.faults));
     record.warnings.extend(plan.caveats.iter().cloned().chain(leader_never_replaced(plan, &record)));
-    let coverage = Coverage::of(&record, &operations);
+    let coverage =
+        Coverage::of(&record, &operations).map(|all| Coverage { stretched: plan.stretched_share(), ..all });
     let guarded = guards(&Evidence::of(plan, &operations, &record, coverage.as_ref()));
     checkers.insert(guarded.checker.clone(), guarded);
     let objectives = objectives::of_test(&plan.scenario, &checkers, &record);

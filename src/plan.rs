@@ -147,6 +147,13 @@ impl TestPlan {
         &self.nodes[..self.voters]
     }
 
+    /// The share of the load that the stretched faults take.
+    pub(crate) fn stretched_share(&self) -> f64 {
+        let lengths = self.schedule.steps.iter().map(|step| Span(step.until.0 - step.at.0));
+        let long: u64 = lengths.filter(|length| Some(*length) == self.stretched).map(Span::ns).sum();
+        long as f64 / self.scenario.load.time_limit.ns() as f64
+    }
+
     /// The scripted faults that do not fit into the load.
     pub(crate) fn left_out(&self) -> Vec<String> {
         let limit = self.scenario.load.time_limit;
