@@ -103,7 +103,9 @@ impl TestPlan {
         }
         caveats.extend(scenario.system.declared.iter().flat_map(|system| system.caveats(&faults)));
         let mut plan = TestPlan { caveats, ..TestPlan::with(scenario, faults, seed) };
-        let stretch = |wanted| stretch::schedule(&plan.faults, scenario.load.time_limit, wanted, seed);
+        let failover = std::time::Duration::from_nanos(scenario.system.failover_ns());
+        let stretch =
+            |wanted| stretch::schedule(&plan.faults, scenario.load.time_limit, failover, wanted, seed);
         if let Some((schedule, length)) = faults::long_fault(scenario).and_then(stretch) {
             (plan.schedule, plan.stretched) = (schedule, Some(length));
             // A plan that is written out is not stretched, so the stored test keeps the name.

@@ -6,15 +6,24 @@ use nemesis::{Fault, FaultKind, Plan, Schedule, Span, Step};
 use rand::RngExt;
 use std::time::Duration;
 
+/// The share of a short load that a single fault may take in order to outlast the failover.
+const SHORT_RUN_SHARE: f64 = 0.6;
 /// Quiet time after a long fault, in which the old leader rejoins.
 const RECOVERY: Duration = Duration::from_secs(2);
 
 /// A schedule with leader faults of length `wanted`, or as near to it as the load allows, and their
-/// length. `None` if they would be no longer than usual, or leave no room for the plan's other kinds.
-pub(super) fn schedule(plan: &Plan, limit: Span, wanted: Duration, seed: u64) -> Option<(Schedule, Span)> {
+/// length. `None` if they cannot outlast `failover`, would be no longer than usual, or leave no room
+/// for the plan's other kinds.
+pub(super) fn schedule(
+    plan: &Plan,
+    limit: Span,
+    failover: Duration,
+    wanted: Duration,
+    seed: u64,
+) -> Option<(Schedule, Span)> {
     let room = limit.0.mul_f64(LONG_SHARE);
-    let length = Span::ms(wanted.min(room).as_millis() as u64);
-    if plan.lanes.iter().all(|lane| lane.lasts.max >= length) {
+    let length = Span::ms(wanted.min(room).max(failover + Duration::from_secs(1)).as_millis() as u64);
+    if length.0 > limit.0.mul_f64(SHORT_RUN_SHARE) || plan.lanes.iter().all(|lane| lane.lasts.max >= length) {
         return None;
     }
     let count = (room.div_duration_f64(length.0 + RECOVERY) as u32).max(1);
@@ -82,8 +91,9 @@ mod tests {
         let short = plan("{system: etcd, load: {time-limit: 20s}}", 1);
         assert_eq!(
             (short.scenario.load.time_limit, longest_leader_fault(&short).as_secs()),
-            (Span::ms(20_000), 8)
+            (Span::ms(20_000), 11)
         );
+        assert_eq!(plan("{system: etcd, load: {time-limit: 15s}}", 1).stretched, None);
         let own = plan(
             "{system: etcd, nemesis: {lanes: [{every: 1s, for: 1s, faults: [{fault: kill, target: leader}]}]}}",
             1,
