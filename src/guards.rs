@@ -514,6 +514,7 @@ mod tests {
                 left_out: vec![],
                 kinds: KINDS.to_vec(),
                 replicas,
+                needs_overlap: true,
                 planned: Set::new(),
                 drawn: false,
                 schedule: &schedule,
