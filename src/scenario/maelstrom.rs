@@ -126,7 +126,7 @@ pub(crate) fn prepare(s: &Scenario, faults: &Plan, run: &str) -> Result<Option<h
     let environment = Environment {
         settings,
         sends_topology: s.workload.name == "broadcast",
-        heartbeats: !faults.kinds().is_empty() || faults.links != LinkShape::default(),
+        has_faults: !faults.kinds().is_empty() || faults.links != LinkShape::default(),
         link_delay: delay(faults.links) + slowest,
     };
     Ok(Some(hub::register(run, environment)))

@@ -68,7 +68,7 @@ impl Speaker for Maelstrom {
         let unreachable = |error| format!("it has not answered `init` ({error})");
         let mut line = Connection::open(at.own("main")).await.map_err(unreachable)?;
         match line.reader.next().await {
-            Some(Frame::Greeting { ready: true }) => Ok(()),
+            Some(Frame::Greeting { ready: true, .. }) => Ok(()),
             Some(_) => Err("it has not answered `topology`".to_owned()),
             None => Err("it has not answered `init`".to_owned()),
         }

@@ -22,7 +22,9 @@ class Node:
 
     def send(self, dest, body):
         with self.output:
-            print(json.dumps({"src": self.name, "dest": dest, "body": body}), flush=True)
+            print(
+                json.dumps({"src": self.name, "dest": dest, "body": body}), flush=True
+            )
 
     def on_init(self, body):
         self.name = body["node_id"]
@@ -48,7 +50,10 @@ class Node:
                 time.sleep(2)
             padding = "x" * 30_000 if "busy" in QUIRKS else ""
             for other in self.neighbours:
-                self.send(other, {"type": "gossip", "message": body["message"], "pad": padding})
+                self.send(
+                    other,
+                    {"type": "gossip", "message": body["message"], "pad": padding},
+                )
         return {}
 
     def on_gossip(self, body):
@@ -68,7 +73,11 @@ class Node:
         offsets = body["offsets"]
         if "one-offset" in QUIRKS:
             offsets = dict.fromkeys(offsets, min(offsets.values()))
-        return {"msgs": {key: self.logs.get(key, [])[at : at + 5] for key, at in offsets.items()}}
+        return {
+            "msgs": {
+                key: self.logs.get(key, [])[at : at + 5] for key, at in offsets.items()
+            }
+        }
 
     def on_commit_offsets(self, body):
         self.committed.update(body["offsets"])
@@ -97,7 +106,11 @@ class Node:
         fields = getattr(self, "on_" + body["type"])(body)
         if fields is None:
             return
-        response = {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"], **fields}
+        response = {
+            "type": body["type"] + "_ok",
+            "in_reply_to": body["msg_id"],
+            **fields,
+        }
         if "slow" in QUIRKS:
             threading.Timer(1.2, self.send, [src, response]).start()
         else:

@@ -93,6 +93,8 @@ struct Router<'a> {
     /// Whether a message was late since the hub was last told.
     congested: bool,
     faults: Faults,
+    /// An address of this line that no proxy stands in front of.
+    direct: Option<SocketAddr>,
 }
 
 /// Carries messages until the node ends.
@@ -105,7 +107,7 @@ async fn run(args: &LineArgs) -> Result<()> {
     let (hub, environment) = join(args, inputs.clone()).await.context("the tester does not answer")?;
     let (mut node, stdin) = spawn(&args.command, environment.settings.log_stderr, &inputs)?;
     let nodes: Vec<(&str, &str)> = args.nodes.iter().filter_map(|node| node.split_once('=')).collect();
-    let idle = environment.heartbeats.then(|| HEARTBEAT * nodes.len().max(10) as u32);
+    let idle = environment.has_faults.then(|| HEARTBEAT * nodes.len().max(10) as u32);
     let others = nodes.iter().filter(|(name, _)| *name != args.name);
     let peers = others.map(|(name, address)| Ok((*name, transport::to_peer(address.parse()?, idle))));
     let mut router = Router {
@@ -123,6 +125,7 @@ async fn run(args: &LineArgs) -> Result<()> {
         uncounted: 0,
         congested: false,
         faults: Faults::default(),
+        direct: None,
     };
     router.request("init", json!({"msg_id": 1, "node_id": args.name, "node_ids": router.names}))?;
     let mut report = tokio::time::interval(REPORTED);
@@ -201,10 +204,10 @@ async fn read_lines(pipe: impl AsyncRead + Unpin, input: fn(String) -> Input, in
 }
 
 /// Reads from a client or another line until it hangs up.
-async fn receive(stream: TcpStream, ready: bool, inputs: Sender<Input>) -> Option<()> {
+async fn receive(stream: TcpStream, greeting: Frame, inputs: Sender<Input>) -> Option<()> {
     let Connection { mut reader, writer } = Connection::new(stream).ok()?;
     let (back, mut client) = (wire::queue(writer), None);
-    back.send(Frame::Greeting { ready }).ok()?;
+    back.send(greeting).ok()?;
     while let Some(frame) = reader.next().await {
         let input = match frame {
             Frame::Peer(message, sent) => Input::Peer(message, sent),
@@ -248,7 +251,8 @@ impl Router<'_> {
                 bail!("the node ended{} ({})", when.unwrap_or_default(), node.wait().await?);
             }
             Input::Accepted(stream) => {
-                drop(tokio::spawn(receive(stream, self.awaited.is_none(), self.inputs.clone())))
+                let greeting = Frame::Greeting { ready: self.awaited.is_none(), direct: self.direct };
+                tokio::spawn(receive(stream, greeting, self.inputs.clone()));
             }
             Input::Request(request, back) => {
                 self.clients.insert(name(&request["src"]).to_owned(), Some(back));
@@ -301,13 +305,22 @@ impl Router<'_> {
                 names.iter().enumerate().map(|(node, name)| (*name, neighbours(node))).collect();
             self.request("topology", json!({"msg_id": 2, "topology": topology}))?;
         }
-        let (listener, inputs) = (TcpListener::bind(self.args.listen).await?, self.inputs.clone());
+        if !self.environment.has_faults {
+            // All proxies run in the tester, which 25 gossiping nodes would keep busy.
+            self.direct = Some(self.listen(SocketAddr::new(self.args.listen.ip(), 0)).await?);
+        }
+        self.listen(self.args.listen).await.map(drop)
+    }
+
+    async fn listen(&self, address: SocketAddr) -> Result<SocketAddr> {
+        let (listener, inputs) = (TcpListener::bind(address).await?, self.inputs.clone());
+        let address = listener.local_addr()?;
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let _ = inputs.send(Input::Accepted(stream)).await;
             }
         });
-        Ok(())
+        Ok(address)
     }
 
     /// Routes a message that the node sent.

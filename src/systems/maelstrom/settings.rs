@@ -90,8 +90,9 @@ pub(crate) struct Environment {
     pub(crate) settings: Settings,
     /// Whether nodes get a `topology` message.
     pub(crate) sends_topology: bool,
-    /// Whether idle links carry heartbeats, by which a fault on them can be observed.
-    pub(crate) heartbeats: bool,
+    /// Whether the run has faults or shaped links. Messages then pass through the proxies, and idle
+    /// links carry heartbeats, by which a fault on them can be observed.
+    pub(crate) has_faults: bool,
     /// The longest delay that the fault plan gives a link.
     pub(crate) link_delay: Duration,
 }

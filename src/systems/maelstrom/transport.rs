@@ -48,7 +48,10 @@ pub(super) fn to_peer(address: SocketAddr, idle: Option<Duration>) -> Sender<Fra
 /// The link's proxy accepts connections even while the node is down: only the greeting counts.
 async fn connect(address: SocketAddr) -> Option<Connection> {
     let mut connection = Connection::open(address).await.ok()?;
-    connection.reader.next().await.map(|_| connection)
+    match connection.reader.next().await? {
+        Frame::Greeting { direct: Some(direct), .. } => Connection::open(direct).await.ok(),
+        _ => Some(connection),
+    }
 }
 
 /// Items that become due after a delay. Those due at the same time keep their order.

@@ -18,6 +18,8 @@ pub(super) enum Frame {
     /// From a line to whoever connects: whether its node has been set up.
     Greeting {
         ready: bool,
+        /// Where other lines may reach it without a proxy, in a run that does nothing to links.
+        direct: Option<SocketAddr>,
     },
     /// A message from or to a client or a service.
     Message(Json),
