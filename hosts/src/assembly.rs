@@ -209,7 +209,7 @@ impl Cluster for Assembly {
         let i = self.index(WHAT, node)?;
         let theirs: Vec<usize> = theirs.iter().flat_map(|other| self.index(WHAT, other)).collect();
         let member = &self.p.members[i];
-        let data = member.data.with_file_name(format!("{node}-twin"));
+        let data = member.data.with_file_name(format!("{node}{}", crate::TWIN_SUFFIX));
         // What is copied must be of one moment, as after a crash.
         on(WHAT, node, self.p.processes.pause(i).await)?;
         let copied = copy_folder(&member.data, &data).await;

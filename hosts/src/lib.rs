@@ -67,6 +67,9 @@ pub use system::{Claim, Node, Peer, System};
 /// that the tester wrote, one per line. Faults that damage data leave those alone.
 pub const SET_UP_MARKER: &str = ".tribunal-made";
 
+/// Ends the name of the data directory of a node's second process, a copy of the first one's.
+pub const TWIN_SUFFIX: &str = "-twin";
+
 /// What a test file says of the places where nodes live. Its section `cluster` explains each field.
 #[derive(Clone, Debug, Default)]
 #[allow(missing_docs)]

@@ -78,13 +78,16 @@ pub(super) fn command(
         command.args(arguments);
         return Some(command);
     }
+    let twin =
+        data.file_name().and_then(|name| name.to_str()).filter(|name| name.ends_with(hosts::TWIN_SUFFIX));
     let data = quoted(&data.to_string_lossy());
     let made = format!("{data}/{}", hosts::SET_UP_MARKER);
     let mut script = format!("set -e\nif [ ! -e {made} ]; then\nmkdir -p {data}\n");
-    for (name, text) in files {
+    let write = |(name, text): &(&str, String)| {
         let file = format!("{data}/{}", quoted(name));
-        script += &format!("mkdir -p \"$(dirname {file})\"\nprintf %s {} > {file}\n", quoted(text));
-    }
+        format!("mkdir -p \"$(dirname {file})\"\nprintf %s {} > {file}\n", quoted(text))
+    };
+    script.extend(files.iter().map(write));
     before.iter().for_each(|words| script += &format!("{}\n", run(words)));
     let names: String = files.iter().map(|(name, _)| format!("{name}\n")).collect();
     script += &format!("printf %s {} > {made}.new\n", quoted(&names));
@@ -94,6 +97,10 @@ pub(super) fn command(
         "if [ \"$(stat -f -c %t {data} 2>/dev/null)\" = {FUSE_MAGIC} ]; then find {data} -type f -exec sync {{}} +; fi\n"
     );
     script += &format!("mv {made}.new {made}\nfi\n");
+    if let Some(twin) = twin {
+        // The copied files still name the first process's data directory.
+        script.extend(files.iter().filter(|(_, text)| text.contains(twin)).map(write));
+    }
     script += END_WITH_US;
     match start {
         [one] => script += &format!("exec {}\n", run(one)),
