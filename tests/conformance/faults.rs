@@ -100,7 +100,9 @@ pub(crate) fn check(bench: &Bench, case: &Case) {
         return println!("not applicable: {why}");
     }
     let receipt = (case.run)(bench, target, &plan);
-    assert!(receipt.effect.seen && !receipt.unhealed, "{receipt:?}");
+    // A twin may be paired with the other follower, and followers need not talk to each other.
+    let idle_twin = kind(&plan) == FaultKind::Twin && !receipt.effect.what.contains(&*leader.name);
+    assert!((receipt.effect.seen || idle_twin) && !receipt.unhealed, "{receipt:?}");
     if kind(&plan) != FaultKind::Promote {
         bench.wait_until_healthy();
     }
