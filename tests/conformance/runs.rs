@@ -2,10 +2,15 @@
 
 use crate::{
     bench::{available, directory},
-    common::{joined, results, run, tribunal},
+    common::{eventually, joined, results, run, tribunal},
+    observe,
 };
 use serde_json::Value;
-use std::{fs, process::Command};
+use std::{
+    fs,
+    process::{Command, Stdio},
+    time::Duration,
+};
 use tempfile::TempDir;
 
 struct Run {
@@ -159,6 +164,26 @@ fn a_server_that_requires_a_password_fails_set_up_at_once() {
             assert!(!run.output.contains("was not ready within"), "{}", run.output);
         }
     }
+}
+
+#[test]
+fn paused_postgres_backends_do_not_outlive_a_killed_tester() {
+    if !available("postgres") {
+        return;
+    }
+    let (directory, limit) = (directory(), Duration::from_secs(60));
+    let test = "{system: {name: postgres}, cluster: {nodes: 1}, load: {rate: 20, time-limit: 60s}, \
+                nemesis: {steps: [{at: 1s, for: 50s, do: {fault: pause}}]}}";
+    fs::write(directory.path().join("test.yaml"), test).unwrap();
+    let mut tester =
+        tribunal(directory.path()).args(["run", "./test.yaml"]).stderr(Stdio::null()).spawn().unwrap();
+    let log = directory.path().join("store/latest/tribunal.log");
+    eventually("the pause begins", limit, || {
+        fs::read_to_string(&log).is_ok_and(|log| log.contains("started pause"))
+    });
+    tester.kill().unwrap();
+    tester.wait().unwrap();
+    eventually("no process is left", limit, || observe::users_of(directory.path()).is_empty());
 }
 
 mod full {

@@ -137,13 +137,16 @@ wait $!
 /// only, and not if that changes its user. The tester holds the other end of standard input.
 ///
 /// The watchdog forks twice: a server may treat the death of an unknown child as a crash. It ignores
-/// the SIGHUP that a paused process group gets when it is orphaned.
-const END_WITH_US: &str = r#"tribunal_tree() {
-echo "$1"
-for child in $(grep -ls "^PPid:.$1\$" /proc/[0-9]*/status | cut -d/ -f3); do tribunal_tree "$child"; done
+/// the SIGHUP that a paused process group gets when it is orphaned. It kills the group's descendants
+/// first, and then the group with itself.
+const END_WITH_US: &str = r#"tribunal_outside_group() {
+for pid in $(grep -ls "^$1:.$2\$" /proc/[0-9]*/status | cut -d/ -f3); do
+grep -qs "^NSpgid:.$$\$" "/proc/$pid/status" || echo "$pid"
+tribunal_outside_group PPid "$pid"
+done
 }
 if [ -p /dev/stdin ]; then
-( (set +e; trap '' HUP; cat <&3 >/dev/null && kill -9 $(tribunal_tree $$) 0) & ) 3<&0
+( (set +e; trap '' HUP; cat <&3 >/dev/null && kill -9 $(tribunal_outside_group NSpgid $$) 0) & ) 3<&0
 fi
 "#;
 
