@@ -100,6 +100,7 @@ struct Shifted {
     first: i64,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Generator for Shifted {
     fn next(&mut self, asker: &Asker<'_>, rng: &mut dyn Rng) -> Op {
         shift(self.inner.next(asker, rng), self.first)
@@ -115,6 +116,10 @@ impl Generator for Shifted {
 
     fn final_ops(&self) -> Vec<Op> {
         self.inner.final_ops().into_iter().map(|op| shift(op, self.first)).collect()
+    }
+
+    fn lags(&self, op: &Op, ret: &Ret) -> bool {
+        self.inner.lags(&shift(op.clone(), -self.first), ret)
     }
 
     fn samples(&self) -> Vec<Op> {
@@ -156,4 +161,20 @@ fn shift(mut op: Op, by: i64) -> Op {
         }
     }
     op
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shifted_workload_still_knows_its_acknowledged_writes() {
+        let spec = WorkloadSpec { name: "set".to_owned(), keys: 1, ..WorkloadSpec::default() };
+        let mut shifted = Shifted { inner: spec.workload().generator(&spec), first: STRIDE };
+        shifted.completed(0, &Op::Add { key: STRIDE.into(), value: 7.into() }, &Ret::Done);
+        let read = shifted.final_ops().remove(0);
+        assert_eq!(read.key(), Some(&STRIDE.into()));
+        assert!(shifted.lags(&read, &Ret::Value(Value::Nil)));
+        assert!(!shifted.lags(&read, &Ret::Value(Value::from_iter([7.into()]))));
+    }
 }
