@@ -1,5 +1,5 @@
 //! The one run loop: set up, wait until ready, load and faults, heal, final reads, tear down.
-//! Judging comes after, in [`judge`].
+//! Judging comes after, in [`judge`](crate::judge).
 //!
 //! ```text
 //! set up ─ ready ─┬─ workers ── journal ─┐                       ┌▶ history.jsonl
@@ -8,6 +8,7 @@
 //! ```
 //! Every phase is bounded, and every way out of it tears the cluster down.
 
+mod aftermath;
 mod keys;
 mod warm_up;
 
@@ -17,7 +18,6 @@ use crate::{
     clock::Clock,
     exit::Refused,
     journal::{Book, Journal, Watch},
-    judge,
     node_watch::NodeWatch,
     plan::{TestPlan, stream},
     progress::Progress,
@@ -28,8 +28,9 @@ use crate::{
     time,
     worker::{self, Arrivals, Shared},
 };
+use aftermath::aftermath;
 use anyhow::{Context, Result, anyhow};
-use checkers::{Budget, Event, Header, History, Kind, Meta, Online, Op, Process};
+use checkers::{Budget, Event, Header, Kind, Meta, Online, Op, Process};
 use futures_util::future::join_all;
 use hosts::TestedCluster;
 use nemesis::{Nemesis, Notice};
@@ -387,92 +388,6 @@ impl Pulse {
     }
 }
 
-/// After the faults: the cluster must recover, serve every kind of operation again, and be read
-/// through every node. If replicas are `watched`, with the phase of their samples and the time of
-/// the last fault, they are left alone as soon as that was seen.
-async fn aftermath(
-    trial: &Trial,
-    progress: &Progress,
-    shared: &Arc<Shared>,
-    watched: Option<(&watch::Sender<Option<&'static str>>, u64)>,
-    troubles: &mut Vec<String>,
-    lost_progress: &mut bool,
-) {
-    let bounds = &trial.plan.scenario.bounds;
-    if let Err(why) = all_ready(&trial.defendant, &trial.adapter, bounds.heal.0).await {
-        *lost_progress = true;
-        return troubles.push(format!("after healing: {why}"));
-    }
-    progress.phase("settling");
-    let until = shared.clock.now() + bounds.heal.ns();
-    let mut kinds = trial.plan.scenario.workload.ops();
-    if let Some((_, last_fault)) = watched {
-        // What is written now puts off the moment from which on replicas are left alone.
-        kinds.retain(|kind| !shared.arrivals.succeeded(kind, last_fault));
-    }
-    for f in worker::each_kind(shared.clone(), "settle", &kinds, until).await {
-        *lost_progress = true;
-        troubles.push(format!(
-            "after healing no {f} succeeded within {}{}",
-            bounds.heal,
-            shared.last_error(f)
-        ));
-    }
-    progress.phase("final reads");
-    if let Some((phase, _)) = watched {
-        let _ = phase.send(Some(worker::FINAL));
-        return agreement(trial).await;
-    }
-    let scenario = &trial.plan.scenario;
-    let rest = scenario.workload.workload().rest().max(scenario.system.rest());
-    time::sleep(rest).await;
-    if let Err(why) = hub::uncongested_for(&trial.plan.run_name(), rest, bounds.heal.0).await {
-        return troubles.push(why);
-    }
-    let left = final_reads(shared, bounds.final_reads.ns()).await;
-    if left > 0 {
-        troubles.push(format!(
-            "{left} final reads were not answered within {}{}",
-            bounds.final_reads,
-            shared.last_error(worker::FINAL)
-        ));
-    }
-}
-
-/// Waits until replicas have converged, or have diverged for good, or the bound for final reads is
-/// up. What decides is the checker itself, on what was written down so far.
-async fn agreement(trial: &Trial) {
-    let started = time::now();
-    let mut pause = Duration::from_millis(200);
-    while time::now() - started < trial.plan.scenario.bounds.final_reads.ns() {
-        let (book, plan, look) = (trial.book.clone(), trial.plan.clone(), time::now());
-        let judged = time::busy(move || {
-            let checker = judge::checker("convergence", &plan).ok()?;
-            let verdict = match &book {
-                Book::File(path) => {
-                    judge::bounded(&*checker, &judge::read_history(path).ok()?, &plan.scenario.bounds)
-                }
-                // Without an alarm: by time, the same run would not always end the same.
-                Book::Memory(kept) => {
-                    let events = kept.lock().clone();
-                    let history = History::new(Header::new("", plan.seed, "", vec![]), events);
-                    checker.check(&history, &Budget::unlimited())
-                }
-            };
-            Some(verdict.validity)
-        });
-        if judged.await.flatten().is_some_and(|validity| validity != checkers::Validity::Unknown) {
-            return;
-        }
-        // The longer the history, the less often it is looked at. In virtual time a look takes
-        // none.
-        if let Book::Memory(_) = trial.book {
-            pause += pause / 4;
-        }
-        time::sleep(pause.max(Duration::from_nanos(time::now() - look))).await;
-    }
-}
-
 fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
     let load = &trial.plan.scenario.load;
     let seed = trial.plan.seed;
@@ -557,20 +472,6 @@ pub(crate) async fn all_ready(
         }
     }
     Ok(())
-}
-
-/// Reads everything through every node, with a few connections to each.
-async fn final_reads(shared: &Arc<Shared>, limit: u64) -> usize {
-    let connections = if shared.client_programs { 2 } else { 8 };
-    let ops = shared.arrivals.final_ops();
-    let until = shared.clock.now() + limit;
-    let mut readers = JoinSet::new();
-    for node in 0..shared.voters {
-        for part in ops.chunks(ops.len().div_ceil(connections).max(1)) {
-            readers.spawn(worker::final_reads(shared.clone(), node, part.to_vec(), until));
-        }
-    }
-    readers.join_all().await.into_iter().sum()
 }
 
 /// The mean over all links of how long they really kept bytes, if a delay was asked for; by the

@@ -1,0 +1,195 @@
+//! The operations of the load, and when each is due.
+
+use checkers::{Op, Ret};
+use parking_lot::{Mutex, MutexGuard};
+use rand_chacha::ChaCha8Rng;
+use sorted::Map;
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering::Relaxed},
+};
+use workloads::{Asker, Generator, Pace};
+
+/// The stream of arrivals: what is asked, and when it is due. Workers take from it in turn.
+pub struct Arrivals {
+    source: Mutex<Source>,
+    dropped: AtomicU64,
+    /// The numbers of those that are really asked, in ascending order; all if there is no list.
+    only: Option<Arc<[u64]>>,
+}
+
+struct Source {
+    generator: Box<dyn Generator>,
+    ops: ChaCha8Rng,
+    times: ChaCha8Rng,
+    pace: Pace,
+    rate: f64,
+    start: u64,
+    due: u64,
+    end: u64,
+    max_wait: u64,
+    /// How many there were so far.
+    arrived: u64,
+    /// How many operations of each kind were due so far.
+    planned: Map<String, u64>,
+    /// When the last operation of each kind that succeeded was called; samples left out.
+    succeeded: Map<String, u64>,
+}
+
+impl Source {
+    /// The next operation of the load.
+    fn draw(&mut self, process: u64, node: &str) -> Op {
+        let asker = Asker { process, node, due_ns: self.due - self.start };
+        let op = self.generator.next(&asker, &mut self.ops);
+        match self.planned.get_mut(op.f()) {
+            Some(count) => *count += 1,
+            None => drop(self.planned.insert(op.f().to_owned(), 1)),
+        }
+        op
+    }
+}
+
+impl Arrivals {
+    /// Arrivals that begin with [`Arrivals::open`]. A `rate` of 0 is a closed loop. `max_wait` is
+    /// in nanoseconds. `only` names, by their numbers in ascending order, those that are really
+    /// asked.
+    pub fn new(
+        generator: Box<dyn Generator>,
+        (ops, times): (ChaCha8Rng, ChaCha8Rng),
+        (pace, rate): (Pace, f64),
+        max_wait: u64,
+        only: Option<Arc<[u64]>>,
+    ) -> Self {
+        let (planned, succeeded) = (Map::new(), Map::new());
+        let (start, due, end, arrived) = (0, 0, 0, 0);
+        let source = Source {
+            generator,
+            ops,
+            times,
+            pace,
+            rate,
+            start,
+            due,
+            end,
+            max_wait,
+            arrived,
+            planned,
+            succeeded,
+        };
+        Arrivals { source: Mutex::new(source), dropped: AtomicU64::new(0), only }
+    }
+
+    /// The next operation for this process, whose client is at this node, and the time at which the
+    /// operation is due; `None` when there are no more.
+    pub(crate) fn next(&self, now: u64, process: u64, node: &str) -> Option<(u64, Op)> {
+        let mut source = self.lock();
+        let s = &mut *source;
+        let only = self.only.as_deref();
+        loop {
+            if s.rate == 0.0 {
+                // Without times, arrivals that are left out have no end.
+                let is_over = only.is_some_and(|only| only.last().is_none_or(|last| *last < s.arrived));
+                s.due = if is_over { s.end } else { now };
+            } else {
+                s.due += s.pace.gap_ns(s.rate, &mut s.times);
+            }
+            if s.due >= s.end {
+                // The end must not move back.
+                s.due = s.end;
+                return None;
+            }
+            let op = s.draw(process, node);
+            s.arrived += 1;
+            if only.is_some_and(|only| only.binary_search(&(s.arrived - 1)).is_err()) {
+                continue;
+            }
+            if s.due.saturating_add(s.max_wait) >= now {
+                return Some((s.due, op));
+            }
+            self.dropped.fetch_add(1, Relaxed);
+        }
+    }
+
+    /// An operation outside of the schedule of arrivals.
+    pub(crate) fn any(&self, process: u64, node: &str) -> Op {
+        let mut source = self.lock();
+        let s = &mut *source;
+        s.generator.next(&Asker { process, node, due_ns: 0 }, &mut s.ops)
+    }
+
+    /// How many operations of each kind were due during the load. Ends it: what no client has taken
+    /// by now is dropped.
+    pub(crate) fn planned(&self) -> Map<String, u64> {
+        // For that moment every arrival has waited too long.
+        let late = self.next(u64::MAX, u64::MAX, "");
+        debug_assert!(late.is_none());
+        self.lock().planned.clone()
+    }
+
+    /// Replaces the generator, before any operation was drawn.
+    pub(crate) fn use_generator(&self, generator: Box<dyn Generator>) {
+        self.lock().generator = generator;
+    }
+
+    /// The load begins now (`start`) and lasts until `end`.
+    pub fn open(&self, start: u64, end: u64) {
+        let mut source = self.lock();
+        (source.start, source.due, source.end) = (start, start, end);
+    }
+
+    pub(crate) fn completed(&self, process: u64, op: &Op, ret: &Ret, call: u64, sample: bool) {
+        let mut source = self.lock();
+        source.generator.completed(process, op, ret);
+        if !sample {
+            match source.succeeded.get_mut(op.f()) {
+                Some(last) => *last = call.max(*last),
+                None => drop(source.succeeded.insert(op.f().to_owned(), call)),
+            }
+        }
+    }
+
+    /// Whether an operation of this kind succeeded that was called at `since` or later.
+    pub fn succeeded(&self, kind: &str, since: u64) -> bool {
+        self.lock().succeeded.get(kind).is_some_and(|call| *call >= since)
+    }
+
+    /// What replicas are to be asked through the run; empty if they are not watched.
+    pub fn samples(&self) -> Vec<Op> {
+        self.lock().generator.samples()
+    }
+
+    /// What a process of the load still does before it goes.
+    pub(crate) fn parting(&self, process: u64) -> Option<Op> {
+        self.lock().generator.parting(process)
+    }
+
+    /// The operations for after the faults.
+    pub fn final_ops(&self) -> Vec<Op> {
+        self.lock().generator.final_ops()
+    }
+
+    /// How many there were under load, the dropped ones included.
+    pub(crate) fn arrived(&self) -> u64 {
+        self.lock().arrived
+    }
+
+    /// Arrivals that waited too long for a free client and were dropped.
+    pub fn dropped(&self) -> u64 {
+        self.dropped.load(Relaxed)
+    }
+
+    /// See [`Generator::lags`].
+    pub(super) fn lags(&self, op: &Op, ret: &Ret) -> bool {
+        self.lock().generator.lags(op, ret)
+    }
+
+    /// When the load begins and ends.
+    pub(super) fn window(&self) -> (u64, u64) {
+        let source = self.lock();
+        (source.start, source.end)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Source> {
+        self.source.lock()
+    }
+}
