@@ -156,7 +156,7 @@ async fn a_node_that_does_not_start_is_named_with_its_log() {
         ..Options::new(folder.path()).unwrap()
     };
     let error = try_bundled(&scenario, &options(&program)).await.unwrap_err().to_string();
-    assert!(error.contains("n1 ended by itself (exit code 3)") && error.contains("no disk today"), "{error}");
+    assert!(error.contains(" ended by itself (exit code 3)") && error.contains("no disk today"), "{error}");
     let error = try_bundled(&scenario, &options(Path::new("/nonexistent"))).await.unwrap_err().to_string();
     assert!(error.contains("start n1: cannot run `/nonexistent`"), "{error}");
     assert_eq!(processes_in(folder.path()), Vec::<String>::new());

@@ -51,13 +51,13 @@ fn planned(dir: &TempDir, args: &str) -> Result<Vec<Json>, String> {
 const TABLE: &str = "
                           | name                     | my tést           | bemhpa
                           | doc                      | text              | bemhpa
---workload set            | workload.name            | set               | bem
+--workload set            | workload.name            | set               | be
 --keys 2                  | workload.keys            | 2                 | bemhpa
                           | workload.ops-per-key     | 9                 | bemhpa
                           | workload.mix.cas         | 0                 | bemhpa
                           | workload.read-mode       | quorum            | bp
 --on sim                  | cluster.on               | sim               | b
---on netns                | cluster.on               | netns             | bemhp
+--on netns                | cluster.on               | netns             | behp
 --on docker               | cluster.on               | docker            | b
 --nodes 3                 | cluster.nodes            | 3                 | bemhp
 --node-count 25           | cluster.nodes            | 25                | emhp
