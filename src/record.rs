@@ -34,7 +34,7 @@ pub struct Record {
     /// What the links were asked to delay, and did, if they were.
     pub links: Option<LinkDelay>,
     /// Operations of each kind that were due during the load, whether a client asked them or not.
-    /// Like the next three for [`Coverage`](crate::coverage::Coverage), which tells what follows
+    /// Like the next three for `Coverage`, which tells what follows
     /// from them.
     #[serde(skip)]
     pub planned: Map<String, u64>,
