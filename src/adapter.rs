@@ -10,6 +10,8 @@
 pub(crate) mod agreed;
 pub(crate) mod attempts;
 pub mod guarded;
+mod program;
+pub(crate) mod readiness;
 
 #[doc(hidden)]
 pub use crate::systems::{null, paxos_kv_grpc, paxos_kv_http};
@@ -17,6 +19,7 @@ use async_trait::async_trait;
 use checkers::node_state::NodeState;
 use hosts::System;
 pub use hosts::{Claim, Node, Peer};
+pub use program::Program;
 use std::{process::Command, sync::Arc, time::Duration};
 use workloads::Client;
 

@@ -3,34 +3,31 @@
 //! Data goes to stdout, progress and errors to stderr; exit codes are those of [`exit`].
 
 mod batch;
-pub mod bugs;
 pub(crate) mod check;
 mod clean;
 mod compare;
 mod convert;
 mod copies;
+mod demo;
 mod doctor;
 mod image;
-mod lies;
 mod list;
 mod maelstrom;
-mod paths;
-mod repairs;
 mod run;
 mod serve;
 mod settings;
 mod sim;
-mod transactions;
 mod try_system;
-mod zoo;
 
 use crate::{
     adapter::guarded::said,
     exit::{self, Refused},
-    helper::Helper,
     scenario::limits,
+    trial::helper::Helper,
 };
 use clap::{Parser, Subcommand, error::ErrorKind};
+pub use demo::bugs;
+use demo::{lies, paths, repairs, transactions, zoo};
 use std::{
     num::NonZeroUsize,
     panic::{AssertUnwindSafe, catch_unwind},

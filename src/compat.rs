@@ -27,7 +27,7 @@ pub mod machine {
 
 /// Functions of `judge` whose work `tribunal check` now does.
 pub(crate) mod judge {
-    use crate::{cli::check::input::Input, progress};
+    use crate::{cli::check::input::Input, runner::progress};
     use checkers::{
         History,
         formats::{Format, Options},

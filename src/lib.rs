@@ -22,31 +22,7 @@ pub mod report;
 #[doc(hidden)]
 pub mod adapter;
 #[doc(hidden)]
-pub mod bugs;
-#[doc(hidden)]
 pub mod cli;
-#[doc(hidden)]
-pub mod clock;
-#[doc(hidden)]
-pub mod doctor;
-#[doc(hidden)]
-pub mod guards;
-#[doc(hidden)]
-pub mod journal;
-#[doc(hidden)]
-pub mod judge;
-#[doc(hidden)]
-pub mod logs;
-#[doc(hidden)]
-pub mod node_watch;
-#[doc(hidden)]
-pub mod objectives;
-#[doc(hidden)]
-pub mod plan;
-#[doc(hidden)]
-pub mod progress;
-#[doc(hidden)]
-pub mod run;
 #[doc(hidden)]
 pub mod scenario;
 #[doc(hidden)]
@@ -55,31 +31,31 @@ pub mod sim;
 pub mod systems;
 #[doc(hidden)]
 pub mod trial;
-#[doc(hidden)]
-pub mod worker;
 
+mod analysis;
 mod compat;
-mod coverage;
 mod diagnostic;
-mod fault_warnings;
-mod helper;
-mod readiness;
-mod record;
-mod swarm;
+mod runner;
 mod time;
-mod ways;
-mod zoo;
 
 pub use adapter::{Adapter, Claim, Looker, Node, Session, Wanted};
+pub use analysis::judge::Results;
 pub use async_trait::async_trait;
 pub use checkers::{Op, Ret, Validity, Value, node_state::NodeState};
 #[doc(hidden)]
 pub use compat::{agent, clean, cluster, machine, owner, store};
-pub use helper::serve_if_asked;
-pub use judge::Results;
 pub use scenario::Scenario;
+pub use trial::helper::serve_if_asked;
 pub use trial::{Options, put_on_trial};
 pub use workloads::{Client, Outcome, Served};
+#[doc(hidden)]
+pub use {
+    analysis::{guards, judge, objectives},
+    runner::{clock, journal, logs, node_watch, progress, run, worker},
+    scenario::plan,
+    sim::bugs,
+    trial::doctor,
+};
 
 /// The whole command line of Tribunal, with a system of your own on trial: `my-program run`.
 ///

@@ -23,7 +23,7 @@ pub mod text;
 mod timeline;
 mod words;
 
-use crate::{exit, judge::Results, plan::TestPlan};
+use crate::{analysis::judge::Results, exit, scenario::plan::TestPlan};
 use anyhow::Result;
 use content::Content;
 use hosts::store::Store;
@@ -114,10 +114,9 @@ mod tests {
 #[cfg(test)]
 pub(crate) mod sample {
     use crate::{
-        judge::{self, Results},
-        plan::TestPlan,
-        record::{Leader, Record},
-        scenario::Scenario,
+        analysis::judge::{self, Results},
+        runner::record::{Leader, Record},
+        scenario::{Scenario, plan::TestPlan},
     };
     use checkers::{Event, Header, Kind, Meta, Op, Process, ReadMode, Ret, Value, jsonl};
     use hosts::store::Store;

@@ -16,18 +16,21 @@ pub(crate) mod faults;
 mod file;
 pub(crate) mod legacy;
 pub(crate) mod limits;
+pub(crate) mod logs;
 pub(crate) mod maelstrom;
 mod matrix;
 mod objectives;
+pub mod plan;
 mod unused;
 mod yaml;
+pub(crate) mod zoo;
 
 pub use crate::{
     diagnostic::Diagnostic,
     systems::{Fsync, Protocol},
 };
 use crate::{
-    logs::LogsSpec,
+    scenario::logs::LogsSpec,
     systems::{Interface, SystemSpec},
 };
 use checkers::ReadMode;

@@ -7,6 +7,7 @@
 //! A run is a pure function of its plan: the same seed gives the same history, byte for byte. It
 //! does not test what surrounds the nodes' core: sockets, files and processes.
 
+pub mod bugs;
 pub(crate) mod cluster;
 #[cfg(test)]
 mod controls;
@@ -15,14 +16,18 @@ pub mod shrink;
 mod world;
 
 use crate::{
-    guards::{Evidence, guards},
-    journal::{Book, Kept},
-    judge,
-    plan::TestPlan,
-    progress::Progress,
-    record::Record,
-    run::{self, Trial},
-    systems::{Fsync, paxos_kv_words::OPERATIONS},
+    analysis::{
+        guards::{Evidence, guards},
+        judge,
+    },
+    runner::{
+        journal::{Book, Kept},
+        progress::Progress,
+        record::Record,
+        run::{self, Trial},
+    },
+    scenario::plan::TestPlan,
+    systems::{Fsync, paxos_kv::words::OPERATIONS},
     time,
 };
 use anyhow::Result;
@@ -176,6 +181,7 @@ pub fn carry_out(plan: &TestPlan, means: Means<'_>) -> Run {
         plan: plan.clone(),
         adapter: world.clone(),
         declared: None,
+        check_convergence: judge::convergence_so_far,
         defendant: world.clone(),
         book: Book::Memory(kept.clone()),
         logs: vec![],

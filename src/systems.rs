@@ -6,36 +6,31 @@
 
 pub(crate) mod declared;
 mod etcd;
-mod etcd_watch;
-mod http;
 pub(crate) mod maelstrom;
 mod nats;
 pub mod null;
-pub mod paxos_kv_grpc;
-pub mod paxos_kv_http;
-mod paxos_kv_look;
-pub(crate) mod paxos_kv_signed;
-pub(crate) mod paxos_kv_words;
+pub(crate) mod paxos_kv;
 mod postgres;
 mod redis;
 pub(crate) mod section;
 pub(crate) mod shipped;
-mod versioned;
+mod support;
 mod zookeeper;
 
 use crate::adapter::Adapter;
-use clap::ValueEnum;
-use declared::{Declared, DeclaredAdapter};
-use nemesis::{NodeName, Range, Span};
-use paxos_kv::codec::{level_to, style_to};
-pub(crate) use paxos_kv::{codec::sign, core::ClientKey, eventual::Settings as Replication};
-pub use paxos_kv::{
+use ::paxos_kv::codec::{level_to, style_to};
+pub(crate) use ::paxos_kv::{codec::sign, core::ClientKey, eventual::Settings as Replication};
+pub use ::paxos_kv::{
     core::{Backoff, Lie, Protocol, Style},
     eventual::{Level, Repair, Stamps},
 };
-use paxos_kv_grpc::PaxosKv;
-use paxos_kv_http::PaxosKvHttp;
-use paxos_kv_words::Terms;
+use clap::ValueEnum;
+use declared::{Declared, DeclaredAdapter};
+use nemesis::{NodeName, Range, Span};
+use paxos_kv::grpc::PaxosKv;
+use paxos_kv::http::PaxosKvHttp;
+use paxos_kv::words::Terms;
+pub use paxos_kv::{grpc as paxos_kv_grpc, http as paxos_kv_http};
 use serde::{Deserialize, Serialize};
 use sorted::Map;
 use std::{
@@ -197,7 +192,7 @@ impl SystemSpec {
 
     /// The built-in test that reveals its planted bug.
     pub(crate) fn test_of_bug(&self) -> Option<&'static str> {
-        Some(paxos_kv::bugs::find(self.bug.as_ref()?).ok()?.info().workload)
+        Some(::paxos_kv::bugs::find(self.bug.as_ref()?).ok()?.info().workload)
     }
 
     /// Whether transactions are seen in halves until they are over.
@@ -361,7 +356,7 @@ impl SystemSpec {
         if self.is_foreign() && own().is_none_or(|own| own.name() != self.name) {
             return Some(format!("there is no system `{}` (there is {BUNDLED})", self.name));
         }
-        if let Some(Err(unknown)) = self.bug.as_deref().map(paxos_kv::bugs::find) {
+        if let Some(Err(unknown)) = self.bug.as_deref().map(::paxos_kv::bugs::find) {
             return Some(unknown.to_string());
         }
         if self.learners > 0 && !self.protocol.has_learners() {

@@ -4,26 +4,30 @@
 //! put_on_trial(scenario, adapter, options) ─▶ Results        (and the run's folder)
 //! ```
 
+pub mod doctor;
+pub(crate) mod helper;
+pub(crate) mod swarm;
+
 pub use crate::exit::Refused;
 use crate::{
-    adapter::{Adapter, Nodes, Session, guarded::Guarded},
-    doctor,
-    helper::serve_if_asked,
-    journal::Book,
-    judge::{self, Results},
-    logs,
-    plan::TestPlan,
-    progress::Progress,
-    record::{Program, Record},
+    adapter::{Adapter, Nodes, Program, Session, guarded::Guarded},
+    analysis::judge::{self, Results},
     report,
-    run::{self, Trial},
-    scenario::{On, Scenario},
+    runner::{
+        journal::Book,
+        logs,
+        progress::Progress,
+        record::Record,
+        run::{self, Trial},
+    },
+    scenario::{On, Scenario, plan::TestPlan},
     sim,
     systems::{
         SystemSpec,
         declared::{DeclaredAdapter, RunState, Trace},
         null::Null,
     },
+    trial::helper::serve_if_asked,
 };
 use anyhow::{Context, Result};
 use checkers::{Op, Validity};
@@ -249,6 +253,7 @@ fn trial(
         plan,
         adapter,
         declared: None,
+        check_convergence: judge::convergence_so_far,
         defendant,
         book: Book::File(store.file("history.jsonl")),
         started,

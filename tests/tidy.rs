@@ -132,10 +132,11 @@ fn the_bundled_cluster_knows_no_tester() {
 
 #[test]
 fn the_tester_reaches_the_bundled_cluster_by_its_protocol_only() {
-    let allowed = ["src/helper.rs", "src/bugs.rs", "src/systems.rs", "src/sim/cluster.rs"];
+    let allowed = ["src/trial/helper.rs", "src/sim/bugs.rs", "src/systems.rs", "src/sim/cluster.rs"];
     for (name, text) in sources("src") {
-        let besides_protocol = |l: &str| l.replace("paxos_kv::proto::", "").contains("paxos_kv::");
-        let imports = code(&text).lines().any(|l| !l.trim_start().starts_with("//") && besides_protocol(l));
+        // The crate, not the module `systems::paxos_kv`.
+        let names_crate = |l: &str| l.contains("use paxos_kv::") && !l.contains("paxos_kv::proto::");
+        let imports = code(&text).lines().any(names_crate);
         assert!(!imports || allowed.contains(&name.as_str()), "{name} imports paxos_kv");
     }
 }
@@ -220,7 +221,7 @@ fn modules_of_the_controller_do_not_import_in_circles() {
     for (name, text) in sources("src").into_iter().filter(|(name, _)| name != "src/lib.rs") {
         left.entry(module(&name)).or_default().extend(imports(code(&text)));
     }
-    assert!(left["trial"].contains("run"), "the imports were not found");
+    assert!(left["trial"].contains("runner"), "the imports were not found");
     // Takes away modules that import none of those left, until there is no such module.
     while let Some(lowest) =
         left.iter().find(|(name, imports)| !imports.iter().any(|i| i != *name && left.contains_key(i)))
@@ -236,13 +237,17 @@ fn modules_of_the_controller_do_not_import_in_circles() {
 fn a_run_knows_no_time_but_its_own() {
     let parts = ["run/aftermath", "run/keys", "run/warm_up", "worker/arrivals"];
     for name in ["clock", "journal", "node_watch", "progress", "run", "worker"].into_iter().chain(parts) {
-        let text = fs::read_to_string(root().join(format!("src/{name}.rs"))).unwrap();
+        let text = fs::read_to_string(root().join(format!("src/runner/{name}.rs"))).unwrap();
         let text = code(&text);
         for other in ["tokio::time", "spawn_blocking", "SystemTime"] {
-            assert!(!text.contains(other), "src/{name}.rs names {other}");
+            assert!(!text.contains(other), "src/runner/{name}.rs names {other}");
         }
         // The order in which its branches are looked at would be random.
-        assert_eq!(text.matches("select! {").count(), text.matches("biased;").count(), "src/{name}.rs");
+        assert_eq!(
+            text.matches("select! {").count(),
+            text.matches("biased;").count(),
+            "src/runner/{name}.rs"
+        );
     }
 }
 
@@ -252,8 +257,8 @@ fn one_clock_makes_events() {
     // measures itself.
     let allowed = [
         "src/time.rs",
-        "src/cli/paths/measure.rs",
-        "src/cli/bugs.rs",
+        "src/cli/demo/paths/measure.rs",
+        "src/cli/demo/bugs.rs",
         "src/cli/sim.rs",
         "hosts/src/timer.rs",
         "hosts/src/proxy.rs",
@@ -281,6 +286,6 @@ fn one_clock_makes_events() {
 fn only_the_journal_makes_numbered_events() {
     for (name, text) in sources("src") {
         let makes = code(&text).contains("Event {");
-        assert!(!makes || name == "src/journal.rs", "{name} makes events");
+        assert!(!makes || name == "src/runner/journal.rs", "{name} makes events");
     }
 }

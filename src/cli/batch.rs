@@ -8,8 +8,8 @@
 //! ```
 
 use crate::{
+    analysis::judge::Results,
     exit::{self, Refused},
-    judge::Results,
     report::{columns::paragraph, junit, summary},
 };
 use anyhow::{Context, Result};

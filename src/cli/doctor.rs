@@ -1,7 +1,7 @@
 //! `tribunal doctor`: what this machine can do.
 
 use super::Failure;
-use crate::{doctor, exit};
+use crate::{exit, trial::doctor};
 
 pub(super) fn main() -> Result<u8, Failure> {
     out!("{}", doctor::table(&doctor::examine()));

@@ -3,10 +3,10 @@
 
 use super::Failure;
 use crate::{
-    bugs, exit,
-    scenario::{ANY, Scenario, TESTS},
+    exit,
+    scenario::{ANY, Scenario, TESTS, zoo::ZOO},
+    sim::bugs,
     systems::{BUNDLED, shipped::SYSTEMS},
-    zoo::ZOO,
 };
 use nemesis::{FaultKind, PLANS, Plan, Shape};
 

@@ -11,12 +11,11 @@ use super::{
     sim::Seeds,
 };
 use crate::{
+    analysis::judge::Results,
     diagnostic::Diagnostic,
     exit::{self, Refused},
-    judge::Results,
-    plan::TestPlan,
     report,
-    scenario::{ANY, Matrix, On, Scenario, limits},
+    scenario::{ANY, Matrix, On, Scenario, limits, plan::TestPlan},
     systems::{BUNDLED, Fsync, Protocol},
     trial::{Options, fresh_seed, refuse_anywhere, try_bundled},
 };

@@ -11,20 +11,18 @@ use super::{
     copies::{Copies, default_test},
 };
 use crate::{
-    bugs,
+    analysis::judge,
     diagnostic::{Diagnostic, notice},
     exit::{self, Refused},
-    judge,
-    plan::TestPlan,
     report,
-    scenario::{ANY, NemesisSpec, On, Scenario, limits},
+    scenario::{ANY, NemesisSpec, On, Scenario, limits, plan::TestPlan},
     sim::{
-        self,
+        self, bugs,
         seeds::{self, Summary},
         shrink::{self, Case, Shrunk},
     },
-    swarm,
     systems::{self, Protocol},
+    trial::swarm,
 };
 use anyhow::{Context, anyhow};
 use checkers::{Validity, Value};

@@ -8,7 +8,7 @@
 //! ```
 
 use super::{columns::Table, count, ms, replicas, seconds, words};
-use crate::judge::{Results, Tallies};
+use crate::analysis::judge::{Results, Tallies};
 use checkers::{
     Validity, Verdict,
     performance::{Latency, Series},

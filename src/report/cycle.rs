@@ -8,8 +8,10 @@
 //! ```
 //! There is no layout library: the same anomaly gives the same picture, byte by byte.
 
-use super::AskedAt;
-use super::layout::{Curve, GAP, HEAD, LETTER, RING, ROW, SMALL_GAP, Shape, place, px, spots};
+use super::{
+    AskedAt,
+    layout::{Curve, GAP, HEAD, LETTER, RING, ROW, SMALL_GAP, Shape, place, px, spots},
+};
 use checkers::{Anomaly, Value};
 use maud::{Markup, html};
 use serde::Deserialize;

@@ -16,7 +16,10 @@ use super::{
     overview::{self, Mark, Palette},
     replicas, text, timeline, words,
 };
-use crate::{judge, judge::Results, plan::TestPlan};
+use crate::{
+    analysis::judge::{self, Results},
+    scenario::plan::TestPlan,
+};
 use anyhow::Result;
 use checkers::{Anomaly, Operation, Verdict};
 use hosts::store::Store;

@@ -1,7 +1,7 @@
 //! Results as JUnit XML, so that CI systems show them: one test case a checker.
 
 use super::words;
-use crate::judge::Results;
+use crate::analysis::judge::Results;
 use checkers::{Validity, Verdict};
 use maud::{Markup, html};
 

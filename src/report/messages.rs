@@ -1,5 +1,5 @@
 //! The messages behind the operations of a counterexample (Lamport 1978), drawn from their
-//! [ways](crate::ways).
+//! [ways](crate::analysis::ways).
 //!
 //! ```text
 //!               w 669, slot 97, ballot 7.2
@@ -9,7 +9,7 @@
 //! n3         ────────╲accept───╱accepted──
 //! ```
 
-use crate::ways::{FIELD, Way};
+use crate::analysis::ways::{FIELD, Way};
 use checkers::Anomaly;
 use maud::{Markup, html};
 
@@ -156,7 +156,7 @@ mod tests {
             name: "a".into(),
             message: String::new(),
             operations: vec![0],
-            details: serde_json::json!({FIELD: [crate::ways::tests::example()]}),
+            details: serde_json::json!({FIELD: [crate::analysis::ways::tests::example()]}),
             picture: None,
         };
         let nodes = ["n1", "n2", "n3"].map(str::to_owned);

@@ -10,7 +10,7 @@
 //! Places are shares of the time that is shown: `overview.js` zooms by changing two numbers.
 
 use super::{count, esc, ms, seconds};
-use crate::{judge::Results, worker::SAMPLE};
+use crate::{analysis::judge::Results, runner::worker::SAMPLE};
 use checkers::{OpOutcome, Operation, timeline::label};
 use maud::{Markup, PreEscaped, html};
 use serde_json::json;

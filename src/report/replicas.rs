@@ -9,7 +9,7 @@
 //! checker did not judge.
 
 use super::{columns::Table, count, ms, overview::DivergentKeys};
-use crate::judge::Results;
+use crate::analysis::judge::Results;
 use maud::{Markup, html};
 use serde_json::{Map, Value as Json};
 

@@ -5,7 +5,7 @@ use super::{
     content::{self, Part},
     words,
 };
-use crate::judge::Results;
+use crate::analysis::judge::Results;
 use checkers::{Validity, Verdict};
 use std::fmt::Write;
 

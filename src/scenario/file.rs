@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     diagnostic::{self, Diagnostic},
+    scenario::zoo::Exhibit,
     systems::{BUNDLED, own, shipped::SYSTEMS},
-    zoo::Exhibit,
 };
 use serde_yaml::{Mapping, Value};
 use std::path::{Path, PathBuf};

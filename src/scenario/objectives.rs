@@ -7,7 +7,7 @@
 //!   latency: [{operation: read, p99: 50ms}]
 //! ```
 //! Each objective is a field, left out if nothing is demanded. How they are judged:
-//! [`crate::objectives`].
+//! [`crate::analysis::objectives`].
 
 use checkers::properties::{AvailabilityOptions, LatencyObjective, LatencyObjectives};
 use nemesis::{FaultKind, Span};

@@ -9,10 +9,7 @@
 //! says what must be seen. The list is in `docs/bugs.md`.
 
 use super::{Judged, Run, judge, simulate};
-use crate::{
-    plan::TestPlan,
-    scenario::{NemesisSpec, Scenario},
-};
+use crate::scenario::{NemesisSpec, Scenario, plan::TestPlan};
 use checkers::{Kind, Op, OpOutcome, Operation, Process, ReadMode, Ret, Validity, Value};
 use nemesis::{FaultKind, Plan};
 
@@ -270,7 +267,8 @@ fn the_stale_reads_of_the_control_would_be_reported_if_they_claimed_more() {
     let history = checkers::History::new(run.history.header.clone(), events);
     let scenario: Scenario = serde_yaml::from_str(control.test).unwrap();
     let plan = TestPlan::new(&scenario, 1).unwrap();
-    let verdict = crate::judge::checker("linearizable", &plan).unwrap().check(&history, &super::budget());
+    let verdict =
+        crate::analysis::judge::checker("linearizable", &plan).unwrap().check(&history, &super::budget());
     assert_eq!(verdict.validity, Validity::Invalid, "{verdict:?}");
 }
 

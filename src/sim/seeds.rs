@@ -9,7 +9,7 @@
 //! a failing one those before it are finished.
 
 use super::{Judged, Run, judge, simulate};
-use crate::{plan::TestPlan, scenario::Scenario};
+use crate::scenario::{Scenario, plan::TestPlan};
 use anyhow::{Result, anyhow};
 use checkers::Validity;
 use parking_lot::Mutex;

@@ -9,10 +9,7 @@
 //! same failure shrinks to the same plan everywhere.
 
 use super::{Judged, Run, judge, simulate};
-use crate::{
-    plan::TestPlan,
-    scenario::{ANY, NemesisSpec, Scenario},
-};
+use crate::scenario::{ANY, NemesisSpec, Scenario, plan::TestPlan};
 use anyhow::{Context, Result};
 use nemesis::{Fault, FaultKind, LinkShape, Plan, Receipt, Span, Step, Target, plan::Explicit};
 use serde::Serialize;

@@ -12,11 +12,13 @@ use crate::{
         agreed::agreed,
         attempts::{Attempt, Attempts, PAUSE},
     },
-    plan::TestPlan,
+    scenario::plan::TestPlan,
     systems::{
         Protocol,
-        paxos_kv_signed::is_of_one_node,
-        paxos_kv_words::{self, OPERATIONS, Terms, encode},
+        paxos_kv::{
+            signed::is_of_one_node,
+            words::{self, OPERATIONS, Terms, encode},
+        },
     },
     time::{self, sleep, timeout},
 };
@@ -334,7 +336,7 @@ impl Connection {
         match answer {
             Some(Ok(reply)) => {
                 self.world.terms.see(&mut self.seen.lock(), &reply);
-                paxos_kv_words::answer(op, *reply)
+                words::answer(op, *reply)
             }
             Some(Err(_)) => Attempt::Unclear("the connection broke".to_owned()),
             None => Attempt::Unclear(format!("no answer within {} ms", attempt_timeout.as_millis())),

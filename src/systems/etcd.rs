@@ -1,13 +1,17 @@
 //! etcd, over its JSON gateway: bytes are base64, numbers of 64 bits are texts, and what is false,
 //! 0 or empty is left out.
 
+mod watch;
+
 use super::{
-    etcd_watch::Watcher,
-    http::{Http, Unanswered},
+    etcd::watch::Watcher,
     shipped::{Reached, Shipped, Speaker},
-    versioned::{self, Held, Store, Versioned},
+    support::{
+        http::{Http, Unanswered},
+        versioned::{self, Held, Store, Versioned},
+    },
 };
-use crate::readiness::NEEDS_CREDENTIALS;
+use crate::adapter::readiness::NEEDS_CREDENTIALS;
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value as Json, json};

@@ -7,9 +7,9 @@
 
 use super::{
     shipped::{Reached, Shipped, Speaker},
-    versioned::{self, Held, Store, Versioned},
+    support::versioned::{self, Held, Store, Versioned},
 };
-use crate::readiness::NEEDS_CREDENTIALS;
+use crate::adapter::readiness::NEEDS_CREDENTIALS;
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value as Json, json};
@@ -315,7 +315,7 @@ mod tests {
         for (reads, warns) in [("direct", true), ("leader", false)] {
             let test = format!("system: {{name: nats, settings: {{reads: {reads}}}}}");
             let scenario = crate::scenario::Scenario::parse("test.yaml", &test).unwrap();
-            let caveats = crate::plan::TestPlan::new(&scenario, 1).unwrap().caveats;
+            let caveats = crate::scenario::plan::TestPlan::new(&scenario, 1).unwrap().caveats;
             assert_eq!(caveats.iter().any(|caveat| caveat.contains("is this test's")), warns, "{caveats:?}");
         }
     }

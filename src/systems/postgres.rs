@@ -5,7 +5,7 @@
 //! with its SQLSTATE and "ready" back.
 
 use super::shipped::{Reached, Shipped, Speaker};
-use crate::readiness::NEEDS_CREDENTIALS;
+use crate::adapter::readiness::NEEDS_CREDENTIALS;
 use async_trait::async_trait;
 use checkers::{Mop, Op, ReadMode, Ret, Value};
 use std::{io, net::SocketAddr, time::Duration};
@@ -396,7 +396,8 @@ impl Client for PostgresClient {
 
 /// The rows as the operation's answer.
 fn understood(op: &Op, rows: &[Option<String>]) -> Result<Ret, String> {
-    let value = |row: &Option<String>| super::paxos_kv_words::from_bytes(row.as_deref().map(str::as_bytes));
+    let value =
+        |row: &Option<String>| crate::systems::paxos_kv::words::from_bytes(row.as_deref().map(str::as_bytes));
     let ret = match op {
         Op::Cas { .. } => Ret::Swapped { swapped: !rows.is_empty(), found: None },
         Op::Txn { .. } => Ret::Txn(rows.iter().map(value).collect::<Result<_, _>>()?),

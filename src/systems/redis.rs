@@ -9,7 +9,7 @@
 //! The protocol is RESP 2: an array of strings there, one reply back.
 
 use super::shipped::{Reached, Shipped, Speaker};
-use crate::{adapter::Node, readiness::NEEDS_CREDENTIALS};
+use crate::adapter::{Node, readiness::NEEDS_CREDENTIALS};
 use async_trait::async_trait;
 use checkers::{Mop, Op, Ret, Value};
 use std::{io, net::SocketAddr};

@@ -5,7 +5,7 @@
 
 use super::{
     shipped::{Reached, Shipped, Speaker},
-    versioned::{self, Held, Store, Versioned},
+    support::versioned::{self, Held, Store, Versioned},
 };
 use async_trait::async_trait;
 use std::io;

@@ -2,7 +2,7 @@
 //! Tribunal, Jepsen, Maelstrom or etcd's robustness tests.
 
 use super::encoding;
-use crate::progress;
+use crate::runner::progress;
 use anyhow::{Context, Result, bail};
 use checkers::{
     Cut,

@@ -7,7 +7,7 @@ use super::{
     select::{Choice, LINEARIZABLE, Request},
     stored::StoredRun,
 };
-use crate::{judge, progress, scenario::Bounds};
+use crate::{analysis::judge, runner::progress, scenario::Bounds};
 use anyhow::{Result, anyhow};
 use checkers::{
     History, ModelName, OpOutcome, Operations, Ret, Setting, Validity, Value, Verdict, detect,

@@ -2,7 +2,7 @@
 //! else by the operations.
 
 use super::{jepsen::JepsenTest, stored::StoredRun};
-use crate::{diagnostic::did_you_mean, judge};
+use crate::{analysis::judge, diagnostic::did_you_mean};
 use anyhow::{Result, anyhow, bail};
 use checkers::{
     CHECKERS, Checker, Entry, ModelName, Setting, Settings, Value, detect,

@@ -2,8 +2,7 @@
 
 use super::input::Input;
 use crate::{
-    plan::TestPlan,
-    scenario::{Scenario, TestFile},
+    scenario::{Scenario, TestFile, plan::TestPlan},
     systems::EVENTUAL,
 };
 use anyhow::{Context, Result, bail};

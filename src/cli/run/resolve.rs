@@ -2,12 +2,12 @@
 
 use super::Args;
 use crate::{
-    bugs,
     cli::copies::default_test,
     diagnostic::{Diagnostic, notice},
     scenario::{ANY, NemesisSpec, On, Scenario, TestFile, claims, legacy::STAND_INS},
-    swarm,
+    sim::bugs,
     systems::{self, BUNDLED, SystemSpec},
+    trial::swarm,
 };
 use checkers::transactions::ConsistencyModel;
 use std::{path::Path, str::FromStr};

@@ -1,7 +1,7 @@
 //! Which program the nodes of a system run, and its version.
 
 use super::{Declared, template};
-use crate::record::Program;
+use crate::adapter::Program;
 use serde_json::json;
 use std::{
     ffi::OsString,

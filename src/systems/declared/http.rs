@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     adapter::{Node, Session},
-    systems::http::{Answer, Http, Unanswered},
+    systems::support::http::{Answer, Http, Unanswered},
 };
 use async_trait::async_trait;
 use checkers::{Op, jsonl};

@@ -7,7 +7,7 @@ use super::{
     Request,
     template::{Expression, known},
 };
-use crate::systems::http::Answer;
+use crate::systems::support::http::Answer;
 use minijinja::{
     Value,
     value::{Object, ObjectRepr, merge_maps},

@@ -1,0 +1,8 @@
+//! Turns a recorded run into a verdict: checkers, guards and objectives. Start with [`judge`].
+
+pub(crate) mod coverage;
+pub(crate) mod fault_warnings;
+pub mod guards;
+pub mod judge;
+pub mod objectives;
+pub(crate) mod ways;

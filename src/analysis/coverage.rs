@@ -1,0 +1,345 @@
+//! How much of the load was really tested: the share of what was planned that the system answered.
+//!
+//! ```text
+//! planned (due during the load) = succeeded + refused + unanswered + never asked
+//! possible                      = those that clients had time to ask, had none waited in vain
+//! a client's share              = of the operations that it asked, and of its time, the smaller
+//! ```
+//! A system that is asked for more than it can serve is slow, not untested: it is held against what
+//! was possible.
+//! A fault explains why little was answered. It does not make an untested run a pass: below
+//! [`ENOUGH`] the guards say "unknown", whatever the cause. Pure.
+
+use crate::runner::record::{Record, Stint};
+use checkers::{OpOutcome, Operation};
+use serde::Serialize;
+use sorted::Map;
+
+/// The least share of the planned operations that must succeed, in total and of each kind.
+pub(crate) const ENOUGH: f64 = 0.4;
+/// The least share of its operations and of its time that each client must be served.
+pub(crate) const ENOUGH_FOR_A_CLIENT: f64 = 0.1;
+/// The least share of all that was planned that must succeed, of each kind: also where the system
+/// refuses operations by design, or is asked for more than it can serve.
+pub(crate) const ENOUGH_AT_LEAST: f64 = 0.1;
+/// The largest share of the load during which faults may have stopped all service.
+const LONGEST_OUTAGE: f64 = 0.8;
+/// The largest share of the load during which the tester itself may have stood still.
+pub(crate) const STANDSTILL: f64 = 0.1;
+
+/// What became of the planned operations of one kind, or of all.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
+pub struct Part {
+    /// Operations that were due during the load. In a closed loop: that would have been asked if
+    /// the clients had never waited in vain.
+    pub planned: u64,
+    /// As many of them as the clients had time to ask, had none of them waited in vain.
+    pub possible: u64,
+    /// Those that succeeded.
+    pub ok: u64,
+    /// Those that were refused: they definitely did not happen.
+    pub refused: u64,
+    /// `ok` as a share of `possible`, from 0 to 1. Refusals by design do not count as possible.
+    pub answered: f64,
+}
+
+/// How much of the load was really tested.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Coverage {
+    /// All operations.
+    pub all: Part,
+    /// Each kind of operation.
+    pub by_operation: Map<String, Part>,
+    /// Each client's share, from 0 to 1: of the operations that it asked or of its time, the
+    /// smaller.
+    pub clients: Vec<f64>,
+    /// Why the system refuses operations by design, if it does.
+    pub refuses_by_design: Option<String>,
+    /// The share of the load's time, from 0 to 1, spent in long gaps without a success that
+    /// overlap a fault.
+    pub outage: f64,
+    /// The share of the load's time in leader faults that the tester stretched. A system need not
+    /// serve while it fails over, so the required share of operations is lower by as much.
+    #[serde(skip)]
+    pub(crate) stretched: f64,
+}
+
+/// Computes [`Coverage::outage`]. Counting operations is not enough: a fast system answers seconds
+/// of backlog in the moment after a heal.
+fn outage(record: &Record, load: &[&Operation], planned: u64) -> f64 {
+    let (start, end) = (record.load_start_ns, record.deadline_ns.unwrap_or(record.load_end_ns));
+    let ok = load.iter().filter(|o| matches!(o.outcome, OpOutcome::Ok(_)));
+    let (mut times, mut latencies): (Vec<u64>, Vec<u64>) =
+        ok.filter_map(|o| Some((o.ret?.min(end), o.ret? - o.call))).unzip();
+    times.extend([start, end]);
+    times.sort_unstable();
+    latencies.sort_unstable();
+    // A low rate or a slow system explains gaps up to this length.
+    let (length, latency) = (end.saturating_sub(start), latencies.get(latencies.len() / 10).unwrap_or(&0));
+    let usual = (5 * length / planned.max(1)).max(3 * latency).max(1_000_000_000).min(length / 2);
+    let faulty = |gap: &&[u64]| record.faults.iter().any(|f| f.start_ns < gap[1] && gap[0] < f.end_ns);
+    let gaps = times.windows(2).filter(|gap| gap[1] - gap[0] > usual).filter(faulty);
+    share(gaps.map(|gap| gap[1] - gap[0]).sum::<u64>() as f64, length as f64)
+}
+
+fn share(part: f64, whole: f64) -> f64 {
+    if whole > 0.0 { (part / whole).clamp(0.0, 1.0) } else { 0.0 }
+}
+
+impl Coverage {
+    /// The coverage of a run by its record and its operations; `None` of a run that kept no account
+    /// of what was planned.
+    pub fn of(record: &Record, operations: &[Operation]) -> Option<Coverage> {
+        if record.planned.is_empty() {
+            return None;
+        }
+        let by_design = record.refuses_by_design.is_some();
+        let time = record.load_end_ns.saturating_sub(record.load_start_ns) as f64;
+        let served = |stint: &Stint| 1.0 - share(stint.unserved_ns as f64, time);
+        let client = |stint: &Stint| {
+            let refused = if by_design { 0 } else { stint.refused };
+            let asked = stint.ok + refused + stint.unanswered;
+            let of_operations = if asked == 0 { 1.0 } else { share(stint.ok as f64, asked as f64) };
+            of_operations.min(served(stint))
+        };
+        let clients: Vec<f64> = record.clients.iter().map(client).collect();
+        let mean = record.clients.iter().map(served).sum::<f64>() / record.clients.len().max(1) as f64;
+        let mut by_operation: Map<String, Part> = Map::new();
+        for (kind, planned) in &record.planned {
+            // A client that waits in vain asks nothing meanwhile.
+            let planned =
+                if record.closed_loop && mean > 0.0 { (*planned as f64 / mean) as u64 } else { *planned };
+            by_operation.insert(kind.clone(), Part { planned, ..Part::default() });
+        }
+        let mut asked: Map<&str, u64> = Map::new();
+        // A backlog that is worked off after the load has ended met no faults.
+        let deadline = record.deadline_ns.unwrap_or(u64::MAX);
+        let load: Vec<&Operation> =
+            operations.iter().filter(|o| o.meta.phase.is_none() && o.call < deadline).collect();
+        for operation in &load {
+            *asked.entry(operation.op.f()).or_default() += 1;
+            let part = by_operation.entry(operation.op.f().to_owned()).or_default();
+            match operation.outcome {
+                OpOutcome::Ok(_) => part.ok += 1,
+                OpOutcome::Fail => part.refused += 1,
+                OpOutcome::Info => {}
+            }
+        }
+        let mut all = Part::default();
+        let answered = |part: &Part| {
+            let refused = if by_design { part.refused } else { 0 };
+            share(part.ok as f64, part.possible.saturating_sub(refused) as f64)
+        };
+        for (kind, part) in &mut by_operation {
+            let asked = asked.get(kind.as_str()).copied().unwrap_or(0) as f64;
+            let possible = if mean > 0.0 && asked > 0.0 { (asked / mean) as u64 } else { part.planned };
+            // Waiting is measured, not planned: a little less is all.
+            part.possible = if possible * 10 < part.planned * 9 { possible } else { part.planned };
+            part.answered = answered(part);
+            all.planned += part.planned;
+            all.possible += part.possible;
+            all.ok += part.ok;
+            all.refused += part.refused;
+        }
+        all.answered = answered(&all);
+        let refuses_by_design = record.refuses_by_design.clone();
+        let outage = outage(record, &load, all.planned);
+        Some(Coverage { all, by_operation, clients, refuses_by_design, outage, stretched: 0.0 })
+    }
+
+    /// Why so little was tested that a pass would mean nothing; empty if enough was.
+    pub fn too_little(&self) -> Vec<String> {
+        let mut reasons = Vec::new();
+        let enough = ENOUGH * (1.0 - self.stretched);
+        let demand = |what: &str, part: &Part| {
+            let shown = part.words(what);
+            if part.answered < enough {
+                return Some(format!("{shown}; a pass needs {}", percent(enough)));
+            }
+            let succeeded = share(part.ok as f64, part.planned as f64);
+            (succeeded < ENOUGH_AT_LEAST).then(|| {
+                format!(
+                    "{} of the {} planned {what} succeeded; a pass needs {}, however slow the system is, and \
+                     whatever it refuses by design",
+                    percent(succeeded),
+                    part.planned,
+                    percent(ENOUGH_AT_LEAST)
+                )
+            })
+        };
+        match demand("operations", &self.all) {
+            Some(reason) => reasons.push(reason),
+            None => reasons.extend(
+                self.by_operation
+                    .iter()
+                    .filter_map(|(kind, part)| demand(&format!("`{kind}` operations"), part)),
+            ),
+        }
+        if self.outage > LONGEST_OUTAGE {
+            reasons.push(format!(
+                "no operation succeeded during {} of the load; a pass allows {}",
+                percent(self.outage),
+                percent(LONGEST_OUTAGE)
+            ));
+        }
+        let alone: Vec<String> = (0..self.clients.len())
+            .filter(|client| self.clients[*client] < ENOUGH_FOR_A_CLIENT)
+            .map(|client| client.to_string())
+            .collect();
+        if !alone.is_empty() {
+            let clients = if alone.len() == 1 { "client" } else { "clients" };
+            reasons.push(format!(
+                "{} of {} clients were hardly ever served ({clients} {}): each needs answers to {} of what it asks, and \
+                 for {} of the time",
+                alone.len(),
+                self.clients.len(),
+                alone.join(", "),
+                percent(ENOUGH_FOR_A_CLIENT),
+                percent(ENOUGH_FOR_A_CLIENT)
+            ));
+        }
+        reasons
+    }
+
+    /// One or two sentences for reports.
+    pub fn words(&self) -> String {
+        let kinds: Vec<String> = self
+            .by_operation
+            .iter()
+            .filter(|_| self.by_operation.len() > 1)
+            .map(|(kind, part)| format!("{kind} {}", percent(part.answered)))
+            .collect();
+        let kinds = if kinds.is_empty() { String::new() } else { format!(" ({})", kinds.join(", ")) };
+        let mut words = format!("{}{kinds}", self.all.words("operations"));
+        if let Some(least) = self.clients.iter().copied().reduce(f64::min) {
+            words += &format!("; the client served least: {}", percent(least));
+        }
+        if let (Some(why), true) = (&self.refuses_by_design, self.all.refused > 0) {
+            words += &format!("; {} refused by design: {why}", self.all.refused);
+        }
+        words
+    }
+}
+
+impl Part {
+    fn words(&self, what: &str) -> String {
+        let succeeded = format!("{} of the {} ", percent(self.answered), self.possible);
+        match self.possible < self.planned {
+            true => {
+                format!("{succeeded}{what} succeeded that there was time for; {} were planned", self.planned)
+            }
+            false => format!("{succeeded}planned {what} succeeded"),
+        }
+    }
+}
+
+/// A share as people read it, rounded down so that what is not all is never "100 %".
+fn percent(share: f64) -> String {
+    let tenths = (share * 1000.0 + 1e-6).floor();
+    if tenths % 10.0 == 0.0 { format!("{} %", tenths / 10.0) } else { format!("{:.1} %", tenths / 10.0) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    fn coverage(planned: u64, ok: u64, refused: u64, clients: &[Stint], by_design: bool) -> Coverage {
+        let record = Record {
+            planned: [("read".to_owned(), planned)].into(),
+            clients: clients.to_vec(),
+            load_end_ns: 10 * SECOND,
+            refuses_by_design: by_design.then(|| "followers refuse".to_owned()),
+            ..Record::default()
+        };
+        let mut coverage = Coverage::of(&record, &[]).unwrap();
+        let part = Part { planned, possible: planned, ok, refused, answered: 0.0 };
+        let counted = planned - if by_design { refused } else { 0 };
+        coverage.all = Part { answered: share(ok as f64, counted as f64), ..part };
+        coverage.by_operation.insert("read".to_owned(), coverage.all);
+        coverage
+    }
+
+    fn stint(ok: u64, unanswered: u64, unserved_s: u64) -> Stint {
+        Stint { ok, unanswered, refused: 0, unserved_ns: unserved_s * SECOND }
+    }
+
+    #[test]
+    fn enough_of_what_was_planned_must_succeed() {
+        assert_eq!(coverage(1000, 400, 0, &[], false).too_little(), Vec::<String>::new());
+        let reasons = coverage(1000, 399, 0, &[], false).too_little();
+        assert_eq!(reasons, ["39.9 % of the 1000 planned operations succeeded; a pass needs 40 %"]);
+        let stretched =
+            |ok| Coverage { stretched: 0.25, ..coverage(1000, ok, 0, &[], false) }.too_little().len();
+        assert_eq!((stretched(301), stretched(299)), (0, 1));
+    }
+
+    #[test]
+    fn refusals_by_design_are_forgiven_as_long_as_enough_succeeded() {
+        assert_eq!(coverage(1000, 230, 770, &[], false).too_little().len(), 1);
+        assert_eq!(coverage(1000, 230, 770, &[], true).too_little(), Vec::<String>::new());
+        let reasons = coverage(1000, 99, 901, &[], true).too_little();
+        assert!(reasons[0].contains("9.9 % of the 1000 planned"), "{reasons:?}");
+    }
+
+    #[test]
+    fn a_slow_system_is_held_against_what_was_possible() {
+        let operation = |id: usize, ok: bool| Operation {
+            id,
+            process: 0,
+            op: checkers::Op::Read { key: checkers::Value::Nil, mode: checkers::ReadMode::Default },
+            outcome: if ok { OpOutcome::Ok(checkers::Ret::Done) } else { OpOutcome::Info },
+            call: 0,
+            ret: None,
+            call_index: 0,
+            ret_index: None,
+            meta: checkers::Meta::default(),
+        };
+        // Of ten seconds the clients waited two in vain.
+        let judge = |planned: u64, ok: usize, unanswered: usize| {
+            let record = Record {
+                planned: [("read".to_owned(), planned)].into(),
+                clients: vec![stint(ok as u64, unanswered as u64, 2)],
+                load_end_ns: 10 * SECOND,
+                ..Record::default()
+            };
+            let operations: Vec<Operation> = (0..ok + unanswered).map(|id| operation(id, id < ok)).collect();
+            let coverage = Coverage::of(&record, &operations).unwrap();
+            (coverage.all.possible, coverage.too_little().len())
+        };
+        assert_eq!(judge(1000, 300, 20), (400, 0));
+        // So slow that little was tested.
+        assert_eq!(judge(1000, 90, 2), (115, 1));
+        assert_eq!(judge(1000, 990, 10), (1000, 0));
+    }
+
+    #[test]
+    fn a_client_needs_answers_and_time() {
+        let clients = [stint(100, 0, 0), stint(0, 10, 9), stint(100, 0, 10), stint(0, 3, 1), stint(0, 0, 0)];
+        let coverage = coverage(1000, 900, 0, &clients, false);
+        assert_eq!(coverage.clients, [1.0, 0.0, 0.0, 0.0, 1.0]);
+        let reasons = coverage.too_little();
+        assert!(
+            reasons[0].starts_with("3 of 5 clients were hardly ever served (clients 1, 2, 3)"),
+            "{reasons:?}"
+        );
+    }
+
+    #[test]
+    fn a_closed_loop_plans_for_the_time_in_which_it_waited_in_vain() {
+        let record = Record {
+            planned: [("read".to_owned(), 100)].into(),
+            clients: vec![stint(100, 0, 8)],
+            load_end_ns: 10 * SECOND,
+            closed_loop: true,
+            ..Record::default()
+        };
+        assert_eq!(Coverage::of(&record, &[]).unwrap().all.planned, 500);
+    }
+
+    #[test]
+    fn what_is_not_all_is_not_called_all() {
+        assert_eq!([0.9999, 1.0, 0.5, 0.1234].map(percent), ["99.9 %", "100 %", "50 %", "12.3 %"]);
+    }
+}

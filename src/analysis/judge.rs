@@ -1,0 +1,424 @@
+//! From a run's folder to its verdict: read the history back, let every checker look at it, apply
+//! the guards.
+//!
+//! The history is read from disk, not from memory: what is judged is what was saved.
+
+use crate::{
+    analysis::{
+        coverage::Coverage,
+        guards::{Evidence, guards, leader_never_replaced},
+        objectives, ways,
+    },
+    exit,
+    runner::{journal::Book, record::Record},
+    scenario::{Bounds, claims, plan::TestPlan},
+    systems::EVENTUAL,
+};
+use anyhow::{Context, Result};
+use checkers::{
+    Budget, Checker, Entry, History, OpOutcome, Operation, Settings, Validity, Value, Verdict, jsonl,
+    node_state,
+    performance::{self, Performance},
+    properties::{self, DOUBTS},
+    still_holds,
+};
+use serde::Serialize;
+use sorted::Map;
+use std::{
+    fs::File,
+    io::BufReader,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+        mpsc,
+    },
+    time::Duration,
+};
+
+#[doc(hidden)]
+pub use crate::compat::judge::*;
+
+/// `results.json`. The schema is documented in `docs/results-json.md`.
+#[derive(Clone, Debug, Serialize)]
+pub struct Results {
+    /// The verdict: `true`, `false` or `"unknown"`. Always the first field.
+    pub valid: Validity,
+    /// The version of this schema.
+    pub schema: u32,
+    /// The test's name.
+    pub test: String,
+    /// The run's seed.
+    pub seed: u64,
+    /// The run's folder.
+    pub folder: String,
+    /// Who was on trial, in words.
+    pub system: String,
+    /// The names of its nodes.
+    pub nodes: Vec<String>,
+    /// How many clients asked at the same time.
+    pub clients: u32,
+    /// The checkers that found an objective missed. This is no violation: `valid` does not count
+    /// it.
+    pub missed_objectives: Vec<String>,
+    /// Each checker's verdict, by name; the guards' among them.
+    pub checkers: Map<String, Verdict>,
+    /// What became of the operations.
+    pub operations: Tallies,
+    /// The same for each kind of operation.
+    pub by_operation: Map<String, Tallies>,
+    /// What the run left behind: faults, leaders, troubles.
+    #[serde(flatten)]
+    pub record: Record,
+    /// How much of the load was answered; `None` if the run ended before its time.
+    pub coverage: Option<Coverage>,
+    /// Latencies and rates.
+    pub performance: Performance,
+}
+
+/// Checkers that are invalid if an objective was missed, and for no other reason.
+const OF_OBJECTIVES: [&str; 3] = ["availability", "latency", objectives::NAME];
+
+impl Results {
+    /// Whether an objective was missed: slow is not wrong.
+    pub fn missed(&self) -> bool {
+        !self.missed_objectives.is_empty()
+    }
+
+    /// The verdict in one word.
+    pub fn word(&self) -> &'static str {
+        match self.valid {
+            Validity::Valid if self.missed() => "MISSED",
+            Validity::Valid => "VALID",
+            Validity::Invalid => "INVALID",
+            Validity::Unknown => "UNKNOWN",
+        }
+    }
+
+    /// The exit code of a command that judged this run.
+    pub fn exit_code(&self) -> u8 {
+        match exit::of(self.valid) {
+            exit::VALID if self.missed() => exit::MISSED,
+            code => code,
+        }
+    }
+
+    /// The verdicts, the worst first: violations, what is unknown, missed objectives, the rest.
+    pub fn verdicts(&self) -> Vec<&Verdict> {
+        let mut all: Vec<&Verdict> = self.checkers.values().collect();
+        all.sort_by_key(|verdict| match verdict.validity {
+            Validity::Invalid if self.missed_objectives.contains(&verdict.checker) => 2,
+            Validity::Invalid => 0,
+            Validity::Unknown => 1,
+            Validity::Valid => 3,
+        });
+        all
+    }
+
+    /// What a checker says, in a word.
+    pub fn word_of(&self, verdict: &Verdict) -> String {
+        match self.missed_objectives.contains(&verdict.checker) {
+            true => "missed".to_owned(),
+            false => verdict.validity.to_string(),
+        }
+    }
+}
+
+/// How many operations ended how.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Tallies {
+    /// Asked.
+    pub asked: u64,
+    /// Succeeded.
+    pub ok: u64,
+    /// Definitely did not happen.
+    pub fail: u64,
+    /// Operations of unknown outcome.
+    pub info: u64,
+}
+
+impl Tallies {
+    fn add(&mut self, outcome: &OpOutcome) {
+        self.asked += 1;
+        match outcome {
+            OpOutcome::Ok(_) => self.ok += 1,
+            OpOutcome::Fail => self.fail += 1,
+            OpOutcome::Info => self.info += 1,
+        }
+    }
+}
+
+/// Reads a history from a file in the tester's own format.
+pub fn read_history(path: &Path) -> Result<History> {
+    let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
+    jsonl::read(BufReader::with_capacity(1 << 16, file)).with_context(|| format!("in {}", path.display()))
+}
+
+/// Lets a checker work for a bounded time and with bounded memory. Both bounds end in `Unknown`.
+pub fn bounded(checker: &dyn Checker, history: &History, bounds: &Bounds) -> Verdict {
+    let limit = bounds.check.0;
+    with_alarm(limit, bounds.check_memory_mb << 20, |budget| {
+        let mut verdict = checker.check(history, budget);
+        if verdict.validity == Validity::Unknown && budget.is_cancelled() {
+            let why = verdict.reason.take().unwrap_or_default();
+            verdict.reason = Some(format!("not decided within {}: {why}", seconds(limit)));
+        }
+        verdict
+    })
+}
+
+/// Works with a budget that is cancelled when the time is up.
+fn with_alarm<T>(limit: Duration, bytes: u64, work: impl FnOnce(&Budget) -> T) -> T {
+    let cancel = Arc::new(AtomicBool::new(false));
+    let budget = Budget::new(cancel.clone(), bytes);
+    let (done, finished) = mpsc::channel::<()>();
+    let alarm = std::thread::spawn(move || {
+        if finished.recv_timeout(limit) == Err(mpsc::RecvTimeoutError::Timeout) {
+            cancel.store(true, Relaxed);
+        }
+    });
+    let result = work(&budget);
+    drop(done);
+    let _ = alarm.join();
+    result
+}
+
+fn seconds(d: Duration) -> String {
+    nemesis::Span(d).to_string()
+}
+
+/// Says beside the verdict on linearizability, which is `Invalid`, what still holds.
+pub fn note_what_still_holds(verdict: &mut Verdict, history: &History, initial: Value) {
+    // A remark must not take longer than what it is a remark on.
+    const MEMORY: u64 = 512 << 20;
+    const LIMIT: Duration = Duration::from_secs(10);
+    let holds = with_alarm(LIMIT, MEMORY, |budget| still_holds(history, initial, budget));
+    if let Ok(json) = serde_json::to_value(holds) {
+        verdict.stats.insert("still_holds".into(), json);
+    }
+}
+
+/// The checkers that judge a run: those of its workload, as far as the system claims what they ask
+/// for.
+pub(crate) fn names(plan: &TestPlan) -> impl Iterator<Item = &'static str> {
+    let workload = &plan.scenario.workload;
+    let later = plan.scenario.system.claims().as_deref() == Some(EVENTUAL);
+    let replicas = workload.samples_replicas();
+    workload.workload().checkers().iter().filter_map(move |name| match *name {
+        // What copies hold is no session's.
+        "linearizable" if later && replicas => None,
+        "linearizable" if later => Some("causal"),
+        name => Some(name),
+    })
+}
+
+/// A checker that a workload asks for, as this plan wants it.
+///
+/// # Errors
+/// If there is none of that name.
+pub fn checker(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
+    let claims = plan.scenario.system.claims();
+    let claimed = claims.as_deref().and_then(|claim| claims::checker_for(name, claim));
+    if claimed == Some("set-full") && claims.as_deref() != Some(EVENTUAL) {
+        // The claim implies linearizability: stale reads are violations too.
+        return Ok(Box::new(properties::set_full(true)));
+    }
+    let name = claimed.unwrap_or(name);
+    let entry = Entry::find(name).with_context(|| format!("there is no checker `{name}`"))?;
+    entry.build(&settings(plan)).map_err(anyhow::Error::msg)
+}
+
+/// What the checkers of this plan are told.
+pub(crate) fn settings(plan: &TestPlan) -> Settings {
+    Settings {
+        stand_still_ns: Some(plan.scenario.bounds.stand_still.ns()),
+        consistency_model: plan.scenario.system.claims().and_then(|claims| claims.parse().ok()),
+        ..plan.scenario.workload.workload().settings()
+    }
+}
+
+/// Whether replicas have converged, by the history recorded so far.
+pub(crate) fn convergence_so_far(plan: &TestPlan, book: &Book) -> Option<Validity> {
+    let checker = checker("convergence", plan).ok()?;
+    let verdict = match book {
+        Book::File(path) => bounded(&*checker, &read_history(path).ok()?, &plan.scenario.bounds),
+        // Without an alarm: by time, the same run would not always end the same.
+        Book::Memory(kept) => {
+            let events = kept.lock().clone();
+            let history = History::new(checkers::Header::new("", plan.seed, "", vec![]), events);
+            checker.check(&history, &Budget::unlimited())
+        }
+    };
+    Some(verdict.validity)
+}
+
+/// Judges a run from what is in its folder.
+pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path) -> Result<Results> {
+    let history = read_history(history)?;
+    let operations = history.operations().context("the history that was recorded is broken")?;
+    let mut checkers: Map<String, Verdict> =
+        record.inside.take().into_iter().map(|verdict| (verdict.checker.clone(), verdict)).collect();
+    let bounds = &plan.scenario.bounds;
+    for name in names(plan) {
+        let seen = if name == "linearizable" { record.online.take() } else { None };
+        let mut verdict = match seen {
+            Some(verdict) if verdict.validity == Validity::Valid => verdict,
+            // For evidence, and since who sees everything may know more.
+            seen => second_opinion(seen, bounded(&*checker(name, plan)?, &history, bounds)),
+        };
+        let later = !plan.scenario.system.protocol.decides();
+        if later || name == "linearizable" && verdict.validity == Validity::Invalid {
+            note_what_still_holds(&mut verdict, &history, Value::Nil);
+        }
+        checkers.insert(verdict.checker.clone(), verdict);
+    }
+    if logs_were_looked_through(&history) {
+        let verdict = bounded(&properties::log_patterns(), &history, bounds);
+        checkers.insert(verdict.checker.clone(), verdict);
+    }
+    if node_state::were_looked_at(&history) {
+        let verdict = bounded(&properties::node_invariants(), &history, bounds);
+        checkers.insert(verdict.checker.clone(), verdict);
+    }
+    let wanted = &plan.scenario.objectives;
+    let verdict = bounded(&properties::availability(wanted.availability.clone()), &history, bounds);
+    checkers.insert(verdict.checker.clone(), verdict);
+    if !wanted.latency.0.is_empty() {
+        let verdict = bounded(&properties::latency(wanted.latency.clone()), &history, bounds);
+        checkers.insert(verdict.checker.clone(), verdict);
+    }
+    record.warnings.extend(crate::analysis::fault_warnings::of(&record.faults));
+    record.warnings.extend(plan.caveats.iter().cloned().chain(leader_never_replaced(plan, &record)));
+    let coverage =
+        Coverage::of(&record, &operations).map(|all| Coverage { stretched: plan.stretched_share(), ..all });
+    let guarded = guards(&Evidence::of(plan, &operations, &record, coverage.as_ref()));
+    checkers.insert(guarded.checker.clone(), guarded);
+    let objectives = objectives::of_test(&plan.scenario, &checkers, &record);
+    checkers.extend(objectives.map(|verdict| (verdict.checker.clone(), verdict)));
+    let nodes: Vec<String> = plan.nodes.iter().map(ToString::to_string).collect();
+    ways::note(&mut checkers, &history, &operations, &nodes);
+    let (all, by_operation) = tallies(&operations);
+    // Warming up and final reads are no load.
+    let load: Vec<Operation> = operations.into_iter().filter(|o| o.meta.phase.is_none()).collect();
+    let missed =
+        |v: &&Verdict| v.validity == Validity::Invalid && OF_OBJECTIVES.contains(&v.checker.as_str());
+    let missed_objectives: Vec<String> =
+        checkers.values().filter(missed).map(|v| v.checker.clone()).collect();
+    // An objective that was missed is no violation. What it has doubts about beside stays unknown.
+    let counts = |v: &Verdict| match missed(&v) {
+        true if v.stats.contains_key(DOUBTS) => Validity::Unknown,
+        true => Validity::Valid,
+        false => v.validity,
+    };
+    Ok(Results {
+        valid: Validity::merge(checkers.values().map(counts)),
+        schema: 1,
+        test: plan.scenario.name.clone(),
+        seed: plan.seed,
+        folder: folder.display().to_string(),
+        system: plan.scenario.system.title(),
+        nodes,
+        clients: plan.scenario.load.clients,
+        missed_objectives,
+        checkers,
+        operations: all,
+        by_operation,
+        record,
+        coverage,
+        performance: performance::analyse(&load),
+    })
+}
+
+/// What the judge of the whole history says, after one that watched the run and did not pass it. A
+/// violation that was seen stays one, even if it could not be found again within the bounds.
+pub(crate) fn second_opinion(seen: Option<Verdict>, whole: Verdict) -> Verdict {
+    let Some(mut seen) = seen.filter(|seen| seen.validity == Validity::Invalid) else { return whole };
+    match whole.validity {
+        Validity::Invalid => whole,
+        Validity::Unknown => {
+            let why = [seen.reason.take(), whole.reason].map(Option::unwrap_or_default);
+            seen.reason =
+                Some(format!("{}, as was seen while it ran; of the whole history: {}", why[0], why[1]));
+            seen
+        }
+        Validity::Valid => Verdict::unknown(
+            whole.checker,
+            "two judges disagree: one saw a violation while it ran, another finds none in what was recorded; please report \
+             this as a bug, with the history",
+        ),
+    }
+}
+
+/// Whether there were logs to look through. A cluster that was not started by the tester keeps its
+/// own.
+fn logs_were_looked_through(history: &History) -> bool {
+    // They are looked through when all else is over.
+    let last = history.events.len().checked_sub(1).map(|at| history.events.get(at));
+    last.is_some_and(|event| event.op.f() == properties::LOG_SCAN)
+}
+
+fn tallies(operations: &[Operation]) -> (Tallies, Map<String, Tallies>) {
+    let mut all = Tallies::default();
+    let mut by: Map<String, Tallies> = Map::new();
+    for op in operations {
+        all.add(&op.outcome);
+        by.entry(op.op.f().to_owned()).or_default().add(&op.outcome);
+    }
+    (all, by)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::Scenario;
+
+    #[test]
+    fn a_violation_that_was_seen_is_not_forgotten() {
+        let verdict = |validity: Validity| Verdict { validity, ..Verdict::unknown("linearizable", "why") };
+        use Validity::{Invalid, Unknown, Valid};
+        for (seen, whole, expected) in [
+            (None, Valid, Valid),
+            (None, Unknown, Unknown),
+            (Some(Unknown), Valid, Valid),
+            (Some(Unknown), Invalid, Invalid),
+            (Some(Invalid), Invalid, Invalid),
+            (Some(Invalid), Unknown, Invalid),
+            (Some(Invalid), Valid, Unknown),
+        ] {
+            let both = second_opinion(seen.map(verdict), verdict(whole));
+            assert_eq!(both.validity, expected, "{seen:?} {whole:?}");
+        }
+    }
+
+    #[test]
+    fn results_are_as_their_schema_says() {
+        let schema = include_str!("../../docs/results.schema.json");
+        let schema: serde_json::Value = serde_json::from_str(schema).unwrap();
+        let validator = jsonschema::validator_for(&schema).unwrap();
+        let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+        let [one, other] = folders.each_ref().map(|folder| folder.path());
+        let runs = [crate::report::sample::run(one).0, crate::report::sample::replicas(other)];
+        for results in runs {
+            let written = serde_json::to_value(&results).unwrap();
+            let wrong: Vec<String> = validator.iter_errors(&written).map(|error| error.to_string()).collect();
+            assert!(wrong.is_empty(), "{wrong:#?}");
+            // A new field needs a line in the schema, and a word in `docs/results-json.md`.
+            for field in written.as_object().unwrap().keys() {
+                assert!(schema["properties"].get(field).is_some(), "`{field}` is not in the schema");
+            }
+        }
+    }
+
+    #[test]
+    fn every_workload_is_judged_by_checkers_that_exist() {
+        for workload in workloads::WORKLOADS {
+            let mut scenario = Scenario::default();
+            scenario.workload.name = workload.name().to_owned();
+            let plan = TestPlan::new(&scenario, 1).unwrap();
+            assert!(!workload.checkers().is_empty(), "{} is not judged", workload.name());
+            for name in workload.checkers() {
+                assert_eq!(checker(name, &plan).unwrap().name(), *name);
+            }
+        }
+    }
+}

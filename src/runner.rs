@@ -1,0 +1,10 @@
+//! Executes a plan: drives the clients and the nemesis, and records the history. Start with [`run`].
+
+pub mod clock;
+pub mod journal;
+pub mod logs;
+pub mod node_watch;
+pub mod progress;
+pub(crate) mod record;
+pub mod run;
+pub mod worker;

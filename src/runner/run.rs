@@ -1,0 +1,535 @@
+//! The one run loop: set up, wait until ready, load and faults, heal, final reads, tear down.
+//! Judging comes after, in [`judge`](crate::analysis::judge).
+//!
+//! ```text
+//! set up ─ ready ─┬─ workers ── journal ─┐                       ┌▶ history.jsonl
+//!                 ├─ nemesis ── receipts ┼─ heal ─ final reads ──┤
+//!                 └─ leader watch        ┘                       └▶ Record
+//! ```
+//! Every phase is bounded, and every way out of it tears the cluster down.
+
+mod aftermath;
+mod keys;
+mod warm_up;
+
+pub use crate::runner::record::{Leader, LinkDelay, Record};
+use crate::{
+    adapter::{Adapter, guarded::caught},
+    exit::Refused,
+    runner::{
+        clock::Clock,
+        journal::{Book, Journal, Watch},
+        node_watch::NodeWatch,
+        progress::Progress,
+        record::Stint,
+        worker::{self, Arrivals, Shared},
+    },
+    scenario::{
+        claims,
+        plan::{TestPlan, stream},
+    },
+    systems::{declared::RunState, maelstrom::hub},
+    time,
+};
+use aftermath::aftermath;
+use anyhow::{Context, Result, anyhow};
+use checkers::{Budget, Event, Header, Kind, Meta, Online, Op, Process};
+use futures_util::future::join_all;
+use hosts::TestedCluster;
+use nemesis::{Nemesis, Notice};
+use parking_lot::Mutex;
+use rand::RngExt;
+use std::{
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+use tokio::{sync::watch, task::JoinSet};
+use tokio_util::sync::CancellationToken;
+
+/// A cluster that does not serve, though nothing has been done to it yet.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct NoProgress(pub String);
+
+/// What a run needs from outside.
+pub struct Trial {
+    /// What is to be done.
+    pub plan: TestPlan,
+    /// How to speak to the system.
+    pub adapter: Arc<dyn Adapter>,
+    /// What its clients share with the run, if the user has declared them.
+    pub(crate) declared: Option<Arc<RunState>>,
+    /// Checks the history so far for convergence.
+    pub(crate) check_convergence: fn(&TestPlan, &Book) -> Option<checkers::Validity>,
+    /// The system.
+    pub defendant: Arc<dyn TestedCluster>,
+    /// Where the history is kept.
+    pub book: Book,
+    /// The files that grow with the run beside it: the nodes' logs.
+    pub logs: Vec<PathBuf>,
+    /// When it began, for the history's header (RFC 3339).
+    pub started: String,
+    /// Becomes true when the run shall end early.
+    pub interrupt: watch::Receiver<bool>,
+    /// Whether to stop at the first violation.
+    pub fail_fast: bool,
+    /// Whether to judge while the run goes on.
+    pub online: bool,
+    /// The numbers of the arrivals that are really asked, in ascending order; all if there is no
+    /// list.
+    pub only: Option<Arc<[u64]>>,
+}
+
+/// The judge that watches a run, and whether it has seen a violation.
+struct Watched {
+    judge: Arc<Mutex<Online>>,
+    violated: watch::Receiver<bool>,
+}
+
+/// A judge to watch the run if one is needed, and what shows it the events. Workloads that are not
+/// judged for linearizability have none.
+fn watched(trial: &Trial) -> (Option<Watched>, Option<Watch>) {
+    let scenario = &trial.plan.scenario;
+    let workload = scenario.workload.workload();
+    let wanted = trial.fail_fast || scenario.fail_fast || trial.online || scenario.online;
+    let judged = claims::is_checked_online(scenario);
+    let (true, true, Some(model)) = (wanted, judged, workload.settings().model) else {
+        return (None, None);
+    };
+    let budget = Budget::new(Arc::default(), scenario.bounds.check_memory_mb << 20);
+    let judge = Arc::new(Mutex::new(Online::new(model, budget)));
+    let (violation, violated) = watch::channel(false);
+    let shown = judge.clone();
+    let see = move |event: &Event| {
+        let mut judge = shown.lock();
+        judge.see(event);
+        violation.send_if_modified(|known| {
+            let news = !*known && judge.violation().is_some();
+            *known |= news;
+            news
+        });
+    };
+    (Some(Watched { judge, violated }), Some(Box::new(see)))
+}
+
+/// Runs a trial up to the teardown. Once the load has begun there is something to judge: then
+/// whatever ends the run early is a trouble in the record.
+///
+/// # Errors
+/// If the trial ended before the load began. The cluster is torn down all the same.
+pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
+    let mut record = Record::default();
+    let ended = match refuse_the_impossible(trial) {
+        Ok(()) => caught(phases(trial, progress, &mut record)).await,
+        Err(refused) => Ok(Err(refused)),
+    };
+    let left = trial.defendant.tear_down().await;
+    let ended = ended.unwrap_or_else(|panic| Err(anyhow!("the tester panicked: {panic}")));
+    if let Err(error) = ended {
+        if record.load_start_ns == 0 {
+            return Err(error);
+        }
+        record.load_end_ns = record.load_end_ns.max(record.load_start_ns);
+        record.troubles.push(format!("the run ended early: {error:#}"));
+    }
+    let mut deaths = trial.defendant.deaths().await;
+    deaths.retain(|death| !record.troubles.iter().any(|trouble| trouble.contains(death)));
+    record.troubles.extend(deaths);
+    record.troubles.extend(left);
+    Ok(record)
+}
+
+fn refuse_the_impossible(trial: &Trial) -> Result<()> {
+    // What only the cluster itself knows: its hosts' kernels, its compose file.
+    let supported = trial.plan.faults.supported_by(&*trial.defendant.clone().as_cluster());
+    supported.map_err(|e| Refused(e.to_string()))?;
+    refuse_unspoken(&trial.plan, &*trial.adapter)
+}
+
+/// Refuses a workload that asks for operations which an adapter does not speak.
+pub fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
+    let (speaks, workload) = (adapter.operations(), &plan.scenario.workload);
+    if workload.samples_replicas() && !adapter.shows_replicas() {
+        return Err(Refused(format!(
+            "the workload `{}` watches replicas, which `{}` does not show: a read would need the mode `stale`",
+            workload.name,
+            adapter.name()
+        ))
+        .into());
+    }
+    match workload.ops().into_iter().find(|op| !speaks.contains(op)) {
+        None => Ok(()),
+        Some(op) => Err(Refused(format!(
+            "the workload `{}` asks for `{op}`, which the adapter `{}` does not speak; it speaks {} (a share of 0 in `mix` leaves an operation out)",
+            workload.name,
+            adapter.name(),
+            speaks.join(", ")
+        ))
+        .into()),
+    }
+}
+
+async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Result<()> {
+    let scenario = &trial.plan.scenario;
+    let mut interrupt = trial.interrupt.clone();
+    progress.phase("setting up");
+    tokio::select! {
+        biased;
+        ready = set_up(trial) => ready?,
+        () = interrupted(&mut interrupt) => record.interrupted = true,
+    }
+    // The one zero of the run: of its history, its faults, its log and its charts.
+    let clock = Clock::start();
+    progress.starts(clock);
+    let nodes: Vec<String> = trial.plan.nodes.iter().map(|n| n.to_string()).collect();
+    let header = Header::new(scenario.name.clone(), trial.plan.seed, trial.started.clone(), nodes);
+    let (watched, see) = watched(trial);
+    let (journal, writer) = Journal::open(&trial.book, &header, clock, see)?;
+    if record.interrupted {
+        // An empty history is judged like any other.
+        return writer.close();
+    }
+    let nemesis = nemesis(trial, &journal, clock, progress);
+    let slowed = nemesis.prepare().await?;
+
+    let shared = Arc::new(shared(trial, &journal, clock));
+    progress.phase("warming up");
+    let warm = async {
+        let warning = warm_up::warm_up(trial, &shared).await?;
+        // Client programs take time to start, which must not be taken from the load.
+        let early = trial.plan.clients.iter().filter(|_| shared.client_programs);
+        anyhow::Ok((warning, join_all(early.map(|client| worker::connect_early(&shared, client))).await))
+    };
+    let (warning, connections) = tokio::select! {
+        biased;
+        warm = warm => warm?,
+        () = interrupted(&mut interrupt) => {
+            record.interrupted = true;
+            return Ok(());
+        }
+    };
+    record.warnings.extend(warning);
+    let mut connections = connections.into_iter();
+    let start = clock.now();
+    record.load_start_ns = start;
+    let before = completed(&journal);
+    let messages = trial.adapter.messages();
+    let end = start + scenario.load.time_limit.ns();
+    record.deadline_ns = Some(end);
+    shared.arrivals.open(start, end);
+    let stop = CancellationToken::new();
+    // However this function ends, the nemesis does not go on.
+    let _stopped = stop.clone().drop_guard();
+    progress.load(&journal, clock, start, end);
+    let mut workers = JoinSet::new();
+    for (i, client) in trial.plan.clients.iter().enumerate() {
+        let load =
+            worker::load_on(connections.next().flatten(), shared.clone(), client.clone(), stop.clone());
+        workers.spawn(async move { (i, load.await) });
+    }
+    let (phase, sampled) = watch::channel(Some(worker::SAMPLE));
+    let mut samplers = JoinSet::new();
+    let samples = shared.arrivals.samples();
+    for node in (0..shared.members.len()).filter(|_| !samples.is_empty()) {
+        samplers.spawn(worker::sample(shared.clone(), node, samples.clone(), sampled.clone()));
+    }
+    let nodes = NodeWatch::start(&trial.adapter, trial.defendant.uncut(), trial.plan.voters, &journal, clock);
+    let leaders = Arc::new(Mutex::new(Vec::new()));
+    // Ends with this function, however that ends.
+    let mut watching = JoinSet::new();
+    watching.spawn(watch_leaders(trial.defendant.clone(), journal.clone(), leaders.clone()));
+    let pulse = Arc::new(Pulse { last: AtomicU64::new(start), still: AtomicU64::new(0) });
+    watching.spawn(pulse.clone().watch(clock));
+    let faults = {
+        let (nemesis, schedule, stopped) = (nemesis.clone(), trial.plan.schedule.clone(), stop.clone());
+        tokio::spawn(async move { nemesis.run(&schedule, start, stopped).await })
+    };
+    record.clients = vec![Stint::default(); trial.plan.clients.len()];
+    let over = async { while !ended(&mut workers, record).await {} };
+    let end = tokio::select! {
+        biased;
+        () = over => End::Planned,
+        () = first_violation(trial, watched.as_ref()) => End::Violation,
+        () = interrupted(&mut interrupt) => End::Interrupt,
+        why = outgrown(trial) => End::Outgrown(why),
+    };
+    record.stopped_early = matches!(end, End::Violation);
+    record.interrupted = matches!(end, End::Interrupt);
+    let whole = matches!(end, End::Planned);
+    if let End::Outgrown(why) = end {
+        record.troubles.push(why);
+    }
+    record.load_end_ns = clock.now();
+    pulse.beat(record.load_end_ns);
+    record.stood_still_ns = pulse.still.load(Relaxed);
+    stop.cancel();
+    while !ended(&mut workers, record).await {}
+    record.load_operations = completed(&journal) - before;
+    record.warnings.extend(hub::congestion_warning(&trial.plan.run_name()));
+    record.messages = trial.adapter.messages().zip(messages).map(|(after, before)| after - before);
+    record.faults = faults.await.context("the nemesis ended early")?;
+
+    progress.phase("healing");
+    let errors = nemesis.heal_everything().await;
+    if errors.is_empty() && !record.faults.iter().any(|fault| fault.unhealed) {
+        // A judge that has only the history needs this.
+        let value = serde_json::json!({"faults": record.faults.len()});
+        let op = Op::Custom { f: checkers::convergence::HEALED.into(), key: None, value };
+        journal.record(Process::Observer, Kind::Info, op, None, Meta::default());
+    }
+    record.troubles.extend(errors.iter().map(|e| format!("healing: {e}")));
+    if whole {
+        let last_fault = record.faults.iter().map(|fault| fault.end_ns).max().unwrap_or(0);
+        let watched = (!samples.is_empty()).then_some((&phase, last_fault));
+        tokio::select! {
+            biased;
+            () = aftermath(trial, progress, &shared, watched, &mut record.troubles, &mut record.lost_progress) => {}
+            () = interrupted(&mut interrupt) => record.interrupted = true,
+        }
+        record.planned = shared.arrivals.planned();
+        record.closed_loop = scenario.load.rate == 0.0;
+        record.refuses_by_design = trial.adapter.refuses_by_design().map(str::to_owned);
+    }
+    let _ = phase.send(None);
+    samplers.join_all().await;
+    if let Some(nodes) = nodes {
+        nodes.close(whole && !record.interrupted).await;
+    }
+    watching.shutdown().await;
+    record.leaders = std::mem::take(&mut *leaders.lock());
+    record.arrived = shared.arrivals.arrived();
+    record.dropped_arrivals = shared.arrivals.dropped();
+    record.late_starts = shared.lateness.late.load(Relaxed);
+    record.latest_start_ns = shared.lateness.max_ns.load(Relaxed);
+    record.links = link_delay(trial, slowed).await;
+    record.journal_failed = journal.failed();
+    progress.phase("tearing down");
+    if let Err(error) = writer.close() {
+        record.troubles.push(format!("{error:#}"));
+    }
+    if let Some(watched) = watched.filter(|_| trial.online || scenario.online || record.stopped_early) {
+        record.online = Some(watched.judge.lock().finish());
+    }
+    Ok(())
+}
+
+/// How the load ended.
+enum End {
+    /// When its time was up.
+    Planned,
+    /// At the first violation, as was asked.
+    Violation,
+    /// It was interrupted.
+    Interrupt,
+    /// Its history and logs had outgrown their bound, which this names.
+    Outgrown(String),
+}
+
+/// Returns when the history and the nodes' logs take more than `bounds.store-mb` on the disk.
+async fn outgrown(trial: &Trial) -> String {
+    let bound = trial.plan.scenario.bounds.store_mb;
+    let mut files = trial.logs.clone();
+    match &trial.book {
+        Book::File(path) => files.push(path.clone()),
+        Book::Memory(_) => std::future::pending().await,
+    }
+    let size = |file: &PathBuf| std::fs::metadata(file).map_or(0, |known| known.len());
+    loop {
+        time::sleep(Duration::from_millis(500)).await;
+        if files.iter().map(size).sum::<u64>() > bound << 20 {
+            let largest = files.iter().max_by_key(|file| size(file)).map(|file| file.display().to_string());
+            let largest = largest.unwrap_or_default();
+            return format!(
+                "the history and the nodes' logs have outgrown `store-mb`, {bound} MB; most is in {largest}"
+            );
+        }
+    }
+}
+
+/// Starts every node and waits until all can serve clients.
+async fn set_up(trial: &Trial) -> Result<()> {
+    trial.defendant.set_up().await?;
+    let within = trial.plan.scenario.bounds.set_up.0;
+    all_ready(&trial.defendant, &trial.adapter, within).await.map_err(anyhow::Error::msg)?;
+    // In a real deployment the kernel has long since written back what the first start created.
+    trial.defendant.sync_disks().await;
+    Ok(())
+}
+
+/// Waits for the next client to end its load and notes how it fared; true if none is left.
+async fn ended(workers: &mut JoinSet<(usize, Stint)>, record: &mut Record) -> bool {
+    match workers.join_next().await {
+        Some(Ok((client, stint))) => record.clients[client] = stint,
+        Some(Err(error)) => record.troubles.push(format!("a client was lost: {error}")),
+        None => return true,
+    }
+    false
+}
+
+/// Adds up for how long the tester itself stood still: stopped, starved or suspended. Pauses below
+/// a second are a busy machine's.
+struct Pulse {
+    last: AtomicU64,
+    still: AtomicU64,
+}
+
+impl Pulse {
+    fn beat(&self, now: u64) {
+        let gap = now.saturating_sub(self.last.swap(now, Relaxed));
+        if gap > 1_000_000_000 {
+            self.still.fetch_add(gap, Relaxed);
+        }
+    }
+
+    async fn watch(self: Arc<Self>, clock: Clock) {
+        loop {
+            self.beat(clock.now());
+            time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+}
+
+fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
+    let load = &trial.plan.scenario.load;
+    let seed = trial.plan.seed;
+    let arrivals = Arrivals::new(
+        crate::scenario::maelstrom::generator(&trial.plan.scenario),
+        (stream(seed, "operations"), stream(seed, "arrivals")),
+        (load.pace, load.rate),
+        load.max_wait.ns(),
+        trial.only.clone(),
+    );
+    let client_programs =
+        trial.plan.scenario.system.declared.as_ref().is_some_and(|d| d.has_client_program());
+    let start_up = if client_programs { trial.plan.scenario.bounds.set_up } else { load.op_timeout };
+    Shared {
+        adapter: trial.adapter.clone(),
+        members: trial.defendant.members().into(),
+        voters: trial.plan.voters,
+        clock,
+        journal: journal.clone(),
+        op_timeout: load.op_timeout.0,
+        attempt_timeout: load.attempt(),
+        sessions: load.sessions,
+        retries: load.retries,
+        // Must differ between runs against a cluster that lives on; a plan's seed would not.
+        run: u64::from(rand::rng().random::<u32>()),
+        workload: trial.plan.scenario.workload.workload().name(),
+        next_process: AtomicU64::new(0),
+        arrivals,
+        clients: trial.plan.clients.len(),
+        client_programs,
+        connect_timeout: start_up.max(load.op_timeout).0,
+        spare: Mutex::default(),
+        errors: Mutex::default(),
+        lateness: worker::Lateness::default(),
+    }
+}
+
+fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) -> Nemesis {
+    let (journal, faults) = (journal.clone(), progress.faults());
+    let run = trial.plan.run_name();
+    let sink = move |notice: Notice| {
+        hub::notice(&run, &notice);
+        faults.notice(&notice);
+        let value = serde_json::json!({
+            "step": notice.step, "phase": notice.phase, "fault": notice.fault, "on": notice.on,
+            "observed": notice.observed,
+        });
+        let op = Op::Custom { f: notice.kind.name().into(), key: None, value };
+        journal.record(Process::Nemesis, Kind::Info, op, None, Meta::default());
+    };
+    Nemesis::new(
+        trial.defendant.clone().as_cluster(),
+        Arc::new(clock),
+        trial.plan.faults.links,
+        Arc::new(sink),
+    )
+    .among(trial.plan.voters())
+}
+
+/// Waits until every node can serve clients. The error names the first that cannot, why, and the
+/// end of its log.
+pub(crate) async fn all_ready(
+    defendant: &Arc<dyn TestedCluster>,
+    adapter: &Arc<dyn Adapter>,
+    limit: Duration,
+) -> Result<(), String> {
+    let deadline = time::now() + limit.as_nanos() as u64;
+    for node in defendant.members() {
+        let mut why = "it does not answer".to_owned();
+        loop {
+            let asked = time::timeout(Duration::from_secs(1), adapter.ready(node)).await;
+            match asked {
+                Some(Ok(())) => break,
+                Some(Err(error)) => why = error,
+                None => {}
+            }
+            let expired = (time::now() >= deadline).then_some(limit);
+            if let Some(failure) = crate::adapter::readiness::failure(&**defendant, node, &why, expired).await
+            {
+                return Err(failure);
+            }
+            time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+    Ok(())
+}
+
+/// The mean over all links of how long they really kept bytes, if a delay was asked for; by the
+/// links' own counters, or, where they have none, as probes found at the beginning.
+async fn link_delay(trial: &Trial, probed: Option<u64>) -> Option<LinkDelay> {
+    let asked = trial.plan.faults.links.delay.ns();
+    let cluster = trial.defendant.clone().as_cluster();
+    let (mut chunks, mut ns) = (0, 0);
+    for link in nemesis::inject::all_links(cluster.nodes()) {
+        let stats = cluster.link_stats(&link).await;
+        chunks += stats.delayed_chunks;
+        ns += stats.delayed_ns;
+    }
+    (asked > 0)
+        .then(|| LinkDelay { asked_ns: asked, measured_ns: ns.checked_div(chunks).or(probed).unwrap_or(0) })
+}
+
+/// Returns when the run is interrupted; never, if the sender is gone.
+async fn interrupted(interrupt: &mut watch::Receiver<bool>) {
+    if interrupt.wait_for(|i| *i).await.is_err() {
+        std::future::pending().await
+    }
+}
+
+/// Returns when the history so far is not linearizable any more, if the run shall stop at that;
+/// otherwise never. What is wrong with the beginning of a history cannot be mended by its end, so
+/// looking early is sound.
+async fn first_violation(trial: &Trial, watched: Option<&Watched>) {
+    if let (true, Some(watched)) = (trial.fail_fast || trial.plan.scenario.fail_fast, watched)
+        && watched.violated.clone().wait_for(|violated| *violated).await.is_ok()
+    {
+        return;
+    }
+    std::future::pending().await
+}
+
+async fn watch_leaders(defendant: Arc<dyn TestedCluster>, journal: Journal, seen: Arc<Mutex<Vec<Leader>>>) {
+    let mut last = None;
+    loop {
+        let now = defendant.leader().await;
+        if now.is_some() && now != last {
+            let node = now.as_deref().unwrap_or_default().to_owned();
+            let op = Op::Custom { f: "leader".into(), key: None, value: node.clone().into() };
+            let since_ns = journal.record(Process::Observer, Kind::Info, op, None, Meta::default());
+            seen.lock().push(Leader { since_ns, node });
+            last = now;
+        }
+        time::sleep(Duration::from_millis(150)).await;
+    }
+}
+
+fn completed(journal: &Journal) -> u64 {
+    let [_, ok, fail, info] = journal.counts().tally();
+    ok + fail + info
+}

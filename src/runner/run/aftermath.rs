@@ -1,0 +1,101 @@
+//! After the faults: recovery, and the final reads.
+
+use super::{Trial, all_ready};
+use crate::{
+    runner::{
+        journal::Book,
+        progress::Progress,
+        worker::{self, Shared},
+    },
+    systems::maelstrom::hub,
+    time,
+};
+use std::{sync::Arc, time::Duration};
+use tokio::{sync::watch, task::JoinSet};
+
+/// After the faults: the cluster must recover, serve every kind of operation again, and be read
+/// through every node. If replicas are `watched`, with the phase of their samples and the time of
+/// the last fault, they are left alone as soon as that was seen.
+pub(super) async fn aftermath(
+    trial: &Trial,
+    progress: &Progress,
+    shared: &Arc<Shared>,
+    watched: Option<(&watch::Sender<Option<&'static str>>, u64)>,
+    troubles: &mut Vec<String>,
+    lost_progress: &mut bool,
+) {
+    let bounds = &trial.plan.scenario.bounds;
+    if let Err(why) = all_ready(&trial.defendant, &trial.adapter, bounds.heal.0).await {
+        *lost_progress = true;
+        return troubles.push(format!("after healing: {why}"));
+    }
+    progress.phase("settling");
+    let until = shared.clock.now() + bounds.heal.ns();
+    let mut kinds = trial.plan.scenario.workload.ops();
+    if let Some((_, last_fault)) = watched {
+        // What is written now puts off the moment from which on replicas are left alone.
+        kinds.retain(|kind| !shared.arrivals.succeeded(kind, last_fault));
+    }
+    for f in worker::each_kind(shared.clone(), "settle", &kinds, until).await {
+        *lost_progress = true;
+        troubles.push(format!(
+            "after healing no {f} succeeded within {}{}",
+            bounds.heal,
+            shared.last_error(f)
+        ));
+    }
+    progress.phase("final reads");
+    if let Some((phase, _)) = watched {
+        let _ = phase.send(Some(worker::FINAL));
+        return agreement(trial).await;
+    }
+    let scenario = &trial.plan.scenario;
+    let rest = scenario.workload.workload().rest().max(scenario.system.rest());
+    time::sleep(rest).await;
+    if let Err(why) = hub::uncongested_for(&trial.plan.run_name(), rest, bounds.heal.0).await {
+        return troubles.push(why);
+    }
+    let left = final_reads(shared, bounds.final_reads.ns()).await;
+    if left > 0 {
+        troubles.push(format!(
+            "{left} final reads were not answered within {}{}",
+            bounds.final_reads,
+            shared.last_error(worker::FINAL)
+        ));
+    }
+}
+
+/// Waits until replicas have converged, or have diverged for good, or the bound for final reads is
+/// up. What decides is the checker itself, on what was written down so far.
+async fn agreement(trial: &Trial) {
+    let started = time::now();
+    let mut pause = Duration::from_millis(200);
+    while time::now() - started < trial.plan.scenario.bounds.final_reads.ns() {
+        let (book, plan, look) = (trial.book.clone(), trial.plan.clone(), time::now());
+        let check = trial.check_convergence;
+        let judged = time::busy(move || check(&plan, &book));
+        if judged.await.flatten().is_some_and(|validity| validity != checkers::Validity::Unknown) {
+            return;
+        }
+        // The longer the history, the less often it is looked at. In virtual time a look takes
+        // none.
+        if let Book::Memory(_) = trial.book {
+            pause += pause / 4;
+        }
+        time::sleep(pause.max(Duration::from_nanos(time::now() - look))).await;
+    }
+}
+
+/// Reads everything through every node, with a few connections to each.
+async fn final_reads(shared: &Arc<Shared>, limit: u64) -> usize {
+    let connections = if shared.client_programs { 2 } else { 8 };
+    let ops = shared.arrivals.final_ops();
+    let until = shared.clock.now() + limit;
+    let mut readers = JoinSet::new();
+    for node in 0..shared.voters {
+        for part in ops.chunks(ops.len().div_ceil(connections).max(1)) {
+            readers.spawn(worker::final_reads(shared.clone(), node, part.to_vec(), until));
+        }
+    }
+    readers.join_all().await.into_iter().sum()
+}

@@ -1,0 +1,180 @@
+//! Gives a run keys of its own where a system holds data from an earlier one.
+//!
+//! Checkers assume that every key starts empty. Where data can outlive a run, the first keys are read
+//! before the history begins; if they are in use, the workload counts its keys from a random number.
+
+use super::Trial;
+use crate::{exit::Refused, runner::worker::Shared, systems::declared::mapping::is_read, time::timeout};
+use checkers::{Key, Mop, Op, Ret, Value};
+use rand::{Rng, RngExt};
+use workloads::{Asker, Generator, Outcome, WorkloadSpec};
+
+/// How many keys are read.
+const PROBED: u32 = 8;
+/// After this many nanoseconds no further node is tried.
+const PATIENCE: u64 = 5_000_000_000;
+/// First keys are multiples of this below 2^31, so that they fit a 32-bit column.
+const STRIDE: i64 = 10_000;
+
+enum Found {
+    Empty,
+    /// The read that returned data.
+    Data(String),
+    /// The workload has no read without side effects, or no node served one.
+    Unknown,
+}
+
+/// Moves the workload to unused keys if it must. Returns a warning that says so.
+pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<String>, Refused> {
+    let scenario = &trial.plan.scenario;
+    let declared = scenario.system.declared.as_ref();
+    let outlives = scenario.cluster.compose.is_some() || declared.is_some_and(|d| !d.addresses().is_empty());
+    // A user's nodes may keep data outside their data directories.
+    let users = scenario.system.is_foreign() && declared.is_none_or(|d| d.speaker().is_none());
+    if !outlives && !users || ["unique-ids", "echo"].contains(&shared.workload) {
+        return Ok(None);
+    }
+    let spec = &scenario.workload;
+    let mut found = match probe(shared, spec, 0).await {
+        Found::Data(read) => Some(read),
+        Found::Unknown if outlives => None,
+        _ => return Ok(None),
+    };
+    for _ in 0..3 {
+        let first = rand::rng().random_range(100..200_000) * STRIDE;
+        if let Found::Data(read) = probe(shared, spec, first).await {
+            found = Some(read);
+            continue;
+        }
+        shared.arrivals.use_generator(Box::new(Shifted { inner: spec.workload().generator(spec), first }));
+        return Ok(found.map(|read| {
+            format!("the system held earlier data ({read}), so this run's keys start at {first}")
+        }));
+    }
+    let why = format!(
+        "keys are not empty before any write ({}): clear the system's data, or check that the mapping passes the key \
+         and reads a missing key as nil",
+        found.unwrap_or_default()
+    );
+    // A Rust adapter's caller expects results, and its system may really invent values.
+    if declared.is_some() || outlives { Err(Refused(why)) } else { Ok(Some(why)) }
+}
+
+/// Reads the keys from `first` on, through the first node that serves them.
+async fn probe(shared: &Shared, spec: &WorkloadSpec, first: i64) -> Found {
+    let few = WorkloadSpec { keys: spec.keys.min(PROBED), ..spec.clone() };
+    let reads = Shifted { inner: spec.workload().generator(&few), first }.final_ops();
+    if reads.is_empty() || !reads.iter().all(is_read) {
+        return Found::Unknown;
+    }
+    let counts = workloads::counter::is_counter(&spec.name) || spec.name == "bank";
+    let used = |value: &Value| match value {
+        Value::Nil => false,
+        Value::Int(0) => !counts,
+        Value::List(list) => !list.is_empty(),
+        _ => true,
+    };
+    let until = shared.clock.now() + PATIENCE;
+    'nodes: for node in (0..shared.voters).take_while(|_| shared.clock.now() < until) {
+        let session = shared.session(shared.new_process(), node, false);
+        let Ok(mut client) = shared.connect(&session).await else { continue };
+        for op in &reads {
+            let Some(Outcome::Ok(ret, _)) = timeout(shared.op_timeout, client.invoke(op)).await else {
+                continue 'nodes;
+            };
+            if matches!(&ret, Ret::Value(value) if used(value))
+                || matches!(&ret, Ret::Txn(all) if all.iter().any(used))
+            {
+                return Found::Data(format!("{op} returned {ret}").chars().take(200).collect());
+            }
+        }
+        *shared.spare.lock() = Some((node, (session.process, client)));
+        return Found::Empty;
+    }
+    Found::Unknown
+}
+
+/// A generator whose keys count from `first`.
+struct Shifted {
+    inner: Box<dyn Generator>,
+    first: i64,
+}
+
+#[deny(clippy::missing_trait_methods)]
+impl Generator for Shifted {
+    fn next(&mut self, asker: &Asker<'_>, rng: &mut dyn Rng) -> Op {
+        shift(self.inner.next(asker, rng), self.first)
+    }
+
+    fn completed(&mut self, process: u64, op: &Op, ret: &Ret) {
+        self.inner.completed(process, &shift(op.clone(), -self.first), ret);
+    }
+
+    fn parting(&mut self, process: u64) -> Option<Op> {
+        self.inner.parting(process).map(|op| shift(op, self.first))
+    }
+
+    fn final_ops(&self) -> Vec<Op> {
+        self.inner.final_ops().into_iter().map(|op| shift(op, self.first)).collect()
+    }
+
+    fn lags(&self, op: &Op, ret: &Ret) -> bool {
+        self.inner.lags(&shift(op.clone(), -self.first), ret)
+    }
+
+    fn samples(&self) -> Vec<Op> {
+        self.inner.samples().into_iter().map(|op| shift(op, self.first)).collect()
+    }
+}
+
+fn shift(mut op: Op, by: i64) -> Op {
+    let add = |key: &mut Key| {
+        if let Key::Int(key) = key {
+            *key += by;
+        }
+    };
+    match &mut op {
+        Op::Read { key, .. }
+        | Op::Write { key, .. }
+        | Op::Cas { key, .. }
+        | Op::Append { key, .. }
+        | Op::Delete { key }
+        | Op::Add { key, .. }
+        | Op::Enqueue { key, .. }
+        | Op::Dequeue { key }
+        | Op::Remove { key, .. }
+        | Op::Contains { key, .. }
+        | Op::Drain { key }
+        | Op::Push { key, .. }
+        | Op::Pop { key }
+        | Op::Acquire { key, .. }
+        | Op::Release { key, .. }
+        | Op::Generate { key } => add(key),
+        Op::Custom { key, .. } => key.iter_mut().for_each(add),
+        Op::Transfer { from, to, .. } => [from, to].into_iter().for_each(add),
+        Op::Txn { mops } => {
+            for Mop::Read { key } | Mop::Write { key, .. } | Mop::Append { key, .. } in
+                std::sync::Arc::make_mut(mops)
+            {
+                add(key);
+            }
+        }
+    }
+    op
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shifted_workload_still_knows_its_acknowledged_writes() {
+        let spec = WorkloadSpec { name: "set".to_owned(), keys: 1, ..WorkloadSpec::default() };
+        let mut shifted = Shifted { inner: spec.workload().generator(&spec), first: STRIDE };
+        shifted.completed(0, &Op::Add { key: STRIDE.into(), value: 7.into() }, &Ret::Done);
+        let read = shifted.final_ops().remove(0);
+        assert_eq!(read.key(), Some(&STRIDE.into()));
+        assert!(shifted.lags(&read, &Ret::Value(Value::Nil)));
+        assert!(!shifted.lags(&read, &Ret::Value(Value::from_iter([7.into()]))));
+    }
+}

@@ -1,0 +1,499 @@
+//! One client at work: take the next arrival, wait until it is due, ask, write down what came of
+//! it.
+//!
+//! ```text
+//! connect ─▶ arrival ─▶ wait ─▶ Invoke ─▶ client.invoke (with a deadline) ─▶ Ok | Fail | Info
+//!    ▲                                                                          │        │
+//!    └──────────── a new process and a new connection ◀─────────────────────────┴────────┘
+//! ```
+//! After `Info` the process is retired for ever, since its operation may still take effect. A
+//! client that cannot connect takes no arrivals: the others do.
+
+mod arrivals;
+
+use crate::{
+    adapter::{Adapter, Node, Session},
+    runner::{clock::Clock, journal::Journal, record::Stint},
+    scenario::plan::ClientPlan,
+    time::{sleep, timeout},
+};
+pub use arrivals::Arrivals;
+use checkers::{Kind, Meta, Op, Process, Ret, Value, convergence::NO_COPY};
+use nemesis::Timeline;
+use parking_lot::Mutex;
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use workloads::{Client, Outcome};
+
+/// After a refusal or a failed connection a client holds back a little, so that one sick node does
+/// not eat the arrivals.
+pub(crate) const HOLD_BACK: Duration = Duration::from_millis(50);
+
+/// How often replicas are looked at, where a workload wants that.
+pub(crate) const SAMPLE_EVERY: Duration = Duration::from_millis(100);
+
+/// The phase of samples of replicas during the load.
+pub const SAMPLE: &str = "sample";
+/// The phase of what is read at the end.
+pub const FINAL: &str = "final";
+
+const CONNECT: &str = "connect";
+
+/// Longer error texts are cut, in bytes: a system may answer every request with a page.
+const LONGEST_ERROR: usize = 1000;
+/// Larger answers are not taken, in bytes. The outcome of their operations is unknown.
+const LARGEST_ANSWER: usize = 16 << 20;
+
+/// An outcome that may be written down, whatever the system answered.
+fn bounded(outcome: Outcome) -> Outcome {
+    let cut = |mut why: String| {
+        if why.len() > LONGEST_ERROR {
+            let end = (0..=LONGEST_ERROR).rev().find(|at| why.is_char_boundary(*at)).unwrap_or(0);
+            why.truncate(end);
+            why.push('…');
+        }
+        why
+    };
+    match outcome {
+        Outcome::Ok(ret, _) if size_of_answer(&ret) > LARGEST_ANSWER => {
+            let (size, most) = (size_of_answer(&ret) >> 20, LARGEST_ANSWER >> 20);
+            Outcome::Info(format!("the answer has {size} MB; at most {most} MB are taken"))
+        }
+        Outcome::Ok(..) => outcome,
+        Outcome::Fail(why) => Outcome::Fail(cut(why)),
+        Outcome::Info(why) => Outcome::Info(cut(why)),
+    }
+}
+
+/// About how many bytes an answer takes in the history.
+fn size_of_answer(ret: &Ret) -> usize {
+    fn of(value: &Value) -> usize {
+        match value {
+            Value::Text(text) => text.len(),
+            Value::List(list) => list.iter().map(of).sum(),
+            _ => 8,
+        }
+    }
+    fn of_json(value: &serde_json::Value) -> usize {
+        match value {
+            serde_json::Value::String(text) => text.len(),
+            serde_json::Value::Array(list) => list.iter().map(of_json).sum(),
+            serde_json::Value::Object(fields) => fields.iter().map(|(k, v)| k.len() + of_json(v)).sum(),
+            _ => 8,
+        }
+    }
+    match ret {
+        Ret::Value(value) | Ret::Swapped { found: Some(value), .. } => of(value),
+        Ret::Txn(reads) => reads.iter().map(of).sum(),
+        Ret::Custom(value) => of_json(value),
+        Ret::Done | Ret::Swapped { .. } => 0,
+    }
+}
+
+/// What all workers of a run share.
+pub struct Shared {
+    /// The system.
+    pub adapter: Arc<dyn Adapter>,
+    /// Its nodes.
+    pub members: Arc<[Node]>,
+    /// How many of them, the first, serve clients. The others are looked at only.
+    pub voters: usize,
+    /// The clock.
+    pub clock: Clock,
+    /// The journal.
+    pub journal: Journal,
+    /// The deadline of an operation.
+    pub op_timeout: Duration,
+    /// The deadline of an attempt.
+    pub attempt_timeout: Duration,
+    /// How often an operation may be attempted again.
+    pub retries: u32,
+    /// Whether operations have an identity.
+    pub sessions: bool,
+    /// A number of the run's own.
+    pub run: u64,
+    /// The workload's name.
+    pub workload: &'static str,
+    /// Process numbers for clients that follow on retired ones.
+    pub next_process: AtomicU64,
+    /// Where operations come from.
+    pub arrivals: Arrivals,
+    /// The tester's own lateness.
+    pub lateness: Lateness,
+    /// How many clients the load has.
+    pub(crate) clients: usize,
+    /// Whether connecting a client starts a process.
+    pub(crate) client_programs: bool,
+    pub(crate) connect_timeout: Duration,
+    /// An open connection, and the index of its node, for [`each_kind`] to go on with.
+    pub(crate) spare: Mutex<Option<(usize, Connection)>>,
+    /// The last error outside the load, by operation, by phase, and of [`CONNECT`].
+    pub(crate) errors: Mutex<BTreeMap<String, (u64, String)>>,
+}
+
+/// How late clients that were free asked what was due: the tester's fault, not the system's.
+#[derive(Debug, Default)]
+pub struct Lateness {
+    /// Times it was more than [`Lateness::NOTABLE`].
+    pub late: AtomicU64,
+    /// The most, in nanoseconds.
+    pub max_ns: AtomicU64,
+}
+
+impl Lateness {
+    /// Ten milliseconds, in nanoseconds.
+    pub const NOTABLE: u64 = 10_000_000;
+
+    fn note(&self, ns: u64) {
+        self.max_ns.fetch_max(ns, Relaxed);
+        if ns > Lateness::NOTABLE {
+            self.late.fetch_add(1, Relaxed);
+        }
+    }
+}
+
+impl Shared {
+    pub(crate) fn session(&self, process: u64, home: usize, fails_over: bool) -> Session {
+        let n = self.voters;
+        let others =
+            if fails_over { (1..n).map(|i| self.members[(home + i) % n].clone()).collect() } else { vec![] };
+        Session {
+            process,
+            run: self.run,
+            workload: self.workload,
+            home: self.members[home].clone(),
+            others,
+            members: self.members.clone(),
+            op_timeout: self.op_timeout,
+            attempt_timeout: self.attempt_timeout,
+            retries: self.retries,
+            sessions: self.sessions,
+        }
+    }
+
+    pub(crate) fn new_process(&self) -> u64 {
+        self.next_process.fetch_add(1, Relaxed)
+    }
+
+    /// Asks one operation and writes it down. Returns what came of it.
+    pub(crate) async fn ask(&self, client: &mut dyn Client, process: u64, op: Op, invoke: Meta) -> Outcome {
+        let who = Process::Client(process);
+        let (node, phase) = (invoke.node.clone(), invoke.phase.clone());
+        let call = self.journal.record(who, Kind::Invoke, op.clone(), None, invoke);
+        let answer = timeout(self.op_timeout, client.invoke(&op)).await;
+        let outcome =
+            answer.unwrap_or_else(|| Outcome::Info(format!("timed out after {:?}", self.op_timeout)));
+        let outcome = bounded(outcome);
+        let sample = phase.as_deref() == Some(SAMPLE);
+        let mut meta = Meta { node, phase, ..Meta::default() };
+        match &outcome {
+            Outcome::Ok(ret, served) => {
+                let served = served.clone();
+                meta.path = served.path;
+                meta.forwarded = served.forwarded;
+                meta.commit_ns = served.commit_ns;
+                meta.slot = served.slot;
+                meta.ballot = served.ballot;
+                meta.rounds = served.rounds;
+                self.journal.record(who, Kind::Ok, op.clone(), Some(ret.clone()), meta);
+                self.arrivals.completed(process, &op, ret, call, sample);
+            }
+            Outcome::Fail(why) | Outcome::Info(why) => {
+                if let Some(phase) = &meta.phase {
+                    let error = format!("{op} at {}: {why}", meta.node.as_deref().unwrap_or_default());
+                    self.errors
+                        .lock()
+                        .extend([op.f(), phase].map(|of| (of.to_owned(), (call, error.clone()))));
+                }
+                meta.error = Some(why.as_str().into());
+                let kind = if matches!(outcome, Outcome::Fail(_)) { Kind::Fail } else { Kind::Info };
+                self.journal.record(who, kind, op, None, meta);
+            }
+        }
+        outcome
+    }
+
+    pub(crate) async fn connect(&self, session: &Session) -> Result<Box<dyn Client>, String> {
+        let (limit, node) = (self.connect_timeout, &session.home.name);
+        let connected = timeout(limit, self.adapter.connect(session)).await;
+        let connected =
+            connected.unwrap_or_else(|| Err(format!("no client of {node} was ready within {limit:?}")));
+        connected.inspect_err(|why| {
+            drop(self.errors.lock().insert(CONNECT.to_owned(), (self.clock.now(), why.clone())))
+        })
+    }
+
+    /// A clause with the last error of an operation or a phase, and any later one of connecting.
+    pub(crate) fn last_error(&self, of: &str) -> String {
+        let errors = self.errors.lock();
+        // An operation may never have been sent because another one must succeed first.
+        let Some((at, error)) = errors.get(of).or_else(|| errors.values().max()) else {
+            return String::new();
+        };
+        match errors.get(CONNECT).filter(|(later, _)| later > at) {
+            Some((_, later)) => format!("; last error: {error}; then: {later}"),
+            None => format!("; last error: {error}"),
+        }
+    }
+}
+
+/// A process number and its client.
+pub(crate) type Connection = (u64, Box<dyn Client>);
+
+/// Connects a client of the load before the load begins.
+pub(crate) async fn connect_early(shared: &Shared, plan: &ClientPlan) -> Option<Connection> {
+    let session = shared.session(shared.new_process(), plan.home, plan.fails_over);
+    Some((session.process, shared.connect(&session).await.ok()?))
+}
+
+/// Works until the arrivals end or `stop` is cancelled. Returns how the client fared.
+pub async fn load(shared: Arc<Shared>, plan: ClientPlan, stop: CancellationToken) -> Stint {
+    load_on(None, shared, plan, stop).await
+}
+
+/// [`load`], starting with a connection that is already open.
+pub(crate) async fn load_on(
+    mut early: Option<Connection>,
+    shared: Arc<Shared>,
+    plan: ClientPlan,
+    stop: CancellationToken,
+) -> Stint {
+    let (start, end) = shared.arrivals.window();
+    // With fewer clients than nodes, each serves several nodes, for equal parts of the load.
+    let nodes = (shared.voters - plan.home).div_ceil(shared.clients) as u64;
+    let mut moves = (1..nodes)
+        .map(|i| (start + (end - start) / nodes * i, plan.home + i as usize * shared.clients))
+        .peekable();
+    let mut home = plan.home;
+    let turn = |home: usize| if plan.fails_over { (home + 1) % shared.voters } else { home };
+    let mut process = early.as_ref().map_or_else(|| shared.new_process(), |(process, _)| *process);
+    let mut stint = Stint::default();
+    let by_design = shared.adapter.refuses_by_design().is_some();
+    while !stop.is_cancelled() {
+        let session = shared.session(process, home, plan.fails_over);
+        let began = shared.clock.now();
+        let connected = match early.take() {
+            Some((_, client)) => Some(Ok(client)),
+            // A program that is slow to start must not hold up the end of the load.
+            None if shared.client_programs => {
+                let left = Duration::from_nanos(end.saturating_sub(began));
+                stop.run_until_cancelled(timeout(left, shared.connect(&session))).await.flatten()
+            }
+            None => Some(shared.connect(&session).await),
+        };
+        let Some(Ok(mut client)) = connected else {
+            home = turn(home);
+            let stopped = rest(&stop).await;
+            stint.unserved_ns += shared.clock.now() - began;
+            if stopped || shared.clock.now() >= end {
+                return stint;
+            }
+            continue;
+        };
+        loop {
+            // A system that answers at once leaves the others no turn: neither faults nor timers.
+            tokio::task::consume_budget().await;
+            let now = shared.clock.now();
+            let moving = moves.next_if(|(at, _)| *at <= now);
+            let arrival =
+                if moving.is_none() { shared.arrivals.next(now, process, &session.home.name) } else { None };
+            let Some((due, op)) = arrival else {
+                if let Some(op) = shared.arrivals.parting(process) {
+                    let phase = Some("settle".into());
+                    let meta = Meta { node: Some(session.home.name.clone()), phase, ..Meta::default() };
+                    shared.ask(&mut *client, process, op, meta).await;
+                }
+                let Some((_, node)) = moving else { return stint };
+                (home, process) = (node, shared.new_process());
+                break;
+            };
+            if due > shared.clock.now() {
+                tokio::select! {
+                    biased;
+                    () = Timeline::sleep_until(&shared.clock, due) => shared.lateness.note(shared.clock.now() - due),
+                    () = stop.cancelled() => return stint,
+                }
+            }
+            let began = shared.clock.now();
+            let meta = Meta { node: Some(session.home.name.clone()), intended: Some(due), ..Meta::default() };
+            let outcome = shared.ask(&mut *client, process, op, meta).await;
+            let mut over = stop.is_cancelled() || shared.journal.failed();
+            let mut reconnects = false;
+            match outcome {
+                Outcome::Ok(..) => stint.ok += 1,
+                Outcome::Fail(_) => {
+                    stint.refused += 1;
+                    home = turn(home);
+                    over |= rest(&stop).await;
+                    reconnects = plan.fails_over;
+                }
+                Outcome::Info(_) => {
+                    stint.unanswered += 1;
+                    home = turn(home);
+                    reconnects = true;
+                }
+            }
+            let forgiven = by_design && matches!(outcome, Outcome::Fail(_));
+            if !forgiven && !matches!(outcome, Outcome::Ok(..)) {
+                stint.unserved_ns += shared.clock.now() - began;
+            }
+            if over {
+                return stint;
+            }
+            if reconnects {
+                process = shared.new_process();
+                break;
+            }
+        }
+    }
+    stint
+}
+
+/// Waits a little; true if the run was stopped meanwhile.
+async fn rest(stop: &CancellationToken) -> bool {
+    timeout(HOLD_BACK, stop.cancelled()).await.is_some()
+}
+
+/// Asks, outside of the load, until every kind of operation has succeeded once: proof that the
+/// cluster works before the faults, and again after them. Returns the kinds that did not succeed in
+/// time.
+pub async fn each_kind(
+    shared: Arc<Shared>,
+    phase: &str,
+    kinds: &[&'static str],
+    until: u64,
+) -> Vec<&'static str> {
+    let mut missing = kinds.to_vec();
+    let (mut home, mut process, mut spare) = match shared.spare.lock().take() {
+        Some((home, (process, client))) => (home, process, Some(client)),
+        None => (0, shared.new_process(), None),
+    };
+    while !missing.is_empty() && shared.clock.now() < until {
+        let session = shared.session(process, home, false);
+        let connected = match spare.take() {
+            Some(client) => Ok(client),
+            None => shared.connect(&session).await,
+        };
+        let Ok(mut client) = connected else {
+            home = (home + 1) % shared.voters;
+            sleep(HOLD_BACK).await;
+            continue;
+        };
+        while !missing.is_empty() && shared.clock.now() < until {
+            let op = shared.arrivals.any(process, &session.home.name);
+            let meta =
+                Meta { node: Some(session.home.name.clone()), phase: Some(phase.into()), ..Meta::default() };
+            let f = op.f().to_owned();
+            match shared.ask(&mut *client, process, op, meta).await {
+                Outcome::Ok(..) => missing.retain(|m| *m != f),
+                _ => {
+                    home = (home + 1) % shared.voters;
+                    process = shared.new_process();
+                    sleep(HOLD_BACK).await;
+                    break;
+                }
+            }
+        }
+    }
+    missing
+}
+
+/// Whether a node has said what it holds, or that it is no replica.
+fn is_told(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Ok(..)) || matches!(outcome, Outcome::Fail(why) if why == NO_COPY)
+}
+
+/// Asks each operation through one node until it is answered, or the time is up. Returns how many
+/// stayed unanswered.
+pub async fn final_reads(shared: Arc<Shared>, node: usize, ops: Vec<Op>, until: u64) -> usize {
+    let mut ops = ops.into_iter();
+    let mut current = ops.next();
+    // A replica that lags gets a third of the time to catch up.
+    let catch_up = shared.clock.now() + until.saturating_sub(shared.clock.now()) / 3;
+    let mut process = shared.new_process();
+    while current.is_some() && shared.clock.now() < until {
+        let session = shared.session(process, node, false);
+        let Ok(mut client) = shared.connect(&session).await else {
+            sleep(HOLD_BACK).await;
+            continue;
+        };
+        while let Some(op) = current.take() {
+            let meta =
+                Meta { node: Some(session.home.name.clone()), phase: Some(FINAL.into()), ..Meta::default() };
+            let outcome = shared.ask(&mut *client, process, op.clone(), meta).await;
+            let lags = matches!(&outcome, Outcome::Ok(ret, _) if shared.arrivals.lags(&op, ret));
+            if lags && shared.clock.now() < catch_up {
+                current = Some(op);
+                sleep(5 * HOLD_BACK).await;
+                continue;
+            }
+            if is_told(&outcome) {
+                current = ops.next();
+                continue;
+            }
+            current = Some(op);
+            process = shared.new_process();
+            sleep(HOLD_BACK).await;
+            break;
+        }
+    }
+    usize::from(current.is_some()) + ops.len()
+}
+
+/// Looks at one replica again and again, under the phase that `phase` says at the time, until that
+/// is `None`. A sample that is not answered is written down like any other operation; while there
+/// is no connection, nothing is asked.
+pub async fn sample(
+    shared: Arc<Shared>,
+    node: usize,
+    ops: Vec<Op>,
+    mut phase: watch::Receiver<Option<&'static str>>,
+) {
+    let mut process = shared.new_process();
+    while phase.borrow().is_some() {
+        let session = shared.session(process, node, false);
+        let Ok(mut client) = shared.connect(&session).await else {
+            let _ = timeout(HOLD_BACK, phase.wait_for(Option::is_none)).await;
+            continue;
+        };
+        'connected: loop {
+            for op in &ops {
+                let Some(now) = *phase.borrow() else { return };
+                let home = session.home.name.clone();
+                let meta = Meta { node: Some(home), phase: Some(now.into()), ..Meta::default() };
+                if !is_told(&shared.ask(&mut *client, process, op.clone(), meta).await) {
+                    process = shared.new_process();
+                    break 'connected;
+                }
+            }
+            if timeout(SAMPLE_EVERY, phase.wait_for(Option::is_none)).await.is_some() {
+                return;
+            }
+        }
+        let _ = timeout(HOLD_BACK, phase.wait_for(Option::is_none)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_system_says_takes_bounded_room() {
+        let Outcome::Fail(why) = bounded(Outcome::Fail("ä".repeat(1 << 20))) else { panic!() };
+        assert!(why.len() < 1010 && why.ends_with("ä…"), "{} bytes", why.len());
+        let answer =
+            |bytes: usize| Outcome::ok(Ret::Value(Value::from_iter([Value::from("x".repeat(bytes))])));
+        assert_eq!(bounded(answer(1 << 20)), answer(1 << 20));
+        let Outcome::Info(why) = bounded(answer(17 << 20)) else { panic!() };
+        assert_eq!(why, "the answer has 17 MB; at most 16 MB are taken");
+    }
+}

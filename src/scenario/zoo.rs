@@ -1,0 +1,85 @@
+//! The zoo: known violations of real systems, each a test that ships, and the flags that make it
+//! pass.
+//!
+//! ```console
+//! $ tribunal run zoo/redis-lost-writes                    # INVALID
+//! $ tribunal run zoo/redis-lost-writes --set wait=1       # the control: VALID
+//! ```
+
+/// One of them. A new one is a file, and a line in [`ZOO`].
+#[derive(Debug)]
+pub(crate) struct Exhibit {
+    /// Its name, with `zoo/` before it.
+    pub(crate) name: &'static str,
+    /// Its test file.
+    pub(crate) test: &'static str,
+    /// The flags of its control: the safe configuration, or the weaker claim that holds.
+    pub(crate) control: &'static [&'static str],
+    /// The first fixed release of each release line, oldest first.
+    fixed_in: &'static [[u32; 3]],
+}
+
+macro_rules! zoo {
+    ($($name:literal, $control:expr $(, fixed in $($fixed:expr),+)?;)*) => {
+        /// All of them.
+        pub(crate) const ZOO: &[Exhibit] = &[$(Exhibit {
+            name: concat!("zoo/", $name),
+            test: include_str!(concat!("../../workloads/zoo/", $name, ".yaml")),
+            control: &$control,
+            fixed_in: &[$($($fixed),+)?],
+        },)*];
+    };
+}
+
+zoo! {
+    "etcd-stale-reads", ["--set", "serializable=false"];
+    "etcd-watch-goes-back", ["--set", "snapshot-count=100000"], fixed in [3, 4, 25], [3, 5, 8];
+    "redis-lost-writes", ["--set", "wait=1"];
+    "redis-min-replicas", ["--set", "wait=1"];
+    "postgres-write-skew", ["--set", "isolation=serializable"];
+    "postgres-read-skew", ["--set", "isolation=repeatable read"];
+    "postgres-lost-writes", ["--set", "synchronous=on"];
+    "postgres-stale-standby", ["--set", "reads=primary"];
+    "nats-isolated-leader", ["--claims", "sequential"];
+    "nats-direct-reads", ["--set", "reads=leader"];
+    "nats-double-cas", ["--set", "replicas=1"], fixed in [2, 9, 21];
+    "zookeeper-stale-reads", ["--set", "reads=quorum"];
+}
+
+impl Exhibit {
+    /// The one of this name.
+    pub(crate) fn find(name: &str) -> Option<&'static Exhibit> {
+        ZOO.iter().find(|exhibit| exhibit.name == name)
+    }
+
+    /// Whether the violation is fixed in a server that prints this for `--version`.
+    pub(crate) fn is_fixed_in(&self, version: &str) -> bool {
+        let mut words = version.split(|c: char| !c.is_ascii_digit() && c != '.');
+        let numbers = |word: &str| word.split('.').flat_map(str::parse).collect::<Vec<u32>>();
+        let Some(version) = words.find_map(|word| <[u32; 3]>::try_from(numbers(word)).ok()) else {
+            return false;
+        };
+        let same_line = self.fixed_in.iter().find(|fixed| fixed[..2] == version[..2]);
+        same_line.or(self.fixed_in.last()).is_some_and(|fixed| version >= *fixed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fixes_are_known_by_release_line() {
+        for (name, version, fixed) in [
+            ("zoo/nats-double-cas", "nats-server: v2.9.10", false),
+            ("zoo/nats-double-cas", "nats-server: v2.15.1", true),
+            ("zoo/nats-double-cas", "unknown", false),
+            ("zoo/nats-direct-reads", "nats-server: v2.15.1", false),
+            ("zoo/etcd-watch-goes-back", "etcd Version: 3.4.25", true),
+            ("zoo/etcd-watch-goes-back", "etcd Version: 3.5.7", false),
+            ("zoo/etcd-watch-goes-back", "etcd Version: 3.6.0", true),
+        ] {
+            assert_eq!(Exhibit::find(name).unwrap().is_fixed_in(version), fixed, "{name} {version}");
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! The test `any`: settings, load and faults drawn at random by the seed, so that combinations are
+//! tried that no person thought of.
+//!
+//! ```text
+//! seed 1   3 nodes, quorum reads, a lease of 300 ms     pauses of leaders, one-way partitions
+//! seed 2   Basic Paxos, six keys                        the plan kill-all, on lossy links
+//! ```
+//! Each seed leaves much out, as swarm testing does (Groce and others, ISSTA 2012): a fault that is
+//! always there hides what only others show.
+
+use crate::{
+    scenario::{ANY, Bounds, ClusterSpec, Load, NemesisSpec, On, Scenario, plan::stream},
+    sim,
+    systems::{Protocol, SystemSpec},
+    trial::doctor,
+};
+use checkers::ReadMode;
+use nemesis::{Capability, Fault, FaultKind, Lane, LinkShape, Plan, Range, Span};
+use rand::{RngExt, seq::IndexedRandom};
+use rand_chacha::ChaCha8Rng;
+use std::sync::LazyLock;
+use workloads::{Mix, WorkloadSpec};
+
+/// The fault plans that ship with the program.
+static PLANS: LazyLock<Vec<Plan>> =
+    LazyLock::new(|| nemesis::PLANS.iter().filter_map(|(_, text)| serde_yaml::from_str(text).ok()).collect());
+
+/// How often each is drawn.
+const PROTOCOLS: [Protocol; 10] = [
+    Protocol::MultiPaxos,
+    Protocol::MultiPaxos,
+    Protocol::MultiPaxos,
+    Protocol::MultiPaxos,
+    Protocol::BasicPaxos,
+    Protocol::BasicPaxos,
+    Protocol::FastPaxos,
+    Protocol::CheapPaxos,
+    Protocol::Raft,
+    Protocol::Bft,
+];
+
+fn one_of<T: Clone>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
+    choices.choose(rng).cloned().expect("there is a choice")
+}
+
+/// The test of a seed, with a plan that can be carried out there. Real nodes need seconds to come
+/// back: there a random fault waits until the one before it is healed, so that a majority serves
+/// most of the time.
+pub(crate) fn draw(seed: u64, on: On) -> Scenario {
+    let able = (on != On::Sim).then(|| doctor::abilities(on));
+    let can = |plan: &Plan| match &able {
+        Some(able) => plan.needs().is_subset(able),
+        None => sim::unsimulated(plan).is_none(),
+    };
+    let rng = &mut stream(seed, ANY);
+    let protocol = one_of(rng, &PROTOCOLS);
+    let basic = protocol == Protocol::BasicPaxos;
+    let cluster = ClusterSpec { on, nodes: one_of(rng, &[3, 5, 5]), ..ClusterSpec::default() };
+    let system = SystemSpec {
+        protocol,
+        lease: one_of(rng, &[300, 600, 600, 1500].map(Span::ms)),
+        learners: u32::from(protocol.has_learners() && rng.random_ratio(1, 6)),
+        ..SystemSpec::default()
+    };
+    let (snapshot_every, keep) = one_of(rng, &[(40, 5), (40, 5), (system.snapshot_every, system.keep)]);
+    let modes = [ReadMode::Default, ReadMode::Default, ReadMode::ReadIndex, ReadMode::Quorum];
+    let [balanced, reads, swaps] =
+        [(4, 3, 3), (18, 1, 1), (3, 2, 5)].map(|(read, write, cas)| Mix { read, write, cas, delete: 0 });
+    let workload = WorkloadSpec {
+        keys: rng.random_range(3..=6),
+        // Each key is read at each node in the end, and five proposers that meet are slow.
+        ops_per_key: one_of(rng, if basic { &[50, 120][..] } else { &[4, 50, 120, 200] }),
+        mix: one_of(rng, &[balanced, reads, swaps]),
+        read_mode: one_of(rng, &modes),
+        ..WorkloadSpec::default()
+    };
+    // Five proposers that meet on slow links answer none of those who ask again each second.
+    let repeats = !basic && rng.random_ratio(1, 3);
+    let load = Load {
+        clients: one_of(rng, &[6, 10, 20]),
+        rate: if basic { 16.0 } else { one_of(rng, &[60.0, 200.0, 300.0, 500.0]) },
+        time_limit: Span::ms(12_000),
+        op_timeout: if basic || repeats { Span::ms(3_000) } else { one_of(rng, &[700, 1_000].map(Span::ms)) },
+        attempt_timeout: Span::ms(200),
+        retries: if repeats { 12 } else { 0 },
+        ..Load::default()
+    };
+    // On slow links thousands of final reads take minutes if each needs a slot of the log.
+    let logs_reads = basic || matches!(protocol, Protocol::FastPaxos | Protocol::Bft);
+    let mut scenario = Scenario {
+        name: ANY.to_owned(),
+        fail_fast: true,
+        cluster,
+        system: SystemSpec { snapshot_every, keep, ..system },
+        workload,
+        load,
+        bounds: Bounds {
+            final_reads: Span::ms(if logs_reads { 600_000 } else { 30_000 }),
+            ..Bounds::default()
+        },
+        ..Scenario::default()
+    };
+    let mut plan = faults(rng, &|plan| {
+        can(plan)
+            && (protocol.changes_members() || !plan.needs().contains(&Capability::Members))
+            && (scenario.bears_no_wipe().is_none() || !plan.kinds().contains(&FaultKind::Wipe))
+    });
+    plan.one_at_a_time |= on != On::Sim && !plan.lanes.is_empty();
+    scenario.nemesis = NemesisSpec::Inline(Box::new(plan));
+    scenario
+}
+
+/// A plan that ships with the program, or some lanes of some of their faults.
+fn faults(rng: &mut ChaCha8Rng, can: &dyn Fn(&Plan) -> bool) -> Plan {
+    let possible: Vec<&Plan> = PLANS.iter().filter(|plan| can(plan)).collect();
+    if rng.random_ratio(1, 2) {
+        return one_of(rng, &possible).clone();
+    }
+    let lanes = possible.iter().flat_map(|plan| &plan.lanes);
+    // One disk at most may be damaged in a run, and no lane says when.
+    let all: Vec<&Fault> =
+        lanes.flat_map(|lane| &lane.faults).filter(|fault| !fault.fault.damages()).collect();
+    if all.is_empty() {
+        // Nothing can be broken here.
+        return Plan::default();
+    }
+    let range = |rng: &mut ChaCha8Rng, shortest: &[u64], longest: u64| {
+        let min = one_of(rng, shortest);
+        Range { min: Span::ms(min), max: Span::ms(rng.random_range(min..=longest)) }
+    };
+    let lanes = (0..rng.random_range(1..=3)).map(|_| Lane {
+        every: range(rng, &[200, 500, 1_000], 2_000),
+        lasts: range(rng, &[50, 300, 1_000, 2_500], 3_500),
+        faults: (0..rng.random_range(1..=3)).map(|_| one_of(rng, &all).clone()).collect(),
+    });
+    let lanes = lanes.collect();
+    let quiet = LinkShape::default();
+    let links =
+        possible.iter().map(|plan| plan.links).chain([quiet, quiet, quiet, quiet]).collect::<Vec<_>>();
+    Plan { start_after: Span::ms(1_000), lanes, links: one_of(rng, &links), ..Plan::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::plan::TestPlan;
+
+    #[test]
+    fn whatever_is_drawn_can_be_run_and_is_drawn_again() {
+        let mut kinds = sorted::Set::new();
+        for seed in 0..500 {
+            let drawn = draw(seed, On::Sim);
+            assert_eq!(drawn, draw(seed, On::Sim));
+            assert_eq!(drawn.mistake().or_else(|| drawn.bundled_mistake()), None, "seed {seed}");
+            let plan = TestPlan::new(&drawn, seed).unwrap_or_else(|e| panic!("seed {seed}: {e}"));
+            assert_eq!(sim::refusal(&plan), None, "seed {seed}");
+            kinds.extend(plan.faults.kinds());
+        }
+        assert!(kinds.len() >= 18, "{kinds:?}");
+    }
+}
