@@ -108,7 +108,7 @@ impl FaultKind {
         self.kind().doc
     }
 
-    /// Whether synced bytes are lost. Paxos bears that once, on one node.
+    /// Whether synced bytes are lost.
     pub const fn damages(self) -> bool {
         self.kind().damages
     }
@@ -171,10 +171,12 @@ pub struct Fault {
     pub weight: u32,
 }
 
-fn one() -> u32 {
+pub(crate) const ZERO_WEIGHT: &str = "a `weight` of 0 means never; leave the fault out instead";
+
+pub(crate) fn one() -> u32 {
     1
 }
-fn is_one(n: &u32) -> bool {
+pub(crate) fn is_one(n: &u32) -> bool {
     *n == 1
 }
 
@@ -223,7 +225,7 @@ impl Fault {
             return Some(format!("`{}` takes no `{name}`; that belongs to {}", kind.name, whose.join(", ")));
         }
         if self.weight == 0 {
-            return Some("a `weight` of 0 means never; leave the fault out instead".to_owned());
+            return Some(ZERO_WEIGHT.to_owned());
         }
         self.link.and_then(|link| link.mistake()).or_else(|| (kind.mistake)(self))
     }

@@ -9,6 +9,7 @@
 //! has the kinds of one family.
 
 pub(crate) mod clock;
+mod custom;
 pub(crate) mod damage;
 pub(crate) mod disk;
 mod healing;
@@ -23,9 +24,12 @@ mod tests;
 pub(crate) mod twin;
 
 use crate::{
+    any::{AnyFault, AnyKind, Planned},
     cluster::{Cluster, ClusterError, Cut, Link, LinkShape, LinkStats, NodeName, NodeState, Probe},
+    custom::Injector,
     fault::FaultKind,
     grudge::{CLIENTS, bridge, majority_connected},
+    kind::Method,
     receipt::{Effect, Receipt},
     schedule::{Schedule, Step},
     target::Target,
@@ -34,7 +38,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use sorted::{Map, Set};
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -49,11 +53,11 @@ pub trait Timeline: Send + Sync {
 
 /// What the nemesis tells the journal, before and after everything it does.
 #[derive(Clone, Debug)]
-pub struct Notice {
+pub struct Notice<K = FaultKind> {
     /// The step's number.
     pub step: usize,
     /// The kind of fault.
-    pub kind: FaultKind,
+    pub kind: K,
     /// `start`, `started`, `stop` or `stopped`.
     pub phase: &'static str,
     /// The fault in words.
@@ -64,8 +68,16 @@ pub struct Notice {
     pub observed: Option<String>,
 }
 
+impl Notice<AnyKind> {
+    /// The notice itself, if its fault is built in.
+    pub fn built_in(self) -> Option<Notice> {
+        let Notice { step, kind, phase, fault, on, observed } = self;
+        Some(Notice { step, kind: kind.built_in()?, phase, fault, on, observed })
+    }
+}
+
 /// Where notices go. Called from several tasks.
-pub type Sink = Arc<dyn Fn(Notice) + Send + Sync>;
+pub type Sink<K = FaultKind> = Arc<dyn Fn(Notice<K>) + Send + Sync>;
 
 /// Drives the faults of one run.
 #[derive(Clone)]
@@ -74,7 +86,10 @@ pub struct Nemesis {
     /// The nodes that make majorities.
     voters: Vec<NodeName>,
     timeline: Arc<dyn Timeline>,
-    sink: Sink,
+    sink: Sink<AnyKind>,
+    injector: Option<Arc<dyn Injector>>,
+    /// Nodes that a fault took down, and that have not answered since it was healed.
+    recovering: Arc<Mutex<BTreeSet<NodeName>>>,
     base: LinkShape,
     /// Probes of links that nothing was done to yet.
     calm: Arc<Mutex<Map<Link, Probe>>>,
@@ -108,9 +123,26 @@ const MS: u64 = 1_000_000;
 impl Nemesis {
     /// A nemesis for a cluster whose links all have the shape `base` while nothing is done to them.
     pub fn new(cluster: Arc<dyn Cluster>, timeline: Arc<dyn Timeline>, base: LinkShape, sink: Sink) -> Self {
-        let (calm, held, links, removed) = Default::default();
+        let built_in = move |notice: Notice<AnyKind>| notice.built_in().into_iter().for_each(&*sink);
+        Nemesis::new_any(cluster, timeline, base, Arc::new(built_in))
+    }
+
+    /// [`Nemesis::new`] with a sink that also hears of user-defined faults.
+    pub fn new_any(
+        cluster: Arc<dyn Cluster>,
+        timeline: Arc<dyn Timeline>,
+        base: LinkShape,
+        sink: Sink<AnyKind>,
+    ) -> Self {
+        let (injector, recovering, calm, held, links, removed) = Default::default();
         let voters = cluster.nodes().to_vec();
-        Nemesis { cluster, voters, timeline, sink, base, calm, held, links, removed }
+        Nemesis { cluster, voters, timeline, sink, injector, recovering, base, calm, held, links, removed }
+    }
+
+    /// Runs user-defined faults through `injector`. Without one, their steps fail.
+    #[must_use]
+    pub fn with_injector(self, injector: Arc<dyn Injector>) -> Self {
+        Nemesis { injector: Some(injector), ..self }
     }
 
     /// Only these nodes make majorities. Another one is touched by no fault that does not name it.
@@ -152,8 +184,24 @@ impl Nemesis {
     /// When `stop` is cancelled, faults in force are healed at once and the others never start.
     /// Receipts come in the order of steps; a step that never started has none.
     pub async fn run(&self, schedule: &Schedule, origin: u64, stop: CancellationToken) -> Vec<Receipt> {
+        let steps = schedule.steps.iter().map(|step| step.with_fault(step.fault.clone().into())).collect();
+        let receipts =
+            self.run_any(&Schedule { steps, one_at_a_time: schedule.one_at_a_time }, origin, stop).await;
+        receipts
+            .into_iter()
+            .filter_map(|receipt| receipt.kind.built_in().map(|kind| receipt.with_kind(kind)))
+            .collect()
+    }
+
+    /// [`Nemesis::run`] for a schedule that may have user-defined faults.
+    pub async fn run_any(
+        &self,
+        schedule: &Schedule<AnyFault>,
+        origin: u64,
+        stop: CancellationToken,
+    ) -> Vec<Receipt<AnyKind>> {
         // What slowed links down must be seen to be gone: that needs something to compare with.
-        if schedule.steps.iter().any(|step| step.fault.fault == FaultKind::Slow) {
+        if schedule.steps.iter().any(|step| step.fault.kind() == FaultKind::Slow) {
             let links = all_links(self.cluster.nodes());
             let calm = self.probe_all(links.iter().collect()).await;
             *self.calm.lock() = calm;
@@ -166,17 +214,17 @@ impl Nemesis {
             let (me, stop) = (self.clone(), stop.clone());
             tasks.spawn(async move { me.step(step, origin, stop).await });
         }
-        let mut receipts: Vec<Receipt> = tasks.join_all().await.into_iter().flatten().collect();
+        let mut receipts: Vec<_> = tasks.join_all().await.into_iter().flatten().collect();
         receipts.sort_by_key(|r| r.step);
         receipts
     }
 
     async fn one_after_the_other(
         &self,
-        schedule: &Schedule,
+        schedule: &Schedule<AnyFault>,
         origin: u64,
         stop: CancellationToken,
-    ) -> Vec<Receipt> {
+    ) -> Vec<Receipt<AnyKind>> {
         let mut receipts = Vec::new();
         for mut step in schedule.steps.clone() {
             if !self.wait(origin + step.at.ns(), &stop).await {
@@ -241,22 +289,48 @@ impl Nemesis {
         errors
     }
 
-    async fn step(&self, step: Step, origin: u64, stop: CancellationToken) -> Option<Receipt> {
+    async fn step(
+        &self,
+        step: Step<AnyFault>,
+        origin: u64,
+        stop: CancellationToken,
+    ) -> Option<Receipt<AnyKind>> {
         if !self.wait(origin + step.at.ns(), &stop).await {
             return None;
         }
-        let mut run = match self.choose(&step).await {
-            Ok(run) => run,
-            Err(why) => {
-                let mut skipped = Running::nothing(&step);
-                skipped.receipt.effect = Effect::missing(why);
-                skipped.receipt.start_ns = self.timeline.now();
-                skipped.receipt.end_ns = skipped.receipt.start_ns;
-                return Some(skipped.receipt);
+        Some(match (&step.fault, &self.injector) {
+            (AnyFault::BuiltIn(fault), _) => {
+                self.carry_out(step.with_fault((**fault).clone()), fault.fault.kind().method, origin, stop)
+                    .await
             }
+            (AnyFault::Custom(fault), Some(injector)) => {
+                self.carry_out(step.with_fault(fault.clone()), &custom::Custom(&**injector), origin, stop)
+                    .await
+            }
+            (AnyFault::Custom(_), None) => {
+                let why = "this nemesis has no injector for user-defined faults".to_owned();
+                Receipt { error: Some(why.clone()), ..self.skipped(&step, why) }
+            }
+        })
+    }
+
+    fn skipped(&self, step: &Step<impl Planned>, why: String) -> Receipt<AnyKind> {
+        let now = self.timeline.now();
+        Receipt { effect: Effect::missing(why), start_ns: now, end_ns: now, ..Running::nothing(step).receipt }
+    }
+
+    async fn carry_out<F: Planned>(
+        &self,
+        step: Step<F>,
+        method: &dyn Method<F>,
+        origin: u64,
+        stop: CancellationToken,
+    ) -> Receipt<AnyKind> {
+        let mut run = match self.choose(&step, method).await {
+            Ok(run) => run,
+            Err(why) => return self.skipped(&step, why),
         };
         self.tell(&run, "start", None);
-        let method = step.fault.fault.kind().method;
         let injected = method.inject(self, &step, &mut run).await;
         run.receipt.start_ns = self.timeline.now();
         if let Err(e) = &injected {
@@ -284,23 +358,26 @@ impl Nemesis {
                 Effect::missing(e.to_string())
             }
             Ok(()) => {
+                if method.takes_down(&step.fault) {
+                    self.recovering.lock().extend(run.targets.iter().cloned());
+                }
                 self.release(step.id);
-                self.observe_healed(&step, &mut run, &stop).await
+                self.observe_healed(&step, method, &mut run, &stop).await
             }
         };
         self.tell(&run, "stopped", Some(run.receipt.healed.what.clone()));
-        Some(run.receipt)
+        run.receipt
     }
 
     /// Resolves the target and takes hold of it.
-    async fn choose(&self, step: &Step) -> Result<Running, String> {
-        let nodes = match step.fault.target {
+    async fn choose<F: Planned>(&self, step: &Step<F>, method: &dyn Method<F>) -> Result<Running, String> {
+        let nodes = match step.fault.target() {
             Target::Named(_) => self.cluster.nodes(),
             _ => &self.voters,
         };
         let mut rng = step.rng();
         let mut run = Running::nothing(step);
-        let (role, leader) = match &step.fault.target {
+        let (role, leader) = match step.fault.target() {
             Target::Bridge => (Some("bridge"), bridge(nodes, &self.cut_links().await)),
             _ if step.fault.needs_leader() => (Some("leader"), self.cluster.leader().await),
             _ => (None, None),
@@ -308,8 +385,8 @@ impl Nemesis {
         if let (Some(role), None) = (role, &leader) {
             run.receipt.fault = role::describe_as_random(&step.fault, role);
         }
-        let wanted = step.fault.target.resolve(nodes, leader.as_ref(), &mut rng);
-        step.fault.fault.kind().method.choose(self, step, leader.as_ref(), wanted, &mut run)?;
+        let wanted = step.fault.target().resolve(nodes, leader.as_ref(), &mut rng);
+        method.choose(self, step, leader.as_ref(), wanted, &mut run)?;
         run.receipt.targets = run.targets.iter().map(|x| x.to_string()).collect();
         run.receipt.links = run.links.iter().map(Link::to_string).collect();
         Ok(run)
@@ -318,8 +395,9 @@ impl Nemesis {
     /// Holds those of the wanted nodes that no other fault holds.
     pub(crate) fn take_hold(
         &self,
-        step: &Step,
+        step: usize,
         grip: Resource,
+        down: bool,
         wanted: Vec<NodeName>,
         run: &mut Running,
     ) -> Result<(), String> {
@@ -334,8 +412,7 @@ impl Nemesis {
             };
             return Err(format!("skipped: {} {by} by another fault", wanted.join(" ")));
         }
-        let down = step.fault.fault.kind().takes_down;
-        held.extend(run.targets.iter().map(|x| ((x.clone(), grip), Held { step: step.id, down })));
+        held.extend(run.targets.iter().map(|x| ((x.clone(), grip), Held { step, down })));
         run.receipt.on = run.targets.join(" ");
         Ok(())
     }
@@ -366,7 +443,7 @@ impl Nemesis {
     fn tell(&self, run: &Running, phase: &'static str, observed: Option<String>) {
         let r = &run.receipt;
         let fault = if self.cluster.is_simulated() { &run.planned } else { &r.fault };
-        let (step, kind, fault, on) = (r.step, r.kind, fault.clone(), r.on.clone());
+        let (step, kind, fault, on) = (r.step, r.kind.clone(), fault.clone(), r.on.clone());
         (self.sink)(Notice { step, kind, phase, fault, on, observed });
     }
 
@@ -406,11 +483,11 @@ pub(crate) struct Running {
     refused: Set<NodeName>,
     still_in_force: bool,
     counted_late: bool,
-    receipt: Receipt,
+    receipt: Receipt<AnyKind>,
 }
 
 impl Running {
-    fn nothing(step: &Step) -> Self {
+    fn nothing(step: &Step<impl Planned>) -> Self {
         Running {
             planned: step.fault.describe(),
             targets: vec![],
@@ -428,7 +505,7 @@ impl Running {
             counted_late: false,
             receipt: Receipt {
                 step: step.id,
-                kind: step.fault.fault,
+                kind: step.fault.kind().into(),
                 fault: step.fault.describe(),
                 targets: vec![],
                 links: vec![],

@@ -4,6 +4,7 @@
 //! [`FaultKind`](crate::FaultKind).
 
 use crate::{
+    any::Planned,
     cluster::{Capability, ClusterError, NodeName},
     fault::Fault,
     inject::{Nemesis, Resource, Running},
@@ -28,7 +29,7 @@ pub(crate) struct Kind {
     pub mistake: fn(&Fault) -> Option<String>,
     /// Whether a node that this is done to may be unable to take part in a majority.
     pub takes_down: bool,
-    /// Whether synced bytes are lost. Paxos bears that once, on one node.
+    /// Whether synced bytes are lost.
     pub damages: bool,
     /// How it is done.
     pub method: &'static dyn Method,
@@ -56,7 +57,12 @@ pub(crate) fn lacks(fault: &Fault, ok: bool, example: &str) -> Option<String> {
 
 /// How faults of some kinds are done, seen and undone. In the order in which they are called:
 #[async_trait]
-pub(crate) trait Method: Sync {
+pub(crate) trait Method<F: Planned = Fault>: Sync {
+    /// Whether a node that this is done to may be unable to take part in a majority.
+    fn takes_down(&self, fault: &F) -> bool {
+        fault.built_in().is_some_and(|fault| fault.fault.kind().takes_down)
+    }
+
     /// What of a node the fault takes hold of.
     fn resource(&self) -> Resource {
         Resource::Node
@@ -68,25 +74,25 @@ pub(crate) trait Method: Sync {
     fn choose(
         &self,
         nemesis: &Nemesis,
-        step: &Step,
+        step: &Step<F>,
         _leader: Option<&NodeName>,
         wanted: Vec<NodeName>,
         run: &mut Running,
     ) -> Result<(), String> {
-        nemesis.take_hold(step, self.resource(), wanted, run)
+        nemesis.take_hold(step.id, self.resource(), self.takes_down(&step.fault), wanted, run)
     }
 
     /// Does it.
-    async fn inject(&self, nemesis: &Nemesis, step: &Step, run: &mut Running) -> Result<(), ClusterError>;
+    async fn inject(&self, nemesis: &Nemesis, step: &Step<F>, run: &mut Running) -> Result<(), ClusterError>;
 
     /// Looks at what can be seen as soon as the fault is in force.
-    async fn observe_early(&self, _nemesis: &Nemesis, _step: &Step, _run: &mut Running, _until: u64) {}
+    async fn observe_early(&self, _nemesis: &Nemesis, _step: &Step<F>, _run: &mut Running, _until: u64) {}
 
     /// Returns when the interval is over or the run is stopped.
     async fn last(
         &self,
         nemesis: &Nemesis,
-        _step: &Step,
+        _step: &Step<F>,
         _run: &mut Running,
         until: u64,
         stop: &CancellationToken,
@@ -95,14 +101,14 @@ pub(crate) trait Method: Sync {
     }
 
     /// Looks at what can be seen only after the fault has been in force for a while.
-    async fn observe_late(&self, _nemesis: &Nemesis, _step: &Step, _run: &mut Running) {}
+    async fn observe_late(&self, _nemesis: &Nemesis, _step: &Step<F>, _run: &mut Running) {}
 
     /// Undoes it.
-    async fn heal(&self, nemesis: &Nemesis, step: &Step, run: &mut Running) -> Result<(), ClusterError>;
+    async fn heal(&self, nemesis: &Nemesis, step: &Step<F>, run: &mut Running) -> Result<(), ClusterError>;
 
     /// `Ok` when there is nothing more to wait for, otherwise what is missing. Asked again and
     /// again.
-    async fn healed(&self, nemesis: &Nemesis, _step: &Step, run: &mut Running) -> Result<Effect, String> {
+    async fn healed(&self, nemesis: &Nemesis, _step: &Step<F>, run: &mut Running) -> Result<Effect, String> {
         nemesis.answers_again(run).await
     }
 }

@@ -7,8 +7,11 @@
 //! Reading order: [`fault`], [`target`], [`mod@grudge`], [`plan`], [`mod@schedule`], [`cluster`]
 //! (the trait that the controller implements), [`receipt`], [`inject`] (a module for each family of
 //! faults). This crate knows nodes and links, never operations: it cannot tell a read from a write.
+//! [`custom`] and [`any`] add user-defined faults.
 
+pub mod any;
 pub mod cluster;
+pub mod custom;
 pub mod fault;
 pub mod grudge;
 pub mod inject;
@@ -19,16 +22,18 @@ pub mod schedule;
 pub mod span;
 pub mod target;
 
+pub use any::{AnyFault, AnyKind, Planned};
 pub use cluster::{
     Capability, ClockChange, Cluster, ClusterError, Cut, Damage, DiskStats, DiskTrouble, Limits, Link,
     LinkShape, LinkStats, NodeName, NodeState, Probe, Usage,
 };
+pub use custom::{CustomFault, FaultError, Injector};
 pub use fault::{Fault, FaultKind};
 pub use grudge::{Shape, grudge};
 pub use inject::{Nemesis, Notice, Timeline};
 pub use plan::{Lane, Plan, PlanError};
 pub use receipt::{Effect, Receipt};
-pub use schedule::{Schedule, Step, schedule};
+pub use schedule::{Schedule, Step, schedule, schedule_any};
 pub use span::{Range, Span};
 pub use target::Target;
 

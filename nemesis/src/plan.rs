@@ -9,8 +9,10 @@
 //! A lane deals its faults from a shuffled bag, so that a run that is long enough sees all of them.
 
 use crate::{
+    any::{AnyFault, Planned},
     cluster::{Capability, Cluster, LinkShape, NodeName},
-    fault::{Fault, FaultKind},
+    custom::CustomFault,
+    fault::Fault,
     grudge::CLIENTS,
     span::{Range, Span},
     target::Target,
@@ -31,9 +33,9 @@ use sorted::Set;
 /// repeat-every: 10s            # the steps again and again
 /// one-at-a-time: true          # never two faults together, however long the cluster takes to heal
 /// ```
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Plan {
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(default = "Plan::empty", deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Plan<F = Fault> {
     /// One line for `tribunal list`.
     pub doc: String,
     /// No lane begins before this; steps have times of their own.
@@ -41,9 +43,9 @@ pub struct Plan {
     /// What every link between nodes does during the whole run.
     pub links: LinkShape,
     /// Chains of random faults. Lanes run side by side.
-    pub lanes: Vec<Lane>,
+    pub lanes: Vec<Lane<F>>,
     /// Faults at fixed times.
-    pub steps: Vec<Explicit>,
+    pub steps: Vec<Explicit<F>>,
     /// The steps are repeated with this period until the time is up; 0 means once.
     pub repeat_every: Span,
     /// No fault begins before the one before it has been seen to heal, or was given up on. It
@@ -55,20 +57,20 @@ pub struct Plan {
 /// A chain of random faults, one at a time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Lane {
+pub struct Lane<F = Fault> {
     /// Quiet time before each fault.
     pub every: Range,
     /// How long each fault lasts.
     #[serde(rename = "for")]
     pub lasts: Range,
     /// What is drawn from.
-    pub faults: Vec<Fault>,
+    pub faults: Vec<F>,
 }
 
 /// A fault at a fixed time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Explicit {
+pub struct Explicit<F = Fault> {
     /// Time since the load began.
     pub at: Span,
     /// How long it lasts.
@@ -76,7 +78,7 @@ pub struct Explicit {
     pub lasts: Span,
     /// What is done.
     #[serde(rename = "do")]
-    pub fault: Fault,
+    pub fault: F,
 }
 
 /// A plan that cannot be carried out.
@@ -84,33 +86,134 @@ pub struct Explicit {
 #[error("{0}")]
 pub struct PlanError(pub String);
 
+// Not generic, so that `Plan::default()` needs no type annotation.
+impl Default for Plan {
+    fn default() -> Self {
+        Plan::empty()
+    }
+}
+
+impl<F> Plan<F> {
+    /// The plan without faults.
+    pub fn empty() -> Self {
+        let (doc, start_after, links, lanes, steps, repeat_every, one_at_a_time) = Default::default();
+        Plan { doc, start_after, links, lanes, steps, repeat_every, one_at_a_time }
+    }
+
+    /// Converts each fault, and drops those that become `None`. Lanes are kept even if empty.
+    fn filter_map<G>(self, convert: impl Fn(F) -> Option<G>) -> Plan<G> {
+        let Plan { doc, start_after, links, lanes, steps, repeat_every, one_at_a_time } = self;
+        let lane = |Lane { every, lasts, faults }| Lane {
+            every,
+            lasts,
+            faults: faults.into_iter().filter_map(&convert).collect(),
+        };
+        let step = |Explicit { at, lasts, fault }| Some(Explicit { at, lasts, fault: convert(fault)? });
+        let (lanes, steps) =
+            (lanes.into_iter().map(lane).collect(), steps.into_iter().filter_map(step).collect());
+        Plan { doc, start_after, links, lanes, steps, repeat_every, one_at_a_time }
+    }
+}
+
 impl Plan {
+    /// The same plan, as one that can also hold user-defined faults.
+    pub fn into_any(self) -> Plan<AnyFault> {
+        self.filter_map(|fault| Some(fault.into()))
+    }
+}
+
+impl Plan<AnyFault> {
+    /// The plan without its user-defined faults, and without the lanes that have only those.
+    pub fn built_in(&self) -> Plan {
+        let mut plan = self.clone();
+        plan.lanes
+            .retain(|lane| lane.faults.is_empty() || lane.faults.iter().any(|f| f.built_in().is_some()));
+        plan.filter_map(|fault| fault.built_in().cloned())
+    }
+
+    /// Its user-defined faults.
+    pub fn custom(&self) -> impl Iterator<Item = &CustomFault> {
+        self.faults().filter_map(|fault| match fault {
+            AnyFault::Custom(fault) => Some(fault),
+            AnyFault::BuiltIn(_) => None,
+        })
+    }
+}
+
+impl<F: Planned> Plan<F> {
     /// All faults of the plan.
-    pub fn faults(&self) -> impl Iterator<Item = &Fault> {
+    pub fn faults(&self) -> impl Iterator<Item = &F> {
         self.lanes.iter().flat_map(|l| &l.faults).chain(self.steps.iter().map(|s| &s.fault))
     }
 
     /// The kinds of faults that the plan asks for.
-    pub fn kinds(&self) -> Set<FaultKind> {
-        self.faults().map(|f| f.fault).collect()
+    pub fn kinds(&self) -> Set<F::Kind> {
+        self.faults().map(F::kind).collect()
     }
 
     /// The same plan without the faults of a kind.
     #[must_use]
-    pub fn without(mut self, kind: FaultKind) -> Plan {
-        self.steps.retain(|step| step.fault.fault != kind);
-        self.lanes.iter_mut().for_each(|lane| lane.faults.retain(|fault| fault.fault != kind));
+    pub fn without(mut self, kind: F::Kind) -> Self {
+        self.steps.retain(|step| step.fault.kind() != kind);
+        self.lanes.iter_mut().for_each(|lane| lane.faults.retain(|fault| fault.kind() != kind));
         self.lanes.retain(|lane| !lane.faults.is_empty());
         self
     }
 
     /// All that the plan asks of a cluster.
     pub fn needs(&self) -> Set<Capability> {
-        self.faults().flat_map(Fault::needs).chain(self.links.needs()).collect()
+        self.faults().filter_map(F::built_in).flat_map(Fault::needs).chain(self.links.needs()).collect()
+    }
+
+    /// [`Plan::validate_structure`], and [`Plan::validate_damage`] for a system that tolerates damage
+    /// to one node.
+    pub fn validate(&self, nodes: &[String]) -> Result<(), PlanError> {
+        self.validate_damage(nodes.len(), 1)?;
+        self.validate_structure(nodes)
+    }
+
+    /// Checks that the plan damages synced bytes at most `tolerated` times, counting each target of
+    /// each fault. There is no limit if `tolerated` is at least 2 and covers all `nodes`.
+    pub fn validate_damage(&self, nodes: usize, tolerated: usize) -> Result<(), PlanError> {
+        if tolerated >= nodes.max(2) {
+            return Ok(());
+        }
+        let damages = |fault: &&F| fault.built_in().is_some_and(|fault| fault.fault.damages());
+        let mut total = 0;
+        for fault in self.faults().filter(damages) {
+            let targets = match fault.target() {
+                Target::Named(names) => names.len(),
+                Target::Minority => (nodes.saturating_sub(1) / 2).max(2),
+                Target::Majority => (nodes / 2 + 1).max(2),
+                Target::All => nodes.max(2),
+                _ => 1,
+            };
+            if targets > tolerated {
+                let limit = match tolerated {
+                    0 => "no node".to_owned(),
+                    1 => "one node of a run only".to_owned(),
+                    n => format!("{n} nodes of a run only"),
+                };
+                return Err(PlanError(format!(
+                    "in `{}`: synced bytes may be damaged on {limit}: the system claims to tolerate no more",
+                    fault.describe()
+                )));
+            }
+            total += targets;
+        }
+        let in_lanes = self.lanes.iter().flat_map(|l| &l.faults).any(|fault| damages(&fault));
+        if total > tolerated || in_lanes || (total > 0 && self.repeat_every.ns() > 0) {
+            let limit = match tolerated {
+                1 => "once in a run, on one node: write one explicit step".to_owned(),
+                n => format!("{n} times in a run, counting each target: write explicit steps"),
+            };
+            return Err(PlanError(format!("synced bytes may be damaged {limit}, without `repeat-every`")));
+        }
+        Ok(())
     }
 
     /// Checks the plan by itself: that every fault is complete and that named nodes exist.
-    pub fn validate(&self, nodes: &[String]) -> Result<(), PlanError> {
+    pub fn validate_structure(&self, nodes: &[String]) -> Result<(), PlanError> {
         if let Some(i) = self.lanes.iter().position(|l| l.faults.is_empty()) {
             return Err(PlanError(format!("lane {} of the fault plan has no faults", i + 1)));
         }
@@ -123,40 +226,20 @@ impl Plan {
         if let Some(mistake) = self.links.mistake() {
             return Err(PlanError(format!("in `links`: {mistake}")));
         }
-        let damages = self.faults().filter(|f| f.fault.damages());
-        let mut steps = 0;
-        for fault in damages {
-            if matches!(fault.target, Target::Minority | Target::Majority | Target::All)
-                || matches!(&fault.target, Target::Named(names) if names.len() > 1)
-            {
-                return Err(PlanError(format!(
-                    "in `{}`: synced bytes may be damaged on one node of a run only: Paxos assumes disks that keep \
-                     what they were given",
-                    fault.describe()
-                )));
-            }
-            steps += 1;
-        }
-        let in_lanes = self.lanes.iter().flat_map(|l| &l.faults).any(|f| f.fault.damages());
-        if steps > 1 || in_lanes || (steps > 0 && self.repeat_every.ns() > 0) {
-            return Err(PlanError(
-                "synced bytes may be damaged once in a run, on one node: write one explicit step, without \
-                 `repeat-every`"
-                    .to_owned(),
-            ));
-        }
         for fault in self.faults() {
             if let Some(mistake) = fault.mistake() {
                 return Err(PlanError(format!("in `{}`: {mistake}", fault.describe())));
             }
-            if let Some(bad) = fault.named_ends().find(|x| !named(nodes, x) && &***x != CLIENTS) {
+            let mut ends = fault.built_in().into_iter().flat_map(Fault::named_ends);
+            if let Some(bad) = ends.find(|x| !named(nodes, x) && &***x != CLIENTS) {
                 return Err(PlanError(format!(
                     "there is no node `{bad}`, which `{}` names; the nodes are {}, and `{CLIENTS}` are the clients",
                     fault.describe(),
                     nodes.join(", ")
                 )));
             }
-            for target in [Some(&fault.target), fault.peers.as_ref()].into_iter().flatten() {
+            let peers = fault.built_in().and_then(|fault| fault.peers.as_ref());
+            for target in [Some(fault.target()), peers].into_iter().flatten() {
                 let Target::Named(names) = target else { continue };
                 if let Some(bad) = names.iter().find(|x| !named(nodes, x)) {
                     return Err(PlanError(format!(
@@ -172,7 +255,7 @@ impl Plan {
 
     /// Refuses a plan that asks for what the cluster cannot do, with the cluster's reason.
     pub fn supported_by(&self, cluster: &dyn Cluster) -> Result<(), PlanError> {
-        for fault in self.faults() {
+        for fault in self.faults().filter_map(F::built_in) {
             for capability in fault.needs() {
                 cluster.supports(capability).map_err(|why| {
                     PlanError(format!(

@@ -25,11 +25,11 @@ impl Effect {
 
 /// One fault of a run: planned, injected, observed, healed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Receipt {
+pub struct Receipt<K = FaultKind> {
     /// The step's number in the schedule.
     pub step: usize,
     /// The kind of fault.
-    pub kind: FaultKind,
+    pub kind: K,
     /// The fault in words, as the plan states it, unless its target had to be picked at random.
     pub fault: String,
     /// The nodes it was done to.
@@ -62,7 +62,41 @@ pub(crate) const TCP_ONLY: &str = " (TCP only: UDP was not affected)";
 /// Marks the description of a fault whose target was picked at random instead of by its role.
 pub(crate) const RANDOM_TARGET: &str = "random target";
 
-impl Receipt {
+impl<K> Receipt<K> {
+    /// The same receipt with another type of kind.
+    pub fn with_kind<L>(self, kind: L) -> Receipt<L> {
+        let Receipt {
+            kind: _,
+            step,
+            fault,
+            targets,
+            links,
+            on,
+            start_ns,
+            end_ns,
+            effect,
+            healed,
+            majority,
+            error,
+            unhealed,
+        } = self;
+        Receipt {
+            kind,
+            step,
+            fault,
+            targets,
+            links,
+            on,
+            start_ns,
+            end_ns,
+            effect,
+            healed,
+            majority,
+            error,
+            unhealed,
+        }
+    }
+
     /// Whether the plan aimed at a role, such as the leader, that no node was known to have.
     pub fn has_random_target(&self) -> bool {
         self.fault.contains(RANDOM_TARGET)

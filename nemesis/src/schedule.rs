@@ -9,6 +9,7 @@
 mod kinds;
 
 use crate::{
+    any::{AnyFault, Planned},
     cluster::{Link, NodeName},
     fault::{Fault, FaultKind},
     grudge::{CLIENTS, explicit, from_clients, grudge},
@@ -23,7 +24,7 @@ use sorted::Set;
 
 /// One fault with its time.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Step {
+pub struct Step<F = Fault> {
     /// Number within the schedule, from 0, in order of `at`.
     pub id: usize,
     /// When it starts, since the load began.
@@ -31,24 +32,46 @@ pub struct Step {
     /// When it is healed.
     pub until: Span,
     /// What is done.
-    pub fault: Fault,
+    pub fault: F,
     /// Seed of the random choices left to the moment it fires.
     pub choice: u64,
 }
 
 /// The faults of one run, in order of their start.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Schedule {
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Schedule<F = Fault> {
     /// The steps.
-    pub steps: Vec<Step>,
+    pub steps: Vec<Step<F>>,
     /// Whether each of them waits until the one before it is over and healed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub one_at_a_time: bool,
 }
 
+// Not generic, so that `Schedule::default()` needs no type annotation.
+impl Default for Schedule {
+    fn default() -> Self {
+        Schedule { steps: vec![], one_at_a_time: false }
+    }
+}
+
+impl Schedule<AnyFault> {
+    /// The steps of built-in faults, with their numbers unchanged.
+    pub fn built_in(&self) -> Schedule {
+        Schedule {
+            steps: self.steps.iter().filter_map(Step::built_in).collect(),
+            one_at_a_time: self.one_at_a_time,
+        }
+    }
+}
+
 /// Draws the schedule of a plan for a load that lasts `limit`. Every step ends before it; a fault
 /// that would not is left out. If every kind of fault in the plan can fit, the schedule has them all.
 pub fn schedule(plan: &Plan, limit: Span, rng: &mut impl Rng) -> Schedule {
+    schedule_any(plan, limit, rng)
+}
+
+/// [`schedule()`] for a plan that may have user-defined faults.
+pub fn schedule_any<F: Planned>(plan: &Plan<F>, limit: Span, rng: &mut impl Rng) -> Schedule<F> {
     let mut steps = draw(plan, limit, rng);
     if !kinds::complete(plan, &mut steps) {
         // Too few faults fit: draw nearer to the lower ends of the lanes' ranges.
@@ -65,17 +88,17 @@ pub fn schedule(plan: &Plan, limit: Span, rng: &mut impl Rng) -> Schedule {
 }
 
 /// A step and the index of its lane, unless it is scripted.
-type Drawn = (Option<usize>, Step);
+type Drawn<F> = (Option<usize>, Step<F>);
 
-fn draw(plan: &Plan, limit: Span, rng: &mut impl Rng) -> Vec<Drawn> {
+fn draw<F: Planned>(plan: &Plan<F>, limit: Span, rng: &mut impl Rng) -> Vec<Drawn<F>> {
     let mut steps = Vec::new();
-    let mut push = |lane: Option<usize>, at: Span, until: Span, fault: &Fault, choice| {
+    let mut push = |lane: Option<usize>, at: Span, until: Span, fault: &F, choice| {
         steps.push((lane, Step { id: 0, at, until, fault: fault.clone(), choice }));
     };
     for (index, lane) in plan.lanes.iter().enumerate() {
         // A stream of its own for each lane: a change of one does not move the others.
         let mut rng = ChaCha8Rng::seed_from_u64(rng.random());
-        let mut bag: Vec<&Fault> = Vec::new();
+        let mut bag: Vec<&F> = Vec::new();
         let mut now = plan.start_after.0;
         loop {
             now += lane.every.draw(&mut rng).0;
@@ -84,7 +107,7 @@ fn draw(plan: &Plan, limit: Span, rng: &mut impl Rng) -> Vec<Drawn> {
                 break;
             }
             if bag.is_empty() {
-                bag = lane.faults.iter().flat_map(|f| (0..f.weight).map(move |_| f)).collect();
+                bag = lane.faults.iter().flat_map(|f| (0..f.weight()).map(move |_| f)).collect();
                 bag.shuffle(&mut rng);
             }
             let Some(fault) = bag.pop() else { break };
@@ -124,7 +147,17 @@ fn draw(plan: &Plan, limit: Span, rng: &mut impl Rng) -> Vec<Drawn> {
     steps
 }
 
-impl Step {
+impl<F: Planned> Step<F> {
+    /// The same step with another fault.
+    pub fn with_fault<G>(&self, fault: G) -> Step<G> {
+        Step { id: self.id, at: self.at, until: self.until, fault, choice: self.choice }
+    }
+
+    /// The step itself, if its fault is built in.
+    pub fn built_in(&self) -> Option<Step> {
+        self.fault.built_in().map(|fault| self.with_fault(fault.clone()))
+    }
+
     /// Begins and ends later.
     pub fn delay(&mut self, by: std::time::Duration) {
         self.at.0 += by;
@@ -134,19 +167,19 @@ impl Step {
     /// What the step will do, as far as it is known before it fires: targets that depend on the
     /// leader stay open.
     pub fn preview(&self, nodes: &[NodeName]) -> String {
-        let leader_matters = match self.fault.shape {
+        let leader_matters = match self.fault.built_in().and_then(|fault| fault.shape) {
             Some(shape) if !shape.of_clients() => shape.needs_leader(),
-            _ => matches!(self.fault.target, Target::Leader | Target::Follower | Target::Bridge),
+            _ => matches!(self.fault.target(), Target::Leader | Target::Follower | Target::Bridge),
         };
         if leader_matters {
             return format!("{} (chosen when it fires)", self.fault.describe());
         }
-        match self.fault.fault {
-            FaultKind::Partition => {
+        match self.fault.built_in().map(|fault| fault.fault) {
+            Some(FaultKind::Partition) => {
                 format!("{}: {}", self.fault.describe(), sides(nodes, &self.cut(nodes, None)))
             }
             _ => {
-                let targets = self.fault.target.resolve(nodes, None, &mut self.rng());
+                let targets = self.fault.target().resolve(nodes, None, &mut self.rng());
                 format!("{}: {}", self.fault.describe(), targets.join(" "))
             }
         }
@@ -156,12 +189,13 @@ impl Step {
     /// for.
     pub fn cut(&self, nodes: &[NodeName], special: Option<&NodeName>) -> Set<Link> {
         let mut rng = self.rng();
-        match self.fault.shape {
+        let Some(fault) = self.fault.built_in() else { return Set::new() };
+        match fault.shape {
             Some(shape) if shape.of_clients() => {
-                from_clients(shape, &self.fault.target.resolve(nodes, special, &mut rng))
+                from_clients(shape, &self.fault.target().resolve(nodes, special, &mut rng))
             }
             Some(shape) => grudge(shape, nodes, special, &mut rng),
-            None => explicit(&self.fault.cut, &self.fault.groups),
+            None => explicit(&fault.cut, &fault.groups),
         }
     }
 

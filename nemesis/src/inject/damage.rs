@@ -1,5 +1,4 @@
-//! Bit flip, truncation and loss of bytes that a node had synced: what Paxos assumes that no disk
-//! does.
+//! Bit flip, truncation and loss of bytes that a node had synced.
 //!
 //! ```text
 //! kill ─ damage ─ start ─┬─ refuses to start: as it should ─ put the bytes back ─ start
@@ -47,8 +46,6 @@ impl Method for Damages {
             FaultKind::Wipe => Damage::Wipe,
             _ => Damage::Truncate,
         };
-        // One node at most: a plan is refused that names more, and `one` resolves to one.
-        run.targets.truncate(1);
         for node in &run.targets {
             nemesis.cluster.kill(node).await?;
             nemesis.cluster.excuse(node, true);
@@ -59,7 +56,7 @@ impl Method for Damages {
     }
 
     /// Waits until the node has either ended or answered.
-    async fn observe_early(&self, nemesis: &Nemesis, _: &Step, run: &mut Running, until: u64) {
+    async fn observe_early(&self, nemesis: &Nemesis, step: &Step, run: &mut Running, until: u64) {
         let mut seen = std::mem::take(&mut run.lost);
         let mut missing = Vec::new();
         for node in run.targets.clone() {
@@ -70,14 +67,14 @@ impl Method for Damages {
                     break;
                 }
                 if nemesis.cluster.answers(&node).await {
-                    let what = if run.receipt.kind == FaultKind::Wipe { "without" } else { "on" };
+                    let what = if step.fault.fault == FaultKind::Wipe { "without" } else { "on" };
                     seen.push(format!("{node} started {what} its damaged data and answers"));
                     break;
                 }
                 if nemesis.timeline.now() >= until {
                     let why = format!("{node} neither ended nor answered");
                     // The damage is done whether or not an election outlasts the fault.
-                    if run.receipt.kind == FaultKind::Wipe {
+                    if step.fault.fault == FaultKind::Wipe {
                         seen.push(why);
                     } else if nemesis.cluster.is_simulated() {
                         missing.push(why);

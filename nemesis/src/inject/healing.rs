@@ -8,11 +8,11 @@
 //! healed spoils the first of them, and the last one must not be the second.
 
 use super::{Effect, MS, Nemesis, Resource, Running, of_clients};
-use crate::schedule::Step;
+use crate::{any::Planned, kind::Method, schedule::Step};
 use tokio_util::sync::CancellationToken;
 
 /// How long healing may take to show.
-const LIMIT: u64 = 10_000 * MS;
+pub(super) const LIMIT: u64 = 10_000 * MS;
 /// How many looks there are at least,
 const LOOKS: u32 = 5;
 /// unless they take longer than this.
@@ -21,9 +21,10 @@ const LONGEST: u64 = 60_000 * MS;
 impl Nemesis {
     /// Looks until there is nothing of the fault any more, or for as long as healing may take to
     /// show.
-    pub(super) async fn observe_healed(
+    pub(super) async fn observe_healed<F: Planned>(
         &self,
-        step: &Step,
+        step: &Step<F>,
+        method: &dyn Method<F>,
         run: &mut Running,
         stop: &CancellationToken,
     ) -> Effect {
@@ -32,7 +33,7 @@ impl Nemesis {
         run.note_disks(&*self.cluster).await;
         run.still_in_force = false;
         loop {
-            let seen = step.fault.fault.kind().method.healed(self, step, run).await;
+            let seen = method.healed(self, step, run).await;
             let missing = match seen {
                 Ok(effect) => return effect,
                 Err(missing) => missing,
@@ -56,7 +57,9 @@ impl Nemesis {
         let mut silent = Vec::new();
         let cut = self.cut_links().await;
         for node in &run.targets {
-            if !self.cluster.answers(node).await {
+            if self.cluster.answers(node).await {
+                self.recovering.lock().remove(node);
+            } else {
                 silent.push(node.to_string());
             }
         }

@@ -56,12 +56,12 @@ impl Method for Resources {
         all_of(run.targets.iter().map(|x| nemesis.cluster.limit(x, limits)).collect()).await
     }
 
-    async fn observe_late(&self, nemesis: &Nemesis, _: &Step, run: &mut Running) {
+    async fn observe_late(&self, nemesis: &Nemesis, step: &Step, run: &mut Running) {
         let (mut seen, mut missing) = (Vec::new(), Vec::new());
         for node in &run.targets {
             let (now, before) = (nemesis.cluster.usage(node).await, run.usage[node]);
             let state = nemesis.cluster.state(node).await;
-            let (hits, what) = match run.receipt.kind {
+            let (hits, what) = match step.fault.fault {
                 FaultKind::CpuLimit => {
                     (now.throttled.saturating_sub(before.throttled), "periods without processor time")
                 }
@@ -75,14 +75,14 @@ impl Method for Resources {
         run.conclude(seen, missing);
     }
 
-    async fn healed(&self, nemesis: &Nemesis, _: &Step, run: &mut Running) -> Result<Effect, String> {
+    async fn healed(&self, nemesis: &Nemesis, step: &Step, run: &mut Running) -> Result<Effect, String> {
         let answers = nemesis.answers_again(run).await?;
         if !answers.seen {
             return Ok(answers);
         }
         for node in &run.targets {
             let now = nemesis.cluster.usage(node).await;
-            let (limited, what) = match run.receipt.kind {
+            let (limited, what) = match step.fault.fault {
                 FaultKind::CpuLimit => (now.cpus, "processors"),
                 _ => (now.memory_limit.map(|bytes| bytes as f64), "bytes of memory"),
             };

@@ -198,7 +198,7 @@ impl Method for Links {
 
     async fn observe_late(&self, nemesis: &Nemesis, step: &Step, run: &mut Running) {
         let after = nemesis.stats(&run.links).await;
-        run.receipt.effect = if run.receipt.kind == FaultKind::Partition {
+        run.receipt.effect = if step.fault.fault == FaultKind::Partition {
             cut_effect(run, &after)
         } else {
             shape_effect(step, run, &after)
@@ -344,7 +344,7 @@ fn shape_effect(step: &Step, run: &Running, after: &Map<Link, LinkStats>) -> Eff
     // delay.
     let slowed = probe.added_ns > 0 && probe.added_ns as u64 >= want.delay.ns() / 2 + want.jitter.ns() / 10;
     let by_proxy = chunks > 0 && mean >= want.delay.ns() && mean > 0;
-    let seen = match run.receipt.kind {
+    let seen = match step.fault.fault {
         FaultKind::Slow => {
             let delayed = want.delay.ns() > 0 || want.jitter.ns() > 0;
             (delayed && (by_proxy || slowed))

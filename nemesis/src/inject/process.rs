@@ -84,9 +84,9 @@ impl Method for Processes {
         }
     }
 
-    async fn observe_early(&self, nemesis: &Nemesis, _: &Step, run: &mut Running, until: u64) {
+    async fn observe_early(&self, nemesis: &Nemesis, step: &Step, run: &mut Running, until: u64) {
         let (mut seen, mut missing) = (Vec::new(), Vec::new());
-        let kind = run.receipt.kind;
+        let kind = step.fault.fault;
         for node in &run.targets {
             let state = nemesis.cluster.state(node).await;
             match (kind, &state) {
@@ -113,9 +113,9 @@ impl Method for Processes {
         run.conclude(seen, missing);
     }
 
-    async fn heal(&self, nemesis: &Nemesis, _: &Step, run: &mut Running) -> Result<(), ClusterError> {
+    async fn heal(&self, nemesis: &Nemesis, step: &Step, run: &mut Running) -> Result<(), ClusterError> {
         let c = &nemesis.cluster;
-        match run.receipt.kind {
+        match step.fault.fault {
             FaultKind::Pause => all_of(run.targets.iter().map(|x| c.resume(x)).collect()).await,
             FaultKind::Restart => Ok(()),
             _ => all_of(run.targets.iter().map(|x| c.start(x)).collect()).await,

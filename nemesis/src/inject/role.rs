@@ -1,9 +1,17 @@
 //! What a fault that picks its target by role becomes when no node has that role.
 
-use crate::{fault::Fault, grudge::Shape, receipt::RANDOM_TARGET, target::Target};
+use crate::{any::Planned, fault::Fault, grudge::Shape, receipt::RANDOM_TARGET, target::Target};
 
 /// Describes the fault as it is injected when a random node stands in for `role`.
-pub(super) fn describe_as_random(fault: &Fault, role: &str) -> String {
+pub(super) fn describe_as_random(fault: &impl Planned, role: &str) -> String {
+    let injected = match fault.built_in() {
+        Some(fault) => at_random(fault).describe(),
+        None => format!("{} {}", fault.kind().into(), Target::One),
+    };
+    format!("{injected} ({RANDOM_TARGET}: no {role} known)")
+}
+
+fn at_random(fault: &Fault) -> Fault {
     let random = |target: &Target| match target {
         Target::Leader | Target::Follower | Target::Bridge => Target::One,
         other => other.clone(),
@@ -16,6 +24,5 @@ pub(super) fn describe_as_random(fault: &Fault, role: &str) -> String {
         other => other,
     });
     let (target, peers) = (random(&fault.target), fault.peers.as_ref().map(random));
-    let injected = Fault { target, peers, shape, ..fault.clone() };
-    format!("{} ({RANDOM_TARGET}: no {role} known)", injected.describe())
+    Fault { target, peers, shape, ..fault.clone() }
 }

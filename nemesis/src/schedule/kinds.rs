@@ -1,29 +1,34 @@
 //! Gives a short schedule every kind of fault that its plan names.
 
 use super::Drawn;
-use crate::{FaultKind, Plan, Span};
+use crate::{Plan, Planned, Span};
 
 /// Replaces repeated kinds by missing ones, keeping all times. Returns whether every kind is there
 /// afterwards. Steps that have every kind already are not changed.
-pub(super) fn complete(plan: &Plan, steps: &mut [Drawn]) -> bool {
-    plan.kinds().into_iter().all(|kind| count(steps, kind) > 0 || place(plan, steps, kind, &mut vec![]))
+pub(super) fn complete<F: Planned>(plan: &Plan<F>, steps: &mut [Drawn<F>]) -> bool {
+    plan.kinds().iter().all(|kind| count(steps, kind) > 0 || place(plan, steps, kind, &mut vec![]))
 }
 
-fn count(steps: &[Drawn], kind: FaultKind) -> usize {
-    steps.iter().filter(|(_, step)| step.fault.fault == kind).count()
+fn count<F: Planned>(steps: &[Drawn<F>], kind: &F::Kind) -> usize {
+    steps.iter().filter(|(_, step)| step.fault.kind() == *kind).count()
 }
 
 /// Finds a step for `kind`. The only step of another kind is taken if that kind can move in turn:
 /// an augmenting path in the matching of kinds to steps.
-fn place(plan: &Plan, steps: &mut [Drawn], kind: FaultKind, visited: &mut Vec<FaultKind>) -> bool {
-    visited.push(kind);
+fn place<F: Planned>(
+    plan: &Plan<F>,
+    steps: &mut [Drawn<F>],
+    kind: &F::Kind,
+    visited: &mut Vec<F::Kind>,
+) -> bool {
+    visited.push(kind.clone());
     for at in (0..steps.len()).rev() {
         let lane = steps[at].0.map(|lane| &plan.lanes[lane]);
-        let Some(fault) = lane.and_then(|lane| lane.faults.iter().find(|f| f.fault == kind)) else {
+        let Some(fault) = lane.and_then(|lane| lane.faults.iter().find(|f| f.kind() == *kind)) else {
             continue;
         };
-        let held = steps[at].1.fault.fault;
-        if !visited.contains(&held) && (count(steps, held) > 1 || place(plan, steps, held, visited)) {
+        let held = steps[at].1.fault.kind();
+        if !visited.contains(&held) && (count(steps, &held) > 1 || place(plan, steps, &held, visited)) {
             steps[at].1.fault = fault.clone();
             return true;
         }
@@ -32,7 +37,7 @@ fn place(plan: &Plan, steps: &mut [Drawn], kind: FaultKind, visited: &mut Vec<Fa
 }
 
 /// The plan with the width of each lane's ranges divided, keeping their lower ends.
-pub(super) fn narrowed(plan: &Plan, divisor: u32) -> Plan {
+pub(super) fn narrowed<F: Planned>(plan: &Plan<F>, divisor: u32) -> Plan<F> {
     let mut plan = plan.clone();
     for range in plan.lanes.iter_mut().flat_map(|lane| [&mut lane.every, &mut lane.lasts]) {
         let max = Span(range.min.0 + range.max.0.saturating_sub(range.min.0) / divisor);

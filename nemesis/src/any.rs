@@ -1,0 +1,259 @@
+//! Faults that are either built in or user-defined.
+//!
+//! [`Plan`](crate::Plan), [`Schedule`](crate::Schedule) and their parts hold built-in faults by
+//! default. With [`AnyFault`] as their parameter they also hold user-defined ones, whose receipts and
+//! notices have an [`AnyKind`].
+//!
+//! ```
+//! use nemesis::{AnyFault, Plan};
+//!
+//! let text = "lanes: [{every: 1s, for: 1s, faults: [{fault: kill}, {fault: drop-cache, options: {mb: 8}}]}]";
+//! let plan: Plan<AnyFault> = serde_yaml::from_str(text)?;
+//! assert_eq!(plan.kinds().len(), 2);
+//! assert_eq!(plan.custom().next().unwrap().options["mb"], 8);
+//! # Ok::<(), serde_yaml::Error>(())
+//! ```
+
+use crate::{
+    ClockChange, CustomFault, DiskTrouble, Fault, FaultKind, Limits, Link, LinkShape, NodeName, Shape,
+    Target, custom::Options,
+};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// What validation, scheduling and the step loop need to know of a fault in a plan.
+pub trait Planned: Clone + Send + Sync {
+    /// What identifies faults of the same kind.
+    type Kind: Clone + Ord + Into<AnyKind>;
+
+    /// Its kind.
+    fn kind(&self) -> Self::Kind;
+    /// The nodes that it is aimed at.
+    fn target(&self) -> &Target;
+    /// How often it is drawn, relative to the others of its lane.
+    fn weight(&self) -> u32;
+    /// The fault itself, if it is built in.
+    fn built_in(&self) -> Option<&Fault>;
+    /// Its validation error, if any.
+    fn mistake(&self) -> Option<String>;
+
+    /// In words: `kill leader`.
+    fn describe(&self) -> String {
+        self.built_in().map_or_else(|| format!("{} {}", self.kind().into(), self.target()), Fault::describe)
+    }
+
+    /// Whether its target depends on which node leads.
+    fn needs_leader(&self) -> bool {
+        matches!(self.target(), Target::Leader | Target::Follower)
+            || self.built_in().is_some_and(Fault::needs_leader)
+    }
+}
+
+impl Planned for Fault {
+    type Kind = FaultKind;
+
+    fn kind(&self) -> FaultKind {
+        self.fault
+    }
+    fn target(&self) -> &Target {
+        &self.target
+    }
+    fn weight(&self) -> u32 {
+        self.weight
+    }
+    fn built_in(&self) -> Option<&Fault> {
+        Some(self)
+    }
+    fn mistake(&self) -> Option<String> {
+        Fault::mistake(self)
+    }
+}
+
+/// The kind of a built-in or user-defined fault. Serialized as its name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(untagged, from = "String")]
+#[non_exhaustive]
+pub enum AnyKind {
+    /// A built-in kind.
+    BuiltIn(FaultKind),
+    /// The name of a user-defined fault.
+    Custom(String),
+}
+
+impl AnyKind {
+    /// The name that plans, histories and reports use.
+    pub fn name(&self) -> &str {
+        match self {
+            AnyKind::BuiltIn(kind) => kind.name(),
+            AnyKind::Custom(name) => name,
+        }
+    }
+
+    /// The built-in kind, if it is one.
+    pub fn built_in(&self) -> Option<FaultKind> {
+        match self {
+            AnyKind::BuiltIn(kind) => Some(*kind),
+            AnyKind::Custom(_) => None,
+        }
+    }
+}
+
+impl From<FaultKind> for AnyKind {
+    fn from(kind: FaultKind) -> Self {
+        AnyKind::BuiltIn(kind)
+    }
+}
+
+impl From<String> for AnyKind {
+    fn from(name: String) -> Self {
+        let built_in = FaultKind::ALL.iter().copied().find(|kind| kind.name() == name);
+        built_in.map_or(AnyKind::Custom(name), AnyKind::BuiltIn)
+    }
+}
+
+impl PartialEq<FaultKind> for AnyKind {
+    fn eq(&self, other: &FaultKind) -> bool {
+        self.built_in() == Some(*other)
+    }
+}
+
+impl fmt::Display for AnyKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+/// A fault of a plan. Every name that is not built in is read as a user-defined fault, so a plan can
+/// be opened by a program that cannot run it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(untagged, try_from = "Written")]
+#[non_exhaustive]
+pub enum AnyFault {
+    /// A built-in fault.
+    BuiltIn(Box<Fault>),
+    /// A user-defined fault.
+    Custom(CustomFault),
+}
+
+impl From<Fault> for AnyFault {
+    fn from(fault: Fault) -> Self {
+        AnyFault::BuiltIn(Box::new(fault))
+    }
+}
+
+impl Planned for AnyFault {
+    type Kind = AnyKind;
+
+    fn kind(&self) -> AnyKind {
+        match self {
+            AnyFault::BuiltIn(fault) => fault.kind().into(),
+            AnyFault::Custom(fault) => fault.kind(),
+        }
+    }
+    fn target(&self) -> &Target {
+        match self {
+            AnyFault::BuiltIn(fault) => fault.target(),
+            AnyFault::Custom(fault) => fault.target(),
+        }
+    }
+    fn weight(&self) -> u32 {
+        match self {
+            AnyFault::BuiltIn(fault) => fault.weight(),
+            AnyFault::Custom(fault) => fault.weight(),
+        }
+    }
+    fn built_in(&self) -> Option<&Fault> {
+        match self {
+            AnyFault::BuiltIn(fault) => fault.built_in(),
+            AnyFault::Custom(fault) => fault.built_in(),
+        }
+    }
+    fn mistake(&self) -> Option<String> {
+        match self {
+            AnyFault::BuiltIn(fault) => fault.mistake(),
+            AnyFault::Custom(fault) => fault.mistake(),
+        }
+    }
+}
+
+/// The keys of both variants. Reading them in one pass keeps the position of an error.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename = "Fault", expecting = "struct Fault")]
+struct Written {
+    fault: AnyKind,
+    #[serde(default)]
+    target: Target,
+    shape: Option<Shape>,
+    #[serde(default)]
+    cut: Vec<Link>,
+    #[serde(default)]
+    groups: Vec<Vec<NodeName>>,
+    #[serde(default)]
+    reset: bool,
+    link: Option<LinkShape>,
+    peers: Option<Target>,
+    clock: Option<ClockChange>,
+    disk: Option<DiskTrouble>,
+    limit: Option<Limits>,
+    #[serde(default = "crate::fault::one")]
+    weight: u32,
+    options: Option<Options>,
+}
+
+impl TryFrom<Written> for AnyFault {
+    type Error = String;
+
+    fn try_from(written: Written) -> Result<Self, String> {
+        let Written {
+            fault,
+            target,
+            shape,
+            cut,
+            groups,
+            reset,
+            link,
+            peers,
+            clock,
+            disk,
+            limit,
+            weight,
+            options,
+        } = written;
+        match fault {
+            AnyKind::BuiltIn(fault) if options.is_some() => {
+                Err(format!("`options` belongs to user-defined faults, and `{fault}` is built in"))
+            }
+            AnyKind::BuiltIn(fault) => Ok(Fault {
+                fault,
+                target,
+                shape,
+                cut,
+                groups,
+                reset,
+                link,
+                peers,
+                clock,
+                disk,
+                limit,
+                weight,
+            }
+            .into()),
+            AnyKind::Custom(fault) => {
+                let keys = [
+                    ("shape", shape.is_some()),
+                    ("cut", !cut.is_empty()),
+                    ("groups", !groups.is_empty()),
+                    ("reset", reset),
+                    ("link", link.is_some()),
+                    ("peers", peers.is_some()),
+                    ("clock", clock.is_some()),
+                    ("disk", disk.is_some()),
+                    ("limit", limit.is_some()),
+                ];
+                let misplaced = keys.into_iter().find_map(|(key, given)| given.then_some(key));
+                let options = options.unwrap_or_default();
+                Ok(AnyFault::Custom(CustomFault { fault, target, options, weight, misplaced }))
+            }
+        }
+    }
+}
