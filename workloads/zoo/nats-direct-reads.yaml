@@ -4,4 +4,5 @@ system: {name: nats, claims: linearizable, settings: {reads: direct}}
 cluster: {nodes: 3}
 workload: {name: register, mix: {read: 4, write: 3, cas: 0}}
 load: {rate: 400, time-limit: 8s}
-nemesis: none
+# On loopback a replica is behind for microseconds only.
+nemesis: {links: {delay: 5ms}}
