@@ -29,7 +29,7 @@ pub use history::{
     Operations, Problem, Process, ReadMode, Ret, Value, edn, formats, json, jsonl, timeline,
 };
 pub use linearizability::{
-    linearizable, linearizable_by, linearizable_from,
+    DynModel, linearizable, linearizable_by, linearizable_from,
     online::{MAX_KEYS as MAX_ONLINE_KEYS, Online},
 };
 pub use model::{Effect, Model, ModelName, RegisterLike, Special, models};
@@ -43,6 +43,11 @@ pub use verdict::{Anomaly, Validity, Verdict};
 pub trait Checker: Send + Sync {
     /// A short name, as in `results.json` and on the command line.
     fn name(&self) -> &str;
+
+    /// What it checks, in one line, for `tribunal list`.
+    fn doc(&self) -> &str {
+        ""
+    }
 
     /// Judges. Never panics on a malformed history and never guesses: what cannot be decided within
     /// the budget is [`Validity::Unknown`], with the reason.

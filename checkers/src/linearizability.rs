@@ -76,6 +76,33 @@ pub fn linearizable_by(model: impl Model) -> impl Checker {
     Linearizable { model: AnyModel::new(model) }
 }
 
+/// A [`Model`] whose type is erased, so that models can be chosen by name.
+#[derive(Clone)]
+pub struct DynModel(AnyModel);
+
+impl DynModel {
+    /// Erases the type.
+    pub fn new(model: impl Model) -> Self {
+        DynModel(AnyModel::new(model))
+    }
+
+    /// A checker of whole histories.
+    pub fn checker(&self) -> impl Checker + use<> {
+        Linearizable { model: self.0.clone() }
+    }
+
+    /// A checker that follows a run.
+    pub fn online(&self, budget: Budget) -> online::Online {
+        online::Online::by(self.0.clone(), budget)
+    }
+}
+
+impl From<ModelName> for DynModel {
+    fn from(name: ModelName) -> Self {
+        DynModel(name.plain())
+    }
+}
+
 pub(crate) const NAME: &str = "linearizable";
 
 pub(crate) const ENTRY: Entry = Entry::with(

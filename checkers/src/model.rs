@@ -49,6 +49,11 @@ pub trait Model: Clone + Send + Sync + 'static {
     /// Its name, for messages.
     fn name(&self) -> &str;
 
+    /// What it is, in one line, for `tribunal list`.
+    fn doc(&self) -> &str {
+        ""
+    }
+
     /// The state of an untouched key.
     fn init(&self) -> Self::State;
 

@@ -89,6 +89,18 @@ pub struct Anomaly {
     pub picture: Option<String>,
 }
 
+impl Anomaly {
+    /// An anomaly that the operations with these ids show.
+    pub fn new(
+        name: impl Into<String>,
+        message: impl Into<String>,
+        operations: impl IntoIterator<Item = usize>,
+    ) -> Self {
+        let operations = operations.into_iter().collect();
+        Anomaly { name: name.into(), message: message.into(), operations, details: Json::Null, picture: None }
+    }
+}
+
 /// What one checker, or several together, have found.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Verdict {
@@ -118,6 +130,17 @@ impl Verdict {
             anomalies: Vec::new(),
             stats: Map::new(),
         }
+    }
+
+    /// Invalid if there are anomalies, and valid if there are none.
+    pub fn from_anomalies(checker: impl Into<String>, anomalies: impl IntoIterator<Item = Anomaly>) -> Self {
+        let anomalies: Vec<Anomaly> = anomalies.into_iter().collect();
+        let reason = match &anomalies[..] {
+            [] => return Verdict::valid(checker),
+            [only] => only.name.clone(),
+            [first, ..] => format!("{} anomalies, the first: {}", anomalies.len(), first.name),
+        };
+        Verdict { validity: Validity::Invalid, anomalies, ..Verdict::unknown(checker, reason) }
     }
 
     /// It could not be decided, for this reason.

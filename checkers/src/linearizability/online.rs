@@ -89,8 +89,12 @@ impl Online {
     /// By a built-in model that begins as in [`linearizable`](crate::linearizable). What one return
     /// may cost is bounded by `budget`'s memory, and by a number of steps.
     pub fn new(model: ModelName, budget: Budget) -> Self {
+        Online::by(model.plain(), budget)
+    }
+
+    pub(super) fn by(model: AnyModel, budget: Budget) -> Self {
         Online {
-            model: model.plain(),
+            model,
             budget,
             keys: FxHashMap::default(),
             full: MAX_KEYS,
