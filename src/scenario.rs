@@ -48,41 +48,7 @@ pub mod diagnostic {
     pub use crate::diagnostic::{Diagnostic, did_you_mean};
 }
 
-/// The tests that ship with the program: name and YAML text.
-pub const TESTS: &[(&str, &str)] = &[
-    ("register", include_str!("../workloads/register.yaml")),
-    ("register-http", include_str!("../workloads/register-http.yaml")),
-    ("register-basic", include_str!("../workloads/register-basic.yaml")),
-    ("convergence", include_str!("../workloads/convergence.yaml")),
-    ("convergence-wide", include_str!("../workloads/convergence-wide.yaml")),
-    ("hunt", include_str!("../workloads/hunt.yaml")),
-    ("hunt-retry", include_str!("../workloads/hunt-retry.yaml")),
-    ("hunt-reads", include_str!("../workloads/hunt-reads.yaml")),
-    ("hunt-index", include_str!("../workloads/hunt-index.yaml")),
-    ("hunt-quorum", include_str!("../workloads/hunt-quorum.yaml")),
-    ("hunt-three", include_str!("../workloads/hunt-three.yaml")),
-    ("hunt-wide", include_str!("../workloads/hunt-wide.yaml")),
-    ("hunt-snapshots", include_str!("../workloads/hunt-snapshots.yaml")),
-    ("hunt-basic", include_str!("../workloads/hunt-basic.yaml")),
-    ("hunt-fast", include_str!("../workloads/hunt-fast.yaml")),
-    ("hunt-fast-plain", include_str!("../workloads/hunt-fast-plain.yaml")),
-    ("hunt-cheap", include_str!("../workloads/hunt-cheap.yaml")),
-    ("hunt-cheap-five", include_str!("../workloads/hunt-cheap-five.yaml")),
-    ("hunt-raft", include_str!("../workloads/hunt-raft.yaml")),
-    ("hunt-bft", include_str!("../workloads/hunt-bft.yaml")),
-    ("hunt-bft-six", include_str!("../workloads/hunt-bft-six.yaml")),
-    ("hunt-liar", include_str!("../workloads/hunt-liar.yaml")),
-    ("hunt-twin", include_str!("../workloads/hunt-twin.yaml")),
-    ("hunt-groups", include_str!("../workloads/hunt-groups.yaml")),
-    ("bank-tcc", include_str!("../workloads/bank-tcc.yaml")),
-    ("bank-saga", include_str!("../workloads/bank-saga.yaml")),
-    ("eventual", include_str!("../workloads/eventual.yaml")),
-    ("eventual-notes", include_str!("../workloads/eventual-notes.yaml")),
-    ("eventual-digests", include_str!("../workloads/eventual-digests.yaml")),
-    ("eventual-reads", include_str!("../workloads/eventual-reads.yaml")),
-    ("hunt-eventual", include_str!("../workloads/hunt-eventual.yaml")),
-    ("hunt-eventual-wide", include_str!("../workloads/hunt-eventual-wide.yaml")),
-];
+pub use workloads::files::TESTS;
 
 /// The name of the test that each seed draws anew.
 pub(crate) const ANY: &str = "any";

@@ -7,7 +7,6 @@ use super::{
 };
 use crate::{
     diagnostic::{self, Diagnostic},
-    scenario::zoo::Exhibit,
     systems::{BUNDLED, own, shipped::SYSTEMS},
 };
 use serde_yaml::{Mapping, Value};
@@ -33,8 +32,7 @@ impl TestFile {
         if Path::new(name).is_file() {
             return TestFile::read(name);
         }
-        let test = TESTS.iter().find(|test| test.0 == name).map(|test| test.1);
-        if let Some(text) = test.or(Exhibit::find(name).map(|exhibit| exhibit.test)) {
+        if let Some((_, text)) = TESTS.iter().chain(workloads::files::ZOO).find(|test| test.0 == name) {
             return TestFile::parse(&format!("workloads/{name}.yaml"), text);
         }
         if yaml::is_path(name) {

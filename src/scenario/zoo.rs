@@ -6,13 +6,11 @@
 //! $ tribunal run zoo/redis-lost-writes --set wait=1       # the control: VALID
 //! ```
 
-/// One of them. A new one is a file, and a line in [`ZOO`].
+/// One of them. A new one is a file, and a line in [`ZOO`] and in [`workloads::files::ZOO`].
 #[derive(Debug)]
 pub(crate) struct Exhibit {
     /// Its name, with `zoo/` before it.
     pub(crate) name: &'static str,
-    /// Its test file.
-    pub(crate) test: &'static str,
     /// The flags of its control: the safe configuration, or the weaker claim that holds.
     pub(crate) control: &'static [&'static str],
     /// The first fixed release of each release line, oldest first.
@@ -24,7 +22,6 @@ macro_rules! zoo {
         /// All of them.
         pub(crate) const ZOO: &[Exhibit] = &[$(Exhibit {
             name: concat!("zoo/", $name),
-            test: include_str!(concat!("../../workloads/zoo/", $name, ".yaml")),
             control: &$control,
             fixed_in: &[$($($fixed),+)?],
         },)*];
@@ -67,6 +64,11 @@ impl Exhibit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_test_file_has_a_control() {
+        assert!(ZOO.iter().map(|exhibit| exhibit.name).eq(workloads::files::ZOO.iter().map(|file| file.0)));
+    }
 
     #[test]
     fn fixes_are_known_by_release_line() {

@@ -36,6 +36,18 @@ impl Workload for Append {
     }
 }
 
+/// The most micro-operations in a transaction, by default.
+pub(crate) const MAX_LENGTH: u32 = 4;
+
+/// The write of a workload that consists of [`Transactions`].
+pub(crate) fn write_of(workload: &str) -> Option<fn(Key, Value) -> Mop> {
+    match workload {
+        "append" => Some(|key, value| Mop::Append { key, value }),
+        "wr" => Some(|key, value| Mop::Write { key, value }),
+        _ => None,
+    }
+}
+
 /// Transactions that read, and write in one way.
 pub(crate) struct Transactions {
     /// The shares of reads and writes.
@@ -47,7 +59,12 @@ pub(crate) struct Transactions {
 
 impl Transactions {
     pub(crate) fn new(spec: &WorkloadSpec, write: fn(Key, Value) -> Mop) -> Self {
-        Transactions { shares: [spec.mix.read, spec.mix.write], keys: Keys::new(spec), write, max_length: 4 }
+        Transactions {
+            shares: [spec.mix.read, spec.mix.write],
+            keys: Keys::new(spec),
+            write,
+            max_length: MAX_LENGTH,
+        }
     }
 
     /// With at most this many micro-operations each.

@@ -21,7 +21,7 @@ pub trait Generator: Send {
     /// The next operation.
     fn next(&mut self, asker: &Asker<'_>, rng: &mut dyn Rng) -> Op;
     /// An operation of this process was completed with `Ok`.
-    fn completed(&mut self, process: u64, op: &Op, ret: &Ret);
+    fn completed(&mut self, _process: u64, _op: &Op, _ret: &Ret) {}
     /// What a process still does before it goes: it gives back what it holds.
     fn parting(&mut self, _process: u64) -> Option<Op> {
         None

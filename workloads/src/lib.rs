@@ -12,10 +12,13 @@
 pub mod append;
 pub mod bank;
 pub mod broadcast;
+mod built_in;
 pub mod client;
+mod config;
 pub mod convergence;
 pub mod counter;
 pub mod echo;
+pub mod files;
 pub mod generator;
 mod keys;
 pub mod lock;
@@ -25,19 +28,23 @@ pub mod maelstrom;
 pub mod pace;
 pub mod queue;
 pub mod register;
+mod section;
 pub mod set;
 pub mod unique_ids;
 pub mod wr;
 
+pub use built_in::BuiltIn;
 pub use client::{Client, Outcome, Served};
+pub use config::{Config, ConfigError};
 pub use convergence::Convergence;
 pub use generator::{Asker, Generator};
 pub use pace::Pace;
 pub use register::Register;
+pub use section::{Extras, Section};
 
 use checkers::{ReadMode, Settings};
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 /// A workload: what the clients ask, and how the answers are judged.
 pub trait Workload: Sync {
@@ -45,7 +52,7 @@ pub trait Workload: Sync {
     fn name(&self) -> &'static str;
     /// What it is, in one line.
     fn doc(&self) -> &'static str;
-    /// The checkers that judge it, by their names in [`checkers::CHECKERS`].
+    /// The checkers that judge it, by their names in [`checkers::CHECKERS`] or as registered.
     fn checkers(&self) -> &'static [&'static str];
     /// What these checkers are told.
     fn settings(&self) -> Settings {
@@ -63,7 +70,30 @@ pub trait Workload: Sync {
     }
     /// The stream of its operations.
     fn generator(&self, spec: &WorkloadSpec) -> Box<dyn Generator>;
+    /// The name of the model for the checker `linearizable`: a built-in or a registered one.
+    fn model(&self) -> Option<&str> {
+        self.settings().model.map(checkers::ModelName::name)
+    }
+    /// The names that `workload.options` may set, with their current values.
+    fn options(&self) -> Config {
+        Config::new()
+    }
+    /// This workload with other options. `options` has exactly the names of [`Workload::options`].
+    ///
+    /// # Errors
+    /// If a value is not valid.
+    fn with_options(&self, _options: &Config) -> Result<SharedWorkload, ConfigError> {
+        Err(ConfigError::Unsupported("it does not implement `with_options`".to_owned()))
+    }
+    /// Whether every key starts empty and integer keys may be offset. The tester then moves the
+    /// workload to unused keys if the system holds data from an earlier run.
+    fn is_relocatable(&self) -> bool {
+        false
+    }
 }
+
+/// A workload that threads can share.
+pub type SharedWorkload = Arc<dyn Workload + Send>;
 
 /// All workloads. A new one is a file, and a line here.
 pub const WORKLOADS: &[&dyn Workload] = &[
@@ -172,6 +202,11 @@ impl WorkloadSpec {
                 names.join(", ")
             ));
         };
+        self.mistake_for(*workload)
+    }
+
+    /// The same for a workload that need not be built in.
+    pub fn mistake_for(&self, workload: &dyn Workload) -> Option<String> {
         if self.keys == 0 || self.ops_per_key == 0 {
             return Some("`keys` and `ops-per-key` must be at least 1".to_owned());
         }

@@ -1,7 +1,10 @@
 //! The workloads as Maelstrom's clients issue them, where that differs from other systems.
 
-use crate::{Asker, Generator, WorkloadSpec, append::Transactions};
-use checkers::{Key, Mop, Op, Ret, Value};
+use crate::{
+    Asker, Generator, WorkloadSpec,
+    append::{Transactions, write_of},
+};
+use checkers::{Key, Op, Ret, Value};
 use rand::{Rng, RngExt};
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, VecDeque};
@@ -12,11 +15,11 @@ const REASSIGN: u32 = 8;
 /// The operations of a workload for Maelstrom nodes, with transactions of at most `max_txn_length`
 /// micro-operations.
 pub fn generator(spec: &WorkloadSpec, max_txn_length: u32) -> Box<dyn Generator> {
-    let transactions = |write| Box::new(Transactions::new(spec, write).up_to(max_txn_length.max(1)));
+    if let Some(write) = write_of(&spec.name) {
+        return Box::new(Transactions::new(spec, write).up_to(max_txn_length.max(1)));
+    }
     let usual = spec.workload().generator(spec);
     match spec.name.as_str() {
-        "append" => transactions(|key, value| Mop::Append { key, value }),
-        "wr" => transactions(|key, value| Mop::Write { key, value }),
         "register" => Box::new(LinKv(usual)),
         "log" => Box::new(Kafka { logs: usual, recent: VecDeque::new(), consumers: BTreeMap::new() }),
         _ => usual,

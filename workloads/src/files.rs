@@ -1,0 +1,53 @@
+//! The test files of this package, embedded.
+
+/// The tests that ship with the program: name and YAML text.
+pub const TESTS: &[(&str, &str)] = &[
+    ("register", include_str!("../register.yaml")),
+    ("register-http", include_str!("../register-http.yaml")),
+    ("register-basic", include_str!("../register-basic.yaml")),
+    ("convergence", include_str!("../convergence.yaml")),
+    ("convergence-wide", include_str!("../convergence-wide.yaml")),
+    ("hunt", include_str!("../hunt.yaml")),
+    ("hunt-retry", include_str!("../hunt-retry.yaml")),
+    ("hunt-reads", include_str!("../hunt-reads.yaml")),
+    ("hunt-index", include_str!("../hunt-index.yaml")),
+    ("hunt-quorum", include_str!("../hunt-quorum.yaml")),
+    ("hunt-three", include_str!("../hunt-three.yaml")),
+    ("hunt-wide", include_str!("../hunt-wide.yaml")),
+    ("hunt-snapshots", include_str!("../hunt-snapshots.yaml")),
+    ("hunt-basic", include_str!("../hunt-basic.yaml")),
+    ("hunt-fast", include_str!("../hunt-fast.yaml")),
+    ("hunt-fast-plain", include_str!("../hunt-fast-plain.yaml")),
+    ("hunt-cheap", include_str!("../hunt-cheap.yaml")),
+    ("hunt-cheap-five", include_str!("../hunt-cheap-five.yaml")),
+    ("hunt-raft", include_str!("../hunt-raft.yaml")),
+    ("hunt-bft", include_str!("../hunt-bft.yaml")),
+    ("hunt-bft-six", include_str!("../hunt-bft-six.yaml")),
+    ("hunt-liar", include_str!("../hunt-liar.yaml")),
+    ("hunt-twin", include_str!("../hunt-twin.yaml")),
+    ("hunt-groups", include_str!("../hunt-groups.yaml")),
+    ("bank-tcc", include_str!("../bank-tcc.yaml")),
+    ("bank-saga", include_str!("../bank-saga.yaml")),
+    ("eventual", include_str!("../eventual.yaml")),
+    ("eventual-notes", include_str!("../eventual-notes.yaml")),
+    ("eventual-digests", include_str!("../eventual-digests.yaml")),
+    ("eventual-reads", include_str!("../eventual-reads.yaml")),
+    ("hunt-eventual", include_str!("../hunt-eventual.yaml")),
+    ("hunt-eventual-wide", include_str!("../hunt-eventual-wide.yaml")),
+];
+
+/// Tests that reproduce known violations of real systems: name and YAML text.
+pub const ZOO: &[(&str, &str)] = &[
+    ("zoo/etcd-stale-reads", include_str!("../zoo/etcd-stale-reads.yaml")),
+    ("zoo/etcd-watch-goes-back", include_str!("../zoo/etcd-watch-goes-back.yaml")),
+    ("zoo/redis-lost-writes", include_str!("../zoo/redis-lost-writes.yaml")),
+    ("zoo/redis-min-replicas", include_str!("../zoo/redis-min-replicas.yaml")),
+    ("zoo/postgres-write-skew", include_str!("../zoo/postgres-write-skew.yaml")),
+    ("zoo/postgres-read-skew", include_str!("../zoo/postgres-read-skew.yaml")),
+    ("zoo/postgres-lost-writes", include_str!("../zoo/postgres-lost-writes.yaml")),
+    ("zoo/postgres-stale-standby", include_str!("../zoo/postgres-stale-standby.yaml")),
+    ("zoo/nats-isolated-leader", include_str!("../zoo/nats-isolated-leader.yaml")),
+    ("zoo/nats-direct-reads", include_str!("../zoo/nats-direct-reads.yaml")),
+    ("zoo/nats-double-cas", include_str!("../zoo/nats-double-cas.yaml")),
+    ("zoo/zookeeper-stale-reads", include_str!("../zoo/zookeeper-stale-reads.yaml")),
+];
