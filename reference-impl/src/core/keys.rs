@@ -7,12 +7,14 @@
 //! needs no files with keys, and has nothing to hide from those who know its name. A client's key
 //! is its own; the client's number is the beginning of it.
 
-use std::hash::Hash;
+use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use ed25519_compact::{KeyPair, PublicKey, Seed, Signature};
+use ed25519_dalek::{PUBLIC_KEY_LENGTH, Signature, Signer, SigningKey, VerifyingKey};
 use prost::bytes::Bytes;
-use sorted::{Map, Set};
+use sha2::{Digest as _, Sha256};
+use sorted::Set;
 
 use super::ballot::NodeId;
 use super::command::Command;
@@ -35,16 +37,22 @@ pub enum Keys {
 }
 
 /// The own key, and the public ones of all nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ring {
-    own: KeyPair,
-    nodes: Map<NodeId, PublicKey>,
+    own: SigningKey,
+    nodes: BTreeMap<NodeId, VerifyingKey>,
+}
+
+impl Hash for Ring {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.own.verifying_key(), &self.nodes).hash(state);
+    }
 }
 
 fn sha256(what: &impl Hash) -> Digest {
-    let mut hash = hmac_sha256::Hash::new();
+    let mut hash = Sha256::new();
     what.hash(&mut Portable(|bytes: &[u8]| hash.update(bytes)));
-    hash.finalize()
+    hash.finalize().into()
 }
 
 fn checksum(what: &impl Hash) -> Seal {
@@ -54,8 +62,8 @@ fn checksum(what: &impl Hash) -> Seal {
 impl Keys {
     /// The keys of node `own` in the cluster of this name.
     pub fn of(cluster: &str, own: NodeId, nodes: &Set<NodeId>) -> Keys {
-        let pair = |node: NodeId| KeyPair::from_seed(Seed::new(sha256(&("node", cluster, node))));
-        let nodes = nodes.iter().map(|node| (*node, pair(*node).pk)).collect();
+        let pair = |node: NodeId| SigningKey::from_bytes(&sha256(&("node", cluster, node)));
+        let nodes = nodes.iter().map(|node| (*node, pair(*node).verifying_key())).collect();
         Keys::Ed25519(Arc::new(Ring { own: pair(own), nodes }))
     }
 
@@ -75,7 +83,7 @@ impl Keys {
     pub(super) fn sign(&self, own: NodeId, what: &impl Hash) -> Seal {
         match self {
             Keys::Simulated => checksum(&(own, what)),
-            Keys::Ed25519(ring) => Bytes::copy_from_slice(&*ring.own.sk.sign(sha256(what), None)),
+            Keys::Ed25519(ring) => Bytes::copy_from_slice(&ring.own.sign(&sha256(what)).to_bytes()),
         }
     }
 
@@ -91,9 +99,9 @@ impl Keys {
     pub(super) fn is_by_client(&self, command: &Command, seal: &Seal) -> bool {
         match self {
             Keys::Simulated => *seal == checksum(command),
-            Keys::Ed25519(_) => seal.split_at_checked(PublicKey::BYTES).is_some_and(|(key, seal)| {
+            Keys::Ed25519(_) => seal.split_at_checked(PUBLIC_KEY_LENGTH).is_some_and(|(key, seal)| {
                 key.starts_with(&command.client.to_le_bytes())
-                    && PublicKey::from_slice(key).is_ok_and(|key| verifies(&key, command, seal))
+                    && VerifyingKey::try_from(key).is_ok_and(|key| verifies(&key, command, seal))
             }),
         }
     }
@@ -104,28 +112,36 @@ impl Keys {
     }
 }
 
-fn verifies(key: &PublicKey, what: &impl Hash, seal: &[u8]) -> bool {
-    Signature::from_slice(seal).is_ok_and(|seal| key.verify(sha256(what), &seal).is_ok())
+fn verifies(key: &VerifyingKey, what: &impl Hash, seal: &[u8]) -> bool {
+    Signature::from_slice(seal).is_ok_and(|seal| key.verify_strict(&sha256(what), &seal).is_ok())
 }
 
 /// A client's key.
 #[derive(Clone, Debug)]
-pub struct ClientKey(KeyPair);
+pub struct ClientKey(SigningKey);
 
 impl ClientKey {
     /// The key that follows from this secret.
     pub fn new(secret: &str) -> Self {
-        ClientKey(KeyPair::from_seed(Seed::new(sha256(&("client", secret)))))
+        ClientKey(SigningKey::from_bytes(&sha256(&("client", secret))))
     }
 
     /// The client's number.
     pub fn client(&self) -> u64 {
-        self.0.pk.iter().take(8).rev().fold(0, |number, byte| number << 8 | u64::from(*byte))
+        self.0
+            .verifying_key()
+            .as_bytes()
+            .iter()
+            .take(8)
+            .rev()
+            .fold(0, |number, byte| number << 8 | u64::from(*byte))
     }
 
     /// Signs a command of this client.
     pub fn seal(&self, command: &Command) -> Seal {
-        [&self.0.pk[..], &self.0.sk.sign(sha256(command), None)[..]].concat().into()
+        [&self.0.verifying_key().as_bytes()[..], &self.0.sign(&sha256(command)).to_bytes()[..]]
+            .concat()
+            .into()
     }
 }
 
@@ -133,6 +149,30 @@ impl ClientKey {
 mod tests {
     use super::*;
     use crate::core::Op;
+
+    /// Logs hold digests and signatures. These were made by `hmac-sha256` and `ed25519-compact`, which
+    /// earlier releases used.
+    #[test]
+    fn digests_and_signatures_match_those_of_earlier_releases() {
+        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+        let (keys, client) = (Keys::of("c", 1, &Set::from([1])), ClientKey::new("secret"));
+        let command = Command { client: client.client(), seq: 7, op: Op::Delete { key: "a".into() } };
+        assert_eq!(
+            hex(&keys.digest(&"a")),
+            "8dd06b5ab6b594257e41b7d8dd440a4062eddc67fdab5c13b4dc300176896f6e"
+        );
+        assert_eq!(
+            hex(&keys.sign(1, &"a")),
+            "e896624b984e238be172162bc51e107bb6f1d23d81c440a3aebee83959e728ba\
+             3f4659213c1e275d52fc1e7142b534c57cb0ae37ba7eeb0f91d87c7165ee9f04"
+        );
+        assert_eq!(
+            hex(&client.seal(&command)),
+            "c2a1f521ba615136d2a595c406d666fb40efa82d6ed30e498a18f65d9dc88e31\
+             2076c8f430e1cd93c36825abd8d5caaac914816bafe06e2bc3bec61ed3634dd1\
+             7ea95f54e58823fa1d37883bc76eac8534f97b47254c1bcac6b1f706c9fedf09"
+        );
+    }
 
     #[test]
     fn only_the_signer_and_what_was_signed_pass() {
