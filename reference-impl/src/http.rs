@@ -11,15 +11,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Limited};
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::State;
+use axum::http::{Method, StatusCode, Uri, header::CONTENT_TYPE};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
 use percent_encoding::percent_decode_str;
 use prost::bytes::Bytes;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use tonic::body::Body;
-use tonic::codegen::http::header::{CONTENT_TYPE, HeaderValue};
-use tonic::codegen::http::{Method, Request, Response, StatusCode};
 
 use crate::core::{Command, Failure, Member, Op, Output, ReadMode, Reply, Served, Terms};
 use crate::observe;
@@ -30,9 +32,15 @@ use crate::server::Handle;
 const LONGEST_REQUEST: usize = 2 << 20;
 
 /// Why a request has no answer: it is refused.
-type Refusal = (StatusCode, String);
+struct Refusal(StatusCode, String);
 
-/// Answers a request.
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        text(self.0, self.1 + "\n")
+    }
+}
+
+/// The routes of a node.
 ///
 /// ```text
 /// curl -d '{"op":{"put":{"key":"a","value":"1"}}}' localhost:8001/v1/execute
@@ -45,63 +53,66 @@ type Refusal = (StatusCode, String);
 /// curl localhost:8001/metrics                   paxos_kv_commits_total{path="1-rtt",entry="direct"} 412 …
 /// curl localhost:8001/health                    ok
 /// ```
-pub(crate) async fn answer(node: Handle, request: Request<Body>) -> Response<Body> {
-    let answered = route(node, request).await;
-    answered.unwrap_or_else(|(status, why)| text(status, why + "\n"))
+pub(crate) fn router(node: Handle) -> Router {
+    Router::new()
+        .route("/v1/kv/{key}", get(read).put(write))
+        .route("/v1/execute", post(execute))
+        .route(
+            "/v1/members",
+            get(async |State(node)| json(StatusCode::OK, &members(&node))).post(reconfigure),
+        )
+        .route("/status", get(async |State(node)| json(StatusCode::OK, &status(&node))))
+        .route(
+            "/state",
+            get(async |node: State<Handle>| json(StatusCode::OK, &observe::state(&node.status()))),
+        )
+        .route("/log", get(log))
+        .route("/metrics", get(async |node: State<Handle>| text(StatusCode::OK, node.metrics())))
+        .route("/health", get(async || text(StatusCode::OK, "ok\n".to_owned())))
+        .method_not_allowed_fallback(unrouted)
+        .fallback(unrouted)
+        .with_state(node)
 }
 
-async fn route(node: Handle, request: Request<Body>) -> Result<Response<Body>, Refusal> {
-    let (head, body) = request.into_parts();
-    let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
-    if [Method::GET, Method::HEAD].contains(&head.method) {
-        return match path {
-            "/v1/members" => Ok(json(StatusCode::OK, &members(&node))),
-            "/status" => Ok(json(StatusCode::OK, &status(&node))),
-            "/state" => Ok(json(StatusCode::OK, &observe::state(&node.status()))),
-            "/log" => log(&node, parse(serde_urlencoded::from_str(query))?).await,
-            "/metrics" => Ok(text(StatusCode::OK, node.metrics())),
-            "/health" => Ok(text(StatusCode::OK, "ok\n".to_owned())),
-            _ => Ok(read(&node, key(path)?, parse(serde_urlencoded::from_str(query))?).await),
-        };
-    }
-    let body = Limited::new(body, LONGEST_REQUEST).collect().await;
-    let body = body.map_err(|e| (StatusCode::PAYLOAD_TOO_LARGE, e.to_string()))?.to_bytes();
-    match (head.method, path) {
-        (Method::POST, "/v1/execute") => Ok(execute(&node, from_json(&body)?).await),
-        (Method::POST, "/v1/members") => Ok(reconfigure(&node, from_json(&body)?).await),
-        (Method::PUT, _) => Ok(write(&node, key(path)?, body).await),
-        (method, _) => Err((StatusCode::METHOD_NOT_ALLOWED, format!("{method} is not for {path}"))),
+async fn unrouted(method: Method, uri: Uri) -> Refusal {
+    let path = uri.path();
+    match method {
+        Method::GET | Method::HEAD | Method::PUT => {
+            Refusal(StatusCode::NOT_FOUND, format!("there is no {path}"))
+        }
+        _ => Refusal(StatusCode::METHOD_NOT_ALLOWED, format!("{method} is not for {path}")),
     }
 }
 
 fn parse<T, E: ToString>(parsed: Result<T, E>) -> Result<T, Refusal> {
-    parsed.map_err(|e| (StatusCode::BAD_REQUEST, e.to_string()))
+    parsed.map_err(|e| Refusal(StatusCode::BAD_REQUEST, e.to_string()))
 }
 
-fn from_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
-    parse(serde_json::from_slice(body))
+async fn bytes(body: Body) -> Result<Bytes, Refusal> {
+    to_bytes(body, LONGEST_REQUEST).await.map_err(|e| Refusal(StatusCode::PAYLOAD_TOO_LARGE, e.to_string()))
+}
+
+/// Unlike axum's `Json`, accepts any content type, as `curl -d` needs.
+async fn from_json<T: DeserializeOwned>(body: Body) -> Result<T, Refusal> {
+    parse(serde_json::from_slice(&bytes(body).await?))
+}
+
+fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, Refusal> {
+    parse(serde_urlencoded::from_str(uri.query().unwrap_or_default()))
 }
 
 /// The key that a path names.
-fn key(path: &str) -> Result<String, Refusal> {
-    let key = path.strip_prefix("/v1/kv/").filter(|key| !key.is_empty() && !key.contains('/'));
-    let key = key.ok_or_else(|| (StatusCode::NOT_FOUND, format!("there is no {path}")))?;
+fn key(uri: &Uri) -> Result<String, Refusal> {
+    let key = uri.path().rsplit('/').next().unwrap_or_default();
     Ok(parse(percent_decode_str(key).decode_utf8())?.into_owned())
 }
 
-fn respond(status: StatusCode, kind: &'static str, body: String) -> Response<Body> {
-    let mut response = Response::new(Body::new(body));
-    *response.status_mut() = status;
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    response
+fn text(status: StatusCode, body: String) -> Response {
+    (status, [(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], body).into_response()
 }
 
-fn text(status: StatusCode, body: String) -> Response<Body> {
-    respond(status, "text/plain; version=0.0.4; charset=utf-8", body)
-}
-
-fn json(status: StatusCode, body: &Value) -> Response<Body> {
-    respond(status, "application/json", body.to_string())
+fn json(status: StatusCode, body: &Value) -> Response {
+    (status, axum::Json(body)).into_response()
 }
 
 #[derive(Deserialize)]
@@ -174,7 +185,8 @@ struct ReadQuery {
     mode: JsonMode,
 }
 
-async fn execute(node: &Handle, body: JsonCommand) -> Response<Body> {
+async fn execute(node: State<Handle>, body: Body) -> Result<Response, Refusal> {
+    let body: JsonCommand = from_json(body).await?;
     let op = match body.op {
         JsonOp::Get { key, mode } => Op::Get { key, mode: mode.mode() },
         JsonOp::Put { key, value } => Op::Put { key, value: value.into() },
@@ -187,17 +199,17 @@ async fn execute(node: &Handle, body: JsonCommand) -> Response<Body> {
     let command = Command { client: body.client_id, seq: body.seq, op };
     let deadline = (body.deadline_ms > 0).then(|| Duration::from_millis(body.deadline_ms));
     let terms = Terms { deadline, no_forward: body.no_forward, ..Terms::default() };
-    replied(node.execute(command, terms).await)
+    Ok(replied(node.execute(command, terms).await))
 }
 
-async fn read(node: &Handle, key: String, query: ReadQuery) -> Response<Body> {
-    let op = Op::Get { key, mode: query.mode.mode() };
-    replied(node.execute(Command { client: 0, seq: 0, op }, Terms::default()).await)
+async fn read(node: State<Handle>, uri: Uri) -> Result<Response, Refusal> {
+    let op = Op::Get { key: key(&uri)?, mode: query::<ReadQuery>(&uri)?.mode.mode() };
+    Ok(replied(node.execute(Command { client: 0, seq: 0, op }, Terms::default()).await))
 }
 
-async fn write(node: &Handle, key: String, value: Bytes) -> Response<Body> {
-    let op = Op::Put { key, value };
-    replied(node.execute(Command { client: 0, seq: 0, op }, Terms::default()).await)
+async fn write(node: State<Handle>, uri: Uri, body: Body) -> Result<Response, Refusal> {
+    let op = Op::Put { value: bytes(body).await?, key: key(&uri)? };
+    Ok(replied(node.execute(Command { client: 0, seq: 0, op }, Terms::default()).await))
 }
 
 #[derive(Deserialize)]
@@ -210,10 +222,11 @@ struct JsonMembers {
     deadline_ms: u64,
 }
 
-async fn reconfigure(node: &Handle, body: JsonMembers) -> Response<Body> {
+async fn reconfigure(node: State<Handle>, body: Body) -> Result<Response, Refusal> {
+    let body: JsonMembers = from_json(body).await?;
     let member = |(node, address)| (node, Member { address, born: 0 });
     let deadline = (body.deadline_ms > 0).then(|| Duration::from_millis(body.deadline_ms));
-    replied(node.reconfigure(body.config, body.members.into_iter().map(member).collect(), deadline).await)
+    Ok(replied(node.reconfigure(body.config, body.members.into_iter().map(member).collect(), deadline).await))
 }
 
 fn members(node: &Handle) -> Value {
@@ -250,7 +263,8 @@ fn some() -> u32 {
     100
 }
 
-async fn log(node: &Handle, query: LogQuery) -> Result<Response<Body>, Refusal> {
+async fn log(node: State<Handle>, uri: Uri) -> Result<Response, Refusal> {
+    let query: LogQuery = query(&uri)?;
     let wanted = ObserveRequest {
         from: query.from,
         limit: query.limit,
@@ -258,7 +272,7 @@ async fn log(node: &Handle, query: LogQuery) -> Result<Response<Body>, Refusal> 
     };
     match node.observe(wanted).await {
         Some(seen) => Ok(json(StatusCode::OK, &observe::log(&seen))),
-        None => Err((StatusCode::SERVICE_UNAVAILABLE, "the node is stopping".to_owned())),
+        None => Err(Refusal(StatusCode::SERVICE_UNAVAILABLE, "the node is stopping".to_owned())),
     }
 }
 
@@ -280,7 +294,7 @@ fn served(served: &Served) -> Value {
 /// The response to a command. An error is
 /// `{"error":{"code":"UNKNOWN","message":"…","leader_hint":2},"served":{…}}` with a matching HTTP
 /// status. Only 504 UNKNOWN leaves open whether the command was, or will be, applied.
-fn replied(reply: Reply) -> Response<Body> {
+fn replied(reply: Reply) -> Response {
     let served = served(&reply.served);
     let (status, code, message) = match reply.result {
         Ok(output) => {

@@ -37,6 +37,7 @@ pub mod groups;
 pub mod http;
 pub mod kernel;
 pub mod links;
+mod logging;
 pub mod metrics;
 #[cfg(test)]
 pub mod model;

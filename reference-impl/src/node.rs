@@ -8,23 +8,19 @@
 //! Order matters at the start. Addresses are bound first: a node that cannot listen must not count
 //! as started. The new incarnation is written down before anything is said to another node.
 
-use std::convert::Infallible;
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher};
 use std::io::Read;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use axum::serve::ListenerExt;
 use prost::bytes::Bytes;
-use sorted::Map;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tonic::body::Body;
-use tonic::codegen::http::{Request, Response};
-use tonic::codegen::{BoxFuture, Service};
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
@@ -262,7 +258,7 @@ impl NodeArgs {
         if let Some((id, _)) = self.peers.iter().find(|(id, _)| *id == self.id) {
             return flags(format!("--peer {id}=… names this node itself; name the other nodes only"));
         }
-        let mut addresses: Map<NodeId, String> = self.peers.iter().cloned().collect();
+        let mut addresses: BTreeMap<NodeId, String> = self.peers.iter().cloned().collect();
         addresses.insert(self.id, self.peer_listen.clone());
         let members = addresses.into_iter().map(|(node, address)| (node, Member { address, born: 0 }));
         config.members = Arc::new(members.collect());
@@ -423,14 +419,16 @@ impl Node {
             .initial_connection_window_size(transport::WINDOW * 2);
         let for_peers =
             server.clone().http2_keepalive_interval(Some(every)).http2_keepalive_timeout(Some(patience));
-        serve(&mut tasks, "peers", for_peers, listeners.peer, move |asked| peers.clone().call(asked));
-        serve(&mut tasks, "clients", server.clone(), listeners.client, move |asked| kv.clone().call(asked));
+        let incoming = |listener| TcpIncoming::from(listener).with_nodelay(Some(true));
+        tasks.spawn(serve("peers", for_peers.serve_with_incoming(peers, incoming(listeners.peer))));
+        tasks.spawn(serve("clients", server.serve_with_incoming(kv, incoming(listeners.client))));
         if let Some(listener) = listeners.http {
-            let node = handle.clone();
-            serve(&mut tasks, "HTTP clients", server.accept_http1(true), listener, move |asked| {
-                let answer = http::answer(node.clone(), asked);
-                Box::pin(async { Ok(answer.await) })
-            });
+            // This fails only for a connection that is closed already.
+            let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
+            tasks.spawn(serve(
+                "HTTP clients",
+                axum::serve(listener, http::router(handle.clone())).into_future(),
+            ));
         }
         Ok(Node { handle, tasks })
     }
@@ -450,36 +448,8 @@ impl Node {
     }
 }
 
-/// What answers requests. All of a node's servers have this one type, and are compiled once.
-#[derive(Clone)]
-struct Answers(Arc<dyn Fn(Request<Body>) -> Answer + Send + Sync>);
-
-type Answer = BoxFuture<Response<Body>, Infallible>;
-
-impl Service<Request<Body>> for Answers {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = Answer;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Answer {
-        (self.0)(request)
-    }
-}
-
-fn serve(
-    tasks: &mut JoinSet<NodeError>,
-    whom: &'static str,
-    server: Server,
-    listener: TcpListener,
-    answers: impl Fn(Request<Body>) -> Answer + Send + Sync + 'static,
-) {
-    let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-    let ended = server.serve_with_incoming(Answers(Arc::new(answers)), incoming);
-    tasks.spawn(async move { NodeError::Served(whom, format!("{:?}", ended.await)) });
+async fn serve(whom: &'static str, server: impl Future<Output: std::fmt::Debug>) -> NodeError {
+    NodeError::Served(whom, format!("{:?}", server.await))
 }
 
 /// Runs a node until SIGTERM or SIGINT.
@@ -487,18 +457,7 @@ fn serve(
 /// # Errors
 /// Everything that keeps it from starting or from going on. The caller prints it and exits with 1.
 pub fn run(args: NodeArgs) -> Result<(), NodeError> {
-    let level = std::env::var("RUST_LOG").ok().and_then(|level| level.parse().ok());
-    // Someone who embeds the node may have set up logging already; then theirs is used.
-    drop(
-        tracing_subscriber::fmt()
-            .with_max_level(level.unwrap_or(tracing::Level::INFO))
-            .with_writer(std::io::stderr)
-            .with_timer(tracing_subscriber::fmt::time::uptime())
-            .with_target(false)
-            .with_ansi(false)
-            .compact()
-            .try_init(),
-    );
+    crate::logging::init();
     if args.watch_stdin {
         std::thread::spawn(|| {
             let mut buffer = [0; 256];

@@ -8,9 +8,9 @@
 //!
 //! Both are tonic over HTTP/2 with the same settings. No retries: what fails is counted.
 
+use axum::http::uri::PathAndQuery;
 use paxos_kv::proto::v1::{self, command::Op, kv_client::KvClient, reply::Result as Outcome};
 use prost::bytes::Bytes;
-use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 
 /// Which system is asked.
