@@ -179,24 +179,11 @@ impl Cluster for Assembly {
 
     async fn answers(&self, node: &NodeName) -> bool {
         let Ok(i) = self.index("ask", node) else { return false };
-        let ready = self.p.adapter.ready(&self.faces()[i]);
-        tokio::time::timeout(Duration::from_millis(400), ready).await.is_ok_and(|r| r.is_ok())
+        crate::system::answers(&*self.p.adapter, &self.faces()[i]).await
     }
 
     async fn leader(&self) -> Option<NodeName> {
-        let asked = self.p.members.iter().map(|node| {
-            let (adapter, node) = (self.p.adapter.clone(), node.clone());
-            tokio::spawn(async move {
-                let claim = adapter.leader_claim(&node);
-                tokio::time::timeout(Duration::from_millis(250), claim).await.ok().flatten()
-            })
-        });
-        let asked: Vec<_> = asked.collect();
-        let mut best = None;
-        for claim in asked {
-            best = best.max(claim.await.ok().flatten());
-        }
-        best.map(|claim| claim.node)
+        crate::system::leader(&self.p.adapter, &self.p.members).await
     }
 
     async fn promote(&self, node: &NodeName) -> Result<(), ClusterError> {

@@ -1,9 +1,9 @@
 //! A cluster that is already there: in this process, or at addresses that the adapter knows.
 //!
-//! Nothing is started, and nothing can be broken.
+//! Nothing is started, and only user-defined faults can be injected.
 
 use super::TestedCluster;
-use crate::system::{Node, System};
+use crate::system::{self, Node, System};
 use anyhow::Result;
 use async_trait::async_trait;
 use nemesis::{Capability, Cluster, ClusterError, Link, LinkShape, LinkStats, NodeName, NodeState};
@@ -15,6 +15,7 @@ pub struct External {
     adapter: Arc<dyn System>,
     names: Vec<NodeName>,
     members: Vec<Node>,
+    probes_leader: bool,
 }
 
 impl External {
@@ -29,7 +30,13 @@ impl External {
             data: PathBuf::new(),
         };
         let members = (1..).zip(&names).map(node).collect();
-        External { adapter, names, members }
+        External { adapter, names, members, probes_leader: false }
+    }
+
+    /// Whether to ask the nodes which of them leads, as faults that target a role require.
+    #[must_use]
+    pub fn probing_leader(self, probes_leader: bool) -> Self {
+        External { probes_leader, ..self }
     }
 }
 
@@ -71,12 +78,12 @@ impl Cluster for External {
     }
     async fn answers(&self, node: &NodeName) -> bool {
         match self.members.iter().find(|n| n.name == *node) {
-            Some(node) => self.adapter.ready(node).await.is_ok(),
+            Some(node) => system::answers(&*self.adapter, node).await,
             None => false,
         }
     }
     async fn leader(&self) -> Option<NodeName> {
-        None
+        if self.probes_leader { system::leader(&self.adapter, &self.members).await } else { None }
     }
 }
 

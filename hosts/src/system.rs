@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use nemesis::NodeName;
 use sorted::Map;
-use std::{net::SocketAddr, path::PathBuf, process::Command};
+use std::{net::SocketAddr, path::PathBuf, process::Command, sync::Arc, time::Duration};
 
 /// A system under test, as the hosts of its nodes know it.
 #[async_trait]
@@ -30,6 +30,28 @@ pub trait System: Send + Sync {
     fn promotes(&self) -> bool;
     /// Tells a node to lead.
     async fn promote(&self, node: &Node) -> Result<(), String>;
+}
+
+/// Whether a node says promptly that it can serve clients.
+pub(crate) async fn answers(adapter: &dyn System, node: &Node) -> bool {
+    tokio::time::timeout(Duration::from_millis(400), adapter.ready(node)).await.is_ok_and(|r| r.is_ok())
+}
+
+/// The node with the highest claim to lead.
+pub(crate) async fn leader(adapter: &Arc<dyn System>, members: &[Node]) -> Option<NodeName> {
+    let asked = members.iter().map(|node| {
+        let (adapter, node) = (adapter.clone(), node.clone());
+        tokio::spawn(async move {
+            let claim = adapter.leader_claim(&node);
+            tokio::time::timeout(Duration::from_millis(250), claim).await.ok().flatten()
+        })
+    });
+    let asked: Vec<_> = asked.collect();
+    let mut best = None;
+    for claim in asked {
+        best = best.max(claim.await.ok().flatten());
+    }
+    best.map(|claim| claim.node)
 }
 
 /// One node of the cluster, with everything that may be needed to start or reach it.
