@@ -13,7 +13,7 @@ mod latency;
 mod over_time;
 
 use serde::Serialize;
-use sorted::Map;
+use std::collections::BTreeMap;
 
 use self::{latency::Recorder, over_time::Seconds};
 pub use self::{
@@ -88,9 +88,9 @@ pub struct AtNode {
 /// that belong to the load.
 pub fn analyse(operations: &[Operation]) -> Performance {
     let mut total = Collector::with_seconds();
-    let mut by_f: Map<&str, Collector> = Map::new();
-    let mut by_path: Map<&str, Collector> = Map::new();
-    let mut by_f_path: Map<(&str, Option<&str>), Collector> = Map::new();
+    let mut by_f: BTreeMap<&str, Collector> = BTreeMap::new();
+    let mut by_path: BTreeMap<&str, Collector> = BTreeMap::new();
+    let mut by_f_path: BTreeMap<(&str, Option<&str>), Collector> = BTreeMap::new();
     let (mut first, mut last) = (u64::MAX, 0);
     for operation in operations {
         let (f, path) = (operation.op.f(), operation.meta.path.as_deref());
@@ -133,7 +133,7 @@ struct Collector<'a> {
     response: Recorder,
     service: Recorder,
     commit: Recorder,
-    nodes: Map<&'a str, Recorder>,
+    nodes: BTreeMap<&'a str, Recorder>,
     seconds: Option<Seconds>,
 }
 

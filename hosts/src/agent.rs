@@ -236,7 +236,7 @@ struct Agent {
     nodes: supervise::Nodes,
     /// The processes whose clocks were changed, with their start times.
     #[cfg(target_os = "linux")]
-    clock: Mutex<sorted::Map<i32, u64>>,
+    clock: Mutex<std::collections::BTreeMap<i32, u64>>,
 }
 
 /// Serves requests until the standard input ends, then undoes everything. `run` marks what is left

@@ -12,8 +12,8 @@ use anyhow::{Context, Result, bail};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use sorted::Map;
 use std::{
+    collections::BTreeMap,
     process::Stdio,
     sync::{
         Arc,
@@ -39,7 +39,7 @@ const FAREWELL: Duration = Duration::from_secs(60);
 const LONGEST_LINE: u64 = 4096;
 
 /// The requests that wait for an answer; `None` once the agent is gone.
-type Open = Option<Map<u64, oneshot::Sender<Result<Value, String>>>>;
+type Open = Option<BTreeMap<u64, oneshot::Sender<Result<Value, String>>>>;
 type Waiting = Arc<Mutex<Open>>;
 
 /// A running agent.
@@ -70,7 +70,7 @@ impl Agent {
         if let Some(stderr) = child.stderr.take() {
             tokio::spawn(pass_on(BufReader::new(stderr)));
         }
-        let waiting: Waiting = Arc::new(Mutex::new(Some(Map::new())));
+        let waiting: Waiting = Arc::new(Mutex::new(Some(BTreeMap::new())));
         tokio::spawn(listen(BufReader::new(stdout).lines(), waiting.clone()));
         let mut agent = Agent {
             what: what.to_owned(),

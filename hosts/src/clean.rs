@@ -17,7 +17,7 @@ use crate::{
     program,
 };
 use found::{Found, Thing};
-use sorted::Set;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long agents of a dead tester may take to undo what they did before they are killed.
@@ -44,7 +44,7 @@ pub async fn clean(run: Option<&str>, only_list: bool) -> Cleaned {
     out.failed.extend(found.troubles.iter().cloned());
     out.unseen.extend(found.unseen.iter().cloned());
     let records = owner::records();
-    let mut runs: Set<String> = found.things.keys().cloned().collect();
+    let mut runs: BTreeSet<String> = found.things.keys().cloned().collect();
     runs.extend(records.keys().cloned());
     for name in runs {
         let things = found.things.get(&name).cloned().unwrap_or_default();
@@ -99,7 +99,7 @@ pub async fn images() -> Cleaned {
     let list = ["image", "ls", "--quiet", "--no-trunc", "--filter", "label=tribunal.image=1"];
     match docker::engine::docker(&list).await {
         Ok(ids) => {
-            for id in ids.lines().collect::<Set<_>>() {
+            for id in ids.lines().collect::<BTreeSet<_>>() {
                 match docker::engine::docker(&["image", "rm", "--force", id]).await {
                     Ok(_) => out.removed.push(format!("image {id}")),
                     Err(why) => out.failed.push(why),

@@ -30,8 +30,7 @@ use containers::{Container, Containers, GROUPS};
 use engine::docker;
 use nemesis::{Capability, NodeName};
 use parking_lot::Mutex;
-use sorted::Set;
-use std::{net::Ipv4Addr, path::Path, process::Command, sync::Arc};
+use std::{collections::BTreeSet, net::Ipv4Addr, path::Path, process::Command, sync::Arc};
 
 /// The first two bytes of the subnets.
 const SUBNETS: [u8; 2] = [10, 214];
@@ -261,7 +260,7 @@ pub async fn remove(run: &str) -> Vec<String> {
                 _ => docker(&[kind, "ls", "--format", id, "--filter", &filter]).await,
             };
             // An image with several names is listed under each.
-            list.map(|text| text.lines().map(str::to_owned).collect::<Set<_>>())
+            list.map(|text| text.lines().map(str::to_owned).collect::<BTreeSet<_>>())
         }
     };
     match of("container", "").await {

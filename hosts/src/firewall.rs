@@ -23,6 +23,7 @@ use rules::{ANSWERS, Clients, Rules};
 use shaping::Shaping;
 use sorted::{Map, Set};
 use std::{
+    collections::BTreeMap,
     net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket},
     sync::{
         Arc,
@@ -78,7 +79,7 @@ pub struct Firewall {
     /// What each node's chain and qdiscs are at the moment.
     states: Vec<Mutex<State>>,
     train: AtomicU64,
-    abilities: Map<Capability, Result<(), String>>,
+    abilities: BTreeMap<Capability, Result<(), String>>,
     /// How each node can tell the clients, if they are to be cut off.
     clients: Vec<Option<Clients>>,
     /// Links over which no train arrived although nothing was done to them: a stranger's firewall
@@ -119,7 +120,7 @@ impl Firewall {
             doors: None,
             states,
             train: AtomicU64::new(1),
-            abilities: Map::new(),
+            abilities: BTreeMap::new(),
             clients,
             untrusted: Set::new(),
         };
@@ -159,8 +160,8 @@ impl Firewall {
     }
 
     /// Tries, at every node, what not every kernel has.
-    async fn find_out(&self) -> Map<Capability, Result<(), String>> {
-        let mut all: Map<Capability, Result<(), String>> = Map::new();
+    async fn find_out(&self) -> BTreeMap<Capability, Result<(), String>> {
+        let mut all: BTreeMap<Capability, Result<(), String>> = BTreeMap::new();
         for (spot, state) in self.spots.iter().zip(&self.states) {
             let tried = state.lock().await.shaping.abilities(spot).await;
             for (capability, result) in tried {
@@ -267,8 +268,8 @@ impl Part for Firewall {
 #[async_trait]
 impl Network for Firewall {
     async fn shape(&self, links: &Map<Link, LinkShape>) -> Result<(), String> {
-        let mut receivers: Map<usize, Vec<(NodeName, LinkShape)>> = Map::new();
-        let mut senders: Map<usize, Vec<(usize, LinkShape)>> = Map::new();
+        let mut receivers: BTreeMap<usize, Vec<(NodeName, LinkShape)>> = BTreeMap::new();
+        let mut senders: BTreeMap<usize, Vec<(usize, LinkShape)>> = BTreeMap::new();
         for (link, shape) in links {
             let (at, sender) = self.place(link)?;
             receivers.entry(at).or_default().push((sender, *shape));

@@ -12,8 +12,8 @@ use rustix::{
     io::Errno,
     process::{Pid, Signal, kill_process, kill_process_group},
 };
-use sorted::Set;
 use std::{
+    collections::BTreeSet,
     fs::{self, OpenOptions},
     io,
     os::unix::ffi::OsStrExt,
@@ -48,7 +48,7 @@ pub(crate) struct ProcessTree {
     started: u64,
     log: PathBuf,
     /// Pid and start time of the members at the last scan. They stay members when orphaned.
-    known: Set<(i32, u64)>,
+    known: BTreeSet<(i32, u64)>,
     phase: Phase,
 }
 
@@ -69,7 +69,7 @@ impl ProcessTree {
         let entry = |pid: u32| process_table::entry(pid as i32);
         // The root may have exited already.
         let started = entry(root.id()).or_else(|| entry(std::process::id())).map_or(0, |e| e.started);
-        ProcessTree { root, started, log, known: Set::new(), phase: Phase::Running }
+        ProcessTree { root, started, log, known: BTreeSet::new(), phase: Phase::Running }
     }
 
     /// The pid of the first process.
@@ -108,7 +108,7 @@ impl ProcessTree {
     /// Sends SIGSTOP to every process, including those forked meanwhile.
     pub(crate) fn pause(&mut self) -> io::Result<()> {
         self.signal_group(Signal::STOP)?;
-        let mut stopped = Set::new();
+        let mut stopped = BTreeSet::new();
         loop {
             let mut new = self.members();
             new.retain(|entry| stopped.insert(entry.pid));

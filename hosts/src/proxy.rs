@@ -16,6 +16,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use sorted::Map;
 use std::{
+    collections::BTreeMap,
     net::{Ipv4Addr, SocketAddr, SocketAddrV4},
     sync::{
         Arc,
@@ -131,9 +132,9 @@ pub struct Detour {
 /// All proxies of a cluster. Dropping it closes every connection.
 #[derive(Debug)]
 pub struct Net {
-    links: Map<Link, Arc<LinkState>>,
+    links: BTreeMap<Link, Arc<LinkState>>,
     /// The proxy of a link in front of each address of its receiver.
-    doors: Map<(Link, SocketAddr), SocketAddr>,
+    doors: BTreeMap<(Link, SocketAddr), SocketAddr>,
     /// Why nodes do not come by the proxies, if so.
     pub(crate) bypassed: Option<String>,
     tasks: JoinSet<()>,
@@ -143,9 +144,9 @@ impl Net {
     /// Opens the proxies of each link, one in front of each of the receiver's addresses. `seed`
     /// draws jitter and losses.
     pub async fn open(targets: &Map<Link, Vec<SocketAddr>>, seed: u64) -> Result<Net> {
-        let links: Map<Link, Arc<LinkState>> =
+        let links: BTreeMap<Link, Arc<LinkState>> =
             targets.keys().map(|l| (l.clone(), Arc::new(LinkState::new()))).collect();
-        let mut net = Net { links, doors: Map::new(), bypassed: None, tasks: JoinSet::new() };
+        let mut net = Net { links, doors: BTreeMap::new(), bypassed: None, tasks: JoinSet::new() };
         let mut seed = seed;
         for (link, targets) in targets {
             for &target in targets {

@@ -15,6 +15,7 @@ use crate::{
 };
 use sorted::Map;
 use std::{
+    collections::BTreeMap,
     net::SocketAddrV4,
     process::Command,
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -29,7 +30,7 @@ pub struct Twins {
     /// By the nodes' indices.
     spare: Vec<Spare>,
     _claims: Vec<Claim>,
-    running: Mutex<Map<usize, Children>>,
+    running: Mutex<BTreeMap<usize, Children>>,
 }
 
 impl Twins {

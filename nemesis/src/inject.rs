@@ -38,7 +38,11 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use sorted::{Map, Set};
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -92,12 +96,12 @@ pub struct Nemesis {
     recovering: Arc<Mutex<BTreeSet<NodeName>>>,
     base: LinkShape,
     /// Probes of links that nothing was done to yet.
-    calm: Arc<Mutex<Map<Link, Probe>>>,
-    held: Arc<Mutex<Map<(NodeName, Resource), Held>>>,
-    links: Arc<tokio::sync::Mutex<Map<usize, Map<Link, LinkShape>>>>,
+    calm: Arc<Mutex<BTreeMap<Link, Probe>>>,
+    held: Arc<Mutex<BTreeMap<(NodeName, Resource), Held>>>,
+    links: Arc<tokio::sync::Mutex<BTreeMap<usize, BTreeMap<Link, LinkShape>>>>,
     /// The nodes that are no members at the moment; `None` until a fault has changed that. Locked
     /// while the cluster agrees on a change.
-    removed: Arc<tokio::sync::Mutex<Option<Set<NodeName>>>>,
+    removed: Arc<tokio::sync::Mutex<Option<BTreeSet<NodeName>>>>,
 }
 
 /// What of a node a fault takes hold of, so that no second one interferes.
@@ -162,9 +166,9 @@ impl Nemesis {
         }
         let links = all_links(self.cluster.nodes());
         let slowed = self.base.delay.ns() > 0;
-        let before = if slowed { self.probe(&links).await } else { Map::new() };
+        let before = if slowed { self.probe(&links).await } else { BTreeMap::new() };
         self.cluster.shape(&self.everywhere(self.base)).await?;
-        let after = if slowed { self.probe(&links).await } else { Map::new() };
+        let after = if slowed { self.probe(&links).await } else { BTreeMap::new() };
         let added =
             after.iter().filter_map(|(l, p)| Some((p.mean_ns - before.get(l)?.mean_ns).max(0) as u64));
         let added: Vec<u64> = added.collect();
@@ -417,8 +421,8 @@ impl Nemesis {
         Ok(())
     }
 
-    async fn stats(&self, links: &Set<Link>) -> Map<Link, LinkStats> {
-        let mut all = Map::new();
+    async fn stats(&self, links: &Set<Link>) -> BTreeMap<Link, LinkStats> {
+        let mut all = BTreeMap::new();
         for link in links {
             all.insert(link.clone(), self.cluster.link_stats(link).await);
         }
@@ -434,7 +438,7 @@ impl Nemesis {
     /// The links that are cut at the moment.
     async fn cut_links(&self) -> Set<Link> {
         let active = self.links.lock().await;
-        let cut = |m: &Map<Link, LinkShape>| -> Vec<Link> {
+        let cut = |m: &BTreeMap<Link, LinkShape>| -> Vec<Link> {
             m.iter().filter(|(_, s)| s.cut != Cut::Open).map(|(l, _)| l.clone()).collect()
         };
         active.values().flat_map(cut).collect()
@@ -451,7 +455,7 @@ impl Nemesis {
         self.lock_held().retain(|_, held| held.step != step);
     }
 
-    fn lock_held(&self) -> parking_lot::MutexGuard<'_, Map<(NodeName, Resource), Held>> {
+    fn lock_held(&self) -> parking_lot::MutexGuard<'_, BTreeMap<(NodeName, Resource), Held>> {
         self.held.lock()
     }
 
@@ -471,16 +475,16 @@ pub(crate) struct Running {
     planned: String,
     targets: Vec<NodeName>,
     links: Set<Link>,
-    at_cut: Map<Link, LinkStats>,
-    before: Map<Link, LinkStats>,
-    probes: Map<Link, (Probe, Probe)>,
-    disks: Map<NodeName, crate::DiskStats>,
-    usage: Map<NodeName, crate::Usage>,
+    at_cut: BTreeMap<Link, LinkStats>,
+    before: BTreeMap<Link, LinkStats>,
+    probes: BTreeMap<Link, (Probe, Probe)>,
+    disks: BTreeMap<NodeName, crate::DiskStats>,
+    usage: BTreeMap<NodeName, crate::Usage>,
     lost: Vec<String>,
     unlost: Vec<String>,
     clock: clock::Seen,
     /// Nodes that have not served from their damaged data. It is repaired if they exit.
-    refused: Set<NodeName>,
+    refused: BTreeSet<NodeName>,
     still_in_force: bool,
     counted_late: bool,
     receipt: Receipt<AnyKind>,
@@ -492,15 +496,15 @@ impl Running {
             planned: step.fault.describe(),
             targets: vec![],
             links: Set::new(),
-            at_cut: Map::new(),
-            before: Map::new(),
-            probes: Map::new(),
-            disks: Map::new(),
-            usage: Map::new(),
+            at_cut: BTreeMap::new(),
+            before: BTreeMap::new(),
+            probes: BTreeMap::new(),
+            disks: BTreeMap::new(),
+            usage: BTreeMap::new(),
             lost: vec![],
             unlost: vec![],
             clock: clock::Seen::default(),
-            refused: Set::new(),
+            refused: BTreeSet::new(),
             still_in_force: false,
             counted_late: false,
             receipt: Receipt {

@@ -46,12 +46,11 @@ mod snapshot;
 mod testing;
 mod wakeup;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
-use sorted::Map;
 
 pub use acceptor::{Acceptor, Refused};
 pub use ballot::{Ballot, Mono, NodeId, Slot};
@@ -130,7 +129,7 @@ pub struct Core {
     elections_won: u64,
     /// Accepts in flight, also after a change of leader: a quorum of votes chooses even for a
     /// leader who has been deposed.
-    proposals: Map<(Slot, Ballot), Proposal>,
+    proposals: BTreeMap<(Slot, Ballot), Proposal>,
     /// Bytes of their entries.
     open_bytes: usize,
     /// None of the leader's own proposals is to be sent again before this.
@@ -153,7 +152,7 @@ pub struct Core {
     issued: Token,
     persisted: Token,
     /// Own messages that wait for the own disk.
-    loopback: Map<Token, Vec<Message>>,
+    loopback: BTreeMap<Token, Vec<Message>>,
     inbox: VecDeque<Message>,
     /// Learned values that differ from the own vote: they are written before any commit hint that
     /// covers them.
@@ -198,7 +197,7 @@ impl Core {
             follows: None,
             election_at: now,
             elections_won: 0,
-            proposals: Map::new(),
+            proposals: BTreeMap::new(),
             open_bytes: 0,
             resend_due: Mono::NEVER,
             clients: Clients::default(),
@@ -216,7 +215,7 @@ impl Core {
             next_id: 1,
             issued: 0,
             persisted: 0,
-            loopback: Map::new(),
+            loopback: BTreeMap::new(),
             inbox: VecDeque::new(),
             unwritten: Vec::new(),
             unhurried: Vec::new(),

@@ -8,11 +8,11 @@
 //! ```
 //! The loop knows nothing of the protocol.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use sorted::Map;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::clock::{self, Clock};
@@ -67,12 +67,12 @@ pub struct Driver {
     clock: Clock,
     writer: Writer,
     peers: Links,
-    calls: Map<Call, oneshot::Sender<Reply>>,
+    calls: BTreeMap<Call, oneshot::Sender<Reply>>,
     next_call: Call,
-    held: Map<Token, Vec<(NodeId, Message)>>,
+    held: BTreeMap<Token, Vec<(NodeId, Message)>>,
     /// To be written, and to be sent: handed over together after each batch of inputs.
     writes: Vec<LogWrite>,
-    sends: Map<NodeId, Vec<Message>>,
+    sends: BTreeMap<NodeId, Vec<Message>>,
     status: Arc<Mutex<Status>>,
     metrics: Arc<Metrics>,
     log: Option<EventLog>,
@@ -90,11 +90,11 @@ impl Driver {
             clock,
             writer,
             peers,
-            calls: Map::new(),
+            calls: BTreeMap::new(),
             next_call: 1,
-            held: Map::new(),
+            held: BTreeMap::new(),
             writes: Vec::new(),
-            sends: Map::new(),
+            sends: BTreeMap::new(),
             status,
             metrics,
             log: None,

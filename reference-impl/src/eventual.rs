@@ -14,7 +14,7 @@ mod repair;
 mod requests;
 mod words;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub use copies::SHARDS;
 pub use requests::NO_COPY;
@@ -23,7 +23,6 @@ pub use words::{Kept, Level, Repair, Settings, Stamp, Stamps, StoreMessage, Stor
 use copies::Copies;
 use repair::Open;
 use requests::Request;
-use sorted::Map;
 
 use crate::core::{
     Call, Checkpoint, Config, Durable, Effect, Failure, Input, Message, Mono, NodeId, Output, Record, Reply,
@@ -43,7 +42,7 @@ pub struct Eventual {
     last: u64,
     copies: Copies,
     open: Open,
-    requests: Map<u64, Request>,
+    requests: BTreeMap<u64, Request>,
     /// When they run out of time.
     dues: BTreeSet<(Mono, u64)>,
     next_id: u64,
@@ -53,7 +52,7 @@ pub struct Eventual {
     issued: Token,
     persisted: Token,
     /// Own messages that wait for the own disk.
-    loopback: Map<Token, Vec<StoreMessage>>,
+    loopback: BTreeMap<Token, Vec<StoreMessage>>,
     inbox: VecDeque<StoreMessage>,
     /// What is written with the next record.
     unhurried: Vec<StoreRecord>,
@@ -71,14 +70,14 @@ impl Eventual {
             last: 0,
             copies: Copies::new(config.hooks),
             open: Open::default(),
-            requests: Map::new(),
+            requests: BTreeMap::new(),
             dues: BTreeSet::new(),
             next_id: 1,
             sync_at: Mono::NEVER,
             turn: config.id as usize,
             issued: 0,
             persisted: 0,
-            loopback: Map::new(),
+            loopback: BTreeMap::new(),
             inbox: VecDeque::new(),
             unhurried: Vec::new(),
             records: durable.store.copies.len() + durable.store.open.len(),

@@ -11,10 +11,9 @@
 
 mod carrier;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use carrier::{Asked, Carried};
-use sorted::Map;
 
 use crate::core::{
     Call, Command, Config, Core, Durable, Effect, EntryId, Failure, Input, Message, Mono, Op, ReadMode,
@@ -32,16 +31,16 @@ pub struct Groups {
     /// Writes that are on their way to the disk: the own token, the group, and its token.
     writes: VecDeque<(Token, usize, Token)>,
     /// What a group's core was asked by this node.
-    calls: Map<Call, Asked>,
+    calls: BTreeMap<Call, Asked>,
     next_call: Call,
     answers: VecDeque<(Call, Reply)>,
     /// Transactions that this node brings to their end.
-    carried: Map<EntryId, Carried>,
+    carried: BTreeMap<EntryId, Carried>,
     next_txn: u64,
     /// Parts that are told again then.
     again: BTreeSet<(Mono, EntryId, usize)>,
     /// Since when a vote of a group that is led here waits for its end.
-    waiting: Map<EntryId, Mono>,
+    waiting: BTreeMap<EntryId, Mono>,
     look_at: Mono,
     forgotten: u64,
     effects: Vec<Effect>,
@@ -64,13 +63,13 @@ impl Groups {
             issued: 0,
             persisted: 0,
             writes: VecDeque::new(),
-            calls: Map::new(),
+            calls: BTreeMap::new(),
             next_call: 1,
             answers: VecDeque::new(),
-            carried: Map::new(),
+            carried: BTreeMap::new(),
             next_txn: 1,
             again: BTreeSet::new(),
-            waiting: Map::new(),
+            waiting: BTreeMap::new(),
             look_at: now,
             forgotten: 0,
             effects: Vec::new(),
@@ -98,7 +97,7 @@ impl Groups {
             }
             Input::Persisted(token) => {
                 self.persisted = self.persisted.max(token);
-                let mut newest = Map::new();
+                let mut newest = BTreeMap::new();
                 while let Some(&(_, group, own)) = self.writes.front().filter(|write| write.0 <= token) {
                     self.writes.pop_front();
                     newest.insert(group, own);

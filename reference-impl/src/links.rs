@@ -9,10 +9,10 @@
 //! nodes do not agree yet about who is a member both may dial: the newer stream replaces the older
 //! one, until they agree. No protocol: what is sent over the streams is the core's business.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use sorted::Map;
 use tokio::task::JoinSet;
 
 use crate::core::{NodeId, Nodes};
@@ -24,8 +24,8 @@ pub struct Links {
     outboxes: Outboxes,
     inbound: Inbound,
     /// Those that were used, so that they are not looked up again.
-    used: Map<NodeId, Arc<Outbox>>,
-    dialled: Map<NodeId, Dialled>,
+    used: BTreeMap<NodeId, Arc<Outbox>>,
+    dialled: BTreeMap<NodeId, Dialled>,
     tasks: JoinSet<()>,
 }
 
@@ -38,7 +38,14 @@ struct Dialled {
 impl Links {
     /// None yet.
     pub fn new(node: NodeId, outboxes: Outboxes, inbound: Inbound) -> Self {
-        Links { node, outboxes, inbound, used: Map::new(), dialled: Map::new(), tasks: JoinSet::new() }
+        Links {
+            node,
+            outboxes,
+            inbound,
+            used: BTreeMap::new(),
+            dialled: BTreeMap::new(),
+            tasks: JoinSet::new(),
+        }
     }
 
     /// These are the members of configuration `number`, which is the newest. Must be called within
@@ -83,7 +90,7 @@ impl Links {
 }
 
 /// Whom `node` dials, and where.
-fn wanted(node: NodeId, nodes: &Nodes) -> Map<NodeId, String> {
+fn wanted(node: NodeId, nodes: &Nodes) -> BTreeMap<NodeId, String> {
     let member = nodes.contains_key(&node);
     let dials = |peer: NodeId| peer != node && (!member || peer < node);
     let known = nodes.iter().filter(|(peer, member)| dials(**peer) && !member.address.is_empty());

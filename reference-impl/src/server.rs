@@ -8,11 +8,11 @@
 //! command is said in its `Reply`. No TLS and no authentication: this is a cluster for trials, to
 //! be kept on a private network.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use sorted::Map;
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
@@ -135,7 +135,7 @@ impl Handle {
 
     fn status_reply(&self, status: crate::core::Status) -> v1::StatusReply {
         let now = self.clock.now();
-        let mut sent = Map::new();
+        let mut sent = BTreeMap::new();
         self.links.count_sent(&mut sent);
         v1::StatusReply {
             node: status.node,

@@ -8,7 +8,7 @@
 //! A message arrives once or not at all. A full queue drops its oldest messages, and a broken
 //! stream loses what it carried: Paxos sends again what matters.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prost::bytes::Bytes;
-use sorted::Map;
 use tokio_stream::{Stream, StreamExt};
 use tonic::transport::Endpoint;
 use tonic::{Request, Response, Status, Streaming};
@@ -64,7 +63,7 @@ struct Queue {
     messages: VecDeque<Message>,
     dropped: u64,
     /// By kind, what went out.
-    sent: Map<&'static str, u64>,
+    sent: BTreeMap<&'static str, u64>,
     /// The stream that takes messages out, by a number that grows.
     stream: u64,
     hello: bool,
@@ -130,7 +129,7 @@ impl Outbox {
     }
 
     /// Adds up, by kind, what went out.
-    pub(crate) fn count_sent(&self, counts: &mut Map<&'static str, u64>) {
+    pub(crate) fn count_sent(&self, counts: &mut BTreeMap<&'static str, u64>) {
         for (kind, count) in &self.queue.lock().sent {
             *counts.entry(kind).or_default() += count;
         }
@@ -221,7 +220,7 @@ pub struct Outboxes {
     sender: Sender,
     epoch: Arc<AtomicU64>,
     configuration: Configuration,
-    all: Arc<Mutex<Map<NodeId, Arc<Outbox>>>>,
+    all: Arc<Mutex<BTreeMap<NodeId, Arc<Outbox>>>>,
 }
 
 impl Outboxes {
@@ -267,7 +266,7 @@ impl Outboxes {
     }
 
     /// Adds up, by kind, what went out.
-    pub(crate) fn count_sent(&self, counts: &mut Map<&'static str, u64>) {
+    pub(crate) fn count_sent(&self, counts: &mut BTreeMap<&'static str, u64>) {
         let all = self.all.lock();
         all.values().for_each(|outbox| outbox.count_sent(counts));
     }
@@ -340,7 +339,7 @@ pub struct Inbound {
     cluster_id: Bytes,
     events: Events,
     outboxes: Outboxes,
-    epochs: Arc<Mutex<Map<NodeId, u64>>>,
+    epochs: Arc<Mutex<BTreeMap<NodeId, u64>>>,
 }
 
 impl Inbound {
@@ -402,7 +401,7 @@ impl Inbound {
 }
 
 /// Whether a sender's incarnation is its newest.
-fn is_current(epochs: &Mutex<Map<NodeId, u64>>, from: NodeId, epoch: u64) -> bool {
+fn is_current(epochs: &Mutex<BTreeMap<NodeId, u64>>, from: NodeId, epoch: u64) -> bool {
     let mut epochs = epochs.lock();
     let newest = epochs.entry(from).or_default();
     *newest = epoch.max(*newest);
@@ -485,7 +484,7 @@ mod tests {
         assert!(next(&mut new).is_pending(), "that one was over");
         outbox.detach(new.stream);
         assert_eq!(next(&mut new), Poll::Ready(None));
-        let mut counts = Map::new();
+        let mut counts = BTreeMap::new();
         outbox.count_sent(&mut counts);
         assert_eq!(counts, [("fetch", 2)].into());
     }

@@ -9,7 +9,7 @@
 //! Seconds in which nothing was due are listed too, so that gaps are seen.
 
 use serde::Serialize;
-use sorted::Map;
+use std::collections::BTreeMap;
 
 use crate::OpOutcome;
 
@@ -48,7 +48,7 @@ struct Open {
 }
 
 #[derive(Default)]
-pub(super) struct Seconds(Map<u64, Open>);
+pub(super) struct Seconds(BTreeMap<u64, Open>);
 
 impl Seconds {
     pub(super) fn add(&mut self, arrival: u64, outcome: &OpOutcome, response: Option<u64>) {

@@ -8,7 +8,7 @@
 //!
 //! A history is never invalid without an objective: the test must say how long is too long.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
@@ -170,7 +170,7 @@ fn gaps(operations: Operations<'_>, max_gap: Option<Span>, findings: &mut Findin
         findings.doubt("nothing succeeded");
     }
     findings.stat("all", watches[0].told());
-    let [kinds, nodes] = names.map(|names| names.into_iter().collect::<Map<_, _>>());
+    let [kinds, nodes] = names.map(|names| names.into_iter().collect::<BTreeMap<_, _>>());
     for (field, names) in [("by_operation", &kinds), ("by_node", &nodes)] {
         let told = names.iter().map(|(name, at)| (name.clone(), watches[*at as usize].told()));
         findings.stat(field, Json::Object(told.collect()));
@@ -236,7 +236,7 @@ fn recoveries(
     findings: &mut Findings,
 ) {
     let (heals, covered) = heals(history);
-    let mut after: Vec<Map<String, After>> = heals.iter().map(|_| Map::new()).collect();
+    let mut after: Vec<BTreeMap<String, After>> = heals.iter().map(|_| BTreeMap::new()).collect();
     let mut end = 0;
     for operation in operations.iter() {
         end = end.max(operation.ret.unwrap_or(operation.call));

@@ -16,7 +16,7 @@ mod prefix;
 mod slots;
 
 use serde_json::json;
-use sorted::Map;
+use std::collections::BTreeMap;
 
 use super::{Findings, checker_of_history};
 use crate::{
@@ -93,7 +93,7 @@ struct Judge {
     /// Those that never vote.
     learners: Vec<String>,
     /// How many answers there were from each.
-    answers: Map<String, u64>,
+    answers: BTreeMap<String, u64>,
     power_failed: bool,
     slots: slots::Slots,
     prefixes: prefix::Prefixes,

@@ -5,7 +5,7 @@
 //! nemesis info kill {"step":3,"phase":"stop",…}
 //! ```
 
-use sorted::Map;
+use std::collections::BTreeMap;
 
 use crate::{History, Kind, Op, Process};
 
@@ -43,7 +43,7 @@ pub(super) fn notices(history: &History) -> impl Iterator<Item = Notice> + '_ {
 
 /// From when to when any fault was in force, in order and apart from each other.
 pub(super) fn in_force(history: &History) -> Vec<(u64, u64)> {
-    let mut open: Map<u64, u64> = Map::new();
+    let mut open: BTreeMap<u64, u64> = BTreeMap::new();
     let mut spans: Vec<(u64, u64)> = Vec::new();
     let mut since = 0;
     for notice in notices(history) {

@@ -11,7 +11,6 @@
 use std::collections::BTreeMap;
 
 use serde_json::json;
-use sorted::Map;
 
 use super::checker;
 use crate::{Checker, OpOutcome, registry::Entry};
@@ -33,7 +32,7 @@ struct Kind {
 /// Counts. Unknown if nothing was asked, or if of some kind nothing succeeded.
 pub fn stats() -> impl Checker {
     checker(NAME, |operations, findings| {
-        let mut kinds: Map<String, Kind> = Map::new();
+        let mut kinds: BTreeMap<String, Kind> = BTreeMap::new();
         for operation in operations.iter() {
             let kind = kinds.entry(operation.op.f().to_owned()).or_default();
             kind.asked += 1;

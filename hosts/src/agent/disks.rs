@@ -7,8 +7,8 @@ use std::path::Path;
 #[cfg(target_os = "linux")]
 mod mounted {
     use crate::agent::disk::{Disk, Troubles};
-    use sorted::Map;
     use std::{
+        collections::BTreeMap,
         path::{Path, PathBuf},
         sync::Arc,
     };
@@ -17,7 +17,7 @@ mod mounted {
 
     /// Mounted disks.
     #[derive(Default)]
-    pub(in crate::agent) struct Disks(Mutex<Map<PathBuf, Arc<Disk>>>);
+    pub(in crate::agent) struct Disks(Mutex<BTreeMap<PathBuf, Arc<Disk>>>);
 
     impl Disks {
         pub(in crate::agent) fn mount(&self, run: &str, folder: &Path, at: &Path) -> Result<(), String> {
@@ -82,7 +82,7 @@ mod mounted {
             serde_json::to_value(loss).map_err(|e| e.to_string())
         }
 
-        fn lock(&self) -> parking_lot::MutexGuard<'_, Map<PathBuf, Arc<Disk>>> {
+        fn lock(&self) -> parking_lot::MutexGuard<'_, BTreeMap<PathBuf, Arc<Disk>>> {
             self.0.lock()
         }
     }

@@ -9,8 +9,8 @@
 use nemesis::Probe;
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
-use sorted::{Map, Set};
 use std::{
+    collections::{BTreeMap, BTreeSet},
     io,
     net::{Ipv4Addr, SocketAddr, UdpSocket},
     sync::Arc,
@@ -24,7 +24,7 @@ const BYTES: usize = 256;
 #[derive(Default)]
 struct Train {
     seen: Probe,
-    numbers: Set<u64>,
+    numbers: BTreeSet<u64>,
     sum_ns: i128,
     checksum_errors_before: u64,
 }
@@ -33,7 +33,7 @@ struct Train {
 #[derive(Default)]
 pub(super) struct Receiver {
     port: Mutex<Option<u16>>,
-    trains: Arc<Mutex<Map<u64, Train>>>,
+    trains: Arc<Mutex<BTreeMap<u64, Train>>>,
 }
 
 fn now() -> i64 {
@@ -89,7 +89,7 @@ impl Receiver {
     }
 }
 
-fn record(trains: &Mutex<Map<u64, Train>>, packet: &[u8], at: i64) {
+fn record(trains: &Mutex<BTreeMap<u64, Train>>, packet: &[u8], at: i64) {
     let field =
         |i: usize| packet.get(i * 8..i * 8 + 8).and_then(|b| b.try_into().ok()).map(u64::from_be_bytes);
     let (Some(MAGIC), Some(train), Some(number), Some(sent)) = (field(0), field(1), field(2), field(3))
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn doubled_and_overtaken_packets_are_counted() {
-        let trains = Mutex::new(Map::from([(1, Train::default())]));
+        let trains = Mutex::new(BTreeMap::from([(1, Train::default())]));
         for (number, sent) in [(0u64, 100), (2, 110), (1, 100), (1, 149), (3, 90)] {
             let fields = [MAGIC, 1, number, sent];
             let packet: Vec<u8> = fields.iter().flat_map(|f| f.to_be_bytes()).collect();

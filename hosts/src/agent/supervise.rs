@@ -6,12 +6,11 @@ use crate::{
     program::ended,
 };
 use parking_lot::Mutex;
-use sorted::Map;
-use std::{os::unix::process::CommandExt, path::Path, process::Command};
+use std::{collections::BTreeMap, os::unix::process::CommandExt, path::Path, process::Command};
 
 /// The nodes of one agent, by their names.
 #[derive(Default)]
-pub(super) struct Nodes(Mutex<Map<String, ProcessTree>>);
+pub(super) struct Nodes(Mutex<BTreeMap<String, ProcessTree>>);
 
 impl Nodes {
     /// Starts one. Answers its process id.
@@ -76,7 +75,7 @@ impl Nodes {
         self.lock().clear();
     }
 
-    fn lock(&self) -> parking_lot::MutexGuard<'_, Map<String, ProcessTree>> {
+    fn lock(&self) -> parking_lot::MutexGuard<'_, BTreeMap<String, ProcessTree>> {
         self.0.lock()
     }
 }

@@ -11,8 +11,12 @@ use crate::{
     owner::{self, Owner, is_run},
     program,
 };
-use sorted::{Map, Set};
-use std::{fmt, fs, os::unix::fs::MetadataExt, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt, fs,
+    os::unix::fs::MetadataExt,
+    path::PathBuf,
+};
 
 /// One thing that was found.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,9 +85,9 @@ impl Thing {
 /// Everything that was found, by run.
 #[derive(Debug, Default)]
 pub(super) struct Found {
-    pub(super) things: Map<String, Vec<Thing>>,
+    pub(super) things: BTreeMap<String, Vec<Thing>>,
     /// Owners, as labels tell them.
-    pub(super) owners: Map<String, Owner>,
+    pub(super) owners: BTreeMap<String, Owner>,
     pub(super) troubles: Vec<String>,
     /// What could not be looked through, and why.
     pub(super) unseen: Vec<String>,
@@ -169,7 +173,7 @@ impl Found {
 
     /// Qdiscs have handles and no names: only of the runs that are known here, by what else they
     /// have left.
-    fn qdiscs(&mut self, runs: &Set<String>) {
+    fn qdiscs(&mut self, runs: &BTreeSet<String>) {
         if machine::root().is_err() || program::find("tc").is_none() {
             return;
         }
@@ -188,7 +192,7 @@ impl Found {
         let homes = fs::read_dir("/home").into_iter().flatten().flatten().map(|h| h.path().join(".cache"));
         let places = ["/tmp", "/var/tmp", "/run"].map(PathBuf::from).into_iter().chain(home).chain(homes);
         // Where the sockets of ssh connections are.
-        let places: Set<PathBuf> = places.chain([owner::folder()]).collect();
+        let places: BTreeSet<PathBuf> = places.chain([owner::folder()]).collect();
         for entry in places.iter().flat_map(|place| fs::read_dir(place).into_iter().flatten().flatten()) {
             let name = entry.file_name().to_string_lossy().into_owned();
             let (Some(run), Ok(meta)) = (run_of_folder(&name), entry.metadata()) else { continue };
@@ -216,7 +220,7 @@ impl Found {
         self.listed(volumes, |name, _| Thing::Volume(name));
         // Its list shows no labels.
         let images = docker(&["image", "ls", "--quiet", "--no-trunc", "--filter", &filter]).await;
-        let ids: Set<String> = images.unwrap_or_default().lines().map(str::to_owned).collect();
+        let ids: BTreeSet<String> = images.unwrap_or_default().lines().map(str::to_owned).collect();
         if !ids.is_empty() {
             let label = |name: &str| format!("{{{{index .Config.Labels \"{name}\"}}}}");
             let format =

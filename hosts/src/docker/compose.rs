@@ -27,8 +27,8 @@ use anyhow::{Context, Result, bail};
 use async_trait::async_trait;
 use nemesis::NodeName;
 use serde_yaml::{Mapping, Value};
-use sorted::{Map, Set};
 use std::{
+    collections::{BTreeMap, BTreeSet},
     net::Ipv4Addr,
     path::{Path, PathBuf},
     sync::Arc,
@@ -155,7 +155,7 @@ struct Side {
     image: String,
     ids: Vec<String>,
     /// The process and the address of each service when its side container was made.
-    seen: Mutex<Map<usize, (String, Ipv4Addr)>>,
+    seen: Mutex<BTreeMap<usize, (String, Ipv4Addr)>>,
 }
 
 #[async_trait]
@@ -266,7 +266,7 @@ pub(super) fn ports(
     let service = services.first().and_then(|first| project.get("services")?.get(first));
     let named = |field: &str| service.and_then(|s| s.get(field)?.as_sequence().cloned()).unwrap_or_default();
     let mut numbers: Vec<u16> = named("expose").iter().chain(&named("ports")).filter_map(inside).collect();
-    let mut seen = Set::new();
+    let mut seen = BTreeSet::new();
     numbers.retain(|number| seen.insert(*number));
     // A service that lists one usual number uses the others too; its remaining ports are for metrics
     // and the like.

@@ -12,6 +12,7 @@ use crate::agent::Request;
 use nemesis::{Capability, LinkShape};
 use serde_json::Value;
 use sorted::Map;
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 /// A class without a bandwidth: more than any link here carries.
@@ -29,13 +30,13 @@ pub struct Shaping {
     handle: String,
     /// The chain of the run in the table `mangle`, once it was needed, and what it duplicates.
     copies: Option<String>,
-    copied: Map<usize, (Ipv4Addr, f64)>,
-    addresses: Map<usize, Ipv4Addr>,
+    copied: BTreeMap<usize, (Ipv4Addr, f64)>,
+    addresses: BTreeMap<usize, Ipv4Addr>,
     shaped: Map<usize, LinkShape>,
     /// Whether the root is ours at the moment.
     rooted: bool,
     /// What classes that are gone have counted.
-    limited: Map<usize, u64>,
+    limited: BTreeMap<usize, u64>,
 }
 
 /// The part of a shape that is done by tc.

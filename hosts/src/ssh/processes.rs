@@ -11,8 +11,8 @@ use crate::{
 use async_trait::async_trait;
 use nemesis::{NodeName, NodeState};
 use parking_lot::Mutex;
-use sorted::Map;
 use std::{
+    collections::BTreeMap,
     io::Write,
     path::{Path, PathBuf},
     process::Command,
@@ -45,7 +45,7 @@ pub struct RemoteProcesses {
     excused: Vec<AtomicBool>,
     deaths: Deaths,
     /// Programs that were copied to a host, with their paths there.
-    uploaded: Mutex<Map<(usize, PathBuf), PathBuf>>,
+    uploaded: Mutex<BTreeMap<(usize, PathBuf), PathBuf>>,
 }
 
 impl RemoteProcesses {

@@ -12,7 +12,7 @@ use crate::{
     schedule::Step,
 };
 use async_trait::async_trait;
-use sorted::Set;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub(crate) const REMOVE: Kind = Kind {
@@ -67,10 +67,10 @@ impl Nemesis {
     /// Makes all nodes members, if a fault has changed that.
     pub(super) async fn restore_members(&self) -> Result<(), ClusterError> {
         let mut guard = self.removed.lock().await;
-        if guard.take().is_some() { self.agree(&Set::new(), RETURN).await } else { Ok(()) }
+        if guard.take().is_some() { self.agree(&BTreeSet::new(), RETURN).await } else { Ok(()) }
     }
 
-    async fn agree(&self, removed: &Set<NodeName>, patience: Duration) -> Result<(), ClusterError> {
+    async fn agree(&self, removed: &BTreeSet<NodeName>, patience: Duration) -> Result<(), ClusterError> {
         let members: Vec<NodeName> =
             self.voters.iter().filter(|node| !removed.contains(*node)).cloned().collect();
         self.cluster.set_members(&members, patience).await

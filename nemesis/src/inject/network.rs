@@ -19,7 +19,8 @@ use crate::{
 };
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use sorted::{Map, Set};
+use sorted::Set;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Links are observed from a moment after they were cut, so that a write under way at the cut is
 /// not taken for a leak.
@@ -242,7 +243,7 @@ impl Nemesis {
 
     async fn apply(
         &self,
-        active: &Map<usize, Map<Link, LinkShape>>,
+        active: &BTreeMap<usize, BTreeMap<Link, LinkShape>>,
         links: &Set<Link>,
     ) -> Result<(), ClusterError> {
         let shape = |link: &Link| {
@@ -252,16 +253,16 @@ impl Nemesis {
     }
 
     /// Sends trains over a few of the links, all at the same time.
-    pub(super) async fn probe(&self, links: &Set<Link>) -> Map<Link, Probe> {
+    pub(super) async fn probe(&self, links: &Set<Link>) -> BTreeMap<Link, Probe> {
         self.send(some(links), PACKETS).await
     }
 
     /// Sends short trains over all of the links, all at the same time.
-    pub(super) async fn probe_all(&self, links: Vec<&Link>) -> Map<Link, Probe> {
+    pub(super) async fn probe_all(&self, links: Vec<&Link>) -> BTreeMap<Link, Probe> {
         self.send(links, PACKETS / 4).await
     }
 
-    async fn send(&self, links: Vec<&Link>, packets: u32) -> Map<Link, Probe> {
+    async fn send(&self, links: Vec<&Link>, packets: u32) -> BTreeMap<Link, Probe> {
         let links: Vec<&Link> = links.into_iter().filter(|l| !of_clients(l)).collect();
         let sent = join_all(links.iter().map(|link| self.cluster.probe(link, packets))).await;
         links.into_iter().zip(sent).filter_map(|(l, p)| Some((l.clone(), p?))).collect()
@@ -269,7 +270,7 @@ impl Nemesis {
 
     /// Asks the nodes at these links as a client does, so that something tries to pass.
     async fn knock<'a>(&self, links: impl Iterator<Item = &'a Link>) -> Vec<NodeName> {
-        let nodes: Set<&NodeName> = links
+        let nodes: BTreeSet<&NodeName> = links
             .filter(|l| of_clients(l))
             .map(|l| if &*l.from == CLIENTS { &l.to } else { &l.from })
             .collect();
@@ -279,11 +280,11 @@ impl Nemesis {
 }
 
 /// A cut bit if nothing came through, and something tried to.
-fn cut_effect(run: &Running, after: &Map<Link, LinkStats>) -> Effect {
+fn cut_effect(run: &Running, after: &BTreeMap<Link, LinkStats>) -> Effect {
     let mut held = (0, 0);
     let mut leaks = Vec::new();
     for link in &run.links {
-        let of = |m: &Map<Link, LinkStats>| m.get(link).copied().unwrap_or_default();
+        let of = |m: &BTreeMap<Link, LinkStats>| m.get(link).copied().unwrap_or_default();
         let (a, b, cut) = (of(after), of(&run.before), of(&run.at_cut));
         // What came since the cut, the settling time included; what was let through counts only
         // after it.
@@ -313,10 +314,10 @@ fn cut_effect(run: &Running, after: &Map<Link, LinkStats>) -> Effect {
 }
 
 /// A shape bit if the link's counters or the probes show what it does.
-fn shape_effect(step: &Step, run: &Running, after: &Map<Link, LinkStats>) -> Effect {
+fn shape_effect(step: &Step, run: &Running, after: &BTreeMap<Link, LinkStats>) -> Effect {
     let want = step.fault.link.unwrap_or_default();
     let sum = |f: fn(&LinkStats) -> u64| {
-        let total = |m: &Map<Link, LinkStats>| m.values().map(f).sum::<u64>();
+        let total = |m: &BTreeMap<Link, LinkStats>| m.values().map(f).sum::<u64>();
         total(after).saturating_sub(total(&run.at_cut))
     };
     let (chunks, ns, resets) = (sum(|s| s.delayed_chunks), sum(|s| s.delayed_ns), sum(|s| s.resets));

@@ -7,7 +7,7 @@
 //!
 //! The only type of this module that the rest of the crate meets.
 
-use sorted::Set;
+use std::collections::BTreeSet;
 
 use super::Bug;
 use crate::core::NodeId;
@@ -311,7 +311,7 @@ impl Hooks {
 
     /// Byzantine agreement: how many nodes have signed a proof.
     pub fn count_voters(self, voters: &[NodeId]) -> usize {
-        let different = voters.iter().collect::<Set<_>>().len();
+        let different = voters.iter().collect::<BTreeSet<_>>().len();
         if self.lacks(Bug::CountsSignatures) { different } else { voters.len() }
     }
 

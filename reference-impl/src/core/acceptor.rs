@@ -9,6 +9,7 @@
 //! (Lamport, "Paxos Made Simple", 2001, section 2.2.) The caller sees to it that an answer leaves
 //! only after its record is on disk.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sorted::Map;
@@ -30,10 +31,10 @@ pub struct Acceptor {
     protocol: Protocol,
     hooks: Hooks,
     promised: Ballot,
-    promised_at: Map<Slot, Ballot>,
+    promised_at: BTreeMap<Slot, Ballot>,
     /// The maximum of `promised_at`, which every status reports.
     highest_at: Ballot,
-    votes: Map<Slot, Vote>,
+    votes: BTreeMap<Slot, Vote>,
 }
 
 impl Acceptor {
@@ -43,9 +44,9 @@ impl Acceptor {
             protocol,
             hooks,
             promised: durable.promised,
-            promised_at: durable.promised_at.clone(),
+            promised_at: durable.promised_at.clone().into_iter().collect(),
             highest_at: durable.promised_at.values().copied().max().unwrap_or_default(),
-            votes: durable.votes.clone(),
+            votes: durable.votes.clone().into_iter().collect(),
         };
         if let Some(snapshot) = &durable.snapshot {
             acceptor.promised = acceptor.promised.max(snapshot.promised);
@@ -146,7 +147,7 @@ impl Acceptor {
 
     /// Takes back all votes from `slot` on, and returns them (Raft).
     pub fn cut(&mut self, slot: Slot) -> Map<Slot, Vote> {
-        self.votes.split_off(&slot)
+        self.votes.split_off(&slot).into_iter().collect()
     }
 
     /// The vote for `slot`, if any.

@@ -8,12 +8,11 @@
 //! ```
 //! There is no leader hint, no multi-slot promise and no lease: this shows what phase 1 costs.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use rand::RngExt;
-use sorted::{Map, Set};
 
 use super::Core;
 use super::ballot::{Ballot, Mono, NodeId, Slot};
@@ -46,7 +45,7 @@ struct Attempt {
     slot: Slot,
     ballot: Ballot,
     phase: Phase,
-    refused: Set<NodeId>,
+    refused: BTreeSet<NodeId>,
     rounds: u32,
     /// Rounds lost in a row at this slot.
     lost: u32,
@@ -55,7 +54,7 @@ struct Attempt {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Phase {
-    Prepare(Map<NodeId, Option<Vote>>),
+    Prepare(BTreeMap<NodeId, Option<Vote>>),
     Accept,
     BackOff(Mono),
 }
@@ -168,7 +167,7 @@ impl Core {
             slot: 0,
             ballot: Ballot::ZERO,
             phase: Phase::BackOff(now),
-            refused: Set::new(),
+            refused: BTreeSet::new(),
             rounds: 0,
             lost: 0,
             resend_at: now,
@@ -193,7 +192,7 @@ impl Core {
         }
         attempt.rounds += 1;
         attempt.refused.clear();
-        attempt.phase = Phase::Prepare(Map::new());
+        attempt.phase = Phase::Prepare(BTreeMap::new());
         attempt.resend_at = now + self.config.timing.resend;
         let (ballot, id, rounds) = (attempt.ballot, attempt.entry.id, attempt.rounds);
         self.clients.round(id, ballot, rounds);

@@ -12,6 +12,7 @@ mod blocks;
 mod lies;
 mod talk;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +25,6 @@ use super::keys::{Digest, Seal};
 use super::message::Message;
 use super::{Core, Durable, Record};
 use blocks::{PATIENCE, within_a_block};
-use sorted::{Map, Set};
 
 /// Of 3F + 1 nodes F may say what they like.
 pub(super) struct Byzantine;
@@ -39,10 +39,10 @@ pub(super) struct State {
     locked: Option<(u32, Digest)>,
     /// The last block that a quorum has prevoted.
     valid: Option<(u32, Arc<Block>, Proof)>,
-    proposals: Map<u32, Proposal>,
-    votes: Map<(u32, Stage), Map<NodeId, SignedVote>>,
+    proposals: BTreeMap<u32, Proposal>,
+    votes: BTreeMap<(u32, Stage), BTreeMap<NodeId, SignedVote>>,
     /// Lines 34 and 47: a quorum has voted in these, for whatever. The rest is given a last moment.
-    timed: Set<(u32, Stage)>,
+    timed: BTreeSet<(u32, Stage)>,
     timeout: Mono,
     repeat_at: Mono,
     /// What was said of this block, to be said again: links lose what they carry.
@@ -50,12 +50,12 @@ pub(super) struct State {
     /// What was said of the next block already.
     early: Vec<(NodeId, BftMessage)>,
     /// Clients' commands that are not decided.
-    pool: Map<(u64, u64), Wanted>,
+    pool: BTreeMap<(u64, u64), Wanted>,
     /// By client: the number of its newest command that is decided.
-    newest: Map<u64, u64>,
+    newest: BTreeMap<u64, u64>,
     decided: Vec<Decided>,
     /// Nodes that have given two votes where there is one.
-    liars: Set<NodeId>,
+    liars: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -100,17 +100,17 @@ impl Default for State {
             step: Step::Propose,
             locked: None,
             valid: None,
-            proposals: Map::new(),
-            votes: Map::new(),
-            timed: Set::new(),
+            proposals: BTreeMap::new(),
+            votes: BTreeMap::new(),
+            timed: BTreeSet::new(),
             timeout: Mono::NEVER,
             repeat_at: Mono::default(),
             said: Vec::new(),
             early: Vec::new(),
-            pool: Map::new(),
-            newest: Map::new(),
+            pool: BTreeMap::new(),
+            newest: BTreeMap::new(),
             decided: Vec::new(),
-            liars: Set::new(),
+            liars: BTreeSet::new(),
         }
     }
 }
@@ -137,7 +137,7 @@ impl State {
     }
 
     fn proof(&self, round: u32, stage: Stage, block: Digest) -> Proof {
-        let votes = self.votes.get(&(round, stage)).into_iter().flat_map(Map::values);
+        let votes = self.votes.get(&(round, stage)).into_iter().flat_map(BTreeMap::values);
         votes.filter(|vote| vote.block == Some(block)).cloned().collect()
     }
 
@@ -348,7 +348,7 @@ impl Core {
     /// Line 55: F + 1 nodes have reached this later round, so an honest one has.
     fn later_round(&self) -> Option<u32> {
         let enough = self.config.hooks.nodes_that_move_all(self.liars_at_most());
-        let mut there = Set::new();
+        let mut there = BTreeSet::new();
         let later = self.bft.votes.range((self.bft.round + 1, Stage::Prevote)..).rev();
         for ((round, _), votes) in later {
             there.extend(votes.keys().copied());

@@ -8,10 +8,8 @@
 //! Once a command has left this node, or was proposed, no answer says "not applied" any more
 //! ([`Request::offered`]): if its fate is not known in time, the answer is UNKNOWN.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
-
-use sorted::Map;
 
 use super::ballot::{Ballot, Mono, NodeId, Slot};
 use super::command::{Command, EntryId, Failure, Op, Output, Path, ReadMode, Reply, Served, Step, Terms};
@@ -109,8 +107,8 @@ struct Forwarded {
 /// Everybody who waits.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Clients {
-    waiting: Map<EntryId, Waiter>,
-    forwarded: Map<EntryId, Forwarded>,
+    waiting: BTreeMap<EntryId, Waiter>,
+    forwarded: BTreeMap<EntryId, Forwarded>,
     parked: Vec<(Mono, Request)>,
     /// Before this no request is too old, and none is to be asked again.
     due: Mono,
@@ -118,7 +116,7 @@ pub(super) struct Clients {
 
 impl Default for Clients {
     fn default() -> Self {
-        Clients { waiting: Map::new(), forwarded: Map::new(), parked: Vec::new(), due: Mono::NEVER }
+        Clients { waiting: BTreeMap::new(), forwarded: BTreeMap::new(), parked: Vec::new(), due: Mono::NEVER }
     }
 }
 
@@ -509,7 +507,7 @@ impl Core {
     }
 }
 
-fn expired<T>(map: &Map<EntryId, T>, is_late: impl Fn(&T) -> bool) -> Vec<EntryId> {
+fn expired<T>(map: &BTreeMap<EntryId, T>, is_late: impl Fn(&T) -> bool) -> Vec<EntryId> {
     map.iter().filter(|(_, item)| is_late(item)).map(|(id, _)| *id).collect()
 }
 

@@ -8,11 +8,11 @@
 //! ```
 //! There is no pre-vote: a node that comes back from a partition costs the leader one re-election.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rand::RngExt;
-use sorted::Map;
 
 use super::ballot::{Ballot, Mono, NodeId, Slot};
 use super::command::Entry;
@@ -28,7 +28,7 @@ use crate::bugs::Hooks;
 pub(super) struct Candidate {
     ballot: Ballot,
     from: Slot,
-    promises: Map<NodeId, (Slot, Vec<Vote>)>,
+    promises: BTreeMap<NodeId, (Slot, Vec<Vote>)>,
     give_up_at: Mono,
     ask_again_at: Mono,
 }
@@ -119,7 +119,7 @@ impl Core {
         self.role = Role::Candidate(Candidate {
             ballot,
             from,
-            promises: Map::new(),
+            promises: BTreeMap::new(),
             give_up_at: now + self.config.timing.election.1 * 2,
             ask_again_at: now + self.config.timing.heartbeat,
         });
@@ -315,7 +315,7 @@ impl Candidate {
     /// P3 read backwards: for each slot the value of the highest ballot that was reported. (Under
     /// Fast Paxos that can have several: the most frequent one counts.)
     fn reported(&self, hooks: Hooks) -> Found {
-        let mut reports: Map<Slot, Vec<&Vote>> = Map::new();
+        let mut reports: BTreeMap<Slot, Vec<&Vote>> = BTreeMap::new();
         for vote in self.promises.values().flat_map(|(_, votes)| votes) {
             reports.entry(vote.slot).or_default().push(vote);
         }

@@ -8,10 +8,9 @@
 //! A value so needs one round trip from any node, unless two meet in a slot. While fewer than
 //! ⌈3N/4⌉ nodes answer, the leader proposes everything itself.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-use sorted::Map;
 
 use super::ballot::{Ballot, Mono, NodeId, Slot};
 use super::clients::{Request, Waiter};
@@ -30,15 +29,15 @@ pub(super) struct State {
     /// The fast round that the leader has opened, and its first slot.
     any: Option<(Ballot, Slot)>,
     /// Own commands, each in its slot.
-    offers: Map<Slot, Offer>,
+    offers: BTreeMap<Slot, Offer>,
     /// What was heard of the votes for a slot in the fast round.
-    heard: Map<Slot, Map<NodeId, Vote>>,
+    heard: BTreeMap<Slot, BTreeMap<NodeId, Vote>>,
     /// At the leader: slots without a value, and how long it waits for their votes.
-    open: Map<Slot, Mono>,
+    open: BTreeMap<Slot, Mono>,
     /// At the leader: the answers to its question about a single slot.
-    asked: Map<Slot, Map<NodeId, Option<Vote>>>,
+    asked: BTreeMap<Slot, BTreeMap<NodeId, Option<Vote>>>,
     /// When the latest series of each member's greetings began, and when the member greeted last.
-    greetings: Map<NodeId, (Mono, Mono)>,
+    greetings: BTreeMap<NodeId, (Mono, Mono)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

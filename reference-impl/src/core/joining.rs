@@ -9,9 +9,8 @@
 //! A chosen value, or a leader, may rest on a forgotten vote. If a majority has lost its disks,
 //! there is no leader, and nothing is made up.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-
-use sorted::{Map, Set};
 
 use super::ballot::{Ballot, Mono, NodeId, Slot};
 use super::lease::Grant;
@@ -24,7 +23,7 @@ use super::{Core, Effect, Note, Role, Token};
 enum Standing {
     /// The directory was empty: asks whether there is a past. What each node answered: known
     /// incarnation, promise, slot.
-    Asking(Map<NodeId, (u64, Ballot, Slot)>),
+    Asking(BTreeMap<NodeId, (u64, Ballot, Slot)>),
     /// There is one, and it is lost. `until`: a leader's ballot, and what must be applied before
     /// this node votes.
     Learning {
@@ -50,44 +49,44 @@ pub(super) struct Joining {
     /// Takes effect when this token is on the disk.
     next: Option<(Token, u64, Standing)>,
     /// Incarnations of the others, on the disk.
-    known: Map<NodeId, u64>,
+    known: BTreeMap<NodeId, u64>,
     /// The same, and those on their way there.
-    noted: Map<NodeId, u64>,
-    noting: Map<Token, NodeId>,
+    noted: BTreeMap<NodeId, u64>,
+    noting: BTreeMap<Token, NodeId>,
     /// Who has written this incarnation down.
-    greeted: Set<NodeId>,
+    greeted: BTreeSet<NodeId>,
     hello_at: Mono,
     /// The first incarnation of this disk.
     first: u64,
     /// What the others of this configuration had promised when they first answered a node without a
     /// vote.
-    heard: Map<NodeId, Ballot>,
+    heard: BTreeMap<NodeId, Ballot>,
     /// Whom a node that is no member has asked last for news.
     asked: NodeId,
     /// Nodes that are no members: by which incarnation, and when, each greeted last.
-    guests: Map<NodeId, (u64, Mono)>,
+    guests: BTreeMap<NodeId, (u64, Mono)>,
 }
 
 impl Joining {
     pub(super) fn recover(durable: &Durable, now: Mono) -> Self {
         let standing = match durable.forgotten {
-            _ if durable.epoch == 0 => Standing::Asking(Map::new()),
+            _ if durable.epoch == 0 => Standing::Asking(BTreeMap::new()),
             Some(forgotten) => Standing::Learning { forgotten, until: None },
             None => Standing::Voter,
         };
-        let known = durable.known.clone();
+        let known = durable.known.clone().into_iter().collect::<BTreeMap<_, _>>();
         Joining {
             standing,
             next: None,
             noted: known.clone(),
             known,
-            noting: Map::new(),
-            greeted: Set::new(),
+            noting: BTreeMap::new(),
+            greeted: BTreeSet::new(),
             hello_at: now,
             first: if durable.first == 0 { durable.epoch } else { durable.first },
-            heard: Map::new(),
+            heard: BTreeMap::new(),
             asked: 0,
-            guests: Map::new(),
+            guests: BTreeMap::new(),
         }
     }
 

@@ -9,11 +9,9 @@
 //! No waiting for company: a command is proposed the moment it comes in. What happens to be queued
 //! at the same time is batched below, by the log's group commit and by the transport.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
-
-use sorted::Set;
 
 use super::ballot::{Ballot, Mono, NodeId, Slot};
 use super::clients::{Request, Waiter};
@@ -44,7 +42,7 @@ pub(super) struct Leader {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Proposal {
     pub(super) entry: Arc<Entry>,
-    acks: Set<NodeId>,
+    acks: BTreeSet<NodeId>,
     proposed: Mono,
     resend_at: Mono,
     resend_after: Duration,
@@ -98,7 +96,7 @@ impl Core {
         let resend_after = self.config.timing.resend;
         let proposal = Proposal {
             entry: entry.clone(),
-            acks: Set::new(),
+            acks: BTreeSet::new(),
             proposed: now,
             resend_at: now + resend_after,
             resend_after,

@@ -9,10 +9,9 @@
 //! equal hashes. Entries up to the *floor* are forgotten: a snapshot holds what they came to (see
 //! `snapshot`).
 
+use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
-
-use sorted::Map;
 
 use super::ballot::Slot;
 use super::command::Entry;
@@ -27,7 +26,7 @@ pub struct Conflict;
 /// What one replica knows and has applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Learner {
-    chosen: Map<Slot, Arc<Entry>>,
+    chosen: BTreeMap<Slot, Arc<Entry>>,
     floor: Slot,
     applied: Slot,
     hash: u64,

@@ -8,9 +8,8 @@
 //! Receipt comes after sending, so every grant outlives the leader's lease. The clocks must *run*
 //! at nearly the same rate; what they show never matters. Leases do not protect writes: ballots do.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-
-use sorted::{Map, Set};
 
 use super::ballot::{Ballot, Mono, NodeId};
 
@@ -59,18 +58,18 @@ impl Grant {
 /// The leader's end: until when its state is certainly the newest.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Lease {
-    rounds: Map<u64, (Mono, Set<NodeId>)>,
+    rounds: BTreeMap<u64, (Mono, BTreeSet<NodeId>)>,
     next_round: u64,
     start: Option<Mono>,
     granted_at: Mono,
     confirmed: u64,
     /// The newest round that each node has acknowledged.
-    heard: Map<NodeId, u64>,
+    heard: BTreeMap<NodeId, u64>,
     /// When the present period began; who has acknowledged a round in it, and in the one before.
     /// (Times for each node would be more than is needed, and many more states for a model
     /// checker.)
     period: Mono,
-    present: [Set<NodeId>; 2],
+    present: [BTreeSet<NodeId>; 2],
 }
 
 /// Rounds that may be unanswered before the oldest is given up.
@@ -80,12 +79,12 @@ impl Lease {
     /// No lease yet, at `now`.
     pub fn new(now: Mono) -> Self {
         Lease {
-            rounds: Map::new(),
+            rounds: BTreeMap::new(),
             next_round: 1,
             start: None,
             granted_at: now,
             confirmed: 0,
-            heard: Map::new(),
+            heard: BTreeMap::new(),
             period: now,
             present: Default::default(),
         }
@@ -95,12 +94,12 @@ impl Lease {
     /// one is taken to be up for at least `presence`, and for less than twice as long.
     pub fn send_round(&mut self, now: Mono, presence: Duration) -> u64 {
         if now.since(self.period) >= presence {
-            self.present = [Set::new(), std::mem::take(&mut self.present[0])];
+            self.present = [BTreeSet::new(), std::mem::take(&mut self.present[0])];
             self.period = now;
         }
         let round = self.next_round;
         self.next_round += 1;
-        self.rounds.insert(round, (now, Set::new()));
+        self.rounds.insert(round, (now, BTreeSet::new()));
         if self.rounds.len() > OPEN_ROUNDS {
             self.rounds.pop_first();
         }

@@ -10,10 +10,9 @@
 //! promise, and an entry of the log is a vote for a slot. A leader's lease, heartbeats, queue and
 //! reads are those of Multi-Paxos.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-
-use sorted::{Map, Set};
 
 use super::ballot::{Ballot, Mono, NodeId, Slot};
 use super::command::Entry;
@@ -30,7 +29,7 @@ pub(super) struct Raft;
 pub(super) struct State {
     candidate: Option<Candidate>,
     /// At the leader: how far the members' logs are known to be the leader's.
-    members: Map<NodeId, Progress>,
+    members: BTreeMap<NodeId, Progress>,
     /// Up to this slot the own log is that of the leader of this ballot.
     compared: (Ballot, Slot),
     /// The newest entry that the log has forgotten: a snapshot stands for what was before.
@@ -45,7 +44,7 @@ struct Candidate {
     ballot: Ballot,
     /// It only asks who would vote for it (Ongaro's thesis, §9.6).
     pre: bool,
-    votes: Set<NodeId>,
+    votes: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -226,7 +225,7 @@ impl Core {
         let ballot = Ballot { round: self.next_round(), node: self.config.id };
         let last = self.log_end();
         self.follows = None;
-        self.raft.candidate = Some(Candidate { ballot, pre, votes: Set::new() });
+        self.raft.candidate = Some(Candidate { ballot, pre, votes: BTreeSet::new() });
         self.reset_election(now);
         if !pre {
             self.effects.push(Note::Candidate { ballot, after: last.1 }.into());

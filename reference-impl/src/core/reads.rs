@@ -7,9 +7,7 @@
 //!
 //! There are no leases and no clocks in this file.
 
-use std::collections::VecDeque;
-
-use sorted::{Map, Set};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::ballot::{Mono, NodeId, Slot};
 use super::clients::Request;
@@ -22,9 +20,9 @@ use super::{Core, Role};
 pub(super) struct Reads {
     /// At the leader, in the order of their arrival.
     index: VecDeque<IndexRead>,
-    quorum: Map<EntryId, QuorumRead>,
+    quorum: BTreeMap<EntryId, QuorumRead>,
     /// The quorum reads that a majority has answered, by the slot that they wait for.
-    told: Set<(Slot, EntryId)>,
+    told: BTreeSet<(Slot, EntryId)>,
     /// Nothing is to be repeated or given up before this.
     due: Mono,
 }
@@ -42,7 +40,7 @@ struct IndexRead {
 struct QuorumRead {
     request: Request,
     /// The highest slot that each has voted for.
-    last: Map<NodeId, Slot>,
+    last: BTreeMap<NodeId, Slot>,
     /// The highest of them, once there is a majority of them: later ones do not matter.
     waits_for: Option<Slot>,
     /// Until then nodes that have not answered are given time; or, if a slot is waited for, that
@@ -170,7 +168,7 @@ impl Core {
         let id = self.fresh_id();
         let patient_until = now + self.config.timing.resend;
         self.reads.look_at(request.deadline.min(patient_until));
-        let read = QuorumRead { request, last: Map::new(), waits_for: None, patient_until };
+        let read = QuorumRead { request, last: BTreeMap::new(), waits_for: None, patient_until };
         self.reads.quorum.insert(id, read);
         let query = Message::ReadQuery { config: self.config.number, id };
         self.broadcast(&query);

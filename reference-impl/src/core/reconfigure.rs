@@ -8,9 +8,10 @@
 //! Stoppable Paxos (Lamport, Malkhi, Zhou 2008), in the form of OmniPaxos (Ng, Haridi, Carbone
 //! 2023). One change at a time, under Multi-Paxos and Cheap Paxos.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use sorted::{Map, Set};
+use sorted::Set;
 
 use super::ballot::{Ballot, Mono, NodeId, Slot};
 use super::command::{Entry, Failure, Op};
@@ -20,7 +21,7 @@ use super::message::Message;
 use super::{Core, Effect, Note, Role};
 
 /// What a phase 1 has found, by slot: under which ballot, and what.
-pub(super) type Found = Map<Slot, (Ballot, Arc<Entry>)>;
+pub(super) type Found = BTreeMap<Slot, (Ballot, Arc<Entry>)>;
 
 /// Clears the way behind a stop-sign of configuration `config`, or the stop-sign itself. Returns
 /// its slot, if one stays.

@@ -11,7 +11,7 @@
 //! A write that runs out of time may be on some copies, and appear later: its outcome is unknown.
 
 use prost::bytes::Bytes;
-use sorted::{Map, Set};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Eventual;
 use super::words::{Level, Repair, Stamp, Stamps, StoreMessage, StoreRecord, Version};
@@ -31,18 +31,18 @@ pub(super) struct Request {
     /// What is written, or the newest that was read.
     version: Version,
     /// Copies that have it on their disks.
-    holders: Set<NodeId>,
+    holders: BTreeSet<NodeId>,
     answered: bool,
 }
 
 #[derive(Clone, Debug)]
 enum Task {
     /// Asks a quorum for its newest stamp, to write this above it.
-    Stamp(Option<Bytes>, Set<NodeId>),
+    Stamp(Option<Bytes>, BTreeSet<NodeId>),
     /// Copies that have something newer.
-    Write(Set<NodeId>),
+    Write(BTreeSet<NodeId>),
     /// Copies with what they had, and those that were sent something newer.
-    Read(Map<NodeId, Stamp>, Set<NodeId>),
+    Read(BTreeMap<NodeId, Stamp>, BTreeSet<NodeId>),
 }
 
 impl Eventual {
@@ -64,9 +64,9 @@ impl Eventual {
         self.hear(terms.seen);
         let ordered = self.config.eventual.stamps == Stamps::Ordered;
         let task = match &wanted {
-            None => Task::Read(Map::new(), Set::new()),
-            Some(value) if ordered => Task::Stamp(value.clone(), Set::new()),
-            Some(_) => Task::Write(Set::new()),
+            None => Task::Read(BTreeMap::new(), BTreeSet::new()),
+            Some(value) if ordered => Task::Stamp(value.clone(), BTreeSet::new()),
+            Some(_) => Task::Write(BTreeSet::new()),
         };
         let due = now + terms.deadline.unwrap_or(self.config.timing.deadline);
         let id = self.next_id;
@@ -80,7 +80,7 @@ impl Eventual {
             due,
             task,
             version: Version::default(),
-            holders: Set::new(),
+            holders: BTreeSet::new(),
             answered: false,
         };
         self.requests.insert(id, request);
@@ -118,7 +118,7 @@ impl Eventual {
     fn write(&mut self, n: u64, version: Version, now: Mono) {
         let id = self.id(n);
         let Some(request) = self.requests.get_mut(&n) else { return };
-        (request.task, request.version) = (Task::Write(Set::new()), version.clone());
+        (request.task, request.version) = (Task::Write(BTreeSet::new()), version.clone());
         request.holders.clear();
         let (key, level, stamp) = (request.key.clone(), request.level, version.stamp);
         let homes = self.homes(&key);

@@ -8,10 +8,10 @@
 //! Any node can do it, and several may: votes stand, and so does the end that follows from them.
 //! The leader of a group looks for votes whose end does not come, and carries those on.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use prost::bytes::Bytes;
-use sorted::{Map, Set};
 
 use super::Groups;
 use crate::bugs::Hooks;
@@ -49,13 +49,13 @@ pub(super) struct Carried {
     parts: Vec<(usize, Vec<Step>)>,
     /// For each step that finds something its group.
     finds: Vec<usize>,
-    votes: Map<usize, Voted>,
+    votes: BTreeMap<usize, Voted>,
     /// Groups that have not answered yet.
-    asked: Set<usize>,
+    asked: BTreeSet<usize>,
     /// Whether it is committed, once that is known.
     end: Option<bool>,
     /// Groups that have noted the end.
-    noted: Set<usize>,
+    noted: BTreeSet<usize>,
     /// Groups that have not voted are made to refuse from then on.
     refused_at: Mono,
     /// The client is answered by then.
@@ -81,7 +81,7 @@ impl Carried {
 
     /// What its reads have found, in the order of the steps.
     fn found(&self) -> Vec<Option<Bytes>> {
-        let mut next: Map<usize, usize> = Map::new();
+        let mut next: BTreeMap<usize, usize> = BTreeMap::new();
         let found = |group: &usize| {
             let at = next.entry(*group).or_default();
             *at += 1;
@@ -139,10 +139,10 @@ impl Groups {
             style: terms.style,
             parts,
             finds,
-            votes: Map::new(),
-            asked: Set::new(),
+            votes: BTreeMap::new(),
+            asked: BTreeSet::new(),
             end: None,
-            noted: Set::new(),
+            noted: BTreeSet::new(),
             refused_at: now + patience / 2,
             due: now + patience,
         };
@@ -246,7 +246,7 @@ impl Groups {
 
     /// Carries on what was abandoned: votes of groups that are led here, whose end does not come.
     fn adopt(&mut self, now: Mono) {
-        let mut open = Map::new();
+        let mut open = BTreeMap::new();
         for core in self.cores.iter().filter(|core| core.status().leading.is_some()) {
             open.extend(core.learner().machine().open_votes().map(|(txn, with)| (txn, with.to_vec())));
         }
@@ -261,10 +261,10 @@ impl Groups {
                 style: Style::Rigid,
                 parts: with.into_iter().map(|group| (group as usize, vec![])).collect(),
                 finds: vec![],
-                votes: Map::new(),
-                asked: Set::new(),
+                votes: BTreeMap::new(),
+                asked: BTreeSet::new(),
                 end: None,
-                noted: Set::new(),
+                noted: BTreeSet::new(),
                 refused_at: now,
                 due: Mono::NEVER,
             };

@@ -8,10 +8,9 @@
 //!
 //! [`End`] says which values are judged, and when nothing is decided.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
-use sorted::Map;
 
 use super::{Findings, Look, slots::Slots};
 
@@ -21,7 +20,7 @@ struct Holds {
     votes: bool,
     durable: u64,
     /// Slots after that, and the values.
-    log: Map<u64, String>,
+    log: BTreeMap<u64, String>,
     /// All slots after that are there.
     whole: bool,
 }
@@ -36,7 +35,7 @@ struct Holds {
 /// nodes that do not survive that.
 #[derive(Default)]
 pub(super) struct End {
-    last_looks: Map<String, Holds>,
+    last_looks: BTreeMap<String, Holds>,
     configs: BTreeSet<u64>,
     /// The highest slot that any node had applied, at each time that it grew.
     applied: Vec<(u64, u64)>,

@@ -1,7 +1,7 @@
 //! What must not go back on one node, and what must be in order at one moment.
 
 use serde_json::json;
-use sorted::Map;
+use std::collections::BTreeMap;
 
 use super::{Findings, Look, at};
 
@@ -22,7 +22,7 @@ struct Last {
 
 #[derive(Default)]
 pub(super) struct Orders {
-    nodes: Map<String, Last>,
+    nodes: BTreeMap<String, Last>,
     restarts: u64,
 }
 

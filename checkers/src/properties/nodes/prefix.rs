@@ -3,11 +3,10 @@
 //! Once two replicas have gone apart they differ at every slot behind. Only the lowest slot of each
 //! kind and pair of nodes is told.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashMap;
 use serde_json::json;
-use sorted::Map;
 
 use super::{Findings, Look, at};
 use crate::node_state::Prefix;
@@ -27,7 +26,7 @@ pub(super) struct Prefixes {
     /// Kinds of differences and pairs of nodes that were told.
     told: BTreeSet<(&'static str, String, String)>,
     /// How many were not.
-    untold: Map<&'static str, u64>,
+    untold: BTreeMap<&'static str, u64>,
 }
 
 impl Prefixes {

@@ -9,7 +9,7 @@
 
 use super::{ClockError, patch};
 use crate::process_table;
-use sorted::Set;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How often new members are looked for while the clocks are set.
@@ -27,7 +27,7 @@ pub(super) fn members(root: i32) -> Vec<i32> {
 /// one that is farthest from it.
 pub(super) fn set(root: i32, offset_ns: i64) -> Result<i64, ClockError> {
     let mut worst = offset_ns;
-    let mut done = Set::new();
+    let mut done = BTreeSet::new();
     for _ in 0..ROUNDS {
         let new: Vec<i32> = members(root).into_iter().filter(|pid| !done.contains(pid)).collect();
         if new.is_empty() {

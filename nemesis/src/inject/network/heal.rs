@@ -10,7 +10,8 @@ use crate::{
     fault::FaultKind,
     schedule::Step,
 };
-use sorted::{Map, Set};
+use sorted::Set;
+use std::collections::BTreeMap;
 
 impl Nemesis {
     /// Every link that no other fault disturbs must be as it was. `before` is what had passed the
@@ -19,7 +20,7 @@ impl Nemesis {
         &self,
         step: &Step,
         run: &mut Running,
-        before: &mut Map<Link, LinkStats>,
+        before: &mut BTreeMap<Link, LinkStats>,
     ) -> Result<Effect, String> {
         let kind = step.fault.fault;
         let ours = self.left_alone(run, kind).await;
@@ -87,7 +88,7 @@ impl Nemesis {
     }
 
     /// The links whose trains show the fault.
-    fn disturbed(&self, step: &Step, run: &Running, probes: &Map<Link, Probe>) -> Vec<String> {
+    fn disturbed(&self, step: &Step, run: &Running, probes: &BTreeMap<Link, Probe>) -> Vec<String> {
         let asked = step.fault.link.unwrap_or_default();
         let calm = self.calm.lock();
         let slowed = |link: &Link, p: &Probe| {
@@ -117,17 +118,21 @@ impl Nemesis {
 }
 
 fn delta(
-    now: &Map<Link, LinkStats>,
-    before: &Map<Link, LinkStats>,
+    now: &BTreeMap<Link, LinkStats>,
+    before: &BTreeMap<Link, LinkStats>,
     link: &Link,
     field: impl Fn(&LinkStats) -> u64,
 ) -> u64 {
-    let of = |m: &Map<Link, LinkStats>| m.get(link).map_or(0, &field);
+    let of = |m: &BTreeMap<Link, LinkStats>| m.get(link).map_or(0, &field);
     of(now).saturating_sub(of(before))
 }
 
 /// Says so if a link still keeps what is sent.
-fn still_cut(link: &Link, now: &Map<Link, LinkStats>, before: &Map<Link, LinkStats>) -> Option<String> {
+fn still_cut(
+    link: &Link,
+    now: &BTreeMap<Link, LinkStats>,
+    before: &BTreeMap<Link, LinkStats>,
+) -> Option<String> {
     let held = delta(now, before, link, |s| s.held_bytes);
     let passed = delta(now, before, link, |s| s.delivered_bytes);
     (held > 0 && passed == 0).then(|| format!("{link} still keeps what is sent ({held} B)"))
@@ -138,8 +143,8 @@ fn still_slow(
     asked: LinkShape,
     base: LinkShape,
     links: &Set<Link>,
-    now: &Map<Link, LinkStats>,
-    before: &Map<Link, LinkStats>,
+    now: &BTreeMap<Link, LinkStats>,
+    before: &BTreeMap<Link, LinkStats>,
 ) -> Option<String> {
     let sum = |field: fn(&LinkStats) -> u64| links.iter().map(|l| delta(now, before, l, field)).sum::<u64>();
     let (chunks, ns) = (sum(|s| s.delayed_chunks), sum(|s| s.delayed_ns));
@@ -170,7 +175,7 @@ mod tests {
     }
 
     fn slow(asked: LinkShape, now: LinkStats) -> Option<String> {
-        let stats = |s| Map::from([(link(), s)]);
+        let stats = |s| BTreeMap::from([(link(), s)]);
         let links = Set::from([link()]);
         still_slow(asked, LinkShape::default(), &links, &stats(now), &stats(LinkStats::default()))
     }
@@ -193,7 +198,7 @@ mod tests {
     #[test]
     fn a_link_that_only_keeps_is_still_cut() {
         let stats = |held_bytes, delivered_bytes| {
-            Map::from([(link(), LinkStats { held_bytes, delivered_bytes, ..LinkStats::default() })])
+            BTreeMap::from([(link(), LinkStats { held_bytes, delivered_bytes, ..LinkStats::default() })])
         };
         let before = stats(100, 100);
         assert!(still_cut(&link(), &stats(160, 100), &before).is_some());

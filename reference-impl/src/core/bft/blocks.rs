@@ -1,9 +1,8 @@
 //! Clients' commands, and the blocks that they are put into.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-use sorted::Map;
 
 use super::super::Core;
 use super::super::ballot::Mono;
@@ -98,7 +97,7 @@ impl Core {
 
     /// Whether all commands are new and their clients', and none is passed over for ever.
     pub(super) fn is_well_formed(&self, block: &Block, seals: &[Seal], now: Mono) -> bool {
-        let mut newest = Map::new();
+        let mut newest = BTreeMap::new();
         let mut bytes = 0;
         let in_order = block.entries.iter().zip(seals).all(|(entry, seal)| {
             let Some(command) = &entry.command else { return false };

@@ -12,7 +12,7 @@
 //! group's log, and is never changed.
 
 use prost::bytes::Bytes;
-use sorted::Map;
+use std::collections::BTreeMap;
 
 use super::{Machine, Output};
 use crate::bugs::Hooks;
@@ -30,10 +30,10 @@ enum Row {
 /// The votes of a group, and the keys that they lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Votes {
-    rows: Map<EntryId, Row>,
-    locks: Map<String, EntryId>,
+    rows: BTreeMap<EntryId, Row>,
+    locks: BTreeMap<String, EntryId>,
     /// Transactions of an incarnation up to this number are over everywhere.
-    forgotten: Map<(NodeId, u64), u64>,
+    forgotten: BTreeMap<(NodeId, u64), u64>,
 }
 
 /// Money that is taken, and what is only looked at.
