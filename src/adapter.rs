@@ -10,8 +10,10 @@
 pub(crate) mod agreed;
 pub(crate) mod attempts;
 pub mod guarded;
+pub(crate) mod hooks;
 mod program;
 pub(crate) mod readiness;
+pub(crate) mod retry;
 
 #[doc(hidden)]
 pub use crate::systems::{null, paxos_kv_grpc, paxos_kv_http};

@@ -1,13 +1,16 @@
-//! Tribunal puts a replicated system on trial.
+//! A Jepsen-style black-box tester: concurrent clients, faults, a recorded history, a verdict.
 //!
-//! ```text
-//! scenario (YAML) ─▶ plan ─▶ run ─────────────▶ history.jsonl ─▶ judge ─▶ results ─▶ report
-//!                            workers · nemesis                    checkers · guards
-//! ```
-//! Reading order: [`scenario`], [`plan`], [`trial`] (one trial from end to end), `run`,
-//! [`adapter`], [`systems`], [`hosts`], `judge`, `guards`, [`report`], [`cli`]; then `time` and
-//! [`sim`] (virtual time). To put your own service on trial, implement [`Adapter`] and [`Client`]
-//! and call [`main()`]: see `examples/own-service.rs`.
+//! Start with [`Tribunal`]. It takes your own parts next to the built-in ones, and then runs the
+//! whole command line ([`Tribunal::main`]) or one test ([`Tribunal::run`]).
+//!
+//! | Part | Traits | Example |
+//! |---|---|---|
+//! | System under test | [`Adapter`] and [`Client`]; [`System`] for settings and claims | `own-service` |
+//! | Workload | [`Workload`] and [`Generator`] | `own-workload` |
+//! | Sequential specification | [`Model`] | `own-workload` |
+//! | Any other property | [`Checker`] | `own-workload` |
+//!
+//! The crates that these traits mention are re-exported, so one dependency is enough.
 
 // What is printed goes through `console`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
@@ -33,6 +36,7 @@ pub mod systems;
 pub mod trial;
 
 mod analysis;
+mod builder;
 mod compat;
 mod diagnostic;
 mod runner;
@@ -41,13 +45,27 @@ mod time;
 pub use adapter::{Adapter, Claim, Looker, Node, Session, Wanted};
 pub use analysis::judge::Results;
 pub use async_trait::async_trait;
-pub use checkers::{Op, Ret, Validity, Value, node_state::NodeState};
+pub use builder::{Error, Tribunal};
+pub use checkers::{
+    self, Anomaly, Budget, Checker, History, Key, Model, Mop, Op, OpOutcome, Operation, ReadMode, Ret,
+    Validity, Value, Verdict, node_state::NodeState,
+};
 #[doc(hidden)]
 pub use compat::{agent, clean, cluster, machine, owner, store};
-pub use scenario::Scenario;
+pub use diagnostic::Diagnostic;
+pub use nemesis::{self, FaultKind, Span};
+pub use scenario::{
+    Scenario,
+    registry::RegistryError,
+    system::{Data, Given, Profile, RunContext, System},
+};
+pub use systems::adapted::IntoSystem;
 pub use trial::helper::serve_if_asked;
 pub use trial::{Options, put_on_trial};
-pub use workloads::{Client, Outcome, Served};
+pub use workloads::{
+    self, Asker, Client, Config, ConfigError, Generator, Outcome, Served, SharedWorkload, Workload,
+    WorkloadSpec,
+};
 #[doc(hidden)]
 pub use {
     analysis::{guards, judge, objectives},
@@ -56,12 +74,18 @@ pub use {
     sim::bugs,
     trial::doctor,
 };
+pub use {rand, serde_json, tokio};
 
 /// The whole command line of Tribunal, with a system of your own on trial: `my-program run`.
 ///
 /// All flags, test files, exit codes and reports are those of `tribunal`. Agents are this very
 /// program, started again, so that `main` should do nothing else.
 pub fn main(adapter: impl Adapter + 'static) -> std::process::ExitCode {
-    systems::set_own(std::sync::Arc::new(adapter));
-    cli::main()
+    let system = adapter.into_system();
+    // Unlike `Tribunal::system`, this accepts any name, including that of a built-in system.
+    let tribunal = Tribunal::new().register(|registry| {
+        registry.systems.replace(system.name(), "", system.clone());
+        Ok(())
+    });
+    tribunal.main()
 }

@@ -12,36 +12,36 @@
 
 pub(crate) mod claims;
 mod cluster;
+mod extensions;
 pub(crate) mod faults;
 mod file;
 pub(crate) mod legacy;
 pub(crate) mod limits;
 pub(crate) mod logs;
-pub(crate) mod maelstrom;
 mod matrix;
 mod objectives;
 pub mod plan;
+pub(crate) mod registry;
+pub(crate) mod system;
+pub(crate) mod system_spec;
 mod unused;
+mod written;
 mod yaml;
 pub(crate) mod zoo;
 
-pub use crate::{
-    diagnostic::Diagnostic,
-    systems::{Fsync, Protocol},
-};
-use crate::{
-    scenario::logs::LogsSpec,
-    systems::{Interface, SystemSpec},
-};
-use checkers::ReadMode;
+pub use crate::diagnostic::Diagnostic;
 pub use cluster::{ClusterSpec, On};
 pub(crate) use file::TestFile;
+use logs::LogsSpec;
 pub use matrix::Matrix;
 use nemesis::{Plan, Span};
 pub use objectives::Objectives;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::{fmt, time::Duration};
+use system_spec::SystemSpec;
+pub use system_spec::{Fsync, Protocol};
 use workloads::{Pace, WorkloadSpec};
+pub(crate) use yaml::ambiguous_duration;
 
 /// The path of these items in release `9abe0e2`.
 pub mod diagnostic {
@@ -55,7 +55,7 @@ pub(crate) const ANY: &str = "any";
 
 /// A test file. `tribunal run` without arguments runs the default.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(from = "written::Written", into = "written::Written")]
 pub struct Scenario {
     /// Names the folder in the store.
     pub name: String,
@@ -64,7 +64,6 @@ pub struct Scenario {
     /// What the clients ask.
     pub workload: WorkloadSpec,
     /// Who is on trial.
-    #[serde(with = "crate::systems::section")]
     pub system: SystemSpec,
     /// Where its nodes live.
     pub cluster: ClusterSpec,
@@ -73,22 +72,17 @@ pub struct Scenario {
     /// What is done to the cluster.
     pub nemesis: NemesisSpec,
     /// What must be achieved beside being correct.
-    #[serde(skip_serializing_if = "Objectives::is_none")]
     pub objectives: Objectives,
     /// Settings that `tribunal run` tries each with each.
-    #[serde(skip_serializing_if = "Matrix::is_empty")]
     pub matrix: Matrix,
     /// Ends the run at the first violation instead of at the time limit.
     pub fail_fast: bool,
     /// Judges linearizability while the run goes on: for soaks, whose history is more than memory
     /// holds.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub online: bool,
     /// What must not be in the nodes' logs.
-    #[serde(skip_serializing_if = "LogsSpec::is_default")]
     pub logs: LogsSpec,
     /// Fixes the plan. Drawn at random, and printed, if it is left out.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
     /// How long each phase may take.
     pub bounds: Bounds,
@@ -242,14 +236,6 @@ impl Scenario {
         TestFile::load(name_or_file)?.finish()
     }
 
-    /// The system of this name, or that of a test file.
-    ///
-    /// # Errors
-    /// If there is none, or the file has a mistake.
-    pub(crate) fn system(name_or_file: &str) -> Result<SystemSpec, Diagnostic> {
-        Ok(TestFile::of_system(name_or_file)?.scenario.system)
-    }
-
     /// Reads a test from text. `file` is for messages.
     pub fn parse(file: &str, text: &str) -> Result<Scenario, Diagnostic> {
         TestFile::parse(file, text)?.finish()
@@ -264,7 +250,7 @@ impl Scenario {
     /// What does not fit together, if anything, apart from what needs the machine to be looked at.
     /// The thing that is wrong stands in backticks first.
     pub fn mistake(&self) -> Option<String> {
-        if let Some(mistake) = limits::exceeded(self).or_else(|| self.workload.mistake()) {
+        if let Some(mistake) = limits::exceeded(self).or_else(|| self.workload_mistake()) {
             return Some(mistake);
         }
         let unsafe_char = |c: char| c == '/' || c.is_control();
@@ -290,12 +276,12 @@ impl Scenario {
                 return Some(format!("`{name}` is zero; nothing would happen"));
             }
         }
-        if self.load.retries > 0 && !self.load.sessions {
+        if self.load.retries > 0 && !self.load.sessions && self.system.definition().deduplicates() {
             return Some(
                 "`retries` without `sessions` may apply an operation twice: nothing tells the second from another one".to_owned(),
             );
         }
-        if self.workload.samples_replicas() {
+        if self.samples_replicas() {
             let (stand_still, bound) = (self.bounds.stand_still, self.bounds.final_reads);
             if stand_still >= bound || stand_still.is_zero() {
                 return Some(format!(
@@ -308,7 +294,7 @@ impl Scenario {
                 );
             }
         }
-        if let Some(mistake) = self.objectives.mistake(&self.workload) {
+        if let Some(mistake) = self.objectives.mistake(self) {
             return Some(mistake);
         }
         let nodes = self.node_names().len();
@@ -318,115 +304,28 @@ impl Scenario {
         self.plan().err()
     }
 
-    /// What the bundled cluster cannot do, if anything. Not asked of other systems.
+    /// What the system cannot do, if anything.
     pub fn bundled_mistake(&self) -> Option<String> {
-        if let Some(mistake) = self.system.mistake() {
+        if let Some(mistake) = self.system.mistake().or_else(|| self.try_workload().err()) {
             return Some(mistake);
         }
-        if self.system.is_foreign() {
-            return self.foreign_mistake();
+        let has_image = self.cluster.compose.is_some() || self.cluster.image.is_some();
+        match self.cluster.on {
+            _ if self.profile().embedded => {}
+            On::Sim => return Some("`on: sim` simulates the bundled cluster only".to_owned()),
+            On::Docker if !has_image => {
+                let why = "`on: docker` needs a `compose` file whose services are the nodes, or an `image` that has the program";
+                return Some(why.to_owned());
+            }
+            _ => {}
         }
-        let mode = self.workload.read_mode;
-        if mode == ReadMode::UnsafeLeader {
-            return Some(format!(
-                "the bundled cluster serves no reads in the mode `{mode}`; it has lease, log, read-index, quorum and stale"
-            ));
-        }
-        let names = self.node_names();
-        if let Some(liar) = self.system.lies.keys().find(|liar| !names.contains(liar)) {
-            return Some(format!("`lies` names `{liar}`; the nodes are {}", names.join(", ")));
-        }
-        if !self.system.protocol.trusts() && (self.system.interface == Interface::Http || !self.load.sessions)
-        {
-            return Some(format!(
-                "under `{}` clients sign their commands, and number them: that takes the interface grpc, and `sessions`",
-                self.system.protocol
-            ));
-        }
-        if let Some(mistake) = self.mistake_about_copies() {
-            return Some(mistake);
-        }
-        if self.load.retries > 0 && self.system.interface == Interface::Http {
-            return Some("`retries` need the interface grpc: that for HTTP makes one attempt".to_owned());
-        }
-        None
-    }
-
-    /// What copies that agree later cannot do, if anything.
-    fn mistake_about_copies(&self) -> Option<String> {
-        if self.system.protocol.decides() {
-            let halves = self.system.claims().is_some() && self.workload.name != "bank";
-            return halves.then(|| {
-                "`style` lets clients see halves of transactions: only the workload bank can judge that"
-                    .to_owned()
-            });
-        }
-        if let Some(op) = self.workload.ops().into_iter().find(|op| !["read", "write", "delete"].contains(op))
-        {
-            return Some(format!(
-                "`{op}` takes a decision, and under the protocol eventual there is none: give the workload register or \
-                 convergence a `mix` without cas, or take the test `eventual`"
-            ));
-        }
-        if self.system.interface == Interface::Http {
-            return Some("`interface: http` knows no levels: the protocol eventual takes grpc".to_owned());
-        }
-        if self.load.retries > 0 {
-            return Some(
-                "`retries` would write a value again, and newer than what was written since".to_owned(),
-            );
-        }
-        let judged = self.workload.samples_replicas() || self.system.levels_meet();
-        (!judged).then(|| {
-            "these levels, repairs and stamps promise nothing that the workload register could judge; take the workload \
-             convergence"
-                .to_owned()
-        })
-    }
-
-    /// What a system cannot do that is not the bundled cluster, if anything.
-    fn foreign_mistake(&self) -> Option<String> {
-        let on = self.cluster.on;
-        let strange = self.cluster.compose.is_none() && self.cluster.image.is_none();
-        if on == On::Sim || on == On::Docker && strange {
-            return Some(match on {
-                On::Sim => "`on: sim` simulates the bundled cluster only".to_owned(),
-                _ => "`on: docker` needs a `compose` file whose services are the nodes, or an `image` that has the program"
-                    .to_owned(),
-            });
-        }
-        let declared = self.system.declared.as_ref();
-        if let Some(mistake) =
-            declared.and_then(|d| d.mistake_with(self.cluster.nodes)).or_else(|| claims::mistake(self))
-        {
-            return Some(mistake);
-        }
-        (self.load.retries > 0)
-            .then(|| "`retries` are for the bundled cluster: no other can tell them".to_owned())
+        let refused = self.system.definition().validate(self).err();
+        refused.map(|why| why.to_string()).or_else(|| claims::mistake(self))
     }
 
     /// The fault plan, wherever it is written, without what the protocol does not claim to survive.
     pub fn plan(&self) -> Result<Plan, String> {
         faults::resolve(self).map(|(plan, _)| plan)
-    }
-
-    /// Why this cluster does not claim to survive the loss of a disk, if so.
-    pub(crate) fn bears_no_wipe(&self) -> Option<&'static str> {
-        let liars_at_most = self.system.protocol.liars_at_most(self.cluster.nodes as usize);
-        match self.system.protocol {
-            _ if self.system.is_foreign() => None,
-            Protocol::CheapPaxos => {
-                Some("while others are silent a single member decides, and its disk has the only copy")
-            }
-            _ if self.system.groups.is_some() => {
-                Some("no node can tell another one what it has forgotten of its votes")
-            }
-            Protocol::Eventual => Some("a copy that has lost its disk has forgotten what it had confirmed"),
-            Protocol::Bft if self.system.lies.len() >= liars_at_most => Some(
-                "a node that has forgotten its votes counts as one that lies, and there is room for no more",
-            ),
-            _ => None,
-        }
     }
 
     /// `n1`, `n2`, …; learners are the last.
@@ -452,8 +351,8 @@ mod tests {
     #[test]
     fn the_systems_that_ship_are_right() {
         for shipped in SYSTEMS {
-            let system = Scenario::system(shipped.name).unwrap_or_else(|e| panic!("{e}"));
-            assert!(!system.doc().is_empty());
+            let system = TestFile::of_system(shipped.name).unwrap_or_else(|e| panic!("{e}")).scenario.system;
+            assert!(!system.definition().doc().is_empty());
             // What a run saves can be run again.
             let saved = serde_yaml::to_string(&Scenario { system: system.clone(), ..Scenario::default() });
             assert_eq!(Scenario::parse("saved.yaml", &saved.unwrap()).unwrap().system, system);

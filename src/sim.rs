@@ -110,11 +110,11 @@ pub(crate) fn only_bundled(name: &str) -> String {
 
 /// Why a test cannot be simulated, if so.
 pub fn refusal(plan: &TestPlan) -> Option<String> {
-    if plan.scenario.system.is_foreign() {
+    if !plan.scenario.profile().embedded {
         return Some(only_bundled(&plan.scenario.system.name));
     }
     let workload = &plan.scenario.workload;
-    if let Some(op) = workload.ops().into_iter().find(|op| !OPERATIONS.contains(op)) {
+    if let Some(op) = plan.scenario.operations().into_iter().find(|op| !OPERATIONS.contains(op)) {
         return Some(format!(
             "the workload `{}` asks for `{op}`, which the simulated cluster does not speak; it speaks {}",
             workload.name,
@@ -180,7 +180,7 @@ pub fn carry_out(plan: &TestPlan, means: Means<'_>) -> Run {
     let trial = Trial {
         plan: plan.clone(),
         adapter: world.clone(),
-        declared: None,
+        hooks: Arc::new(()),
         check_convergence: judge::convergence_so_far,
         defendant: world.clone(),
         book: Book::Memory(kept.clone()),
@@ -238,9 +238,9 @@ pub(crate) fn budget() -> Budget {
 /// A history that breaks the rules, which is a mistake of the tester.
 pub fn judge(run: &Run, plan: &TestPlan) -> Result<Judged> {
     let mut verdicts = Vec::new();
-    for name in judge::names(plan) {
-        let seen = run.record.online.clone().filter(|_| name == "linearizable");
-        let whole = judge::checker(name, plan)?.check(&run.history, &budget());
+    for checker in judge::checkers(plan)? {
+        let seen = run.record.online.clone().filter(|_| checker.name() == "linearizable");
+        let whole = checker.check(&run.history, &budget());
         verdicts.push(judge::second_opinion(seen, whole));
     }
     verdicts.extend(run.record.inside.clone());

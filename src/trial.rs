@@ -20,11 +20,16 @@ use crate::{
         record::Record,
         run::{self, Trial},
     },
-    scenario::{On, Scenario, plan::TestPlan},
+    scenario::{
+        On, Scenario,
+        plan::TestPlan,
+        system::{Prepared, RunContext},
+    },
     sim,
     systems::{
         SystemSpec,
-        declared::{DeclaredAdapter, RunState, Trace},
+        adapted::Adapted,
+        declared::{DeclaredAdapter, Trace},
         null::Null,
     },
     trial::helper::serve_if_asked,
@@ -120,19 +125,13 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
 fn program(s: &Scenario, options: &Options) -> Result<Option<Program>> {
     let c = &s.cluster;
     let compose = c.compose.as_ref().map(|file| format!("{} of {}", c.services.join(", "), file.display()));
-    let hosts = (c.on == On::Ssh && s.system.is_foreign())
+    let hosts = (c.on == On::Ssh && !s.profile().embedded)
         .then(|| format!("{} on {}", s.system.name, c.hosts.join(", ")));
     if let Some(path) = compose.or(c.image.as_ref().map(|image| format!("image {image}"))).or(hosts) {
         return Ok(Some(Program { path, version: None, crc32: None }));
     }
-    match &s.system.declared {
-        Some(declared) => Ok(declared.program().map_err(Refused)?),
-        None if s.system.is_foreign() => Ok(None),
-        None => {
-            let version = Some(concat!("paxos-kv ", env!("CARGO_PKG_VERSION")).to_owned());
-            Ok(Some(Program { path: options.program.display().to_string(), version, crc32: None }))
-        }
-    }
+    let run = RunContext { program: options.program.clone(), ..RunContext::default() };
+    Ok(s.system.definition().program(&run).map_err(|why| Refused(why.to_string()))?)
 }
 
 /// Refuses what this machine cannot do, before anything is made.
@@ -155,32 +154,28 @@ pub fn fresh_seed() -> u64 {
     u64::from(rand::rng().random::<u32>())
 }
 
-/// Puts the bundled cluster on trial.
-pub async fn try_bundled(scenario: &Scenario, options: &Options) -> Result<Results> {
+pub use run_test as try_bundled;
+
+/// Runs a test against the system that it names.
+pub async fn run_test(scenario: &Scenario, options: &Options) -> Result<Results> {
     let plan = TestPlan::new(scenario, scenario.seed.unwrap_or_else(fresh_seed))?;
     let on = plan.scenario.cluster.on;
     if on == On::Sim {
         return simulate(plan, options).await;
     }
-    let run = plan.run_name();
     let program = match on {
         On::Docker => docker::PROGRAM.into(),
         // The agent's own program.
         On::Ssh => "tribunal".into(),
         _ => options.program.clone(),
     };
-    let _environment = crate::scenario::maelstrom::prepare(&plan.scenario, &plan.faults, &run)?;
-    let system = &plan.scenario.system;
-    let (adapter, declared) = match system.declared.as_deref().filter(|spec| spec.speaker().is_none()) {
-        Some(spec) => {
-            let adapter = Arc::new(DeclaredAdapter::new(spec.clone(), run, None));
-            (adapter.clone() as Arc<dyn Adapter>, Some(adapter.state.clone()))
-        }
-        None => (system.adapter(program, run, plan.seed, &plan.nodes), None),
-    };
-    refuse_the_impossible(&plan, &*adapter).await?;
+    let run = RunContext { name: plan.run_name(), seed: plan.seed, nodes: plan.nodes.clone(), program };
+    let system = plan.scenario.system.definition();
+    let prepared = system.prepare(&plan.scenario, &run).map_err(|why| Refused(why.to_string()))?;
+    refuse_the_impossible(&plan, &*prepared.adapter).await?;
     let (store, started) = open_store(&plan, options)?;
-    carry_out(plan, adapter, declared, store, started, options).await
+    tracing::debug!(run = run.name, directory = %store.folder().display(), "starting");
+    carry_out(plan, prepared, store, started, options).await
 }
 
 /// Puts a system on trial that is reached through an adapter. If the adapter starts nodes, they are
@@ -199,11 +194,9 @@ pub async fn put_on_trial(
     }
     // What was run must not be taken for a run of the bundled cluster.
     let mut scenario = scenario.clone();
-    scenario.system = SystemSpec::named(adapter.name());
-    let plan = TestPlan::new(&scenario, scenario.seed.unwrap_or_else(fresh_seed))?;
-    refuse_the_impossible(&plan, &*adapter).await?;
-    let (store, started) = open_store(&plan, options)?;
-    carry_out(plan, adapter, None, store, started, options).await
+    let claims = scenario.system.claims.take();
+    scenario.set_system(SystemSpec { claims, ..SystemSpec::of(Arc::new(Adapted(adapter))) });
+    run_test(&scenario, options).await
 }
 
 /// Drives the in-process store that answers at once, writes the history down and does not judge it.
@@ -252,7 +245,7 @@ fn trial(
         logs: plan.nodes.iter().map(|node| store.node_log(node)).collect(),
         plan,
         adapter,
-        declared: None,
+        hooks: Arc::new(()),
         check_convergence: judge::convergence_so_far,
         defendant,
         book: Book::File(store.file("history.jsonl")),
@@ -302,8 +295,7 @@ async fn simulate(plan: TestPlan, options: &Options) -> Result<Results> {
 
 async fn carry_out(
     plan: TestPlan,
-    adapter: Arc<dyn Adapter>,
-    declared: Option<Arc<RunState>>,
+    Prepared { adapter, hooks }: Prepared,
     store: Store,
     started: String,
     options: &Options,
@@ -321,9 +313,9 @@ async fn carry_out(
         progress.phase(&format!("preparing run {} on {on}", around.run));
     }
     let defendant = defendant(on, around, adapter.clone(), plan.nodes.clone()).await?;
-    let mut trial = Trial { declared, ..trial(plan, adapter, defendant, &store, started, options) };
-    if let Some(state) = &trial.declared {
-        trial.logs.push(state.client_log.get_or_init(|| store.file("clients.log")).clone());
+    let mut trial = Trial { hooks, ..trial(plan, adapter, defendant, &store, started, options) };
+    if let Some(log) = trial.hooks.client_log() {
+        trial.logs.push(log.get_or_init(|| store.file("clients.log")).clone());
     }
     let mut record = run::run(&trial, &progress).await?;
     record.program = program;
@@ -332,7 +324,7 @@ async fn carry_out(
     if !trial.adapter.ports().is_empty() {
         let nodes: Vec<String> = plan.nodes.iter().map(ToString::to_string).collect();
         let (store, patterns) = (store.clone(), plan.scenario.logs.clone());
-        let quiet = plan.scenario.system.is_foreign();
+        let quiet = plan.scenario.profile().logs_may_be_empty;
         let looked = move || logs::record(&store, &nodes, &patterns, quiet);
         let looked = tokio::task::spawn_blocking(looked).await?;
         let trouble = |error| format!("the nodes' logs could not be looked through: {error:#}");
@@ -402,9 +394,10 @@ pub(crate) struct Asked {
 /// If a node does not serve in time, or no client can be connected.
 pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<Vec<Asked>> {
     let plan = TestPlan::new(scenario, 0)?;
-    let declared = plan.scenario.system.declared.clone().context("the bundled cluster needs no trying")?;
+    let declared =
+        plan.scenario.system.declared().cloned().context("the system is not declared in a file")?;
     let trace = Trace::default();
-    let adapter = DeclaredAdapter::new(*declared, format!("try-{}", std::process::id()), Some(trace.clone()));
+    let adapter = DeclaredAdapter::new(declared, format!("try-{}", std::process::id()), Some(trace.clone()));
     let ops = adapter.samples();
     let adapter: Arc<dyn Adapter> = Arc::new(adapter);
     if let Some(why) = doctor::refusal(&scenario.cluster, &plan.faults.needs()) {

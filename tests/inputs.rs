@@ -78,7 +78,7 @@ const TABLE: &str = "
                           | load.pace                | constant          | bemhpa
                           | load.op-timeout          | 3s                | bemhpa
                           | load.attempt-timeout     | 100ms             |
-                          | load.retries             | 2                 | b
+                          | load.retries             | 2                 | bemhpa
                           | load.sessions            | false             | bemhpa
                           | load.max-wait            | 1s                | bemhpa
 --nemesis members         | nemesis                  | members           |
@@ -108,13 +108,13 @@ const TABLE: &str = "
 --read-level all          | system.read-level        | all               |
                           | system.interface         | http              | b
                           | system.heartbeat         | 20ms              | b
-                          | system.lease             | 1s                | b
+--set lease=1s            | system.lease             | 1s                | b
                           | system.election          | 1s..2s            | b
                           | system.snapshot-every    | 5                 | b
                           | system.keep              | 5                 | b
                           | system.groups            | 2                 | b
                           | system.style             | saga              |
---claims causal           | system.claims            | causal            | emhpa
+--claims causal           | system.claims            | causal            | bemhpa
 --claims eventual         | system.claims            | eventual          |
                           | system.path              | empty             |
                           | system.failover          | 3s                | emhpa

@@ -132,12 +132,28 @@ fn the_bundled_cluster_knows_no_tester() {
 
 #[test]
 fn the_tester_reaches_the_bundled_cluster_by_its_protocol_only() {
-    let allowed = ["src/trial/helper.rs", "src/sim/bugs.rs", "src/systems.rs", "src/sim/cluster.rs"];
+    let allowed = [
+        "src/trial/helper.rs",
+        "src/sim/bugs.rs",
+        "src/systems.rs",
+        "src/systems/paxos_kv/settings.rs",
+        "src/scenario/system_spec.rs",
+        "src/sim/cluster.rs",
+    ];
     for (name, text) in sources("src") {
         // The crate, not the module `systems::paxos_kv`.
         let names_crate = |l: &str| l.contains("use paxos_kv::") && !l.contains("paxos_kv::proto::");
         let imports = code(&text).lines().any(names_crate);
         assert!(!imports || allowed.contains(&name.as_str()), "{name} imports paxos_kv");
+    }
+}
+
+#[test]
+fn runner_analysis_and_reports_know_systems_by_their_interface_only() {
+    for (name, text) in ["src/runner", "src/analysis", "src/report"].into_iter().flat_map(sources) {
+        for banned in ["systems::", "is_bundled", "BUNDLED", ".declared()", "system.protocol"] {
+            assert!(!code(&text).contains(banned), "{name} uses {banned}");
+        }
     }
 }
 

@@ -60,7 +60,6 @@ impl<'a> Evidence<'a> {
         record: &'a Record,
         coverage: Option<&'a Coverage>,
     ) -> Evidence<'a> {
-        let workload = &plan.scenario.workload;
         Evidence {
             operations,
             record,
@@ -73,9 +72,9 @@ impl<'a> Evidence<'a> {
                 .failover_ns()
                 .max(plan.stretched.map_or(0, |long| long.ns() + LONG_ENOUGH)),
             left_out: plan.left_out(),
-            kinds: workload.ops(),
-            replicas: workload.samples_replicas(),
-            needs_overlap: crate::scenario::maelstrom::needs_overlap(&plan.scenario),
+            kinds: plan.scenario.operations(),
+            replicas: plan.scenario.samples_replicas(),
+            needs_overlap: plan.scenario.profile().needs_overlap,
             planned: plan.faults.kinds(),
             drawn: plan.scenario.name == ANY,
             schedule: &plan.schedule,

@@ -11,13 +11,15 @@ use crate::{
     },
     exit,
     runner::{journal::Book, record::Record},
-    scenario::{Bounds, claims, plan::TestPlan},
-    systems::EVENTUAL,
+    scenario::{
+        Bounds,
+        claims::{self, EVENTUAL},
+        plan::TestPlan,
+    },
 };
 use anyhow::{Context, Result};
 use checkers::{
-    Budget, Checker, Entry, History, OpOutcome, Operation, Settings, Validity, Value, Verdict, jsonl,
-    node_state,
+    Budget, Checker, History, OpOutcome, Operation, Settings, Validity, Value, Verdict, jsonl, node_state,
     performance::{self, Performance},
     properties::{self, DOUBTS},
     still_holds,
@@ -200,11 +202,10 @@ pub fn note_what_still_holds(verdict: &mut Verdict, history: &History, initial: 
 
 /// The checkers that judge a run: those of its workload, as far as the system claims what they ask
 /// for.
-pub(crate) fn names(plan: &TestPlan) -> impl Iterator<Item = &'static str> {
-    let workload = &plan.scenario.workload;
+fn names(plan: &TestPlan) -> impl Iterator<Item = &'static str> {
     let later = plan.scenario.system.claims().as_deref() == Some(EVENTUAL);
-    let replicas = workload.samples_replicas();
-    workload.workload().checkers().iter().filter_map(move |name| match *name {
+    let replicas = plan.scenario.samples_replicas();
+    plan.scenario.workload().checkers().iter().filter_map(move |name| match *name {
         // What copies hold is no session's.
         "linearizable" if later && replicas => None,
         "linearizable" if later => Some("causal"),
@@ -223,17 +224,33 @@ pub fn checker(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
         // The claim implies linearizability: stale reads are violations too.
         return Ok(Box::new(properties::set_full(true)));
     }
-    let name = claimed.unwrap_or(name);
-    let entry = Entry::find(name).with_context(|| format!("there is no checker `{name}`"))?;
-    entry.build(&settings(plan)).map_err(anyhow::Error::msg)
+    build(claimed.unwrap_or(name), plan)
+}
+
+fn build(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
+    let own_model = plan.scenario.model().filter(|model| !model.built_in);
+    let entry = plan.scenario.registry().checkers.find(name);
+    entry.and_then(|entry| entry.part.build(&settings(plan), own_model)).map_err(anyhow::Error::msg)
+}
+
+/// All checkers of a run's operations: the workload's, and those that the test or the program adds.
+pub(crate) fn checkers(plan: &TestPlan) -> Result<Vec<Box<dyn Checker>>> {
+    let mut all: Vec<_> = names(plan).map(|name| checker(name, plan)).collect::<Result<_>>()?;
+    for name in plan.scenario.extra_checkers() {
+        if all.iter().all(|checker| checker.name() != name) {
+            all.push(build(&name, plan)?);
+        }
+    }
+    Ok(all)
 }
 
 /// What the checkers of this plan are told.
 pub(crate) fn settings(plan: &TestPlan) -> Settings {
     Settings {
+        model: plan.scenario.model().and_then(|model| model.name.parse().ok()),
         stand_still_ns: Some(plan.scenario.bounds.stand_still.ns()),
         consistency_model: plan.scenario.system.claims().and_then(|claims| claims.parse().ok()),
-        ..plan.scenario.workload.workload().settings()
+        ..plan.scenario.workload().settings()
     }
 }
 
@@ -259,15 +276,19 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
     let mut checkers: Map<String, Verdict> =
         record.inside.take().into_iter().map(|verdict| (verdict.checker.clone(), verdict)).collect();
     let bounds = &plan.scenario.bounds;
-    for name in names(plan) {
+    let profile = plan.scenario.profile();
+    for checker in self::checkers(plan)? {
+        let name = checker.name();
         let seen = if name == "linearizable" { record.online.take() } else { None };
         let mut verdict = match seen {
             Some(verdict) if verdict.validity == Validity::Valid => verdict,
             // For evidence, and since who sees everything may know more.
-            seen => second_opinion(seen, bounded(&*checker(name, plan)?, &history, bounds)),
+            seen => second_opinion(seen, bounded(&*checker, &history, bounds)),
         };
-        let later = !plan.scenario.system.protocol.decides();
-        if later || name == "linearizable" && verdict.validity == Validity::Invalid {
+        // The weaker models are those of registers.
+        let registers = plan.scenario.has_built_in_workload() && plan.scenario.extras().model.is_none();
+        let violated = matches!(name, "linearizable" | "sequential") && verdict.validity == Validity::Invalid;
+        if registers && (profile.reports_weaker_models || violated) {
             note_what_still_holds(&mut verdict, &history, Value::Nil);
         }
         checkers.insert(verdict.checker.clone(), verdict);
@@ -316,7 +337,7 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
         test: plan.scenario.name.clone(),
         seed: plan.seed,
         folder: folder.display().to_string(),
-        system: plan.scenario.system.title(),
+        system: profile.title,
         nodes,
         clients: plan.scenario.load.clients,
         missed_objectives,

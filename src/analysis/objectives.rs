@@ -10,7 +10,7 @@
 
 use crate::{
     runner::record::Record,
-    scenario::{Objectives, Scenario, maelstrom},
+    scenario::{Objectives, Scenario},
 };
 use checkers::{Anomaly, Validity, Verdict, properties::DOUBTS};
 use nemesis::Span;
@@ -83,7 +83,7 @@ fn bounded(field: &str, figures: Json, missed: Option<String>) -> Verdict {
 /// Maelstrom's `--availability`: the fraction of the load's operations that must succeed.
 fn ok_fraction(scenario: &Scenario, record: &Record) -> Option<Verdict> {
     const FIELD: &str = "availability";
-    let limit = maelstrom::settings(scenario)?.required_availability()?;
+    let limit = scenario.profile().availability?;
     let ok: u64 = record.clients.iter().map(|client| client.ok).sum();
     let all = ok + record.clients.iter().map(|client| client.refused + client.unanswered).sum::<u64>();
     let reached = ok as f64 / all.max(1) as f64;

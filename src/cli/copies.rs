@@ -31,11 +31,10 @@ impl Copies {
     /// Lays the flags that were given over a test's settings.
     pub(super) fn lay_over(&self, test: &mut TestFile) {
         test.set("system.copies", self.copies.map(Some), |s| &mut s.system.copies);
-        let system = &mut test.scenario.system;
-        system.repair = self.repair.clone().or(system.repair.take());
-        system.stamps = self.stamps.or(system.stamps);
-        system.write_level = self.write_level.or(system.write_level);
-        system.read_level = self.read_level.or(system.read_level);
+        test.set("system.repair", self.repair.clone().map(Some), |s| &mut s.system.repair);
+        test.set("system.stamps", self.stamps.map(Some), |s| &mut s.system.stamps);
+        test.set("system.write-level", self.write_level.map(Some), |s| &mut s.system.write_level);
+        test.set("system.read-level", self.read_level.map(Some), |s| &mut s.system.read_level);
     }
 
     /// The flags that were given, with their values.

@@ -4,9 +4,13 @@
 use super::Failure;
 use crate::{
     exit,
-    scenario::{ANY, Scenario, TESTS, zoo::ZOO},
+    scenario::{
+        ANY, Scenario, TESTS,
+        registry::{Entry, Parts, Registry},
+        system::{RunContext, System},
+        zoo::ZOO,
+    },
     sim::bugs,
-    systems::{BUNDLED, shipped::SYSTEMS},
 };
 use nemesis::{FaultKind, PLANS, Plan, Shape};
 
@@ -72,28 +76,37 @@ fn plans(hunting: bool) -> impl Iterator<Item = (&'static str, String)> {
 }
 
 /// A system, and the workloads whose operations it speaks.
-fn system(name: &'static str) -> (&'static str, String) {
-    let Ok(spec) = Scenario::system(name) else { return (name, String::new()) };
-    let adapter = spec.adapter("tribunal".into(), String::new(), 0, &[]);
-    let spoken = workloads::WORKLOADS.iter().filter(|workload| {
+fn system(system: &dyn System) -> (&str, String) {
+    let adapter = system.adapter(&RunContext::default());
+    let spoken = Registry::installed().workloads.iter().map(|entry| &entry.part).filter(|workload| {
         let spec = workloads::WorkloadSpec { name: workload.name().to_owned(), ..Default::default() };
         workload.operations(&spec).iter().all(|op| adapter.operations().contains(op))
-            && (!spec.samples_replicas() || adapter.shows_replicas())
+            && (!workload.checkers().contains(&"convergence") || adapter.shows_replicas())
     });
     let spoken: Vec<&str> = spoken.map(|workload| workload.name()).collect();
-    (name, format!("{} [{}]", spec.doc(), spoken.join(", ")))
+    (system.name(), format!("{} [{}]", system.doc(), spoken.join(", ")))
+}
+
+fn workload(Entry { name, doc, part, .. }: &Entry<workloads::SharedWorkload>) -> (&str, String) {
+    let options: String =
+        part.options().iter().map(|(name, value)| format!(" [--option {name}={value}]")).collect();
+    (name, format!("{doc}{options}"))
+}
+
+fn described<T>(parts: &Parts<T>) -> impl Iterator<Item = (&str, String)> {
+    parts.iter().map(|entry| (entry.name.as_str(), entry.doc.clone()))
 }
 
 fn render() -> String {
     let mut out = Listing::default();
+    let registry = Registry::installed();
     let any = (ANY, "settings, load and faults drawn at random by the seed".to_owned());
     out.section("Tests (tribunal run NAME)", tests(false).chain([any]));
+    out.section("Workloads (tribunal run NAME --system SYSTEM)", registry.workloads.iter().map(workload));
     out.section(
-        "Workloads (tribunal run NAME --system SYSTEM)",
-        workloads::WORKLOADS.iter().map(|w| (w.name(), w.doc().to_owned())),
+        "Systems, with the workloads that each speaks",
+        registry.systems.iter().map(|entry| system(&*entry.part)),
     );
-    let ships = [BUNDLED].into_iter().chain(SYSTEMS.iter().map(|system| system.name));
-    out.section("Systems, with the workloads that each speaks", ships.map(system));
     let doc = |name| Scenario::load(name).map(|scenario| scenario.doc).unwrap_or_default();
     out.section(
         "Known violations of real systems (tribunal run NAME)",
@@ -102,8 +115,8 @@ fn render() -> String {
     out.section("Fault plans (--nemesis NAME)", plans(false));
     out.section("Faults", FaultKind::ALL.iter().map(|kind| (kind.name(), kind.doc().to_owned())));
     out.section("Shapes of partitions", [("shape", Shape::names())]);
-    out.section("Checkers", checkers::CHECKERS.iter().map(|c| (c.name, c.doc.to_owned())));
-    out.section("Models", checkers::ModelName::ALL.iter().map(|m| (m.name(), m.doc().to_owned())));
+    out.section("Checkers", described(&registry.checkers));
+    out.section("Models", described(&registry.models));
     out.done()
 }
 

@@ -3,8 +3,11 @@
 use super::batch::quoted;
 use crate::{
     diagnostic::{Diagnostic, notice},
-    scenario::{NemesisSpec, TestFile, maelstrom},
-    systems::maelstrom::settings::{Distribution, Topology},
+    scenario::{NemesisSpec, TestFile},
+    systems::maelstrom::{
+        settings::{Distribution, Topology},
+        test as maelstrom,
+    },
 };
 use nemesis::Span;
 use serde_json::{Value as Json, json};
@@ -131,12 +134,12 @@ impl MaelstromFlags {
         let applies = maelstrom::applies(&test.scenario);
         let system = &mut test.scenario.system;
         for (name, value) in settings.into_iter().filter(|(_, value)| !value.is_null() && *value != false) {
-            let Some(declared) = system.declared.as_mut().filter(|_| applies) else {
+            if !applies {
                 let hint =
                     if name == "latency" { "; put `links: {delay: 100ms}` in a fault plan" } else { "" };
                 return Err(format!("`--{name}` is for Maelstrom nodes, and this is {}{hint}", system.name));
-            };
-            declared.set(name, value)?;
+            }
+            system.set(&workloads::Config::new().with(name, value))?;
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ use crate::{
     report,
     scenario::{ANY, Matrix, On, Scenario, limits, plan::TestPlan},
     systems::{BUNDLED, Fsync, Protocol},
-    trial::{Options, fresh_seed, refuse_anywhere, try_bundled},
+    trial::{Options, fresh_seed, refuse_anywhere, run_test},
 };
 use anyhow::Result;
 use nemesis::Span;
@@ -43,6 +43,9 @@ pub(super) struct Args {
     /// The workload, in place of the test's own
     #[arg(short, long, value_name = "NAME")]
     workload: Option<String>,
+    /// An option of the workload (see `tribunal list`)
+    #[arg(long, value_name = "NAME=VALUE", value_parser = super::settings::setting)]
+    option: Vec<(String, serde_json::Value)>,
     #[command(flatten)]
     settings: Settings,
     /// The consistency model to check, in place of the system's own claim: an isolation level for
@@ -366,7 +369,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
                 }
                 let name = test.name.clone();
                 // A panic is the end of one run, not of all.
-                let results = tokio::spawn(async move { try_bundled(&test, &options).await }).await;
+                let results = tokio::spawn(async move { run_test(&test, &options).await }).await;
                 match results.map_err(anyhow::Error::from).flatten() {
                     Ok(results) => Ended::judged(results),
                     Err(error) => Ended::without_results(name, run.1, error, again),

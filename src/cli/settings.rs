@@ -1,12 +1,16 @@
 //! Flags of `run` and `try` that configure the system under test.
 
-use crate::{diagnostic::Diagnostic, scenario::TestFile};
+use crate::{
+    diagnostic::Diagnostic,
+    scenario::{Protocol, Scenario, TestFile, ambiguous_duration, claims},
+};
+use checkers::transactions::ConsistencyModel;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Settings {
     /// A setting of the system
     #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
-    set: Vec<(String, serde_json::Value)>,
+    pub(super) set: Vec<(String, serde_json::Value)>,
     /// The command of a Maelstrom node; for another system, the directory of its programs
     #[arg(long, value_name = "COMMAND", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(super) bin: Option<String>,
@@ -14,22 +18,12 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn apply(&self, test: &mut TestFile) -> Result<(), Diagnostic> {
-        let system = &mut test.scenario.system;
-        let Some(declared) = &mut system.declared else {
-            return match (&self.bin, self.set.first()) {
-                (Some(_), _) => {
-                    Err(format!("`--bin` needs `--system`: {} is this program itself", system.name))
-                }
-                (_, Some((name, _))) => Err(format!("{} has no setting `{name}`", system.name)),
-                _ => Ok(()),
-            }
-            .map_err(Diagnostic::plain);
-        };
-        for (name, value) in &self.set {
-            declared.set(name, value.clone()).map_err(Diagnostic::plain)?;
-        }
+        apply(&self.set, test)?;
         if let Some(bin) = &self.bin {
-            declared.run(bin).map_err(Diagnostic::plain)?;
+            let system = &mut test.scenario.system;
+            let changed = system.edit_declared(|declared| declared.run(bin));
+            let refusal = || Err(format!("`--bin` needs `--system`: {} is this program itself", system.name));
+            changed.unwrap_or_else(refusal).map_err(Diagnostic::plain)?;
             test.mark("system.path");
         }
         Ok(())
@@ -37,7 +31,42 @@ impl Settings {
 }
 
 /// `NAME=VALUE`, with the value as in a test file.
-fn setting(text: &str) -> Result<(String, serde_json::Value), String> {
+pub(super) fn setting(text: &str) -> Result<(String, serde_json::Value), String> {
     let (name, value) = text.split_once('=').ok_or("it must be NAME=VALUE")?;
     serde_yaml::from_str(value).map(|value| (name.to_owned(), value)).map_err(|e| e.to_string())
+}
+
+/// Applies `--set`. Call it after the flags that stand for single settings, such as `--protocol`.
+pub(super) fn apply(set: &[(String, serde_json::Value)], test: &mut TestFile) -> Result<(), Diagnostic> {
+    // The bundled cluster's settings are keys of its section, and some have flags.
+    for (name, value) in if test.scenario.system.is_bundled() { set } else { &[] } {
+        let key = format!("system.{name}");
+        let twice = test.flag_sets(&key).then(|| format!("`{name}` is set twice, by flags or the matrix"));
+        let value = serde_yaml::to_value(value).unwrap_or_default();
+        if let Some(why) = twice.or_else(|| ambiguous_duration(&name.as_str().into(), &value, false)) {
+            return Err(Diagnostic::plain(why));
+        }
+        test.mark(&key);
+    }
+    test.scenario.system.set(&set.iter().cloned().collect()).map_err(Diagnostic::plain)
+}
+
+/// The protocol among `--set`, on which the default test depends.
+pub(super) fn protocol(set: &[(String, serde_json::Value)]) -> Option<Protocol> {
+    serde_json::from_value(set.iter().find(|(name, _)| name == "protocol")?.1.clone()).ok()
+}
+
+/// Of several models, one must imply the others.
+pub(super) fn apply_claim(models: &[String], s: &mut Scenario) -> Result<(), String> {
+    if models.is_empty() {
+        return Ok(());
+    }
+    let model = |name: &String| name.parse::<ConsistencyModel>().ok();
+    let implies =
+        |a: &String, b: &String| a == b || model(a).zip(model(b)).is_some_and(|(a, b)| a.implies(b));
+    let strongest = models.iter().find(|a| models.iter().all(|b| implies(a, b)));
+    s.system.claim(strongest.ok_or_else(|| {
+        format!("none of {} implies the others; make one run for each", models.join(", "))
+    })?)?;
+    s.workload_mistake().or_else(|| claims::unverified(s)).map_or(Ok(()), Err)
 }

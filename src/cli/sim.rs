@@ -8,7 +8,9 @@
 
 use super::{
     Failure, OrArguments,
+    batch::quoted,
     copies::{Copies, default_test},
+    settings,
 };
 use crate::{
     analysis::judge,
@@ -21,7 +23,7 @@ use crate::{
         seeds::{self, Summary},
         shrink::{self, Case, Shrunk},
     },
-    systems::{self, Protocol},
+    systems::Protocol,
     trial::swarm,
 };
 use anyhow::{Context, anyhow};
@@ -62,6 +64,12 @@ pub(super) struct Args {
     /// How they agree
     #[arg(long)]
     protocol: Option<Protocol>,
+    /// A setting of the bundled cluster
+    #[arg(long, value_name = "NAME=VALUE", value_parser = settings::setting)]
+    set: Vec<(String, serde_json::Value)>,
+    /// The consistency model to check, in place of the cluster's own claim
+    #[arg(long, value_name = "MODEL")]
+    claims: Option<String>,
     /// Plant a bug; takes the test and the fault plan that reveal it, unless told otherwise
     #[arg(long, value_name = "NAME")]
     bug: Option<String>,
@@ -353,6 +361,8 @@ fn replay(args: &Args, case: &Case, plan: Option<&str>) -> String {
     flag("learners", args.learners.map(|n| n.to_string()));
     flag("protocol", args.protocol.map(|p| p.to_string()));
     args.eventual.given().into_iter().for_each(|(name, value)| flag(name, value));
+    args.set.iter().for_each(|(name, value)| flag("set", Some(quoted(&format!("{name}={value}")))));
+    flag("claims", args.claims.clone());
     flag("clients", args.clients.map(|n| n.to_string()));
     flag("rate", args.rate.map(|rate| rate.to_string()));
     let limit = plan.map(|_| case.scenario.load.time_limit).or(args.time_limit);
@@ -365,12 +375,15 @@ fn replay(args: &Args, case: &Case, plan: Option<&str>) -> String {
 /// The test of a seed with the flags laid over it.
 fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagnostic> {
     let draw = || swarm::draw(seed, On::Sim);
-    let mut test =
-        bugs::file_of(args.test.as_deref(), args.bug.as_deref(), default_test(args.protocol, ANY), draw)?;
-    let system = &test.scenario.system;
-    let own = systems::own().filter(|_| !test.chooses_system()).map(|own| own.name());
-    if let Some(name) = system.is_foreign().then_some(system.name.as_str()).or(own) {
-        return Err(Diagnostic::plain(sim::only_bundled(name)));
+    let mut test = bugs::file_of(
+        args.test.as_deref(),
+        args.bug.as_deref(),
+        default_test(args.protocol.or(settings::protocol(&args.set)), ANY),
+        draw,
+    )?;
+    test.use_default_system();
+    if !test.scenario.profile().embedded {
+        return Err(Diagnostic::plain(sim::only_bundled(&test.scenario.system.name)));
     }
     let on = test.scenario.cluster.on;
     if !matches!(on, On::Process | On::Sim) {
@@ -381,6 +394,8 @@ fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagnostic> {
     test.set("system.learners", args.learners, |s| &mut s.system.learners);
     test.set("system.protocol", args.protocol, |s| &mut s.system.protocol);
     args.eventual.lay_over(&mut test);
+    settings::apply(&args.set, &mut test)?;
+    settings::apply_claim(args.claims.as_slice(), &mut test.scenario).map_err(Diagnostic::plain)?;
     test.set("load.clients", args.clients, |s| &mut s.load.clients);
     test.set("load.rate", args.rate, |s| &mut s.load.rate);
     test.set("load.time-limit", args.time_limit, |s| &mut s.load.time_limit);

@@ -38,9 +38,10 @@ pub(super) struct Args {
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let scenario = resolve(&args).or_arguments()?;
-    let Some(declared) = &scenario.system.declared else {
+    let Some(declared) = scenario.system.declared() else {
         return Err(Failure::Arguments(anyhow::anyhow!(
-            "the bundled cluster needs no trying: `tribunal run`"
+            "{} needs no trying, since no file declares its requests: use `run`",
+            scenario.system.name
         )));
     };
     if scenario.cluster.on == On::Netns {
@@ -74,12 +75,13 @@ fn resolve(args: &Args) -> Result<Scenario, Diagnostic> {
 
 /// Names a workload whose operations the system supports: that of its file, if possible.
 fn next_step(scenario: &Scenario, speaks: &[&str], system: &str) -> String {
-    let others = workloads::WORKLOADS
-        .iter()
-        .map(|w| WorkloadSpec { name: w.name().to_owned(), ..WorkloadSpec::default() });
-    let mut all = [scenario.workload.clone()].into_iter().chain(others);
-    match all.find(|workload| workload.ops().iter().all(|op| speaks.contains(op))) {
-        Some(workload) => format!("Next: tribunal run {} --system {system}", workload.name),
+    let others = scenario.registry().workloads.iter().map(|workload| {
+        let spec = WorkloadSpec { name: workload.name.clone(), ..WorkloadSpec::default() };
+        (&workload.name, workload.part.operations(&spec))
+    });
+    let mut all = [(&scenario.workload.name, scenario.operations())].into_iter().chain(others);
+    match all.find(|(_, operations)| operations.iter().all(|op| speaks.contains(op))) {
+        Some((workload, _)) => format!("Next: tribunal run {workload} --system {system}"),
         None => "No workload has only these operations; leave one out, as in `workload: {mix: {cas: 0}}`."
             .to_owned(),
     }

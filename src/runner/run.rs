@@ -14,7 +14,7 @@ mod warm_up;
 
 pub use crate::runner::record::{Leader, LinkDelay, Record};
 use crate::{
-    adapter::{Adapter, guarded::caught},
+    adapter::{Adapter, guarded::caught, hooks::RunHooks},
     exit::Refused,
     runner::{
         clock::Clock,
@@ -28,7 +28,6 @@ use crate::{
         claims,
         plan::{TestPlan, stream},
     },
-    systems::{declared::RunState, maelstrom::hub},
     time,
 };
 use aftermath::aftermath;
@@ -61,8 +60,8 @@ pub struct Trial {
     pub plan: TestPlan,
     /// How to speak to the system.
     pub adapter: Arc<dyn Adapter>,
-    /// What its clients share with the run, if the user has declared them.
-    pub(crate) declared: Option<Arc<RunState>>,
+    /// What else the system observes and contributes.
+    pub(crate) hooks: Arc<dyn RunHooks>,
     /// Checks the history so far for convergence.
     pub(crate) check_convergence: fn(&TestPlan, &Book) -> Option<checkers::Validity>,
     /// The system.
@@ -94,14 +93,13 @@ struct Watched {
 /// judged for linearizability have none.
 fn watched(trial: &Trial) -> (Option<Watched>, Option<Watch>) {
     let scenario = &trial.plan.scenario;
-    let workload = scenario.workload.workload();
     let wanted = trial.fail_fast || scenario.fail_fast || trial.online || scenario.online;
     let judged = claims::is_checked_online(scenario);
-    let (true, true, Some(model)) = (wanted, judged, workload.settings().model) else {
+    let (true, true, Some(model)) = (wanted, judged, scenario.model()) else {
         return (None, None);
     };
     let budget = Budget::new(Arc::default(), scenario.bounds.check_memory_mb << 20);
-    let judge = Arc::new(Mutex::new(Online::new(model, budget)));
+    let judge = Arc::new(Mutex::new(model.part.online(budget)));
     let (violation, violated) = watch::channel(false);
     let shown = judge.clone();
     let see = move |event: &Event| {
@@ -153,7 +151,7 @@ fn refuse_the_impossible(trial: &Trial) -> Result<()> {
 /// Refuses a workload that asks for operations which an adapter does not speak.
 pub fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
     let (speaks, workload) = (adapter.operations(), &plan.scenario.workload);
-    if workload.samples_replicas() && !adapter.shows_replicas() {
+    if plan.scenario.samples_replicas() && !adapter.shows_replicas() {
         return Err(Refused(format!(
             "the workload `{}` watches replicas, which `{}` does not show: a read would need the mode `stale`",
             workload.name,
@@ -161,7 +159,7 @@ pub fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
         ))
         .into());
     }
-    match workload.ops().into_iter().find(|op| !speaks.contains(op)) {
+    match plan.scenario.operations().into_iter().find(|op| !speaks.contains(op)) {
         None => Ok(()),
         Some(op) => Err(Refused(format!(
             "the workload `{}` asks for `{op}`, which the adapter `{}` does not speak; it speaks {} (a share of 0 in `mix` leaves an operation out)",
@@ -269,7 +267,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     stop.cancel();
     while !ended(&mut workers, record).await {}
     record.load_operations = completed(&journal) - before;
-    record.warnings.extend(hub::congestion_warning(&trial.plan.run_name()));
+    record.warnings.extend(trial.hooks.warning());
     record.messages = trial.adapter.messages().zip(messages).map(|(after, before)| after - before);
     record.faults = faults.await.context("the nemesis ended early")?;
 
@@ -396,15 +394,15 @@ impl Pulse {
 fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
     let load = &trial.plan.scenario.load;
     let seed = trial.plan.seed;
+    let system = trial.plan.scenario.system.definition();
     let arrivals = Arrivals::new(
-        crate::scenario::maelstrom::generator(&trial.plan.scenario),
+        system.generator(&trial.plan.scenario),
         (stream(seed, "operations"), stream(seed, "arrivals")),
         (load.pace, load.rate),
         load.max_wait.ns(),
         trial.only.clone(),
     );
-    let client_programs =
-        trial.plan.scenario.system.declared.as_ref().is_some_and(|d| d.has_client_program());
+    let client_programs = trial.plan.scenario.profile().client_programs;
     let start_up = if client_programs { trial.plan.scenario.bounds.set_up } else { load.op_timeout };
     Shared {
         adapter: trial.adapter.clone(),
@@ -418,11 +416,12 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
         retries: load.retries,
         // Must differ between runs against a cluster that lives on; a plan's seed would not.
         run: u64::from(rand::rng().random::<u32>()),
-        workload: trial.plan.scenario.workload.workload().name(),
+        workload: trial.plan.scenario.workload().name(),
         next_process: AtomicU64::new(0),
         arrivals,
         clients: trial.plan.clients.len(),
         client_programs,
+        deduplicates: system.deduplicates(),
         connect_timeout: start_up.max(load.op_timeout).0,
         spare: Mutex::default(),
         errors: Mutex::default(),
@@ -432,9 +431,9 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
 
 fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) -> Nemesis {
     let (journal, faults) = (journal.clone(), progress.faults());
-    let run = trial.plan.run_name();
+    let hooks = trial.hooks.clone();
     let sink = move |notice: Notice| {
-        hub::notice(&run, &notice);
+        hooks.on_fault(notice.kind.name(), notice.phase);
         faults.notice(&notice);
         let value = serde_json::json!({
             "step": notice.step, "phase": notice.phase, "fault": notice.fault, "on": notice.on,

@@ -12,7 +12,7 @@
 mod arrivals;
 
 use crate::{
-    adapter::{Adapter, Node, Session},
+    adapter::{Adapter, Node, Session, retry},
     runner::{clock::Clock, journal::Journal, record::Stint},
     scenario::plan::ClientPlan,
     time::{sleep, timeout},
@@ -132,6 +132,8 @@ pub struct Shared {
     pub(crate) clients: usize,
     /// Whether connecting a client starts a process.
     pub(crate) client_programs: bool,
+    /// Whether clients retry by themselves.
+    pub(crate) deduplicates: bool,
     pub(crate) connect_timeout: Duration,
     /// An open connection, and the index of its node, for [`each_kind`] to go on with.
     pub(crate) spare: Mutex<Option<(usize, Connection)>>,
@@ -226,6 +228,8 @@ impl Shared {
         let connected = timeout(limit, self.adapter.connect(session)).await;
         let connected =
             connected.unwrap_or_else(|| Err(format!("no client of {node} was ready within {limit:?}")));
+        let connected =
+            connected.map(|client| if self.deduplicates { client } else { retry::wrap(client, session) });
         connected.inspect_err(|why| {
             drop(self.errors.lock().insert(CONNECT.to_owned(), (self.clock.now(), why.clone())))
         })

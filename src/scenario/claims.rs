@@ -1,9 +1,12 @@
 //! Which checker verifies the consistency model that a system claims.
 
 use super::Scenario;
-use crate::systems::{EVENTUAL, declared::SEQUENTIAL};
 use checkers::transactions::ConsistencyModel;
 
+/// The claim of a system whose copies agree later.
+pub(crate) const EVENTUAL: &str = "eventual";
+/// A claim that is none of transactions: registers are judged by the checker of this name.
+const SEQUENTIAL: &str = "sequential";
 pub(crate) const LINEARIZABLE: &str = "linearizable";
 /// Each has a checker of the same name.
 const SESSION_GUARANTEES: [&str; 5] =
@@ -37,15 +40,15 @@ pub(crate) fn is_checked_online(s: &Scenario) -> bool {
     let weaker = |claim: String| {
         claim == EVENTUAL || checker_for(LINEARIZABLE, &claim).is_some_and(|c| c != LINEARIZABLE)
     };
-    s.workload.workload().checkers().contains(&LINEARIZABLE) && !s.system.claims().is_some_and(weaker)
+    s.workload().checkers().contains(&LINEARIZABLE) && !s.system.claims().is_some_and(weaker)
 }
 
-/// Says so if the workload cannot verify the claim of a declared system.
+/// Says so if the workload cannot verify the claim of the system.
 pub(crate) fn unverified(s: &Scenario) -> Option<String> {
-    let claim = s.system.declared.as_ref()?.claims()?.ok()?;
-    let checkers = s.workload.workload().checkers();
+    let claim = s.system.claims()?;
+    let checkers = s.workload().checkers();
     // Samples of replicas belong to no session.
-    let applies = |checker: &str| !(s.workload.samples_replicas() && SESSION_GUARANTEES.contains(&checker));
+    let applies = |checker: &str| !(s.samples_replicas() && SESSION_GUARANTEES.contains(&checker));
     let verifies =
         |claim: &str| checkers.iter().any(|checker| checker_for(checker, claim).is_some_and(applies));
     (!verifies(&claim)).then(|| {
@@ -54,7 +57,7 @@ pub(crate) fn unverified(s: &Scenario) -> Option<String> {
         format!(
             "the claim `{claim}` does not apply to the workload `{}`, which is checked by `{}` (claims that apply: {})",
             s.workload.name,
-            checkers[0],
+            checkers.first().unwrap_or(&"workload.checkers"),
             if possible.is_empty() { "none".to_owned() } else { possible.join(", ") }
         )
     })
@@ -63,10 +66,13 @@ pub(crate) fn unverified(s: &Scenario) -> Option<String> {
 /// Refuses a claim in a test file if the workload would hold the system to more than it claims. One
 /// file serves several workloads, so an isolation level is accepted from a system with transactions.
 pub(super) fn mistake(s: &Scenario) -> Option<String> {
-    let declared = s.system.declared.as_ref().filter(|declared| declared.has_own_claim())?;
-    let claim = s.system.claims()?;
-    let isolation = checker_for("list-append", &claim).is_some() && declared.speaks().contains(&"txn");
+    let claim = s.system.claims().filter(|_| s.system.has_own_claim())?;
+    if claim != EVENTUAL && claim.parse::<ConsistencyModel>().is_err() {
+        return Some(format!("`{claim}` is no consistency model: see `tribunal check --help`"));
+    }
+    let isolation =
+        checker_for("list-append", &claim).is_some() && s.system.inspect().operations().contains(&"txn");
     let strict = [LINEARIZABLE, "counter", "list-append", "rw-register"];
-    let demands_more = s.workload.workload().checkers().iter().any(|checker| strict.contains(checker));
+    let demands_more = s.workload().checkers().iter().any(|checker| strict.contains(checker));
     unverified(s).filter(|_| demands_more && !isolation)
 }

@@ -19,17 +19,10 @@ pub(crate) fn resolve(s: &Scenario) -> Result<(Plan, Vec<String>), String> {
         NemesisSpec::Inline(plan) => (**plan).clone(),
         NemesisSpec::Named(names) => named(names)?,
     };
-    let by_clocks = (!s.system.is_foreign() && s.system.goes_by_clocks()).then_some(
-        "its timestamps come from clocks, so skew loses writes by design; `--stamps ordered` tolerates it",
-    );
+    let system = s.system.definition();
     let mut removed = Vec::new();
     for kind in plan.kinds() {
-        let why = match kind {
-            FaultKind::Wipe => s.bears_no_wipe(),
-            FaultKind::ClockBump | FaultKind::ClockStrobe | FaultKind::ClockDrift => by_clocks,
-            _ => None,
-        };
-        let Some(why) = why else { continue };
+        let Err(why) = system.tolerates(kind, s) else { continue };
         plan = plan.without(kind);
         if plan.kinds().is_empty() {
             return Err(format!("`{kind}` is not for this cluster: {why}"));
@@ -113,9 +106,7 @@ pub(crate) fn removes_leader(fault: &Fault) -> bool {
 /// Built-in plans are timed for the bundled cluster; a plan that the user wrote keeps its times.
 pub(crate) fn long_fault(s: &Scenario) -> Option<Duration> {
     let NemesisSpec::Named(names) = &s.nemesis else { return None };
-    let speaker = s.system.declared.as_ref().and_then(|declared| declared.speaker());
-    let fails_over =
-        s.system.is_foreign() && s.cluster.nodes > 1 && !speaker.is_some_and(|s| s.is_for_learning());
+    let fails_over = s.cluster.nodes > 1 && s.profile().stretches_faults;
     let applies = fails_over
         && !yaml::is_path(names)
         && named(names).ok()?.lanes.iter().flat_map(|lane| &lane.faults).any(removes_leader);

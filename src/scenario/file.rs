@@ -1,16 +1,23 @@
 //! From a name or a file to a [`Scenario`]. A [`TestFile`] remembers which keys were written, so
 //! that defaults can depend on the system and flags can be applied before validation.
 
+mod sections;
+
 use super::{
-    NemesisSpec, On, Scenario, TESTS, faults, legacy, maelstrom, unused,
+    NemesisSpec, Scenario, TESTS, faults, legacy,
+    registry::Registry,
+    system::Given,
+    system_spec::SystemSpec,
+    unused,
     yaml::{self, Document},
 };
-use crate::{
-    diagnostic::{self, Diagnostic},
-    systems::{BUNDLED, own, shipped::SYSTEMS},
-};
+use crate::diagnostic::{self, Diagnostic};
+use sections::{deserialize, normalize};
 use serde_yaml::{Mapping, Value};
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 use workloads::WorkloadSpec;
 
 /// A test that has been read but not validated.
@@ -19,7 +26,7 @@ pub(crate) struct TestFile {
     pub(crate) scenario: Scenario,
     document: Document,
     /// The keys that flags have set.
-    flags: Vec<&'static str>,
+    flags: Vec<String>,
     /// Whether the user wrote it, as opposed to a built-in or drawn test.
     from_user: bool,
     /// The directory of the file that declares the system.
@@ -29,19 +36,27 @@ pub(crate) struct TestFile {
 impl TestFile {
     /// A file, a built-in test, or a workload with all defaults: the first that exists.
     pub(crate) fn load(name: &str) -> Result<TestFile, Diagnostic> {
+        TestFile::load_with(name, Registry::installed())
+    }
+
+    /// The same with the parts of a program.
+    pub(crate) fn load_with(name: &str, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
         if Path::new(name).is_file() {
-            return TestFile::read(name);
+            return TestFile::read(name, registry);
         }
         if let Some((_, text)) = TESTS.iter().chain(workloads::files::ZOO).find(|test| test.0 == name) {
-            return TestFile::parse(&format!("workloads/{name}.yaml"), text);
+            return TestFile::new(Document::parse(&format!("workloads/{name}.yaml"), text)?, registry);
         }
         if yaml::is_path(name) {
-            return TestFile::read(name);
+            return TestFile::read(name, registry);
         }
-        if is_workload(name) {
-            return TestFile::parse(name, &format!("{{name: {name}, workload: {name}}}"));
+        if is_workload(name, registry) {
+            return TestFile::new(
+                Document::parse(name, &format!("{{name: {name}, workload: {name}}}"))?,
+                registry,
+            );
         }
-        let workloads = workloads::WORKLOADS.iter().map(|workload| workload.name());
+        let workloads = registry.workloads.names().into_iter();
         let mut names: Vec<&str> = TESTS.iter().map(|t| t.0).collect();
         names.extend(workloads.filter(|name| TESTS.iter().all(|test| test.0 != *name)));
         let hint = match diagnostic::did_you_mean(name, &names) {
@@ -55,9 +70,8 @@ impl TestFile {
 
     /// The default test of a built-in system, or the file that declares a system.
     pub(crate) fn of_system(name: &str) -> Result<TestFile, Diagnostic> {
-        let names: Vec<&str> =
-            [BUNDLED].into_iter().chain(SYSTEMS.iter().map(|system| system.name)).collect();
-        if names.contains(&name) || own().is_some_and(|own| own.name() == name) {
+        let names = Registry::installed().systems.names();
+        if names.contains(&name) {
             return TestFile::parse(name, &serde_json::json!({"system": name}).to_string());
         }
         if !yaml::is_path(name) {
@@ -76,10 +90,10 @@ impl TestFile {
 
     /// A test that was generated, with every value chosen.
     pub(crate) fn drawn(scenario: Scenario) -> TestFile {
-        TestFile { scenario, flags: vec!["nemesis", "load.time-limit"], ..TestFile::default() }
+        TestFile { scenario, flags: vec!["nemesis".into(), "load.time-limit".into()], ..TestFile::default() }
     }
 
-    fn read(name: &str) -> Result<TestFile, Diagnostic> {
+    fn read(name: &str, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
         let text = yaml::read(name)
             .map_err(|e| Diagnostic::plain(format!("cannot read the test file {name}: {e}")))?;
         let mut document = Document::parse(name, &text)?;
@@ -93,7 +107,7 @@ impl TestFile {
         if let Some(directory) = &directory {
             locate_files(&mut document.root, directory);
         }
-        let mut file = TestFile { from_user: true, directory, ..TestFile::new(document)? };
+        let mut file = TestFile { directory, ..TestFile::of_user(document, registry)? };
         if file.scenario.name.is_empty() {
             let stem = path.and_then(Path::file_stem).map(|stem| stem.to_string_lossy().into_owned());
             file.scenario.name = stem.unwrap_or_else(|| "test".to_owned());
@@ -103,16 +117,53 @@ impl TestFile {
 
     /// Reads a test from text. `file` is for messages.
     pub(crate) fn parse(file: &str, text: &str) -> Result<TestFile, Diagnostic> {
-        TestFile::new(Document::parse(file, text)?)
+        TestFile::new(Document::parse(file, text)?, Registry::installed())
     }
 
-    fn new(mut document: Document) -> Result<TestFile, Diagnostic> {
+    /// Reads a test that the author of a program wrote.
+    pub(crate) fn parse_with(text: &str, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
+        TestFile::of_user(Document::parse("test", text)?, registry)
+    }
+
+    fn of_user(mut document: Document, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
+        if let Some(name) = registry.default_workload()
+            && let Value::Mapping(section) =
+                document.root.entry("workload".into()).or_insert(Mapping::new().into())
+        {
+            section.entry("name".into()).or_insert(name.into());
+        }
+        if let (Some(system), Some(Value::Mapping(section))) =
+            (registry.default_system(), document.root.get_mut("system"))
+            && ["settings", "claims", "failover"].iter().any(|key| section.contains_key(key))
+        {
+            section.entry("name".into()).or_insert(system.name().into());
+        }
+        Ok(TestFile { from_user: true, ..TestFile::new(document, registry)? })
+    }
+
+    /// Turns a test that names no system to the program's own, if it has one. Returns whether it did.
+    pub(crate) fn use_default_system(&mut self) -> bool {
+        let named = self.scenario.system.other.is_some() || self.chooses_system();
+        let own = self.scenario.registry().default_system().filter(|_| !named).cloned();
+        own.map(|own| self.scenario.set_system(SystemSpec::of(own))).is_some()
+    }
+
+    /// Whether the user wrote it.
+    pub(crate) fn is_users(&self) -> bool {
+        self.from_user
+    }
+
+    /// The absolute path of a file that is next to the one that declares the system.
+    pub(crate) fn locate(&self, path: &str) -> Option<String> {
+        beside(self.directory.as_ref()?, path).filter(|path| Path::new(path).is_file())
+    }
+
+    fn new(mut document: Document, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
         let migrated = normalize(&mut document.root).and_then(|()| legacy::migrate(&mut document.root));
         if let Some(notice) = migrated.map_err(|why| document.error(why))? {
             diagnostic::notice(format!("{}: {notice}", document.file));
         }
-        let mut scenario: Scenario = document.deserialize()?;
-        scenario.workload.name = workload_name(&scenario.workload.name).to_owned();
+        let scenario = deserialize(&document, registry)?;
         Ok(TestFile { scenario, document, ..TestFile::default() })
     }
 
@@ -125,10 +176,12 @@ impl TestFile {
                 || system.sets("name")
                 || system.scenario.system.name != self.scenario.system.name
             {
-                (self.scenario.system, self.directory) = (system.scenario.system, system.directory);
+                self.scenario.set_system(system.scenario.system);
+                self.directory = system.directory;
             }
             return Ok(self);
         }
+        let registry = self.scenario.registry().clone();
         let Scenario { name, doc, workload, .. } = self.scenario;
         let (mine, theirs) = (&mut self.document.root, &mut system.document.root);
         mine.remove("system");
@@ -137,7 +190,7 @@ impl TestFile {
             // These are the settings of another workload.
             theirs.remove("workload");
         }
-        let only_workload = !self.from_user && is_workload(&name);
+        let only_workload = !self.from_user && is_workload(&name, &registry);
         let (mut first, second) =
             if only_workload { (theirs.clone(), &*mine) } else { (mine.clone(), &*theirs) };
         for (section, value) in second {
@@ -151,14 +204,18 @@ impl TestFile {
             }
         }
         system.document.root = first;
-        system.scenario = Scenario { name, doc, ..system.document.deserialize()? };
+        system.scenario = Scenario { name, doc, ..deserialize(&system.document, &registry)? };
         system.scenario.workload.name = workload.name;
         Ok(system)
     }
 
     /// Whether the test or a flag sets a key, such as `load.rate`.
     pub(crate) fn sets(&self, key: &str) -> bool {
-        self.flags.contains(&key) || self.document.get(key).is_some()
+        self.flag_sets(key) || self.document.get(key).is_some()
+    }
+
+    pub(crate) fn flag_sets(&self, key: &str) -> bool {
+        self.flags.iter().any(|flag| flag == key)
     }
 
     /// Whether the user set a key, by a flag or in a file of their own. A stored `test.yaml` lists
@@ -167,7 +224,7 @@ impl TestFile {
         let listed = |key: &str| self.document.get(key).is_some();
         let stored =
             ["doc", "seed", "fail-fast", "load.max-wait", "bounds.check-memory-mb"].into_iter().all(listed);
-        self.flags.contains(&key) || self.from_user && !stored && listed(key)
+        self.flag_sets(key) || self.from_user && !stored && listed(key)
     }
 
     /// Overrides a key with the value of a flag, if the flag was given.
@@ -179,8 +236,8 @@ impl TestFile {
     }
 
     /// Records that a flag has set a key.
-    pub(crate) fn mark(&mut self, key: &'static str) {
-        self.flags.push(key);
+    pub(crate) fn mark(&mut self, key: &str) {
+        self.flags.push(key.to_owned());
     }
 
     /// Whether the user's own file has a `system` section.
@@ -200,39 +257,20 @@ impl TestFile {
     /// The test with the defaults that depend on its system.
     pub(crate) fn with_defaults(&self) -> Scenario {
         let mut s = self.scenario.clone();
-        let no_faults = NemesisSpec::Named("none".to_owned());
-        if let Some(declared) = &mut s.system.declared {
-            if let (Some(directory), On::Process | On::Netns) = (&self.directory, s.cluster.on) {
-                declared
-                    .locate_files(&|word| beside(directory, word).filter(|path| Path::new(path).is_file()));
-            }
-            let running = declared.addresses().len() as u32;
-            if running > 0 && !self.sets("cluster.nodes") {
-                s.cluster.nodes = running;
-            }
-            let learning =
-                declared.speaker().is_some_and(|speaker| speaker.is_for_learning()) && !self.from_user;
-            if (running > 0 || learning) && !self.sets("nemesis") {
-                s.nemesis = no_faults;
-            }
-            if learning && !self.flags.contains(&"load.rate") {
-                s.load.rate = 10.0;
-            }
-            if learning && s.workload.name == "lock" && !self.sets("workload.keys") {
-                // There is one lock.
-                (s.workload.keys, s.workload.ops_per_key) = (1, u32::MAX);
-            }
-        }
         if s.cluster.services.len() > 1 && !self.sets("cluster.nodes") {
             s.cluster.nodes = s.cluster.services.len() as u32;
         }
-        if !self.sets("load.clients") {
+        // Nodes that are not started here are not the tester's to break.
+        if !self.sets("nemesis") && s.system.inspect().ports().is_empty() {
+            s.nemesis = NemesisSpec::Named("none".to_owned());
+        }
+        s.system.definition().apply_defaults(&mut s, &Given(self));
+        if !self.sets("load.clients") && s.load.clients == self.scenario.load.clients {
             s.load.clients = s.load.clients.max(s.cluster.nodes);
         }
-        if !self.sets("load.time-limit") {
+        if !self.sets("load.time-limit") && s.load.time_limit == self.scenario.load.time_limit {
             s.load.time_limit = faults::default_time_limit(&s);
         }
-        maelstrom::apply_defaults(&mut s, &|key| self.sets(key));
         s
     }
 
@@ -241,8 +279,11 @@ impl TestFile {
         let scenario = self.with_defaults();
         let Some(mistake) = self.mistake(&scenario) else { return Ok(scenario) };
         // The error points into the file only if it is there without the flags too.
-        let alone =
-            self.document.deserialize().map(|scenario| TestFile { scenario, flags: vec![], ..self.clone() });
+        let alone = deserialize(&self.document, scenario.registry()).map(|scenario| TestFile {
+            scenario,
+            flags: vec![],
+            ..self.clone()
+        });
         match alone.is_ok_and(|alone| alone.mistake(&alone.with_defaults()).as_ref() == Some(&mistake)) {
             true => Err(self.document.error(mistake)),
             false => Err(Diagnostic::plain(mistake)),
@@ -250,10 +291,7 @@ impl TestFile {
     }
 
     fn mistake(&self, scenario: &Scenario) -> Option<String> {
-        let mistake = scenario
-            .mistake()
-            .or_else(|| scenario.bundled_mistake())
-            .or_else(|| maelstrom::mistake(scenario));
+        let mistake = scenario.mistake().or_else(|| scenario.bundled_mistake());
         mistake.or_else(|| unused::key(scenario, &|key| self.user_sets(key)))
     }
 }
@@ -262,30 +300,8 @@ fn workload_name(name: &str) -> &str {
     workloads::ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, workload)| workload)
 }
 
-fn is_workload(name: &str) -> bool {
-    workloads::WORKLOADS.iter().any(|workload| workload.name() == workload_name(name))
-}
-
-/// Expands `workload: NAME` and `system: NAME`, and moves the system's name to the front, where its
-/// deserializer needs it.
-fn normalize(root: &mut Mapping) -> Result<(), String> {
-    for key in ["workload", "system"] {
-        let Some(section) = root.get_mut(key) else { continue };
-        match section {
-            Value::Null => return Err(format!("`{key}` is empty; remove it to take the default")),
-            Value::String(_) => *section = Mapping::from_iter([("name".into(), section.clone())]).into(),
-            Value::Mapping(map) if key == "system" => {
-                let name = map.shift_remove_entry("name");
-                let external = ["start", "at", "settings"].iter().any(|key| map.contains_key(key));
-                if name.as_ref().map_or(external, |(_, name)| name.is_null() || name == "") {
-                    return Err("`system` needs a `name`".to_owned());
-                }
-                *map = name.into_iter().chain(std::mem::take(map)).collect();
-            }
-            _ => {}
-        }
-    }
-    Ok(())
+fn is_workload(name: &str, registry: &Registry) -> bool {
+    registry.workloads.get(workload_name(name)).is_some()
 }
 
 /// Rewrites the paths of files that are next to the test file.

@@ -21,7 +21,7 @@ const WEIGHT: u32 = 10_000;
 pub(super) fn exceeded(s: &Scenario) -> Option<String> {
     let mix = s.workload.mix;
     let numbers: [(&str, u64, u64, u64); 6] = [
-        ("nodes", s.cluster.nodes.into(), 1, if s.system.is_foreign() { 50 } else { 15 }),
+        ("nodes", s.cluster.nodes.into(), 1, s.profile().max_nodes.into()),
         ("keys", s.workload.keys.into(), 1, 1_000_000),
         ("mix", mix.read.max(mix.write).max(mix.cas).max(mix.delete).into(), 0, 1_000_000),
         ("groups", s.system.groups.unwrap_or(1).into(), 1, 1_000),

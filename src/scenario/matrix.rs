@@ -5,7 +5,7 @@
 //! ```
 //! Each field is that of a flag of `tribunal run`; the flag overrides it.
 
-use crate::systems::Protocol;
+use super::Protocol;
 use serde::{Deserialize, Serialize};
 
 /// What varies; nothing by default.

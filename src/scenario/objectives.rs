@@ -12,7 +12,6 @@
 use checkers::properties::{AvailabilityOptions, LatencyObjective, LatencyObjectives};
 use nemesis::{FaultKind, Span};
 use serde::{Deserialize, Serialize};
-use workloads::WorkloadSpec;
 
 /// What is demanded; nothing by default.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -47,20 +46,20 @@ impl Objectives {
     }
 
     /// What cannot be demanded of such a workload, if anything.
-    pub(super) fn mistake(&self, workload: &WorkloadSpec) -> Option<String> {
-        if self.converge_within.is_some() && !workload.samples_replicas() {
+    pub(super) fn mistake(&self, test: &super::Scenario) -> Option<String> {
+        if self.converge_within.is_some() && !test.samples_replicas() {
             let with = workloads::WORKLOADS.iter().filter(|w| w.checkers().contains(&"convergence"));
             let with: Vec<&str> = with.map(|w| w.name()).collect();
             return Some(format!(
                 "`converge-within` can be demanded of workloads that are judged for convergence ({}); `{}` is not",
                 with.join(", "),
-                workload.name
+                test.workload.name
             ));
         }
         let is_stable =
             |objective: &&LatencyObjective| objective.operation.as_deref() == Some(LatencyObjective::STABLE);
         for stable in self.latency.0.iter().filter(is_stable) {
-            if !workload.workload().checkers().contains(&"set-full") {
+            if !test.workload().checkers().contains(&"set-full") {
                 return Some(
                     "`stable` latency is measured only in the workloads set, broadcast and g-set".to_owned(),
                 );

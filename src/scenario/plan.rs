@@ -91,8 +91,9 @@ fn cut_some_link(schedule: &mut Schedule, plan: &Plan, nodes: &[NodeName]) {
 impl TestPlan {
     /// Decides a run.
     pub fn new(scenario: &Scenario, seed: u64) -> Result<TestPlan> {
+        scenario.try_workload().map_err(anyhow::Error::msg)?;
         let (faults, mut caveats) = faults::resolve(scenario).map_err(anyhow::Error::msg)?;
-        if scenario.system.declared.as_ref().is_some_and(|declared| declared.has_own_claim()) {
+        if scenario.system.has_own_claim() {
             caveats.extend(claims::unverified(scenario));
         }
         if scenario.cluster.compose.is_some() && scenario.system.has_changed_settings() {
@@ -101,7 +102,7 @@ impl TestPlan {
                     .to_owned(),
             );
         }
-        caveats.extend(scenario.system.declared.iter().flat_map(|system| system.caveats(&faults)));
+        caveats.extend(scenario.system.definition().warnings(scenario));
         let mut plan = TestPlan { caveats, ..TestPlan::with(scenario, faults, seed) };
         let failover = std::time::Duration::from_nanos(scenario.system.failover_ns());
         let stretch =
@@ -192,11 +193,11 @@ impl TestPlan {
         for fault in vain {
             all.push(format!("the fault `{fault}` cuts no link between {} nodes", self.voters));
         }
-        if s.load.clients == 1 && crate::scenario::maelstrom::needs_overlap(s) {
+        if s.load.clients == 1 && s.profile().needs_overlap {
             all.push("one client tests nothing concurrently: this run cannot pass".to_owned());
         }
-        let judged = s.workload.read_mode.claims_linearizability() || s.workload.samples_replicas();
-        if s.workload.ops().contains(&"read") && !judged {
+        let judged = s.workload.read_mode.claims_linearizability() || s.samples_replicas();
+        if s.operations().contains(&"read") && !judged {
             all.push(format!(
                 "reads in the mode `{}` claim nothing, so none is judged: this run cannot pass",
                 s.workload.read_mode
@@ -213,7 +214,7 @@ impl TestPlan {
             let _ = writeln!(out, "{text}");
         };
         line(format!("test      {} (seed {})", s.name, self.seed));
-        line(format!("cluster   {} nodes, {}", self.nodes.len(), s.system.describe()));
+        line(format!("cluster   {} nodes, {}", self.nodes.len(), s.profile().summary));
         let rate = if s.load.rate > 0.0 {
             format!("{} ops/s, open loop", s.load.rate)
         } else {

@@ -147,13 +147,13 @@ fn drop_extensions(map: &mut Mapping) {
 
 /// A bare number is seconds, but the author of `delay: 100` or `p99: 50` is likely to mean
 /// milliseconds. `short` says that the value is below such a key.
-fn ambiguous_duration(key: &Value, value: &Value, short: bool) -> Option<String> {
+pub(crate) fn ambiguous_duration(key: &Value, value: &Value, short: bool) -> Option<String> {
     const SHORT: [&str; 6] = ["delay", "jitter", "sync-delay", "heartbeat", "lease", "election"];
     let name = key.as_str().unwrap_or_default();
     let short = short || SHORT.contains(&name) || name.ends_with("latency");
     match value {
         // The keys below these are the user's own.
-        _ if ["settings", "json", "headers", "files", "ports"].contains(&name) => None,
+        _ if ["settings", "options", "json", "headers", "files", "ports"].contains(&name) => None,
         Value::Mapping(map) => map.iter().find_map(|(key, value)| ambiguous_duration(key, value, short)),
         Value::Sequence(list) => list.iter().find_map(|value| ambiguous_duration(key, value, short)),
         Value::Number(n) if short && n.as_f64() >= Some(10.0) => {

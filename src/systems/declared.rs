@@ -18,6 +18,7 @@ mod request;
 mod response;
 mod settings;
 mod start;
+mod system;
 pub(crate) mod template;
 mod validate;
 mod words;
@@ -352,9 +353,6 @@ fn sample_operation(f: &str) -> Json {
         _ => json!({"f": f, "key": 1, "value": 1}),
     }
 }
-
-/// A claim that is none of transactions: registers are judged by the checker of this name.
-pub(crate) const SEQUENTIAL: &str = "sequential";
 
 /// Names that live as long as the program: they are as few as the test files that it reads.
 fn kept(names: &[impl AsRef<str>]) -> Vec<&'static str> {

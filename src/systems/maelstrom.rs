@@ -13,6 +13,7 @@ pub(crate) mod hub;
 pub(crate) mod line;
 mod services;
 pub(crate) mod settings;
+pub(crate) mod test;
 mod transport;
 mod wire;
 

@@ -3,5 +3,160 @@
 pub mod grpc;
 pub mod http;
 mod look;
+mod rules;
+mod settings;
 pub(crate) mod signed;
 pub(crate) mod words;
+
+use crate::{
+    adapter::{Adapter, Program},
+    scenario::{
+        Scenario,
+        claims::EVENTUAL,
+        system::{Data, Profile, RunContext, System},
+        system_spec::{BUNDLED, Fsync, Interface, SystemSpec},
+    },
+};
+use nemesis::FaultKind;
+use serde::Deserialize;
+use serde_json::{Value as Json, json};
+use std::{sync::Arc, time::Duration};
+use workloads::{Config, ConfigError};
+
+/// A healthy system may need at least this long, in nanoseconds, until it serves again under a
+/// fault that lasts: it elects a leader, and waits until the lease of the last one is over.
+pub const FAILOVER: u64 = 2_000_000_000;
+
+const SETTINGS: [&str; 21] = [
+    "interface",
+    "protocol",
+    "fsync",
+    "bug",
+    "learners",
+    "lies",
+    "heartbeat",
+    "lease",
+    "election",
+    "snapshot-every",
+    "keep",
+    "groups",
+    "style",
+    "copies",
+    "repair",
+    "sync",
+    "stamps",
+    "write-level",
+    "read-level",
+    "roaming",
+    "forgetful",
+];
+
+/// The bundled cluster with its settings.
+pub(crate) struct Bundled(pub(crate) SystemSpec);
+
+impl System for Bundled {
+    fn name(&self) -> &str {
+        BUNDLED
+    }
+
+    fn doc(&self) -> &str {
+        "the bundled cluster: Paxos in four kinds, Raft, Byzantine agreement, copies that agree later"
+    }
+
+    fn settings(&self) -> Config {
+        let written = json!(self.0);
+        let all: Config = SETTINGS.into_iter().map(|name| (name.to_owned(), written[name].clone())).collect();
+        all.with("learners", self.0.learners).with("lies", json!(self.0.lies))
+    }
+
+    fn with_settings(&self, settings: &Config) -> Result<Arc<dyn System>, ConfigError> {
+        // One at a time, so that an error names its setting.
+        let (mut written, mut spec) = (Json::Null, SystemSpec::default());
+        for (name, value) in settings.iter() {
+            written[name] = value.clone();
+            spec = SystemSpec::deserialize(&written).map_err(|error| ConfigError::invalid(name, error))?;
+        }
+        Ok(Arc::new(Bundled(spec)))
+    }
+
+    fn validate(&self, test: &Scenario) -> Result<(), ConfigError> {
+        let mistake = self.0.settings_mistake().or_else(|| rules::mistake(test));
+        mistake.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why)))
+    }
+
+    fn claims(&self) -> Option<String> {
+        let spec = &self.0;
+        let eventual =
+            if spec.protocol.decides() { spec.is_flexible() } else { !spec.copies_are_linearizable() };
+        eventual.then(|| EVENTUAL.to_owned())
+    }
+
+    fn failover(&self) -> Duration {
+        Duration::from_nanos(FAILOVER.max(self.0.lease.ns() + self.0.election.max.ns() + 1_000_000_000))
+    }
+
+    fn tolerates(&self, fault: FaultKind, test: &Scenario) -> Result<(), ConfigError> {
+        let why = match fault {
+            FaultKind::Wipe => rules::bears_no_wipe(test),
+            FaultKind::ClockBump | FaultKind::ClockStrobe | FaultKind::ClockDrift
+                if self.0.goes_by_clocks() =>
+            {
+                Some(
+                    "its timestamps come from clocks, so skew loses writes by design; `--stamps ordered` tolerates it",
+                )
+            }
+            _ => None,
+        };
+        why.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why.to_owned())))
+    }
+
+    fn deduplicates(&self) -> bool {
+        self.0.interface == Interface::Grpc
+    }
+
+    fn adapter(&self, run: &RunContext) -> Arc<dyn Adapter> {
+        self.0.bundled_adapter(run.program.clone(), run.name.clone(), run.seed, &run.nodes)
+    }
+
+    fn profile(&self, _: &Scenario) -> Profile {
+        Profile {
+            title: format!("{BUNDLED} ({})", self.0.protocol),
+            summary: self.0.describe(),
+            max_nodes: 15,
+            // Transactions that were begun must have ended.
+            rest: Duration::from_secs(if self.0.is_flexible() { 5 } else { 0 }),
+            // The built-in plans are timed for it.
+            stretches_faults: false,
+            logs_may_be_empty: false,
+            reports_weaker_models: !self.0.protocol.decides(),
+            data: Data::Fresh,
+            embedded: true,
+            ..Profile::new(BUNDLED)
+        }
+    }
+
+    fn program(&self, run: &RunContext) -> Result<Option<Program>, ConfigError> {
+        let version = Some(concat!("paxos-kv ", env!("CARGO_PKG_VERSION")).to_owned());
+        Ok(Some(Program { path: run.program.display().to_string(), version, crc32: None }))
+    }
+
+    fn unused_keys(&self, test: &Scenario) -> Vec<(&'static str, &'static str)> {
+        let (compose, by_compose) = (test.cluster.compose.is_some(), "the compose file starts the nodes");
+        let keys = [
+            ("objectives.messages-per-operation", true, "only the messages of Maelstrom nodes are counted"),
+            ("system.bug", compose && self.0.bug.is_some(), by_compose),
+            (
+                "system.bug",
+                rules::bug_is_dormant(test),
+                "it is in code that this cluster does not run; `--bug` alone picks a test that reveals it",
+            ),
+            ("system.fsync", compose && self.0.fsync != Fsync::default(), by_compose),
+            (
+                "system.copies",
+                self.0.copies.is_some_and(|copies| copies > test.cluster.nodes),
+                "there are fewer nodes than that",
+            ),
+        ];
+        keys.into_iter().filter_map(|(key, unused, why)| unused.then_some((key, why))).collect()
+    }
+}

@@ -4,27 +4,31 @@
 //! {protocol: basic-paxos}, {name: paxos-kv, …}      the bundled cluster's settings
 //! {name: etcd, settings: …}                         a system in the box, with changes
 //! {name: my-kv, start: …, read: …}                  a system that the file declares
+//! {name: my-kv, settings: …}                        a system that the program has registered
 //! ```
 
-use super::{BUNDLED, SystemSpec, declared::Declared, own, shipped::Shipped};
+mod edit;
+
+use super::{BUNDLED, SystemSpec, declared::Declared, shipped::Shipped};
+use crate::scenario::system_spec::Registered;
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
     de::{self, DeserializeSeed, IntoDeserializer, MapAccess, value::MapAccessDeserializer},
 };
-use sorted::Map;
-use std::fmt;
+use std::{fmt, sync::Arc};
 
-pub(crate) fn serialize<S: Serializer>(spec: &SystemSpec, s: S) -> Result<S::Ok, S::Error> {
-    match &spec.declared {
-        Some(declared) => declared.serialize(s),
-        // All other settings are those of the bundled cluster.
-        None if spec.is_foreign() => Map::from([("name", &spec.name)]).serialize(s),
-        None => spec.serialize(s),
+impl SystemSpec {
+    pub(crate) fn write_section<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
+        match self.declared() {
+            Some(declared) => declared.serialize(s),
+            None if self.is_bundled() => self.serialize(s),
+            None => Registered::of(self).serialize(s),
+        }
     }
-}
 
-pub(crate) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<SystemSpec, D::Error> {
-    d.deserialize_map(Section)
+    pub(crate) fn read_section<'de, D: Deserializer<'de>>(d: D) -> Result<SystemSpec, D::Error> {
+        d.deserialize_map(Section)
+    }
 }
 
 /// The definition of a built-in system.
@@ -50,15 +54,8 @@ impl<'de> de::Visitor<'de> for Section {
         if name == BUNDLED {
             return SystemSpec::deserialize(MapAccessDeserializer::new(map));
         }
-        if own().is_some_and(|own| own.name() == name) {
-            return match map.next_key::<String>()? {
-                None => Ok(SystemSpec::named(&name)),
-                Some(field) => Err(de::Error::unknown_field(&field, &["name"])),
-            };
-        }
         let base = built_in(&name).transpose().map_err(de::Error::custom)?.unwrap_or_default();
-        let declared = Box::new(base.read(name.clone(), map)?);
-        Ok(SystemSpec { declared: Some(declared), ..SystemSpec::named(&name) })
+        Ok(SystemSpec::of(Arc::new(base.read(name, map)?)))
     }
 }
 

@@ -103,7 +103,8 @@ pub(crate) fn draw(seed: u64, on: On) -> Scenario {
     let mut plan = faults(rng, &|plan| {
         can(plan)
             && (protocol.changes_members() || !plan.needs().contains(&Capability::Members))
-            && (scenario.bears_no_wipe().is_none() || !plan.kinds().contains(&FaultKind::Wipe))
+            && (scenario.system.definition().tolerates(nemesis::FaultKind::Wipe, &scenario).is_ok()
+                || !plan.kinds().contains(&FaultKind::Wipe))
     });
     plan.one_at_a_time |= on != On::Sim && !plan.lanes.is_empty();
     scenario.nemesis = NemesisSpec::Inline(Box::new(plan));

@@ -57,7 +57,7 @@ pub(super) fn check(
                 None => {}
             }
         }
-        if choice.entry.name == LINEARIZABLE {
+        if choice.entry.name == LINEARIZABLE && choice.own_model.is_none() {
             // Knossos's rule for single histories. A run in which nothing succeeded has not passed.
             let like_knossos =
                 foreign && loaded.takes_keyed && !input.whole_run && test.passed != Some(false);
@@ -99,7 +99,8 @@ fn valid_from_zero(choice: &Choice, history: &History, bounds: &Bounds) -> Optio
         OpOutcome::Ok(Ret::Txn(values)) => values.contains(&zero),
         _ => false,
     };
-    let applies = choice.entry.takes.contains(&Setting::Initial) && choice.settings.initial == Value::Nil;
+    let applies =
+        choice.entry.part.takes.contains(&Setting::Initial) && choice.settings.initial == Value::Nil;
     if !applies || !history.paired().ok()?.iter().any(|operation| reads_zero(operation.outcome)) {
         return None;
     }

@@ -3,11 +3,11 @@
 use super::{
     Args,
     input::Input,
-    select::{LINEARIZABLE, Request},
+    select::{LINEARIZABLE, Request, entry},
     stored::StoredRun,
 };
 use anyhow::{Context, Result, bail};
-use checkers::{Budget, Entry, ModelName, Online, Value, Verdict, jsonl::Reader};
+use checkers::{Budget, DynModel, ModelName, Value, Verdict, jsonl::Reader};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering::Relaxed},
@@ -21,12 +21,12 @@ pub(super) fn check(args: &Args, request: &Request, input: &Input) -> Result<(Ve
     if request.settings.initial != Value::Nil || args.html.is_some() || args.keyed.is_some() {
         bail!("--online does not go with --initial, --keyed and --html");
     }
-    request.refuse_unused(Entry::find(LINEARIZABLE).as_slice())?;
+    request.refuse_unused(&[entry(LINEARIZABLE)?])?;
     let context = || format!("in {input} (--online reads jsonl only)");
     let (bar, text) = input.open()?;
     let mut reader = Reader::new(text).with_context(context)?;
     let run = StoredRun::find(input, &reader.header)?;
-    let mut model = request.settings.model;
+    let (mut model, mut own_model) = (request.settings.model, request.own_model);
     for choice in run.as_ref().map(|run| request.for_run(run)).transpose()?.unwrap_or_default() {
         if choice.entry.name != LINEARIZABLE {
             bail!(
@@ -34,7 +34,7 @@ pub(super) fn check(args: &Args, request: &Request, input: &Input) -> Result<(Ve
                 choice.entry.name
             );
         }
-        model = choice.settings.model;
+        (model, own_model) = (choice.settings.model, choice.own_model);
     }
     let cancel = Arc::new(AtomicBool::new(false));
     let (limit, alarm) = (args.time_limit.0, cancel.clone());
@@ -43,7 +43,8 @@ pub(super) fn check(args: &Args, request: &Request, input: &Input) -> Result<(Ve
         alarm.store(true, Relaxed);
     });
     let budget = Budget::new(cancel.clone(), args.memory << 20);
-    let mut checker = Online::new(model.unwrap_or(ModelName::CasRegister), budget);
+    let built_in = DynModel::from(model.unwrap_or(ModelName::CasRegister));
+    let mut checker = own_model.map_or(&built_in, |model| &model.part).online(budget);
     let mut stopped_at = None;
     while stopped_at.is_none()
         && let Some(event) = reader.next().with_context(context)?

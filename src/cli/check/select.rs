@@ -2,10 +2,14 @@
 //! else by the operations.
 
 use super::{jepsen::JepsenTest, stored::StoredRun};
-use crate::{analysis::judge, diagnostic::did_you_mean};
+use crate::{
+    analysis::judge,
+    diagnostic::did_you_mean,
+    scenario::registry::{self, CheckerFactory, Registry},
+};
 use anyhow::{Result, anyhow, bail};
 use checkers::{
-    CHECKERS, Checker, Entry, ModelName, Setting, Settings, Value, detect,
+    Checker, DynModel, ModelName, Setting, Settings, Value, detect,
     formats::Loaded,
     properties::{BankOptions, bank},
     transactions::{ConsistencyModel, KeyAssumptions},
@@ -14,6 +18,9 @@ use nemesis::Span;
 use std::sync::Arc;
 
 pub(super) const LINEARIZABLE: &str = "linearizable";
+
+type Entry = registry::Entry<CheckerFactory>;
+type Model = registry::Entry<DynModel>;
 
 /// The flags that choose and configure a checker.
 #[derive(Debug, clap::Args)]
@@ -54,6 +61,8 @@ pub(super) struct Flags {
 pub(super) struct Request {
     pub(super) entry: Option<&'static Entry>,
     pub(super) settings: Settings,
+    /// A model that the program has registered, in place of `settings.model`.
+    pub(super) own_model: Option<&'static Model>,
     /// Whether `--initial` was given, even as `null`.
     pub(super) has_initial: bool,
     consistency_models: Vec<ConsistencyModel>,
@@ -65,13 +74,15 @@ pub(super) struct Request {
 pub(super) struct Choice {
     pub(super) entry: &'static Entry,
     pub(super) settings: Settings,
+    /// A model that the program has registered, in place of `settings.model`.
+    pub(super) own_model: Option<&'static Model>,
     bank: BankOptions,
     /// The checker exactly as its run built it, if no flag changes it.
     of_run: Option<Arc<dyn Checker>>,
 }
 
 fn is_bank(entry: &Entry) -> bool {
-    matches!(entry.name, "bank" | "final-bank")
+    matches!(entry.name.as_str(), "bank" | "final-bank")
 }
 
 impl Choice {
@@ -82,7 +93,7 @@ impl Choice {
         if is_bank(self.entry) {
             return Ok(Arc::new(bank(BankOptions { end: self.entry.name == "final-bank", ..self.bank })));
         }
-        self.entry.build(&self.settings).map(Arc::from).map_err(anyhow::Error::msg)
+        self.entry.part.build(&self.settings, self.own_model).map(Arc::from).map_err(anyhow::Error::msg)
     }
 
     /// The flags that would choose it.
@@ -90,11 +101,16 @@ impl Choice {
         let Choice { entry, settings, .. } = self;
         let consistency = settings.consistency_model.unwrap_or_else(ConsistencyModel::strict_serializable);
         let values = [
-            (Setting::Model, settings.model.map(|model| model.to_string())),
+            (
+                Setting::Model,
+                self.own_model
+                    .map(|model| model.name.clone())
+                    .or(settings.model.map(|model| model.to_string())),
+            ),
             (Setting::ConsistencyModel, Some(consistency.to_string())),
             (Setting::Initial, (settings.initial != Value::Nil).then(|| format!("'{}'", settings.initial))),
         ];
-        let taken = values.into_iter().filter(|(setting, _)| entry.takes.contains(setting));
+        let taken = values.into_iter().filter(|(setting, _)| entry.part.takes.contains(setting));
         let flags: String =
             taken.filter_map(|(setting, value)| Some(format!(" --{} {}", setting.name(), value?))).collect();
         format!("--checker {}{flags}", entry.name)
@@ -105,10 +121,8 @@ fn not_found(what: &str, name: &str, known: &[&str]) -> anyhow::Error {
     anyhow!("there is no {what} `{name}`{} (there is {})", did_you_mean(name, known), known.join(", "))
 }
 
-fn entry(name: &str) -> Result<&'static Entry> {
-    Entry::find(name).ok_or_else(|| {
-        not_found("checker", name, &CHECKERS.iter().map(|entry| entry.name).collect::<Vec<_>>())
-    })
+pub(super) fn entry(name: &str) -> Result<&'static Entry> {
+    Registry::installed().checkers.find(name).map_err(anyhow::Error::msg)
 }
 
 impl Flags {
@@ -118,6 +132,8 @@ impl Flags {
         let initial = serde_json::from_str(initial)
             .map_err(|error| anyhow!("--initial {initial}: {error}; write it as JSON: 0, \"text\", [1,2]"))?;
         let (entry, model) = self.checker_and_model()?;
+        let (own_model, model) =
+            (model.filter(|model| !model.built_in), model.and_then(|model| model.name.parse().ok()));
         let models =
             self.consistency_model.iter().map(|name| name.trim().parse().map_err(anyhow::Error::msg));
         let consistency_models: Vec<ConsistencyModel> = models.collect::<Result<_>>()?;
@@ -130,31 +146,34 @@ impl Flags {
         };
         let bank =
             BankOptions { total: self.total_amount, negative: self.allow_negative_balances, end: false };
-        let request =
-            Request { entry, settings, has_initial: self.initial.is_some(), consistency_models, bank };
+        let request = Request {
+            entry,
+            settings,
+            own_model,
+            has_initial: self.initial.is_some(),
+            consistency_models,
+            bank,
+        };
         if let Some(entry) = entry {
             request.refuse_unused(&[entry])?;
-            entry.build(&request.settings).map_err(anyhow::Error::msg)?;
+            entry.part.build(&request.settings, own_model).map_err(anyhow::Error::msg)?;
         }
         Ok(request)
     }
 
-    fn checker_and_model(&self) -> Result<(Option<&'static Entry>, Option<ModelName>)> {
+    fn checker_and_model(&self) -> Result<(Option<&'static Entry>, Option<&'static Model>)> {
         let checker = self.checker.as_deref().map(entry).transpose()?;
         let Some(name) = self.model.as_deref() else { return Ok((checker, None)) };
-        if let Ok(model) = name.parse() {
-            return Ok((checker.or(Entry::find(LINEARIZABLE)), Some(model)));
+        let Registry { models, checkers, .. } = &**Registry::installed();
+        if let Some(model) = models.get(name) {
+            return Ok((checker.or(checkers.get(LINEARIZABLE)), Some(model)));
         }
-        match (Entry::find(if name == "comments" { "causal-reverse" } else { name }), checker) {
+        match (checkers.get(if name == "comments" { "causal-reverse" } else { name }), checker) {
             (Some(named), Some(checker)) if named.name != checker.name => {
                 bail!("--model {name} and --checker {} name different checkers", checker.name)
             }
             (Some(named), _) => Ok((Some(named), None)),
-            (None, _) => Err(not_found(
-                "model",
-                name,
-                &ModelName::ALL.iter().map(|model| model.name()).collect::<Vec<_>>(),
-            )),
+            (None, _) => Err(not_found("model", name, &models.names())),
         }
     }
 
@@ -171,10 +190,14 @@ impl Flags {
 }
 
 impl Request {
+    fn given(&self) -> impl Iterator<Item = Setting> {
+        self.settings.given().chain(self.own_model.map(|_| Setting::Model))
+    }
+
     /// Refuses a flag that none of these checkers takes.
     pub(super) fn refuse_unused(&self, entries: &[&Entry]) -> Result<()> {
         let unused =
-            self.settings.given().find(|setting| !entries.iter().any(|entry| entry.takes.contains(setting)));
+            self.given().find(|setting| !entries.iter().any(|entry| entry.part.takes.contains(setting)));
         let for_bank = self
             .bank
             .total
@@ -182,20 +205,24 @@ impl Request {
             .or(self.bank.negative.then_some("allow-negative-balances"));
         let for_bank = for_bank.filter(|_| !entries.iter().any(|entry| is_bank(entry)));
         let Some(flag) = unused.map(Setting::name).or(for_bank) else { return Ok(()) };
-        let names: Vec<&str> = entries.iter().map(|entry| entry.name).collect();
+        let names: Vec<&str> = entries.iter().map(|entry| entry.name.as_str()).collect();
         bail!("--{flag} means nothing to the checker {}", names.join(" or "))
     }
 
     /// The checkers for a history of one of our own runs.
     pub(super) fn for_run(&self, run: &StoredRun) -> Result<Vec<Choice>> {
-        let built = judge::names(&run.plan).map(|name| judge::checker(name, &run.plan).map(Arc::from));
-        let built: Vec<Arc<dyn Checker>> = built.collect::<Result<_>>()?;
+        let built: Vec<Arc<dyn Checker>> = judge::checkers(&run.plan)?.into_iter().map(Arc::from).collect();
         let entries = match self.entry {
             Some(entry) => vec![entry],
             None => built.iter().map(|checker| entry(checker.name())).collect::<Result<_>>()?,
         };
+        let of_run =
+            run.plan.scenario.model().filter(|model| !model.built_in && self.settings.model.is_none());
+        let own_model =
+            self.own_model.or(of_run.and_then(|model| Registry::installed().models.get(&model.name)));
         let mut choices = self.over(&entries, &judge::settings(&run.plan))?;
-        if self.settings.given().next().is_none() && self.bank == BankOptions::default() {
+        choices.iter_mut().for_each(|choice| choice.own_model = own_model);
+        if self.given().next().is_none() && self.bank == BankOptions::default() {
             for choice in &mut choices {
                 choice.of_run = built.iter().find(|checker| checker.name() == choice.entry.name).cloned();
             }
@@ -242,8 +269,14 @@ impl Request {
         };
         let mut choices = Vec::new();
         for &entry in entries {
-            let choice = |model| Choice { entry, settings: settings(model), bank: self.bank, of_run: None };
-            if self.consistency_models.is_empty() || !entry.takes.contains(&Setting::ConsistencyModel) {
+            let choice = |model| Choice {
+                entry,
+                settings: settings(model),
+                own_model: self.own_model,
+                bank: self.bank,
+                of_run: None,
+            };
+            if self.consistency_models.is_empty() || !entry.part.takes.contains(&Setting::ConsistencyModel) {
                 choices.push(choice(defaults.consistency_model));
             } else {
                 choices.extend(self.consistency_models.iter().map(|model| choice(Some(*model))));
@@ -258,7 +291,7 @@ impl Request {
             let Choice { entry, settings, .. } = choice;
             let is_default = entry.name == LINEARIZABLE && settings.model == Some(ModelName::CasRegister);
             let has_claim =
-                entry.takes.contains(&Setting::ConsistencyModel) && settings.consistency_model.is_some();
+                entry.part.takes.contains(&Setting::ConsistencyModel) && settings.consistency_model.is_some();
             if self.entry.is_none() && !is_default
                 || has_claim && self.consistency_models.is_empty()
                 || settings.initial != self.settings.initial

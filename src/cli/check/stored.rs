@@ -6,7 +6,7 @@ use crate::{
     systems::EVENTUAL,
 };
 use anyhow::{Context, Result, bail};
-use checkers::{Entry, Header, Validity, Verdict, transactions::ConsistencyModel};
+use checkers::{Header, Validity, Verdict, transactions::ConsistencyModel};
 use serde::Deserialize;
 use std::{collections::BTreeMap, path::PathBuf};
 
@@ -39,10 +39,12 @@ impl StoredRun {
         }
         let scenario = scenario
             .with_context(|| format!("cannot tell what the run tested (to ignore that, check {input})"))?;
+        let mistake = scenario.workload_mistake();
         let Scenario { workload, mut system, bounds, .. } = scenario;
-        let claim = system.declared.as_ref().and_then(|declared| declared.claims()).transpose();
+        let claim =
+            system.declared().map_or(system.claims().map(Ok), |declared| declared.claims()).transpose();
         let unknown = |claim: String| (claim != EVENTUAL).then(|| claim.parse::<ConsistencyModel>().err())?;
-        if let Some(mistake) = workload.mistake().or(claim.map_or_else(Some, |claim| unknown(claim?))) {
+        if let Some(mistake) = mistake.or(claim.map_or_else(Some, |claim| unknown(claim?))) {
             bail!("in {}: {mistake}", file.display());
         }
         system.learners = 0;
@@ -66,7 +68,7 @@ impl StoredRun {
             errln!("note: the run missed objectives, which are not checked again: {}", missed.join(", "));
         }
         let about_the_run = |name: &str| {
-            Entry::find(name).is_none()
+            self.plan.scenario.registry().checkers.get(name).is_none()
                 || matches!(name, "log-patterns" | "node-invariants" | "availability" | "latency")
         };
         let objects = |verdict: &Verdict| {

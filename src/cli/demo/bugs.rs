@@ -13,7 +13,7 @@ use crate::{
     exit,
     scenario::{NemesisSpec, On, Scenario, TESTS, limits::SEEDS_EACH},
     sim::bugs::{BugInfo, catalogue, find, scenario},
-    trial::{Options, try_bundled},
+    trial::{Options, run_test},
 };
 use anyhow::Result;
 use checkers::Validity;
@@ -160,7 +160,7 @@ async fn run_all(jobs: Vec<Job>, options: &Options, at_once: usize) -> Result<Ve
 
 async fn one(mut job: Job, options: &Options) -> Outcome {
     let start = Instant::now();
-    let mut result = try_bundled(&job.scenario, options).await;
+    let mut result = run_test(&job.scenario, options).await;
     for tried in 1..job.tries.iter().sum() {
         if *options.interrupt.borrow()
             || result.as_ref().is_ok_and(|results| results.valid == Validity::Invalid)
@@ -171,7 +171,7 @@ async fn one(mut job: Job, options: &Options) -> Outcome {
             job.scenario.nemesis = NemesisSpec::Named("storm".to_owned());
         }
         job.scenario.seed = job.scenario.seed.map(|seed| seed.wrapping_add(1));
-        result = try_bundled(&job.scenario, options).await;
+        result = run_test(&job.scenario, options).await;
     }
     let seconds = start.elapsed().as_secs_f64();
     let (validity, note) = match result {

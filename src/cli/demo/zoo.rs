@@ -9,7 +9,7 @@ use crate::{
         Scenario,
         zoo::{Exhibit, ZOO},
     },
-    trial::{Options, try_bundled},
+    trial::{Options, run_test},
 };
 use anyhow::Result;
 use checkers::Validity;
@@ -100,7 +100,7 @@ async fn verdicts(
     }
     let work = |test: Scenario| {
         let options = options.clone();
-        async move { try_bundled(&test, &options).await }
+        async move { run_test(&test, &options).await }
     };
     let told = |results: &anyhow::Result<Results>| {
         if let Ok(r) = results {

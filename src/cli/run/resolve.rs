@@ -2,14 +2,16 @@
 
 use super::Args;
 use crate::{
-    cli::copies::default_test,
+    cli::{
+        copies::default_test,
+        settings::{self, apply_claim},
+    },
     diagnostic::{Diagnostic, notice},
-    scenario::{ANY, NemesisSpec, On, Scenario, TestFile, claims, legacy::STAND_INS},
+    scenario::{ANY, NemesisSpec, On, Scenario, TestFile, claims, legacy::STAND_INS, registry::Registry},
     sim::bugs,
-    systems::{self, BUNDLED, SystemSpec},
+    systems::BUNDLED,
     trial::swarm,
 };
-use checkers::transactions::ConsistencyModel;
 use std::{path::Path, str::FromStr};
 
 /// A number of clients: `10`, or `2n` for two per node.
@@ -30,29 +32,29 @@ impl FromStr for Clients {
 
 /// The test that is taken if none is named.
 pub(super) fn default(args: &Args) -> &str {
+    let registry = Registry::installed();
     // A drawn test varies the settings of the bundled cluster, so it suits no other system.
-    let bundled = args.system.as_ref().map_or(systems::own().is_none(), |system| system == BUNDLED)
-        && args.settings.bin.is_none()
-        && args.compose.is_none();
+    let bundled =
+        args.system.as_ref().map_or(registry.default_system().is_none(), |system| system == BUNDLED)
+            && args.settings.bin.is_none()
+            && args.compose.is_none();
     let usual = if bundled && (args.repeat > 1 || args.seeds.is_some()) { ANY } else { "register" };
-    args.workload.as_deref().unwrap_or(default_test(args.protocol, usual))
+    let protocol = args.protocol.or(settings::protocol(&args.settings.set).filter(|_| bundled));
+    args.workload.as_deref().or(registry.default_workload()).unwrap_or(default_test(protocol, usual))
 }
 
 /// The test that the arguments name, against the system that they name.
 pub(super) fn load(args: &Args, any: impl FnOnce() -> Scenario) -> Result<TestFile, Diagnostic> {
     let mut test = bugs::file_of(args.test.as_deref(), args.bug.as_deref(), default(args), any)?;
-    let chosen = test.scenario.system.is_foreign() || test.chooses_system();
+    let chosen = !test.scenario.system.is_bundled() || test.chooses_system();
     if let Some(system) = &args.system {
         let system = TestFile::of_system(system)?;
         let whole =
             args.test.is_none() && args.workload.is_none() && args.bug.is_none() && system.chooses_system();
         test = if whole { system } else { test.against(system)? };
-    } else if let (false, Some(own)) =
-        (test.scenario.system.is_foreign() || test.user_sets("system"), systems::own())
-    {
-        test.scenario.system = SystemSpec::named(own.name());
+    } else if test.use_default_system() {
         // Nodes that are not started here are not the tester's to break.
-        if own.ports().is_empty() && args.test.is_none() {
+        if test.scenario.system.inspect().ports().is_empty() && args.test.is_none() {
             test.scenario.nemesis = NemesisSpec::Named("none".to_owned());
         }
     } else if !chosen && args.settings.bin.as_ref().is_some_and(|bin| !Path::new(bin).is_dir()) {
@@ -77,9 +79,13 @@ pub(in crate::cli) fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagno
     }
     test.set("cluster.on", args.on, |s| &mut s.cluster.on);
     test.set("cluster.nodes", args.nodes, |s| &mut s.cluster.nodes);
+    for (name, value) in &args.option {
+        let options = &mut test.scenario.system.extensions.workload.options;
+        *options = options.clone().with(name, value.clone());
+    }
+    apply_bundled(args, &mut test)?;
     args.settings.apply(&mut test)?;
     apply_claim(&args.claims, &mut test.scenario).map_err(Diagnostic::plain)?;
-    apply_bundled(args, &mut test)?;
     let nodes = |per_node: bool| if per_node { test.with_defaults().cluster.nodes } else { 1 };
     let clients = args.clients.map(|clients| clients.count.saturating_mul(nodes(clients.per_node)));
     test.set("load.clients", clients, |s| &mut s.load.clients);
@@ -105,24 +111,6 @@ pub(in crate::cli) fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagno
     Ok(scenario)
 }
 
-/// Of several models, one must imply the others.
-fn apply_claim(models: &[String], s: &mut Scenario) -> Result<(), String> {
-    if models.is_empty() {
-        return Ok(());
-    }
-    let Some(declared) = &mut s.system.declared else {
-        return Err(format!("{} is judged by the strictest model: it has no other claim", s.system.name));
-    };
-    let model = |name: &String| name.parse::<ConsistencyModel>().ok();
-    let implies =
-        |a: &String, b: &String| a == b || model(a).zip(model(b)).is_some_and(|(a, b)| a.implies(b));
-    let strongest = models.iter().find(|a| models.iter().all(|b| implies(a, b)));
-    declared.claim(strongest.ok_or_else(|| {
-        format!("none of {} implies the others; make one run for each", models.join(", "))
-    })?)?;
-    s.workload.mistake().or_else(|| claims::unverified(s)).map_or(Ok(()), Err)
-}
-
 fn apply_bundled(args: &Args, test: &mut TestFile) -> Result<(), Diagnostic> {
     let given = [
         args.protocol.map(|_| "protocol"),
@@ -132,7 +120,7 @@ fn apply_bundled(args: &Args, test: &mut TestFile) -> Result<(), Diagnostic> {
         args.eventual.given().into_iter().find_map(|(name, value)| value.and(Some(name))),
     ];
     let system = &test.scenario.system;
-    if let (true, Some(flag)) = (system.is_foreign(), given.into_iter().flatten().next()) {
+    if let (false, Some(flag)) = (system.is_bundled(), given.into_iter().flatten().next()) {
         return Err(Diagnostic::plain(format!(
             "`--{flag}` is for the bundled cluster, and this is {}",
             system.name

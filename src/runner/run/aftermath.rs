@@ -7,7 +7,6 @@ use crate::{
         progress::Progress,
         worker::{self, Shared},
     },
-    systems::maelstrom::hub,
     time,
 };
 use std::{sync::Arc, time::Duration};
@@ -31,7 +30,7 @@ pub(super) async fn aftermath(
     }
     progress.phase("settling");
     let until = shared.clock.now() + bounds.heal.ns();
-    let mut kinds = trial.plan.scenario.workload.ops();
+    let mut kinds = trial.plan.scenario.operations();
     if let Some((_, last_fault)) = watched {
         // What is written now puts off the moment from which on replicas are left alone.
         kinds.retain(|kind| !shared.arrivals.succeeded(kind, last_fault));
@@ -50,9 +49,9 @@ pub(super) async fn aftermath(
         return agreement(trial).await;
     }
     let scenario = &trial.plan.scenario;
-    let rest = scenario.workload.workload().rest().max(scenario.system.rest());
+    let rest = scenario.workload().rest().max(scenario.profile().rest);
     time::sleep(rest).await;
-    if let Err(why) = hub::uncongested_for(&trial.plan.run_name(), rest, bounds.heal.0).await {
+    if let Err(why) = trial.hooks.quiesce(rest, bounds.heal.0).await {
         return troubles.push(why);
     }
     let left = final_reads(shared, bounds.final_reads.ns()).await;

@@ -4,10 +4,12 @@
 //! before the history begins; if they are in use, the workload counts its keys from a random number.
 
 use super::Trial;
-use crate::{exit::Refused, runner::worker::Shared, systems::declared::mapping::is_read, time::timeout};
+use crate::{
+    adapter::hooks::is_read, exit::Refused, runner::worker::Shared, scenario::system::Data, time::timeout,
+};
 use checkers::{Key, Mop, Op, Ret, Value};
 use rand::{Rng, RngExt};
-use workloads::{Asker, Generator, Outcome, WorkloadSpec};
+use workloads::{Asker, Generator, Outcome, Workload, WorkloadSpec};
 
 /// How many keys are read.
 const PROBED: u32 = 8;
@@ -27,26 +29,28 @@ enum Found {
 /// Moves the workload to unused keys if it must. Returns a warning that says so.
 pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<String>, Refused> {
     let scenario = &trial.plan.scenario;
-    let declared = scenario.system.declared.as_ref();
-    let outlives = scenario.cluster.compose.is_some() || declared.is_some_and(|d| !d.addresses().is_empty());
-    // A user's nodes may keep data outside their data directories.
-    let users = scenario.system.is_foreign() && declared.is_none_or(|d| d.speaker().is_none());
-    if !outlives && !users || ["unique-ids", "echo"].contains(&shared.workload) {
+    let (data, workload) = (scenario.profile().data, scenario.workload());
+    let outlives = scenario.cluster.compose.is_some() || data == Data::Persistent;
+    if !workload.is_relocatable() {
+        let warning = "data that an earlier run left in the system would be reported as a violation";
+        return Ok(outlives.then(|| warning.to_owned()));
+    }
+    if !outlives && data == Data::Fresh || ["unique-ids", "echo"].contains(&shared.workload) {
         return Ok(None);
     }
     let spec = &scenario.workload;
-    let mut found = match probe(shared, spec, 0).await {
+    let mut found = match probe(shared, &*workload, spec, 0).await {
         Found::Data(read) => Some(read),
         Found::Unknown if outlives => None,
         _ => return Ok(None),
     };
     for _ in 0..3 {
         let first = rand::rng().random_range(100..200_000) * STRIDE;
-        if let Found::Data(read) = probe(shared, spec, first).await {
+        if let Found::Data(read) = probe(shared, &*workload, spec, first).await {
             found = Some(read);
             continue;
         }
-        shared.arrivals.use_generator(Box::new(Shifted { inner: spec.workload().generator(spec), first }));
+        shared.arrivals.use_generator(Box::new(Shifted { inner: workload.generator(spec), first }));
         return Ok(found.map(|read| {
             format!("the system held earlier data ({read}), so this run's keys start at {first}")
         }));
@@ -57,13 +61,13 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
         found.unwrap_or_default()
     );
     // A Rust adapter's caller expects results, and its system may really invent values.
-    if declared.is_some() || outlives { Err(Refused(why)) } else { Ok(Some(why)) }
+    if trial.hooks.mapping().is_some() || outlives { Err(Refused(why)) } else { Ok(Some(why)) }
 }
 
 /// Reads the keys from `first` on, through the first node that serves them.
-async fn probe(shared: &Shared, spec: &WorkloadSpec, first: i64) -> Found {
+async fn probe(shared: &Shared, workload: &dyn Workload, spec: &WorkloadSpec, first: i64) -> Found {
     let few = WorkloadSpec { keys: spec.keys.min(PROBED), ..spec.clone() };
-    let reads = Shifted { inner: spec.workload().generator(&few), first }.final_ops();
+    let reads = Shifted { inner: workload.generator(&few), first }.final_ops();
     if reads.is_empty() || !reads.iter().all(is_read) {
         return Found::Unknown;
     }

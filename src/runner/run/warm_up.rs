@@ -2,9 +2,9 @@
 
 use super::{NoProgress, Trial, keys};
 use crate::{
+    adapter::hooks::{MappingCheck, is_read},
     exit::Refused,
     runner::worker::{self, HOLD_BACK, Shared},
-    systems::declared::mapping::{Mapping, is_read},
     time::sleep,
 };
 use anyhow::Result;
@@ -22,24 +22,24 @@ const PATIENCE: u64 = 3_000_000_000;
 pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Option<String>> {
     let scenario = &trial.plan.scenario;
     let warning = keys::choose(trial, shared).await?;
-    let mapping = trial.declared.as_ref().map(|state| &state.mapping);
+    // The check knows the values of built-in workloads only.
+    let mapping = trial.hooks.mapping().filter(|_| scenario.has_built_in_workload());
     mapping.inspect(|mapping| mapping.start(shared.workload));
     let within = scenario.bounds.set_up;
     let cold =
-        worker::each_kind(shared.clone(), PHASE, &scenario.workload.ops(), shared.clock.now() + within.ns())
+        worker::each_kind(shared.clone(), PHASE, &scenario.operations(), shared.clock.now() + within.ns())
             .await;
     if let Some(first) = cold.first() {
         let (cold, error) = (cold.join(", no "), shared.last_error(first));
         let mut why = format!("no {cold} succeeded within {within} before the load began{error}");
-        let log =
-            trial.declared.as_ref().and_then(|state| state.client_log.get()).map(|log| hosts::tail(log));
+        let log = trial.hooks.client_log().and_then(|log| log.get()).map(|log| hosts::tail(log));
         if let Some(log) = log.filter(|log| !log.is_empty()) {
             why += &format!("\n  the end of clients.log:\n    {}", log.replace('\n', "\n    "));
         }
         return Err(NoProgress(why).into());
     }
     if let Some(mapping) = mapping {
-        confirm(shared, mapping, &scenario.workload.ops()).await;
+        confirm(shared, mapping, &scenario.operations()).await;
         if let Some(why) = mapping.finish() {
             return Err(Refused(format!(
                 "warm-up shows a likely mapping mistake, so the system was not tested: {why}"
@@ -51,7 +51,7 @@ pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Optio
 }
 
 /// Sends operations one by one until the mapping is confirmed, or a suspicion has lasted.
-async fn confirm(shared: &Shared, mapping: &Mapping, kinds: &[&str]) {
+async fn confirm(shared: &Shared, mapping: &dyn MappingCheck, kinds: &[&str]) {
     // A load without reads still ends with them.
     let mut reads = shared.arrivals.final_ops();
     reads.retain(|op| is_read(op) && !kinds.contains(&op.f()));

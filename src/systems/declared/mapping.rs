@@ -3,7 +3,7 @@
 //! Workloads write integers. If a key that was written only ever reads back as another type, or from
 //! a field that no response has, the likely cause is the mapping, and a checker would blame the system.
 
-use checkers::{Key, Mop, Op, Ret, Value};
+use checkers::{Key, Op, Ret, Value};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -125,14 +125,6 @@ impl Seen {
 /// Whether a value is what a key holds before any write.
 fn is_empty(value: &Value) -> bool {
     matches!(value, Value::Nil | Value::Int(0)) || matches!(value, Value::List(list) if list.is_empty())
-}
-
-/// Whether an operation changes nothing.
-pub(crate) fn is_read(op: &Op) -> bool {
-    match op {
-        Op::Txn { mops } => mops.iter().all(|mop| matches!(mop, Mop::Read { .. })),
-        _ => matches!(op, Op::Read { .. }),
-    }
 }
 
 fn only_integers(value: &Value) -> bool {

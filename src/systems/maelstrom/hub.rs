@@ -7,8 +7,9 @@ use super::{
     settings::Environment,
     wire::{self, Connection, Frame, is_client},
 };
-use crate::time;
-use nemesis::{FaultKind, Notice};
+use crate::{adapter::hooks::RunHooks, time};
+use async_trait::async_trait;
+use nemesis::FaultKind;
 use parking_lot::Mutex;
 use serde_json::json;
 use std::{
@@ -56,6 +57,27 @@ impl Drop for Registration {
     }
 }
 
+#[async_trait]
+impl RunHooks for Registration {
+    fn on_fault(&self, kind: &str, phase: &'static str) {
+        let run = run(&self.0);
+        let mut run = run.lock();
+        run.faults.any.update(phase);
+        if [FaultKind::Partition, FaultKind::Loss].map(FaultKind::name).contains(&kind) {
+            run.faults.lossy.update(phase);
+        }
+        run.publish_faults();
+    }
+
+    fn warning(&self) -> Option<String> {
+        congestion_warning(&self.0)
+    }
+
+    async fn quiesce(&self, rest: Duration, limit: Duration) -> Result<(), String> {
+        uncongested_for(&self.0, rest, limit).await
+    }
+}
+
 /// Sets the environment of a run, before its nodes start.
 pub(crate) fn register(name: &str, environment: Environment) -> Registration {
     run(name).lock().environment = environment;
@@ -71,23 +93,12 @@ pub(super) fn messages(name: &str) -> u64 {
     run(name).lock().messages
 }
 
-/// Tells the lines of a run, if it has any, that a fault starts or stops.
-pub(crate) fn notice(name: &str, notice: &Notice) {
-    let Some(run) = RUNS.lock().get(name).cloned() else { return };
-    let mut run = run.lock();
-    run.faults.any.update(notice.phase);
-    if matches!(notice.kind, FaultKind::Partition | FaultKind::Loss) {
-        run.faults.lossy.update(notice.phase);
-    }
-    run.publish_faults();
-}
-
 fn congested_at(name: &str) -> Option<u64> {
     RUNS.lock().get(name)?.lock().congested_at
 }
 
 /// Says so if the tester has held up messages of a run.
-pub(crate) fn congestion_warning(name: &str) -> Option<String> {
+fn congestion_warning(name: &str) -> Option<String> {
     congested_at(name).map(|_| {
         format!("some messages took over {HELD:?} longer than asked, so latencies may be this machine's")
     })
@@ -98,7 +109,7 @@ pub(crate) fn congestion_warning(name: &str) -> Option<String> {
 ///
 /// # Errors
 /// It still holds them up after `limit`.
-pub(crate) async fn uncongested_for(name: &str, wanted: Duration, limit: Duration) -> Result<(), String> {
+async fn uncongested_for(name: &str, wanted: Duration, limit: Duration) -> Result<(), String> {
     let deadline = time::now() + limit.as_nanos() as u64;
     while let Some(last) = congested_at(name) {
         let Some(left) = wanted.checked_sub(Duration::from_nanos(time::now() - last)) else { break };

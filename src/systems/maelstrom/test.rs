@@ -1,15 +1,12 @@
 //! What is particular to a test of Maelstrom nodes: its defaults, its validation, and the
 //! environment of its nodes.
 
-use super::{NemesisSpec, On, Scenario};
-use crate::{
-    exit::Refused,
-    systems::maelstrom::{
-        MAELSTROM, command, hub,
-        settings::{Distribution, Environment, Settings, Topology, is_gossip},
-    },
+use super::{
+    MAELSTROM, command, hub,
+    settings::{Distribution, Environment, Settings, Topology, is_gossip},
 };
-use nemesis::{LinkShape, Plan, Range, Span};
+use crate::scenario::{NemesisSpec, On, Scenario, TestFile};
+use nemesis::{LinkShape, Range, Span};
 use serde_json::json;
 use std::time::Duration;
 use workloads::Generator;
@@ -21,11 +18,11 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Whether a test is one of Maelstrom nodes.
 pub(crate) fn applies(s: &Scenario) -> bool {
-    s.system.name == MAELSTROM.name && s.system.declared.is_some()
+    s.system.name == MAELSTROM.name && s.system.declared().is_some()
 }
 
 fn parse(s: &Scenario) -> Option<serde_json::Result<Settings>> {
-    applies(s).then(|| serde_json::from_value(serde_json::to_value(&s.system.declared)?["settings"].take()))
+    applies(s).then(|| serde_json::from_value(serde_json::to_value(s.system.declared())?["settings"].take()))
 }
 
 /// The settings of a valid test of Maelstrom nodes.
@@ -38,18 +35,29 @@ pub(crate) fn needs_overlap(s: &Scenario) -> bool {
     !(applies(s) && (is_gossip(&s.workload.name) || s.workload.name == "echo"))
 }
 
-/// The operations of any test.
-pub(crate) fn generator(s: &Scenario) -> Box<dyn Generator> {
-    match settings(s) {
-        Some(settings) => workloads::maelstrom::generator(&s.workload, settings.max_txn_length),
-        None => s.workload.workload().generator(&s.workload),
-    }
+/// The operations of a built-in workload without options, as Maelstrom's clients issue them.
+pub(crate) fn generator(s: &Scenario) -> Option<Box<dyn Generator>> {
+    let settings = settings(s).filter(|_| s.has_built_in_workload() && s.extras().options.is_empty())?;
+    Some(workloads::maelstrom::generator(&s.workload, settings.max_txn_length))
 }
 
 /// Applies Maelstrom's defaults to the keys that a test does not set.
-pub(super) fn apply_defaults(s: &mut Scenario, sets: &dyn Fn(&str) -> bool) {
+pub(crate) fn apply_defaults(s: &mut Scenario, file: &TestFile) {
     if !applies(s) {
         return;
+    }
+    let sets = |key: &str| file.sets(key);
+    if !file.is_users() {
+        if !sets("nemesis") {
+            s.nemesis = NemesisSpec::Named("none".to_owned());
+        }
+        if !file.user_sets("load.rate") {
+            s.load.rate = 10.0;
+        }
+        if s.workload.name == "lock" && !sets("workload.keys") {
+            // There is one lock.
+            (s.workload.keys, s.workload.ops_per_key) = (1, u32::MAX);
+        }
     }
     if !sets("load.op-timeout") {
         s.load.op_timeout = Span(TIMEOUT);
@@ -79,7 +87,7 @@ pub(crate) fn around(mean: Duration) -> Range {
 }
 
 /// The first setting that is malformed or would have no effect.
-pub(super) fn mistake(s: &Scenario) -> Option<String> {
+pub(crate) fn mistake(s: &Scenario) -> Option<String> {
     let settings = match parse(s)? {
         Ok(settings) => settings,
         Err(error) => return Some(format!("in the `settings` of maelstrom: {error}")),
@@ -108,6 +116,10 @@ pub(super) fn mistake(s: &Scenario) -> Option<String> {
             !settings.availability.is_null() && !is_fraction,
             "`availability` must be total, or a fraction from 0 to 1",
         ),
+        (
+            settings.max_txn_length != 4 && !s.extras().options.is_empty(),
+            "`max-txn-length` is given both as a setting and as a workload option",
+        ),
         (!(1..=1000).contains(&settings.max_txn_length), "`max-txn-length` must be 1 to 1000"),
         (
             settings.max_txn_length != 4 && !matches!(workload, "append" | "wr"),
@@ -118,9 +130,10 @@ pub(super) fn mistake(s: &Scenario) -> Option<String> {
 }
 
 /// Prepares the environment of a run's nodes, if they are Maelstrom's.
-pub(crate) fn prepare(s: &Scenario, faults: &Plan, run: &str) -> Result<Option<hub::Registration>, Refused> {
+pub(crate) fn prepare(s: &Scenario, run: &str) -> Result<Option<hub::Registration>, String> {
     let Some(settings) = settings(s) else { return Ok(None) };
-    command::resolve(&settings.bin).map_err(Refused)?;
+    command::resolve(&settings.bin)?;
+    let faults = s.plan()?;
     let delay = |link: LinkShape| link.delay.0 + link.jitter.0;
     let slowest = faults.faults().filter_map(|fault| fault.link).map(delay).max().unwrap_or_default();
     let environment = Environment {

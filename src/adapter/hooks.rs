@@ -1,0 +1,52 @@
+//! What a system may observe of its run, and contribute to it, apart from operations.
+
+use async_trait::async_trait;
+use checkers::{Mop, Op};
+use std::{path::PathBuf, sync::OnceLock, time::Duration};
+
+/// Lives as long as one run.
+#[async_trait]
+pub(crate) trait RunHooks: Send + Sync {
+    /// A fault of this kind has reached a phase: `start`, `started`, `stop` or `stopped`.
+    fn on_fault(&self, _kind: &str, _phase: &'static str) {}
+
+    /// A warning for the report, once the load has ended.
+    fn warning(&self) -> Option<String> {
+        None
+    }
+
+    /// Waits, for at most `limit`, until the tester has not held up the nodes for `rest`.
+    async fn quiesce(&self, _rest: Duration, _limit: Duration) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// What checks during warm-up that responses are read correctly, if a user wrote the mapping.
+    fn mapping(&self) -> Option<&dyn MappingCheck> {
+        None
+    }
+
+    /// Where clients write their standard error, if they can.
+    fn client_log(&self) -> Option<&OnceLock<PathBuf>> {
+        None
+    }
+}
+
+impl RunHooks for () {}
+
+/// Watches the responses of the warm-up for signs that they are misread.
+pub(crate) trait MappingCheck: Sync {
+    fn start(&self, workload: &'static str);
+    /// Whether enough responses were read correctly.
+    fn is_confirmed(&self) -> bool;
+    fn suspicion(&self) -> Option<String>;
+    /// Stops watching, and returns the suspicion that remains.
+    fn finish(&self) -> Option<String>;
+}
+
+/// Whether an operation changes nothing.
+pub(crate) fn is_read(op: &Op) -> bool {
+    match op {
+        Op::Txn { mops } => mops.iter().all(|mop| matches!(mop, Mop::Read { .. })),
+        _ => matches!(op, Op::Read { .. }),
+    }
+}

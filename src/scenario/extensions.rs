@@ -1,0 +1,144 @@
+//! Resolves the names in a [`Scenario`] to registered parts.
+
+use super::{
+    Scenario,
+    claims::LINEARIZABLE,
+    registry::{Entry, Registry},
+    system::Profile,
+    system_spec::SystemSpec,
+};
+use checkers::DynModel;
+use std::{
+    fmt,
+    panic::{RefUnwindSafe, UnwindSafe},
+    sync::Arc,
+};
+use workloads::{Extras, SharedWorkload};
+
+/// What a test has beyond the public fields of [`Scenario`].
+#[derive(Clone, Default)]
+pub(crate) struct Extensions {
+    /// Where its names are looked up, if not in [`Registry::installed`].
+    pub(crate) registry: Option<Arc<Registry>>,
+    /// Whether its file has a `system` section.
+    pub(crate) names_system: bool,
+    pub(crate) workload: Extras,
+}
+
+// A registry is not modified once it is shared.
+impl UnwindSafe for Extensions {}
+impl RefUnwindSafe for Extensions {}
+
+impl PartialEq for Extensions {
+    fn eq(&self, other: &Self) -> bool {
+        self.workload == other.workload
+    }
+}
+
+impl fmt::Debug for Extensions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Extensions").field("workload", &self.workload).finish_non_exhaustive()
+    }
+}
+
+impl Scenario {
+    pub(crate) fn registry(&self) -> &Arc<Registry> {
+        self.system.extensions.registry.as_ref().unwrap_or_else(|| Registry::installed())
+    }
+
+    /// The workload's options, model and further checkers.
+    pub(crate) fn extras(&self) -> &Extras {
+        &self.system.extensions.workload
+    }
+
+    /// Replaces the system and nothing else.
+    pub(crate) fn set_system(&mut self, system: SystemSpec) {
+        self.system = SystemSpec { extensions: std::mem::take(&mut self.system.extensions), ..system };
+    }
+
+    pub(crate) fn profile(&self) -> Profile {
+        self.system.definition().profile(self)
+    }
+
+    /// The workload with its options applied.
+    pub(crate) fn try_workload(&self) -> Result<SharedWorkload, String> {
+        let (workload, options) =
+            (&self.registry().workloads.find(&self.workload.name)?.part, &self.extras().options);
+        if options.is_empty() {
+            return Ok(workload.clone());
+        }
+        let configured = workload.options().overridden(options).and_then(|all| workload.with_options(&all));
+        configured.map_err(|error| format!("in the options of the workload {}: {error}", workload.name()))
+    }
+
+    /// The same for a test that has been validated or planned.
+    pub(crate) fn workload(&self) -> SharedWorkload {
+        self.try_workload().expect("the workload was validated")
+    }
+
+    pub(crate) fn has_built_in_workload(&self) -> bool {
+        self.registry().workloads.get(&self.workload.name).is_some_and(|entry| entry.built_in)
+    }
+
+    /// The operations that the workload sends.
+    pub(crate) fn operations(&self) -> Vec<&'static str> {
+        self.workload().operations(&self.workload)
+    }
+
+    /// Whether every replica is sampled, so that its stale reads are checked as well.
+    pub(crate) fn samples_replicas(&self) -> bool {
+        self.workload().checkers().contains(&"convergence")
+    }
+
+    /// The checkers to run in addition to the workload's.
+    pub(crate) fn extra_checkers(&self) -> Vec<String> {
+        let mut all = self.extras().checkers.clone();
+        all.extend(self.registry().general_checkers().map(str::to_owned));
+        all.sort();
+        all.dedup();
+        all
+    }
+
+    fn model_name(&self) -> Option<String> {
+        self.extras().model.clone().or_else(|| self.workload().model().map(str::to_owned))
+    }
+
+    /// The model that linearizability is checked against.
+    pub(crate) fn model(&self) -> Option<&Entry<DynModel>> {
+        self.registry().models.get(&self.model_name()?)
+    }
+
+    /// What is wrong with the workload, its model or its checkers.
+    pub(crate) fn workload_mistake(&self) -> Option<String> {
+        let check = || -> Result<(), String> {
+            let (workload, extra) = (self.try_workload()?, self.extra_checkers());
+            self.workload.mistake_for(&*workload).map_or(Ok(()), Err)?;
+            let checkers: Vec<&str> =
+                workload.checkers().iter().copied().chain(extra.iter().map(String::as_str)).collect();
+            if checkers.is_empty() {
+                return Err(format!(
+                    "the workload `{}` names no checker, so nothing would be checked",
+                    workload.name()
+                ));
+            }
+            if workload.operations(&self.workload).is_empty() {
+                return Err(format!("the workload `{}` names no operation", workload.name()));
+            }
+            for name in &checkers {
+                self.registry().checkers.find(name)?;
+            }
+            let Some(model) = self.model_name() else { return Ok(()) };
+            let chosen = !self.registry().models.find(&model)?.built_in || self.extras().model.is_some();
+            if chosen
+                && !super::claims::is_checked_online(self)
+                && !extra.iter().any(|name| name == LINEARIZABLE)
+            {
+                return Err(format!(
+                    "the model `{model}` would have no effect: the checker `{LINEARIZABLE}` does not run in this test"
+                ));
+            }
+            Ok(())
+        };
+        check().err()
+    }
+}

@@ -1,0 +1,109 @@
+//! A test file as it is written: a [`Scenario`] with its extensions in their sections.
+
+use super::{Bounds, ClusterSpec, Load, LogsSpec, Matrix, NemesisSpec, Objectives, Scenario, SystemSpec};
+use serde::{Deserialize, Serialize};
+use workloads::Section;
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a test")]
+pub(super) struct Written {
+    name: String,
+    doc: String,
+    workload: Section,
+    #[serde(serialize_with = "SystemSpec::write_section", deserialize_with = "SystemSpec::read_section")]
+    system: SystemSpec,
+    cluster: ClusterSpec,
+    load: Load,
+    nemesis: NemesisSpec,
+    #[serde(skip_serializing_if = "Objectives::is_none")]
+    objectives: Objectives,
+    #[serde(skip_serializing_if = "Matrix::is_empty")]
+    matrix: Matrix,
+    fail_fast: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    online: bool,
+    #[serde(skip_serializing_if = "LogsSpec::is_default")]
+    logs: LogsSpec,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seed: Option<u64>,
+    bounds: Bounds,
+}
+
+impl From<Written> for Scenario {
+    fn from(written: Written) -> Self {
+        let Written {
+            workload,
+            mut system,
+            name,
+            doc,
+            cluster,
+            load,
+            nemesis,
+            objectives,
+            matrix,
+            fail_fast,
+            online,
+            logs,
+            seed,
+            bounds,
+        } = written;
+        let (workload, extras) = workload.split();
+        system.extensions.workload = extras;
+        Scenario {
+            workload,
+            system,
+            name,
+            doc,
+            cluster,
+            load,
+            nemesis,
+            objectives,
+            matrix,
+            fail_fast,
+            online,
+            logs,
+            seed,
+            bounds,
+        }
+    }
+}
+
+impl From<Scenario> for Written {
+    fn from(scenario: Scenario) -> Self {
+        let mut extras = scenario.extras().clone();
+        // So that a program without these checkers refuses the test.
+        extras.checkers = scenario.extra_checkers();
+        let Scenario {
+            workload,
+            system,
+            name,
+            doc,
+            cluster,
+            load,
+            nemesis,
+            objectives,
+            matrix,
+            fail_fast,
+            online,
+            logs,
+            seed,
+            bounds,
+        } = scenario;
+        Written {
+            workload: Section::new(workload, extras),
+            system,
+            name,
+            doc,
+            cluster,
+            load,
+            nemesis,
+            objectives,
+            matrix,
+            fail_fast,
+            online,
+            logs,
+            seed,
+            bounds,
+        }
+    }
+}

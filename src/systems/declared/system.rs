@@ -1,0 +1,165 @@
+//! A declared system as a [`System`]. The built-in servers and Maelstrom nodes are declared too.
+
+use super::{Declared, DeclaredAdapter, RunState, mapping::Mapping};
+use crate::{
+    adapter::{
+        Adapter, Program,
+        hooks::{MappingCheck, RunHooks},
+    },
+    scenario::{
+        On, Scenario,
+        system::{Data, Given, Prepared, Profile, RunContext, System},
+    },
+    systems::maelstrom::test as maelstrom,
+};
+use checkers::ReadMode;
+use std::{
+    path::PathBuf,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use workloads::{Config, ConfigError, Generator};
+
+impl System for Declared {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn doc(&self) -> &str {
+        &self.doc
+    }
+
+    fn settings(&self) -> Config {
+        self.settings.clone().into_iter().collect()
+    }
+
+    fn with_settings(&self, settings: &Config) -> Result<Arc<dyn System>, ConfigError> {
+        let mut changed = self.clone();
+        for (name, value) in settings.iter().filter(|(name, value)| self.settings.get(*name) != Some(value)) {
+            changed.set(name, value.clone()).map_err(ConfigError::Unsupported)?;
+        }
+        Ok(Arc::new(changed))
+    }
+
+    fn validate(&self, test: &Scenario) -> Result<(), ConfigError> {
+        let mistake = self.mistake_with(test.cluster.nodes).or_else(|| maelstrom::mistake(test));
+        mistake.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why)))
+    }
+
+    fn apply_defaults(&self, test: &mut Scenario, given: &Given<'_>) {
+        if let On::Process | On::Netns = test.cluster.on {
+            test.system.edit_declared(|declared| declared.locate_files(&|word| given.0.locate(word)));
+        }
+        let running = self.addresses().len() as u32;
+        if running > 0 && !given.contains("cluster.nodes") {
+            test.cluster.nodes = running;
+        }
+        maelstrom::apply_defaults(test, given.0);
+    }
+
+    fn claims(&self) -> Option<String> {
+        Declared::claims(self)?.ok()
+    }
+
+    fn failover(&self) -> Duration {
+        self.failover.0
+    }
+
+    fn warnings(&self, test: &Scenario) -> Vec<String> {
+        self.caveats(&test.plan().unwrap_or_default())
+    }
+
+    fn adapter(&self, run: &RunContext) -> Arc<dyn Adapter> {
+        Arc::new(DeclaredAdapter::new(self.clone(), run.name.clone(), None))
+    }
+
+    fn profile(&self, test: &Scenario) -> Profile {
+        Profile {
+            stretches_faults: !self.speaker().is_some_and(|speaker| speaker.is_for_learning()),
+            needs_overlap: maelstrom::needs_overlap(test),
+            data: match self.speaker() {
+                _ if !self.addresses().is_empty() => Data::Persistent,
+                Some(_) => Data::Fresh,
+                // A user's nodes may keep data outside their data directories.
+                None => Data::Unknown,
+            },
+            client_programs: self.has_client_program(),
+            availability: maelstrom::settings(test).and_then(|settings| settings.required_availability()),
+            ..Profile::new(&self.name)
+        }
+    }
+
+    fn program(&self, _: &RunContext) -> Result<Option<Program>, ConfigError> {
+        Declared::program(self).map_err(ConfigError::Unsupported)
+    }
+
+    fn generator(&self, test: &Scenario) -> Box<dyn Generator> {
+        maelstrom::generator(test).unwrap_or_else(|| test.workload().generator(&test.workload))
+    }
+
+    fn unused_keys(&self, test: &Scenario) -> Vec<(&'static str, &'static str)> {
+        let (mode, cluster) = (test.workload.read_mode, &test.cluster);
+        let keys = [
+            (
+                "workload.read-mode",
+                mode != ReadMode::Default && !self.passes_mode(mode),
+                "this system's reads do not use that `mode`",
+            ),
+            (
+                "objectives.messages-per-operation",
+                !maelstrom::applies(test),
+                "only the messages of Maelstrom nodes are counted",
+            ),
+            (
+                "cluster.ports",
+                cluster.ports.keys().any(|port| !self.has_port(port)),
+                "it names a port that is not in the system's `ports`",
+            ),
+            (
+                "system.path",
+                cluster.on == On::Docker && self.path.is_some(),
+                "containers run the programs of their image",
+            ),
+        ];
+        keys.into_iter().filter_map(|(key, unused, why)| unused.then_some((key, why))).collect()
+    }
+
+    fn prepare(&self, test: &Scenario, run: &RunContext) -> Result<Prepared, ConfigError> {
+        let adapter = Arc::new(DeclaredAdapter::new(self.clone(), run.name.clone(), None));
+        let hooks: Arc<dyn RunHooks> =
+            match maelstrom::prepare(test, &run.name).map_err(ConfigError::Unsupported)? {
+                Some(environment) => Arc::new(environment),
+                None if self.speaker().is_none() => adapter.state.clone(),
+                None => Arc::new(()),
+            };
+        Ok(Prepared { adapter, hooks })
+    }
+}
+
+impl RunHooks for RunState {
+    fn mapping(&self) -> Option<&dyn MappingCheck> {
+        Some(&self.mapping)
+    }
+
+    fn client_log(&self) -> Option<&OnceLock<PathBuf>> {
+        Some(&self.client_log)
+    }
+}
+
+impl MappingCheck for Mapping {
+    fn start(&self, workload: &'static str) {
+        self.start(workload);
+    }
+
+    fn is_confirmed(&self) -> bool {
+        self.is_confirmed()
+    }
+
+    fn suspicion(&self) -> Option<String> {
+        self.suspicion()
+    }
+
+    fn finish(&self) -> Option<String> {
+        self.finish()
+    }
+}
