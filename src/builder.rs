@@ -5,9 +5,10 @@ use crate::{
     cli,
     diagnostic::Diagnostic,
     exit::{self, Refused},
+    fault::Fault,
     scenario::{
         Scenario, TestFile,
-        registry::{CheckerFactory, Registry, RegistryError},
+        registry::{CheckerFactory, FaultImpl, Registry, RegistryError},
         system_spec::{Registered, SystemSpec},
     },
     systems::adapted::IntoSystem,
@@ -172,6 +173,14 @@ impl Tribunal {
         let checker = Arc::new(checker);
         self.register(|registry| {
             registry.checkers.add(checker.name(), checker.doc(), CheckerFactory::of(checker.clone()))
+        })
+    }
+
+    /// Adds a fault, which plans and `--nemesis` can then name. [`Fault`] has an example.
+    pub fn fault(self, fault: impl Fault + 'static) -> Self {
+        let fault = Arc::new(fault);
+        self.register(|registry| {
+            registry.faults.add(fault.name(), fault.doc(), FaultImpl::Custom(fault.clone()))
         })
     }
 

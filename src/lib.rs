@@ -9,6 +9,7 @@
 //! | Workload | [`Workload`] and [`Generator`] | `own-workload` |
 //! | Sequential specification | [`Model`] | `own-workload` |
 //! | Any other property | [`Checker`] | `own-workload` |
+//! | Fault | [`Fault`] | `own-fault` |
 //!
 //! The crates that these traits mention are re-exported, so one dependency is enough.
 
@@ -39,6 +40,7 @@ mod analysis;
 mod builder;
 mod compat;
 mod diagnostic;
+mod fault;
 mod runner;
 mod time;
 
@@ -53,6 +55,7 @@ pub use checkers::{
 #[doc(hidden)]
 pub use compat::{agent, clean, cluster, machine, owner, store};
 pub use diagnostic::Diagnostic;
+pub use fault::{Fault, FaultContext, FaultError, FaultOptions, Observation};
 pub use nemesis::{self, FaultKind, Span};
 pub use scenario::{
     Scenario,

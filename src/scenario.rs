@@ -34,7 +34,7 @@ pub use cluster::{ClusterSpec, On};
 pub(crate) use file::TestFile;
 use logs::LogsSpec;
 pub use matrix::Matrix;
-use nemesis::{Plan, Span};
+use nemesis::{AnyFault, Plan, Span};
 pub use objectives::Objectives;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::{fmt, time::Duration};
@@ -178,11 +178,21 @@ impl Default for Bounds {
 /// A fault plan by name, or in full.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NemesisSpec {
-    /// One of the plans that ship with the program, or a file's path; several are separated by
-    /// commas.
+    /// A built-in plan, a user-defined fault or a file's path; several are separated by commas. Text
+    /// in braces is a plan itself, which unlike `Inline` may have user-defined faults.
     Named(String),
     /// Written out.
     Inline(Box<Plan>),
+}
+
+impl NemesisSpec {
+    /// A plan that is written out.
+    pub(crate) fn of(plan: &Plan<AnyFault>) -> Self {
+        match plan.custom().next() {
+            None => NemesisSpec::Inline(Box::new(plan.built_in())),
+            Some(_) => NemesisSpec::Named(serde_json::json!(plan).to_string()),
+        }
+    }
 }
 
 impl Default for NemesisSpec {
@@ -194,7 +204,10 @@ impl Default for NemesisSpec {
 impl Serialize for NemesisSpec {
     fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
         match self {
-            NemesisSpec::Named(name) => s.serialize_str(name),
+            NemesisSpec::Named(name) => match faults::literal(name) {
+                Some(Ok(plan)) => plan.serialize(s),
+                _ => s.serialize_str(name),
+            },
             NemesisSpec::Inline(plan) => plan.serialize(s),
         }
     }
@@ -222,7 +235,7 @@ impl<'de> Deserialize<'de> for NemesisSpec {
             }
             fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<NemesisSpec, A::Error> {
                 let plan = Plan::deserialize(de::value::MapAccessDeserializer::new(map))?;
-                Ok(NemesisSpec::Inline(Box::new(plan)))
+                Ok(NemesisSpec::of(&plan))
             }
         }
         d.deserialize_any(Either)
@@ -324,8 +337,13 @@ impl Scenario {
     }
 
     /// The fault plan, wherever it is written, without what the protocol does not claim to survive.
-    pub fn plan(&self) -> Result<Plan, String> {
+    pub fn full_plan(&self) -> Result<Plan<AnyFault>, String> {
         faults::resolve(self).map(|(plan, _)| plan)
+    }
+
+    /// The built-in faults of [`Scenario::full_plan`].
+    pub fn plan(&self) -> Result<Plan, String> {
+        self.full_plan().map(|plan| plan.built_in())
     }
 
     /// `n1`, `n2`, …; learners are the last.

@@ -113,6 +113,12 @@ pub fn refusal(plan: &TestPlan) -> Option<String> {
     if !plan.scenario.profile().embedded {
         return Some(only_bundled(&plan.scenario.system.name));
     }
+    if let Some(custom) = plan.full_plan.custom().next() {
+        return Some(format!(
+            "the user-defined fault `{}` cannot be simulated: use `run --on process`",
+            custom.fault
+        ));
+    }
     let workload = &plan.scenario.workload;
     if let Some(op) = plan.scenario.operations().into_iter().find(|op| !OPERATIONS.contains(op)) {
         return Some(format!(

@@ -40,7 +40,7 @@ use hosts::{
     Blueprint, TestedCluster, clean, docker, external::External, netns, owner::fresh_run, process, ssh,
     store::Store,
 };
-use nemesis::{Capability, NodeName};
+use nemesis::{Capability, Planned};
 use rand::RngExt;
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::SystemTime};
 use tokio::sync::watch;
@@ -102,7 +102,14 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
     run::refuse_unspoken(plan, adapter)?;
     let (needs, name) = (plan.faults.needs(), adapter.name());
     let why = if adapter.ports().is_empty() && !needs.is_empty() {
-        format!("the plan has faults, but the tester does not start the nodes of {name}: use `nemesis: none`")
+        let own = if plan.scenario.registry().faults.own().next().is_some() {
+            " or only user-defined faults"
+        } else {
+            ""
+        };
+        format!(
+            "the plan has faults, but the tester does not start the nodes of {name}: use `nemesis: none`{own}"
+        )
     } else if adapter.ports().is_empty() && plan.scenario.cluster.on != On::Process {
         format!(
             "`on: {}` would have no effect: the tester does not start the nodes of {name}",
@@ -312,7 +319,7 @@ async fn carry_out(
         // Whatever is made from here on carries this name.
         progress.phase(&format!("preparing run {} on {on}", around.run));
     }
-    let defendant = defendant(on, around, adapter.clone(), plan.nodes.clone()).await?;
+    let defendant = defendant(on, around, adapter.clone(), &plan).await?;
     let mut trial = Trial { hooks, ..trial(plan, adapter, defendant, &store, started, options) };
     if let Some(log) = trial.hooks.client_log() {
         trial.logs.push(log.get_or_init(|| store.file("clients.log")).clone());
@@ -361,10 +368,11 @@ async fn defendant(
     on: On,
     around: Option<Blueprint>,
     adapter: Arc<dyn Adapter>,
-    names: Vec<NodeName>,
+    plan: &TestPlan,
 ) -> Result<Arc<dyn TestedCluster>> {
     let Some(around) = around else {
-        return Ok(Arc::new(External::new(Arc::new(Nodes(adapter)), names)));
+        let external = External::new(Arc::new(Nodes(adapter)), plan.nodes.clone());
+        return Ok(Arc::new(external.probing_leader(plan.full_plan.faults().any(Planned::needs_leader))));
     };
     if matches!(on, On::Netns | On::Docker) {
         clean::sweep().await;
@@ -406,7 +414,7 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<V
     let (store, _) = open_store(&plan, options)?;
     let progress = Progress::new(options.quiet, &store.file("tribunal.log"));
     let around = blueprint(&plan, &adapter, &store, options)?;
-    let defendant = defendant(scenario.cluster.on, around, adapter.clone(), plan.nodes.clone()).await?;
+    let defendant = defendant(scenario.cluster.on, around, adapter.clone(), &plan).await?;
     let asked = async {
         defendant.set_up().await?;
         run::all_ready(&defendant, &adapter, scenario.bounds.set_up.0).await.map_err(anyhow::Error::msg)?;

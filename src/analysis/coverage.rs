@@ -14,6 +14,7 @@ use crate::runner::record::{Record, Stint};
 use checkers::{OpOutcome, Operation};
 use serde::Serialize;
 use sorted::Map;
+use std::collections::BTreeMap;
 
 /// The least share of the planned operations that must succeed, in total and of each kind.
 pub(crate) const ENOUGH: f64 = 0.4;
@@ -77,7 +78,8 @@ fn outage(record: &Record, load: &[&Operation], planned: u64) -> f64 {
     // A low rate or a slow system explains gaps up to this length.
     let (length, latency) = (end.saturating_sub(start), latencies.get(latencies.len() / 10).unwrap_or(&0));
     let usual = (5 * length / planned.max(1)).max(3 * latency).max(1_000_000_000).min(length / 2);
-    let faulty = |gap: &&[u64]| record.faults.iter().any(|f| f.start_ns < gap[1] && gap[0] < f.end_ns);
+    let faults = record.all_faults();
+    let faulty = |gap: &&[u64]| faults.iter().any(|f| f.start_ns < gap[1] && gap[0] < f.end_ns);
     let gaps = times.windows(2).filter(|gap| gap[1] - gap[0] > usual).filter(faulty);
     share(gaps.map(|gap| gap[1] - gap[0]).sum::<u64>() as f64, length as f64)
 }
@@ -111,7 +113,7 @@ impl Coverage {
                 if record.closed_loop && mean > 0.0 { (*planned as f64 / mean) as u64 } else { *planned };
             by_operation.insert(kind.clone(), Part { planned, ..Part::default() });
         }
-        let mut asked: Map<&str, u64> = Map::new();
+        let mut asked: BTreeMap<&str, u64> = BTreeMap::new();
         // A backlog that is worked off after the load has ended met no faults.
         let deadline = record.deadline_ns.unwrap_or(u64::MAX);
         let load: Vec<&Operation> =

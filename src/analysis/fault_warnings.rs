@@ -1,10 +1,10 @@
 //! Warnings about faults that were not quite what the plan asked for.
 
-use nemesis::Receipt;
+use nemesis::{AnyKind, Receipt};
 
 /// The warnings to show next to the verdict.
-pub(crate) fn of(faults: &[Receipt]) -> impl Iterator<Item = String> + use<> {
-    let warning = |applies: fn(&Receipt) -> bool, text: &str| {
+pub(crate) fn of(faults: &[Receipt<AnyKind>]) -> impl Iterator<Item = String> + use<> {
+    let warning = |applies: fn(&Receipt<AnyKind>) -> bool, text: &str| {
         let count = faults.iter().filter(|fault| applies(fault)).count();
         (count > 0).then(|| format!("{count} fault{} {text}", if count == 1 { "" } else { "s" }))
     };

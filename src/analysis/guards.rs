@@ -13,7 +13,7 @@ use crate::{
     scenario::{ANY, faults::removes_leader, plan::TestPlan},
 };
 use checkers::{Op, OpOutcome, Operation, Validity, Verdict};
-use nemesis::{FaultKind, Schedule};
+use nemesis::{AnyKind, FaultKind, Planned, Schedule};
 use serde_json::json;
 use sorted::Set;
 use std::collections::BTreeMap;
@@ -50,6 +50,8 @@ pub struct Evidence<'a> {
     pub left_out: Vec<String>,
     /// The faults that were scheduled.
     pub schedule: &'a Schedule,
+    /// The user-defined faults that the plan names, each with the number of its scheduled steps.
+    pub custom: BTreeMap<AnyKind, usize>,
 }
 
 impl<'a> Evidence<'a> {
@@ -60,6 +62,8 @@ impl<'a> Evidence<'a> {
         record: &'a Record,
         coverage: Option<&'a Coverage>,
     ) -> Evidence<'a> {
+        let scheduled =
+            |kind: AnyKind| plan.full_schedule.steps.iter().filter(|step| step.fault.kind() == kind).count();
         Evidence {
             operations,
             record,
@@ -78,6 +82,7 @@ impl<'a> Evidence<'a> {
             planned: plan.faults.kinds(),
             drawn: plan.scenario.name == ANY,
             schedule: &plan.schedule,
+            custom: plan.full_plan.custom().map(|fault| (fault.kind(), scheduled(fault.kind()))).collect(),
         }
     }
 }
@@ -97,9 +102,10 @@ pub fn guards(evidence: &Evidence<'_>) -> Verdict {
     if evidence.record.interrupted {
         reasons.push("the run was interrupted".to_owned());
     }
-    for f in evidence.record.faults.iter().filter(|f| f.unhealed) {
+    for f in evidence.record.all_faults().iter().filter(|f| f.unhealed) {
         reasons.push(format!("`{}` ({}) could not be healed: {}", f.fault, f.on, f.healed.what));
     }
+    reasons.extend(custom_faults_that_failed(evidence.record));
     reasons.extend(evidence.coverage.into_iter().flat_map(Coverage::too_little));
     reasons.extend(the_tester_stood_still(evidence.record));
     reasons.extend(nothing_succeeded(evidence));
@@ -115,10 +121,18 @@ pub fn guards(evidence: &Evidence<'_>) -> Verdict {
     verdict(reasons, unseen)
 }
 
+/// The first error of each user-defined fault. After one, it is unknown what the fault did.
+fn custom_faults_that_failed(record: &Record) -> impl Iterator<Item = String> {
+    let errors = record.custom_faults.iter().rev().filter_map(|f| Some((&f.kind, f.error.as_ref()?)));
+    let first: BTreeMap<_, _> = errors.collect();
+    first.into_iter().map(|(kind, error)| format!("the fault `{kind}` failed: {error}"))
+}
+
 /// A warning if faults were aimed at the leader and no other node was ever seen to lead.
 pub(crate) fn leader_never_replaced(plan: &TestPlan, record: &Record) -> Option<String> {
     let [leader] = &record.leaders[..] else { return None };
-    let aimed = |step: usize| plan.schedule.steps.get(step).is_some_and(|step| removes_leader(&step.fault));
+    let aimed =
+        |step: usize| plan.full_schedule.steps.get(step).is_some_and(|step| removes_leader(&step.fault));
     let lengths = record.faults.iter().filter(|f| aimed(f.step)).map(|f| f.end_ns.saturating_sub(f.start_ns));
     let (longest, failover) =
         (lengths.max().filter(|_| plan.voters > 1)?, plan.scenario.system.failover_ns());
@@ -137,9 +151,9 @@ pub(crate) fn leader_never_replaced(plan: &TestPlan, record: &Record) -> Option<
 
 /// The verdict, from kinds of faults that never bit, each with the reason, and from what else there
 /// is.
-fn verdict(other: Vec<String>, unseen: Vec<(&str, String)>) -> Verdict {
+fn verdict(other: Vec<String>, unseen: Vec<(AnyKind, String)>) -> Verdict {
     let mut verdict = Verdict::valid("guards");
-    let kinds: Vec<&str> = unseen.iter().map(|(kind, _)| *kind).collect();
+    let kinds: Vec<&str> = unseen.iter().map(|(kind, _)| kind.name()).collect();
     verdict.stats.insert("unseen".into(), json!(kinds));
     verdict.stats.insert("other".into(), json!(other));
     let reasons: Vec<String> = other.into_iter().chain(unseen.into_iter().map(|(_, why)| why)).collect();
@@ -173,10 +187,10 @@ fn nothing_succeeded(e: &Evidence<'_>) -> Vec<String> {
     if !load(e).any(ok) {
         return vec!["no operation succeeded".to_owned()];
     }
+    let faults = e.record.all_faults();
     let in_force: Vec<(u64, u64)> =
-        e.record.faults.iter().filter(|f| f.end_ns > f.start_ns).map(|f| (f.start_ns, f.end_ns)).collect();
-    let with_majority =
-        union(e.record.faults.iter().filter(|f| f.majority).map(|f| (f.start_ns, f.end_ns)).collect());
+        faults.iter().filter(|f| f.end_ns > f.start_ns).map(|f| (f.start_ns, f.end_ns)).collect();
+    let with_majority = union(faults.iter().filter(|f| f.majority).map(|f| (f.start_ns, f.end_ns)).collect());
     let first = in_force.iter().map(|f| f.0).min();
     let last = in_force.iter().map(|f| f.1).max();
     for kind in &e.kinds {
@@ -273,14 +287,16 @@ fn nothing_seen(e: &Evidence<'_>) -> Option<String> {
 }
 
 /// The planned kinds of faults of which none was seen to bite, and why.
-fn faults_that_never_bit(e: &Evidence<'_>) -> Vec<(&'static str, String)> {
-    if e.drawn && e.record.faults.iter().any(|f| f.effect.seen) {
+fn faults_that_never_bit(e: &Evidence<'_>) -> Vec<(AnyKind, String)> {
+    let faults = e.record.all_faults();
+    if e.drawn && faults.iter().any(|f| f.effect.seen) {
         return vec![];
     }
     let mut out = Vec::new();
-    for kind in &e.planned {
-        let of_kind: Vec<_> = e.record.faults.iter().filter(|f| f.kind == *kind).collect();
-        let scheduled = e.schedule.steps.iter().filter(|s| s.fault.fault == *kind).count();
+    let scheduled = |kind| e.schedule.steps.iter().filter(|s| s.fault.fault == kind).count();
+    let built_in = e.planned.iter().map(|&kind| (AnyKind::from(kind), scheduled(kind)));
+    for (kind, scheduled) in built_in.chain(e.custom.clone()) {
+        let of_kind: Vec<_> = faults.iter().filter(|f| f.kind == kind).collect();
         if of_kind.iter().any(|f| f.effect.seen) {
             continue;
         }
@@ -291,7 +307,7 @@ fn faults_that_never_bit(e: &Evidence<'_>) -> Vec<(&'static str, String)> {
                 format!("no `{kind}` had an effect that could be seen (the first: {})", f.effect.what)
             }
         };
-        out.push((kind.name(), why));
+        out.push((kind, why));
     }
     out
 }
@@ -389,6 +405,7 @@ mod tests {
             coverage: None,
             failover_ns: FAILOVER,
             left_out: vec![],
+            custom: BTreeMap::new(),
             kinds: KINDS.to_vec(),
             replicas: false,
             needs_overlap: true,
@@ -482,6 +499,7 @@ mod tests {
             coverage: None,
             failover_ns: FAILOVER,
             left_out: vec![],
+            custom: BTreeMap::new(),
             kinds: KINDS.to_vec(),
             replicas: false,
             needs_overlap: true,
@@ -509,6 +527,7 @@ mod tests {
                 coverage: None,
                 failover_ns: FAILOVER,
                 left_out: vec![],
+                custom: BTreeMap::new(),
                 kinds: KINDS.to_vec(),
                 replicas,
                 needs_overlap: true,

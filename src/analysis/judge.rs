@@ -70,7 +70,7 @@ pub struct Results {
     /// The same for each kind of operation.
     pub by_operation: Map<String, Tallies>,
     /// What the run left behind: faults, leaders, troubles.
-    #[serde(flatten)]
+    #[serde(flatten, serialize_with = "Record::serialize_merged")]
     pub record: Record,
     /// How much of the load was answered; `None` if the run ended before its time.
     pub coverage: Option<Coverage>,
@@ -308,7 +308,7 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
         let verdict = bounded(&properties::latency(wanted.latency.clone()), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);
     }
-    record.warnings.extend(crate::analysis::fault_warnings::of(&record.faults));
+    record.warnings.extend(crate::analysis::fault_warnings::of(&record.all_faults()));
     record.warnings.extend(plan.caveats.iter().cloned().chain(leader_never_replaced(plan, &record)));
     let coverage =
         Coverage::of(&record, &operations).map(|all| Coverage { stretched: plan.stretched_share(), ..all });

@@ -12,7 +12,7 @@ use crate::{
     },
     sim::bugs,
 };
-use nemesis::{FaultKind, PLANS, Plan, Shape};
+use nemesis::{PLANS, Plan, Shape};
 
 /// Fault plans that bugs need, and users too.
 const FOR_ALL: [&str; 7] = ["chaos", "none", "kill", "kill-all", "partition", "wipe", "storm"];
@@ -112,8 +112,10 @@ fn render() -> String {
         "Known violations of real systems (tribunal run NAME)",
         ZOO.iter().map(|exhibit| (exhibit.name, doc(exhibit.name))),
     );
-    out.section("Fault plans (--nemesis NAME)", plans(false));
-    out.section("Faults", FaultKind::ALL.iter().map(|kind| (kind.name(), kind.doc().to_owned())));
+    let mut plans: Vec<(&str, String)> = plans(false).collect();
+    plans.extend(registry.faults.own().map(|fault| (fault.name.as_str(), fault.doc.clone())));
+    out.section("Fault plans (--nemesis NAME)", plans);
+    out.section("Faults", described(&registry.faults));
     out.section("Shapes of partitions", [("shape", Shape::names())]);
     out.section("Checkers", described(&registry.checkers));
     out.section("Models", described(&registry.models));

@@ -327,7 +327,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             if args.json {
                 outln!(
                     "{}",
-                    serde_json::json!({"test": plan.scenario, "schedule": plan.schedule, "warnings": plan.warnings()})
+                    serde_json::json!({"test": plan.scenario, "schedule": plan.full_schedule, "warnings": plan.warnings()})
                 );
             } else {
                 out!("{}", plan.describe());

@@ -14,7 +14,7 @@ use checkers::{
     performance::{Latency, Series},
 };
 use serde_json::Value as Json;
-use sorted::Map;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 pub(super) struct Content<'a> {
@@ -90,14 +90,15 @@ fn summary(r: &Results) -> String {
         (Validity::Invalid, _) => "A promise was broken",
         (Validity::Unknown, _) => "It is unknown whether every promise was kept",
     };
-    let mut kinds: Map<&str, usize> = Map::new();
-    for fault in &r.record.faults {
+    let faults = r.record.all_faults();
+    let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
+    for fault in &faults {
         *kinds.entry(fault.kind.name()).or_default() += 1;
     }
     let mut kinds: Vec<(&str, usize)> = kinds.into_iter().collect();
     kinds.sort_by_key(|(_, n)| std::cmp::Reverse(*n));
     let kinds: Vec<String> = kinds.into_iter().map(|(kind, n)| format!("{n} {kind}")).collect();
-    let faults = match r.record.faults.len() {
+    let faults = match faults.len() {
         0 => "without faults".to_owned(),
         n => format!("under {} ({})", some(n, "fault"), kinds.join(", ")),
     };
@@ -134,10 +135,11 @@ fn reasons(r: &Results) -> Vec<String> {
     let passed = r.checkers.values().filter(|verdict| verdict.validity == Validity::Valid);
     let weaker = passed.filter_map(|verdict| verdict.stats.get("still_holds")?["words"].as_str()).next();
     all.extend(weaker.map(|words| format!("It does not claim to be linearizable: {words}.")));
-    let bit = r.record.faults.iter().filter(|fault| fault.effect.seen).count();
+    let faults = r.record.all_faults();
+    let bit = faults.iter().filter(|fault| fault.effect.seen).count();
     let mut tried = Vec::new();
-    if !r.record.faults.is_empty() {
-        tried.push(format!("{bit} of {} had an effect", some(r.record.faults.len(), "fault")));
+    if !faults.is_empty() {
+        tried.push(format!("{bit} of {} had an effect", some(faults.len(), "fault")));
     }
     if !r.record.leaders.is_empty() {
         let changes = r.record.leaders.len() - 1;
@@ -277,17 +279,20 @@ fn operations(r: &Results) -> Vec<Part<'static>> {
 }
 
 fn faults(r: &Results) -> Vec<Part<'static>> {
-    if r.record.faults.is_empty() {
+    let faults = r.record.all_faults();
+    if faults.is_empty() {
         return vec![];
     }
     let seconds = |ns: u64| format!("{:.1}", ns as f64 / 1e9);
-    let rows = r.record.faults.iter().map(|f| {
+    let rows = faults.iter().map(|f| {
         let mut seen = if f.effect.seen { String::new() } else { "NOT SEEN: ".to_owned() };
         seen += &f.effect.what;
         if !f.healed.seen && !f.healed.what.is_empty() {
             let _ = write!(seen, "; then {}", f.healed.what);
         }
-        if let Some(error) = &f.error {
+        if let Some(error) =
+            f.error.as_ref().filter(|error| **error != f.effect.what && **error != f.healed.what)
+        {
             let _ = write!(seen, "; {error}");
         }
         vec![seconds(f.start_ns), seconds(f.end_ns), f.fault.clone(), f.on.clone(), seen]

@@ -25,7 +25,7 @@ use checkers::{Anomaly, Operation, Verdict};
 use hosts::store::Store;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use serde_json::Value as Json;
-use sorted::Map;
+use std::collections::BTreeMap;
 
 const STYLE: &str = include_str!("style.css");
 const SCRIPTS: [&str; 2] = [include_str!("timeline.js"), include_str!("overview.js")];
@@ -170,8 +170,8 @@ fn table(Table { header, rows, numbers }: &Table) -> Markup {
 }
 
 /// The anomalies of a verdict that are shown, and by name how many there are.
-fn shown(v: &Verdict) -> (Vec<&Anomaly>, Map<&str, usize>) {
-    let mut counts: Map<&str, usize> = Map::new();
+fn shown(v: &Verdict) -> (Vec<&Anomaly>, BTreeMap<&str, usize>) {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     let mut all = Vec::new();
     for anomaly in &v.anomalies {
         let count = counts.entry(&anomaly.name).or_default();

@@ -196,7 +196,7 @@ fn place(from_ns: u64, to_ns: u64) -> String {
 fn faults(r: &Results) -> Markup {
     let mut rows: Vec<u64> = Vec::new();
     let mut placed = Vec::new();
-    for fault in r.record.faults.iter().filter(|fault| fault.end_ns > fault.start_ns) {
+    for fault in r.record.all_faults().into_iter().filter(|fault| fault.end_ns > fault.start_ns) {
         let free = rows.iter().position(|until| *until <= fault.start_ns);
         let row = free.unwrap_or_else(|| {
             rows.push(0);
@@ -225,7 +225,7 @@ fn faults(r: &Results) -> Markup {
 /// Faults in force, behind a curve.
 fn shades(r: &Results) -> Markup {
     html! {
-        @for fault in r.record.faults.iter().filter(|fault| fault.end_ns > fault.start_ns) {
+        @for fault in r.record.all_faults().into_iter().filter(|fault| fault.end_ns > fault.start_ns) {
             i.shade style=(place(fault.start_ns, fault.end_ns)) {}
         }
     }

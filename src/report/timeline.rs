@@ -13,7 +13,7 @@ use checkers::Anomaly;
 use maud::{Markup, PreEscaped, html};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
-use sorted::Map;
+use std::collections::BTreeMap;
 
 /// The least distance between two events, the room that a letter takes, and that of a step's mark,
 /// in pixels.
@@ -81,13 +81,13 @@ struct Stuck {
 /// Where everything is.
 struct Layout {
     /// By operation: from, to, and the top of its lane.
-    bars: Map<usize, (f64, f64, f64)>,
+    bars: BTreeMap<usize, (f64, f64, f64)>,
     /// The lanes from top to bottom, by process.
     lanes: Vec<u64>,
     /// The places of all events, in order, and at the end of all.
     events: Vec<f64>,
     /// By operation: which event its call is.
-    calls: Map<usize, usize>,
+    calls: BTreeMap<usize, usize>,
     width: f64,
 }
 
@@ -188,7 +188,7 @@ fn layout(operations: &[Operation], orders: Option<&Orders>) -> Layout {
         events.extend(o.ret.map(|ret| (ret, true, i)));
     }
     events.sort_unstable();
-    let calls: Map<usize, usize> = events
+    let calls: BTreeMap<usize, usize> = events
         .iter()
         .enumerate()
         .filter(|(_, event)| !event.1)
@@ -196,10 +196,10 @@ fn layout(operations: &[Operation], orders: Option<&Orders>) -> Layout {
         .collect();
     let mut room = vec![STEP; events.len()];
     // By operation: the widest state behind its mark.
-    let mut states: Map<usize, usize> = Map::new();
+    let mut states: BTreeMap<usize, usize> = BTreeMap::new();
     for (path, orders) in orders.iter().flat_map(|orders| orders.paths.iter().map(move |path| (path, orders)))
     {
-        let mut needed: Map<usize, f64> = Map::new();
+        let mut needed: BTreeMap<usize, f64> = BTreeMap::new();
         for (i, slot) in slots(&path.operations, &calls).into_iter().enumerate() {
             *needed.entry(slot).or_insert(STEP) += MARK;
             let width = state(orders, path.states[i + 1]).chars().count();
@@ -229,7 +229,7 @@ fn layout(operations: &[Operation], orders: Option<&Orders>) -> Layout {
     let mut sorted: Vec<&Operation> = operations.iter().collect();
     sorted.sort_by_key(|o| (o.process, calls[&o.id]));
     let mut lanes: Vec<(u64, f64)> = Vec::new();
-    let mut bars = Map::new();
+    let mut bars = BTreeMap::new();
     for o in sorted {
         let from = places[calls[&o.id]];
         let place = |event: &(u64, bool, usize)| event.1 && operations[event.2].id == o.id;
@@ -249,7 +249,7 @@ fn layout(operations: &[Operation], orders: Option<&Orders>) -> Layout {
 
 /// After which event each operation of an order takes effect at the earliest: the latest call so
 /// far.
-fn slots(path: &[usize], calls: &Map<usize, usize>) -> Vec<usize> {
+fn slots(path: &[usize], calls: &BTreeMap<usize, usize>) -> Vec<usize> {
     let mut latest = 0;
     path.iter()
         .map(|id| {
@@ -262,7 +262,7 @@ fn slots(path: &[usize], calls: &Map<usize, usize>) -> Vec<usize> {
 /// The points of an order: in every bar, one to the right of the other.
 fn points(path: &Path, layout: &Layout) -> Vec<(f64, f64)> {
     let slots = slots(&path.operations, &layout.calls);
-    let mut used: Map<usize, f64> = Map::new();
+    let mut used: BTreeMap<usize, f64> = BTreeMap::new();
     path.operations
         .iter()
         .zip(slots)

@@ -13,8 +13,8 @@ use hosts::console::plain;
 use indicatif::{ProgressBar, ProgressStyle};
 use nemesis::Notice;
 use parking_lot::Mutex;
-use sorted::Map;
 use std::{
+    collections::BTreeMap,
     fs::File,
     io::{IsTerminal, Write},
     path::Path,
@@ -66,13 +66,13 @@ impl Log {
 /// The faults in force at the moment.
 #[derive(Clone)]
 pub struct Faults {
-    in_force: Arc<Mutex<Map<usize, String>>>,
+    in_force: Arc<Mutex<BTreeMap<usize, String>>>,
     log: Log,
 }
 
 impl Faults {
     /// Keeps up with the nemesis.
-    pub fn notice(&self, notice: &Notice) {
+    pub fn notice<K>(&self, notice: &Notice<K>) {
         let mut map = self.in_force.lock();
         let observed = notice.observed.as_deref().unwrap_or_default();
         self.log.line(&format!("{} {} ({}) {observed}", notice.phase, notice.fault, notice.on));

@@ -3,15 +3,18 @@
 
 use crate::adapter::Program;
 use checkers::Verdict;
-use nemesis::Receipt;
-use serde::Serialize;
+use nemesis::{AnyKind, Receipt};
+use serde::{Serialize, Serializer, ser::Error};
 use sorted::Map;
 
 /// What a run leaves behind beside its history.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Record {
-    /// The faults, as they were injected and observed.
+    /// The built-in faults, as they were injected and observed.
     pub faults: Vec<Receipt>,
+    /// The same for user-defined faults. `results.json` has both in `faults`.
+    #[serde(skip)]
+    pub custom_faults: Vec<Receipt<AnyKind>>,
     /// When the load began and ended, in nanoseconds of the run's clock.
     pub load_start_ns: u64,
     /// See `load_start_ns`.
@@ -78,6 +81,29 @@ pub struct Record {
 }
 
 impl Record {
+    /// The built-in and user-defined faults, in the order of their steps.
+    pub fn all_faults(&self) -> Vec<Receipt<AnyKind>> {
+        let built_in = self.faults.iter().map(|fault| fault.clone().with_kind(fault.kind.into()));
+        let mut all: Vec<_> = built_in.chain(self.custom_faults.iter().cloned()).collect();
+        all.sort_by_key(|fault| fault.step);
+        all
+    }
+
+    /// Serializes it with [`Record::all_faults`] as `faults`.
+    pub(crate) fn serialize_merged<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // Unlike JSON's, a YAML value keeps the order of the fields.
+        let mut fields = serde_yaml::to_value(self).map_err(S::Error::custom)?;
+        fields["faults"] = serde_yaml::to_value(self.all_faults()).map_err(S::Error::custom)?;
+        fields.serialize(serializer)
+    }
+
+    pub(crate) fn add_fault(&mut self, receipt: Receipt<AnyKind>) {
+        match receipt.kind.built_in() {
+            Some(kind) => self.faults.push(receipt.with_kind(kind)),
+            None => self.custom_faults.push(receipt),
+        }
+    }
+
     /// Messages between nodes for each operation of the load, where they are counted.
     pub fn messages_per_operation(&self) -> Option<f64> {
         self.messages.map(|messages| messages as f64 / self.load_operations.max(1) as f64)

@@ -16,6 +16,7 @@ pub use crate::runner::record::{Leader, LinkDelay, Record};
 use crate::{
     adapter::{Adapter, guarded::caught, hooks::RunHooks},
     exit::Refused,
+    fault::injector::CustomFaults,
     runner::{
         clock::Clock,
         journal::{Book, Journal, Watch},
@@ -35,7 +36,7 @@ use anyhow::{Context, Result, anyhow};
 use checkers::{Budget, Event, Header, Kind, Meta, Online, Op, Process};
 use futures_util::future::join_all;
 use hosts::TestedCluster;
-use nemesis::{Nemesis, Notice};
+use nemesis::{AnyKind, Nemesis, Notice};
 use parking_lot::Mutex;
 use rand::RngExt;
 use std::{
@@ -243,8 +244,8 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     let pulse = Arc::new(Pulse { last: AtomicU64::new(start), still: AtomicU64::new(0) });
     watching.spawn(pulse.clone().watch(clock));
     let faults = {
-        let (nemesis, schedule, stopped) = (nemesis.clone(), trial.plan.schedule.clone(), stop.clone());
-        tokio::spawn(async move { nemesis.run(&schedule, start, stopped).await })
+        let (nemesis, schedule, stopped) = (nemesis.clone(), trial.plan.full_schedule.clone(), stop.clone());
+        tokio::spawn(async move { nemesis.run_any(&schedule, start, stopped).await })
     };
     record.clients = vec![Stint::default(); trial.plan.clients.len()];
     let over = async { while !ended(&mut workers, record).await {} };
@@ -269,19 +270,20 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     record.load_operations = completed(&journal) - before;
     record.warnings.extend(trial.hooks.warning());
     record.messages = trial.adapter.messages().zip(messages).map(|(after, before)| after - before);
-    record.faults = faults.await.context("the nemesis ended early")?;
+    let faults = faults.await.context("the nemesis ended early")?;
+    faults.iter().for_each(|fault| record.add_fault(fault.clone()));
 
     progress.phase("healing");
     let errors = nemesis.heal_everything().await;
-    if errors.is_empty() && !record.faults.iter().any(|fault| fault.unhealed) {
+    if errors.is_empty() && !faults.iter().any(|fault| fault.unhealed) {
         // A judge that has only the history needs this.
-        let value = serde_json::json!({"faults": record.faults.len()});
+        let value = serde_json::json!({"faults": faults.len()});
         let op = Op::Custom { f: checkers::convergence::HEALED.into(), key: None, value };
         journal.record(Process::Observer, Kind::Info, op, None, Meta::default());
     }
     record.troubles.extend(errors.iter().map(|e| format!("healing: {e}")));
     if whole {
-        let last_fault = record.faults.iter().map(|fault| fault.end_ns).max().unwrap_or(0);
+        let last_fault = faults.iter().map(|fault| fault.end_ns).max().unwrap_or(0);
         let watched = (!samples.is_empty()).then_some((&phase, last_fault));
         tokio::select! {
             biased;
@@ -432,7 +434,7 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
 fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) -> Nemesis {
     let (journal, faults) = (journal.clone(), progress.faults());
     let hooks = trial.hooks.clone();
-    let sink = move |notice: Notice| {
+    let sink = move |notice: Notice<AnyKind>| {
         hooks.on_fault(notice.kind.name(), notice.phase);
         faults.notice(&notice);
         let value = serde_json::json!({
@@ -442,13 +444,27 @@ fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) 
         let op = Op::Custom { f: notice.kind.name().into(), key: None, value };
         journal.record(Process::Nemesis, Kind::Info, op, None, Meta::default());
     };
-    Nemesis::new(
+    Nemesis::new_any(
         trial.defendant.clone().as_cluster(),
         Arc::new(clock),
         trial.plan.faults.links,
         Arc::new(sink),
     )
     .among(trial.plan.voters())
+    .with_injector(Arc::new(custom_faults(trial)))
+}
+
+fn custom_faults(trial: &Trial) -> CustomFaults {
+    let (test, nodes) = (&trial.plan.scenario, trial.defendant.uncut());
+    let addresses = match trial.adapter.ports().last() {
+        Some(port) => nodes.iter().map_while(|node| node.ports.get(port)).map(ToString::to_string).collect(),
+        None => {
+            test.system.declared().iter().flat_map(|system| system.addresses()).map(str::to_owned).collect()
+        }
+    };
+    let planned = trial.plan.full_plan.custom();
+    let faults = planned.filter_map(|planned| test.registry().faults.get(&planned.fault)?.part.custom());
+    CustomFaults::new(faults, nodes.to_vec(), addresses)
 }
 
 /// Waits until every node can serve clients. The error names the first that cannot, why, and the

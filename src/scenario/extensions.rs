@@ -22,6 +22,8 @@ pub(crate) struct Extensions {
     pub(crate) registry: Option<Arc<Registry>>,
     /// Whether its file has a `system` section.
     pub(crate) names_system: bool,
+    /// Whether the user chose its `nemesis`.
+    pub(crate) names_nemesis: bool,
     pub(crate) workload: Extras,
 }
 

@@ -4,9 +4,11 @@ use super::{
     Load, NemesisSpec, Scenario, limits,
     yaml::{self, Document},
 };
-use crate::diagnostic;
-use nemesis::{Fault, FaultKind, LinkShape, Plan, Range, Shape, Span, Target};
+use crate::{diagnostic, fault::injector};
+use nemesis::{AnyFault, CustomFault, FaultKind, Lane, LinkShape, Planned, Range, Shape, Span, Target};
 use std::{path::Path, time::Duration};
+
+type Plan = nemesis::Plan<AnyFault>;
 
 /// The largest share of the load that long leader faults take, so that a system which is unavailable
 /// during them still serves enough operations for a verdict.
@@ -16,43 +18,81 @@ pub(crate) const LONG_SHARE: f64 = 0.4;
 /// kind that was removed.
 pub(crate) fn resolve(s: &Scenario) -> Result<(Plan, Vec<String>), String> {
     let mut plan = match &s.nemesis {
-        NemesisSpec::Inline(plan) => (**plan).clone(),
-        NemesisSpec::Named(names) => named(names)?,
+        NemesisSpec::Inline(plan) => plan.clone().into_any(),
+        NemesisSpec::Named(names) => literal(names).unwrap_or_else(|| named(names, s))?,
     };
+    for planned in plan.custom() {
+        if let Some(fault) = s.registry().faults.find(&planned.fault)?.part.custom() {
+            injector::validate(&*fault, planned)
+                .map_err(|why| format!("in the options of `{}`: {why}", planned.fault))?;
+        }
+    }
     let system = s.system.definition();
     let mut removed = Vec::new();
-    for kind in plan.kinds() {
+    for kind in plan.built_in().kinds() {
         let Err(why) = system.tolerates(kind, s) else { continue };
-        plan = plan.without(kind);
+        plan = plan.without(kind.into());
         if plan.kinds().is_empty() {
             return Err(format!("`{kind}` is not for this cluster: {why}"));
         }
         removed.push(format!("the fault `{kind}` was removed from the plan for this cluster: {why}"));
     }
-    plan.validate(&s.node_names()).map_err(|e| e.to_string())?;
+    let nodes = s.node_names();
+    plan.validate_damage(nodes.len(), system.max_damaged_nodes(s)).map_err(|e| e.to_string())?;
+    plan.validate_structure(&nodes).map_err(|e| e.to_string())?;
     limits::exceeded_by(&plan, s.load.time_limit).map_or(Ok((plan, removed)), Err)
 }
 
+/// A warning if the program has its own faults and the test has fallen back to a default plan.
+pub(super) fn not_injected(s: &Scenario) -> Option<String> {
+    let default = matches!(&s.nemesis, NemesisSpec::Named(name) if name == "chaos" || name == "none");
+    let own: Vec<&str> = s.registry().faults.own().map(|fault| fault.name.as_str()).collect();
+    (default && !s.system.extensions.names_nemesis && !own.is_empty()).then(|| {
+        format!("registered faults are not injected unless the test names them: use `--nemesis {0}` or `nemesis: {0}`", own.join(","))
+    })
+}
+
+/// The plan that `text` spells out, if it is in braces.
+pub(super) fn literal(text: &str) -> Option<Result<Plan, String>> {
+    // JSON allows characters in strings that YAML does not.
+    let parse = || serde_json::from_str(text).or_else(|_| Document::parse("nemesis", text)?.deserialize());
+    (text.starts_with('{') && text.trim_end().ends_with('}')).then(|| parse().map_err(|e| e.to_string()))
+}
+
+/// The plan of `--nemesis NAME` for a user-defined fault. At least two steps fit into the load.
+fn default_plan(name: &str, doc: &str, load: Span) -> Plan {
+    let unit = (load.0.as_millis() / 10).clamp(1, 1_000) as u64;
+    let range = |min, max| Range { min: Span::ms(min), max: Span::ms(max) };
+    let faults = vec![AnyFault::Custom(CustomFault::new(name))];
+    let lane = Lane { every: range(unit / 2, unit * 3 / 2), lasts: range(unit, 2 * unit), faults };
+    Plan { doc: doc.to_owned(), start_after: Span::ms(2 * unit), lanes: vec![lane], ..Plan::empty() }
+}
+
 /// The plan of a name, a file, or a comma-separated list of them.
-fn named(names: &str) -> Result<Plan, String> {
+fn named(names: &str, s: &Scenario) -> Result<Plan, String> {
     match names.rsplit_once(',').filter(|_| !Path::new(names).exists()) {
-        Some((others, last)) => others.rsplit(',').try_fold(one(last.trim())?, |plan, name| {
-            combine(one(name.trim())?, plan).map_err(|key| {
+        Some((others, last)) => others.rsplit(',').try_fold(one(last.trim(), s)?, |plan, name| {
+            combine(one(name.trim(), s)?, plan).map_err(|key| {
                 format!(
                     "the plans `{names}` cannot be combined, since they differ in `{key}`; write one plan"
                 )
             })
         }),
-        None => one(names),
+        None => one(names, s),
     }
 }
 
-fn one(name: &str) -> Result<Plan, String> {
+fn one(name: &str, s: &Scenario) -> Result<Plan, String> {
     if let Some((_, text)) = nemesis::PLANS.iter().find(|plan| plan.0 == name) {
         return serde_yaml::from_str(text).map_err(|e| e.to_string());
     }
+    let own = || s.registry().faults.own();
+    if let Some(fault) = own().find(|fault| fault.name == name) {
+        return Ok(default_plan(name, &fault.doc, s.load.time_limit));
+    }
     if !yaml::is_path(name) {
-        let names: Vec<&str> = nemesis::PLANS.iter().map(|p| p.0).collect();
+        let names: Vec<&str> =
+            nemesis::PLANS.iter().map(|p| p.0).chain(own().map(|fault| &*fault.name)).collect();
         let hint = diagnostic::did_you_mean(name, &names);
         return Err(format!(
             "there is no fault plan `{name}`{hint} (there is {}, or give the path of a file)",
@@ -95,8 +135,9 @@ fn combine(mut a: Plan, mut b: Plan) -> Result<Plan, &'static str> {
 }
 
 /// Whether a fault takes the leader away from the majority for as long as it lasts.
-pub(crate) fn removes_leader(fault: &Fault) -> bool {
+pub(crate) fn removes_leader(fault: &impl Planned) -> bool {
     use FaultKind::{Kill, Pause, PowerFailure, Stop, TornWrite};
+    let Some(fault) = fault.built_in() else { return false };
     matches!(fault.shape, Some(Shape::IsolateLeader | Shape::LeaderMinority))
         || fault.target == Target::Leader
             && matches!(fault.fault, Kill | Pause | Stop | PowerFailure | TornWrite)
@@ -109,7 +150,8 @@ pub(crate) fn long_fault(s: &Scenario) -> Option<Duration> {
     let fails_over = s.cluster.nodes > 1 && s.profile().stretches_faults;
     let applies = fails_over
         && !yaml::is_path(names)
-        && named(names).ok()?.lanes.iter().flat_map(|lane| &lane.faults).any(removes_leader);
+        && literal(names).is_none()
+        && named(names, s).ok()?.lanes.iter().flat_map(|lane| &lane.faults).any(removes_leader);
     let failover = Duration::from_nanos(s.system.failover_ns());
     applies.then(|| failover + (failover / 2).max(Duration::from_secs(2)))
 }

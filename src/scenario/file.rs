@@ -257,6 +257,7 @@ impl TestFile {
     /// The test with the defaults that depend on its system.
     pub(crate) fn with_defaults(&self) -> Scenario {
         let mut s = self.scenario.clone();
+        s.system.extensions.names_nemesis = self.user_sets("nemesis");
         if s.cluster.services.len() > 1 && !self.sets("cluster.nodes") {
             s.cluster.nodes = s.cluster.services.len() as u32;
         }

@@ -2,7 +2,7 @@
 //! anything is allocated.
 
 use super::Scenario;
-use nemesis::{Plan, Range, Span};
+use nemesis::{Plan, Planned, Range, Span};
 
 /// Runs or simulated seeds in one command.
 pub(crate) const RUNS: u64 = 1_000_000;
@@ -48,9 +48,9 @@ pub(super) fn exceeded(s: &Scenario) -> Option<String> {
 }
 
 /// The limit that a fault plan exceeds in a load of this length.
-pub(super) fn exceeded_by(plan: &Plan, load: Span) -> Option<String> {
-    if let Some(fault) = plan.faults().find(|fault| fault.weight > WEIGHT) {
-        return Some(format!("`weight` is {}; the limit is {WEIGHT}", fault.weight));
+pub(super) fn exceeded_by(plan: &Plan<impl Planned>, load: Span) -> Option<String> {
+    if let Some(fault) = plan.faults().find(|fault| fault.weight() > WEIGHT) {
+        return Some(format!("`weight` is {}; the limit is {WEIGHT}", fault.weight()));
     }
     // Lanes draw whole milliseconds.
     let twice_mean = |range: Range| range.min.0.as_millis() + range.max.0.as_millis();

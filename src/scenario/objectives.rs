@@ -10,7 +10,7 @@
 //! [`crate::analysis::objectives`].
 
 use checkers::properties::{AvailabilityOptions, LatencyObjective, LatencyObjectives};
-use nemesis::{FaultKind, Span};
+use nemesis::Span;
 use serde::{Deserialize, Serialize};
 
 /// What is demanded; nothing by default.
@@ -68,7 +68,7 @@ impl Objectives {
                 return Some("`stable` latency takes no `path`, `faults` or `from`".to_owned());
             }
         }
-        let known = |kind: &&String| FaultKind::ALL.iter().any(|known| known.name() == kind.as_str());
+        let known = |kind: &&String| test.registry().faults.get(kind).is_some();
         if let Some(kind) = self.availability.recover_after.keys().find(|kind| !known(kind)) {
             return Some(format!("`{kind}` in `recover-after` is no kind of fault: see `tribunal list`"));
         }

@@ -10,10 +10,10 @@ mod stretch;
 
 use crate::scenario::{NemesisSpec, Scenario, claims, faults};
 use anyhow::Result;
-use nemesis::{FaultKind, NodeName, Plan, Schedule, Span, Step};
+use nemesis::{AnyFault, FaultKind, NodeName, Plan, Planned, Schedule, Span, Step};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use sorted::Set;
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 /// A run, decided.
@@ -28,8 +28,12 @@ pub struct TestPlan {
     /// How many of them, the first, decide and serve clients. Those behind them are learners.
     pub voters: usize,
     /// The fault plan.
+    pub full_plan: Plan<AnyFault>,
+    /// The built-in faults of `full_plan`.
     pub faults: Plan,
     /// The faults of this run with their times, counted from the beginning of the load.
+    pub full_schedule: Schedule<AnyFault>,
+    /// The built-in faults of `full_schedule`.
     pub schedule: Schedule,
     /// The clients.
     pub clients: Vec<ClientPlan>,
@@ -73,13 +77,15 @@ fn seat(clients: usize, nodes: usize) -> Vec<ClientPlan> {
 
 /// If only shapes were drawn that cut no link between so few nodes, replaces the first by one of its
 /// lane that does: otherwise the seed would decide whether the run can pass.
-fn cut_some_link(schedule: &mut Schedule, plan: &Plan, nodes: &[NodeName]) {
-    let is_partition = |step: &Step| step.fault.fault == FaultKind::Partition;
-    let cuts = |step: &Step| is_partition(step) && !step.cut(nodes, None).is_empty();
+fn cut_some_link(schedule: &mut Schedule<AnyFault>, plan: &Plan<AnyFault>, nodes: &[NodeName]) {
+    let is_partition = |step: &Step<AnyFault>| step.fault.kind() == FaultKind::Partition;
+    let cuts = |step: &Step<AnyFault>| is_partition(step) && !step.cut(nodes, None).is_empty();
     if schedule.steps.iter().any(cuts) {
         return;
     }
-    let drawn = |step: &&mut Step| is_partition(step) && plan.steps.iter().all(|own| own.fault != step.fault);
+    let drawn = |step: &&mut Step<AnyFault>| {
+        is_partition(step) && plan.steps.iter().all(|own| own.fault != step.fault)
+    };
     let Some(step) = schedule.steps.iter_mut().find(drawn) else { return };
     let others =
         plan.lanes.iter().filter(|lane| lane.faults.contains(&step.fault)).flat_map(|lane| &lane.faults);
@@ -103,12 +109,14 @@ impl TestPlan {
             );
         }
         caveats.extend(scenario.system.definition().warnings(scenario));
-        let mut plan = TestPlan { caveats, ..TestPlan::with(scenario, faults, seed) };
+        caveats.extend(faults::not_injected(scenario));
+        let mut plan = TestPlan { caveats, ..TestPlan::with_any(scenario, faults, seed) };
         let failover = std::time::Duration::from_nanos(scenario.system.failover_ns());
         let stretch =
-            |wanted| stretch::schedule(&plan.faults, scenario.load.time_limit, failover, wanted, seed);
+            |wanted| stretch::schedule(&plan.full_plan, scenario.load.time_limit, failover, wanted, seed);
         if let Some((schedule, length)) = faults::long_fault(scenario).and_then(stretch) {
-            (plan.schedule, plan.stretched) = (schedule, Some(length));
+            plan.schedule = schedule.built_in();
+            (plan.full_schedule, plan.stretched) = (schedule, Some(length));
             // A plan that is written out is not stretched, so the stored test keeps the name.
             plan.scenario.nemesis = scenario.nemesis.clone();
         }
@@ -117,23 +125,26 @@ impl TestPlan {
 
     /// Decides a run under faults that the system may not claim to survive.
     pub(crate) fn with(scenario: &Scenario, faults: Plan, seed: u64) -> TestPlan {
+        TestPlan::with_any(scenario, faults.into_any(), seed)
+    }
+
+    fn with_any(scenario: &Scenario, faults: Plan<AnyFault>, seed: u64) -> TestPlan {
         let nodes: Vec<NodeName> = scenario.node_names().into_iter().map(NodeName::from).collect();
-        let mut schedule = nemesis::schedule(&faults, scenario.load.time_limit, &mut stream(seed, "nemesis"));
+        let mut schedule =
+            nemesis::schedule_any(&faults, scenario.load.time_limit, &mut stream(seed, "nemesis"));
         let voters = scenario.cluster.nodes as usize;
         cut_some_link(&mut schedule, &faults, &nodes[..voters]);
         let clients = seat(scenario.load.clients as usize, voters);
-        let scenario = Scenario {
-            seed: Some(seed),
-            nemesis: NemesisSpec::Inline(Box::new(faults.clone())),
-            ..scenario.clone()
-        };
+        let scenario = Scenario { seed: Some(seed), nemesis: NemesisSpec::of(&faults), ..scenario.clone() };
         TestPlan {
             scenario,
             seed,
             nodes,
             voters,
-            faults,
-            schedule,
+            faults: faults.built_in(),
+            schedule: schedule.built_in(),
+            full_plan: faults,
+            full_schedule: schedule,
             clients,
             stretched: None,
             caveats: vec![],
@@ -152,7 +163,7 @@ impl TestPlan {
 
     /// The share of the load that the stretched faults take.
     pub(crate) fn stretched_share(&self) -> f64 {
-        let lengths = self.schedule.steps.iter().map(|step| Span(step.until.0 - step.at.0));
+        let lengths = self.full_schedule.steps.iter().map(|step| Span(step.until.0 - step.at.0));
         let long: u64 = lengths.filter(|length| Some(*length) == self.stretched).map(Span::ns).sum();
         long as f64 / self.scenario.load.time_limit.ns() as f64
     }
@@ -161,7 +172,7 @@ impl TestPlan {
     pub(crate) fn left_out(&self) -> Vec<String> {
         let limit = self.scenario.load.time_limit;
         // A script that is repeated is done whole or not at all.
-        let late = self.faults.steps.iter().filter(|step| step.at.0 + step.lasts.0 >= limit.0);
+        let late = self.full_plan.steps.iter().filter(|step| step.at.0 + step.lasts.0 >= limit.0);
         late.map(|step| {
             format!(
                 "the fault `{}` at {} for {} does not end before the load does, at {limit}: it is left out",
@@ -177,8 +188,8 @@ impl TestPlan {
     pub fn warnings(&self) -> Vec<String> {
         let s = &self.scenario;
         let mut all = self.caveats.clone();
-        for kind in self.faults.kinds() {
-            if !self.schedule.steps.iter().any(|step| step.fault.fault == kind) {
+        for kind in self.full_plan.kinds() {
+            if !self.full_schedule.steps.iter().any(|step| step.fault.kind() == kind) {
                 all.push(format!(
                     "the plan names the fault `{kind}`, but a load of {} is too short for one: this run cannot pass",
                     s.load.time_limit
@@ -186,10 +197,10 @@ impl TestPlan {
             }
         }
         all.extend(self.left_out());
-        let vain = self.schedule.steps.iter().filter(|step| {
-            step.fault.fault == FaultKind::Partition && step.cut(self.voters(), None).is_empty()
+        let vain = self.full_schedule.steps.iter().filter(|step| {
+            step.fault.kind() == FaultKind::Partition && step.cut(self.voters(), None).is_empty()
         });
-        let vain: Set<String> = vain.map(|step| step.fault.describe()).collect();
+        let vain: BTreeSet<String> = vain.map(|step| step.fault.describe()).collect();
         for fault in vain {
             all.push(format!("the fault `{fault}` cuts no link between {} nodes", self.voters));
         }
@@ -231,14 +242,14 @@ impl TestPlan {
         if self.clients.len() < self.voters {
             line(format!("client    fewer than nodes: they move on until all {} have had load", self.voters));
         }
-        if self.faults.links != nemesis::LinkShape::default() {
-            let l = self.faults.links;
+        if self.full_plan.links != nemesis::LinkShape::default() {
+            let l = self.full_plan.links;
             line(format!("links     delay {}, jitter {}, all along", l.delay, l.jitter));
         }
-        if self.schedule.steps.is_empty() {
+        if self.full_schedule.steps.is_empty() {
             line("faults    none".to_owned());
         }
-        for step in &self.schedule.steps {
+        for step in &self.full_schedule.steps {
             line(format!("fault     {:>7} .. {:>7}  {}", step.at, step.until, step.preview(self.voters())));
         }
         for warning in self.warnings() {
@@ -305,7 +316,7 @@ mod tests {
     #[test]
     fn every_node_gets_a_client_if_there_are_enough() {
         for (clients, nodes) in (1..30).flat_map(|clients| (1..26).map(move |nodes| (clients, nodes))) {
-            let homes: Set<usize> = seat(clients, nodes).iter().map(|client| client.home).collect();
+            let homes: BTreeSet<usize> = seat(clients, nodes).iter().map(|client| client.home).collect();
             assert_eq!(homes.len(), clients.min(nodes), "{clients} clients, {nodes} nodes");
         }
     }

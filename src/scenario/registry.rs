@@ -1,10 +1,11 @@
-//! Everything that a test can name: systems, workloads, models and checkers.
+//! Everything that a test can name: systems, workloads, models, checkers and faults.
 
 mod supervised;
 
 use super::system::System;
-use crate::diagnostic::did_you_mean;
+use crate::{diagnostic::did_you_mean, fault::Fault};
 use checkers::{CHECKERS, Checker, DynModel, ModelName, Setting, Settings};
+use nemesis::FaultKind;
 use std::sync::{Arc, LazyLock, OnceLock};
 use supervised::Supervised;
 use workloads::{ALIASES, BuiltIn, SharedWorkload};
@@ -143,6 +144,23 @@ impl CheckerFactory {
     }
 }
 
+/// What carries out a fault.
+#[derive(Clone)]
+pub(crate) enum FaultImpl {
+    /// The nemesis itself.
+    BuiltIn,
+    Custom(Arc<dyn Fault>),
+}
+
+impl FaultImpl {
+    pub(crate) fn custom(&self) -> Option<Arc<dyn Fault>> {
+        match self {
+            FaultImpl::BuiltIn => None,
+            FaultImpl::Custom(fault) => Some(fault.clone()),
+        }
+    }
+}
+
 /// All parts of a program.
 #[derive(Clone)]
 pub(crate) struct Registry {
@@ -150,6 +168,7 @@ pub(crate) struct Registry {
     pub(crate) workloads: Parts<SharedWorkload>,
     pub(crate) models: Parts<DynModel>,
     pub(crate) checkers: Parts<CheckerFactory>,
+    pub(crate) faults: Parts<FaultImpl>,
 }
 
 impl Registry {
@@ -168,6 +187,7 @@ impl Registry {
             workloads: Parts::new("workload", tests.chain([super::ANY])),
             models: Parts::new("model", []),
             checkers: Parts::new("checker", RESERVED_CHECKERS),
+            faults: Parts::new("fault", []),
         };
         for system in Registry::built_in_systems() {
             all.add_system(system)?;
@@ -183,7 +203,18 @@ impl Registry {
                 CheckerFactory { takes: entry.takes, build: Arc::new(|settings| entry.build(settings)) };
             all.checkers.add(entry.name, entry.doc, factory)?;
         }
-        [all.systems.sealed, all.workloads.sealed, all.models.sealed, all.checkers.sealed] = [true; 4];
+        for kind in FaultKind::ALL {
+            all.faults.add(kind.name(), kind.doc(), FaultImpl::BuiltIn)?;
+        }
+        // `--nemesis` takes both plans and user-defined faults.
+        all.faults.reserved.extend(nemesis::PLANS.iter().map(|(name, _)| *name));
+        [
+            all.faults.sealed,
+            all.systems.sealed,
+            all.workloads.sealed,
+            all.models.sealed,
+            all.checkers.sealed,
+        ] = [true; 5];
         Ok(all)
     }
 

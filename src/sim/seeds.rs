@@ -15,6 +15,7 @@ use checkers::Validity;
 use parking_lot::Mutex;
 use sorted::Map;
 use std::{
+    collections::BTreeMap,
     ops::RangeInclusive,
     sync::{
         Arc,
@@ -123,7 +124,7 @@ pub fn run(
     told: &(dyn Fn(u64) + Sync),
 ) -> Result<Summary> {
     let (next, stop, done) = (AtomicU64::new(*seeds.start()), AtomicU64::new(u64::MAX), AtomicU64::new(0));
-    let results: Mutex<Map<u64, Result<One>>> = Mutex::default();
+    let results: Mutex<BTreeMap<u64, Result<One>>> = Mutex::default();
     let work = || loop {
         let seed = next.fetch_add(1, Relaxed);
         if seed > *seeds.end() || seed > stop.load(Relaxed) || seed < *seeds.start() {

@@ -36,7 +36,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 use sorted::Map;
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use workloads::{Client, Outcome};
 
@@ -68,7 +68,7 @@ pub(super) struct World {
 struct State {
     cluster: Simulated,
     /// The calls under way, each with the node that was asked.
-    calls: Map<u64, (usize, oneshot::Sender<Box<Reply>>)>,
+    calls: BTreeMap<u64, (usize, oneshot::Sender<Box<Reply>>)>,
     sleepers: FxHashMap<u64, oneshot::Sender<()>>,
     next_sleeper: u64,
     /// Who waits for the end of a node, to be told how many records it has lost.
@@ -90,7 +90,7 @@ impl World {
         };
         let state = State {
             cluster: Simulated::new(&plan.scenario, plan.seed, &plan.nodes),
-            calls: Map::new(),
+            calls: BTreeMap::new(),
             sleepers: FxHashMap::default(),
             next_sleeper: 0,
             mourners: Vec::new(),

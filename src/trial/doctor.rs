@@ -13,8 +13,8 @@ use crate::{
 };
 use hosts::{docker::compose::DATA_IS_ITS_OWN, machine, processes::NO_TWINS, trap};
 use nemesis::Capability;
-use sorted::{Map, Set};
-use std::{cell::RefCell, fmt::Write};
+use sorted::Set;
+use std::{cell::RefCell, collections::BTreeMap, fmt::Write};
 
 /// Whether something can be done.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +84,7 @@ pub fn refusal(cluster: &ClusterSpec, needs: &Set<Capability>) -> Option<String>
 
 /// This machine. What it can do is tried when it is first asked for.
 #[derive(Default)]
-struct Here(RefCell<Map<&'static str, Result<(), String>>>);
+struct Here(RefCell<BTreeMap<&'static str, Result<(), String>>>);
 
 impl Here {
     fn tried(&self, what: &'static str, attempt: impl FnOnce() -> Result<(), String>) -> Result<(), String> {

@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn whatever_is_drawn_can_be_run_and_is_drawn_again() {
-        let mut kinds = sorted::Set::new();
+        let mut kinds = std::collections::BTreeSet::new();
         for seed in 0..500 {
             let drawn = draw(seed, On::Sim);
             assert_eq!(drawn, draw(seed, On::Sim));

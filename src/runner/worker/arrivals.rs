@@ -4,6 +4,7 @@ use checkers::{Op, Ret};
 use parking_lot::{Mutex, MutexGuard};
 use rand_chacha::ChaCha8Rng;
 use sorted::Map;
+use std::collections::BTreeMap;
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering::Relaxed},
@@ -33,7 +34,7 @@ struct Source {
     /// How many operations of each kind were due so far.
     planned: Map<String, u64>,
     /// When the last operation of each kind that succeeded was called; samples left out.
-    succeeded: Map<String, u64>,
+    succeeded: BTreeMap<String, u64>,
 }
 
 impl Source {
@@ -60,7 +61,7 @@ impl Arrivals {
         max_wait: u64,
         only: Option<Arc<[u64]>>,
     ) -> Self {
-        let (planned, succeeded) = (Map::new(), Map::new());
+        let (planned, succeeded) = (Map::new(), BTreeMap::new());
         let (start, due, end, arrived) = (0, 0, 0, 0);
         let source = Source {
             generator,

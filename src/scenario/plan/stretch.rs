@@ -2,7 +2,7 @@
 
 use super::stream;
 use crate::scenario::faults::{LONG_SHARE, removes_leader};
-use nemesis::{Fault, FaultKind, Plan, Schedule, Span, Step};
+use nemesis::{AnyFault, FaultKind, Plan, Planned, Schedule, Span, Step};
 use rand::RngExt;
 use std::time::Duration;
 
@@ -15,12 +15,12 @@ const RECOVERY: Duration = Duration::from_secs(2);
 /// length. `None` if they cannot outlast `failover`, would be no longer than usual, or leave no room
 /// for the plan's other kinds.
 pub(super) fn schedule(
-    plan: &Plan,
+    plan: &Plan<AnyFault>,
     limit: Span,
     failover: Duration,
     wanted: Duration,
     seed: u64,
-) -> Option<(Schedule, Span)> {
+) -> Option<(Schedule<AnyFault>, Span)> {
     let room = limit.0.mul_f64(LONG_SHARE);
     let length = Span::ms(wanted.min(room).max(failover + Duration::from_secs(1)).as_millis() as u64);
     if length.0 > limit.0.mul_f64(SHORT_RUN_SHARE) || plan.lanes.iter().all(|lane| lane.lasts.max >= length) {
@@ -29,11 +29,11 @@ pub(super) fn schedule(
     let count = (room.div_duration_f64(length.0 + RECOVERY) as u32).max(1);
     let rest = limit.0.checked_sub((length.0 + RECOVERY) * count)?;
     let rng = &mut stream(seed, "nemesis");
-    let usual = nemesis::schedule(plan, Span(rest), rng);
+    let usual = nemesis::schedule_any(plan, Span(rest), rng);
 
-    let mut faults: Vec<&Fault> = plan.faults().filter(|fault| removes_leader(fault)).collect();
+    let mut faults: Vec<&AnyFault> = plan.faults().filter(|fault| removes_leader(*fault)).collect();
     // Partitions first: only there does the old leader go on serving clients.
-    faults.sort_by_key(|fault| fault.fault != FaultKind::Partition);
+    faults.sort_by_key(|fault| fault.kind() != FaultKind::Partition);
     let mut faults = faults.into_iter().cycle();
     let (mut steps, mut inserted, mut busy_until) = (Vec::new(), 0, Span::default());
     for mut step in usual.steps {
@@ -48,7 +48,7 @@ pub(super) fn schedule(
         step.delay((length.0 + RECOVERY) * inserted);
         steps.push(Step { id: steps.len(), ..step });
     }
-    let complete = plan.kinds().iter().all(|kind| steps.iter().any(|step| step.fault.fault == *kind));
+    let complete = plan.kinds().iter().all(|kind| steps.iter().any(|step| step.fault.kind() == *kind));
     complete.then_some((Schedule { steps, one_at_a_time: plan.one_at_a_time }, length))
 }
 
