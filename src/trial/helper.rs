@@ -8,7 +8,8 @@ use crate::{
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 use hosts::{agent, owner};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use tokio::signal::unix::{SignalKind, signal};
 
 /// What such a process does.
 #[derive(Debug, Subcommand)]
@@ -66,18 +67,40 @@ impl Helper {
 /// nodes of the bundled cluster. A program that puts its own service on trial should therefore call
 /// this first: then nothing else of it runs twice.
 pub fn serve_if_asked() {
-    let arguments: Vec<String> =
-        std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned()).collect();
-    let asked = match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["agent", "--run", run, ..] => owner::is_run(run),
-        ["node" | "line", ..] => std::env::var_os("TRIBUNAL_RUN").is_some(),
-        _ => false,
-    };
-    if asked {
+    if is_asked() {
         // The caller may be within a runtime already, and a node makes its own.
         let code = std::thread::spawn(serve).join().unwrap_or(exit::FAILED);
         std::process::exit(i32::from(code));
     }
+}
+
+fn is_asked() -> bool {
+    let arguments: Vec<String> =
+        std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned()).collect();
+    match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["agent", "--run", run, ..] => owner::is_run(run),
+        ["node" | "line", ..] => std::env::var_os("TRIBUNAL_RUN").is_some(),
+        _ => false,
+    }
+}
+
+// The `main` of a test binary is the test harness, which would take a helper's arguments for its own.
+ctor::declarative::ctor! {
+    #[ctor(unsafe)]
+    fn serve_from_a_test_binary() {
+        if is_asked() && std::env::current_exe().is_ok_and(|program| is_test_binary(&program)) {
+            // Rust ignores SIGPIPE only from `main` on. This handler stays installed.
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
+            drop(runtime.and_then(|runtime| runtime.block_on(async { signal(SignalKind::pipe()) })));
+            serve_if_asked();
+        }
+    }
+}
+
+/// Cargo appends a hash to the name of a test binary.
+pub(crate) fn is_test_binary(program: &Path) -> bool {
+    let suffix = program.to_str().and_then(|path| path.rsplit_once('-'));
+    suffix.is_some_and(|(_, hash)| hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
 /// Does what the command line says, and returns the exit code.
