@@ -5,9 +5,9 @@
 //! checks first and locks again to write: another client fits between.
 
 use std::{collections::HashMap, process::ExitCode, sync::Arc, sync::Mutex, time::Duration};
-use tribunal::{Adapter, Client, Op, Outcome, Ret, Session, Value, async_trait};
+use tribunal::{Adapter, Client, Op, Outcome, Ret, Session, Tribunal, Value, async_trait};
 
-/// The service. A real one would listen on a port; see `src/systems/paxos_kv_grpc.rs` for one that
+/// The service. A real one would listen on a port; see `tests/outside-crate` for one that
 /// does.
 #[derive(Default)]
 struct Store(Mutex<HashMap<String, Value>>);
@@ -65,5 +65,5 @@ impl Client for Connection {
 }
 
 fn main() -> ExitCode {
-    tribunal::main(OwnService(Arc::default()))
+    Tribunal::new().system(OwnService(Arc::default())).main()
 }

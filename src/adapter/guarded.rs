@@ -162,6 +162,13 @@ impl Client for GuardedClient {
     async fn invoke(&mut self, op: &Op) -> Outcome {
         // The request may have left before the panic. The run loop drops the client.
         let answer = caught(async { self.client.invoke(op).await }).await;
-        answer.unwrap_or_else(|panic| Outcome::Info(self.panics.note("invoke", &panic)))
+        match answer {
+            Ok(Outcome::Ok(ret, _)) if matches!(op, Op::Custom { .. }) && !op.accepts(&ret) => {
+                Outcome::Info(format!(
+                    "the client returned `Ret::{ret:?}`; a custom operation returns `Ret::Custom` or `Ret::Done`"
+                ))
+            }
+            answer => answer.unwrap_or_else(|panic| Outcome::Info(self.panics.note("invoke", &panic))),
+        }
     }
 }
