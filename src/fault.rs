@@ -3,6 +3,7 @@
 pub(crate) mod injector;
 
 use async_trait::async_trait;
+use checkers::{Op, jsonl};
 use hosts::system::Node;
 pub use nemesis::FaultError;
 use serde::de::DeserializeOwned;
@@ -109,15 +110,21 @@ pub struct FaultContext {
     pub step: usize,
     /// The planned time between `inject` and `heal`.
     pub duration: Duration,
+    /// The entries of `at:`.
     addresses: Vec<String>,
 }
 
 impl FaultContext {
-    /// A node's `host:port`: its entry in `at:`, or else its last port, which by convention serves
-    /// clients. `None` for an in-process system.
-    pub fn address(&self, node: &Node) -> Option<&str> {
-        let index = self.nodes.iter().position(|known| known.name == node.name)?;
-        self.addresses.get(index).map(String::as_str)
+    /// A node's `host:port`: its entry in `at:`, or else its port of this name.
+    ///
+    /// # Errors
+    /// If it has neither.
+    pub fn address(&self, node: &Node, port: &str) -> Result<String, FaultError> {
+        let running = self.nodes.iter().zip(&self.addresses).find(|(known, _)| known.name == node.name);
+        let address =
+            running.map(|(_, at)| at.clone()).or_else(|| node.ports.get(port).map(ToString::to_string));
+        let ports: Vec<_> = node.ports.keys().collect();
+        address.ok_or_else(|| format!("{} has no port `{port}`; it has {ports:?}", node.name).into())
     }
 }
 
@@ -172,5 +179,14 @@ impl Observation {
 impl From<bool> for Observation {
     fn from(active: bool) -> Self {
         Observation::new(active, if active { "in effect" } else { "not in effect" })
+    }
+}
+
+/// The `f` of a fault's events in the history. As in imported histories, a name that belongs to an
+/// operation gets a prefix.
+pub(crate) fn event_name(fault: &str) -> String {
+    match jsonl::operation([("f".to_owned(), fault.into())].into_iter().collect()) {
+        Ok(Op::Custom { .. }) => fault.to_owned(),
+        _ => format!("nemesis-{fault}"),
     }
 }

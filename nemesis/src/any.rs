@@ -19,6 +19,7 @@ use crate::{
     Target, custom::Options,
 };
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use std::fmt;
 
 /// What validation, scheduling and the step loop need to know of a fault in a plan.
@@ -240,17 +241,19 @@ impl TryFrom<Written> for AnyFault {
             .into()),
             AnyKind::Custom(fault) => {
                 let keys = [
-                    ("shape", shape.is_some()),
-                    ("cut", !cut.is_empty()),
-                    ("groups", !groups.is_empty()),
-                    ("reset", reset),
-                    ("link", link.is_some()),
-                    ("peers", peers.is_some()),
-                    ("clock", clock.is_some()),
-                    ("disk", disk.is_some()),
-                    ("limit", limit.is_some()),
+                    ("shape", json!(shape)),
+                    ("cut", json!(cut)),
+                    ("groups", json!(groups)),
+                    ("reset", json!(reset)),
+                    ("link", json!(link)),
+                    ("peers", json!(peers)),
+                    ("clock", json!(clock)),
+                    ("disk", json!(disk)),
+                    ("limit", json!(limit)),
                 ];
-                let misplaced = keys.into_iter().find_map(|(key, given)| given.then_some(key));
+                let unset = [json!(null), json!([]), json!(false)];
+                let given = keys.into_iter().filter(|(_, value)| !unset.contains(value));
+                let misplaced = given.map(|(key, value)| (key.to_owned(), value)).collect();
                 let options = options.unwrap_or_default();
                 Ok(AnyFault::Custom(CustomFault { fault, target, options, weight, misplaced }))
             }

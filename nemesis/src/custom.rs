@@ -21,10 +21,10 @@ pub struct CustomFault {
     /// How often it is drawn, relative to the others of its lane.
     #[serde(skip_serializing_if = "fault::is_one")]
     pub weight: u32,
-    /// A key of built-in faults that it was given. Left to validation, since the real error may be a
+    /// Keys of built-in faults that it was given. Left to validation, since the real error may be a
     /// misspelt built-in name.
-    #[serde(skip)]
-    pub(crate) misplaced: Option<&'static str>,
+    #[serde(flatten)]
+    pub(crate) misplaced: Options,
 }
 
 impl CustomFault {
@@ -35,7 +35,7 @@ impl CustomFault {
             target: Target::One,
             options: Options::new(),
             weight: 1,
-            misplaced: None,
+            misplaced: Options::new(),
         }
     }
 }
@@ -58,6 +58,8 @@ impl Planned for CustomFault {
     fn mistake(&self) -> Option<String> {
         let misplaced = self
             .misplaced
+            .keys()
+            .next()
             .map(|key| format!("`{}` takes no `{key}`; its settings go under `options`", self.fault));
         misplaced.or_else(|| (self.weight == 0).then(|| fault::ZERO_WEIGHT.to_owned()))
     }

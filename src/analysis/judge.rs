@@ -10,6 +10,7 @@ use crate::{
         objectives, ways,
     },
     exit,
+    fault::event_name,
     runner::{journal::Book, record::Record},
     scenario::{
         Bounds,
@@ -302,7 +303,10 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
         checkers.insert(verdict.checker.clone(), verdict);
     }
     let wanted = &plan.scenario.objectives;
-    let verdict = bounded(&properties::availability(wanted.availability.clone()), &history, bounds);
+    let mut availability = wanted.availability.clone();
+    availability.recover_after =
+        availability.recover_after.iter().map(|(fault, limit)| (event_name(fault), *limit)).collect();
+    let verdict = bounded(&properties::availability(availability), &history, bounds);
     checkers.insert(verdict.checker.clone(), verdict);
     if !wanted.latency.0.is_empty() {
         let verdict = bounded(&properties::latency(wanted.latency.clone()), &history, bounds);

@@ -16,7 +16,7 @@ pub use crate::runner::record::{Leader, LinkDelay, Record};
 use crate::{
     adapter::{Adapter, guarded::caught, hooks::RunHooks},
     exit::Refused,
-    fault::injector::CustomFaults,
+    fault::{event_name, injector::CustomFaults},
     runner::{
         clock::Clock,
         journal::{Book, Journal, Watch},
@@ -441,7 +441,7 @@ fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) 
             "step": notice.step, "phase": notice.phase, "fault": notice.fault, "on": notice.on,
             "observed": notice.observed,
         });
-        let op = Op::Custom { f: notice.kind.name().into(), key: None, value };
+        let op = Op::Custom { f: event_name(notice.kind.name()).into(), key: None, value };
         journal.record(Process::Nemesis, Kind::Info, op, None, Meta::default());
     };
     Nemesis::new_any(
@@ -456,12 +456,8 @@ fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) 
 
 fn custom_faults(trial: &Trial) -> CustomFaults {
     let (test, nodes) = (&trial.plan.scenario, trial.defendant.uncut());
-    let addresses = match trial.adapter.ports().last() {
-        Some(port) => nodes.iter().map_while(|node| node.ports.get(port)).map(ToString::to_string).collect(),
-        None => {
-            test.system.declared().iter().flat_map(|system| system.addresses()).map(str::to_owned).collect()
-        }
-    };
+    let addresses =
+        test.system.declared().iter().flat_map(|system| system.addresses()).map(str::to_owned).collect();
     let planned = trial.plan.full_plan.custom();
     let faults = planned.filter_map(|planned| test.registry().faults.get(&planned.fault)?.part.custom());
     CustomFaults::new(faults, nodes.to_vec(), addresses)
