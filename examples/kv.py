@@ -3,7 +3,11 @@
 The leader copies each write to its followers, which send clients on to the leader. A compare-and-set
 looks at the value before it takes the lock: two clients may both replace the same value.
 """
-import json, sys, threading, time, urllib.request
+import json
+import sys
+import threading
+import time
+import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 me, leader, *followers = sys.argv[1:]
