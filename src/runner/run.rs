@@ -456,11 +456,9 @@ fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) 
 
 fn custom_faults(trial: &Trial) -> CustomFaults {
     let (test, nodes) = (&trial.plan.scenario, trial.defendant.uncut());
-    let addresses =
-        test.system.declared().iter().flat_map(|system| system.addresses()).map(str::to_owned).collect();
     let planned = trial.plan.full_plan.custom();
     let faults = planned.filter_map(|planned| test.registry().faults.get(&planned.fault)?.part.custom());
-    CustomFaults::new(faults, nodes.to_vec(), addresses)
+    CustomFaults::new(faults, nodes.to_vec(), test.system.addresses())
 }
 
 /// Waits until every node can serve clients. The error names the first that cannot, why, and the

@@ -187,6 +187,11 @@ impl Registered {
 }
 
 impl SystemSpec {
+    /// The `host:port` of each node, if the servers already run.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        self.declared().iter().flat_map(|system| system.addresses()).map(str::to_owned).collect()
+    }
+
     /// A system that has no settings here.
     pub fn named(name: &str) -> Self {
         SystemSpec { name: name.to_owned(), ..SystemSpec::default() }
