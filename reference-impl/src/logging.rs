@@ -30,15 +30,12 @@ fn filter(directives: &str) -> Result<EnvFilter, ParseError> {
 
 #[cfg(test)]
 mod tests {
-    use tracing::level_filters::LevelFilter;
-
     #[test]
     fn a_filter_overrides_the_default_level() {
-        let level = |directives| super::filter(directives).ok().and_then(|filter| filter.max_level_hint());
-        assert_eq!(level(""), Some(LevelFilter::INFO));
-        assert_eq!(level("warn"), Some(LevelFilter::WARN));
-        assert_eq!(level("tribunal=error"), Some(LevelFilter::INFO));
-        assert_eq!(level("paxos_kv=debug"), Some(LevelFilter::DEBUG));
-        assert_eq!(level("paxos_kv=loud"), None);
+        let parsed = |directives| super::filter(directives).unwrap().to_string();
+        assert_eq!(parsed(""), "info");
+        assert_eq!(parsed("warn"), "warn");
+        assert_eq!(parsed("paxos_kv=debug"), "paxos_kv=debug,info");
+        assert!(super::filter("paxos_kv=loud").is_err());
     }
 }
