@@ -9,26 +9,20 @@
 use super::{Failure, compare::compare, runtime};
 use crate::exit;
 use anyhow::Context;
-use futures_util::TryStreamExt;
-use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
-use hyper::{
-    body::{Bytes, Frame, Incoming},
-    header::{self, HeaderMap},
-    http::{Request, Response, StatusCode},
-    server::conn::http1,
-    service::service_fn,
+use axum::{
+    Router,
+    body::Body,
+    extract::{self, Query, Request, State},
+    middleware::{self, Next},
+    routing::any,
 };
-use hyper_util::rt::TokioIo;
+use http::{HeaderMap, Response, StatusCode, header};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use std::{
     collections::HashMap,
-    convert::Infallible,
-    io,
     net::Ipv4Addr,
     path::{Path, PathBuf},
-    pin::pin,
     sync::Arc,
     time::Duration,
 };
@@ -56,48 +50,32 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await;
         let listener = listener.with_context(|| format!("cannot listen on port {}", args.port))?;
         outln!("http://{}", listener.local_addr()?);
-        let mut stop = pin!(tokio::signal::ctrl_c());
-        loop {
-            let accepted = tokio::select! {
-                accepted = listener.accept() => accepted,
-                _ = &mut stop => return Ok(exit::VALID),
-            };
-            let Ok((connection, _)) = accepted else {
-                // Out of file descriptors: let some be closed.
-                tokio::time::sleep(Duration::from_millis(100)).await;
-                continue;
-            };
-            let store = store.clone();
-            let service = service_fn(move |request| {
-                let store = store.clone();
-                async move { Ok::<_, Infallible>(route(store, &request).await) }
-            });
-            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(connection), service));
+        tokio::select! {
+            served = axum::serve(listener, router(store)) => served?,
+            _ = tokio::signal::ctrl_c() => {}
         }
+        Ok(exit::VALID)
     })
 }
 
-type Body = UnsyncBoxBody<Bytes, io::Error>;
+type Store = State<Arc<PathBuf>>;
+type Parameters = Query<HashMap<String, String>>;
 
-async fn route(store: Arc<PathBuf>, request: &Request<Incoming>) -> Response<Body> {
+fn router(store: Arc<PathBuf>) -> Router {
+    Router::new()
+        .route("/", any(list))
+        .route("/compare", any(comparison))
+        .route("/run/{*path}", any(file))
+        .fallback(async || refuse(StatusCode::NOT_FOUND, "there is no such page"))
+        .layer(middleware::from_fn(local_only))
+        .with_state(store)
+}
+
+async fn local_only(request: Request, next: Next) -> Response<Body> {
     if !is_local(request.headers()) {
         return refuse(StatusCode::FORBIDDEN, "this is served to this machine only");
     }
-    let query = request.uri().query().unwrap_or_default();
-    let asked: HashMap<String, String> = serde_urlencoded::from_str(query).unwrap_or_default();
-    let path = percent_decode_str(request.uri().path()).decode_utf8_lossy();
-    match &*path {
-        "/" => list(store, &asked).await,
-        "/compare" => comparison(store, &asked).await,
-        path => match path.strip_prefix("/run/").filter(|path| !path.is_empty()) {
-            Some(path) => file(&store, path).await,
-            None => refuse(StatusCode::NOT_FOUND, "there is no such page"),
-        },
-    }
-}
-
-fn whole(text: String) -> Body {
-    Full::from(text).map_err(|never| match never {}).boxed_unsync()
+    next.run(request).await
 }
 
 fn answer(status: StatusCode, kind: &str, body: Body) -> Response<Body> {
@@ -112,11 +90,11 @@ fn answer(status: StatusCode, kind: &str, body: Body) -> Response<Body> {
             "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; form-action 'self'",
         )
         .body(body);
-    answer.unwrap_or_else(|_| Response::new(whole(String::new())))
+    answer.unwrap_or_else(|_| Response::new(Body::empty()))
 }
 
 fn refuse(status: StatusCode, why: &str) -> Response<Body> {
-    answer(status, "text/plain; charset=utf-8", whole(why.to_owned()))
+    answer(status, "text/plain; charset=utf-8", Body::from(why.to_owned()))
 }
 
 /// Whether the browser asked for this machine by one of its own names. A foreign name that resolves
@@ -141,7 +119,7 @@ fn page(title: &str, refresh: bool, main: &Markup) -> Response<Body> {
             body { main { (main) } }
         }
     };
-    answer(StatusCode::OK, "text/html; charset=utf-8", whole(page.into_string()))
+    answer(StatusCode::OK, "text/html; charset=utf-8", Body::from(page.into_string()))
 }
 
 /// What the list says of a run.
@@ -197,7 +175,7 @@ fn runs(store: &Path) -> Vec<Run> {
     all.into_iter().map(|(_, run)| run).collect()
 }
 
-async fn list(store: Arc<PathBuf>, asked: &HashMap<String, String>) -> Response<Body> {
+async fn list(State(store): Store, Query(asked): Parameters) -> Response<Body> {
     let filter = asked.get("q").map(String::as_str).unwrap_or_default();
     // `valid` is a part of `invalid`.
     let verdicts = ["valid", "invalid", "unknown", "missed", "running"];
@@ -238,7 +216,7 @@ async fn list(store: Arc<PathBuf>, asked: &HashMap<String, String>) -> Response<
     page("runs", runs.iter().any(|run| run.word() == "running"), &main)
 }
 
-async fn comparison(store: Arc<PathBuf>, asked: &HashMap<String, String>) -> Response<Body> {
+async fn comparison(State(store): Store, Query(asked): Parameters) -> Response<Body> {
     let side = |name: &str| asked.get(name).and_then(|path| inside(&store, path));
     let (Some(base), Some(new)) = (side("base"), side("new")) else {
         return refuse(StatusCode::BAD_REQUEST, "choose a run as base and another one as new");
@@ -262,22 +240,22 @@ fn inside(store: &Path, path: &str) -> Option<PathBuf> {
     path.starts_with(store).then_some(path)
 }
 
-async fn file(store: &Path, path: &str) -> Response<Body> {
-    let Some(found) = inside(store, path) else {
+async fn file(
+    State(store): Store,
+    path: Result<extract::Path<String>, extract::rejection::PathRejection>,
+) -> Response<Body> {
+    let Some((found, path)) = path.ok().and_then(|path| Some((inside(&store, &path)?, path))) else {
         return refuse(StatusCode::NOT_FOUND, "there is no such file");
     };
     // Only reports are pages; all other files are text.
     let (found, kind) = match found.is_dir() {
-        true if !found.join("report.html").is_file() => return going_on(path, &found),
+        true if !found.join("report.html").is_file() => return going_on(&path, &found),
         true => (found.join("report.html"), "text/html; charset=utf-8"),
         false => (found, "text/plain; charset=utf-8"),
     };
     match tokio::fs::File::open(&found).await {
         // Histories may be larger than memory.
-        Ok(file) => {
-            let parts = ReaderStream::new(file).map_ok(Frame::data);
-            answer(StatusCode::OK, kind, StreamBody::new(parts).boxed_unsync())
-        }
+        Ok(file) => answer(StatusCode::OK, kind, Body::from_stream(ReaderStream::new(file))),
         Err(error) => refuse(StatusCode::NOT_FOUND, &error.to_string()),
     }
 }
@@ -320,6 +298,43 @@ mod tests {
             runs(&store).iter().map(|run| (run.word(), &*run.path)).collect::<Vec<_>>(),
             [("ended without results", "test/run")]
         );
+    }
+
+    #[tokio::test]
+    async fn every_route_has_its_status_and_checks_the_host() {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+        let directory = tempfile::tempdir().unwrap();
+        let store = directory.path().canonicalize().unwrap().join("store");
+        std::fs::create_dir_all(store.join("a b")).unwrap();
+        std::fs::write(store.join("a b/log"), "").unwrap();
+        std::fs::write(store.join("../secret"), "").unwrap();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(axum::serve(listener, router(store.into())).into_future());
+        for (path, status) in [
+            ("/?q=%ff&q", 200),
+            ("/compare", 400),
+            ("/run/a%20b/", 200),
+            ("/run/a%20b/log", 200),
+            ("/run/", 404),
+            ("/run/%ff", 404),
+            ("/run/..%2fsecret", 404),
+            ("/other", 404),
+        ] {
+            for (host, status) in [("localhost", status), ("other.example", 403)] {
+                let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
+                stream
+                    .write_all(format!("GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes())
+                    .await
+                    .unwrap();
+                let mut response = String::new();
+                stream.read_to_string(&mut response).await.unwrap();
+                assert!(
+                    response.starts_with(&format!("HTTP/1.0 {status}")) && response.contains("nosniff"),
+                    "{path}: {response}"
+                );
+            }
+        }
     }
 
     #[test]

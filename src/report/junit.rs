@@ -3,64 +3,60 @@
 use super::words;
 use crate::analysis::judge::Results;
 use checkers::{Validity, Verdict};
-use maud::{Markup, html};
+use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use std::time::Duration;
 
 /// A run, or the name and the reason of one that has no results.
 pub type Run<'a> = Result<&'a Results, (String, &'a str)>;
 
 /// The document: a suite for each run.
 pub fn render(runs: &[Run<'_>]) -> String {
-    let suites = html! {
-        testsuites name="tribunal" {
-            @for run in runs {
-                @match run {
-                    Ok(results) => (suite(results)),
-                    Err((name, why)) => testsuite name=(text(name)) tests="1" failures="0" errors="1" {
-                        testcase name=(text(&format!("{name}: the run itself"))) { error message=(text(why)) {} }
-                    },
-                }
-            }
-        }
-    };
-    // A line for each case: the file is shown in logs.
-    let lines = suites.into_string().replace("<test", "\n<test");
-    format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>{lines}\n")
+    let mut report = Report::new("tribunal");
+    report.add_test_suites(runs.iter().map(|run| match run {
+        Ok(results) => suite(results),
+        Err((name, why)) => without_results(&text(name), why),
+    }));
+    report.to_string().expect("writing to memory does not fail")
+}
+
+fn without_results(name: &str, why: &str) -> TestSuite {
+    let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
+    status.set_message(text(why));
+    let mut suite = TestSuite::new(name);
+    suite.add_test_case(TestCase::new(format!("{name}: the run itself"), status));
+    suite
 }
 
 /// A run: its seed is part of each name, so that the runs of a matrix stay apart.
-fn suite(results: &Results) -> Markup {
+fn suite(results: &Results) -> TestSuite {
     let name = format!("{} seed {}", results.test, results.seed);
     let record = &results.record;
-    let seconds = record.load_end_ns.saturating_sub(record.load_start_ns) as f64 / 1e9;
-    let verdicts = || results.checkers.values();
-    let count = |validity| verdicts().filter(|verdict| verdict.validity == validity).count();
     let seed = results.seed.to_string();
     let properties = [("seed", &seed), ("system", &results.system), ("folder", &results.folder)];
-    html! {
-        testsuite name=(text(&name)) tests=(verdicts().count()) failures=(count(Validity::Invalid))
-            errors=(count(Validity::Unknown)) time=(format!("{seconds:.3}")) {
-            properties {
-                @for (name, value) in properties { property name=(name) value=(text(value)) {} }
-            }
-            @for verdict in verdicts() {
-                testcase name=(text(&format!("{name}: {}", verdict.checker))) classname=(text(&results.test)) {
-                    (outcome(verdict, &results.word_of(verdict)))
-                }
-            }
-        }
+    let mut suite = TestSuite::new(text(&name));
+    suite.set_time(Duration::from_nanos(record.load_end_ns.saturating_sub(record.load_start_ns)));
+    suite.add_properties(properties.map(|(name, value)| (name.to_owned(), text(value))));
+    for verdict in results.checkers.values() {
+        let status = outcome(verdict, &results.word_of(verdict));
+        let mut case = TestCase::new(text(&format!("{name}: {}", verdict.checker)), status);
+        case.set_classname(text(&results.test));
+        suite.add_test_case(case);
     }
+    suite
 }
 
-fn outcome(verdict: &Verdict, word: &str) -> Markup {
+fn outcome(verdict: &Verdict, word: &str) -> TestCaseStatus {
     let first = verdict.anomalies.first();
     let message = verdict.reason.as_deref().or_else(|| first.map(|anomaly| anomaly.message.as_str()));
     let message = text(message.unwrap_or_default());
     let evidence = text(&first.map(words::anomaly).unwrap_or_default());
-    match verdict.validity {
-        Validity::Valid => html! {},
-        Validity::Invalid => html! { failure message=(message) type=(word) { (evidence) } },
-        Validity::Unknown => html! { error message=(message) type=(word) { (evidence) } },
-    }
+    let mut status = TestCaseStatus::non_success(match verdict.validity {
+        Validity::Valid => return TestCaseStatus::success(),
+        Validity::Invalid => NonSuccessKind::Failure,
+        Validity::Unknown => NonSuccessKind::Error,
+    });
+    status.set_message(message).set_type(word).set_description(evidence);
+    status
 }
 
 /// Without the characters that XML 1.0 (§2.2) has no way to write.
