@@ -59,7 +59,16 @@ fn test(system: &str, args: &[&str]) -> (i32, String, TempDir) {
         "workload: {{mix: {{cas: 0}}}}\nload: {{rate: 100, time-limit: 2}}\nbounds: {{set-up: 5}}\nsystem: {system}"
     );
     std::fs::write(dir.path().join("t.yaml"), text).unwrap();
-    let (code, stdout, stderr) = run(tribunal(dir.path()).args(["run", "t.yaml", "--seed", "1"]).args(args));
+    // Plain HTTP ignores proxy variables, and needs no CA certificates.
+    let environment = [
+        ("http_proxy", "http://127.0.0.1:1"),
+        ("no_proxy", ""),
+        ("NO_PROXY", ""),
+        ("SSL_CERT_FILE", "absent"),
+        ("SSL_CERT_DIR", "absent"),
+    ];
+    let (code, stdout, stderr) =
+        run(tribunal(dir.path()).envs(environment).args(["run", "t.yaml", "--seed", "1"]).args(args));
     (code, joined(&(stdout + &stderr)), dir)
 }
 

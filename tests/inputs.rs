@@ -128,8 +128,15 @@ const TABLE: &str = "
                           | system.operations        | [reserve]         |
                           | system.read.swapped      | body.ok           |
                           | system.write.post        | /                 |
-                          | system.at                | ['http://[::1]:1'] | a
-                          | system.at                | ['https://[::1]:1'] |
+                          | system.at                | ['http://[::1]:1'] | ea
+                          | system.at                | ['u:p@[::1]:1']   |
+                          | system.max-damaged-nodes | 2                 | emhp
+--set password-env=PATH   | system.settings.password-env | PATH              | ehpa
+--set password-env=UNSET_ | system.settings.password-env | UNSET_            |
+--set tls=maybe           | system.settings.tls      | maybe             | p
+--set tls-ca=absent       | system.settings.tls-ca   | absent            | p
+--set tls-key=t.yaml      | system.settings.tls-key  | t.yaml            | p
+--set user=alice          | system.settings.user     | alice             | p
 ";
 
 fn rows() -> impl Iterator<Item = [&'static str; 4]> {
@@ -322,5 +329,23 @@ fn every_node_gets_load() {
             let loads = |line: &&str| line.contains("intended") && line.contains(&format!("\"n{node}\""));
             assert!(history.lines().filter(loads).count() > 20, "{clients} clients, n{node}");
         }
+    }
+}
+
+#[test]
+fn running_servers_refuse_what_their_clients_cannot_honour() {
+    for (system, error) in [
+        ("postgres, at: ['localhost:1'], settings: {synchronous: 'on'}", "would have no effect"),
+        ("redis, at: ['localhost:1'], settings: {min-replicas: 1}", "would have no effect"),
+        ("etcd, at: ['localhost:1'], settings: {snapshot-count: 1}", "would have no effect"),
+        ("postgres, at: ['localhost:1'], user: postgres", "belongs in `settings`"),
+        ("redis, at: ['localhost:1'], settings: {database: shop}", "whole number"),
+        ("etcd, at: ['http://localhost:1', 'https://localhost:2']", "all nodes use TLS, or none"),
+        ("etcd, at: ['https://localhost'], settings: {tls: false}", "`tls` is false"),
+        ("nats, at: ['localhost:1']", "not supported"),
+        ("zookeeper, settings: {tls: true}", "no setting `tls`"),
+    ] {
+        let refusal = planned(&with_file(format!("system: {{name: {system}}}")), "t.yaml").unwrap_err();
+        assert!(refusal.contains(error), "{system}: {refusal}");
     }
 }

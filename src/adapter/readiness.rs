@@ -4,9 +4,19 @@ use hosts::{Node, TestedCluster, quote_log};
 use nemesis::NodeState;
 use std::time::Duration;
 
-/// Part of a readiness error that no retry can fix.
-pub(crate) const NEEDS_CREDENTIALS: &str =
-    "the server requires a password, another user or TLS, which the built-in client does not support";
+/// The server wants a login, and none is configured.
+pub(crate) const NEEDS_CREDENTIALS: &str = "the server requires a password";
+/// The server refuses the configured login.
+pub(crate) const LOGIN_REJECTED: &str = "the server rejected the login";
+/// A certificate is not trusted, or only one side uses TLS.
+pub(crate) const TLS_FAILED: &str = "TLS negotiation failed";
+/// The servers do not match the test's configuration in another way.
+pub(crate) const MISCONFIGURED: &str = "the system cannot be tested as configured";
+
+/// Whether no retry can fix a readiness error.
+pub(crate) fn is_permanent(why: &str) -> bool {
+    [NEEDS_CREDENTIALS, LOGIN_REJECTED, TLS_FAILED, MISCONFIGURED].iter().any(|part| why.contains(part))
+}
 
 /// The error to give up with, if any, after `node` was not ready because of `why`. `expired` is the
 /// time limit, once it has passed.
@@ -16,7 +26,7 @@ pub(crate) async fn failure(
     why: &str,
     expired: Option<Duration>,
 ) -> Option<String> {
-    if why.contains(NEEDS_CREDENTIALS) {
+    if is_permanent(why) {
         return Some(why.to_owned());
     }
     for death in cluster.deaths().await {

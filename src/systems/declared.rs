@@ -10,10 +10,12 @@
 //! An answer that is neither `ok` nor `fail` leaves the outcome unknown.
 
 mod caveats;
+mod connection;
 mod executable;
 mod http;
 pub(crate) mod mapping;
 mod program;
+mod ready;
 mod request;
 mod response;
 mod settings;
@@ -26,14 +28,16 @@ mod words;
 pub(crate) use self::start::quoted;
 use self::{
     request::Request,
+    settings::Settings,
     start::Commands,
     template::{Expression, Template, known},
 };
 use super::{
     maelstrom::{self, MAELSTROM},
     shipped::{Reached, Shipped, Speaker},
+    support::access::Access,
 };
-use crate::adapter::{Adapter, Claim, Node, Session};
+use crate::adapter::{Adapter, Claim, Node, Session, readiness::MISCONFIGURED};
 use async_trait::async_trait;
 use checkers::{Op, ReadMode, jsonl};
 use minijinja::Value;
@@ -44,8 +48,8 @@ use serde::{
     de::{self, MapAccess},
 };
 use serde_json::{Value as Json, json};
-use sorted::Map;
 use std::{
+    collections::BTreeMap,
     net::SocketAddr,
     path::PathBuf,
     process::Command,
@@ -54,12 +58,13 @@ use std::{
 use workloads::Client;
 
 /// What a file may say of such a system, beside its operations.
-const FIELDS: [&str; 19] = [
+const FIELDS: [&str; 20] = [
     "doc",
     "path",
     "claims",
     "user",
     "failover",
+    "max-damaged-nodes",
     "settings",
     "ports",
     "start",
@@ -102,17 +107,20 @@ pub(crate) struct Declared {
     user: Option<String>,
     /// How long it may need, when it is healthy, until it serves again without one of its nodes.
     pub(crate) failover: Span,
+    /// How many nodes may lose or corrupt their data in one run.
+    #[serde(rename = "max-damaged-nodes", skip_serializing_if = "is_one")]
+    max_damaged_nodes: usize,
     /// Names of the author's own, for templates.
-    #[serde(skip_serializing_if = "Map::is_empty")]
-    settings: Map<String, Json>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    settings: Settings,
     /// What the ports of a node are called. Clients use the last one.
     ports: Vec<String>,
     /// The command of a node, or several that run side by side.
     #[serde(skip_serializing_if = "Commands::is_empty")]
     start: Commands,
     /// Files in the node's data folder, written while that is empty.
-    #[serde(skip_serializing_if = "Map::is_empty")]
-    files: Map<String, Template>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    files: BTreeMap<String, Template>,
     /// Commands that run once, in the empty data folder.
     #[serde(skip_serializing_if = "Commands::is_empty")]
     before: Commands,
@@ -145,7 +153,11 @@ pub(crate) struct Declared {
     version: Vec<Template>,
     /// The requests for each operation, if clients speak HTTP.
     #[serde(flatten)]
-    requests: Map<String, Request>,
+    requests: BTreeMap<String, Request>,
+}
+
+fn is_one(count: &usize) -> bool {
+    *count == 1
 }
 
 impl Default for Declared {
@@ -157,10 +169,11 @@ impl Default for Declared {
             path: None,
             user: None,
             failover: Span::ms(10_000),
-            settings: Map::new(),
+            settings: Settings::default(),
+            max_damaged_nodes: 1,
             ports: vec!["main".to_owned()],
             start: Commands::None,
-            files: Map::new(),
+            files: BTreeMap::new(),
             before: Commands::None,
             at: vec![],
             ready: None,
@@ -171,7 +184,7 @@ impl Default for Declared {
             client: vec![],
             operations: vec![],
             version: vec![],
-            requests: Map::new(),
+            requests: BTreeMap::new(),
         }
     }
 }
@@ -182,16 +195,19 @@ impl Declared {
         let mut it = Declared { name, ..self };
         // A system that ships knows its own settings only.
         let open = it.settings.is_empty();
+        let mut given = Vec::new();
         while let Some(field) = map.next_key::<String>()? {
+            given.push(field.clone());
             match field.as_str() {
                 "doc" => it.doc = map.next_value()?,
                 "claims" => it.claims = map.next_value()?,
                 "user" => it.user = map.next_value()?,
                 "failover" => it.failover = map.next_value()?,
+                "max-damaged-nodes" => it.max_damaged_nodes = map.next_value()?,
                 "path" => it.path = map.next_value()?,
-                "settings" if open => it.settings = map.next_value()?,
+                "settings" if open => *it.settings = map.next_value()?,
                 "settings" => {
-                    for (name, value) in map.next_value::<Map<String, Json>>()? {
+                    for (name, value) in map.next_value::<BTreeMap<String, Json>>()? {
                         it.replace(&name, value).map_err(de::Error::custom)?;
                     }
                 }
@@ -217,6 +233,15 @@ impl Declared {
                 }
             }
         }
+        // Servers that already run need none of a built-in system's start-up.
+        let inherited = |key: &str| !it.at.is_empty() && !given.iter().any(|field| field == key);
+        for (key, commands) in [("start", &mut it.start), ("before", &mut it.before)] {
+            if inherited(key) {
+                *commands = Commands::None;
+            }
+        }
+        it.files.retain(|_, _| !inherited("files"));
+        it.user.take_if(|_| inherited("user"));
         Ok(it)
     }
 
@@ -227,7 +252,7 @@ impl Declared {
 
     /// By what it wants to be judged.
     pub(crate) fn claims(&self) -> Option<Result<String, String>> {
-        let scope = known(json!({"settings": self.settings}));
+        let scope = known(json!({"settings": *self.settings}));
         self.claims.as_ref().map(|claims| claims.render(&scope))
     }
 
@@ -249,7 +274,12 @@ impl Declared {
 
     /// `HOST:PORT` of each node that already runs.
     pub(crate) fn addresses(&self) -> Vec<&str> {
-        self.at.iter().map(|at| at.strip_prefix("http://").unwrap_or(at).trim_end_matches('/')).collect()
+        self.at
+            .iter()
+            .map(|at| {
+                at.strip_prefix("http://").or(at.strip_prefix("https://")).unwrap_or(at).trim_end_matches('/')
+            })
+            .collect()
     }
 
     /// Whether each client is a process.
@@ -282,8 +312,18 @@ impl Declared {
             || read.is_some_and(|read| read.before().iter().any(|template| template.wants("mode")))
     }
 
+    /// Replaces the paths of certificates and keys by what `locate` finds for them.
+    pub(crate) fn locate_certificates(&mut self, locate: &dyn Fn(&str) -> Option<String>) {
+        for name in connection::FILES {
+            if let Some(found) = self.settings.get(name).and_then(Json::as_str).and_then(locate) {
+                self.settings.insert(name.to_owned(), found.into());
+            }
+        }
+    }
+
     /// Replaces the words of commands that are file names by what `locate` finds for them.
     pub(crate) fn locate_files(&mut self, locate: &dyn Fn(&str) -> Option<String>) {
+        self.locate_certificates(locate);
         let locate = |word: &str| word.contains(['/', '.']).then(|| locate(word)).flatten();
         let commands = [&mut self.start, &mut self.before].into_iter().flat_map(|commands| match commands {
             Commands::None => &mut [],
@@ -302,12 +342,12 @@ impl Declared {
 
     /// What templates know: the node, the others, all of them, the settings, and `more`.
     fn scope(&self, node: &Node, run: &str, more: Json) -> Value {
-        let running = self.addresses();
-        let one = |name: &NodeName, id: u32, ports: &Map<&'static str, SocketAddr>| {
+        let running = self.endpoints();
+        let one = |name: &NodeName, id: u32, ports: &sorted::Map<&'static str, SocketAddr>| {
             let mut it = json!({"name": name.to_string(), "id": id});
             ports.iter().for_each(|(port, address)| it[*port] = address.to_string().into());
             if let (Some(address), Some(port)) = (running.get(id as usize - 1), self.ports.last()) {
-                it[port] = (*address).into();
+                it[port] = address.as_str().into();
             }
             it
         };
@@ -317,13 +357,13 @@ impl Declared {
             node.peers.iter().map(|peer| one(&peer.name, peer.id, &peer.ports)).collect()
         } else {
             let others = (1..=running.len() as u32).filter(|id| *id != node.id);
-            others.map(|id| one(&format!("n{id}").into(), id, &Map::new())).collect()
+            others.map(|id| one(&format!("n{id}").into(), id, &sorted::Map::new())).collect()
         };
         let mut nodes = peers.clone();
         nodes.push(own.clone());
         nodes.sort_by_key(|node| node["id"].as_u64());
         let mut fixed =
-            json!({"node": own, "peers": peers, "nodes": nodes, "run": run, "settings": self.settings});
+            json!({"node": own, "peers": peers, "nodes": nodes, "run": run, "settings": *self.settings});
         if self.name == MAELSTROM.name {
             fixed["program"] = json!(std::env::current_exe().unwrap_or_default());
             fixed["services"] = maelstrom::services().into();
@@ -373,6 +413,7 @@ pub(crate) struct RunState {
 /// Starts the nodes of a declared system, and connects clients to them.
 pub(crate) struct DeclaredAdapter {
     spec: Arc<Declared>,
+    access: Result<Arc<Access>, String>,
     ports: Vec<&'static str>,
     operations: Vec<&'static str>,
     run: String,
@@ -382,10 +423,23 @@ pub(crate) struct DeclaredAdapter {
 
 impl DeclaredAdapter {
     /// `trace` is told of each request and answer.
-    pub(crate) fn new(spec: Declared, run: String, trace: Option<Trace>) -> Self {
+    pub(crate) fn new(mut spec: Declared, run: String, trace: Option<Trace>) -> Self {
+        let access = spec.access().map(Arc::new);
+        if let Ok(access) = &access {
+            spec.resolve_settings(access);
+            tracing::debug!(system = spec.name, at = ?access.running, tls = access.tls.is_some(), key_prefix = access.key_prefix, "client configuration");
+        }
         let speaks = kept(&spec.speaks());
         let ports = if spec.at.is_empty() { kept(&spec.ports) } else { vec![] };
-        DeclaredAdapter { ports, operations: speaks, spec: Arc::new(spec), run, trace, state: Arc::default() }
+        DeclaredAdapter {
+            access,
+            ports,
+            operations: speaks,
+            spec: Arc::new(spec),
+            run,
+            trace,
+            state: Arc::default(),
+        }
     }
 
     /// One operation of each kind that clients speak, with the workload that it belongs to.
@@ -414,14 +468,18 @@ impl DeclaredAdapter {
         all.into_iter().filter_map(parsed).collect()
     }
 
-    fn reached<'a>(&'a self, node: &'a Node, session: Option<&'a Session>) -> Reached<'a> {
-        Reached { node, session, settings: &self.spec.settings }
+    fn access(&self) -> Result<&Arc<Access>, String> {
+        self.access.as_ref().map_err(|why| format!("{MISCONFIGURED}: {why}"))
+    }
+
+    fn reached<'a>(&'a self, node: &'a Node, session: Option<&'a Session>) -> Result<Reached<'a>, String> {
+        Ok(Reached { node, session, settings: &self.spec.settings, access: self.access()? })
     }
 
     /// Where clients reach a node.
     fn address(&self, node: &Node) -> String {
-        match self.spec.addresses().get(node.id as usize - 1) {
-            Some(address) => (*address).to_owned(),
+        match self.spec.endpoints().get(node.id as usize - 1) {
+            Some(address) => address.clone(),
             None => self.ports.last().map(|port| node.port(port).to_string()).unwrap_or_default(),
         }
     }
@@ -463,39 +521,46 @@ impl Adapter for DeclaredAdapter {
         // The templates have been tried: what fails here fails in the node's log.
         let words = |words: &[Template]| template::command(words, &scope).unwrap_or_else(|e| vec![e]);
         let start: Vec<Vec<String>> = self.spec.start.all().into_iter().map(words).collect();
-        let before: Vec<Vec<String>> = self.spec.before.all().into_iter().map(words).collect();
+        let mut before: Vec<Vec<String>> = self.spec.before.all().into_iter().map(words).collect();
         let files = self
             .spec
             .files
             .iter()
             .map(|(name, text)| (name.as_str(), text.render(&scope).unwrap_or_else(|e| e)));
-        let files = files.collect::<Vec<_>>();
+        let mut files = files.collect::<Vec<_>>();
+        let access = self.access.as_ref().ok()?;
+        let mut environment =
+            self.spec.speaker().map(|speaker| speaker.environment(access)).unwrap_or_default();
+        if let Some(authority) = &access.authority {
+            let (certificate, key) = authority.issue(node).ok()?;
+            files.extend([
+                ("tls/ca.pem", authority.bundle.clone()),
+                ("tls/cert.pem", certificate),
+                ("tls/key.pem", String::new()),
+            ]);
+            // Files are part of the command line, which other users can read.
+            let write_key = r#"chmod 600 "$0" && printf %s "$TRIBUNAL_TLS_KEY" > "$0""#;
+            let path = node.data.join("tls/key.pem");
+            before.insert(0, ["sh", "-c", write_key, &path.to_string_lossy()].map(str::to_owned).to_vec());
+            environment.push(("TRIBUNAL_TLS_KEY", Some(key)));
+        }
         let mut command = start::command(&start, &before, &files, &node.data, self.spec.user.as_deref())?;
         command.envs(self.spec.path_variable());
+        command.envs(environment.into_iter().filter_map(|(name, value)| Some((name, value?))));
         Some(command)
     }
 
     async fn ready(&self, node: &Node) -> Result<(), String> {
-        if let Some(speaker) = self.spec.speaker() {
-            let ready = speaker.ready(&self.reached(node, None)).await;
-            return ready.map_err(|why| format!("{}: {why}", node.name));
-        }
-        let Some(request) = &self.spec.ready else {
-            let address = self.address(node);
-            let connected = tokio::net::TcpStream::connect(&address).await;
-            return connected.map(|_| ()).map_err(|e| format!("cannot connect to {address}: {e}"));
-        };
-        let said = http::Question::new(self, node).ask(request, &json!({})).await;
-        said.map(|_| ()).map_err(|why| format!("{}: {why}", node.name))
+        ready::check(self, node).await
     }
 
     async fn leader_claim(&self, node: &Node) -> Option<Claim> {
         if let Some(speaker) = self.spec.speaker() {
-            let rank = speaker.leads(&self.reached(node, None)).await?;
+            let rank = speaker.leads(&self.reached(node, None).ok()?).await?;
             return Some(Claim { rank: (rank, 0), node: node.name.clone() });
         }
         let request = self.spec.leader.as_ref()?;
-        let response = http::Question::new(self, node).ask(request, &json!({})).await.ok()?;
+        let response = http::Question::new(self, node).ok()?.ask(request, &json!({})).await.ok()?;
         let claims = response.holds(request.claims.as_ref()?).ok()?;
         let rank = request.rank.as_ref().and_then(|rank| response.value(rank).ok()?.to_string().parse().ok());
         claims.then(|| Claim { rank: (rank.unwrap_or(0), 0), node: node.name.clone() })
@@ -507,10 +572,10 @@ impl Adapter for DeclaredAdapter {
 
     async fn promote(&self, node: &Node) -> Result<(), String> {
         if let Some(speaker) = self.spec.speaker() {
-            return speaker.promote(&self.reached(node, None)).await;
+            return speaker.promote(&self.reached(node, None)?).await;
         }
         let request = self.spec.promote.as_ref().ok_or("the system does not say how")?;
-        let said = http::Question::new(self, node).ask(request, &json!({})).await;
+        let said = http::Question::new(self, node)?.ask(request, &json!({})).await;
         said.map(|_| ()).map_err(|why| why.to_string())
     }
 
@@ -520,7 +585,7 @@ impl Adapter for DeclaredAdapter {
 
     async fn connect(&self, session: &Session) -> Result<Box<dyn Client>, String> {
         if let Some(speaker) = self.spec.speaker() {
-            return speaker.connect(&self.reached(&session.home, Some(session))).await;
+            return speaker.connect(&self.reached(&session.home, Some(session))?).await;
         }
         match self.spec.client.is_empty() {
             true => http::connect(self, session).await,

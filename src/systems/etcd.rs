@@ -1,22 +1,24 @@
 //! etcd, over its JSON gateway: bytes are base64, numbers of 64 bits are texts, and what is false,
 //! 0 or empty is left out.
 
+mod auth;
 mod watch;
 
 use super::{
     etcd::watch::Watcher,
     shipped::{Reached, Shipped, Speaker},
     support::{
+        access::Access,
         http::{Http, Unanswered},
         versioned::{self, Held, Store, Versioned},
     },
 };
-use crate::adapter::readiness::NEEDS_CREDENTIALS;
+use crate::adapter::readiness::{MISCONFIGURED, TLS_FAILED};
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
+use http::Request;
 use serde_json::{Value as Json, json};
-use std::net::SocketAddr;
-use tonic::codegen::http::Request;
+use std::sync::Arc;
 use workloads::{Client, Outcome};
 
 pub(super) const ETCD: Shipped = Shipped {
@@ -31,13 +33,18 @@ start:
   - "--data-dir={{ node.data }}/data"
   - "--initial-cluster-token={{ run }}"
   - "--initial-cluster-state=new"
-  - "--listen-peer-urls=http://{{ node.peer }}"
-  - "--initial-advertise-peer-urls=http://{{ node.peer }}"
-  - "--listen-client-urls=http://{{ node.client }}"
-  - "--advertise-client-urls=http://{{ node.client }}"
+  - "--listen-peer-urls=http{{ 's' if settings.tls }}://{{ node.peer }}"
+  - "--initial-advertise-peer-urls=http{{ 's' if settings.tls }}://{{ node.peer }}"
+  - "--listen-client-urls=http{{ 's' if settings.tls }}://{{ node.client }}"
+  - "--advertise-client-urls=http{{ 's' if settings.tls }}://{{ node.client }}"
   - "--snapshot-count={{ settings['snapshot-count'] }}"
-  - "--initial-cluster={% for n in nodes %}{{ n.name }}=http://{{ n.peer }}{{ ',' if not loop.last }}{% endfor %}"
+  - "--initial-cluster={% for n in nodes %}{{ n.name }}=http{{ 's' if settings.tls }}://{{ n.peer }}{{ ',' if not loop.last }}{% endfor %}"
   - "--logger=zap"
+  - "{{ ['--cert-file', node.data ~ '/tls/cert.pem', '--key-file', node.data ~ '/tls/key.pem'] if settings.tls else [] }}"
+  - "{{ ['--peer-cert-file', node.data ~ '/tls/cert.pem', '--peer-key-file', node.data ~ '/tls/key.pem'] if settings.tls else [] }}"
+  - "{{ ['--peer-trusted-ca-file', node.data ~ '/tls/ca.pem'] if settings.tls else [] }}"
+  - "{{ ['--trusted-ca-file', node.data ~ '/tls/ca.pem'] if settings['tls-cert'] else [] }}"
+  - "{{ ['--bcrypt-cost=4'] if settings.password else [] }}"
 "#,
     speaker: Some(&Etcd),
 };
@@ -59,33 +66,33 @@ impl Speaker for Etcd {
         &[("peer", 2380), ("client", 2379)]
     }
 
+    fn supports_access(&self) -> bool {
+        true
+    }
+
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
-        // A linearizable read: there is a leader, and this member hears of it.
-        let asked = Member::new(at).ask("kv/range", json!({"key": STANDARD.encode("ready")})).await;
-        asked.map(|_| ()).map_err(|outcome| match outcome {
-            Outcome::Fail(why) if why.contains("user name is empty") || why.contains("HTTPS server") => {
-                format!("{NEEDS_CREDENTIALS}: {why}")
-            }
-            Outcome::Fail(why) | Outcome::Info(why) => why,
-            Outcome::Ok(..) => String::new(),
-        })
+        let own = Member::new(at)?.cluster_id().await?;
+        if let Some(first) = at.access.running.first().filter(|_| at.node.id > 1)
+            && (Member { address: first.clone(), ..Member::new(at)? }).cluster_id().await? != own
+        {
+            return Err(format!("{MISCONFIGURED}: it is not in the same cluster as {first}"));
+        }
+        Ok(())
     }
 
     async fn leads(&self, at: &Reached<'_>) -> Option<u64> {
-        let status = Member::new(at).ask("maintenance/status", json!({})).await.ok()?;
+        let status = Member::new(at).ok()?.ask("maintenance/status", json!({})).await.ok()?;
         (status["leader"] == status["header"]["member_id"]).then(|| number(&status["raftTerm"]) as u64)
     }
 
     async fn connect(&self, at: &Reached<'_>) -> Result<Box<dyn Client>, String> {
-        let member = Member::new(at);
-        let dialled = tokio::net::TcpStream::connect(member.address).await;
+        let member = Member::new(at)?;
+        let dialled = tokio::net::TcpStream::connect(&member.address).await;
         dialled.map_err(|e| format!("cannot connect to {}: {e}", at.node.name))?;
         match at.workload() {
             "watch" => {
-                let (own, peers) = (at.node.id, &at.node.peers);
-                let next = peers.iter().find(|peer| peer.id > own).or(peers.first());
-                let next = next.and_then(|peer| peer.ports.get("client").copied());
-                let other = Member { address: next.unwrap_or(member.address), ..Member::new(at) };
+                let next = at.addresses("client").into_iter().nth(1);
+                let other = Member { address: next.unwrap_or(member.address.clone()), ..Member::new(at)? };
                 Ok(Box::new(Watcher::new(member, other)))
             }
             workload => Ok(Box::new(Versioned { store: member, workload })),
@@ -96,37 +103,81 @@ impl Speaker for Etcd {
 /// A member of the cluster.
 pub(super) struct Member {
     pub(super) http: Http,
-    address: SocketAddr,
+    address: String,
+    access: Arc<Access>,
+    /// Whether the tester started it with the built-in command, and so creates its accounts.
+    managed: bool,
     /// Whether it answers all reads by itself.
     serializable: bool,
 }
 
 impl Member {
-    fn new(at: &Reached<'_>) -> Self {
-        let serializable = at.setting("serializable").as_bool().unwrap_or(false);
-        Member { http: Http::new(), address: at.own("client"), serializable }
+    fn new(at: &Reached<'_>) -> Result<Self, String> {
+        Ok(Member {
+            http: Http::new(at.access.tls.as_deref())?,
+            address: at.address("client"),
+            access: at.access.clone(),
+            // A compose service has a host name, and a command of its own.
+            managed: at.access.managed && at.node.host.is_none(),
+            serializable: at.setting("serializable").as_bool().unwrap_or(false),
+        })
     }
 
-    pub(super) fn request(&self, method: &str, body: &Json) -> Result<Request<String>, Outcome> {
-        let request = Request::post(format!("http://{}/v3/{method}", self.address)).body(body.to_string());
-        request.map_err(|e| Outcome::Fail(e.to_string()))
+    /// A workload's key as the gateway takes it.
+    fn key(&self, key: &str) -> String {
+        STANDARD.encode(format!("{}{key}", self.access.key_prefix))
+    }
+
+    async fn cluster_id(&self) -> Result<Json, String> {
+        // A linearizable read: there is a leader, and this member hears of it.
+        match self.ask("kv/range", json!({"key": self.key("ready")})).await.map_err(reason) {
+            Ok(response) => Ok(response["header"]["cluster_id"].clone()),
+            Err(why) if why.contains("HTTPS server") => Err(format!("{TLS_FAILED}: set `tls: true`: {why}")),
+            Err(why) if auth::is_rejection(&why) => Err(self.access.rejected(&why)),
+            Err(why) => Err(why),
+        }
+    }
+
+    fn request(&self, method: &str, body: &Json, token: Option<String>) -> Result<Request<String>, Outcome> {
+        let mut request = Request::post(format!("{}://{}/v3/{method}", self.access.scheme(), self.address));
+        if let Some(token) = token {
+            request = request.header("authorization", token);
+        }
+        request.body(body.to_string()).map_err(|e| Outcome::Fail(e.to_string()))
     }
 
     pub(super) async fn ask(&self, method: &str, body: Json) -> Result<Json, Outcome> {
+        self.send(method, body, self.token().await?).await
+    }
+
+    async fn send(&self, method: &str, body: Json, token: Option<String>) -> Result<Json, Outcome> {
         let answer =
-            self.http.ask(self.request(method, &body)?).await.map_err(|unanswered| match unanswered {
-                Unanswered::Unsent(why) => Outcome::Fail(why),
-                Unanswered::Unclear(why) => Outcome::Info(why),
-            })?;
+            self.http.ask(self.request(method, &body, token)?).await.map_err(
+                |unanswered| match unanswered {
+                    Unanswered::Unsent(why) => Outcome::Fail(why),
+                    Unanswered::Unclear(why) => Outcome::Info(why),
+                },
+            )?;
         let said = || format!("{} {}", answer.status.as_u16(), String::from_utf8_lossy(&answer.body));
+        if answer.status == 401 || answer.status != 200 && said().contains("revision of auth store is old") {
+            // The token has expired, or the member has restarted: the next request logs in again.
+            self.access.tokens.lock().remove(&self.address);
+        }
         match answer.status.as_u16() {
             200 => serde_json::from_slice(&answer.body).map_err(|_| Outcome::Info(said())),
             // What it refuses before it proposes anything. "request timed out" (503) is unknown.
-            400 => Err(Outcome::Fail(said())),
+            400 | 401 => Err(Outcome::Fail(said())),
             // As well "database space exceeded", which may come after the write.
             429 if said().contains("too many requests") => Err(Outcome::Fail(said())),
             _ => Err(Outcome::Info(said())),
         }
+    }
+}
+
+fn reason(outcome: Outcome) -> String {
+    match outcome {
+        Outcome::Fail(why) | Outcome::Info(why) => why,
+        Outcome::Ok(..) => String::new(),
     }
 }
 
@@ -139,7 +190,8 @@ pub(super) fn number(json: &Json) -> i64 {
 impl Store for Member {
     async fn get(&mut self, keys: &[String], stale: bool) -> Result<Vec<Held>, Outcome> {
         let serializable = stale || self.serializable;
-        let range = |key: &String| json!({"request_range": {"key": STANDARD.encode(key), "serializable": serializable}});
+        let range =
+            |key: &String| json!({"request_range": {"key": self.key(key), "serializable": serializable}});
         let ranges: Vec<Json> = keys.iter().map(range).collect();
         let answer = self.ask("kv/txn", json!({"success": ranges})).await?;
         let held = |at: usize| {
@@ -160,9 +212,9 @@ impl Store for Member {
         let unchanged = |(key, held): &(String, Held)| {
             // That of an absent key is 0.
             let version = held.text.as_ref().map_or(0, |_| held.version);
-            json!({"key": STANDARD.encode(key), "target": "MOD", "mod_revision": version.to_string()})
+            json!({"key": self.key(key), "target": "MOD", "mod_revision": version.to_string()})
         };
-        let put = |(key, text): &(String, String)| json!({"request_put": {"key": STANDARD.encode(key), "value": STANDARD.encode(text)}});
+        let put = |(key, text): &(String, String)| json!({"request_put": {"key": self.key(key), "value": STANDARD.encode(text)}});
         let compare: Vec<Json> = read.iter().map(unchanged).collect();
         let success: Vec<Json> = writes.iter().map(put).collect();
         let answer = self.ask("kv/txn", json!({"compare": compare, "success": success})).await?;
@@ -172,5 +224,31 @@ impl Store for Member {
     fn settles(&self, _keys: usize) -> bool {
         // Or is not asked to.
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::support::mock::Mock, *};
+
+    #[tokio::test]
+    async fn a_write_is_not_repeated_after_a_lost_response_or_an_expired_token() {
+        for expired in [false, true] {
+            let server = Mock::start(move |request, _| match request.contains("authenticate") {
+                true => Some("HTTP/1.1 200 X\r\nContent-Length: 13\r\n\r\n{\"token\":\"t\"}".into()),
+                false => expired.then(|| "HTTP/1.1 401 X\r\nContent-Length: 0\r\n\r\n".into()),
+            })
+            .await;
+            let access = &Arc::new(Access { password: Some("p".to_owned()), ..Access::default() });
+            let at = Reached { node: &server.node(), session: None, settings: &Default::default(), access };
+            let write = checkers::Op::Write { key: 1.into(), value: 1.into() };
+            let outcome = Etcd.connect(&at).await.unwrap().invoke(&write).await;
+            assert!(
+                matches!((&outcome, expired), (Outcome::Fail(_), true) | (Outcome::Info(_), false)),
+                "{outcome:?}"
+            );
+            assert_eq!(server.counts("kv/txn").iter().sum::<usize>(), 1);
+            assert_eq!(access.tokens.lock().is_empty(), expired);
+        }
     }
 }

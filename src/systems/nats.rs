@@ -55,6 +55,10 @@ const STREAM: &str = "K";
 #[derive(Debug)]
 struct Nats;
 
+fn unsupported_login() -> io::Error {
+    io::Error::other(format!("{NEEDS_CREDENTIALS} or TLS, which the built-in NATS client does not support"))
+}
+
 #[async_trait]
 impl Speaker for Nats {
     fn operations(&self) -> &'static [&'static str] {
@@ -65,7 +69,7 @@ impl Speaker for Nats {
         &[("peer", 6222), ("client", 4222)]
     }
 
-    fn disclaimer(&self, settings: &sorted::Map<String, Json>) -> Option<&'static str> {
+    fn disclaimer(&self, settings: &std::collections::BTreeMap<String, Json>) -> Option<&'static str> {
         (settings.get("reads")? == "direct").then_some(
             "NATS promises no consistency for direct reads: the claim that is checked is this test's, \
              and a stale read is not a bug in NATS",
@@ -142,7 +146,7 @@ impl Server {
         server.stream.read_line(&mut info).await?;
         let info: Json = serde_json::from_str(info.trim_start_matches("INFO")).unwrap_or_default();
         if info["tls_required"] == true {
-            return Err(io::Error::other(NEEDS_CREDENTIALS));
+            return Err(unsupported_login());
         }
         let options = json!({"verbose": false, "headers": true, "no_responders": true});
         let hello = format!("CONNECT {options}\r\nSUB {}.* 1\r\n", server.inbox);
@@ -173,7 +177,7 @@ impl Server {
                     self.stream.flush().await?;
                     continue;
                 }
-                ["-ERR", "'Authorization", ..] => return Err(io::Error::other(NEEDS_CREDENTIALS)),
+                ["-ERR", "'Authorization", ..] => return Err(unsupported_login()),
                 ["-ERR", ..] => return Err(io::Error::other(line)),
                 _ => continue,
             };

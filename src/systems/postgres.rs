@@ -1,18 +1,19 @@
 //! PostgreSQL: the first node is the primary, the others are its standbys. Clients look for the
 //! primary. None is replaced unless a plan has the fault `promote`.
-//!
-//! The protocol is version 3 of PostgreSQL's own, simple queries only: a text there; rows, an error
-//! with its SQLSTATE and "ready" back.
 
-use super::shipped::{Reached, Shipped, Speaker};
-use crate::adapter::readiness::NEEDS_CREDENTIALS;
+mod connection;
+
+use self::connection::{Answer, Connection};
+use super::{
+    shipped::{Reached, Shipped, Speaker},
+    support::{access::Access, encoding::from_bytes},
+};
+use crate::adapter::readiness::{MISCONFIGURED, is_permanent};
 use async_trait::async_trait;
 use checkers::{Mop, Op, ReadMode, Ret, Value};
-use std::{io, net::SocketAddr, time::Duration};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt, BufStream},
-    net::TcpStream,
-};
+use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
+use std::{sync::Arc, time::Duration};
+use tokio::time::{Instant, timeout_at};
 use workloads::{Client, Outcome, counter::is_counter};
 
 pub(super) const POSTGRES: Shipped = Shipped {
@@ -30,18 +31,29 @@ before:
       PATH="$PATH:${newest%/*}"
       data=$1/pg
       rm -rf "$data"
+      {% if settings.tls %}export PGSSLMODE=verify-ca PGSSLROOTCERT="$1/tls/ca.pem" PGSSLCERT="$1/tls/cert.pem" PGSSLKEY="$1/tls/key.pem"{% endif %}
       {% if node.id == 1 %}
-      initdb -D "$data" -U t -A trust --no-sync -E UTF8 --locale=C
+      method={{ 'scram-sha-256' if settings.password else 'trust' }}
+      printf '%s\n' "$PGPASSWORD" | initdb -D "$data" -U "$PGUSER" -A $method {{ '--pwfile=/dev/stdin' if settings.password }} --no-sync -E UTF8 --locale=C
+      {% if settings.database and settings.database != 'postgres' %}
+      echo 'CREATE DATABASE "{{ settings.database }}"' | postgres --single -F -D "$data" postgres
+      {% endif %}
+      {% if settings.tls %}
+      printf '%s\n' "ssl = on" "ssl_ca_file = '../tls/ca.pem'" "ssl_cert_file = '../tls/cert.pem'" "ssl_key_file = '../tls/key.pem'" >> "$data/postgresql.conf"
+      {% endif %}
       for address in {{ nodes|map(attribute='main')|map('host')|join(' ') }} $TRIBUNAL_CLIENT_ADDRESSES
-      do echo "host all,replication t $address/32 trust"; done > "$data/pg_hba.conf"
+      do echo "host{{ 'ssl' if settings.tls }} all,replication $PGUSER $address/32 $method {{ 'clientcert=verify-ca' if settings['tls-cert'] }}"; done > "$data/pg_hba.conf"
       {% if settings.synchronous != 'off' and nodes|length > 1 %}
       echo "synchronous_commit = $2" >> "$data/postgresql.conf"
       echo "synchronous_standby_names = 'ANY {{ peers|length }} ({% for p in peers %}{{ p.name }}{{ ',' if not loop.last }}{% endfor %})'" >> "$data/postgresql.conf"
       {% endif %}
       {% else %}
       pg_basebackup --version
-      until pg_basebackup -D "$data" -h {{ nodes[0].main|host }} -p {{ nodes[0].main|port }} -U t -R -X stream -c fast --no-sync -d application_name={{ node.name }}
+      until pg_basebackup -D "$data" -h {{ nodes[0].main|host }} -p {{ nodes[0].main|port }} -w -X stream -c fast --no-sync -d application_name={{ node.name }}
       do rm -rf "$data"; sleep 0.2; done
+      # Not `pg_basebackup -R`, which would store the password. The server has it in its environment.
+      touch "$data/standby.signal"
+      echo "primary_conninfo = 'host={{ nodes[0].main|host }} port={{ nodes[0].main|port }} application_name={{ node.name }}'" >> "$data/postgresql.auto.conf"
       {% endif %}
     - sh
     - "{{ node.data }}"
@@ -52,6 +64,7 @@ start:
   - |
     newest=$(printf '%s\n' /usr/lib/postgresql/*/bin/postgres | sort -V | tail -n 1)
     PATH="$PATH:${newest%/*}"
+    {% if settings.tls %}export PGSSLMODE=verify-ca PGSSLROOTCERT="$1/tls/ca.pem" PGSSLCERT="$1/tls/cert.pem" PGSSLKEY="$1/tls/key.pem"{% endif %}
     lock=$1/pg/postmaster.pid
     # The previous server is gone, but an unreaped zombie may still have its pid.
     rm -f "$lock"
@@ -75,7 +88,14 @@ start:
 #[derive(Debug)]
 struct Postgres;
 
-const TABLE: &str = "CREATE TABLE IF NOT EXISTS kv (k text PRIMARY KEY, v text)";
+/// A database that already runs may have a `kv` of the user's.
+fn table(access: &Access) -> &'static str {
+    if access.running.is_empty() { "kv" } else { "tribunal_kv" }
+}
+
+fn create_table(access: &Access) -> String {
+    format!("CREATE TABLE IF NOT EXISTS {} (k text PRIMARY KEY, v text)", table(access))
+}
 
 /// The timeline of a primary, with its end; nothing at a standby. A promotion begins a new one.
 const TIMELINE: &str =
@@ -99,10 +119,21 @@ impl Speaker for Postgres {
         &[("main", 5432)]
     }
 
+    fn supports_access(&self) -> bool {
+        true
+    }
+
+    fn environment(&self, access: &Access) -> Vec<(&'static str, Option<String>)> {
+        vec![("PGUSER", Some(connection::user(access).to_owned())), ("PGPASSWORD", access.password.clone())]
+    }
+
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
-        let mut connection = Connection::open(at.own("main")).await.map_err(|e| e.to_string())?;
+        if at.is_external() {
+            return prepare_external(at).await;
+        }
+        let mut connection = Connection::open(at.access, &at.address("main")).await?;
         let query = match timeline(&mut connection).await {
-            Some(_) => TABLE,
+            Some(_) => &create_table(at.access),
             None => STREAMING,
         };
         match connection.ask(query).await {
@@ -112,12 +143,24 @@ impl Speaker for Postgres {
             Ok(answer) if answer.error.is_none() => Ok(()),
             // Another client makes it at this moment.
             Ok(answer) => Err(answer.error.unwrap_or_default().to_string()),
-            Err(e) => Err(e.to_string()),
+            Err(why) => Err(why),
         }
     }
 
     async fn leads(&self, at: &Reached<'_>) -> Option<u64> {
-        timeline(&mut Connection::open(at.own("main")).await.ok()?).await
+        let address = at.address("main");
+        // Taken out, so that a probe that is cancelled closes it.
+        let idle =
+            at.access.probes.lock().remove(&address).and_then(|idle| idle.downcast::<Connection>().ok());
+        let mut connection = match idle.filter(|idle| idle.is_open()) {
+            Some(idle) => *idle,
+            None => Connection::open(at.access, &address).await.ok()?,
+        };
+        let timeline = timeline(&mut connection).await;
+        if at.access.password.is_some() || at.access.tls.is_some() {
+            at.access.probes.lock().insert(address, Box::new(connection));
+        }
+        timeline
     }
 
     fn promotes(&self) -> bool {
@@ -125,14 +168,14 @@ impl Speaker for Postgres {
     }
 
     async fn promote(&self, at: &Reached<'_>) -> Result<(), String> {
-        let mut connection = Connection::open(at.own("main")).await.map_err(|e| e.to_string())?;
+        let mut connection = Connection::open(at.access, &at.address("main")).await?;
         // Its own standbys are still those of the old primary.
         for query in [
             "ALTER SYSTEM SET synchronous_standby_names = ''",
             "SELECT pg_reload_conf()",
             "SELECT pg_promote()",
         ] {
-            let answer = connection.ask(query).await.map_err(|e| e.to_string())?;
+            let answer = connection.ask(query).await?;
             if let Some(error) = answer.error {
                 return Err(error.to_string());
             }
@@ -141,27 +184,13 @@ impl Speaker for Postgres {
     }
 
     async fn connect(&self, at: &Reached<'_>) -> Result<Box<dyn Client>, String> {
-        let own = at.own("main");
-        let peers = at.node.peers.iter().filter_map(|peer| peer.ports.get("main").copied());
-        let mut newest = None;
-        for address in std::iter::once(own).chain(peers) {
-            let asked = async {
-                let mut connection = Connection::open(address).await.ok()?;
-                Some((timeline(&mut connection).await?, connection))
-            };
-            let Ok(Some((timeline, connection))) = tokio::time::timeout(PATIENCE, asked).await else {
-                continue;
-            };
-            if newest.as_ref().is_none_or(|(newest, _)| timeline > *newest) {
-                newest = Some((timeline, connection));
-            }
-        }
-        let (_, primary) = newest.ok_or("there is no primary")?;
+        let primary = find_primary(at).await.ok_or("there is no primary")?;
         let isolation = at.setting("isolation").as_str().unwrap_or("serializable").to_owned();
         let local = at.setting("reads") == "local";
         Ok(Box::new(PostgresClient {
             primary,
-            own,
+            own: at.address("main"),
+            access: at.access.clone(),
             replica: None,
             local,
             isolation,
@@ -172,6 +201,61 @@ impl Speaker for Postgres {
 
 /// How long a node may need to say whether it is the primary.
 const PATIENCE: Duration = Duration::from_millis(400);
+/// The same until a primary is found, if a login takes a key derivation or many round trips.
+const LOGIN_PATIENCE: Duration = Duration::from_secs(10);
+
+/// A connection to a server, with its timeline if it is a primary.
+async fn visit(access: &Access, address: &str) -> Result<(Option<u64>, Connection), String> {
+    let mut connection = Connection::open(access, address).await?;
+    Ok((timeline(&mut connection).await, connection))
+}
+
+/// Connects to the primary of the newest timeline, among the nodes that respond in time.
+async fn find_primary(at: &Reached<'_>) -> Option<Connection> {
+    let (addresses, began) = (at.addresses("main"), Instant::now());
+    let mut visits: FuturesUnordered<_> = addresses.iter().map(|address| visit(at.access, address)).collect();
+    let slow = at.is_external() || at.access.password.is_some() || at.access.tls.is_some();
+    let mut deadline = began + if slow { LOGIN_PATIENCE } else { PATIENCE };
+    let mut primaries = Vec::new();
+    while let Ok(Some(visited)) = timeout_at(deadline, visits.next()).await {
+        if let Ok((Some(timeline), connection)) = visited {
+            primaries.push((timeline, connection));
+            deadline = deadline.min(Instant::now() + PATIENCE);
+        }
+    }
+    let (timeline, primary) = primaries.into_iter().max_by_key(|(timeline, _)| *timeline)?;
+    tracing::debug!(node = %at.node.name, timeline, took = ?began.elapsed(), "connected to the primary");
+    Some(primary)
+}
+
+/// Creates the table on servers that already run, and checks that each of them has it.
+async fn prepare_external(at: &Reached<'_>) -> Result<(), String> {
+    let mut servers = join_all(at.access.running.iter().map(|address| visit(at.access, address))).await;
+    servers.sort_by_key(|server| !server.as_ref().is_err_and(|why| is_permanent(why)));
+    let mut servers = servers.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let primaries = servers.iter().filter(|(timeline, _)| timeline.is_some()).count();
+    if primaries != 1 {
+        return Err(format!("{MISCONFIGURED}: `at` must list one primary, and it has {primaries}"));
+    }
+    servers.sort_by_key(|(timeline, _)| timeline.is_none());
+    for (timeline, connection) in &mut servers {
+        let mut error =
+            connection.ask(&format!("SELECT k, v FROM {} LIMIT 0", table(at.access))).await?.error;
+        // Only if it is missing: the user may have been given the table, but no right to create one.
+        if timeline.is_some() && error.as_ref().is_some_and(|error| error.sqlstate == "42P01") {
+            error = connection.ask(&create_table(at.access)).await?.error;
+        }
+        match error {
+            // No privilege, no schema, other columns, a read-only database.
+            Some(error) if ["42501", "3F000", "42703", "25006"].contains(&error.sqlstate.as_str()) => {
+                return Err(format!("{MISCONFIGURED}: the table {}: {error}", table(at.access)));
+            }
+            Some(error) => return Err(error.to_string()),
+            None => {}
+        }
+    }
+    Ok(())
+}
 
 /// The number of a primary's timeline.
 async fn timeline(connection: &mut Connection) -> Option<u64> {
@@ -180,111 +264,11 @@ async fn timeline(connection: &mut Connection) -> Option<u64> {
     u64::from_str_radix(file.get(..8)?, 16).ok()
 }
 
-struct Connection(BufStream<TcpStream>);
-
-/// What a query came to.
-#[derive(Default)]
-struct Answer {
-    /// The first column of each row.
-    rows: Vec<Option<String>>,
-    error: Option<Complaint>,
-}
-
-/// An error of the server, or a warning.
-#[derive(Debug, Default)]
-struct Complaint {
-    /// Five letters and digits: see appendix A of PostgreSQL's manual.
-    sqlstate: String,
-    message: String,
-}
-
-impl std::fmt::Display for Complaint {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} {}", self.sqlstate, self.message)
-    }
-}
-
-impl Connection {
-    async fn open(address: SocketAddr) -> io::Result<Self> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        let mut connection = Connection(BufStream::new(stream));
-        let start = b"\0\x03\0\0user\0t\0database\0postgres\0\0";
-        connection.0.write_all(&(start.len() as u32 + 4).to_be_bytes()).await?;
-        connection.0.write_all(start).await?;
-        match connection.answer().await?.error {
-            Some(error) => Err(io::Error::other(error.to_string())),
-            None => Ok(connection),
-        }
-    }
-
-    async fn ask(&mut self, query: &str) -> io::Result<Answer> {
-        self.0.write_all(b"Q").await?;
-        self.0.write_all(&(query.len() as u32 + 5).to_be_bytes()).await?;
-        self.0.write_all(query.as_bytes()).await?;
-        self.0.write_all(b"\0").await?;
-        self.answer().await
-    }
-
-    /// Everything until the server is ready for the next query.
-    async fn answer(&mut self) -> io::Result<Answer> {
-        self.0.flush().await?;
-        let mut answer = Answer::default();
-        loop {
-            let kind = match (self.0.read_u8().await, &answer.error) {
-                // The server closes the connection after a fatal error, which says more than EOF.
-                (Err(_), Some(fatal)) => return Err(io::Error::other(fatal.to_string())),
-                (kind, _) => kind?,
-            };
-            let length = (self.0.read_u32().await? as usize).saturating_sub(4);
-            let mut body = vec![0; length];
-            self.0.read_exact(&mut body).await?;
-            match kind {
-                b'D' => answer.rows.push(first_column(&body)),
-                // Any authentication message but AuthenticationOk asks for credentials.
-                b'R' if body != [0; 4] => return Err(io::Error::other(NEEDS_CREDENTIALS)),
-                b'E' => {
-                    let error = complaint(&body);
-                    // Class 28: invalid authorization specification.
-                    if error.sqlstate.starts_with("28") {
-                        return Err(io::Error::other(format!("{NEEDS_CREDENTIALS}: {error}")));
-                    }
-                    // The connection may end after it.
-                    if answer.error.is_none() {
-                        answer.error = Some(error);
-                    }
-                }
-                // A commit that did not wait for its standby answers like any other, but for this.
-                b'N' if complaint(&body).sqlstate == "01000" => answer.error = Some(complaint(&body)),
-                b'Z' => return Ok(answer),
-                _ => {}
-            }
-        }
-    }
-}
-
-fn first_column(row: &[u8]) -> Option<String> {
-    let length = i32::from_be_bytes(row.get(2..6)?.try_into().ok()?);
-    let bytes = row.get(6..6 + usize::try_from(length).ok()?)?;
-    Some(String::from_utf8_lossy(bytes).into_owned())
-}
-
-fn complaint(fields: &[u8]) -> Complaint {
-    let mut complaint = Complaint::default();
-    for field in fields.split(|byte| *byte == 0) {
-        match field {
-            [b'C', code @ ..] => complaint.sqlstate = String::from_utf8_lossy(code).into_owned(),
-            [b'M', text @ ..] => complaint.message = String::from_utf8_lossy(text).into_owned(),
-            _ => {}
-        }
-    }
-    complaint
-}
-
 struct PostgresClient {
     primary: Connection,
     /// The node that the client is at.
-    own: SocketAddr,
+    own: String,
+    access: Arc<Access>,
     /// A connection to it, opened for the first read that it shall answer.
     replica: Option<Connection>,
     /// Whether it answers all reads.
@@ -304,20 +288,24 @@ fn quoted(value: &Value) -> String {
 
 impl PostgresClient {
     /// The node that the client is at.
-    async fn replica(&mut self) -> io::Result<&mut Connection> {
+    async fn replica(&mut self) -> Result<&mut Connection, String> {
         let replica = match self.replica.take() {
             Some(replica) => replica,
-            None => Connection::open(self.own).await?,
+            None => Connection::open(&self.access, &self.own).await?,
         };
         Ok(self.replica.insert(replica))
     }
 
     /// The statements of an operation.
     fn query(&self, op: &Op) -> Option<String> {
-        let key = |key: &Value| format!("'{}'", key.to_string().replace('\'', "''"));
-        let read = |k: &Value| format!("SELECT max(v) FROM kv WHERE k = {}", key(k));
+        let (table, prefix) = (table(&self.access), &self.access.key_prefix);
+        let key = |key: &Value| format!("'{prefix}{}'", key.to_string().replace('\'', "''"));
+        let read = |k: &Value| format!("SELECT max(v) FROM {table} WHERE k = {}", key(k));
         let put = |k: &Value, v: &str, otherwise: &str| {
-            format!("INSERT INTO kv VALUES ({}, {v}) ON CONFLICT (k) DO UPDATE SET v = {otherwise}", key(k))
+            format!(
+                "INSERT INTO {table} AS kv VALUES ({}, {v}) ON CONFLICT (k) DO UPDATE SET v = {otherwise}",
+                key(k)
+            )
         };
         let write = |k: &Value, v: &Value| put(k, &quoted(v), "excluded.v");
         // A list is a line for each element.
@@ -329,12 +317,12 @@ impl PostgresClient {
             Op::Read { key, .. } => read(key),
             Op::Write { key, value } => one(write(key, value)),
             Op::Cas { key: k, expected: Value::Nil, new } => one(format!(
-                "INSERT INTO kv VALUES ({}, {}) ON CONFLICT DO NOTHING RETURNING 1",
+                "INSERT INTO {table} AS kv VALUES ({}, {}) ON CONFLICT DO NOTHING RETURNING 1",
                 key(k),
                 quoted(new)
             )),
             Op::Cas { key: k, expected, new } => one(format!(
-                "UPDATE kv SET v = {} WHERE k = {} AND v = {} RETURNING 1",
+                "UPDATE {table} SET v = {} WHERE k = {} AND v = {} RETURNING 1",
                 quoted(new),
                 key(k),
                 quoted(expected)
@@ -346,8 +334,8 @@ impl PostgresClient {
             Op::Generate { key } => one(format!("{} RETURNING v", put(key, "'1'", "(kv.v::int + 1)::text"))),
             // Rows are locked in one order, or transfers would deadlock.
             Op::Transfer { from, to, amount } => one(format!(
-                "DO $$ BEGIN PERFORM 1 FROM kv WHERE k IN ({0}, {1}) ORDER BY k FOR UPDATE; \
-                 UPDATE kv SET v = (v::int - {amount})::text WHERE k = {0} AND v::int >= {amount}; \
+                "DO $$ BEGIN PERFORM 1 FROM {table} WHERE k IN ({0}, {1}) ORDER BY k FOR UPDATE; \
+                 UPDATE {table} SET v = (v::int - {amount})::text WHERE k = {0} AND v::int >= {amount}; \
                  IF NOT FOUND THEN RAISE 'there is not enough'; END IF; {2}; END $$",
                 key(from),
                 key(to),
@@ -375,13 +363,13 @@ impl Client for PostgresClient {
         let connection = match op {
             Op::Read { mode, .. } if self.local || *mode == ReadMode::Stale => match self.replica().await {
                 Ok(replica) => replica,
-                Err(e) => return Outcome::Info(e.to_string()),
+                Err(why) => return Outcome::Info(why),
             },
             _ => &mut self.primary,
         };
         let answer = match connection.ask(&query).await {
             Ok(answer) => answer,
-            Err(e) => return Outcome::Info(e.to_string()),
+            Err(why) => return Outcome::Info(why),
         };
         if let Some(error) = answer.error {
             let refused = REFUSALS.contains(&error.sqlstate.as_str());
@@ -396,8 +384,7 @@ impl Client for PostgresClient {
 
 /// The rows as the operation's answer.
 fn understood(op: &Op, rows: &[Option<String>]) -> Result<Ret, String> {
-    let value =
-        |row: &Option<String>| crate::systems::paxos_kv::words::from_bytes(row.as_deref().map(str::as_bytes));
+    let value = |row: &Option<String>| from_bytes(row.as_deref().map(str::as_bytes));
     let ret = match op {
         Op::Cas { .. } => Ret::Swapped { swapped: !rows.is_empty(), found: None },
         Op::Txn { .. } => Ret::Txn(rows.iter().map(value).collect::<Result<_, _>>()?),
@@ -409,25 +396,68 @@ fn understood(op: &Op, rows: &[Option<String>]) -> Result<Ret, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::support::mock::Mock, *};
+
+    fn messages(all: &[(u8, &str)]) -> Option<Vec<u8>> {
+        let frame = |(kind, body): &(u8, &str)| {
+            [&[*kind][..], &(body.len() as u32 + 4).to_be_bytes(), body.as_bytes()].concat()
+        };
+        Some(all.iter().flat_map(frame).collect())
+    }
 
     #[tokio::test]
     async fn a_rejected_login_says_why() {
-        for (kind, body, expected) in [
-            (b'R', "\0\0\0\x0aSCRAM-SHA-256\0\0", NEEDS_CREDENTIALS.to_owned()),
-            (b'E', "C28000\0Mno such role\0\0", format!("{NEEDS_CREDENTIALS}: 28000 no such role")),
-            (b'E', "C57P03\0Mstarting up\0\0", "57P03 starting up".to_owned()),
+        for (message, expected, permanent) in [
+            ((b'R', "\0\0\0\x0aSCRAM-SHA-256\0\0"), "requires a password", true),
+            ((b'E', "SFATAL\0C28000\0Mno such role\0\0"), "28000 no such role", true),
+            ((b'E', "SFATAL\0C57P03\0Mstarting up\0\0"), "57P03 starting up", false),
         ] {
-            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let server = async {
-                let (mut stream, _) = listener.accept().await.unwrap();
-                let length = (body.len() as u32 + 4).to_be_bytes();
-                stream.write_all(&[&[kind][..], &length, body.as_bytes()].concat()).await.unwrap();
-                stream.shutdown().await.unwrap();
-                stream
-            };
-            let (opened, _stream) = tokio::join!(Connection::open(listener.local_addr().unwrap()), server);
-            assert_eq!(opened.err().map(|error| error.to_string()), Some(expected));
+            let server = Mock::start(move |_, _| messages(&[message])).await;
+            let why = Connection::open(&Access::default(), &server.address.to_string()).await.err().unwrap();
+            assert!(why.contains(expected) && is_permanent(&why) == permanent, "{why}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_write_is_sent_once_and_a_warning_leaves_it_unknown() {
+        let server = Mock::start(|request, _| {
+            let (warning, done, ready) =
+                ((b'N', "SWARNING\0C01000\0Mcanceling wait\0\0"), (b'C', "COMMIT\0"), (b'Z', "I"));
+            match request {
+                // A warning at login says nothing about the first write.
+                _ if !request.starts_with('Q') => messages(&[(b'R', "\0\0\0\0"), warning, ready]),
+                _ if request.contains("warned") => messages(&[warning, done, ready]),
+                _ if request.contains("aborted") => {
+                    messages(&[(b'E', "SERROR\0C40001\0Mconflict\0\0"), ready])
+                }
+                _ if request.contains("closed") => None,
+                _ => messages(&[done, ready]),
+            }
+        })
+        .await;
+        let (access, own) = (Arc::<Access>::default(), server.address.to_string());
+        let primary = Connection::open(&access, &own).await.unwrap();
+        let isolation = "serializable".to_owned();
+        let mut client = PostgresClient {
+            primary,
+            own,
+            access,
+            replica: None,
+            local: false,
+            isolation,
+            workload: "register",
+        };
+        for (key, expected, sent) in [
+            ("slow", "Ok", 1),
+            ("warned", "Info", 1),
+            ("aborted", "Fail", 1),
+            ("plain", "Ok", 1),
+            ("closed", "Info", 1),
+            ("later", "Info", 0),
+        ] {
+            let outcome = client.invoke(&Op::Write { key: key.to_owned().into(), value: 1.into() }).await;
+            assert!(format!("{outcome:?}").starts_with(expected), "{key}: {outcome:?}");
+            assert_eq!(server.counts(key), [sent], "{key}");
         }
     }
 }

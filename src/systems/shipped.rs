@@ -2,13 +2,13 @@
 //! and a client where HTTP does not do.
 
 use super::{
-    etcd::ETCD, maelstrom::MAELSTROM, nats::NATS, postgres::POSTGRES, redis::REDIS, zookeeper::ZOOKEEPER,
+    etcd::ETCD, maelstrom::MAELSTROM, nats::NATS, postgres::POSTGRES, redis::REDIS, support::access::Access,
+    zookeeper::ZOOKEEPER,
 };
 use crate::adapter::{Node, Session};
 use async_trait::async_trait;
 use serde_json::Value as Json;
-use sorted::Map;
-use std::net::SocketAddr;
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 use workloads::Client;
 
 /// All of them. A new one is a file, and a line here.
@@ -43,8 +43,18 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
         &[]
     }
 
+    /// Whether it supports logins, TLS and servers that already run.
+    fn supports_access(&self) -> bool {
+        false
+    }
+
+    /// The environment of the servers that the tester starts. Secrets go here, not into arguments.
+    fn environment(&self, _access: &Access) -> Vec<(&'static str, Option<String>)> {
+        vec![]
+    }
+
     /// A warning if, with these settings, the system does not promise what it is checked for.
-    fn disclaimer(&self, _settings: &Map<String, Json>) -> Option<&'static str> {
+    fn disclaimer(&self, _settings: &BTreeMap<String, Json>) -> Option<&'static str> {
         None
     }
 
@@ -89,13 +99,34 @@ pub(crate) struct Reached<'a> {
     pub(crate) node: &'a Node,
     /// For whom; none while a node is only asked how it is.
     pub(crate) session: Option<&'a Session>,
-    pub(crate) settings: &'a Map<String, Json>,
+    pub(crate) settings: &'a BTreeMap<String, Json>,
+    pub(crate) access: &'a Arc<Access>,
 }
 
 impl Reached<'_> {
     /// One of the node's addresses.
     pub(crate) fn own(&self, port: &str) -> SocketAddr {
         self.node.port(port)
+    }
+
+    /// `HOST:PORT` of the node, which may be a server that already runs.
+    pub(crate) fn address(&self, port: &str) -> String {
+        let running = self.access.running.get(self.node.id as usize - 1);
+        running.cloned().unwrap_or_else(|| self.own(port).to_string())
+    }
+
+    /// `HOST:PORT` of every node, in a ring that begins with this one.
+    pub(crate) fn addresses(&self, port: &str) -> Vec<String> {
+        let peers =
+            self.node.peers.iter().filter_map(|peer| Some((peer.id, peer.ports.get(port)?.to_string())));
+        let mut all: BTreeMap<u32, String> = peers.chain((1..).zip(self.access.running.clone())).collect();
+        all.insert(self.node.id, self.address(port));
+        all.split_off(&self.node.id).into_values().chain(all.into_values()).collect()
+    }
+
+    /// Whether the servers ran before the test, and may hold the user's data.
+    pub(crate) fn is_external(&self) -> bool {
+        !self.access.running.is_empty()
     }
 
     /// How many nodes there are.

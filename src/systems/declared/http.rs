@@ -10,15 +10,19 @@ use super::{
 };
 use crate::{
     adapter::{Node, Session},
-    systems::support::http::{Answer, Http, Unanswered},
+    systems::support::{
+        access::Access,
+        http::{Answer, Http, Unanswered},
+    },
 };
 use async_trait::async_trait;
+use base64::{Engine, engine::general_purpose::STANDARD};
 use checkers::{Op, jsonl};
-use fluent_uri::{Uri, UriRef};
+use http::{Request as HttpRequest, Uri as HttpUri};
 use minijinja::{Value, value::merge_maps};
+use reqwest::Url;
 use serde_json::{Value as Json, json};
 use std::sync::Arc;
-use tonic::codegen::http::{Request as HttpRequest, Uri as HttpUri};
 use workloads::{Client, Outcome};
 
 /// A request that is sent on more often goes in circles.
@@ -28,6 +32,9 @@ const MOST_REDIRECTS: usize = 5;
 pub(super) struct Question {
     http: Http,
     spec: Arc<Declared>,
+    access: Arc<Access>,
+    /// The `Authorization` header, unless the templates pass the password themselves.
+    basic: Option<String>,
     node: Node,
     address: String,
     /// What templates know of the nodes: the same for all requests.
@@ -44,20 +51,26 @@ pub(super) enum Unclear {
 }
 
 impl Question {
-    pub(super) fn new(adapter: &DeclaredAdapter, node: &Node) -> Self {
-        Question {
-            http: Http::new(),
+    pub(super) fn new(adapter: &DeclaredAdapter, node: &Node) -> Result<Self, String> {
+        let access = adapter.access()?.clone();
+        let password = access.password.as_ref().filter(|_| !adapter.spec.interprets("password"));
+        let login =
+            password.map(|password| format!("{}:{password}", access.user.as_deref().unwrap_or_default()));
+        Ok(Question {
+            http: Http::new(access.tls.as_deref())?,
+            basic: login.map(|login| format!("Basic {}", STANDARD.encode(login))),
+            access,
             spec: adapter.spec.clone(),
             node: node.clone(),
             address: adapter.address(node),
             nodes: adapter.spec.scope(node, &adapter.run, json!({})),
             trace: adapter.trace.clone(),
-        }
+        })
     }
 
     fn note(&self, line: impl FnOnce() -> String) {
         if let Some(trace) = &self.trace {
-            trace.lock().push(line());
+            trace.lock().push(self.access.redact(line()));
         }
     }
 
@@ -65,7 +78,12 @@ impl Question {
     pub(super) async fn ask(&self, request: &Request, more: &Json) -> Result<Response, Unclear> {
         let scope = merge_maps([known(more.clone()), self.nodes.clone()]);
         let (method, path) = request.line().ok_or_else(|| Unclear::Fail("no path".to_owned()))?;
-        let mut url = format!("http://{}{}", self.address, path.render(&scope).map_err(Unclear::Fail)?);
+        let mut url = format!(
+            "{}://{}{}",
+            self.access.scheme(),
+            self.address,
+            path.render(&scope).map_err(Unclear::Fail)?
+        );
         for _ in 0..MOST_REDIRECTS {
             let answer = self.send(request, method, &url, &scope).await?;
             self.note(|| {
@@ -98,10 +116,14 @@ impl Question {
     }
 
     fn redirected(&self, from: &str, location: &str) -> Result<String, Unclear> {
+        let scheme = self.access.scheme();
         match resolve(from, location) {
-            Some(url) if url.starts_with("http://") => Ok(self.reachable(&url)),
+            Some(url) if url.scheme() == scheme => {
+                tracing::debug!(node = %self.node.name, host = url.host_str(), port = url.port(), "redirected");
+                Ok(self.reachable(url).into())
+            }
             _ => Err(Unclear::Fail(format!(
-                "cannot follow the redirect to {location}: only http:// is supported"
+                "cannot follow the redirect to {location}: this system is reached by {scheme}:// only"
             ))),
         }
     }
@@ -120,19 +142,15 @@ impl Question {
 
     /// An address that a node has given, as clients reach it: nodes may know each other by the
     /// names of their hosts.
-    fn reachable(&self, place: &str) -> String {
-        let Some((host, rest)) = place.strip_prefix("http://").and_then(|rest| rest.split_once([':', '/']))
-        else {
-            return place.to_owned();
-        };
+    fn reachable(&self, mut url: Url) -> Url {
         let own = (&self.node.host, &self.node.ports);
         let peers = self.node.peers.iter().map(|peer| (&peer.host, &peer.ports));
-        let known = std::iter::once(own).chain(peers).find(|(name, _)| name.as_deref() == Some(host));
-        let Some(address) = known.and_then(|(_, ports)| ports.values().next()) else {
-            return place.to_owned();
-        };
-        let separator = &place["http://".len() + host.len()..][..1];
-        format!("http://{}{separator}{rest}", address.ip())
+        let named = |name: &String| name.eq_ignore_ascii_case(url.host_str().unwrap_or_default());
+        let known = std::iter::once(own).chain(peers).find(|(name, _)| name.as_ref().is_some_and(named));
+        if let Some(address) = known.and_then(|(_, ports)| ports.values().next()) {
+            url.set_ip_host(address.ip()).expect("an HTTP URL has a host");
+        }
+        url
     }
 
     async fn send(
@@ -151,13 +169,14 @@ impl Question {
         };
         self.note(|| format!("request  {method} {url} {body}"));
         let mut made = HttpRequest::builder().method(method).uri(url);
-        let trusted = request.headers.is_empty() || self.is_in_cluster(url);
+        let trusted = request.headers.is_empty() && self.basic.is_none() || self.is_in_cluster(url);
         for (name, value) in &request.headers {
             if trusted || ["content-type", "accept"].iter().any(|safe| name.eq_ignore_ascii_case(safe)) {
                 made = made.header(name, render(value)?);
             }
         }
         let defaults = [
+            ("authorization", self.basic.as_deref().unwrap_or_default(), trusted && self.basic.is_some()),
             ("accept-encoding", "identity", true),
             ("content-type", "application/json", request.json.is_some()),
             ("content-length", "0", body.is_empty() && ["POST", "PUT"].contains(&method)),
@@ -176,15 +195,8 @@ impl Question {
 }
 
 /// The target of a `Location`, relative to the URL that was requested (RFC 3986, section 5).
-fn resolve(from: &str, location: &str) -> Option<String> {
-    // Queries pass through unparsed: servers echo characters in them that the RFC does not allow.
-    let (from, _) = from.split_at(from.find('?').unwrap_or(from.len()));
-    let (target, query) = location.split_at(location.find('?').unwrap_or(location.len()));
-    if target.starts_with("http://") {
-        return Some(location.to_owned());
-    }
-    let target = UriRef::parse(target).ok()?.resolve_against(&Uri::parse(from).ok()?).ok()?;
-    Some(format!("{target}{query}"))
+fn resolve(from: &str, location: &str) -> Option<Url> {
+    Url::parse(from).ok()?.join(location).ok()
 }
 
 impl std::fmt::Display for Unclear {
@@ -200,7 +212,7 @@ struct HttpClient(Question, Arc<RunState>);
 /// Connects one. HTTP connects with the first request; a client of a node that does not listen
 /// shall fail here instead.
 pub(super) async fn connect(adapter: &DeclaredAdapter, session: &Session) -> Result<Box<dyn Client>, String> {
-    let question = Question::new(adapter, &session.home);
+    let question = Question::new(adapter, &session.home)?;
     let dialled = tokio::net::TcpStream::connect(&question.address).await;
     dialled.map_err(|e| format!("cannot connect to {}: {e}", session.home.name))?;
     Ok(Box::new(HttpClient(question, adapter.state.clone())))
@@ -212,16 +224,19 @@ impl Client for HttpClient {
         let Some(request) = self.0.spec.requests.get(op.f()) else {
             return Outcome::Fail(format!("no request is declared for `{}`", op.f()));
         };
+        let redact = |text| self.0.access.redact(text);
         match self.0.ask(request, &words::scope(Json::Object(jsonl::words(op)))).await {
             Ok(response) => match response.told(request).and_then(|told| words::answered(op, &told)) {
                 Ok(ret) => {
-                    self.1.mapping.observe(op, &ret, || (response.summary(), response.lacks(request)));
+                    self.1
+                        .mapping
+                        .observe(op, &ret, || (redact(response.summary()), response.lacks(request)));
                     Outcome::ok(ret)
                 }
-                Err(why) => Outcome::Info(why),
+                Err(why) => Outcome::Info(redact(why)),
             },
-            Err(Unclear::Fail(why)) => Outcome::Fail(why),
-            Err(Unclear::Info(why)) => Outcome::Info(why),
+            Err(Unclear::Fail(why)) => Outcome::Fail(redact(why)),
+            Err(Unclear::Info(why)) => Outcome::Info(redact(why)),
         }
     }
 }
@@ -239,7 +254,7 @@ mod tests {
             ("?leader", "http://a:1/kv/1?leader"),
             ("http://b:2/x", "http://b:2/x"),
         ] {
-            assert_eq!(resolve("http://a:1/kv/1?x", location).as_deref(), Some(expected));
+            assert_eq!(resolve("http://a:1/kv/1?x", location).unwrap().as_str(), expected);
         }
     }
 }

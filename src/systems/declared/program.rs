@@ -63,7 +63,7 @@ pub(super) async fn connect(adapter: &DeclaredAdapter, session: &Session) -> Res
         "run": adapter.run,
         "workload": session.workload,
         "timeout_ms": session.op_timeout.as_millis() as u64,
-        "settings": adapter.spec.settings,
+        "settings": *adapter.spec.settings,
     });
     let said = client.exchange(&hello).await?;
     if said["hello"] != 1 {

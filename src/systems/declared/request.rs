@@ -2,7 +2,7 @@
 
 use super::template::{Expression, Template, Tree};
 use serde::{Deserialize, Serialize};
-use sorted::Map;
+use std::collections::BTreeMap;
 
 /// One request, and what its answer means.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -16,8 +16,8 @@ pub(super) struct Request {
     pub(super) put: Option<Template>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) delete: Option<Template>,
-    #[serde(skip_serializing_if = "Map::is_empty")]
-    pub(super) headers: Map<String, Template>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) headers: BTreeMap<String, Template>,
     /// The body as JSON, with templates in it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) json: Option<Tree>,

@@ -1,7 +1,56 @@
 //! Changes the settings of a system, and refuses values that it would misread or ignore.
 
 use super::{Declared, Request, template::Template};
+use serde::{Serialize, Serializer};
 use serde_json::Value as Json;
+use std::{
+    collections::BTreeMap,
+    fmt,
+    ops::{Deref, DerefMut},
+};
+
+/// Where a stored test and a printed command take the password from.
+pub(crate) const PASSWORD_VARIABLE: &str = "TRIBUNAL_PASSWORD";
+
+/// Settings by name. They are serialized and printed without the password.
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct Settings(BTreeMap<String, Json>);
+
+impl Settings {
+    fn redacted(&self) -> BTreeMap<String, Json> {
+        let mut all = self.0.clone();
+        if all.get("password").is_some_and(|value| value.is_number() || value.is_string() && value != "") {
+            all.remove("password");
+            all.entry("password-env".to_owned()).or_insert(PASSWORD_VARIABLE.into());
+        }
+        all
+    }
+}
+
+impl Deref for Settings {
+    type Target = BTreeMap<String, Json>;
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl DerefMut for Settings {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.0
+    }
+}
+
+impl Serialize for Settings {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.redacted().serialize(serializer)
+    }
+}
+
+impl fmt::Debug for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.redacted().fmt(f)
+    }
+}
 
 /// System, setting, and its values, for the built-in settings that are one of several words.
 const CHOICES: [(&str, &str, &[&str]); 5] = [
@@ -16,6 +65,14 @@ impl Declared {
     /// Changes a setting, if the new value is one that takes effect.
     pub(crate) fn set(&mut self, name: &str, value: Json) -> Result<(), String> {
         let old = self.replace(name, value)?;
+        match name {
+            "password" => drop(self.settings.remove("password-env")),
+            "password-env" => drop(self.settings.remove("password")),
+            _ => {}
+        }
+        if self.connection_settings().contains(&name) {
+            return Ok(());
+        }
         if self.speaker().is_none() && !self.uses(name) {
             return Err(format!(
                 "the setting `{name}` would have no effect: no template of {} uses it",
@@ -32,8 +89,13 @@ impl Declared {
             (Some(on), Some(words @ ["off", "on", ..])) => words[usize::from(on)].into(),
             _ => value,
         };
+        if self.connection_settings().contains(&name) {
+            return Ok(self.settings.insert(name.to_owned(), value).unwrap_or_default());
+        }
         let Some(setting) = self.settings.get_mut(name) else {
-            let known: Vec<&str> = self.settings.keys().map(String::as_str).collect();
+            let mut known: Vec<&str> = self.settings.keys().map(String::as_str).collect();
+            known
+                .extend(self.connection_settings().iter().filter(|name| !self.settings.contains_key(**name)));
             let hint = crate::diagnostic::did_you_mean(name, &known);
             return Err(format!(
                 "{} has no setting `{name}`{hint} (there is {})",
@@ -80,7 +142,7 @@ impl Declared {
     }
 
     /// Whether a template may read a setting. A client program is given all of them.
-    fn uses(&self, name: &str) -> bool {
+    pub(super) fn uses(&self, name: &str) -> bool {
         let reads = |template: &Template| {
             template.paths().iter().any(|path| {
                 let mut parts = path.split('.');
@@ -106,7 +168,8 @@ impl Declared {
 
     /// A changed setting of a built-in system that cannot take effect with so few nodes.
     pub(super) fn setting_needs_more(&self, nodes: u32) -> Option<String> {
-        let defaults = self.built_in()?.settings;
+        // `at` need not list the replicas.
+        let defaults = self.built_in().filter(|_| self.at.is_empty())?.settings;
         self.settings.iter().filter(|(name, value)| defaults.get(*name) != Some(value)).find_map(
             |(name, value)| {
                 let needed = match (self.name.as_str(), name.as_str()) {

@@ -12,8 +12,12 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value, value::ValueKind};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value as Json;
-use sorted::{Map, Set};
-use std::{collections::HashSet, fmt, sync::Arc, sync::LazyLock};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashSet},
+    fmt,
+    sync::Arc,
+    sync::LazyLock,
+};
 
 static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut engine = Environment::new();
@@ -167,7 +171,7 @@ impl Template {
 
     /// What is wrong with it in a scope of sample values, if anything.
     pub(crate) fn mistake(&self, scope: &Value) -> Option<String> {
-        let known: Set<String> = scope.try_iter().into_iter().flatten().map(|k| k.to_string()).collect();
+        let known: BTreeSet<String> = scope.try_iter().into_iter().flatten().map(|k| k.to_string()).collect();
         if let Some(name) = self.compiled.names(false).into_iter().find(|name| !known.contains(name)) {
             let known = known.into_iter().collect::<Vec<_>>();
             let hint =
@@ -238,7 +242,7 @@ pub(crate) enum Tree {
     /// A list.
     List(Vec<Tree>),
     /// An object.
-    Map(Map<String, Tree>),
+    Map(BTreeMap<String, Tree>),
     /// Anything else.
     Plain(Json),
 }

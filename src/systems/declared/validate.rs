@@ -41,7 +41,9 @@ impl Declared {
         if self.start.is_empty() && self.at.is_empty() {
             return Some("`start` is missing: the command of a node, or `at`: where nodes run".to_owned());
         }
-        if let Some(mistake) = self.wrong_setting().or_else(|| self.wrong_path()) {
+        if let Some(mistake) =
+            self.wrong_setting().or_else(|| self.wrong_connection()).or_else(|| self.wrong_path())
+        {
             return Some(mistake);
         }
         if let Some(claims) = self.claims() {
@@ -109,8 +111,8 @@ impl Declared {
             ("leader", self.leader.is_some()),
             ("promote", self.promote.is_some()),
         ];
-        if self.speaker().is_some() {
-            if !self.at.is_empty() {
+        if let Some(speaker) = self.speaker() {
+            if !self.at.is_empty() && !speaker.supports_access() {
                 return Some(format!(
                     "`at` is not supported by the built-in client of {name}, which needs nodes that the tester has \
                      configured; give the system another `name` and declare its requests or a `client`"
@@ -145,17 +147,19 @@ impl Declared {
             ("files", !self.files.is_empty()),
             ("before", !self.before.is_empty()),
             ("user", self.user.is_some()),
+            ("max-damaged-nodes", self.max_damaged_nodes != 1),
         ];
         let key = first(&of_start).filter(|_| !self.at.is_empty())?;
-        Some(format!("`{key}` would have no effect: the nodes of `at` already run"))
+        let hint = if key == "user" { "; the user of a login belongs in `settings`" } else { "" };
+        Some(format!("`{key}` would have no effect: the nodes of `at` already run{hint}"))
     }
 
     fn wrong_address(&self) -> Option<String> {
-        self.addresses().into_iter().find_map(|address| {
-            if address.starts_with("https://") {
-                return Some(format!(
-                    "`{address}`: TLS is not supported; reach the service through a `client` program"
-                ));
+        self.endpoints().into_iter().find_map(|address| {
+            if address.contains('@') {
+                return Some(
+                    "an address must not contain a login: use the settings user and password".to_owned(),
+                );
             }
             let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
             (port.is_none() || address.contains('/'))
@@ -171,7 +175,11 @@ impl Declared {
                 self.at.len()
             ));
         }
-        let scope = self.scope(&self.sample(nodes as u16), "run", json!({}));
+        let mut resolved = self.clone();
+        if let Ok(access) = self.access() {
+            resolved.resolve_settings(&access);
+        }
+        let scope = resolved.scope(&self.sample(nodes as u16), "run", json!({}));
         let commands = self.start.all().into_iter().chain(self.before.all()).flatten();
         let mut all = commands.chain(&self.client).chain(self.files.values());
         if let Some(word) = all.find(|word| word.is_undefined_in(&scope)) {

@@ -12,8 +12,6 @@ use super::{Member, number};
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use checkers::{Op, Ret, Value};
-use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -53,12 +51,19 @@ impl Watcher {
     }
 
     async fn watch(&self, key: &str, from: i64) -> Result<Watch, Outcome> {
-        let wanted = json!({"key": STANDARD.encode(key), "start_revision": from.max(1).to_string()});
-        let request = self.member.request("watch", &json!({"create_request": wanted}))?;
+        let mut start = from.max(1);
+        if start == 1 && !self.member.access.running.is_empty() {
+            // A server that already ran may have compacted its early revisions.
+            let held = self.member.ask("kv/range", json!({"key": self.member.key(key)})).await?;
+            start = number(held["kvs"][0].get("create_revision").unwrap_or(&held["header"]["revision"]));
+        }
+        let wanted = json!({"key": self.member.key(key), "start_revision": start.to_string()});
+        let request =
+            self.member.request("watch", &json!({"create_request": wanted}), self.member.token().await?)?;
         let unopened = |_| Outcome::Fail("the watch was not opened".to_owned());
         let answer = self.member.http.open(request).await.map_err(unopened)?;
         let changes = Changes::default();
-        let listener = tokio::spawn(listen(answer.into_body(), changes.clone())).abort_handle();
+        let listener = tokio::spawn(listen(answer, changes.clone())).abort_handle();
         Ok(Watch { changes, next: from, listener })
     }
 
@@ -80,7 +85,7 @@ impl Watcher {
                 continue;
             }
             // What the member has, its watch must bring.
-            let range = json!({"key": STANDARD.encode(key), "serializable": true});
+            let range = json!({"key": self.member.key(key), "serializable": true});
             let held = self.member.ask("kv/range", range).await?;
             if number(&held["kvs"][0]["mod_revision"]) < from.max(1) {
                 return Ok(Ret::Custom(json!([])));
@@ -90,7 +95,7 @@ impl Watcher {
     }
 
     async fn send(&self, key: &str, value: &Json) -> Result<Ret, Outcome> {
-        let put = json!({"key": STANDARD.encode(key), "value": STANDARD.encode(value.to_string())});
+        let put = json!({"key": self.member.key(key), "value": STANDARD.encode(value.to_string())});
         let answer = self.other.ask("kv/put", put).await?;
         Ok(Ret::Custom(number(&answer["header"]["revision"]).into()))
     }
@@ -112,10 +117,9 @@ impl Client for Watcher {
 }
 
 /// Takes in a line of JSON for each answer, until the connection ends.
-async fn listen(mut body: Incoming, changes: Changes) {
+async fn listen(mut body: reqwest::Response, changes: Changes) {
     let mut text = Vec::new();
-    while let Some(Ok(frame)) = body.frame().await {
-        let part = frame.into_data().unwrap_or_default();
+    while let Ok(Some(part)) = body.chunk().await {
         text.extend_from_slice(&part);
         // A line may have thousands of changes.
         if !part.contains(&b'\n') {

@@ -17,7 +17,7 @@ use crate::{
         Adapter, Claim, Looker, Node, Session,
         attempts::{Attempt, Attempts, PAUSE},
     },
-    systems::{Lie, Protocol},
+    systems::{Lie, Protocol, support::root_cause},
 };
 use async_trait::async_trait;
 use checkers::Op;
@@ -115,14 +115,6 @@ pub(crate) async fn dial(node: &Node, timeout: Duration) -> Result<Channel, Stri
     let endpoint = Endpoint::from_shared(address).map_err(|e| e.to_string())?;
     let endpoint = endpoint.connect_timeout(timeout).tcp_nodelay(true);
     connect(endpoint).await.map_err(|e| format!("cannot connect to {}: {}", node.name, root_cause(&e)))
-}
-
-pub(crate) fn root_cause(error: &dyn std::error::Error) -> String {
-    let mut last = error;
-    while let Some(source) = last.source() {
-        last = source;
-    }
-    last.to_string()
 }
 
 #[async_trait]

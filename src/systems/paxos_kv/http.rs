@@ -6,20 +6,20 @@
 //! A second adapter for the same system costs only what differs: how a command is put and an answer
 //! is read.
 
-use super::{
-    grpc::{PaxosKv, client_id},
-    words::{from_bytes, to_bytes},
-};
+use super::grpc::{PaxosKv, client_id};
 use crate::{
     adapter::{Adapter, Claim, Looker, Node, Session},
-    systems::support::http::{Http, Unanswered},
+    systems::support::{
+        encoding::{from_bytes, to_bytes},
+        http::{Http, Unanswered},
+    },
 };
 use async_trait::async_trait;
 use checkers::{Op, ReadMode, Ret, Value};
+use http::Request;
 use serde::Deserialize;
 use serde_json::json;
 use std::process::Command;
-use tonic::codegen::http::Request;
 use workloads::{Client, Outcome, Served};
 
 /// The adapter.
@@ -67,7 +67,7 @@ impl Adapter for PaxosKvHttp {
         dial.await.map_err(|e| format!("cannot connect to {}: {e}", session.home.name))?;
         let url = format!("http://{address}/v1/execute");
         Ok(Box::new(HttpClient {
-            http: Http::new(),
+            http: Http::new(None)?,
             url,
             client_id: client_id(session),
             seq: 0,

@@ -1,7 +1,10 @@
 //! How a node of the bundled cluster is looked at: its `Observe`, in the tester's words.
 
-use super::grpc::{dial, root_cause};
-use crate::adapter::{Looker, Node, Wanted};
+use super::grpc::dial;
+use crate::{
+    adapter::{Looker, Node, Wanted},
+    systems::support::root_cause,
+};
 use async_trait::async_trait;
 use checkers::node_state::{NodeState, Prefix, SlotState};
 use paxos_kv::proto::v1::{self as pb, kv_client::KvClient};

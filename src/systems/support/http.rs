@@ -5,26 +5,20 @@
 //! no answer, or half of one ─▶ Unclear        it may have happened
 //! ```
 
-use crate::systems::paxos_kv::grpc::root_cause;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Incoming;
-use hyper_util::{
-    client::legacy::{self, connect::HttpConnector},
-    rt::TokioExecutor,
+use super::tls::{NO_TRUST, explain};
+use bytes::Bytes;
+use http::{
+    Request, StatusCode,
+    header::{CONTENT_ENCODING, CONTENT_LENGTH, LOCATION, TRANSFER_ENCODING},
 };
-use tonic::codegen::{
-    Bytes,
-    http::{
-        Request, Response, StatusCode,
-        header::{CONTENT_ENCODING, CONTENT_LENGTH, LOCATION, TRANSFER_ENCODING},
-    },
-};
+use reqwest::{Response, redirect, retry};
+use rustls::ClientConfig;
 
 /// In bytes. A longer answer is none.
 const LONGEST_ANSWER: usize = 16 << 20;
 
 /// Connections that one client keeps.
-pub(crate) struct Http(legacy::Client<HttpConnector, Full<Bytes>>);
+pub(crate) struct Http(reqwest::Client);
 
 /// Why there is no answer.
 pub(crate) enum Unanswered {
@@ -42,28 +36,45 @@ pub(crate) struct Answer {
     pub(crate) elsewhere: Option<String>,
     /// The `Location` of a 301 or 302, which is safe to follow for a GET only.
     pub(crate) moved: Option<String>,
-    /// The `Content-Encoding`, unless it is `identity`.
+    /// The `Content-Encoding`, unless it is `identity` or was decoded.
     pub(crate) encoding: Option<String>,
     /// Whether the body ends with the connection, so that a truncated one looks complete.
     pub(crate) unframed: bool,
 }
 
 impl Http {
-    pub(crate) fn new() -> Self {
-        Http(legacy::Client::builder(TokioExecutor::new()).build_http())
+    /// A client that sends each request at most once, straight to the host of its URL, and leaves
+    /// timeouts to the caller. With `tls` it refuses plain HTTP.
+    pub(crate) fn new(tls: Option<&ClientConfig>) -> Result<Self, String> {
+        let builder = reqwest::Client::builder()
+            .redirect(redirect::Policy::none())
+            .retry(retry::never())
+            .no_proxy()
+            .http1_only()
+            .tcp_keepalive(None)
+            .tcp_keepalive_interval(None)
+            .tcp_keepalive_retries(None)
+            .https_only(tls.is_some())
+            .tls_backend_preconfigured(tls.unwrap_or(&NO_TRUST).clone());
+        #[cfg(target_os = "linux")]
+        let builder = builder.tcp_user_timeout(None);
+        builder.build().map(Http).map_err(|e| explain(&e))
     }
 
     /// Makes one request, whose answer goes on and on.
-    pub(crate) async fn open(&self, request: Request<String>) -> Result<Response<Incoming>, Unanswered> {
-        self.0.request(request.map(Full::from)).await.map_err(|e| {
-            let unanswered = if e.is_connect() { Unanswered::Unsent } else { Unanswered::Unclear };
-            unanswered(root_cause(&e))
+    pub(crate) async fn open(&self, request: Request<String>) -> Result<Response, Unanswered> {
+        let request = reqwest::Request::try_from(request).map_err(|e| Unanswered::Unsent(explain(&e)))?;
+        self.0.execute(request).await.map_err(|e| {
+            let unsent = e.is_connect() || e.is_builder();
+            let why = explain(&e.without_url());
+            tracing::debug!(unsent, why, "HTTP request got no response");
+            if unsent { Unanswered::Unsent(why) } else { Unanswered::Unclear(why) }
         })
     }
 
     /// Makes one request.
     pub(crate) async fn ask(&self, request: Request<String>) -> Result<Answer, Unanswered> {
-        let answer = self.open(request).await?;
+        let mut answer = self.open(request).await?;
         let status = answer.status();
         let same = [StatusCode::TEMPORARY_REDIRECT, StatusCode::PERMANENT_REDIRECT].contains(&status);
         let location = answer.headers().get(LOCATION).and_then(|place| place.to_str().ok());
@@ -76,9 +87,68 @@ impl Http {
         let unframed = status != StatusCode::NO_CONTENT
             && !headers.contains_key(CONTENT_LENGTH)
             && !headers.contains_key(TRANSFER_ENCODING);
-        match Limited::new(answer.into_body(), LONGEST_ANSWER).collect().await {
-            Ok(body) => Ok(Answer { status, body: body.to_bytes(), elsewhere, moved, encoding, unframed }),
-            Err(e) => Err(Unanswered::Unclear(e.to_string())),
+        let mut body = Vec::new();
+        while let Some(chunk) = answer.chunk().await.map_err(|e| Unanswered::Unclear(explain(&e)))? {
+            if body.len() + chunk.len() > LONGEST_ANSWER {
+                return Err(Unanswered::Unclear(
+                    "the response exceeds the length limit of 16 MiB".to_owned(),
+                ));
+            }
+            body.extend_from_slice(&chunk);
         }
+        Ok(Answer { status, body: body.into(), elsewhere, moved, encoding, unframed })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::mock::Mock, *};
+
+    #[tokio::test]
+    async fn a_request_is_sent_at_most_once() {
+        let server = Mock::start(|request, _| {
+            let (status, length) = match request.split(' ').nth(1)? {
+                "/close" => return None,
+                "/redirect" => (307, 0),
+                "/busy" => (503, 0),
+                "/huge" => (200, LONGEST_ANSWER + 1),
+                _ => (200, 0),
+            };
+            let body = "x".repeat(length);
+            Some(
+                format!("HTTP/1.1 {status} X\r\nLocation: /other\r\nContent-Length: {length}\r\n\r\n{body}")
+                    .into(),
+            )
+        })
+        .await;
+        let http = Http::new(None).unwrap();
+        // `/close` is a GET on a reused connection, which many clients repeat.
+        for (path, expected) in [
+            ("/slow", Some(200)),
+            ("/redirect", Some(307)),
+            ("/busy", Some(503)),
+            ("/close", None),
+            ("/huge", None),
+        ] {
+            let request = Request::get(format!("http://{}{path}", server.address)).body(String::new());
+            let status = match http.ask(request.unwrap()).await {
+                Ok(answer) => Some(answer.status.as_u16()),
+                Err(Unanswered::Unclear(_)) => None,
+                Err(Unanswered::Unsent(why)) => panic!("{path} was sent: {why}"),
+            };
+            assert_eq!((status, server.counts(path).iter().sum()), (expected, 1_usize), "{path}");
+        }
+        assert_eq!(server.counts("GET").iter().sum::<usize>(), 5);
+    }
+
+    #[tokio::test]
+    async fn a_tls_client_sends_nothing_to_a_plaintext_server() {
+        let server = Mock::start(|_, _| Some("HTTP/1.1 400 X\r\n\r\n".into())).await;
+        let http = Http::new(Some(&NO_TRUST)).unwrap();
+        for scheme in ["http", "https"] {
+            let request = Request::get(format!("{scheme}://{}/private", server.address)).body(String::new());
+            assert!(matches!(http.ask(request.unwrap()).await, Err(Unanswered::Unsent(_))), "{scheme}");
+        }
+        assert_eq!(server.counts("/private"), [0]);
     }
 }

@@ -6,7 +6,7 @@
 //! So every workload runs on a store that knows neither lists nor transactions. This is optimistic
 //! concurrency control (Kung and Robinson, ACM TODS 1981), as users of etcd and ZooKeeper do it.
 
-use crate::systems::paxos_kv::words::since;
+use super::encoding::since;
 use async_trait::async_trait;
 use checkers::{Key, Mop, Op, ReadMode, Ret, Value};
 use serde::Deserialize;

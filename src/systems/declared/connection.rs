@@ -1,0 +1,176 @@
+//! The settings for logins and TLS, and the addresses of `at`.
+
+use super::Declared;
+use crate::systems::support::access::Access;
+use serde_json::Value as Json;
+
+/// The same for every system that supports them. Each is absent unless it is set.
+const NAMES: [&str; 8] =
+    ["user", "password", "password-env", "tls", "tls-ca", "tls-cert", "tls-key", "database"];
+/// Those that name files.
+pub(super) const FILES: [&str; 3] = ["tls-ca", "tls-cert", "tls-key"];
+/// The settings of built-in systems that only their start commands read.
+const OF_SERVERS: [&str; 3] = ["synchronous", "min-replicas", "snapshot-count"];
+
+impl Declared {
+    /// The connection settings that this system supports.
+    pub(super) fn connection_settings(&self) -> &'static [&'static str] {
+        match self.name.as_str() {
+            _ if self.speaker().is_some_and(|speaker| !speaker.supports_access()) => &[],
+            "postgres" | "redis" => &NAMES,
+            _ => &NAMES[..NAMES.len() - 1],
+        }
+    }
+
+    /// Whether the user's templates or client program give a setting its meaning.
+    pub(super) fn interprets(&self, name: &str) -> bool {
+        self.speaker().is_none() && self.uses(name)
+    }
+
+    fn string(&self, name: &str) -> Result<Option<String>, String> {
+        match self.settings.get(name) {
+            None | Some(Json::Null) => Ok(None),
+            Some(Json::String(text)) if !text.is_empty() && !text.contains(char::is_control) => {
+                Ok(Some(text.clone()))
+            }
+            Some(Json::Number(number)) if name != "password" => Ok(Some(number.to_string())),
+            Some(_) if self.interprets(name) => Ok(None),
+            Some(_) => {
+                Err(format!("the setting `{name}` must be a non-empty string of one line; put it in quotes"))
+            }
+        }
+    }
+
+    fn password(&self) -> Result<Option<String>, String> {
+        match (self.string("password")?, self.string("password-env")?) {
+            (password, None) => Ok(password),
+            (Some(_), Some(_)) => Err("`password-env` and `password` are both set: keep one".to_owned()),
+            (None, Some(variable)) => match std::env::var(&variable) {
+                Ok(password) if !password.is_empty() && !password.contains(['\n', '\r']) => {
+                    Ok(Some(password))
+                }
+                _ => Err(format!(
+                    "`password-env`: set the environment variable {variable} to the password (one line)"
+                )),
+            },
+        }
+    }
+
+    /// TLS is on with `tls: true`, a certificate setting, or an `https://` address.
+    fn wants_tls(&self) -> Result<bool, String> {
+        let scheme = |scheme: &str| self.at.iter().any(|address| address.starts_with(scheme));
+        let file =
+            |name: &&str| self.settings.get(*name).is_some_and(Json::is_string) && !self.interprets(name);
+        let implied = scheme("https://") || FILES.iter().any(file);
+        let wanted = match self.settings.get("tls") {
+            Some(Json::Bool(false)) if implied => {
+                return Err(
+                    "`tls` is false, but there is a certificate setting or an https:// address".to_owned()
+                );
+            }
+            Some(Json::Bool(wanted)) => *wanted,
+            Some(other) if !self.interprets("tls") => {
+                return Err(format!("the setting `tls` is {other}; it must be true or false"));
+            }
+            _ => implied,
+        };
+        if wanted && scheme("http://") {
+            return Err("`at` has an http:// address, but TLS is on: all nodes use TLS, or none".to_owned());
+        }
+        Ok(wanted)
+    }
+
+    /// `HOST:PORT` of each node that already runs, with the default port of a URL filled in.
+    pub(super) fn endpoints(&self) -> Vec<String> {
+        let complete = |(written, address): (&String, &str)| match written.split_once("://") {
+            _ if address.contains(':') && !address.ends_with(']') => address.to_owned(),
+            Some(("https", _)) => format!("{address}:443"),
+            Some(("http", _)) => format!("{address}:80"),
+            _ => address.to_owned(),
+        };
+        self.at.iter().zip(self.addresses()).map(complete).collect()
+    }
+
+    /// Reads the password and the certificates for one run.
+    pub(super) fn access(&self) -> Result<Access, String> {
+        let mut access = Access {
+            running: self.endpoints(),
+            managed: self.built_in().is_some_and(|system| system.start == self.start),
+            user: self.string("user")?,
+            password: self.password()?,
+            database: self.string("database")?,
+            cluster_secret: format!("{:032x}", rand::random::<u128>()),
+            ..Access::default()
+        };
+        if !self.at.is_empty() {
+            access.key_prefix = format!("tribunal:{:016x}:", rand::random::<u64>());
+        }
+        // A client program makes its own connections.
+        let connects =
+            self.client.is_empty() || self.ready.is_some() || self.leader.is_some() || self.promote.is_some();
+        if self.wants_tls()? && connects {
+            let (ca, certificate, key) =
+                (self.string("tls-ca")?, self.string("tls-cert")?, self.string("tls-key")?);
+            if certificate.is_some() != key.is_some() {
+                return Err("`tls-cert` and `tls-key` must be set together".to_owned());
+            }
+            access.enable_tls(ca.as_deref(), certificate.as_deref().zip(key.as_deref()))?;
+        }
+        Ok(access)
+    }
+
+    /// Shows templates and client programs the values that `password` and `tls` have in effect.
+    pub(super) fn resolve_settings(&mut self, access: &Access) {
+        if let Some(password) = &access.password {
+            self.settings.insert("password".to_owned(), password.as_str().into());
+        }
+        if self.wants_tls() == Ok(true) {
+            self.settings.entry("tls".to_owned()).or_insert(true.into());
+        }
+    }
+
+    /// A connection setting or an address that cannot be honoured.
+    pub(super) fn wrong_connection(&self) -> Option<String> {
+        let access = match self.access() {
+            Ok(access) => access,
+            Err(why) => return Some(why),
+        };
+        if access.user.is_some()
+            && access.password.is_none()
+            && self.name != "postgres"
+            && !self.interprets("user")
+        {
+            return Some("the setting `user` needs `password` or `password-env`".to_owned());
+        }
+        let Some(built_in) = self.built_in() else {
+            let mut headers = self.requests.values().flat_map(|request| request.headers.keys());
+            let unused = access.password.is_some()
+                && !self.interprets("password")
+                && headers.any(|name| name.eq_ignore_ascii_case("authorization"));
+            return unused.then(|| "the password would have no effect: use {{ settings.password }} in the `Authorization` header".to_owned());
+        };
+        if self.name != "etcd" && self.at.iter().any(|address| address.contains("://")) {
+            return Some(format!("`at` of {} takes HOST:PORT; for TLS, set `tls: true`", self.name));
+        }
+        if self.name == "redis"
+            && access.database.as_ref().is_some_and(|number| number.parse::<u32>().is_err())
+        {
+            return Some("the setting `database` of redis must be a whole number, 0 or more".to_owned());
+        }
+        // Start commands write these names into configuration files.
+        let plain = |name: &String| {
+            name.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_')
+                && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.@".contains(c))
+        };
+        if access.managed
+            && let Some(name) = access.user.iter().chain(&access.database).find(|name| !plain(name))
+        {
+            return Some(format!("`{name}` cannot be created on the servers: use letters, digits and _"));
+        }
+        let changed = |name: &&str| self.settings.get(*name) != built_in.settings.get(*name);
+        let name = OF_SERVERS.into_iter().find(changed).filter(|_| !self.at.is_empty())?;
+        Some(format!(
+            "the setting `{name}` would have no effect: it configures servers that the tester starts, and the nodes of `at` already run"
+        ))
+    }
+}

@@ -1,0 +1,68 @@
+//! Asks whether a node can serve clients, and recognises a wrong login or TLS setting early.
+
+use super::{DeclaredAdapter, http::Question, sample_operation, words};
+use crate::{
+    adapter::{
+        Node,
+        readiness::{TLS_FAILED, is_permanent},
+    },
+    systems::support::tls,
+};
+use serde_json::json;
+use std::time::Duration;
+use tokio::{io::AsyncReadExt, time::timeout};
+
+/// How long a check may take whose only purpose is a better error message.
+const DIAGNOSIS: Duration = Duration::from_millis(300);
+
+pub(super) async fn check(adapter: &DeclaredAdapter, node: &Node) -> Result<(), String> {
+    let Err(mut why) = probe(adapter, node).await else { return Ok(()) };
+    let access = adapter.access()?;
+    if !is_permanent(&why)
+        && access.tls.is_none()
+        && !access.running.is_empty()
+        && adapter.spec.name != "postgres"
+        && timeout(DIAGNOSIS, tls::is_offered(&adapter.address(node))).await == Ok(true)
+    {
+        why = format!("{TLS_FAILED}: the server requires TLS; set `tls: true`");
+    }
+    tracing::debug!(node = %node.name, why, "not ready");
+    Err(format!("{}: {why}", node.name))
+}
+
+async fn probe(adapter: &DeclaredAdapter, node: &Node) -> Result<(), String> {
+    let (spec, access) = (&adapter.spec, adapter.access()?);
+    if let Some(speaker) = spec.speaker() {
+        return speaker.ready(&adapter.reached(node, None)?).await;
+    }
+    // A service that is starting may not have its accounts yet.
+    let logs_in = !access.running.is_empty() && access.password.is_some();
+    let ask = async |request, scope| match Question::new(adapter, node)?
+        .ask(request, &scope)
+        .await
+        .map_err(|why| why.to_string())
+    {
+        Ok(_) => Ok(()),
+        Err(why) if is_permanent(&why) => Err(why),
+        Err(why) if logs_in && why.starts_with("401 ") => Err(access.rejected(&access.redact(why))),
+        Err(why) => Err(access.redact(why)),
+    };
+    if let Some(request) = &spec.ready {
+        ask(request, json!({})).await?;
+    } else {
+        let mut stream = access.connect(&adapter.address(node)).await?;
+        // In TLS 1.3 a server rejects a client certificate after the handshake.
+        if access.tls.is_some()
+            && let Ok(Err(error)) = timeout(DIAGNOSIS, stream.read(&mut [0])).await
+        {
+            return Err(tls::explain(&error));
+        }
+    }
+    if let Some(read) = spec.requests.get("read").filter(|_| logs_in)
+        && let Ok(Err(why)) = timeout(DIAGNOSIS, ask(read, words::scope(sample_operation("read")))).await
+        && is_permanent(&why)
+    {
+        return Err(why);
+    }
+    Ok(())
+}

@@ -1,0 +1,101 @@
+//! How the clients of one run reach their servers: addresses, login and TLS.
+
+use super::{authority::Authority, tls};
+use crate::adapter::readiness::{LOGIN_REJECTED, NEEDS_CREDENTIALS};
+use parking_lot::Mutex;
+use rustls::ClientConfig;
+use sha2::{Digest, Sha256};
+use std::{any::Any, collections::HashMap, sync::Arc};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+};
+
+/// Not `Debug`: it holds the password.
+#[derive(Default)]
+pub(crate) struct Access {
+    /// `HOST:PORT` of the servers that already run; empty if the tester starts them.
+    pub(crate) running: Vec<String>,
+    /// Whether the servers' start command is the built-in one.
+    pub(crate) managed: bool,
+    /// Keeps this run's keys apart from other data on servers that already run.
+    pub(crate) key_prefix: String,
+    pub(crate) user: Option<String>,
+    pub(crate) password: Option<String>,
+    pub(crate) database: Option<String>,
+    pub(crate) tls: Option<Arc<ClientConfig>>,
+    pub(crate) authority: Option<Authority>,
+    /// A random password with which started servers log in to each other.
+    pub(crate) cluster_secret: String,
+    /// Login tokens by server address, shared because a login is expensive.
+    pub(crate) tokens: Mutex<HashMap<String, String>>,
+    /// Idle connections of leader probes by server address, kept for the same reason.
+    pub(crate) probes: Mutex<HashMap<String, Box<dyn Any + Send>>>,
+}
+
+/// A connection, with or without TLS.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+impl Access {
+    /// Turns TLS on, with the paths of a CA file and of a client certificate and key.
+    pub(crate) fn enable_tls(
+        &mut self,
+        ca: Option<&str>,
+        identity: Option<(&str, &str)>,
+    ) -> Result<(), String> {
+        let mut trusted = ca.map(|path| tls::certificates("tls-ca", path)).transpose()?.unwrap_or_default();
+        if self.managed {
+            let authority = Authority::new(&mut trusted);
+            self.authority = Some(authority.map_err(|e| format!("cannot create a certificate: {e}"))?);
+        }
+        if ca.is_none() {
+            trusted.extend(tls::SYSTEM_ROOTS.iter().cloned());
+        }
+        self.tls = Some(tls::config(trusted, identity)?.into());
+        Ok(())
+    }
+
+    pub(crate) fn scheme(&self) -> &'static str {
+        if self.tls.is_some() { "https" } else { "http" }
+    }
+
+    /// The password's SHA-256 in hexadecimal, for servers that would write the password to disk.
+    pub(crate) fn password_hash(&self) -> Option<String> {
+        Some(Sha256::digest(self.password.as_ref()?).iter().map(|byte| format!("{byte:02x}")).collect())
+    }
+
+    /// A server's text without the password, which it may have echoed.
+    pub(crate) fn redact(&self, text: String) -> String {
+        match &self.password {
+            Some(password) => text.replace(password, "***"),
+            None => text,
+        }
+    }
+
+    /// The error for a login that the server refused with `why`.
+    pub(crate) fn rejected(&self, why: &str) -> String {
+        match self.password {
+            Some(_) => format!("{LOGIN_REJECTED} (check the settings `user`, `password` and `tls`): {why}"),
+            None => format!(
+                "{NEEDS_CREDENTIALS} or another login (set `user`, and `password` or `password-env`): {why}"
+            ),
+        }
+    }
+
+    /// Connects, and completes the TLS handshake if TLS is on.
+    pub(crate) async fn connect(&self, address: &str) -> Result<Box<dyn Stream>, String> {
+        let stream = dial(address).await?;
+        let Some(config) = &self.tls else { return Ok(Box::new(stream)) };
+        let stream = tls::handshake(config, address, stream).await;
+        Ok(Box::new(stream.map_err(|e| format!("TLS handshake with {address}: {}", tls::explain(&e)))?))
+    }
+}
+
+/// Opens a TCP connection.
+pub(crate) async fn dial(address: &str) -> Result<TcpStream, String> {
+    let stream =
+        TcpStream::connect(address).await.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
+    stream.map_err(|e| format!("cannot connect to {address}: {e}"))
+}

@@ -1,0 +1,199 @@
+//! TLS for clients. Server certificates are always verified.
+
+use super::root_cause;
+use crate::adapter::readiness::TLS_FAILED;
+use rustls::{
+    CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme,
+    WantsVerifier,
+    client::{
+        Resumption, WebPkiServerVerifier,
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_name,
+    },
+    crypto::CryptoProvider,
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
+    server::ParsedCertificate,
+};
+use std::{
+    error::Error,
+    io,
+    sync::{Arc, LazyLock},
+};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+pub(crate) type Certificates = Vec<CertificateDer<'static>>;
+
+/// The machine's CA certificates, which may be none.
+pub(super) static SYSTEM_ROOTS: LazyLock<Certificates> =
+    LazyLock::new(|| rustls_native_certs::load_native_certs().certs);
+
+/// A configuration that trusts no server, and so needs no CA certificates.
+pub(super) static NO_TRUST: LazyLock<Arc<ClientConfig>> =
+    LazyLock::new(|| builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth().into());
+
+#[allow(deprecated, reason = "ring lacks post-quantum key exchange, but builds with only a C compiler")]
+fn provider() -> Arc<CryptoProvider> {
+    rustls::crypto::ring::default_provider().into()
+}
+
+fn builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
+    let builder = ClientConfig::builder_with_provider(provider());
+    builder.with_safe_default_protocol_versions().expect("ring supports the default versions")
+}
+
+/// Reads the PEM file that a setting names.
+pub(super) fn certificates(setting: &str, path: &str) -> Result<Certificates, String> {
+    match CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Certificates, _>>) {
+        Ok(all) if all.is_empty() => Err(format!("`{setting}`: {path} contains no PEM certificate")),
+        all => all.map_err(|e| format!("`{setting}`: cannot read {path}: {e}")),
+    }
+}
+
+/// `identity` is the paths of a client certificate and its key.
+pub(super) fn config(trusted: Certificates, identity: Option<(&str, &str)>) -> Result<ClientConfig, String> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(trusted.iter().cloned());
+    let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build();
+    let standard = standard.map_err(|_| "there is no usable CA certificate: set `tls-ca` to a PEM file")?;
+    let builder =
+        builder().dangerous().with_custom_certificate_verifier(Arc::new(Verifier { standard, trusted }));
+    let mut config = match identity {
+        None => builder.with_no_client_auth(),
+        Some((chain, key)) => {
+            let key = PrivateKeyDer::from_pem_file(key)
+                .map_err(|e| format!("`tls-key`: cannot read an unencrypted private key from {key}: {e}"))?;
+            let config = builder.with_client_auth_cert(certificates("tls-cert", chain)?, key);
+            config.map_err(|e| format!("`tls-cert` and `tls-key` cannot be used: {e}"))?
+        }
+    };
+    // Sessions are cached by host, and several nodes may share one.
+    config.resumption = Resumption::disabled();
+    Ok(config)
+}
+
+/// The host of `HOST:PORT`, without the brackets of an IPv6 address.
+pub(crate) fn host(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
+}
+
+pub(super) async fn handshake(
+    config: &Arc<ClientConfig>,
+    address: &str,
+    stream: TcpStream,
+) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
+    let name = ServerName::try_from(host(address).to_owned()).map_err(io::Error::other)?;
+    TlsConnector::from(config.clone()).connect(name, stream).await
+}
+
+/// Whether the server at an address presents a certificate.
+pub(crate) async fn is_offered(address: &str) -> bool {
+    let Ok(stream) = TcpStream::connect(address).await else { return false };
+    let result = handshake(&NO_TRUST, address, stream).await;
+    result.is_err_and(|e| matches!(tls_error(&e), Some(rustls::Error::InvalidCertificate(_))))
+}
+
+/// The cause of a connection error, with advice if it is about TLS.
+pub(crate) fn explain(error: &(dyn Error + 'static)) -> String {
+    let Some(error) = tls_error(error) else { return root_cause(error) };
+    let advice = match error {
+        rustls::Error::InvalidCertificate(_) => {
+            "the server's certificate must name its host and be issued by a CA in `tls-ca`"
+        }
+        rustls::Error::AlertReceived(_) => {
+            "if the server requires a client certificate, check `tls-cert` and `tls-key`"
+        }
+        _ => "check that the server uses TLS on this port",
+    };
+    format!("{TLS_FAILED}: {error}; {advice}")
+}
+
+fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
+    // `io::Error::source` skips the error that it wraps.
+    match error.downcast_ref::<io::Error>() {
+        Some(io) => tls_error(io.get_ref()?),
+        None => error.downcast_ref().or_else(|| tls_error(error.source()?)),
+    }
+}
+
+/// Standard verification, except that a server may present a trusted CA certificate itself, as
+/// OpenSSL allows. `openssl req -x509` makes such certificates.
+#[derive(Debug)]
+struct Verifier {
+    standard: Arc<WebPkiServerVerifier>,
+    trusted: Certificates,
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        match self.standard.verify_server_cert(leaf, chain, name, ocsp, now) {
+            // The validity period is checked before this error arises.
+            Err(rustls::Error::InvalidCertificate(CertificateError::Other(why)))
+                if why.to_string().contains("CaUsedAsEndEntity") =>
+            {
+                if !self.trusted.contains(leaf) {
+                    return Err(CertificateError::UnknownIssuer.into());
+                }
+                verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
+                Ok(ServerCertVerified::assertion())
+            }
+            result => result,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.standard.verify_tls12_signature(message, leaf, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.standard.verify_tls13_signature(message, leaf, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.standard.supported_verify_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_self_signed_certificate_must_be_trusted_current_and_for_the_host() {
+        let [trusted, expired, unknown] = [4000, 2000, 4000].map(|year| {
+            let mut params = rcgen::CertificateParams::new(["db".to_owned()]).unwrap();
+            params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+            params.not_after = rcgen::date_time_ymd(year, 1, 1);
+            params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().der().clone()
+        });
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates([trusted.clone(), expired.clone()]);
+        let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build().unwrap();
+        let verifier = Verifier { standard, trusted: vec![trusted.clone(), expired.clone()] };
+        let accepted = [(&trusted, "db"), (&trusted, "other"), (&expired, "db"), (&unknown, "db")].map(
+            |(leaf, host)| {
+                verifier
+                    .verify_server_cert(leaf, &[], &host.try_into().unwrap(), &[], UnixTime::now())
+                    .is_ok()
+            },
+        );
+        assert_eq!(accepted, [true, false, false, false]);
+    }
+}
