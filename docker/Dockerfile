@@ -16,7 +16,7 @@ RUN cargo build --release --locked --bin tribunal
 
 FROM ${BASE}
 RUN apt-get update \
- && apt-get install -y --no-install-recommends iptables iproute2 \
+ && apt-get install -y --no-install-recommends ca-certificates iptables iproute2 \
  && rm -rf /var/lib/apt/lists/* \
  && mkdir -p /data && chmod 1777 /data
 COPY --from=build /src/target/release/tribunal /usr/bin/tribunal

@@ -1,4 +1,4 @@
-//! The image of nodes and holders, made from this program by `docker/build-image.sh`, without a
+//! The image of nodes and holders, made from this program by `hosts/build-image.sh`, without a
 //! registry.
 
 use super::engine::{BUILDING, docker, output};
@@ -11,7 +11,7 @@ use std::{
 use tokio::process::Command;
 
 /// The recipe: the script in the repository, carried by the program so that one binary is enough.
-pub const RECIPE: &str = include_str!("../../../docker/build-image.sh");
+pub const RECIPE: &str = include_str!("../../build-image.sh");
 /// The repository of the images; the tag names the program's content.
 pub const REPOSITORY: &str = "tribunal-node";
 
