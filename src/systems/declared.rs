@@ -25,13 +25,13 @@ pub(crate) mod template;
 mod validate;
 mod words;
 
-pub(crate) use self::start::quoted;
 use self::{
     request::Request,
     settings::Settings,
     start::Commands,
     template::{Expression, Template, known},
 };
+pub(crate) use self::{settings::PASSWORD_VARIABLE, start::quoted};
 use super::{
     maelstrom::{self, MAELSTROM},
     shipped::{Reached, Shipped, Speaker},
@@ -323,7 +323,6 @@ impl Declared {
 
     /// Replaces the words of commands that are file names by what `locate` finds for them.
     pub(crate) fn locate_files(&mut self, locate: &dyn Fn(&str) -> Option<String>) {
-        self.locate_certificates(locate);
         let locate = |word: &str| word.contains(['/', '.']).then(|| locate(word)).flatten();
         let commands = [&mut self.start, &mut self.before].into_iter().flat_map(|commands| match commands {
             Commands::None => &mut [],

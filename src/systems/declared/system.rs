@@ -13,6 +13,7 @@ use crate::{
     systems::maelstrom::test as maelstrom,
 };
 use checkers::ReadMode;
+use serde_json::Value as Json;
 use std::{
     path::PathBuf,
     sync::{Arc, OnceLock},
@@ -30,23 +31,30 @@ impl System for Declared {
     }
 
     fn settings(&self) -> Config {
-        self.settings.clone().into_iter().collect()
+        let unset = self.connection_settings().iter().map(|name| ((*name).to_owned(), Json::Null));
+        unset.chain((*self.settings).clone()).collect()
     }
 
     fn with_settings(&self, settings: &Config) -> Result<Arc<dyn System>, ConfigError> {
         let mut changed = self.clone();
-        for (name, value) in settings.iter().filter(|(name, value)| self.settings.get(*name) != Some(value)) {
+        for (name, value) in
+            settings.iter().filter(|(name, value)| self.settings.get(*name).unwrap_or(&Json::Null) != *value)
+        {
             changed.set(name, value.clone()).map_err(ConfigError::Unsupported)?;
         }
         Ok(Arc::new(changed))
     }
 
     fn validate(&self, test: &Scenario) -> Result<(), ConfigError> {
-        let mistake = self.mistake_with(test.cluster.nodes).or_else(|| maelstrom::mistake(test));
+        let mistake = self
+            .unknown_operation(test)
+            .or_else(|| self.mistake_with(test.cluster.nodes))
+            .or_else(|| maelstrom::mistake(test));
         mistake.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why)))
     }
 
     fn apply_defaults(&self, test: &mut Scenario, given: &Given<'_>) {
+        test.system.edit_declared(|declared| declared.locate_certificates(&|path| given.0.locate(path)));
         if let On::Process | On::Netns = test.cluster.on {
             test.system.edit_declared(|declared| declared.locate_files(&|word| given.0.locate(word)));
         }
@@ -63,6 +71,10 @@ impl System for Declared {
 
     fn failover(&self) -> Duration {
         self.failover.0
+    }
+
+    fn max_damaged_nodes(&self, _: &Scenario) -> usize {
+        self.max_damaged_nodes
     }
 
     fn warnings(&self, test: &Scenario) -> Vec<String> {

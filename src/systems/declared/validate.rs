@@ -3,12 +3,13 @@
 use super::{Declared, OPERATIONS, kept, sample_operation, words};
 use crate::{
     adapter::{Node, Peer},
+    scenario::Scenario,
     systems::{BUNDLED, EVENTUAL, shipped::SYSTEMS},
 };
 use checkers::transactions::ConsistencyModel;
 use serde_json::{Value as Json, json};
 use sorted::Map;
-use std::net::SocketAddr;
+use std::{collections::BTreeSet, net::SocketAddr};
 
 impl Declared {
     /// What does not fit together, if anything. Each template is tried with sample values.
@@ -132,14 +133,6 @@ impl Declared {
         if self.client.is_empty() && !self.operations.is_empty() {
             return Some("`operations` lists what a `client` supports, and there is none".to_owned());
         }
-        if let Some(unknown) =
-            self.operations.iter().find(|f| *f != "echo" && !OPERATIONS.contains(&f.as_str()))
-        {
-            return Some(format!(
-                "`{unknown}` is not an operation of any workload (there is {}, echo)",
-                OPERATIONS.join(", ")
-            ));
-        }
         if self.fail.is_some() && !self.client.is_empty() && first(&probes).is_none() {
             return Some("`fail` classifies HTTP responses; a `client` reports failures itself".to_owned());
         }
@@ -152,6 +145,23 @@ impl Declared {
         let key = first(&of_start).filter(|_| !self.at.is_empty())?;
         let hint = if key == "user" { "; the user of a login belongs in `settings`" } else { "" };
         Some(format!("`{key}` would have no effect: the nodes of `at` already run{hint}"))
+    }
+
+    /// An entry of `operations` that no built-in or registered workload uses.
+    pub(super) fn unknown_operation(&self, test: &Scenario) -> Option<String> {
+        let mut known: BTreeSet<&str> = OPERATIONS.into_iter().chain(["echo"]).collect();
+        for workload in test.registry().workloads.own() {
+            known.extend(workload.part.operations(&test.workload));
+            if workload.name == test.workload.name {
+                // Its options may add operations.
+                known.extend(test.workload().operations(&test.workload));
+            }
+        }
+        let unknown = self.operations.iter().find(|f| !known.contains(f.as_str()))?;
+        Some(format!(
+            "`{unknown}` is not an operation of any workload (there is {})",
+            Vec::from_iter(known).join(", ")
+        ))
     }
 
     fn wrong_address(&self) -> Option<String> {
