@@ -6,12 +6,15 @@ mod batch;
 pub(crate) mod check;
 mod clean;
 mod compare;
+mod completions;
 mod convert;
 mod copies;
 mod demo;
 mod doctor;
+mod heading;
 mod image;
 mod list;
+mod logging;
 mod maelstrom;
 mod run;
 mod serve;
@@ -26,70 +29,71 @@ use crate::{
     trial::helper::Helper,
 };
 use clap::{Parser, Subcommand, error::ErrorKind};
+use demo::Demo;
 pub use demo::bugs;
-use demo::{lies, paths, repairs, transactions, zoo};
 use std::{
     num::NonZeroUsize,
     panic::{AssertUnwindSafe, catch_unwind},
+    path::Path,
     process::ExitCode,
+    sync::OnceLock,
     time::Duration,
 };
 use tokio::sync::watch;
 
-/// Puts replicated systems on trial: concurrent clients, faults, a recorded history, a verdict.
+/// A Jepsen-style tester for distributed systems: runs concurrent clients under faults, and checks
+/// the recorded history for consistency violations
 #[derive(Debug, Parser)]
-#[command(version, after_help = EXIT_CODES, max_term_width = 120)]
+#[command(version, after_help = EXIT_CODES, max_term_width = 100, mut_subcommands = hide_internal)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
 }
 
-const EXIT_CODES: &str = "Exit codes: 0 valid, 1 invalid, 2 unknown (or a pass that would mean nothing), \
-3 an objective was missed, 254 bad arguments or test file, 255 the tester itself failed.";
+/// Hides the helper processes, and the demonstrations outside `demo`.
+fn hide_internal(command: clap::Command) -> clap::Command {
+    let hidden = Demo::has_subcommand(command.get_name()) || Helper::has_subcommand(command.get_name());
+    command.hide(hidden)
+}
+
+const EXIT_CODES: &str = "Exit codes: 0 valid, 1 invalid, 2 unknown (inconclusive), \
+3 an objective was missed, 254 bad arguments or test file, 255 the tester itself failed.\n\n\
+Set RUST_LOG, for example to tribunal=debug, for a diagnostic log on stderr.";
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Runs a test and judges it. Without arguments: five nodes, ten clients, thirty seconds of
-    /// faults
+    /// Run a test and check its history. By default: the bundled cluster, five nodes, ten clients, thirty
+    /// seconds of faults
     #[command(visible_alias = "test")]
     Run(Box<run::Args>),
-    /// Starts a node of a system of your own, asks each operation once, and shows how the answers
-    /// are understood
+    /// Invoke each operation of a system once, and show how the responses are interpreted
     Try(try_system::Args),
-    /// Runs a test against the simulated cluster, in virtual time, over many seeds; shrinks what
-    /// fails
-    Sim(sim::Args),
-    /// Judges a stored history
+    /// Check a stored history
     Check(check::Args),
-    /// Compares two runs, or two folders of runs: faster, slower, or cannot tell
+    /// Run a test in deterministic simulation over many seeds, and shrink failures
+    Sim(sim::Args),
+    /// Compare the performance of two runs, or of two directories of runs
     Compare(compare::Args),
-    /// Shows the store in a browser, on this machine only
+    /// Browse stored runs through a local web server
     Serve(serve::Args),
-    /// Writes a stored history in another format: jsonl, edn (Jepsen's) or json
+    /// Convert a history to jsonl, edn (Jepsen's format) or json
     Convert(convert::Args),
-    /// Compares commits in one round trip (Multi-Paxos) with commits in two (Basic Paxos)
-    Paths(paths::Args),
-    /// Shows what it costs that copies agree later, and what clients give up for it, in virtual
-    /// time
-    Repairs(repairs::Args),
-    /// Compares three styles of transactions over several groups, in virtual time
-    Transactions(transactions::Args),
-    /// Shows what one node that lies does to each protocol, in virtual time
-    Lies(lies::Args),
-    /// Tries the tester on every planted bug, over many seeds
-    Bugs(bugs::Args),
-    /// Runs known violations of etcd, Redis, PostgreSQL, NATS and ZooKeeper, each with its control
-    Zoo(zoo::Args),
-    /// Lists tests, workloads, systems, faults, plans, checkers and models; `list bugs`: planted
-    /// bugs
+    /// List tests, workloads, systems, faults, plans, checkers and models, or injected bugs
     List(list::Args),
-    /// Says what this machine can do for each kind of cluster, and how to get the rest
+    /// Show which environments and faults this machine supports, and what is missing
     Doctor,
-    /// Removes what dead runs have left: containers, networks, namespaces, mounts, processes
+    /// Remove the leftovers of aborted runs: containers, networks, namespaces, mounts, processes
     Clean(clean::Args),
-    /// Builds the image in which the bundled cluster's nodes run, from this program and without a
-    /// registry
+    /// Build the Docker image of the bundled cluster from this program, without a registry
     Image(image::Args),
+    /// Run a demonstration: protocol comparisons, injected bugs, known violations
+    #[command(subcommand)]
+    Demo(Demo),
+    /// Print a shell completion script
+    Completions(completions::Args),
+    // The demonstrations under their earlier names.
+    #[command(flatten)]
+    TopLevelDemo(Demo),
     #[command(flatten)]
     Helper(Helper),
 }
@@ -126,7 +130,18 @@ pub fn main() -> ExitCode {
     ExitCode::from(run_command())
 }
 
+/// How a program that embeds the tester was invoked, quoted for a shell.
+static PROGRAM: OnceLock<String> = OnceLock::new();
+
+/// The first word of the commands that are printed for the user to run.
+fn program() -> &'static str {
+    PROGRAM.get().map_or("tribunal", String::as_str)
+}
+
 fn run_command() -> u8 {
+    if let Some(path) = std::env::args_os().next().filter(|path| !Path::new(path).ends_with("tribunal")) {
+        PROGRAM.get_or_init(|| batch::quoted(&path.to_string_lossy()));
+    }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(e) => {
@@ -137,6 +152,9 @@ fn run_command() -> u8 {
             };
         }
     };
+    if !matches!(cli.command, Command::Helper(_)) {
+        logging::init();
+    }
     // A panic's own exit code, 101, is not documented.
     let result = catch_unwind(AssertUnwindSafe(|| carry_out(cli.command)));
     let result = result.unwrap_or_else(|panic| {
@@ -164,12 +182,8 @@ fn carry_out(command: Command) -> Result<u8, Failure> {
         Command::Compare(args) => compare::main(args),
         Command::Serve(args) => serve::main(args),
         Command::Convert(args) => convert::main(args),
-        Command::Paths(args) => paths::main(args),
-        Command::Repairs(args) => repairs::main(args),
-        Command::Transactions(args) => transactions::main(args),
-        Command::Lies(args) => lies::main(args),
-        Command::Bugs(args) => bugs::main(args),
-        Command::Zoo(args) => zoo::main(args),
+        Command::Demo(demo) | Command::TopLevelDemo(demo) => demo::main(demo),
+        Command::Completions(args) => completions::main(args),
         Command::List(args) => list::main(args),
         Command::Clean(args) => clean::main(args),
         Command::Doctor => doctor::main(),

@@ -391,3 +391,49 @@ fn a_dry_run_starts_nothing_and_prints_the_same_plan_each_time() {
     assert!(first.contains("partition") && first.contains("seed 5"), "{first}");
     assert!(!folder.path().join("store").exists());
 }
+
+/// Runs a command that writes no files, in a terminal of 80 columns.
+fn output(arguments: &str, filter: &str) -> (i32, String, String) {
+    run(tribunal(&std::env::temp_dir())
+        .args(arguments.split_whitespace())
+        .env("COLUMNS", "80")
+        .env("RUST_LOG", filter))
+}
+
+#[test]
+fn help_is_grouped_and_wraps() {
+    for command in ["", "run", "try", "check", "sim", "demo"] {
+        let (code, help, _) = output(&format!("{command} -h"), "");
+        assert!(code == 0 && help.lines().all(|line| line.chars().count() <= 80), "{help}");
+        insta::assert_snapshot!(format!("help-{command}").trim_end_matches('-'), help);
+    }
+}
+
+#[test]
+fn hidden_commands_keep_working() {
+    for name in ["paths", "repairs", "transactions", "lies", "bugs", "zoo"] {
+        let (code, help, _) = output(&format!("{name} -h"), "");
+        assert_eq!(
+            (code, help),
+            (0, output(&format!("demo {name} -h"), "").1.replace("tribunal demo", "tribunal"))
+        );
+    }
+    assert_eq!(output("node -h", "").0, 0);
+}
+
+#[test]
+fn completions_offer_the_visible_commands() {
+    for shell in ["bash", "zsh", "fish"] {
+        let (code, script, _) = output(&format!("completions {shell}"), "");
+        assert!(code == 0 && script.contains("time-limit") && !script.contains("peer-listen"), "{shell}");
+    }
+    assert_eq!(output("completions other", "").0, 254);
+}
+
+#[test]
+fn rust_log_filters_the_diagnostic_log() {
+    let stderr = |filter| output("run register --system etcd --dry-run", filter).2;
+    assert!(stderr("tribunal::systems=debug").contains("client configuration"));
+    assert!(!stderr("other=debug").contains("client configuration"));
+    assert!(stderr("tribunal=loud").contains("RUST_LOG is not a valid filter"));
+}

@@ -66,7 +66,7 @@ pub(super) struct Failed {
 
 impl Ended {
     pub(super) fn judged(results: Results) -> Ended {
-        let again = format!("tribunal run {}", quoted(&format!("{}/test.yaml", results.folder)));
+        let again = format!("{} run {}", super::program(), quoted(&format!("{}/test.yaml", results.folder)));
         Ended { test: results.test.clone(), seed: results.seed, outcome: Ok(results), again }
     }
 

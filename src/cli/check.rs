@@ -9,7 +9,7 @@ mod select;
 mod stored;
 
 use self::{input::Input, select::Request};
-use super::{Failure, OrArguments};
+use super::{Failure, OrArguments, heading};
 use crate::{exit, report};
 use anyhow::{Context, Result, anyhow};
 use checkers::Verdict;
@@ -27,26 +27,25 @@ pub(super) struct Args {
     /// run directories of Tribunal, Jepsen or Maelstrom, or `-` for standard input
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = heading::CHECKING)]
     checker: select::Flags,
-    /// Whether the values of an edn or json history are pairs of key and value [default: found out]
-    #[arg(long)]
+    /// Whether the values of an edn or json history are key-value pairs [default: detected]
+    #[arg(long, help_heading = "Input")]
     keyed: Option<bool>,
     /// How long a checker may search
-    #[arg(long, default_value = "2m")]
+    #[arg(long, default_value = "2m", help_heading = heading::CHECKING)]
     time_limit: Span,
     /// How much memory a checker's search may take, in mebibytes
-    #[arg(long, default_value_t = 4096, value_parser = clap::value_parser!(u64).range(..=u64::MAX >> 20))]
+    #[arg(long, default_value_t = 4096, value_parser = clap::value_parser!(u64).range(..=u64::MAX >> 20), help_heading = heading::CHECKING)]
     memory: u64,
     /// Print the verdict as JSON, one line for each history
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     json: bool,
-    /// Write the verdict as a page, with the evidence drawn, to this file
-    #[arg(long, value_name = "FILE")]
+    /// Write the verdict and its counterexample to this HTML file
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     html: Option<PathBuf>,
-    /// For linearizable: judge event by event, in memory that does not grow with the file; without
-    /// minimal evidence
-    #[arg(long)]
+    /// For linearizable: check event by event in bounded memory, without a minimal counterexample
+    #[arg(long, help_heading = heading::CHECKING)]
     online: bool,
 }
 

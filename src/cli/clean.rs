@@ -7,13 +7,13 @@ use hosts::clean;
 /// Says what to remove.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Remove this run, even if its tester cannot be looked for from here, or lives
+    /// Remove this run, even if its tester is still running or cannot be checked from here
     #[arg(long, value_name = "RUN")]
     run: Option<String>,
-    /// Remove the images of nodes as well, which runs keep for the next
+    /// Also remove the cached node images
     #[arg(long)]
     images: bool,
-    /// List what is there and remove nothing
+    /// List the leftovers and remove nothing
     #[arg(long, conflicts_with = "images")]
     dry_run: bool,
 }

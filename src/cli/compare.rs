@@ -19,9 +19,9 @@ use std::path::{Path, PathBuf};
 /// Two runs, or two folders of runs.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// A run's folder, or a folder with runs
+    /// The baseline: a run directory, or a directory of runs
     base: PathBuf,
-    /// The same of what is new
+    /// The candidate, in the same form
     new: PathBuf,
 }
 

@@ -30,7 +30,7 @@ pub(super) struct Args {
     /// The format to write: jsonl, edn or json [default: the extension of OUTPUT]
     #[arg(long)]
     to: Option<String>,
-    /// Whether the values of an edn or json history are pairs of key and value [default: found out]
+    /// Whether the values of an edn or json history are key-value pairs [default: detected]
     #[arg(long)]
     keyed: Option<bool>,
 }

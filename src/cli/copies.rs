@@ -10,19 +10,19 @@ use clap::ValueEnum;
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "With --protocol eventual")]
 pub(super) struct Copies {
-    /// How many nodes have a copy of each key
-    #[arg(long, value_name = "N")]
+    /// The replication factor
+    #[arg(long, value_name = "N", visible_alias = "replicas")]
     copies: Option<u32>,
-    /// How copies come to agree
+    /// How replicas converge
     #[arg(long, value_name = "HOW,…", value_delimiter = ',')]
     repair: Option<Vec<Repair>>,
-    /// What tells which of two writes is newer
-    #[arg(long)]
+    /// How writes get their timestamps
+    #[arg(long, visible_alias = "timestamps")]
     stamps: Option<Stamps>,
-    /// How many copies a write waits for
+    /// The consistency level of writes
     #[arg(long, value_name = "LEVEL")]
     write_level: Option<Level>,
-    /// How many copies a read waits for
+    /// The consistency level of reads
     #[arg(long, value_name = "LEVEL")]
     read_level: Option<Level>,
 }

@@ -7,7 +7,7 @@ use hosts::{docker::image, machine};
 /// Names the image.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Its name; `docker/compose.yaml` expects the default
+    /// The name of the image; `docker/compose.yaml` expects the default
     #[arg(long, default_value = "tribunal-node:latest", value_name = "NAME:TAG")]
     tag: String,
 }

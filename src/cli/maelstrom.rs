@@ -21,20 +21,20 @@ pub(super) struct MaelstromFlags {
     /// The distribution of that latency [default: constant]
     #[arg(long, value_name = "TYPE")]
     latency_dist: Option<Distribution>,
-    /// The neighbours that broadcast nodes are told [default: grid]
+    /// The topology that is sent to broadcast nodes [default: grid]
     #[arg(long)]
     topology: Option<Topology>,
     /// The fraction of operations that must succeed, or `total`; exit code 3 if fewer do
     #[arg(long, value_name = "FRACTION")]
     availability: Option<String>,
-    /// The mean length of a fault, and of the pause before it; for any system
-    #[arg(long, value_name = "SECONDS")]
+    /// The mean duration of a fault, and of the pause before it
+    #[arg(long, value_name = "SECONDS", help_heading = super::heading::LOAD)]
     nemesis_interval: Option<Span>,
-    /// The most micro-operations in a transaction [default: 4]
+    /// The maximum number of micro-operations in a transaction [default: 4]
     #[arg(long, value_name = "N")]
     max_txn_length: Option<u32>,
-    /// Retire a key after this many operations, reads included; for any system
-    #[arg(long, value_name = "N")]
+    /// Retire a key after this many operations, reads included
+    #[arg(long, value_name = "N", help_heading = super::heading::LOAD)]
     max_writes_per_key: Option<u32>,
     /// Print what nodes write to standard error, besides keeping it in their logs
     #[arg(long)]
@@ -95,7 +95,10 @@ impl MaelstromFlags {
                 !self.node.is_empty(),
                 "`--node` and `--nodes-file` are not supported: the names of nodes are fixed; use `--node-count`",
             ),
-            (ssh, "Jepsen's SSH flags are not supported: `--on ssh` uses your SSH configuration"),
+            (
+                ssh,
+                "Jepsen's SSH flags are not supported: `--on ssh` uses your SSH configuration; a database login is `--set user=… --set password=…`",
+            ),
             (self.leave_db_running, "`--leave-db-running` is not supported: nodes always end with their run"),
             (self.logging_json, "`--logging-json` is not supported: `--json` prints the results as JSON"),
             (

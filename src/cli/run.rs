@@ -6,7 +6,7 @@ use super::{
     Failure, OrArguments,
     batch::{self, Ended},
     copies::Copies,
-    interrupts, runtime,
+    heading, interrupts, runtime,
     settings::Settings,
     sim::Seeds,
 };
@@ -33,94 +33,92 @@ use std::{
 /// Flags override what the test file says.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Args {
-    /// A test file, a test that ships with the program, or a workload (see `tribunal list`)
+    /// A test file, a built-in test or a workload (see `tribunal list`)
     #[arg(value_name = "FILE|NAME")]
     test: Option<String>,
-    /// Who is on trial: a system that ships with the program (see `tribunal list`), or a file that
-    /// declares one
-    #[arg(long, value_name = "FILE|NAME")]
+    /// The system under test: a name (see `tribunal list`), or a file that declares one
+    #[arg(long, value_name = "FILE|NAME", help_heading = heading::SYSTEM)]
     system: Option<String>,
     /// The workload, in place of the test's own
-    #[arg(short, long, value_name = "NAME")]
+    #[arg(short, long, value_name = "NAME", help_heading = heading::LOAD)]
     workload: Option<String>,
     /// An option of the workload (see `tribunal list`)
-    #[arg(long, value_name = "NAME=VALUE", value_parser = super::settings::setting)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = super::settings::setting, help_heading = heading::LOAD)]
     option: Vec<(String, serde_json::Value)>,
     #[command(flatten)]
     settings: Settings,
-    /// The consistency model to check, in place of the system's own claim: an isolation level for
+    /// The consistency model to check, in place of the system's default: an isolation level for
     /// transactions; `linearizable`, `sequential`, `causal` or a session guarantee for registers
-    #[arg(long, visible_alias = "consistency-models", value_name = "MODEL", value_delimiter = ',')]
+    #[arg(long, visible_alias = "consistency-models", value_name = "MODEL", value_delimiter = ',', help_heading = heading::CHECKING)]
     claims: Vec<String>,
-    /// Where the nodes live
-    #[arg(long)]
+    /// Where the nodes run
+    #[arg(long, help_heading = heading::SYSTEM)]
     on: Option<On>,
-    /// Put the services of this compose file on trial
-    #[arg(long, value_name = "FILE", requires = "service")]
+    /// Test the services of this Compose file
+    #[arg(long, value_name = "FILE", requires = "service", help_heading = heading::SYSTEM)]
     compose: Option<PathBuf>,
-    /// The services of the compose file that are the nodes; one that is scaled is several
-    #[arg(long, value_name = "NAME,…", requires = "compose", value_delimiter = ',')]
+    /// The Compose services that are the nodes; a scaled service counts as several
+    #[arg(long, value_name = "NAME,…", requires = "compose", value_delimiter = ',', help_heading = heading::SYSTEM)]
     service: Vec<String>,
     /// Number of nodes
-    #[arg(long, visible_alias = "node-count", value_parser = super::maelstrom::node_count)]
+    #[arg(long, visible_alias = "node-count", value_parser = super::maelstrom::node_count, help_heading = heading::SYSTEM)]
     nodes: Option<u32>,
-    /// So many more nodes of the bundled cluster that learn and never vote
-    #[arg(long, value_name = "N")]
+    /// Number of additional non-voting nodes
+    #[arg(long, value_name = "N", help_heading = heading::BUNDLED)]
     learners: Option<u32>,
     /// Number of concurrent clients; `2n` is two per node
-    #[arg(long, visible_alias = "concurrency")]
+    #[arg(long, visible_alias = "concurrency", help_heading = heading::LOAD)]
     clients: Option<Clients>,
     /// Number of keys in use at any moment
-    #[arg(long, visible_alias = "key-count", value_name = "N")]
+    #[arg(long, visible_alias = "key-count", value_name = "N", help_heading = heading::LOAD)]
     keys: Option<u32>,
     /// Operations per second over all clients, open loop; 0 for a closed loop
-    #[arg(long)]
+    #[arg(long, help_heading = heading::LOAD)]
     rate: Option<f64>,
     /// How long load and faults last, for example 30s
-    #[arg(long)]
+    #[arg(long, help_heading = heading::LOAD)]
     time_limit: Option<Span>,
     /// A fault plan: a name (see `tribunal list`), a file, or `none`; several are separated by commas
-    #[arg(long, value_name = "PLAN")]
+    #[arg(long, value_name = "PLAN", help_heading = heading::LOAD)]
     nemesis: Option<String>,
-    /// How the bundled cluster agrees
-    #[arg(long)]
+    /// The replication protocol
+    #[arg(long, help_heading = heading::BUNDLED)]
     protocol: Option<Protocol>,
-    /// When the bundled cluster's log reaches the disk
-    #[arg(long)]
+    /// When the write-ahead log is synced to disk
+    #[arg(long, help_heading = heading::BUNDLED)]
     fsync: Option<Fsync>,
-    /// Plant a bug; takes the test and the fault plan that reveal it, unless told otherwise
-    #[arg(long, value_name = "NAME")]
+    /// Inject a bug (see `tribunal list bugs`); test and fault plan default to those that reveal it
+    #[arg(long, value_name = "NAME", help_heading = heading::BUNDLED)]
     bug: Option<String>,
-    /// Fixes the plan
-    #[arg(long)]
+    /// The seed for the workload and the fault schedule [default: the test's, or random]
+    #[arg(long, help_heading = heading::RUNS)]
     seed: Option<u64>,
-    /// Where runs are kept
-    #[arg(long, default_value = "store", value_name = "FOLDER")]
+    /// The directory in which runs are stored
+    #[arg(long, default_value = "store", value_name = "DIR", help_heading = heading::OUTPUT)]
     store: PathBuf,
-    /// Run so many times, with the seeds that follow on the first. Without the name of a test each
-    /// seed draws one
-    #[arg(long, visible_alias = "test-count", default_value_t = 1, value_name = "N")]
+    /// Run N times with consecutive seeds. If no test is named, each seed generates a randomised one
+    #[arg(long, visible_alias = "test-count", default_value_t = 1, value_name = "N", help_heading = heading::RUNS)]
     repeat: u32,
-    /// Run with each of these seeds, both ends included
-    #[arg(long, value_name = "A..B", conflicts_with_all = ["seed", "repeat"])]
+    /// Run once with each seed of this inclusive range
+    #[arg(long, value_name = "A..B", conflicts_with_all = ["seed", "repeat"], help_heading = heading::RUNS)]
     seeds: Option<Seeds>,
-    /// Of all runs only the K-th of N shares, to spread them over machines
-    #[arg(long, value_name = "K/N")]
+    /// Run only the K-th of N shards of the runs, to spread them over machines
+    #[arg(long, value_name = "K/N", help_heading = heading::RUNS)]
     shard: Option<Shard>,
-    /// Runs at the same time
-    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs)]
+    /// Number of runs in parallel
+    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs, help_heading = heading::RUNS)]
     jobs: NonZeroUsize,
-    /// Stop a run at its first violation, and a repetition at the first run that is not valid
-    #[arg(long)]
+    /// Stop a run at its first violation, and a series at the first run that is not valid
+    #[arg(long, help_heading = heading::CHECKING)]
     fail_fast: bool,
-    /// Judge linearizability while the run goes on, in memory that does not grow with it
-    #[arg(long)]
+    /// Check linearizability during the run, in bounded memory
+    #[arg(long, help_heading = heading::CHECKING)]
     online: bool,
-    /// Print results as JSON, one document a run, instead of a report
-    #[arg(long)]
+    /// Print results as JSON, one document per run, instead of a report
+    #[arg(long, help_heading = heading::OUTPUT)]
     json: bool,
     /// Print the plan and start nothing
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     dry_run: bool,
     /// Accepted for compatibility; see docs/upgrading.md
     #[arg(long, hide = true)]
@@ -294,7 +292,7 @@ impl Runs {
 
     /// The command that makes a run again whose folder is unknown.
     fn again(&self, (cell, seed): (usize, u64)) -> String {
-        let mut words: Vec<String> = std::env::args().skip(1).collect();
+        let mut words: Vec<String> = std::env::args().skip(1).map(super::settings::redacted).collect();
         let node_args = words.split_off(words.iter().position(|word| word == "--").unwrap_or(words.len()));
         for flag in ["--seeds", "--seed", "--repeat", "--test-count", "--shard", "--jobs"] {
             let with = format!("{flag}=");
@@ -313,7 +311,7 @@ impl Runs {
         }
         words.extend(["--seed".to_owned(), seed.to_string()]);
         let words: Vec<String> = words.iter().chain(&node_args).map(|word| batch::quoted(word)).collect();
-        format!("tribunal {}", words.join(" "))
+        format!("{} {}", super::program(), words.join(" "))
     }
 }
 

@@ -35,10 +35,10 @@ const LINES: usize = 30;
 /// Where to look, and where to be looked at.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Where runs are kept
-    #[arg(long, default_value = "store", value_name = "FOLDER")]
+    /// The directory in which runs are stored
+    #[arg(long, default_value = "store", value_name = "DIR")]
     store: PathBuf,
-    /// The port on 127.0.0.1; 0 for any that is free
+    /// The port on 127.0.0.1; 0 picks a free one
     #[arg(long, default_value_t = 7007)]
     port: u16,
 }

@@ -1,18 +1,20 @@
 //! Flags of `run` and `try` that configure the system under test.
 
+use super::heading;
 use crate::{
     diagnostic::Diagnostic,
     scenario::{Protocol, Scenario, TestFile, ambiguous_duration, claims},
+    systems::declared::PASSWORD_VARIABLE,
 };
 use checkers::transactions::ConsistencyModel;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Settings {
-    /// A setting of the system
-    #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
+    /// Change a setting of the system, such as tls=true; may be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = setting, help_heading = heading::SYSTEM)]
     pub(super) set: Vec<(String, serde_json::Value)>,
     /// The command of a Maelstrom node; for another system, the directory of its programs
-    #[arg(long, value_name = "COMMAND", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "COMMAND", value_parser = clap::builder::NonEmptyStringValueParser::new(), help_heading = heading::SYSTEM)]
     pub(super) bin: Option<String>,
 }
 
@@ -30,9 +32,21 @@ impl Settings {
     }
 }
 
+/// A command-line argument as it may be printed: a password is replaced by its environment variable.
+pub(super) fn redacted(argument: String) -> String {
+    match argument.split_once("password=") {
+        Some((flag @ ("" | "--set="), _)) => format!("{flag}password-env={PASSWORD_VARIABLE}"),
+        _ => argument,
+    }
+}
+
 /// `NAME=VALUE`, with the value as in a test file.
 pub(super) fn setting(text: &str) -> Result<(String, serde_json::Value), String> {
     let (name, value) = text.split_once('=').ok_or("it must be NAME=VALUE")?;
+    if name == "password" {
+        // Not YAML: `#`, `:` and leading zeros are part of it.
+        return Ok((name.to_owned(), value.into()));
+    }
     serde_yaml::from_str(value).map(|value| (name.to_owned(), value)).map_err(|e| e.to_string())
 }
 

@@ -10,7 +10,7 @@ use super::{
     Failure, OrArguments,
     batch::quoted,
     copies::{Copies, default_test},
-    settings,
+    heading, settings,
 };
 use crate::{
     analysis::judge,
@@ -42,58 +42,56 @@ use std::{
 /// Flags override what the test file says.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// A test file, or the name of a test that ships with the program (see `tribunal list`)
-    /// [default: any, which each seed draws at random]
+    /// A test file or a built-in test (see `tribunal list`) [default: any, a randomised test per seed]
     #[arg(value_name = "FILE|NAME")]
     test: Option<String>,
     /// A fault plan: a name (`storm` is the hardest), a file, or `none` [default: the test's own]
-    #[arg(long, visible_alias = "nemesis", value_name = "PLAN")]
+    #[arg(long, visible_alias = "nemesis", value_name = "PLAN", help_heading = heading::LOAD)]
     plan: Option<String>,
-    /// Which seeds, both ends included: 1..1000, or 17 [default: the test's `seed`, or 1..100]
-    #[arg(long, value_name = "A..B")]
+    /// An inclusive range such as 1..1000, or one seed [default: the test's `seed`, or 1..100]
+    #[arg(long, value_name = "A..B", help_heading = heading::RUNS)]
     seeds: Option<Seeds>,
-    /// Seeds that are simulated at the same time
-    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs)]
+    /// Number of seeds simulated in parallel
+    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs, help_heading = heading::RUNS)]
     jobs: NonZeroUsize,
     /// Number of nodes
-    #[arg(long)]
+    #[arg(long, help_heading = heading::BUNDLED)]
     nodes: Option<u32>,
-    /// So many more nodes that learn and never vote
-    #[arg(long, value_name = "N")]
+    /// Number of additional non-voting nodes
+    #[arg(long, value_name = "N", help_heading = heading::BUNDLED)]
     learners: Option<u32>,
-    /// How they agree
-    #[arg(long)]
+    /// The replication protocol
+    #[arg(long, help_heading = heading::BUNDLED)]
     protocol: Option<Protocol>,
     /// A setting of the bundled cluster
-    #[arg(long, value_name = "NAME=VALUE", value_parser = settings::setting)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = settings::setting, help_heading = heading::BUNDLED)]
     set: Vec<(String, serde_json::Value)>,
-    /// The consistency model to check, in place of the cluster's own claim
-    #[arg(long, value_name = "MODEL")]
+    /// The consistency model to check, in place of the cluster's default
+    #[arg(long, value_name = "MODEL", help_heading = heading::CHECKING)]
     claims: Option<String>,
-    /// Plant a bug; takes the test and the fault plan that reveal it, unless told otherwise
-    #[arg(long, value_name = "NAME")]
+    /// Inject a bug (see `tribunal list bugs`); test and fault plan default to those that reveal it
+    #[arg(long, value_name = "NAME", help_heading = heading::BUNDLED)]
     bug: Option<String>,
     /// Number of concurrent clients
-    #[arg(long)]
+    #[arg(long, help_heading = heading::LOAD)]
     clients: Option<u32>,
     /// Operations per simulated second over all clients, open loop; 0 for a closed loop
-    #[arg(long)]
+    #[arg(long, help_heading = heading::LOAD)]
     rate: Option<f64>,
     /// How long load and faults last, in simulated time, for example 30s
-    #[arg(long)]
+    #[arg(long, help_heading = heading::LOAD)]
     time_limit: Option<Span>,
-    /// Ask only these arrivals of the load, counted from 0: 3,7..9, or none (as a shrunk failure
-    /// says)
-    #[arg(long, value_name = "LIST")]
+    /// Invoke only these operations, numbered from 0: 3,7..9, or none. Replays a shrunk failure
+    #[arg(long, value_name = "LIST", help_heading = heading::LOAD)]
     operations: Option<Numbers>,
-    /// Report a failure as it is
-    #[arg(long)]
+    /// Report a failure without shrinking it
+    #[arg(long, help_heading = heading::OUTPUT)]
     no_shrink: bool,
-    /// Write the history of the only seed to this file
-    #[arg(long, value_name = "FILE")]
+    /// Write the history to this file; needs a single seed
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     history: Option<PathBuf>,
-    /// Write what is left of a failure into this folder: its history and its plan
-    #[arg(long, value_name = "FOLDER")]
+    /// Write the history and the fault plan of a shrunk failure to this directory
+    #[arg(long, value_name = "DIR", help_heading = heading::OUTPUT)]
     out: Option<PathBuf>,
     // Last, since a heading applies to every flag after it.
     #[command(flatten)]
@@ -350,7 +348,7 @@ fn load(args: &Args, case: &Case) -> crate::scenario::Load {
 /// The command that makes a run again, with the plan in this file, if it is another than that of
 /// the arguments.
 fn replay(args: &Args, case: &Case, plan: Option<&str>) -> String {
-    let mut words = vec!["tribunal sim".to_owned()];
+    let mut words = vec![format!("{} sim", super::program())];
     words.extend(args.test.clone());
     let mut flag = |name: &str, value: Option<String>| {
         words.extend(value.map(|value| format!("--{name} {value}")));

@@ -7,7 +7,7 @@
 //!   ok
 //! ```
 
-use super::{Failure, OrArguments, batch::quoted, runtime, settings::Settings};
+use super::{Failure, OrArguments, batch::quoted, heading, runtime, settings::Settings};
 use crate::{
     diagnostic::Diagnostic,
     exit,
@@ -20,19 +20,19 @@ use workloads::{Outcome, WorkloadSpec};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// A file that declares a system, or the name of one that ships with the program
+    /// A file that declares a system, or the name of a built-in one
     #[arg(value_name = "FILE|NAME")]
     system: String,
     /// How many nodes to start [default: as the file says, or 1]
-    #[arg(long)]
+    #[arg(long, help_heading = heading::SYSTEM)]
     nodes: Option<u32>,
     /// Where the nodes run [default: as the file says]
-    #[arg(long)]
+    #[arg(long, help_heading = heading::SYSTEM)]
     on: Option<On>,
     #[command(flatten)]
     settings: Settings,
-    /// Where the logs of the nodes are kept
-    #[arg(long, default_value = "store", value_name = "FOLDER")]
+    /// The directory in which the nodes' logs are stored
+    #[arg(long, default_value = "store", value_name = "DIR", help_heading = heading::OUTPUT)]
     store: PathBuf,
 }
 
@@ -81,7 +81,7 @@ fn next_step(scenario: &Scenario, speaks: &[&str], system: &str) -> String {
     });
     let mut all = [(&scenario.workload.name, scenario.operations())].into_iter().chain(others);
     match all.find(|(_, operations)| operations.iter().all(|op| speaks.contains(op))) {
-        Some((workload, _)) => format!("Next: tribunal run {workload} --system {system}"),
+        Some((workload, _)) => format!("Next: {} run {workload} --system {system}", super::program()),
         None => "No workload has only these operations; leave one out, as in `workload: {mix: {cas: 0}}`."
             .to_owned(),
     }

@@ -29,7 +29,7 @@ fn check_running(site: &Site, system: &str) {
     site.expect("run ../t.yaml", 255, "client certificate");
     declare("localhost", &[LOGIN, CERTIFICATES]);
     site.expect("run ../t.yaml --set tls-ca=../other-ca.pem", 255, "UnknownIssuer");
-    site.expect("run ../t.yaml --set password=wrong$PASSWORD", 255, "rejected the login");
+    site.expect("run ../t.yaml --set password=wrong$PASSWORD --repeat 2", 255, "rejected the login");
     site.expect("run ../t.yaml --set password=$PASSWORD --dry-run --json", 0, "password-env");
     site.expect("run ../t.yaml --set password=$PASSWORD", 0, "VALID");
     site.expect("run store/latest/test.yaml", 0, "VALID");

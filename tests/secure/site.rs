@@ -13,7 +13,7 @@ use std::{
 use tempfile::TempDir;
 
 /// With characters that are special to YAML, shells and SQL.
-pub(crate) const PASSWORD: &str = "hunter2 'a\" $b";
+pub(crate) const PASSWORD: &str = "#hunter2: 'a\" $b";
 /// What would remain of it under any quoting.
 const SECRET: &str = "hunter2";
 

@@ -1,4 +1,4 @@
-//! `tribunal bugs`: does the tester find each planted bug, seed after seed,
+//! `tribunal demo bugs`: does the tester find each planted bug, seed after seed,
 //! and does it leave the correct cluster alone under the same plans?
 //!
 //! ```text
@@ -25,7 +25,7 @@ use std::{num::NonZeroUsize, path::PathBuf, time::Instant};
 pub(in crate::cli) struct Args {
     /// Only these bugs (all if none is named)
     bugs: Vec<String>,
-    /// Where the nodes live
+    /// Where the nodes run
     #[arg(long)]
     on: Option<On>,
     /// Seeds per bug [default: 30; 10 with --matrix]
@@ -37,11 +37,11 @@ pub(in crate::cli) struct Args {
     /// The first seed
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(..u64::MAX - SEEDS_EACH))]
     first_seed: u64,
-    /// Runs at the same time
+    /// Number of runs in parallel
     #[arg(long, default_value = "1", value_name = "N", value_parser = crate::cli::jobs)]
     jobs: NonZeroUsize,
-    /// Where runs are kept
-    #[arg(long, default_value = "store", value_name = "FOLDER")]
+    /// The directory in which runs are stored
+    #[arg(long, default_value = "store", value_name = "DIR")]
     store: PathBuf,
     #[command(flatten)]
     of_matrix: matrix::Matrix,

@@ -1,4 +1,4 @@
-//! `tribunal lies`: what one node that lies does to each protocol, in virtual time.
+//! `tribunal demo lies`: what one node that lies does to each protocol, in virtual time.
 //!
 //! ```text
 //! one of 5 nodes     multi-paxos        raft               bft
@@ -27,21 +27,21 @@ const PLAN: &str = "partition";
 /// Which liars, among how many nodes, and how often.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
-    /// Only these lies (all if none is named)
+    /// Only these Byzantine behaviours [default: all]
     lies: Vec<Lie>,
     /// Protocols to compare, or `all`
     #[arg(long, default_value = "multi-paxos,raft,bft", value_parser = protocols, value_name = "NAMES")]
     protocol: Protocols,
-    /// Number of nodes; with four, a majority and a quorum against liars are the same
+    /// Number of nodes; with four, a majority equals a Byzantine quorum
     #[arg(long, default_value_t = 5)]
     nodes: u32,
-    /// Runs of each kind, until one is broken
+    /// Number of seeds per configuration; stops at the first violation
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..=crate::scenario::limits::SEEDS_EACH))]
     seeds: u64,
     /// The fault plan
     #[arg(long, default_value = PLAN, value_name = "PLAN")]
     plan: String,
-    /// Runs at the same time
+    /// Number of runs in parallel
     #[arg(long, default_value = "1", value_name = "N", value_parser = crate::cli::jobs)]
     jobs: NonZeroUsize,
 }

@@ -1,4 +1,4 @@
-//! `tribunal paths`: what the prepare phase of Paxos costs.
+//! `tribunal demo paths`: what the prepare phase of Paxos costs.
 //!
 //! ```text
 //! at the proposer   Multi-Paxos 1 round trip          Basic Paxos 2          a read under the lease 0
@@ -39,14 +39,14 @@ pub(in crate::cli) struct Args {
     /// Number of nodes
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(..=15))]
     nodes: u32,
-    /// Commands for each figure
+    /// Number of commands per measurement
     #[arg(long, default_value_t = 200)]
     samples: usize,
-    /// Only what is judged: not what contention and fsync cost
+    /// Measure only what is checked, not the cost of contention and fsync
     #[arg(long)]
     brief: bool,
-    /// Where runs are kept
-    #[arg(long, default_value = "store", value_name = "FOLDER")]
+    /// The directory in which runs are stored
+    #[arg(long, default_value = "store", value_name = "DIR")]
     store: PathBuf,
 }
 
@@ -61,7 +61,7 @@ pub(in crate::cli) fn protocols(names: &str) -> Result<Protocols, String> {
     }
     let named = |name| match Protocol::from_str(name, false)? {
         protocol if protocol.decides() => Ok(protocol),
-        other => Err(format!("under `{other}` nothing is decided: see `tribunal repairs`")),
+        other => Err(format!("under `{other}` nothing is decided: see `tribunal demo repairs`")),
     };
     names.split(',').map(named).collect::<Result<_, _>>().map(Protocols)
 }

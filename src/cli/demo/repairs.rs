@@ -1,4 +1,4 @@
-//! `tribunal repairs`: what each way costs and brings by which copies come to agree, in virtual time.
+//! `tribunal demo repairs`: what each way costs and brings by which copies come to agree, in virtual time.
 //!
 //! ```text
 //! keys that differ               write repair     anti-entropy     read repair
@@ -26,13 +26,13 @@ use std::{num::NonZeroUsize, time::Duration};
 /// How often, and under which faults.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
-    /// Runs of each kind
+    /// Number of seeds per configuration
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=crate::scenario::limits::SEEDS_EACH))]
     seeds: u64,
     /// The fault plan of these runs
     #[arg(long, default_value = "storm", value_name = "PLAN")]
     plan: String,
-    /// Runs at the same time
+    /// Number of runs in parallel
     #[arg(long, default_value = "1", value_name = "N", value_parser = crate::cli::jobs)]
     jobs: NonZeroUsize,
 }

@@ -1,4 +1,4 @@
-//! `tribunal transactions`: the same transfers between groups of accounts in three styles, in virtual
+//! `tribunal demo transactions`: the same transfers between groups of accounts in three styles, in virtual
 //! time.
 //!
 //! ```text
@@ -23,13 +23,13 @@ use std::num::NonZeroUsize;
 /// How often.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
-    /// Runs of each kind
+    /// Number of seeds per configuration
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=crate::scenario::limits::SEEDS_EACH))]
     seeds: u64,
     /// The fault plan of half of the runs
     #[arg(long, default_value = "partition", value_name = "PLAN")]
     plan: String,
-    /// Runs at the same time
+    /// Number of runs in parallel
     #[arg(long, default_value = "1", value_name = "N", value_parser = crate::cli::jobs)]
     jobs: NonZeroUsize,
 }

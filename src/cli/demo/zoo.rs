@@ -1,4 +1,4 @@
-//! `tribunal zoo`: how often each known violation of a real system is found, and its control passes.
+//! `tribunal demo zoo`: how often each known violation of a real system is found, and its control passes.
 
 use crate::{
     analysis::judge::Results,
@@ -18,17 +18,17 @@ use std::{num::NonZeroUsize, path::PathBuf};
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct Args {
-    /// Which (see `tribunal list`); all of them unless told
+    /// Only these entries (see `tribunal list`) [default: all]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// How many runs of each, with the seeds from 1 on, and as many of its control
+    /// Number of runs of each entry and of its control, with seeds from 1
     #[arg(long, default_value_t = 10, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     repeat: u32,
-    /// Runs at the same time
+    /// Number of runs in parallel
     #[arg(long, default_value = "1", value_name = "N", value_parser = crate::cli::jobs)]
     jobs: NonZeroUsize,
-    /// Where runs are kept
-    #[arg(long, default_value = "store", value_name = "FOLDER")]
+    /// The directory in which runs are stored
+    #[arg(long, default_value = "store", value_name = "DIR")]
     store: PathBuf,
 }
 

@@ -17,7 +17,7 @@ pub(super) struct Matrix {
     /// Further simulated seeds under `storm`
     #[arg(long, default_value_t = 60, value_name = "N", requires = "matrix", value_parser = clap::value_parser!(u64).range(..=SEEDS_EACH))]
     storm_seeds: u64,
-    /// At most so many runs of each bug under `chaos`
+    /// The maximum number of runs per bug under `chaos`
     #[arg(long, value_name = "N", requires = "matrix")]
     patience: Option<u64>,
     #[arg(long, hide = true)]
