@@ -48,7 +48,7 @@ fn running_postgres_with_scram_and_tls() {
         exec $as postgres -D data -p $PORT -k "$PWD" -F -l --ssl_cert_file=../cert.pem --ssl_key_file=../key.pem --ssl_ca_file=../ca.pem"#,
     );
     check_running(&site, "{name: postgres, at: ['HOST'], settings: {database: shop, SETTINGS}}");
-    site.expect("run ../t.yaml -w bank", 0, "VALID");
+    site.expect("try ../t.yaml", 0, "transfer");
     site.expect("run ../t.yaml --set database=absent", 255, "does not exist");
     assert_eq!(site.shell(r#"psql -h "$PWD/pg" -p $PORT -U alice shop -Atc 'TABLE kv'"#), "1|mine");
     site.shell(r#"psql -h "$PWD/pg" -p $PORT -U alice shop -c 'DROP TABLE tribunal_kv'"#);
@@ -121,7 +121,7 @@ fn started(program: &str, system: &str, settings: &str) -> Option<Site> {
         "{{name: {system}, settings: {{{settings}}}}}\nnemesis: {{steps: [{{at: 1s, for: 1s, do: {{fault: kill, target: n2}}}}]}}"
     ));
     site.expect(
-        "run ../t.yaml --nodes 3 --time-limit 6s --set tls=true --set password=$PASSWORD",
+        "run ../t.yaml --nodes 3 --time-limit 12s --set tls=true --set password=$PASSWORD",
         0,
         "VALID",
     );

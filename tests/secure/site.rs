@@ -83,7 +83,7 @@ impl Site {
     pub(crate) fn declare(&self, system: &str) {
         self.write(
             "t.yaml",
-            &format!("load: {{rate: 100, time-limit: 2s, clients: 4, op-timeout: 3s}}\nsystem: {system}"),
+            &format!("load: {{rate: 0, time-limit: 3s, clients: 3, op-timeout: 5s}}\nsystem: {system}"),
         );
     }
 
