@@ -13,8 +13,10 @@ use super::{Failure, OrArguments};
 use crate::{exit, report::columns::table};
 use anyhow::{Context, Result, bail};
 use serde_json::Value as Json;
-use sorted::{Map, Set};
-use std::path::{Path, PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
 
 /// Two runs, or two folders of runs.
 #[derive(Debug, clap::Args)]
@@ -35,7 +37,7 @@ const MOST: usize = 50;
 const RATE: &str = "answers a second";
 
 /// The figures of one side: by test, and by what was measured.
-type Figures = Map<(String, String), Vec<f64>>;
+type Figures = BTreeMap<(String, String), Vec<f64>>;
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let (text, slower) = compare(&args.base, &args.new).or_arguments()?;
@@ -47,8 +49,8 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
 pub(super) fn compare(base: &Path, new: &Path) -> Result<(String, bool)> {
     let sides = [figures(base)?, figures(new)?];
     let [old, new] = &sides;
-    let names: Set<&(String, String)> = old.keys().chain(new.keys()).collect();
-    let tests: Set<&String> = names.iter().map(|(test, _)| test).collect();
+    let names: BTreeSet<&(String, String)> = old.keys().chain(new.keys()).collect();
+    let tests: BTreeSet<&String> = names.iter().map(|(test, _)| test).collect();
     let both = names.iter().filter(|name| old.contains_key(*name) && new.contains_key(*name)).count();
     if both == 0 {
         bail!("these are runs of different tests: nothing can be compared");
@@ -102,7 +104,7 @@ fn figures(folder: &Path) -> Result<Figures> {
     results(folder, 3, &mut files);
     files.sort();
     let mut figures = Figures::new();
-    let mut runs: Map<String, usize> = Map::new();
+    let mut runs: BTreeMap<String, usize> = BTreeMap::new();
     for file in &files {
         let text = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
         let run: Json = serde_json::from_slice(&text).with_context(|| format!("in {}", file.display()))?;

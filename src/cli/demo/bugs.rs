@@ -17,8 +17,7 @@ use crate::{
 };
 use anyhow::Result;
 use checkers::Validity;
-use sorted::Set;
-use std::{num::NonZeroUsize, path::PathBuf, time::Instant};
+use std::{collections::BTreeSet, num::NonZeroUsize, path::PathBuf, time::Instant};
 
 /// Which bugs, and how often.
 #[derive(Debug, clap::Args)]
@@ -93,7 +92,7 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
             });
         }
     }
-    let mut plans: Set<String> = Set::new();
+    let mut plans: BTreeSet<String> = BTreeSet::new();
     for bug in &bugs {
         let row = format!("{} + {}", bug.workload, bug.plan);
         if plans.insert(row.clone()) {

@@ -18,8 +18,8 @@ use hosts::{
     Blueprint, HostSpec, TestedCluster, assembly::Assembly, owner::fresh_run, process, store::Store,
 };
 use nemesis::{Cluster, LinkShape, NodeName, inject::all_links};
-use sorted::Map;
 use std::{
+    collections::BTreeMap,
     path::Path,
     sync::Arc,
     time::{Duration, Instant},
@@ -41,7 +41,7 @@ pub(super) struct Sample {
 pub(super) struct Sent {
     pub(super) forwarded: bool,
     pub(super) commits: usize,
-    pub(super) kinds: Map<String, u64>,
+    pub(super) kinds: BTreeMap<String, u64>,
 }
 
 /// One cluster's measurements.
@@ -273,10 +273,10 @@ async fn tour(
 
 /// What all nodes have sent, by kind, once nothing of it is on its way any more. Heartbeats never
 /// end and are left out.
-async fn quiet(args: &Args, adapter: &PaxosKv, members: &[Node]) -> Result<Map<String, u64>> {
+async fn quiet(args: &Args, adapter: &PaxosKv, members: &[Node]) -> Result<BTreeMap<String, u64>> {
     let mut last = None;
     for _ in 0..100 {
-        let mut all: Map<String, u64> = Map::new();
+        let mut all: BTreeMap<String, u64> = BTreeMap::new();
         for node in members {
             for (kind, count) in adapter.sent(node).await.map_err(Error::msg)? {
                 *all.entry(kind).or_default() += count;

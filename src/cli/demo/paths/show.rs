@@ -17,8 +17,7 @@ use crate::{
     systems::{Backoff, Fsync, Protocol},
 };
 
-use sorted::Map;
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 /// A quantile of sorted values.
 pub(super) fn at(sorted: &[u64], quantile: f64) -> Option<u64> {
@@ -106,7 +105,7 @@ pub(super) fn messages(all: &[(Protocol, Measured)]) -> String {
     for (protocol, m) in all {
         for forwarded in [false, true] {
             let visits = m.sent.iter().filter(|s| s.forwarded == forwarded && s.commits > 0);
-            let mut kinds = Map::<&str, u64>::new();
+            let mut kinds = BTreeMap::<&str, u64>::new();
             let mut commits = 0;
             for visit in visits {
                 commits += visit.commits;
