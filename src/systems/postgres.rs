@@ -12,7 +12,10 @@ use crate::adapter::readiness::{MISCONFIGURED, is_permanent};
 use async_trait::async_trait;
 use checkers::{Mop, Op, ReadMode, Ret, Value};
 use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 use tokio::time::{Instant, timeout_at};
 use workloads::{Client, Outcome, counter::is_counter};
 
@@ -49,6 +52,8 @@ before:
       {% endif %}
       {% else %}
       pg_basebackup --version
+      # The server's short timeout would abort a backup to a slow disk again and again.
+      export PGOPTIONS='-c wal_sender_timeout=60s'
       until pg_basebackup -D "$data" -h {{ nodes[0].main|host }} -p {{ nodes[0].main|port }} -w -X stream -c fast --no-sync -d application_name={{ node.name }}
       do rm -rf "$data"; sleep 0.2; done
       # Not `pg_basebackup -R`, which would store the password. The server has it in its environment.
@@ -157,6 +162,7 @@ impl Speaker for Postgres {
             None => Connection::open(at.access, &address).await.ok()?,
         };
         let timeline = timeline(&mut connection).await;
+        at.access.newest_term.fetch_max(timeline.unwrap_or(0), Relaxed);
         if at.access.password.is_some() || at.access.tls.is_some() {
             at.access.probes.lock().insert(address, Box::new(connection));
         }
@@ -210,20 +216,26 @@ async fn visit(access: &Access, address: &str) -> Result<(Option<u64>, Connectio
     Ok((timeline(&mut connection).await, connection))
 }
 
-/// Connects to the primary of the newest timeline, among the nodes that respond in time.
+/// Connects to the primary of the newest timeline, among the nodes that respond in time. A primary
+/// that is known to have been replaced is not used merely because its successor is slow.
 async fn find_primary(at: &Reached<'_>) -> Option<Connection> {
     let (addresses, began) = (at.addresses("main"), Instant::now());
     let mut visits: FuturesUnordered<_> = addresses.iter().map(|address| visit(at.access, address)).collect();
     let slow = at.is_external() || at.access.password.is_some() || at.access.tls.is_some();
     let mut deadline = began + if slow { LOGIN_PATIENCE } else { PATIENCE };
-    let mut primaries = Vec::new();
+    let (mut primaries, mut silent) = (Vec::new(), addresses.len());
+    let is_current = |timeline| timeline >= at.access.newest_term.fetch_max(timeline, Relaxed);
     while let Ok(Some(visited)) = timeout_at(deadline, visits.next()).await {
+        silent -= usize::from(visited.is_ok());
         if let Ok((Some(timeline), connection)) = visited {
             primaries.push((timeline, connection));
-            deadline = deadline.min(Instant::now() + PATIENCE);
+            if is_current(timeline) {
+                deadline = deadline.min(Instant::now() + PATIENCE);
+            }
         }
     }
-    let (timeline, primary) = primaries.into_iter().max_by_key(|(timeline, _)| *timeline)?;
+    let newest = primaries.into_iter().max_by_key(|(timeline, _)| *timeline);
+    let (timeline, primary) = newest.filter(|(timeline, _)| silent == 0 || is_current(*timeline))?;
     tracing::debug!(node = %at.node.name, timeline, took = ?began.elapsed(), "connected to the primary");
     Some(primary)
 }
@@ -403,6 +415,29 @@ mod tests {
             [&[*kind][..], &(body.len() as u32 + 4).to_be_bytes(), body.as_bytes()].concat()
         };
         Some(all.iter().flat_map(frame).collect())
+    }
+
+    #[tokio::test]
+    async fn clients_do_not_return_to_a_replaced_primary() {
+        let primary = |timeline: u32, up: Arc<parking_lot::Mutex<bool>>| {
+            Mock::start(move |request, _| {
+                let (column, row) =
+                    (format!("\0\x01c{}", "\0".repeat(19)), format!("\0\x01\0\0\0\x08{timeline:08}"));
+                match request.starts_with('Q') {
+                    true => messages(&[(b'T', &column), (b'D', &row), (b'C', "SELECT 1\0"), (b'Z', "I")]),
+                    false => messages(&[(b'R', "\0\0\0\0"), (b'Z', "I")]).filter(|_| *up.lock()),
+                }
+            })
+        };
+        let up = Arc::new(parking_lot::Mutex::new(true));
+        let (old, new) = (primary(1, Arc::new(true.into())).await, primary(2, up.clone()).await);
+        let running = vec![new.address.to_string(), old.address.to_string()];
+        let access = &Arc::new(Access { running, ..Access::default() });
+        let at = Reached { node: &new.node(), session: None, settings: &Default::default(), access };
+        assert_eq!(Postgres.leads(&at).await, Some(2));
+        assert_eq!(timeline(&mut find_primary(&at).await.unwrap()).await, Some(2));
+        *up.lock() = false;
+        assert!(find_primary(&at).await.is_none());
     }
 
     #[tokio::test]

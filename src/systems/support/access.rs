@@ -5,7 +5,11 @@ use crate::adapter::readiness::{LOGIN_REJECTED, NEEDS_CREDENTIALS};
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use sha2::{Digest, Sha256};
-use std::{any::Any, collections::HashMap, sync::Arc};
+use std::{
+    any::Any,
+    collections::HashMap,
+    sync::{Arc, atomic::AtomicU64},
+};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -27,6 +31,8 @@ pub(crate) struct Access {
     pub(crate) authority: Option<Authority>,
     /// A random password with which started servers log in to each other.
     pub(crate) cluster_secret: String,
+    /// The highest term in which a node has been seen to lead.
+    pub(crate) newest_term: AtomicU64,
     /// Login tokens by server address, shared because a login is expensive.
     pub(crate) tokens: Mutex<HashMap<String, String>>,
     /// Idle connections of leader probes by server address, kept for the same reason.
