@@ -1,14 +1,14 @@
 //! What is known before a run to limit the meaning of its verdict on a declared system.
 
 use super::{Declared, MAELSTROM};
-use nemesis::{Fault, Plan};
+use nemesis::{AnyFault, Plan, Planned};
 
 impl Declared {
     /// Warnings for a run under this fault plan.
-    pub(crate) fn caveats(&self, faults: &Plan) -> Vec<String> {
+    pub(crate) fn caveats(&self, faults: &Plan<AnyFault>) -> Vec<String> {
         let disclaimer = self.speaker().and_then(|speaker| speaker.disclaimer(&self.settings));
         let has_probe = self.leader.is_some() || self.speaker().is_some() && self.name != MAELSTROM.name;
-        let random = (!has_probe && faults.faults().any(Fault::needs_leader)).then(|| {
+        let random = (!has_probe && faults.faults().any(Planned::needs_leader)).then(|| {
             format!(
                 "{} has no `leader` probe: faults aimed at the leader or a follower hit a random node",
                 self.name

@@ -78,7 +78,7 @@ impl System for Declared {
     }
 
     fn warnings(&self, test: &Scenario) -> Vec<String> {
-        self.caveats(&test.plan().unwrap_or_default())
+        test.full_plan().map(|plan| self.caveats(&plan)).unwrap_or_default()
     }
 
     fn adapter(&self, run: &RunContext) -> Arc<dyn Adapter> {
