@@ -101,5 +101,5 @@ impl Fault for Lag {
 
 fn main() -> ExitCode {
     let store = Arc::new(Mutex::new(Store::default()));
-    Tribunal::new().system(Service(store.clone())).fault(Lag(store)).main()
+    Tribunal::new().adapter(Service(store.clone())).fault(Lag(store)).main()
 }

@@ -65,5 +65,5 @@ impl Client for Connection {
 }
 
 fn main() -> ExitCode {
-    Tribunal::new().system(OwnService(Arc::default())).main()
+    Tribunal::new().adapter(OwnService(Arc::default())).main()
 }

@@ -1,6 +1,7 @@
 //! [`Tribunal`]: the tester with a program's own parts.
 
 use crate::{
+    adapter::Adapter,
     analysis::judge::Results,
     cli,
     diagnostic::Diagnostic,
@@ -9,9 +10,10 @@ use crate::{
     scenario::{
         Scenario, TestFile,
         registry::{CheckerFactory, FaultImpl, Registry, RegistryError},
+        system::System,
         system_spec::{Registered, SystemSpec},
     },
-    systems::adapted::IntoSystem,
+    systems::adapted::Adapted,
     trial::{self, Options},
 };
 use checkers::{Checker, DynModel, Model};
@@ -48,7 +50,7 @@ pub enum Error {
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), tribunal::Error> {
 /// # let directory = tempfile::tempdir().unwrap();
-/// let tribunal = Tribunal::new().system(MyStore::default()).store(directory.path());
+/// let tribunal = Tribunal::new().adapter(MyStore::default()).store(directory.path());
 /// let test = tribunal.parse("load: {time-limit: 2s}")?;
 /// let results = tribunal.run(&test).await?;
 /// assert_eq!(results.checkers["linearizable"].validity, Validity::Valid, "{results}");
@@ -81,10 +83,14 @@ impl Tribunal {
         Tribunal { registry, ..self }
     }
 
-    /// Adds a [`System`](crate::System), or an [`Adapter`](crate::Adapter) as a system without
-    /// settings. All runs share such an adapter; a system makes a new one for each.
-    pub fn system<Kind: ?Sized>(self, system: impl IntoSystem<Kind>) -> Self {
-        self.register(|registry| registry.add_system(system.into_system()))
+    /// Adds a system under test.
+    pub fn system(self, system: impl System) -> Self {
+        self.register(|registry| registry.add_system(Arc::new(system)))
+    }
+
+    /// Adds a system that has no settings. All runs share this one adapter.
+    pub fn adapter(self, adapter: impl Adapter + 'static) -> Self {
+        self.system(Adapted(Arc::new(adapter)))
     }
 
     /// Adds a workload.
@@ -163,7 +169,7 @@ impl Tribunal {
     /// # #[tokio::main]
     /// # async fn main() -> Result<(), tribunal::Error> {
     /// # let directory = tempfile::tempdir().unwrap();
-    /// let tribunal = Tribunal::new().system(MyStore::default()).checker(NeverRefuses).store(directory.path());
+    /// let tribunal = Tribunal::new().adapter(MyStore::default()).checker(NeverRefuses).store(directory.path());
     /// let results = tribunal.run(&tribunal.parse("load: {time-limit: 1s}")?).await?;
     /// assert_eq!(results.checkers["never-refuses"], Verdict::valid("never-refuses"));
     /// # Ok(())

@@ -47,7 +47,7 @@ use std::time::Duration;
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), tribunal::Error> {
 /// # let directory = tempfile::tempdir().unwrap();
-/// let tribunal = Tribunal::new().system(MyStore::default()).fault(ReadOnly).store(directory.path());
+/// let tribunal = Tribunal::new().adapter(MyStore::default()).fault(ReadOnly).store(directory.path());
 /// let results = tribunal.run(&tribunal.parse("{nemesis: read-only, load: {time-limit: 2s}}")?).await?;
 /// let first = &results.record.all_faults()[0];
 /// assert!(first.effect.seen && first.healed.seen);

@@ -62,7 +62,6 @@ pub use scenario::{
     registry::RegistryError,
     system::{Data, Given, Profile, RunContext, System},
 };
-pub use systems::adapted::IntoSystem;
 pub use trial::helper::serve_if_asked;
 pub use trial::{Options, put_on_trial};
 pub use workloads::{
@@ -84,7 +83,7 @@ pub use {rand, serde_json, tokio};
 /// All flags, test files, exit codes and reports are those of `tribunal`. Agents are this very
 /// program, started again, so that `main` should do nothing else.
 pub fn main(adapter: impl Adapter + 'static) -> std::process::ExitCode {
-    let system = adapter.into_system();
+    let system = std::sync::Arc::new(systems::adapted::Adapted(std::sync::Arc::new(adapter)));
     // Unlike `Tribunal::system`, this accepts any name, including that of a built-in system.
     let tribunal = Tribunal::new().register(|registry| {
         registry.systems.replace(system.name(), "", system.clone());

@@ -99,7 +99,7 @@ impl Client for Connection {
 
 fn tester(name: &'static str) -> (Tribunal, Arc<Mutex<State>>, TempDir) {
     let (state, store) = (Arc::new(Mutex::default()), tempfile::tempdir().unwrap());
-    let tribunal = Tribunal::new().system(Store(Null::default(), state.clone())).store(store.path());
+    let tribunal = Tribunal::new().adapter(Store(Null::default(), state.clone())).store(store.path());
     (tribunal.fault(Switch(name, state.clone())), state, store)
 }
 

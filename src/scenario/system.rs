@@ -8,7 +8,7 @@ use workloads::{Config, ConfigError, Generator};
 
 /// A system under test with its settings: what it claims, what it tolerates, and how to reach it.
 ///
-/// A system without settings needs only an [`Adapter`].
+/// A system without settings needs only an [`Adapter`]: see [`Tribunal::adapter`](crate::Tribunal::adapter).
 ///
 /// ```
 /// use std::sync::Arc;
@@ -41,6 +41,7 @@ use workloads::{Config, ConfigError, Generator};
 /// assert!(tribunal.parse("system: {name: store, settings: {local-reads: true}}").is_ok());
 /// assert!(tribunal.parse("system: {name: store, settings: {local-reads: 7}}").is_err());
 /// ```
+#[diagnostic::on_unimplemented(note = "to add a plain `Adapter`, use `Tribunal::adapter`")]
 pub trait System: Any + Send + Sync {
     /// Its name in test files, in `--system` and in reports.
     fn name(&self) -> &str;

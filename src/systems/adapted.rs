@@ -8,24 +8,6 @@ use async_trait::async_trait;
 use std::sync::Arc;
 use workloads::Client;
 
-/// A [`System`] or an [`Adapter`]. `Kind` is inferred; it only keeps the two implementations apart.
-pub trait IntoSystem<Kind: ?Sized> {
-    /// The system.
-    fn into_system(self) -> Arc<dyn System>;
-}
-
-impl<S: System> IntoSystem<dyn System> for S {
-    fn into_system(self) -> Arc<dyn System> {
-        Arc::new(self)
-    }
-}
-
-impl<A: Adapter + 'static> IntoSystem<dyn Adapter> for A {
-    fn into_system(self) -> Arc<dyn System> {
-        Arc::new(Adapted(Arc::new(self)))
-    }
-}
-
 pub(crate) struct Adapted(pub(crate) Arc<dyn Adapter>);
 
 impl System for Adapted {

@@ -7,7 +7,7 @@ use crate::{
         system_spec::{BUNDLED, Other, SystemSpec},
     },
     systems::{
-        adapted::{IntoSystem, Unregistered},
+        adapted::{Adapted, Unregistered},
         declared::Declared,
         paxos_kv::Bundled,
     },
@@ -41,7 +41,7 @@ impl SystemSpec {
         match &self.other {
             Some(other) => other.system.clone(),
             None if self.is_bundled() => Arc::new(Bundled(self.clone())),
-            None => Unregistered(self.name.clone()).into_system(),
+            None => Arc::new(Adapted(Arc::new(Unregistered(self.name.clone())))),
         }
     }
 

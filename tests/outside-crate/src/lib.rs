@@ -9,7 +9,7 @@ use tribunal::Tribunal;
 /// The tester with all parts of this crate.
 pub fn tester() -> Tribunal {
     Tribunal::new()
-        .system::<dyn tribunal::System>(service::Booking { ignore_errors: false })
+        .system(service::Booking { ignore_errors: false })
         .workload(workload::Seats::new(6))
         .model(workload::Seat)
         .checker(workload::SoldOnce)
