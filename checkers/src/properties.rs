@@ -139,6 +139,8 @@ struct Findings {
     told: Vec<Anomaly>,
     counts: Map<String, Json>,
     found: usize,
+    /// The first operation of every `lost` anomaly, including those that are only counted.
+    lost: Vec<usize>,
     doubts: Vec<String>,
     stats: Map<String, Json>,
 }
@@ -147,6 +149,7 @@ impl Findings {
     /// Something that should not have been.
     fn guilty(&mut self, name: &str, operations: Vec<usize>, message: String, details: Json) {
         self.found += 1;
+        self.lost.extend(operations.first().filter(|_| name == "lost"));
         let count = self.counts.get(name).and_then(Json::as_u64).unwrap_or(0) + 1;
         self.counts.insert(name.to_owned(), count.into());
         if self.told.len() < MAX_TOLD {
@@ -201,9 +204,12 @@ impl Findings {
         let untold = self.doubts.len().saturating_sub(MAX_DOUBTS);
         reasons.extend(self.doubts.drain(..).take(MAX_DOUBTS).map(short));
         if untold > 0 {
-            reasons.push(format!("and {untold} more doubts"));
+            reasons.push(format!("and {untold} more reasons"));
         }
         verdict.reason = (!reasons.is_empty()).then(|| reasons.join("; "));
+        if !self.lost.is_empty() {
+            self.stats.insert("lost_operations".into(), self.lost.into());
+        }
         verdict.anomalies = self.told;
         verdict.stats = self.stats;
         verdict.stats.insert("anomaly_counts".into(), Json::Object(self.counts));

@@ -376,6 +376,9 @@ impl fmt::Display for Op {
             Op::Generate { key } => write!(f, "generate of key {key}"),
             Op::Transfer { from, to, amount } => write!(f, "transfer of {amount} from {from} to {to}"),
             Op::Txn { mops } => write!(f, "txn {}", Mops(mops, None)),
+            Op::Custom { f: name, key: Some(key), value: serde_json::Value::Null } => {
+                write!(f, "{name} of key {key}")
+            }
             Op::Custom { f: name, key: Some(key), value } => write!(f, "{name} of key {key} ({value})"),
             Op::Custom { f: name, key: None, value } => write!(f, "{name} ({value})"),
         }

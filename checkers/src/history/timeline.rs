@@ -38,7 +38,8 @@ pub fn label(operation: &Operation) -> String {
             OpOutcome::Ok(Ret::Txn(found)) => return Mops(mops, Some(found)).to_string(),
             _ => Mops(mops, None).to_string(),
         },
-        Op::Custom { f, .. } => f.to_string(),
+        Op::Custom { f, value: serde_json::Value::Null, .. } => f.to_string(),
+        Op::Custom { f, value, .. } => format!("{f} {value}"),
     };
     match &operation.outcome {
         OpOutcome::Ok(Ret::Done | Ret::Txn(_)) => asked,

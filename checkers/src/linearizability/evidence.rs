@@ -97,7 +97,7 @@ impl<'a, M: Model> Teller<'a, M> {
 
     fn why(&self, order: &Order, call: usize, block: Block) -> String {
         match block {
-            Block::After(first) => format!("{} had returned before it was called", self.label(first)),
+            Block::After(first) => format!("{} had returned before it was invoked", self.label(first)),
             Block::State => self.reason(call, order.states[order.states.len() - 1]),
         }
     }

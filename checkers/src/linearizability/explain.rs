@@ -1,7 +1,7 @@
 //! Explains why a key is not linearizable: in words, as data and as a picture.
 //!
 //! ```text
-//! read of key 3 by process 7 returned 41, but given everything that returned before, the key could only hold 52 or 53
+//! read of key 3 by process 7 returned 41, but after the other operations shown the key holds 52
 //! process 4            |- w 52 -|
 //! process 7                      |= r -> 41 =|
 //! ```
@@ -24,7 +24,7 @@ use crate::{
     verdict::short,
 };
 
-/// The most operations in the picture, unless the minimal part alone has more.
+/// The most operations in `window`, unless the minimal part alone has more.
 const WINDOW: usize = 10;
 /// The most operations of a minimal part that are drawn in text.
 const MAX_DRAWN: usize = 24;
@@ -46,6 +46,7 @@ const COMPANY: usize = 8;
 /// | `states` | every state that is possible just before that return; at most 16, see `states_truncated` |
 /// | `configs` | the same, each with the operations that were `pending` in it |
 /// | `minimal` | a smallest part that is still not linearizable |
+/// | `origin` | the write of the value that `operation` observed; `null` if none is known |
 /// | `shrink_runs` | how many trials that took |
 /// | `orders` | how far the minimal part can be put in order; see [`evidence`](super::evidence) |
 /// | `window` | the minimal part and what was going on around it: `id process f label call ret kind` |
@@ -84,7 +85,7 @@ pub(super) fn explain<M: Model>(
         ids.sort_unstable();
         ids.into_iter().map(|id| operations.get(id)).collect()
     };
-    let drawn = whole(window(&part, &guilty, &minimal, named, MAX_DRAWN, WINDOW));
+    let drawn = whole(window(&part, &guilty, &minimal, named, MAX_DRAWN, 0));
     let told = WINDOW.max(minimal.len() + COMPANY).min(MAX_TOLD);
     let told = whole(window(&part, &guilty, &minimal, named, MAX_TOLD, told));
     let key = key.map(|key| operations.values().get(key));
@@ -93,7 +94,7 @@ pub(super) fn explain<M: Model>(
         object([("state", state.clone()), ("pending", pending.clone().into())])
     };
     let configs: Json = guilt.configs.iter().map(config).collect();
-    let mut message = message(&guilty, guilt, unobservable, origin.as_ref());
+    let mut message = message(&guilty, guilt, &orders, unobservable, origin.as_ref());
     if let Some(longest_order) = longest_order {
         message.push('\n');
         message.push_str(&longest_order);
@@ -111,6 +112,7 @@ pub(super) fn explain<M: Model>(
             ("states_truncated", guilt.more.into()),
             ("configs", configs),
             ("minimal", minimal.clone().into()),
+            ("origin", named.into()),
             ("shrink_runs", runs.into()),
             ("orders", orders),
             ("window", told.iter().map(entry).collect()),
@@ -209,21 +211,18 @@ fn entry(operation: &Operation) -> Json {
     })
 }
 
-fn message(guilty: &Operation, guilt: &Guilt, unobservable: usize, origin: Option<&Origin>) -> String {
+fn message(
+    guilty: &Operation,
+    guilt: &Guilt,
+    orders: &Json,
+    unobservable: usize,
+    origin: Option<&Origin>,
+) -> String {
     let why = match &guilt.why {
-        Why::NoState => {
-            format!("given everything that returned before, the key could only hold {}", held(guilt))
-        }
-        Why::NoStateOfEvidence => {
-            format!(
-                "given the operations shown that returned before, the key could only hold {}",
-                held(guilt)
-            )
-        }
-        Why::ThinAir => "nothing can have left that value".to_string(),
-        Why::Values => "the operations about one value are in the way of those about another".to_string(),
+        Why::NoState | Why::NoStateOfEvidence | Why::Values => contradiction(guilty.id, orders),
+        Why::ThinAir => "no operation can have written that value".to_string(),
         Why::Element(element) => {
-            format!("what the operations shown say of the element {element} contradicts itself")
+            format!("the operations shown contradict each other about the element {element}")
         }
     };
     let mut text = format!(
@@ -237,7 +236,7 @@ fn message(guilty: &Operation, guilt: &Guilt, unobservable: usize, origin: Optio
     );
     if unobservable > 0 {
         text.push_str(&format!(
-            " Left aside: {unobservable} operation{} of unknown outcome whose value was never seen.",
+            " Omitted: {unobservable} operation{} of unknown outcome whose value was never seen.",
             if unobservable == 1 { "" } else { "s" },
         ));
     }
@@ -258,26 +257,28 @@ pub(super) fn answer(operation: &Operation) -> String {
         OpOutcome::Ok(Ret::Swapped { swapped: false, found: Some(found) }) => {
             format!("did not swap and found {found}")
         }
-        OpOutcome::Ok(Ret::Custom(value)) => format!("answered {value}"),
+        OpOutcome::Ok(Ret::Custom(value)) => format!("returned {value}"),
         OpOutcome::Fail => "failed".into(),
         OpOutcome::Info => "may have happened".into(),
     }
 }
 
-/// `52`, `52 or 53`, `1, 2 or 3`, `1, 2, 3, 4 or one of 12 more`.
-fn held(guilt: &Guilt) -> String {
-    const SHOWN: usize = 5;
-    let states: Vec<&str> = guilt.configs.iter().map(|(state, ..)| state.as_str()).collect();
-    let (head, last) = match states.len() {
-        0 | 1 => return states.concat(),
-        n if n > SHOWN || guilt.more => {
-            let at_least = if guilt.more { "at least " } else { "" };
-            let shown = SHOWN.min(n);
-            (&states[..shown], format!("one of {at_least}{} more", (n - shown).max(1)))
-        }
-        n => (&states[..n - 1], states[n - 1].into()),
-    };
-    format!("{} or {last}", head.join(", "))
+/// Why the minimal operations rule out this one. It names a state only if all their orders end in
+/// it, so that it agrees with whichever order a report shows.
+fn contradiction(guilty: usize, orders: &Json) -> String {
+    let paths = orders["paths"].as_array().map_or(&[][..], Vec::as_slice);
+    let complete = orders["cut"] == false && orders["count"] == paths.len();
+    let only_it_is_left =
+        |path: &&Json| path["stuck"][0]["operation"] == guilty && path["stuck"][1].is_null();
+    let mut ends =
+        paths.iter().filter(only_it_is_left).filter_map(|path| path["states"].as_array()?.last()?.as_u64());
+    let shown_first = paths.first().is_some_and(|path| only_it_is_left(&path));
+    let end = ends.next().filter(|first| complete && shown_first && ends.all(|end| end == *first));
+    match end.and_then(|end| orders["states"][end as usize]["situation"].as_str()) {
+        Some(state) if orders["operations"][1].is_null() => format!("initially {state}"),
+        Some(state) => format!("after the other operations shown {state}"),
+        None => "no order of the operations shown allows that".to_owned(),
+    }
 }
 
 /// The one value that the operation can only have seen, if there is one.
@@ -345,15 +346,14 @@ fn origin<M: Model>(
     match (writers.first(), &failed) {
         (Some(writer), _) => Some((
             format!(
-                "{value} was first written by {}, which was called only after this had returned.",
+                "{value} was first written by {}, which was invoked only after this had returned.",
                 says(writer)
             ),
             Some(writer.id),
         )),
-        (None, Some(writer)) => Some((
-            format!("{value} was written by {} only, which was told that it failed.", says(writer)),
-            Some(writer.id),
-        )),
+        (None, Some(writer)) => {
+            Some((format!("{value} was written by {} only, which failed.", says(writer)), Some(writer.id)))
+        }
         (None, None) if *value == Value::Nil => None,
         (None, None) => Some((format!("No operation ever wrote {value}."), None)),
     }

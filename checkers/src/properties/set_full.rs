@@ -189,7 +189,7 @@ pub fn set_full(linearizable: bool) -> impl Checker {
                             continue;
                         }
                         lost += 1;
-                        let mut evidence = vec![by];
+                        let mut evidence = vec![element.acknowledged.map_or(by, |(_, add)| add), by];
                         evidence.extend(present.map(|(_, id)| id));
                         evidence.push(read);
                         evidence.dedup();
