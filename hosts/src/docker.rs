@@ -12,6 +12,7 @@ pub mod compose;
 pub mod containers;
 pub mod engine;
 pub mod image;
+mod timestamps;
 
 use super::{
     Blueprint, Part,

@@ -180,9 +180,16 @@ pub(super) async fn save_log(container: &str, log: &Path) {
     let Ok(out) = File::create(log) else { return };
     let Ok(err) = out.try_clone() else { return };
     let mut command = tokio::process::Command::new("docker");
-    command.args(["logs", container]).stdin(Stdio::null()).stdout(out).stderr(err).process_group(0);
+    command
+        .args(["logs", "--timestamps", container])
+        .stdin(Stdio::null())
+        .stdout(out)
+        .stderr(err)
+        .process_group(0);
     // A log that the engine does not hand out in time is cut short.
     let _ = tokio::time::timeout(LOG, command.kill_on_drop(true).status()).await;
+    // If this fails, the log keeps its timestamps.
+    let _ = super::timestamps::split_off(log);
 }
 
 impl Seen {
