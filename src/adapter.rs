@@ -9,6 +9,7 @@
 
 pub(crate) mod agreed;
 pub(crate) mod attempts;
+pub(crate) mod exchange;
 pub mod guarded;
 pub(crate) mod hooks;
 mod program;

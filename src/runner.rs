@@ -2,9 +2,11 @@
 
 pub mod clock;
 pub mod journal;
+pub(crate) mod log_times;
 pub mod logs;
 pub mod node_watch;
 pub mod progress;
 pub(crate) mod record;
+pub(crate) mod responses;
 pub mod run;
 pub mod worker;

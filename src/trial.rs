@@ -18,6 +18,7 @@ use crate::{
         logs,
         progress::Progress,
         record::Record,
+        responses,
         run::{self, Trial},
     },
     scenario::{
@@ -465,6 +466,9 @@ async fn conclude(plan: TestPlan, store: Store, record: Record, progress: &Progr
     })
     .await?;
     let results = results?;
+    if results.valid == Validity::Valid {
+        let _ = std::fs::remove_file(store.file(responses::FILE));
+    }
     // From here on nothing can take the verdict away: not even a disk that is full.
     let saved = serde_json::to_vec_pretty(&results).map_err(Into::into);
     let saved = saved.and_then(|json| store.write("results.json", json));

@@ -20,13 +20,15 @@ use crate::{
     runner::{
         clock::Clock,
         journal::{Book, Journal, Watch},
+        log_times,
         node_watch::NodeWatch,
         progress::Progress,
         record::Stint,
+        responses::{self, Responses},
         worker::{self, Arrivals, Shared},
     },
     scenario::{
-        claims,
+        On, claims,
         plan::{TestPlan, stream},
     },
     time,
@@ -184,6 +186,11 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     // The one zero of the run: of its history, its faults, its log and its charts.
     let clock = Clock::start();
     progress.starts(clock);
+    let mut log_watch = JoinSet::new();
+    if !trial.logs.is_empty() {
+        let live = matches!(scenario.cluster.on, On::Process | On::Netns);
+        log_watch.spawn(log_times::watch(trial.logs.clone(), clock, live));
+    }
     let nodes: Vec<String> = trial.plan.nodes.iter().map(|n| n.to_string()).collect();
     let header = Header::new(scenario.name.clone(), trial.plan.seed, trial.started.clone(), nodes);
     let (watched, see) = watched(trial);
@@ -306,6 +313,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     record.late_starts = shared.lateness.late.load(Relaxed);
     record.latest_start_ns = shared.lateness.max_ns.load(Relaxed);
     record.links = link_delay(trial, slowed).await;
+    shared.responses.iter().for_each(Responses::flush);
     record.journal_failed = journal.failed();
     progress.phase("tearing down");
     if let Err(error) = writer.close() {
@@ -334,7 +342,7 @@ async fn outgrown(trial: &Trial) -> String {
     let bound = trial.plan.scenario.bounds.store_mb;
     let mut files = trial.logs.clone();
     match &trial.book {
-        Book::File(path) => files.push(path.clone()),
+        Book::File(path) => files.extend([path.clone(), path.with_file_name(responses::FILE)]),
         Book::Memory(_) => std::future::pending().await,
     }
     let size = |file: &PathBuf| std::fs::metadata(file).map_or(0, |known| known.len());
@@ -423,6 +431,12 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
         arrivals,
         clients: trial.plan.clients.len(),
         client_programs,
+        responses: match &trial.book {
+            Book::File(history) => {
+                Some(Responses::new(history.with_file_name(responses::FILE), trial.defendant.members()))
+            }
+            Book::Memory(_) => None,
+        },
         deduplicates: system.deduplicates(),
         connect_timeout: start_up.max(load.op_timeout).0,
         spare: Mutex::default(),

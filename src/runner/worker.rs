@@ -12,8 +12,8 @@
 mod arrivals;
 
 use crate::{
-    adapter::{Adapter, Node, Session, retry},
-    runner::{clock::Clock, journal::Journal, record::Stint},
+    adapter::{Adapter, Node, Session, exchange, retry},
+    runner::{clock::Clock, journal::Journal, record::Stint, responses::Responses},
     scenario::plan::ClientPlan,
     time::{sleep, timeout},
 };
@@ -134,6 +134,7 @@ pub struct Shared {
     pub(crate) client_programs: bool,
     /// Whether clients retry by themselves.
     pub(crate) deduplicates: bool,
+    pub(crate) responses: Option<Responses>,
     pub(crate) connect_timeout: Duration,
     /// An open connection, and the index of its node, for [`each_kind`] to go on with.
     pub(crate) spare: Mutex<Option<(usize, Connection)>>,
@@ -190,7 +191,7 @@ impl Shared {
         let who = Process::Client(process);
         let (node, phase) = (invoke.node.clone(), invoke.phase.clone());
         let call = self.journal.record(who, Kind::Invoke, op.clone(), None, invoke);
-        let answer = timeout(self.op_timeout, client.invoke(&op)).await;
+        let (answer, exchange) = exchange::capture(timeout(self.op_timeout, client.invoke(&op))).await;
         let outcome =
             answer.unwrap_or_else(|| Outcome::Info(format!("timed out after {:?}", self.op_timeout)));
         let outcome = bounded(outcome);
@@ -219,6 +220,9 @@ impl Shared {
                 let kind = if matches!(outcome, Outcome::Fail(_)) { Kind::Fail } else { Kind::Info };
                 self.journal.record(who, kind, op, None, meta);
             }
+        }
+        if let Some(responses) = &self.responses {
+            responses.record((process, call), exchange);
         }
         outcome
     }

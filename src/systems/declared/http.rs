@@ -9,7 +9,7 @@ use super::{
     Declared, DeclaredAdapter, Request, RunState, Trace, response::Response, template::known, words,
 };
 use crate::{
-    adapter::{Node, Session},
+    adapter::{Node, Session, exchange},
     systems::support::{
         access::Access,
         http::{Answer, Http, Unanswered},
@@ -89,6 +89,13 @@ impl Question {
             self.note(|| {
                 format!("answer   {} {}", answer.status.as_u16(), String::from_utf8_lossy(&answer.body))
             });
+            exchange::response(|| {
+                self.access.redact(format!(
+                    "{} {}",
+                    answer.status.as_u16(),
+                    String::from_utf8_lossy(&answer.body)
+                ))
+            });
             if let Some(place) = &answer.elsewhere {
                 url = self.redirected(&url, place)?;
                 continue;
@@ -120,7 +127,13 @@ impl Question {
         match resolve(from, location) {
             Some(url) if url.scheme() == scheme => {
                 tracing::debug!(node = %self.node.name, host = url.host_str(), port = url.port(), "redirected");
-                Ok(self.reachable(url).into())
+                let url = self.reachable(url);
+                exchange::served_by(&format!(
+                    "{}:{}",
+                    url.host_str().unwrap_or_default(),
+                    url.port_or_known_default().unwrap_or_default()
+                ));
+                Ok(url.into())
             }
             _ => Err(Unclear::Fail(format!(
                 "cannot follow the redirect to {location}: this system is reached by {scheme}:// only"

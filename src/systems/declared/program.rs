@@ -9,7 +9,10 @@
 //! end of the process leave the outcome unknown, so that an exception in a client does no harm.
 
 use super::{DeclaredAdapter, RunState, Trace, template, words};
-use crate::adapter::Session;
+use crate::{
+    adapter::{Session, exchange},
+    systems::support::access::Access,
+};
 use async_trait::async_trait;
 use checkers::{Op, jsonl};
 use serde_json::{Value as Json, json};
@@ -28,6 +31,7 @@ struct ProgramClient {
     process: Child,
     into: ChildStdin,
     from: Lines<BufReader<ChildStdout>>,
+    access: Arc<Access>,
     trace: Option<Trace>,
     state: Arc<RunState>,
 }
@@ -51,6 +55,7 @@ pub(super) async fn connect(adapter: &DeclaredAdapter, session: &Session) -> Res
         process,
         into: ChildStdin::from_std(into).map_err(failed)?,
         from: BufReader::new(ChildStdout::from_std(from).map_err(failed)?).lines(),
+        access: adapter.access()?.clone(),
         trace: adapter.trace.clone(),
         state: adapter.state.clone(),
     };
@@ -82,6 +87,7 @@ impl ProgramClient {
         self.into.write_all(format!("{line}\n").as_bytes()).await.map_err(gone)?;
         let answer = self.from.next_line().await.map_err(gone)?.ok_or("the client ended")?;
         note(format!("answer   {answer}"));
+        exchange::response(|| self.access.redact(answer.clone()));
         serde_json::from_str(&answer).map_err(|e| format!("the client said `{answer}`: {e}"))
     }
 }
@@ -93,6 +99,9 @@ impl Client for ProgramClient {
             Ok(said) => said,
             Err(why) => return Outcome::Info(why),
         };
+        if let Some(node) = said["node"].as_str() {
+            exchange::served_by(node);
+        }
         let why = || said["error"].as_str().unwrap_or("the client gave no reason").to_owned();
         match said["type"].as_str() {
             Some("ok") => words::answered(op, &said)

@@ -21,6 +21,7 @@ use tokio_postgres::{
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 pub(super) struct Connection {
+    address: String,
     client: Client,
     /// The warning that the current query has raised.
     warning: Arc<Mutex<Option<Complaint>>>,
@@ -72,12 +73,20 @@ impl Connection {
         }
         let stream = dial(address).await?;
         let opened = match access.tls.as_deref() {
-            None => config.ssl_mode(SslMode::Disable).connect_raw(stream, NoTls).await.map(Self::drive),
+            None => config
+                .ssl_mode(SslMode::Disable)
+                .connect_raw(stream, NoTls)
+                .await
+                .map(|parts| Self::drive(address, parts)),
             Some(tls) => {
                 let mut connector = MakeRustlsConnect::new(tls.clone());
                 let tls = MakeTlsConnect::<TcpStream>::make_tls_connect(&mut connector, tls::host(address));
                 let tls = tls.map_err(|e| format!("{TLS_FAILED}: {e}"))?;
-                config.ssl_mode(SslMode::Require).connect_raw(stream, tls).await.map(Self::drive)
+                config
+                    .ssl_mode(SslMode::Require)
+                    .connect_raw(stream, tls)
+                    .await
+                    .map(|parts| Self::drive(address, parts))
             }
         };
         opened.map_err(|error| match (error.as_db_error().map(Complaint::from), tls::explain(&error)) {
@@ -95,6 +104,7 @@ impl Connection {
     }
 
     fn drive(
+        address: &str,
         (client, mut connection): (Client, tokio_postgres::Connection<TcpStream, impl Stream + 'static>),
     ) -> Self {
         let mut messages = stream::poll_fn(move |context| connection.poll_message(context));
@@ -113,7 +123,7 @@ impl Connection {
                 }
             }
         });
-        Connection { client, warning, _driver }
+        Connection { address: address.to_owned(), client, warning, _driver }
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -121,6 +131,7 @@ impl Connection {
     }
 
     pub(super) async fn ask(&mut self, query: &str) -> Result<Answer, String> {
+        crate::adapter::exchange::served_by(&self.address);
         let result = self.client.simple_query(query).await;
         let warning = self.warning.lock().take();
         let first_column = |message: &SimpleQueryMessage| match message {

@@ -39,6 +39,7 @@ impl From<Value> for Reply {
 }
 
 pub(super) struct Connection {
+    address: String,
     inner: MultiplexedConnection,
     _driver: Driver,
 }
@@ -72,7 +73,7 @@ impl Connection {
         let opened =
             MultiplexedConnection::new_with_config(&info, access.connect(address).await?, config).await;
         let (inner, driver) = opened.map_err(|e| format!("{address}: {e}"))?;
-        Ok(Connection { inner, _driver: Driver::spawn(driver) })
+        Ok(Connection { address: address.to_owned(), inner, _driver: Driver::spawn(driver) })
     }
 
     async fn log_in(&mut self, access: &Access) -> Result<Reply, String> {
@@ -101,6 +102,7 @@ impl Connection {
 
     /// Sends the commands of an operation and returns the last reply.
     pub(super) async fn pipeline(&mut self, commands: &[Vec<String>]) -> Result<Reply, String> {
+        crate::adapter::exchange::served_by(&self.address);
         let mut pipeline = redis::pipe();
         for command in commands {
             pipeline.cmd(&command[0]).arg(&command[1..]);

@@ -1,0 +1,43 @@
+//! What a client may add about the operation in progress: the raw response, and the node that gave it.
+//! Reports show these for the operations of a counterexample.
+
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+
+/// The most bytes kept of a response.
+const LONGEST: usize = 400;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Exchange {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) response: Option<String>,
+    /// The name or address of the node that served the request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) node: Option<String>,
+}
+
+tokio::task_local! {
+    static CURRENT: RefCell<Exchange>;
+}
+
+/// Runs one operation, and returns what its client has noted.
+pub(crate) async fn capture<T>(operation: impl Future<Output = T>) -> (T, Exchange) {
+    CURRENT.scope(RefCell::default(), async { (operation.await, CURRENT.with(RefCell::take)) }).await
+}
+
+/// Notes the response, which must be free of secrets. A later one replaces it.
+pub(crate) fn response(text: impl FnOnce() -> String) {
+    let _ = CURRENT.try_with(|current| current.borrow_mut().response = Some(bounded(text())));
+}
+
+/// Notes where the request went, if that need not be the client's own node.
+pub(crate) fn served_by(node: &str) {
+    let _ = CURRENT.try_with(|current| current.borrow_mut().node = Some(bounded(node.to_owned())));
+}
+
+fn bounded(text: String) -> String {
+    match text.len() {
+        ..=LONGEST => text,
+        all => format!("{}… ({all} bytes)", &text[..text.floor_char_boundary(LONGEST)]),
+    }
+}
