@@ -2,6 +2,7 @@
 
 pub(crate) mod coverage;
 pub(crate) mod fault_warnings;
+pub(crate) mod finding;
 pub mod guards;
 pub mod judge;
 pub mod objectives;

@@ -11,6 +11,7 @@
 
 pub(crate) mod columns;
 mod content;
+mod counterexample;
 mod cycle;
 mod distribution;
 pub mod html;
@@ -30,8 +31,12 @@ use hosts::store::Store;
 
 /// Why the verdict is what it is, in a line.
 pub(crate) fn summary(results: &Results) -> String {
-    let Content { summary, mut reasons, .. } = content::of(results);
-    if results.exit_code() == exit::VALID { summary } else { reasons.swap_remove(0) }
+    let Content { headline, summary, mut reasons, .. } = content::of(results);
+    if results.exit_code() == exit::VALID {
+        summary
+    } else {
+        headline.unwrap_or_else(|| reasons.swap_remove(0))
+    }
 }
 
 /// Writes every face but the text into the run's folder. Returns what could not be drawn.
@@ -43,7 +48,7 @@ pub fn draw(results: &Results, plan: &TestPlan, store: &Store) -> Vec<String> {
     ];
     faces
         .into_iter()
-        .filter_map(|(name, drawn)| drawn.err().map(|e| format!("{name} was not drawn: {e:#}")))
+        .filter_map(|(name, drawn)| drawn.err().map(|e| format!("cannot write {name}: {e:#}")))
         .collect()
 }
 

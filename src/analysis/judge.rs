@@ -6,6 +6,7 @@
 use crate::{
     analysis::{
         coverage::Coverage,
+        finding,
         guards::{Evidence, guards, leader_never_replaced},
         objectives, ways,
     },
@@ -272,8 +273,9 @@ pub(crate) fn convergence_so_far(plan: &TestPlan, book: &Book) -> Option<Validit
 
 /// Judges a run from what is in its folder.
 pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path) -> Result<Results> {
+    let directory = history.parent().unwrap_or(folder);
     let history = read_history(history)?;
-    let operations = history.operations().context("the history that was recorded is broken")?;
+    let operations = history.operations().context("the recorded history is malformed")?;
     let mut checkers: Map<String, Verdict> =
         record.inside.take().into_iter().map(|verdict| (verdict.checker.clone(), verdict)).collect();
     let bounds = &plan.scenario.bounds;
@@ -322,6 +324,15 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
     checkers.extend(objectives.map(|verdict| (verdict.checker.clone(), verdict)));
     let nodes: Vec<String> = plan.nodes.iter().map(ToString::to_string).collect();
     ways::note(&mut checkers, &history, &operations, &nodes);
+    let run = finding::Run {
+        directory,
+        nodes: &nodes,
+        faults: record.all_faults().into_iter().map(Into::into).collect(),
+    };
+    for verdict in checkers.values_mut().filter(|verdict| !OF_OBJECTIVES.contains(&verdict.checker.as_str()))
+    {
+        finding::note(verdict, history.paired()?, Some(&run));
+    }
     let (all, by_operation) = tallies(&operations);
     // Warming up and final reads are no load.
     let load: Vec<Operation> = operations.into_iter().filter(|o| o.meta.phase.is_none()).collect();
@@ -362,13 +373,15 @@ pub(crate) fn second_opinion(seen: Option<Verdict>, whole: Verdict) -> Verdict {
         Validity::Invalid => whole,
         Validity::Unknown => {
             let why = [seen.reason.take(), whole.reason].map(Option::unwrap_or_default);
-            seen.reason =
-                Some(format!("{}, as was seen while it ran; of the whole history: {}", why[0], why[1]));
+            seen.reason = Some(format!(
+                "{}, according to the online checker; for the whole history: {}",
+                why[0], why[1]
+            ));
             seen
         }
         Validity::Valid => Verdict::unknown(
             whole.checker,
-            "two judges disagree: one saw a violation while it ran, another finds none in what was recorded; please report \
+            "the online checker found a violation, and the checker of the whole history found none; please report \
              this as a bug, with the history",
         ),
     }

@@ -109,14 +109,14 @@ fn way(o: &Operation, nodes: &[String], votes: &[Vote], broken: &[Anomaly]) -> O
     let deserters = names(&mut of_slot.iter().filter(deserts));
     let mut said = format!("{}: ", label(o));
     let voted = path.ends_with("-rtt");
-    let did = if voted { "proposed it" } else { "answered from its memory" };
+    let did = if voted { "proposed it" } else { "served it locally" };
     said += &match asked == proposer {
         true => format!("{proposer} {did}"),
-        false => format!("{asked} passed it on to {proposer}, which {did}"),
+        false => format!("{asked} forwarded it to {proposer}, which {did}"),
     };
     said += &format!(" under ballot {words} ({path})");
     if voted && voters.is_empty() {
-        said += "; no node was looked at while it held that vote";
+        said += "; no node was sampled while it held that vote";
     } else if voted {
         let (some, all) = (voters.len(), nodes.len());
         said += &format!("; {some} of {all} nodes were seen with that vote ({})", voters.join(", "));
@@ -130,7 +130,7 @@ fn way(o: &Operation, nodes: &[String], votes: &[Vote], broken: &[Anomaly]) -> O
     }
     let here = |anomaly: &&Anomaly| o.meta.slot.is_some() && anomaly.details["slot"].as_u64() == o.meta.slot;
     for anomaly in broken.iter().filter(here) {
-        said += &format!("; broken promise, {}: {}", anomaly.name, anomaly.message);
+        said += &format!("; its slot violates the node invariant {}", anomaly.name);
     }
     Some(Way {
         label: label(o),

@@ -8,7 +8,10 @@
 //! ```
 
 use super::{columns::Table, count, ms, replicas, seconds, words};
-use crate::analysis::judge::{Results, Tallies};
+use crate::analysis::{
+    finding::{Finding, ranked},
+    judge::{Results, Tallies},
+};
 use checkers::{
     Validity, Verdict,
     performance::{Latency, Series},
@@ -18,6 +21,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 pub(super) struct Content<'a> {
+    /// The clearest violation, in one sentence.
+    pub(super) headline: Option<String>,
     pub(super) summary: String,
     pub(super) reasons: Vec<String>,
     pub(super) sections: Vec<Section<'a>>,
@@ -37,7 +42,7 @@ pub(super) enum About {
 impl About {
     pub(super) fn title(self) -> &'static str {
         match self {
-            About::Evidence => "What was found",
+            About::Evidence => "Findings",
             About::Latency => "Latency",
             About::Replicas => "Replicas",
             About::Operations => "Operations",
@@ -61,9 +66,13 @@ pub(super) enum Part<'a> {
 
 /// What there is to say of a run.
 pub(super) fn of(r: &Results) -> Content<'_> {
-    let evidence = r.verdicts().into_iter().filter(|verdict| !verdict.anomalies.is_empty());
+    let evidence = with_anomalies(r);
+    let first = evidence
+        .first()
+        .filter(|verdict| verdict.validity == Validity::Invalid)
+        .and_then(|verdict| Finding::of(ranked(verdict)[0]));
     let sections = [
-        (About::Evidence, evidence.map(Part::Found).collect()),
+        (About::Evidence, evidence.into_iter().map(Part::Found).collect()),
         (About::Latency, latency(r)),
         (About::Replicas, replicas(r)),
         (About::Operations, operations(r)),
@@ -72,9 +81,36 @@ pub(super) fn of(r: &Results) -> Content<'_> {
     ];
     let told = sections.into_iter().filter(|(_, parts)| !parts.is_empty());
     Content {
+        headline: first.map(|finding| finding.headline + "."),
         summary: summary(r),
         reasons: reasons(r),
         sections: told.map(|(about, parts)| Section { about, parts }).collect(),
+    }
+}
+
+/// The verdicts that have anomalies: violations first, and of those first what clients observed.
+pub(super) fn with_anomalies(r: &Results) -> Vec<&Verdict> {
+    let mut all = r.verdicts();
+    all.retain(|verdict| !verdict.anomalies.is_empty());
+    all.sort_by_key(|verdict| (r.word_of(verdict) != "invalid", !is_about_operations(verdict)));
+    all
+}
+
+fn is_about_operations(verdict: &Verdict) -> bool {
+    let others =
+        ["guards", "availability", "latency", "objectives", "log-patterns", "node-invariants", "invariants"];
+    !others.contains(&verdict.checker.as_str())
+}
+
+/// The property that a verdict is about.
+fn property(verdict: &Verdict) -> String {
+    match (verdict.checker.as_str(), verdict.stats.get("consistency_model").and_then(Json::as_str)) {
+        (_, Some(model)) => format!("{model} transactions"),
+        ("linearizable", _) => "linearizability".to_owned(),
+        (name @ ("sequential" | "causal"), _) => format!("{name} consistency"),
+        ("convergence", _) => "eventual convergence".to_owned(),
+        ("set" | "set-full" | "total-queue", _) => "lost and unexpected elements".to_owned(),
+        (name, _) => format!("the property {name}"),
     }
 }
 
@@ -85,10 +121,10 @@ fn some(number: usize, what: &str) -> String {
 
 fn summary(r: &Results) -> String {
     let verdict = match (r.valid, r.missed()) {
-        (Validity::Valid, false) => "Every promise was kept",
-        (Validity::Valid, true) => "Every promise was kept, but an objective was missed,",
-        (Validity::Invalid, _) => "A promise was broken",
-        (Validity::Unknown, _) => "It is unknown whether every promise was kept",
+        (Validity::Valid, false) => "No violation found in",
+        (Validity::Valid, true) => "An objective was missed. No violation found in",
+        (Validity::Invalid, _) => "Violation found in",
+        (Validity::Unknown, _) => "No verdict on",
     };
     let faults = r.record.all_faults();
     let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
@@ -103,12 +139,15 @@ fn summary(r: &Results) -> String {
         n => format!("under {} ({})", some(n, "fault"), kinds.join(", ")),
     };
     let load = &r.performance.total;
+    let checked: Vec<String> =
+        r.checkers.values().filter(|verdict| is_about_operations(verdict)).map(property).collect();
     format!(
-        "{verdict} when {} asked {} of {} for {} in {}, {faults}.",
+        "{verdict} {}, checked for {}: {}, {} of {}, {}, {faults}.",
+        some((load.ok + load.fail + load.info) as usize, "operation"),
+        checked.join(" and "),
         some(r.clients as usize, "client"),
         some(r.nodes.len(), "node"),
         r.system,
-        some((load.ok + load.fail + load.info) as usize, "operation"),
         seconds(r.record.load_end_ns.saturating_sub(r.record.load_start_ns)),
     )
 }
@@ -121,10 +160,10 @@ fn reasons(r: &Results) -> Vec<String> {
     for verdict in wrong {
         let first = verdict.anomalies.first().map(words::what);
         let first = first.and_then(|what| what.lines().next());
-        // A violation says more than how many there are.
-        let why = match verdict.validity {
-            Validity::Invalid => first.or(verdict.reason.as_deref()),
-            _ => verdict.reason.as_deref().or(first),
+        // The findings follow; a missed objective says most by its figures.
+        let why = match r.missed_objectives.contains(&verdict.checker) {
+            true => first.or(verdict.reason.as_deref()),
+            false => verdict.reason.as_deref().or(first),
         };
         all.push(format!("{}: {}", verdict.checker, why.unwrap_or("no reason was given")));
     }
@@ -134,12 +173,12 @@ fn reasons(r: &Results) -> Vec<String> {
     }
     let passed = r.checkers.values().filter(|verdict| verdict.validity == Validity::Valid);
     let weaker = passed.filter_map(|verdict| verdict.stats.get("still_holds")?["words"].as_str()).next();
-    all.extend(weaker.map(|words| format!("It does not claim to be linearizable: {words}.")));
+    all.extend(weaker.map(|words| format!("The system does not claim linearizability: {words}.")));
     let faults = r.record.all_faults();
     let bit = faults.iter().filter(|fault| fault.effect.seen).count();
     let mut tried = Vec::new();
     if !faults.is_empty() {
-        tried.push(format!("{bit} of {} had an effect", some(faults.len(), "fault")));
+        tried.push(format!("{bit} of {} took effect", some(faults.len(), "fault")));
     }
     if !r.record.leaders.is_empty() {
         let changes = r.record.leaders.len() - 1;
@@ -209,13 +248,13 @@ fn latency(r: &Results) -> Vec<Part<'static>> {
         }
     }
     if rows.is_empty() {
-        return vec![Part::Words("Nothing succeeded.".to_owned())];
+        return vec![Part::Words("No operation succeeded.".to_owned())];
     }
     let header = vec!["ms", "count", "p50", "p90", "p99", "p99.9", "max", "p50*", "p99*"];
     let mut parts = vec![
         Part::Words(format!(
-            "{:.0} operations succeeded each second. Times count from when an operation was due, \
-             those with a star from when a client sent it.",
+            "Throughput: {:.0} successful operations a second. Latencies are corrected for coordinated \
+             omission; those with a star are service times, from when the request was sent.",
             p.total.ok_per_second
         )),
         Part::Table(Table { header, rows, numbers: 8 }),
@@ -232,8 +271,8 @@ fn latency(r: &Results) -> Vec<Part<'static>> {
     let (waited, served) = (p.total.response.p50_ns, p.total.service.p50_ns);
     if waited > 2 * served && waited - served > 10_000_000 {
         parts.push(Part::Words(format!(
-            "The system was asked for more than it could serve: half of the operations took over {} ms \
-             from when they were due, and {} ms from when a client was free to send them.",
+            "The offered load exceeded the throughput: the median latency was {} ms, and the median \
+             service time {} ms.",
             ms(waited),
             ms(served)
         )));
@@ -256,16 +295,16 @@ fn operations(r: &Results) -> Vec<Part<'static>> {
     };
     let mut rows: Vec<_> = r.by_operation.iter().map(|(f, t)| row(f, t)).collect();
     rows.push(row("all", &r.operations));
-    let header = vec!["operation", "asked", "ok", "failed", "unknown"];
+    let header = vec!["operation", "invoked", "ok", "failed", "unknown"];
     let mut parts = vec![Part::Table(Table { header, rows, numbers: 4 })];
     let record = &r.record;
     let mut say = |words: String| parts.push(Part::Words(words));
     if let Some(messages) = record.messages_per_operation() {
-        say(format!("Nodes sent each other {messages:.2} messages for each operation."));
+        say(format!("Nodes sent each other {messages:.2} messages per operation."));
     }
     if record.dropped_arrivals > 0 {
         let n = count(record.dropped_arrivals);
-        say(format!("{n} arrivals waited too long for a free client and were dropped."));
+        say(format!("{n} requests waited too long for a free client and were dropped."));
     }
     if record.late_starts > 0 {
         let (n, most) = (count(record.late_starts), ms(record.latest_start_ns));
@@ -273,7 +312,7 @@ fn operations(r: &Results) -> Vec<Part<'static>> {
     }
     if let Some(links) = record.links {
         let (asked, measured) = (ms(links.asked_ns), ms(links.measured_ns));
-        say(format!("Links delay {asked} ms one way as asked, {measured} ms as measured."));
+        say(format!("One-way link delay: {asked} ms configured, {measured} ms measured."));
     }
     parts
 }
@@ -305,15 +344,26 @@ fn faults(r: &Results) -> Vec<Part<'static>> {
 fn checkers(r: &Results) -> Table {
     let row = |v: &&Verdict| vec![v.checker.clone(), r.word_of(v), counted(v)];
     let rows = r.verdicts().iter().map(row).collect();
-    Table { header: vec!["checker", "verdict", "counted"], rows, numbers: 0 }
+    Table { header: vec!["checker", "verdict", "statistics"], rows, numbers: 0 }
 }
 
 /// What a checker counted, as far as it can stand in a line.
 fn counted(v: &Verdict) -> String {
     let figure = |(name, value): (&String, &Json)| match (name.strip_suffix("_ns"), value) {
         (Some(name), Json::Number(n)) => Some(format!("{} {} ms", name.replace('_', " "), ms(n.as_u64()?))),
-        (None, Json::Number(n)) if n.as_f64() != Some(0.0) => Some(format!("{} {n}", name.replace('_', " "))),
+        (None, Json::Number(n)) if n.as_f64() != Some(0.0) => Some(format!("{} {n}", statistic(name))),
         _ => None,
     };
     v.stats.iter().filter_map(figure).collect::<Vec<_>>().join(", ")
+}
+
+/// The label of a field of `stats`.
+fn statistic(field: &str) -> String {
+    match field {
+        "judged" => "checked".to_owned(),
+        "looks" => "samples".to_owned(),
+        "doubts" => "undecided".to_owned(),
+        "specialist_keys" => "keys without search".to_owned(),
+        _ => field.replace('_', " "),
+    }
 }

@@ -189,7 +189,7 @@ fn svg(nodes: &[Node], shapes: &[Shape], arrows: &[Arrow<'_>], marked: &[(usize,
     };
     html! {
         div.scroll {
-            svg.cycle viewBox=(format!("{} {} {} {}", px(least.0), px(least.1), px(width), px(height))) style=(format!("width:{}px;max-width:none", px(width)))
+            svg.cycle viewBox=(format!("{} {} {} {}", px(least.0), px(least.1), px(width), px(height))) style=(format!("width:{}px;max-width:100%", px(width)))
                 role="img" aria-label="transactions and why one must come before the other" {
                 @for (i, (node, shape)) in nodes.iter().zip(shapes).enumerate() {
                     g.txn {
@@ -246,7 +246,7 @@ fn legend(arrows: &[Arrow<'_>]) -> Markup {
         ("wr", "wrote what was read"),
         ("rw", "read before it was overwritten"),
         ("process", "came first in its process"),
-        ("realtime", "had returned before the other was called"),
+        ("realtime", "had returned before the other was invoked"),
     ];
     let kinds = KINDS.into_iter().filter(|kind| arrows.iter().any(|arrow| arrow.edge.kind == kind.0));
     html! { p.quiet { @for (kind, words) in kinds { span class=(format!("edge-key {kind}")) { (kind) } " " (words) ". " } "Hover over an arrow for the reason." } }
@@ -271,7 +271,7 @@ fn table(nodes: &[Node], versions: &[Version], differ_at: Option<usize>) -> Mark
                 }
             }
         }
-        p.quiet { "What the reads found, by place in the list, from just before they differ." }
+        p.quiet { "What the reads found, by position in the list, from just before they differ." }
     }
 }
 

@@ -30,7 +30,7 @@ pub(super) fn draw(p: &Performance, palette: &Palette) -> Markup {
                 @let (latency, what) = measured(series);
                 @let name = series.path.as_deref().or(series.f.as_deref()).unwrap_or("all");
                 figure.histogram {
-                    figcaption { span class=(format!("key {}", palette.class(name))) { (name) } " " (what) ", half within " (ms(latency.p50_ns)) " ms, of " (count(latency.count)) }
+                    figcaption { span class=(format!("key {}", palette.class(name))) { (name) } " " (what) ", median " (ms(latency.p50_ns)) " ms, n = " (count(latency.count)) }
                     div.plot {
                         svg viewBox=(format!("0 0 {BARS} 100")) preserveAspectRatio="none" role="img" aria-label=(format!("histogram of {name}")) {
                             g class=(palette.class(name)) { (bars(latency, place)) }
@@ -50,7 +50,7 @@ pub(super) fn draw(p: &Performance, palette: &Palette) -> Markup {
 fn measured(series: &Series) -> (&Latency, &'static str) {
     match &series.commit {
         Some(commit) if commit.count > 0 => (commit, "commits at the proposer"),
-        _ => (&series.response, "answers"),
+        _ => (&series.response, "responses"),
     }
 }
 

@@ -1,9 +1,9 @@
 //! Results as one self-contained HTML page. Or a verdict alone, of a stored history.
 //!
 //! ```text
-//! verdict, one sentence, reasons
+//! verdict, headline, summary
+//! findings                         counterexample, cycle; on request timeline, messages and logs
 //! time line                        overview     zoomed by overview.js
-//! what is wrong                    timeline, cycle, messages; timeline.js goes through the orders
 //! latency, replicas                distribution, replicas
 //! the rest, folded                 operations, faults, checkers, settings, files
 //! ```
@@ -12,12 +12,15 @@
 use super::{
     columns::Table,
     content::{self, About, Content, Part, Section},
-    cycle, distribution, messages,
+    counterexample, cycle, distribution, messages,
     overview::{self, Mark, Palette},
     replicas, text, timeline, words,
 };
 use crate::{
-    analysis::judge::{self, Results},
+    analysis::{
+        finding::{Finding, ranked},
+        judge::{self, Results},
+    },
     scenario::plan::TestPlan,
 };
 use anyhow::Result;
@@ -40,13 +43,14 @@ pub fn render(results: &Results, plan: &TestPlan, store: &Store) -> Result<Strin
 
 /// The page of a stored history: what was judged, and the verdict.
 pub fn check(verdict: &Verdict, file: &str) -> String {
-    let header = html! { @if let Some(reason) = &verdict.reason { p { (reason) } } };
+    let first = ranked(verdict).first().and_then(|first| Finding::of(first));
+    let header = html! { @if let Some(first) = first { p.summary { (first.headline) "." } } @else if let Some(reason) = &verdict.reason { p { (reason) } } };
     let evidence = Evidence { operations: &[], run: None, first: 1 };
     shell(text::word(verdict.validity), file, &header, &html! { section { (found(verdict, &evidence)) } })
         .into_string()
 }
 
-fn shell(word: &str, name: &str, header: &Markup, main: &Markup) -> Markup {
+pub(crate) fn shell(word: &str, name: &str, header: &Markup, main: &Markup) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -79,13 +83,17 @@ struct Evidence<'a> {
 }
 
 fn page(r: &Results, plan: &TestPlan, store: &Store, operations: &[Operation]) -> Markup {
-    let Content { summary, reasons, sections } = content::of(r);
+    let Content { headline, summary, reasons, sections } = content::of(r);
+    // With a violation the header stays short, so that its operations are on the first screen.
+    let (reasons, later): (Vec<_>, Vec<_>) =
+        reasons.iter().partition(|reason| headline.is_none() || reason.starts_with("Warning"));
     let header = html! {
-        p.summary { (summary) }
+        @if let Some(headline) = &headline { p.summary { (headline) } }
+        p.summary[headline.is_none()] { (summary) }
         @for reason in reasons { p { (reason) } }
     };
     let palette = Palette::of(r);
-    let evidence = r.verdicts().into_iter().flat_map(|verdict| {
+    let evidence = content::with_anomalies(r).into_iter().flat_map(|verdict| {
         let missed = r.missed_objectives.contains(&verdict.checker);
         shown(verdict).0.into_iter().map(move |anomaly| (anomaly, missed))
     });
@@ -99,7 +107,7 @@ fn page(r: &Results, plan: &TestPlan, store: &Store, operations: &[Operation]) -
         })
         .collect();
     let mut next = 1;
-    let verdicts = r.verdicts().into_iter().filter(|verdict| !verdict.anomalies.is_empty());
+    let verdicts = content::with_anomalies(r).into_iter();
     let verdicts: Vec<(&Verdict, usize)> = verdicts
         .map(|verdict| {
             next += shown(verdict).0.len();
@@ -108,15 +116,21 @@ fn page(r: &Results, plan: &TestPlan, store: &Store, operations: &[Operation]) -
         .collect();
     let settings = serde_yaml::to_string(&plan.scenario).unwrap_or_default();
     let main = html! {
-        section { (overview::draw(r, operations, replicas::divergent_keys(r).as_ref(), &marks, &palette)) }
+        @if !verdicts.is_empty() {
+            section aria-label=(About::Evidence.title()) {
+                @for (verdict, first) in &verdicts {
+                    (found(verdict, &Evidence { operations, run: Some(r), first: *first }))
+                }
+            }
+        }
+        section {
+            h2 { "Timeline" }
+            (overview::draw(r, operations, replicas::divergent_keys(r).as_ref(), &marks, &palette))
+            @for reason in later { p.quiet { (reason) } }
+        }
         @for section in &sections {
             @match section.about {
-                About::Evidence => section {
-                    h2 { (section.about.title()) }
-                    @for (verdict, first) in &verdicts {
-                        (found(verdict, &Evidence { operations, run: Some(r), first: *first }))
-                    }
-                },
+                About::Evidence => {},
                 About::Latency => section {
                     h2 { (section.about.title()) }
                     (distribution::draw(&r.performance, &palette))
@@ -126,7 +140,7 @@ fn page(r: &Results, plan: &TestPlan, store: &Store, operations: &[Operation]) -
                 _ => details { summary { (section.about.title()) } (parts(section)) },
             }
         }
-        details { summary { "Settings" } p { "Seed " (r.seed) ". " code { "tribunal run test.yaml" } " makes the same plan again." } pre { (settings) } }
+        details { summary { "Settings" } p { "Seed " (r.seed) ". " code { "tribunal run test.yaml" } " repeats this plan." } pre { (settings) } }
         details open { summary { "Files" } (files(r, store)) }
     };
     shell(r.word(), &r.test, &header, &main)
@@ -134,8 +148,16 @@ fn page(r: &Results, plan: &TestPlan, store: &Store, operations: &[Operation]) -
 
 /// Links to what the run's folder holds beside this page.
 fn files(r: &Results, store: &Store) -> Markup {
-    let files =
-        ["history.jsonl", "results.json", "test.yaml", "junit.xml", "tribunal.log"].map(str::to_owned);
+    let files = [
+        "history.jsonl",
+        "results.json",
+        "test.yaml",
+        "junit.xml",
+        "tribunal.log",
+        "responses.jsonl",
+        "clients.log",
+    ]
+    .map(str::to_owned);
     let logs = r.nodes.iter().map(|node| format!("nodes/{node}.log"));
     // JUnit's file is written after this page.
     let there = files.into_iter().chain(logs).filter(|file| file == "junit.xml" || store.file(file).exists());
@@ -173,7 +195,7 @@ fn table(Table { header, rows, numbers }: &Table) -> Markup {
 fn shown(v: &Verdict) -> (Vec<&Anomaly>, BTreeMap<&str, usize>) {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     let mut all = Vec::new();
-    for anomaly in &v.anomalies {
+    for anomaly in ranked(v) {
         let count = counts.entry(&anomaly.name).or_default();
         *count += 1;
         if *count <= SHOWN {
@@ -203,48 +225,69 @@ fn found(v: &Verdict, evidence: &Evidence<'_>) -> Markup {
         .filter(|(_, count)| *count > SHOWN)
         .map(|(name, count)| format!("{SHOWN} of {count} {name} are shown."))
         .collect();
+    let mut articles =
+        all.into_iter().zip(evidence.first..).map(|(one, number)| anomaly(one, number, evidence));
+    let lead = if evidence.first == 1 { articles.next() } else { None };
+    let others: Vec<Markup> = articles.collect();
     html! {
         section.found {
+            @if let Some(lead) = &lead { (lead) }
             h3 { (v.checker) ": " span class=(word) { (word) } }
             @if let Some(reason) = &v.reason { p { (reason) } }
             @if let Some(words) = v.stats.get("still_holds").and_then(|holds| holds["words"].as_str()) { p { (words) } }
-            @for words in more { p.quiet { (words) } }
-            (keys(v))
-            @for (one, number) in all.into_iter().zip(evidence.first..) { (anomaly(one, number, evidence)) }
-        }
-    }
-}
-
-/// Where several keys are explained: a choice of one, for the script.
-fn keys(v: &Verdict) -> Markup {
-    let (shown, _) = shown(v);
-    let keys: Vec<&Json> = shown.iter().filter_map(|anomaly| anomaly.details.get("key")).collect();
-    let choice = keys.len() == shown.len() && shown.iter().all(|a| a.details.get("orders").is_some());
-    html! {
-        @if choice && keys.len() > 1 {
-            p hidden { "Key " select.keys aria-label="key" { @for key in keys { option { (key) } } } " of those that are explained" }
+            @if !others.is_empty() {
+                details.context {
+                    summary { @if lead.is_some() { "More findings" } @else { "Findings" } " (" (others.len()) ")" }
+                    @for words in more { p.quiet { (words) } }
+                    @for article in others { (article) }
+                }
+            }
         }
     }
 }
 
 fn anomaly(anomaly: &Anomaly, number: usize, evidence: &Evidence<'_>) -> Markup {
-    let asked_at = |id: usize| evidence.operations.get(id)?.meta.node.as_ref().map(ToString::to_string);
-    let (steps, drawn) = (words::because(anomaly), cycle::draw(anomaly, &asked_at));
+    let finding = Finding::of(anomaly);
+    let asked_at =
+        |id: usize| match finding.iter().flat_map(|finding| &finding.operations).find(|row| row.id == id) {
+            Some(row) => row.node.clone(),
+            None => evidence.operations.get(id)?.meta.node.as_ref().map(ToString::to_string),
+        };
     let timed = evidence.run.is_some() && moment(anomaly, evidence.operations).is_some();
+    let has_window = anomaly.details.get("window").is_some();
     html! {
         article id=(format!("v{number}")) {
             h4 {
-                span.number { (number) } " " (anomaly.name)
-                @if timed { " " a.back href=(format!("#t{number}")) { "on the time line" } }
+                span.number { (number) } " " (words::title(anomaly))
+                @if timed { " " a.back href=(format!("#t{number}")) { "on the timeline" } }
             }
-            @match &steps {
+            @if let Some(finding) = &finding {
+                @if number > 1 { p { (finding.headline) "." } }
+                (counterexample::operations_html(finding))
+            }
+            @match words::because(anomaly) {
                 Some((meaning, steps)) => { p { (meaning) } ul.because { @for step in steps { li { (step) } } } }
                 // Orders are told below the timeline.
-                None if anomaly.details.get("window").is_some() => { p { (words::what(anomaly).lines().next().unwrap_or_default()) } }
+                None if has_window => { p { (words::what(anomaly).lines().next().unwrap_or_default()) } }
                 None => { @for paragraph in words::what(anomaly).lines() { p { (paragraph) } } }
             }
-            @match drawn { Some(drawn) => (drawn), None => (timeline::draw(anomaly, &asked_at)) }
-            (messages::draw(anomaly, evidence.run.map_or(&[], |run| &run.nodes)))
+            @if let Some(graph) = cycle::draw(anomaly, &asked_at) {
+                (graph)
+            } @else if has_window {
+                details.context open[finding.is_none()] {
+                    summary { "Concurrent operations and possible orders" }
+                    (timeline::draw(anomaly, &asked_at))
+                }
+            } @else if let Some(picture) = words::picture(anomaly) {
+                pre { (picture) }
+            }
+            @if let Some(finding) = &finding { (counterexample::logs_html(finding)) }
+            @if !messages::ways(anomaly).is_empty() {
+                details.context {
+                    summary { "Request paths" }
+                    (messages::draw(anomaly, evidence.run.map_or(&[], |run| &run.nodes)))
+                }
+            }
         }
     }
 }
@@ -300,7 +343,7 @@ mod tests {
         let report = text::render(&results).split_whitespace().collect::<Vec<_>>().join(" ");
         let content = super::content::of(&results);
         let mut claims = vec![content.summary];
-        claims.extend(content.reasons);
+        claims.extend(content.reasons.into_iter().chain(content.headline));
         for part in content.sections.into_iter().flat_map(|section| section.parts) {
             match part {
                 super::Part::Words(words) => claims.push(words),

@@ -1,7 +1,7 @@
 //! Results as JUnit XML, so that CI systems show them: one test case a checker.
 
 use super::words;
-use crate::analysis::judge::Results;
+use crate::analysis::{finding::ranked, judge::Results};
 use checkers::{Validity, Verdict};
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use std::time::Duration;
@@ -46,7 +46,7 @@ fn suite(results: &Results) -> TestSuite {
 }
 
 fn outcome(verdict: &Verdict, word: &str) -> TestCaseStatus {
-    let first = verdict.anomalies.first();
+    let first = ranked(verdict).first().copied();
     let message = verdict.reason.as_deref().or_else(|| first.map(|anomaly| anomaly.message.as_str()));
     let message = text(message.unwrap_or_default());
     let evidence = text(&first.map(words::anomaly).unwrap_or_default());

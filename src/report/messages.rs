@@ -66,7 +66,6 @@ pub(super) fn draw(anomaly: &Anomaly, nodes: &[String]) -> Markup {
     let height = TOP + LANE * lanes.len() as f64;
     let y = |lane: usize| TOP + LANE * lane as f64 + 8.0;
     html! {
-        h4 { "The messages behind it" }
         div.scroll {
             svg.messages viewBox=(format!("0 0 {at:.0} {height:.0}")) style=(format!("width:{at:.0}px;max-width:none")) role="img"
                 aria-label="messages between clients and nodes" {
@@ -94,7 +93,7 @@ pub(super) fn draw(anomaly: &Anomaly, nodes: &[String]) -> Markup {
             }
         }
         ul.because { @for way in &ways { li { (way.words) } } }
-        p.quiet { "Drawn from what each answer says of its way, and from the votes that nodes were seen to hold." }
+        p.quiet { "Reconstructed from the responses and from samples of node state." }
     }
 }
 

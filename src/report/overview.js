@@ -52,7 +52,7 @@
       if (distance < near) [best, near] = [operation, distance];
     }
     if (!best) return;
-    tip.replaceChildren(...[best[2], best[3], `due at ${(best[0] / 1e6).toFixed(3)} s, took ${best[4]} ms`].map((text, i) => {
+    tip.replaceChildren(...[best[2], best[3], `scheduled at ${(best[0] / 1e6).toFixed(3)} s, took ${best[4]} ms`].map((text, i) => {
       const line = document.createElement(i ? "div" : "b");
       line.textContent = text;
       return line;

@@ -125,7 +125,7 @@ pub(super) fn draw(
             (legend(&drawn, palette))
             (faults(r))
             (leaders(r, to))
-            (violations("wrong", marks.iter().filter(|mark| !mark.missed).collect(), to))
+            (violations("violations", marks.iter().filter(|mark| !mark.missed).collect(), to))
             (violations("missed", marks.iter().filter(|mark| mark.missed).collect(), to))
             (rate(r, &load, to))
             @if let Some(keys) = keys { (divergent(r, keys, to)) }
@@ -213,7 +213,7 @@ fn faults(r: &Results) -> Markup {
                     @for (fault, row) in placed {
                         span.band.missed[!fault.effect.seen] style=(format!("{};--row:{row}", place(fault.start_ns, fault.end_ns)))
                             title=(format!("{} on {}: {}", fault.fault, fault.on, fault.effect.what)) {
-                            (fault.kind.name()) " " (fault.on)
+                            span { (fault.kind.name()) } " " span { (fault.on) }
                         }
                     }
                 }
@@ -241,7 +241,7 @@ fn leaders(r: &Results, to: f64) -> Markup {
                 div.plot {
                     @for (leader, end) in leaders.iter().zip(ends) {
                         span.reign style=(place(leader.since_ns, end)) title=(format!("{} leads from {}", leader.node, seconds(leader.since_ns))) {
-                            (leader.node)
+                            span { (leader.node) }
                         }
                     }
                 }
@@ -330,7 +330,7 @@ fn rate(r: &Results, load: &[&Operation], to: f64) -> Markup {
         @if happened(fail) { path.failed d=(line(fail)) {} }
         @if happened(info) { path.unknown d=(line(info)) {} }
     };
-    panel("answers", "rate", &scale, "/s", shades(r), curve)
+    panel("throughput", "rate", &scale, "/s", shades(r), curve)
 }
 
 fn divergent(r: &Results, keys: &DivergentKeys, to: f64) -> Markup {

@@ -5,9 +5,12 @@ use super::{
     content::{self, Part},
     words,
 };
-use crate::analysis::judge::Results;
-use checkers::{Validity, Verdict};
-use std::fmt::Write;
+use crate::analysis::{
+    finding::{Finding, ranked},
+    judge::Results,
+};
+use checkers::{Anomaly, Validity, Verdict};
+use std::{collections::BTreeSet, fmt::Write};
 
 /// A verdict in one word.
 pub fn word(validity: Validity) -> &'static str {
@@ -20,21 +23,31 @@ pub fn word(validity: Validity) -> &'static str {
 
 /// One verdict, with what is wrong; `rest` says where all is, if not all is shown.
 pub fn verdict(v: &Verdict, rest: &str) -> String {
-    told(v, &v.validity.to_string(), rest)
+    told(v, &v.validity.to_string(), rest, true)
 }
 
-fn told(v: &Verdict, word: &str, rest: &str) -> String {
+fn told(v: &Verdict, word: &str, rest: &str, with_headline: bool) -> String {
     let reason = v.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
     let mut out = paragraph(&format!("{}: {word}{reason}", v.checker), "", "  ");
     if let Some(words) = v.stats.get("still_holds").and_then(|holds| holds["words"].as_str()) {
         out += &paragraph(words, "", "  ");
     }
-    const SHOWN: usize = 3;
-    for anomaly in v.anomalies.iter().take(SHOWN) {
+    // One example of each kind.
+    const KINDS: usize = 3;
+    let mut seen = BTreeSet::new();
+    let distinct = |anomaly: &&Anomaly| {
+        seen.insert(Finding::of(anomaly).map_or(anomaly.message.clone(), |finding| finding.title))
+    };
+    let shown: Vec<&Anomaly> = ranked(v).into_iter().filter(distinct).take(KINDS).collect();
+    if let Some(first) = shown.first().and_then(|first| Finding::of(first)).filter(|_| with_headline) {
+        out += &paragraph(&format!("{}.", first.headline), "", "  ");
+    }
+    for anomaly in &shown {
         let _ = write!(out, "\n{}", words::anomaly(anomaly));
     }
-    if v.anomalies.len() > SHOWN {
-        let _ = writeln!(out, "\n  … and {} more; {rest}", v.anomalies.len() - SHOWN);
+    let counted = v.stats.get("lost_operations").and_then(|lost| lost.as_array()).map_or(0, Vec::len);
+    if let more @ 1.. = v.anomalies.len().max(counted) - shown.len() {
+        let _ = writeln!(out, "\n  … and {more} more; {rest}");
     }
     out
 }
@@ -43,16 +56,17 @@ fn told(v: &Verdict, word: &str, rest: &str) -> String {
 pub fn render(r: &Results) -> String {
     let content = content::of(r);
     let mut out = format!("\n{} {} (seed {})\n", r.word(), r.test, r.seed);
-    for words in std::iter::once(&content.summary).chain(&content.reasons) {
+    for words in content.headline.iter().chain([&content.summary]).chain(&content.reasons) {
         out += &format!("\n{}", paragraph(words, "  ", "  "));
     }
     for section in &content.sections {
-        let _ = writeln!(out, "\n{}\n", section.about.title());
+        out.truncate(out.trim_end().len());
+        let _ = writeln!(out, "\n\n{}\n", section.about.title());
         for part in &section.parts {
             out += &match part {
                 Part::Words(words) => paragraph(words, "  ", "  "),
                 Part::Table(Table { header, rows, numbers }) => fitted(header, rows, *numbers, WIDTH),
-                Part::Found(found) => told(found, &r.word_of(found), "see report.html"),
+                Part::Found(found) => told(found, &r.word_of(found), "see report.html", false) + "\n",
             };
         }
     }

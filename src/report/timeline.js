@@ -24,6 +24,7 @@
       figure.querySelector(".controls").hidden = false;
       figure.addEventListener("keydown", (event) => this.key(event));
       figure.addEventListener("click", (event) => this.click(event));
+      figure.closest("details")?.addEventListener("toggle", () => this.reveal());
       this.draw();
     }
 
@@ -138,7 +139,7 @@
         if (!no && !wait) continue;
         const [x, y] = this.place.get(op);
         const mark = make(marks, "g", { class: no ? "stuck" : "stuck wait" });
-        make(mark, "title", {}, no || `${wait} it was called`);
+        make(mark, "title", {}, no || `${wait} it was invoked`);
         make(mark, "text", { x: x + 7, y: y + 37 }, no ? "✗" : "…");
       }
       this.tell(left);
@@ -148,7 +149,9 @@
     // Scrolls sideways to where the order has come, or to what was clicked.
     reveal() {
       const scroll = this.figure.querySelector(".scroll");
-      const at = this.chosen !== null ? this.place.get(this.chosen)[0] : this.step ? this.order.at[this.step - 1][0] : 0;
+      const stuck = this.step === this.order.ops.length ? this.left().find(({ no }) => no) : undefined;
+      const op = this.chosen ?? stuck?.op;
+      const at = op !== undefined ? this.place.get(op)[0] + 60 : this.step ? this.order.at[this.step - 1][0] : 0;
       const margin = Math.min(120, scroll.clientWidth / 4);
       if (at < scroll.scrollLeft + margin || at > scroll.scrollLeft + scroll.clientWidth - margin) {
         scroll.scrollLeft = at - scroll.clientWidth / 2;
@@ -161,12 +164,12 @@
       told.replaceChildren();
       if (this.chosen !== null && !data.paths.some((path) => path.ops.includes(this.chosen))) {
         const known = data.evidence.some(([op]) => op === this.chosen);
-        make(told, "p", {}, `${this.label.get(this.chosen)} ` + (known ? "is in none of these orders." : "is not part of the evidence."));
+        make(told, "p", {}, `${this.label.get(this.chosen)} ` + (known ? "is in none of these orders." : "is not part of the counterexample."));
       }
       const list = make(told, "ol", {});
       order.ops.concat(null).forEach((_, i) => {
         const item = make(list, "li", { value: i, "data-step": i, class: i > step ? "later" : i === step ? "now" : "" });
-        item.append(i === 0 ? "at first " : this.label.get(order.ops[i - 1]) + " ");
+        item.append(i === 0 ? "initially " : this.label.get(order.ops[i - 1]) + " ");
         make(item, "code", {}, data.states[order.states[i]][0]);
       });
       const rest = make(told, "ul", {});
@@ -181,7 +184,7 @@
       }
       const waiting = left.filter(({ wait }) => wait);
       if (waiting.length) {
-        make(rest, "li", { class: "wait" }, `${waiting.map(({ op }) => this.label.get(op)).join(", ")} must wait: ${waiting[0].wait} ${waiting.length > 1 ? "these were" : "it was"} called`);
+        make(rest, "li", { class: "wait" }, `${waiting.map(({ op }) => this.label.get(op)).join(", ")} must wait: ${waiting[0].wait} ${waiting.length > 1 ? "these were" : "it was"} invoked`);
       }
       if (!left.length) make(rest, "li", {}, "nothing is left");
     }
@@ -190,21 +193,8 @@
   const timelines = [...document.querySelectorAll("figure.orders")]
     .filter((figure) => figure.querySelector("script")).map((figure) => new Timeline(figure));
 
-  // One key at a time, where there are several.
-  for (const keys of document.querySelectorAll("select.keys")) {
-    const articles = [...keys.closest("section").querySelectorAll("article")];
-    keys.parentElement.hidden = false;
-    const only = () => articles.forEach((article, i) => { article.hidden = i !== keys.selectedIndex; });
-    keys.addEventListener("change", only);
-    only();
-  }
-
-  const reveal = (article) => {
-    const section = article && article.closest("section");
-    const keys = section && section.querySelector("select.keys");
-    if (!keys) return;
-    keys.selectedIndex = [...section.querySelectorAll("article")].indexOf(article);
-    keys.dispatchEvent(new Event("change"));
+  const reveal = (element) => {
+    for (let at = element; at; at = at.parentElement) if (at.tagName === "DETAILS") at.open = true;
   };
 
   const follow = () => {
@@ -218,7 +208,7 @@
     const number = (name, or) => (asked.has(name) && Number.isFinite(Number(asked.get(name))) ? Number(asked.get(name)) : or);
     const timeline = timelines[number("anomaly", 1) - 1];
     if (!timeline || !(asked.has("path") || asked.has("step") || asked.has("op"))) return;
-    reveal(timeline.figure.closest("article"));
+    reveal(timeline.figure);
     if (asked.has("op")) timeline.choose(number("op", 0));
     else timeline.show(number("path", 1) - 1, number("step", Infinity));
     timeline.figure.scrollIntoView({ block: "nearest" });

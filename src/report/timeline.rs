@@ -121,7 +121,7 @@ pub(super) fn draw(anomaly: &Anomaly, asked_at: AskedAt<'_>) -> Markup {
         format!("op {} {part}", o.kind)
     };
     html! {
-        figure.orders tabindex="0" aria-label="timeline of the evidence" {
+        figure.orders tabindex="0" aria-label="timeline of the counterexample" {
             @if let Some(orders) = &orders { (controls(orders)) }
             div.scroll {
                 svg viewBox=(format!("0 0 {} {height}", px(layout.width))) style=(format!("width:{}px;max-width:none", px(layout.width))) role="img"
@@ -151,9 +151,9 @@ pub(super) fn draw(anomaly: &Anomaly, asked_at: AskedAt<'_>) -> Markup {
                 script type="application/json" { (PreEscaped(esc(&data(orders, &operations, &layout)))) }
             }
             figcaption.quiet {
-                span.key.guilty { "cannot be placed" } span.key.evidence { "with it, a smallest part that is still wrong" }
-                span.key.company { "going on around it" } span.key.info { "never answered" } span.key.fail { "failed" }
-                "@: the node that was asked. Events are in order, not to scale; hover for times."
+                span.key.guilty { "offending operation" } span.key.evidence { "minimal counterexample" }
+                span.key.company { "context" } span.key.info { "unknown outcome" } span.key.fail { "failed" }
+                "@: the node that got the request. Events are in order, not to scale; hover for times."
             }
         }
     }
@@ -312,7 +312,7 @@ fn steps(orders: &Orders, operations: &[Operation]) -> Markup {
         |id: usize| operations.iter().find(|o| o.id == id).map_or(String::new(), |o| name(o, operations));
     html! {
         ol {
-            li value="0" { "at first " code { (orders.states[path.states[0]].words) } }
+            li value="0" { "initially " code { (orders.states[path.states[0]].words) } }
             @for (id, state) in path.operations.iter().zip(&path.states[1..]) {
                 li { (label(*id)) " " code { (orders.states[*state].words) } }
             }
@@ -372,9 +372,9 @@ fn name(o: &Operation, operations: &[Operation]) -> String {
 fn times(o: &Operation) -> String {
     let ms = |ns: u64| format!("{}.{:03} ms", ns / 1_000_000, ns / 1000 % 1000);
     let end = match (o.ret, o.kind.as_str()) {
-        (Some(ret), "fail") => format!("{}, when it was told that it had failed", ms(ret)),
+        (Some(ret), "fail") => format!("{} (failed)", ms(ret)),
         (Some(ret), _) => ms(ret),
-        (None, _) => "never answered".to_owned(),
+        (None, _) => "no response".to_owned(),
     };
     format!("{}: operation {} of process {}, {} to {end}", o.label, o.id, o.process, ms(o.call))
 }

@@ -1,20 +1,19 @@
 //! One anomaly as text for a terminal, from the same data as `results.json`.
 //!
 //! ```text
-//!   read of key 0 by process 2 returned 1, but given everything that returned before, …
+//!   read of key 0 by process 2 returned 1, but after the other operations shown …
 //!   Of these 4 operations, the longest order that works:
 //!     w 2       {2}
 //!   ✗ r -> 1    it returned 1, but the key holds 2
-//!   process 0  |- w 1 -||--------- w 2 ----------|
 //! ```
 
 use super::{
     columns::{WIDTH, paragraph},
-    messages,
+    counterexample, messages,
 };
+use crate::analysis::finding::Finding;
 use checkers::Anomaly;
 use serde_json::Value as Json;
-use std::fmt::Write;
 
 /// The most operations of an order that are listed: of its start, and of its end.
 const ENDS: (usize, usize) = (6, 10);
@@ -23,56 +22,36 @@ const STUCK: usize = 5;
 
 /// All of it.
 pub(super) fn anomaly(anomaly: &Anomaly) -> String {
-    let mut out = format!("{}\n", anomaly.name);
-    match (because(anomaly), order(anomaly)) {
-        (Some((meaning, steps)), _) => {
-            out += &paragraph(&meaning, "  ", "  ");
+    let finding = Finding::of(anomaly);
+    let mut out = paragraph(&title(anomaly), "", "");
+    let (because, order) = (because(anomaly), order(anomaly));
+    match &because {
+        Some((meaning, steps)) => {
+            out += &paragraph(meaning, "  ", "  ");
             steps.iter().for_each(|step| out += &paragraph(step, "    ", "      "));
         }
-        (None, Some(order)) => {
-            out += &paragraph(what(anomaly).lines().next().unwrap_or_default(), "  ", "  ");
-            out += &format!("\n{order}");
+        None if order.is_some() => {
+            out += &paragraph(what(anomaly).lines().next().unwrap_or_default(), "  ", "  ")
         }
-        (None, None) => what(anomaly).lines().for_each(|line| out += &paragraph(line, "  ", "  ")),
+        None => what(anomaly).lines().for_each(|line| out += &paragraph(line, "  ", "  ")),
     }
-    if let Some(picture) = &anomaly.picture {
+    if let Some(finding) = finding.as_ref().filter(|finding| !finding.operations.is_empty()) {
+        out += &format!("\n{}", counterexample::operations_text(finding));
+    }
+    if let Some(picture) = picture(anomaly) {
         out.push('\n');
-        out += &fold(picture.trim_end());
+        out.extend(picture.lines().map(|line| format!("  {line}\n")));
     }
+    out.extend(order.map(|order| format!("\n{order}")));
     let ways = messages::ways(anomaly);
     if !ways.is_empty() {
         out.push('\n');
         ways.iter().for_each(|way| out += &paragraph(&way.words, "  ", "    "));
     }
+    out.extend(
+        finding.filter(|finding| finding.rank == 0).map(|finding| counterexample::logs_text(&finding)),
+    );
     out
-}
-
-/// A picture that fits the terminal. Lanes that are too long go on below, as staves of music do.
-fn fold(picture: &str) -> String {
-    let room = WIDTH - 2;
-    let lines: Vec<Vec<char>> = picture.lines().map(|line| line.chars().collect()).collect();
-    if lines.iter().all(|line| line.len() <= room) {
-        return picture.lines().map(|line| format!("  {line}\n")).collect();
-    }
-    let bars = lines.iter().filter_map(|line| line.iter().position(|c| *c == '|'));
-    let Some(margin) = bars.min().filter(|margin| picture.starts_with("process ") && *margin < room / 2)
-    else {
-        return picture.lines().map(|line| paragraph(line, "  ", "    ")).collect();
-    };
-    let longest = lines.iter().map(Vec::len).max().unwrap_or(0);
-    let mut staves = Vec::new();
-    for from in (margin..longest).step_by(room - margin) {
-        let mut stave = String::new();
-        for line in &lines {
-            let part: String = line.iter().skip(from).take(room - margin).collect();
-            if !part.trim().is_empty() {
-                let head: String = line[..margin].iter().collect();
-                let _ = writeln!(stave, "  {head}{}", part.trim_end());
-            }
-        }
-        staves.push(stave);
-    }
-    staves.join("\n")
 }
 
 /// What is wrong, without the name.
@@ -118,7 +97,7 @@ fn order(anomaly: &Anomaly) -> Option<String> {
     };
     let placed = path.get("operations")?.as_array()?;
     let through = path.get("states")?.as_array()?;
-    let mut rows = vec![(' ', "at first".to_owned(), words(through.first()?))];
+    let mut rows = vec![(' ', "initially".to_owned(), words(through.first()?))];
     for (id, state) in placed.iter().zip(through.iter().skip(1)) {
         rows.push((' ', label(id), words(state)));
     }
@@ -149,25 +128,25 @@ fn order(anomaly: &Anomaly) -> Option<String> {
     let all = orders.get("count").and_then(Json::as_u64)?;
     match (all, orders.get("cut").and_then(Json::as_bool)?) {
         (1, false) => {}
-        (u64::MAX, _) => out += "  No order goes further, of too many to count.\n",
-        (_, true) => out += &format!("  No order goes further, of the {all} that were tried.\n"),
-        (_, false) => out += &format!("  No order goes further, of {all}.\n"),
+        (u64::MAX, _) => out += "  No other order gets further.\n",
+        (_, true) => out += &format!("  None of the {all} orders tried gets further.\n"),
+        (_, false) => out += &format!("  None of the {all} possible orders gets further.\n"),
     }
     Some(out)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn long_lanes_go_on_below() {
-        let bar = |n: usize| format!("|{}|", "-".repeat(n));
-        let picture = format!("process 1   {}\nprocess 12  {}{}", bar(100), " ".repeat(90), bar(8));
-        let folded = fold(&picture);
-        assert!(folded.lines().all(|line| line.chars().count() <= WIDTH), "{folded}");
-        assert_eq!(folded.matches('-').count(), 108);
-        assert_eq!(folded.matches("process 12").count(), 1, "{folded}");
-        assert_eq!(fold("process 1  |- r -|"), "  process 1  |- r -|\n");
+/// Its usual name, followed by the checker's name for it.
+pub(super) fn title(anomaly: &Anomaly) -> String {
+    match Finding::of(anomaly) {
+        Some(Finding { title, .. }) if title.contains(&anomaly.name) => title,
+        Some(Finding { title, .. }) => format!("{title} [{}]", anomaly.name),
+        None => anomaly.name.clone(),
     }
+}
+
+/// The checker's own picture, unless it only draws the operations that the finding lists.
+pub(super) fn picture(anomaly: &Anomaly) -> Option<&str> {
+    let listed = Finding::of(anomaly).is_some_and(|finding| !finding.operations.is_empty());
+    let repeats = |picture: &&str| picture.starts_with("process ") || anomaly.details.get("cycle").is_some();
+    anomaly.picture.as_deref().filter(|picture| !(listed && repeats(picture)))
 }

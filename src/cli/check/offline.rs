@@ -7,7 +7,11 @@ use super::{
     select::{Choice, LINEARIZABLE, Request},
     stored::StoredRun,
 };
-use crate::{analysis::judge, runner::progress, scenario::Bounds};
+use crate::{
+    analysis::{finding, judge},
+    runner::progress,
+    scenario::Bounds,
+};
 use anyhow::{Result, anyhow};
 use checkers::{
     History, ModelName, OpOutcome, Operations, Ret, Setting, Validity, Value, Verdict, detect,
@@ -34,6 +38,7 @@ pub(super) fn check(
         None => request.for_history(&loaded, &test)?,
     };
     let bounds = Bounds { check: args.time_limit, check_memory_mb: args.memory, ..Bounds::default() };
+    let context = run.as_ref().and_then(|run| run.context(&history.header.nodes));
     let mut verdicts = Vec::new();
     for choice in &choices {
         let checker = choice.build()?;
@@ -41,7 +46,7 @@ pub(super) fn check(
             verdicts.push(Verdict::unknown(checker.name(), why));
             continue;
         }
-        let bar = progress::of_work(&format!("judging {} operations", operations.len()), None);
+        let bar = progress::of_work(&format!("checking {} operations", operations.len()), None);
         let mut verdict = judge::bounded(&*checker, history, &bounds);
         bar.finish_and_clear();
         if foreign && !request.has_initial && verdict.validity == Validity::Invalid {
@@ -63,13 +68,14 @@ pub(super) fn check(
                 foreign && loaded.takes_keyed && !input.whole_run && test.passed != Some(false);
             if like_knossos && verdict.validity == Validity::Unknown && is_vacuous(choice, operations) {
                 verdict.validity = Validity::Valid;
-                verdict.reason = Some("no operation took effect, so that there was nothing to judge".into());
+                verdict.reason = Some("no operation took effect, so there was nothing to check".into());
             }
             if verdict.validity == Validity::Invalid {
                 judge::note_what_still_holds(&mut verdict, history, choice.settings.initial.clone());
             }
         }
         name_allowed_anomalies(&mut verdict);
+        finding::note(&mut verdict, operations, context.as_ref());
         verdicts.push(verdict);
     }
     if test.passed == Some(false) && verdicts.iter().all(|verdict| verdict.validity == Validity::Valid) {

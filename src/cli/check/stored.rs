@@ -2,6 +2,7 @@
 
 use super::input::Input;
 use crate::{
+    analysis::finding,
     scenario::{Scenario, TestFile, plan::TestPlan},
     systems::EVENTUAL,
 };
@@ -22,6 +23,8 @@ struct Results {
     checkers: BTreeMap<String, Verdict>,
     #[serde(default)]
     missed_objectives: Vec<String>,
+    #[serde(default)]
+    faults: Vec<finding::Interval>,
 }
 
 impl StoredRun {
@@ -53,11 +56,19 @@ impl StoredRun {
         Ok(Some(StoredRun { plan, results: file.with_file_name("results.json") }))
     }
 
+    fn results(&self) -> Option<Results> {
+        serde_json::from_slice(&std::fs::read(&self.results).ok()?).ok()
+    }
+
+    /// Its faults, logs and responses.
+    pub(super) fn context<'a>(&'a self, nodes: &'a [String]) -> Option<finding::Run<'a>> {
+        Some(finding::Run { directory: self.results.parent()?, nodes, faults: self.results()?.faults })
+    }
+
     /// The stored verdicts that kept the run from passing and are not those of its workload: the
     /// guards', and those on the nodes' logs and state.
     pub(super) fn objections(&self) -> Vec<Verdict> {
-        let text = std::fs::read(&self.results).ok();
-        let Some(results) = text.and_then(|text| serde_json::from_slice::<Results>(&text).ok()) else {
+        let Some(results) = self.results() else {
             errln!(
                 "note: the run has no readable results.json: only its history is checked, without the guards"
             );

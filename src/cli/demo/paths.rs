@@ -135,9 +135,14 @@ async fn all(args: &Args) -> Result<u8> {
     page.say("\nWhat each protocol costs, in message delays of d, and what it survives:\n\n");
     let summary = tokio::task::block_in_place(|| show::summary(&main, &crowded, args.nodes, args.delay.0));
     page.say(&summary);
-    page.say(&format!("\neverything in {}: paths.txt, *.svg, *.hgrm\n", store.folder().display()));
+    page.say(&format!(
+        "\neverything in {}: paths.html, paths.txt, *.svg, *.hgrm\n",
+        store.folder().display()
+    ));
     store.write("paths.txt", &page.0)?;
-    Ok(bounds::exit_code(&bounds))
+    let code = bounds::exit_code(&bounds);
+    store.write("paths.html", draw::page(&main, &page.0, code).into_string())?;
+    Ok(code)
 }
 
 /// Returns what was measured with the most clients.

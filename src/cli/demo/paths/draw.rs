@@ -7,7 +7,7 @@
 //! ```
 
 use super::{measure::Measured, show::at, theory};
-use crate::systems::Protocol;
+use crate::{exit, report, systems::Protocol};
 use anyhow::Result;
 use checkers::performance::Latency;
 use hosts::store::Store;
@@ -50,6 +50,7 @@ pub(super) fn svg(all: &[(Protocol, Measured)]) -> Markup {
                 @let base = PANEL * (i + 1) as f64;
                 @let colour = COLOURS[i % COLOURS.len()];
                 text x="8" y=(base - PANEL / 2.0) { (protocol) }
+                text x="8" y=(base - PANEL / 2.0 - 16.0) font-weight="bold" { (theory::of(*protocol, 1).delays / 2.0) "-RTT" }
                 text x="8" y=(base - PANEL / 2.0 + 16.0) fill="#57606a" {
                     "p50 " (at(values, 0.5).map_or("-".to_owned(), crate::report::ms)) " ms"
                 }
@@ -63,6 +64,33 @@ pub(super) fn svg(all: &[(Protocol, Measured)]) -> Markup {
             @for t in ticks { text x=(px(x(t * 1e6))) y=(height - 14.0) text-anchor="middle" { (format!("{t}")) " ms" } }
         }
     }
+}
+
+/// A page with the histograms, the message flow of each protocol, and the printed tables.
+pub(super) fn page(all: &[(Protocol, Measured)], tables: &str, exit_code: u8) -> Markup {
+    let word = match exit_code {
+        exit::VALID => "VALID",
+        exit::INVALID => "INVALID",
+        exit::MISSED => "MISSED",
+        _ => "UNKNOWN",
+    };
+    let header = html! { p.summary { "Commit latency by protocol, against the number of round trips that theory predicts." } };
+    let main = html! {
+        section {
+            h2 { "Commit latency at the proposer" }
+            @for (protocol, m) in all {
+                p { (protocol) ": " (theory::of(*protocol, 1).delays / 2.0) "-RTT, one-way link delay d = " (report::ms(m.delay_ns)) " ms" }
+            }
+            (svg(all))
+            p.quiet { "Dashed lines mark the theoretical minimum. The last bar includes everything beyond the axis." }
+        }
+        section {
+            h2 { "Messages of one commit" }
+            div.beside { @for (protocol, _) in all { figure.scroll { figcaption { (protocol) } (super::diagram::draw(*protocol)) } } }
+        }
+        section { h2 { "Measurements" } pre.wide { (tables) } }
+    };
+    report::html::shell(word, "paths", &header, &main)
 }
 
 fn bars(values: &[u64], farthest: f64, base: f64, colour: &str) -> Markup {

@@ -1,0 +1,172 @@
+//! Puts an anomaly in context: its usual name, its operations with their nodes and responses, the
+//! faults at the time, and the logs. Stored as `details.finding`, from which every report draws.
+
+mod circumstances;
+mod name;
+
+use crate::{
+    adapter::exchange::Exchange,
+    runner::responses::{self, Invocation},
+};
+use checkers::{Anomaly, OpOutcome, Operation, Operations, Verdict, timeline::label};
+pub(crate) use circumstances::{Interval, LogLine};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value as Json, json};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
+
+const FIELD: &str = "finding";
+/// How many anomalies of a verdict get a finding, and how many of those get logs.
+const EXPLAINED: usize = 200;
+const WITH_LOGS: usize = 3;
+/// The most operations that are listed.
+const ROWS: usize = 100;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Finding {
+    /// Its usual name where that is certain, such as `Stale read`.
+    pub(crate) title: String,
+    /// One sentence: what, at which nodes, when, and under which faults.
+    pub(crate) headline: String,
+    /// Reports show the lowest first.
+    pub(crate) rank: usize,
+    /// In the order of their invocation.
+    pub(crate) operations: Vec<Row>,
+    /// How many more belong to it.
+    pub(crate) omitted: usize,
+    pub(crate) logs: Vec<LogLine>,
+}
+
+/// One operation of a finding.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) id: usize,
+    pub(crate) label: String,
+    pub(crate) process: u64,
+    pub(crate) node: Option<String>,
+    pub(crate) call: u64,
+    pub(crate) ret: Option<u64>,
+    pub(crate) offending: bool,
+    pub(crate) response: Option<String>,
+}
+
+impl Finding {
+    pub(crate) fn of(anomaly: &Anomaly) -> Option<Finding> {
+        Finding::deserialize(anomaly.details.get(FIELD)?).ok()
+    }
+}
+
+/// A verdict's anomalies, the clearest first.
+pub(crate) fn ranked(verdict: &Verdict) -> Vec<&Anomaly> {
+    let mut all: Vec<&Anomaly> = verdict.anomalies.iter().collect();
+    all.sort_by_key(|anomaly| anomaly.details[FIELD]["rank"].as_u64().unwrap_or(u64::MAX));
+    all
+}
+
+/// What is known of a run apart from its history.
+pub(crate) struct Run<'a> {
+    pub(crate) directory: &'a Path,
+    pub(crate) nodes: &'a [String],
+    pub(crate) faults: Vec<Interval>,
+}
+
+/// Adds findings to the anomalies of a verdict.
+pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<'_>>) {
+    // A user's checker may name operations that do not exist.
+    let get = |id: usize| (id < all.len()).then(|| all.get(id));
+    let lost = verdict.stats.get("lost_operations").and_then(|ids| Vec::<usize>::deserialize(ids).ok());
+    let lost: Vec<Operation> =
+        lost.into_iter().flatten().filter_map(get).filter(name::is_acknowledged_write).collect();
+    let mut cases = Vec::new();
+    for (index, anomaly) in verdict.anomalies.iter().enumerate().take(EXPLAINED) {
+        let origin = anomaly.details["origin"].as_u64().map(|id| id as usize);
+        let ids: BTreeSet<usize> = anomaly.operations.iter().copied().chain(origin).collect();
+        let omitted = ids.len().saturating_sub(ROWS);
+        let operations: Vec<Operation> = ids.into_iter().skip(omitted).filter_map(get).collect();
+        cases.push((name::of(verdict, anomaly, &operations, all), operations, omitted, index));
+    }
+    cases.sort_by_key(|(name, operations, ..)| (name.clarity, operations.len()));
+    let wanted: BTreeSet<Invocation> =
+        cases.iter().flat_map(|case| &case.1).chain(&lost).map(|o| (o.process, o.call)).collect();
+    let exchanges = run
+        .filter(|_| !wanted.is_empty())
+        .map(|run| responses::read(run.directory, &wanted))
+        .unwrap_or_default();
+    let mut lost = Some(lost).filter(|lost| !lost.is_empty());
+    for (rank, (name, operations, omitted, index)) in cases.into_iter().enumerate() {
+        let anomaly = &verdict.anomalies[index];
+        let rows = rows(anomaly, &operations, &exchanges);
+        let faults = run.map(|run| &run.faults[..]);
+        // The first lost write speaks for all of them.
+        let (headline, span) = match lost.take_if(|_| name.title == name::LOST_WRITE) {
+            Some(lost) => {
+                let writes: Vec<Row> = lost.iter().map(|write| row(write, &exchanges)).collect();
+                // A dequeue of unknown outcome may have taken some.
+                let certain = !all.iter().any(|o| o.op.f() == "dequeue" && o.outcome == OpOutcome::Info);
+                circumstances::of_lost(&writes, certain, faults)
+            }
+            None => circumstances::of_one(&name.title, anomaly, &rows, faults),
+        };
+        let logs = run
+            .zip(span)
+            .filter(|_| rank < WITH_LOGS)
+            .map(|(run, span)| circumstances::logs(run, span, &rows));
+        let finding = Finding {
+            title: name.title,
+            headline,
+            rank,
+            operations: rows,
+            omitted,
+            logs: logs.unwrap_or_default(),
+        };
+        if let details @ (Json::Object(_) | Json::Null) = &mut verdict.anomalies[index].details {
+            details[FIELD] = json!(finding);
+        }
+    }
+}
+
+fn row(o: &Operation, exchanges: &BTreeMap<Invocation, Exchange>) -> Row {
+    let Exchange { response, node } = exchanges.get(&(o.process, o.call)).cloned().unwrap_or_default();
+    let node = node.or_else(|| o.meta.node.as_deref().map(str::to_owned));
+    Row {
+        id: o.id,
+        label: label(o),
+        process: o.process,
+        node,
+        call: o.call,
+        ret: o.ret,
+        offending: false,
+        response,
+    }
+}
+
+/// The offending operation is the one that the checker names, or else the one that completes last.
+fn rows(anomaly: &Anomaly, operations: &[Operation], exchanges: &BTreeMap<Invocation, Exchange>) -> Vec<Row> {
+    let named = anomaly.details["operation"].as_u64().map(|id| id as usize);
+    let offending = named.or_else(|| operations.iter().max_by_key(|o| o.ret).map(|o| o.id));
+    let several_keys = operations.iter().filter_map(|o| o.op.key()).collect::<BTreeSet<_>>().len() > 1;
+    let one = |o: &Operation| {
+        let mut row = Row { offending: Some(o.id) == offending, ..row(o, exchanges) };
+        let transaction =
+            anomaly.details["nodes"].as_array().into_iter().flatten().find(|txn| txn["operation"] == o.id);
+        if let Some((name, mops)) =
+            transaction.and_then(|txn| txn["name"].as_str().zip(txn["mops"].as_array()))
+        {
+            let mops: Vec<&str> = mops.iter().filter_map(Json::as_str).collect();
+            let outcome = match o.outcome {
+                OpOutcome::Ok(_) => "",
+                OpOutcome::Fail => " (failed)",
+                OpOutcome::Info => " (outcome unknown)",
+            };
+            row.label = format!("{name}: {}{outcome}", mops.join("; "));
+        } else if let Some(key) = o.op.key().filter(|_| several_keys) {
+            row.label = format!("key {key}: {}", row.label);
+        }
+        row.label = circumstances::printable(&row.label, 1000);
+        row.response = row.response.map(|text| circumstances::printable(&text, 1000));
+        row
+    };
+    operations.iter().map(one).collect()
+}
