@@ -45,7 +45,10 @@ pub(crate) struct Row {
     pub(crate) id: usize,
     pub(crate) label: String,
     pub(crate) process: u64,
+    /// The node that served it.
     pub(crate) node: Option<String>,
+    /// The client's own node, if that is another.
+    pub(crate) via: Option<String>,
     pub(crate) call: u64,
     pub(crate) ret: Option<u64>,
     pub(crate) offending: bool,
@@ -79,13 +82,14 @@ pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<
     let lost = verdict.stats.get("lost_operations").and_then(|ids| Vec::<usize>::deserialize(ids).ok());
     let lost: Vec<Operation> =
         lost.into_iter().flatten().filter_map(get).filter(name::is_acknowledged_write).collect();
+    let related = name::related(verdict, all);
     let mut cases = Vec::new();
     for (index, anomaly) in verdict.anomalies.iter().enumerate().take(EXPLAINED) {
         let origin = anomaly.details["origin"].as_u64().map(|id| id as usize);
         let ids: BTreeSet<usize> = anomaly.operations.iter().copied().chain(origin).collect();
         let omitted = ids.len().saturating_sub(ROWS);
         let operations: Vec<Operation> = ids.into_iter().skip(omitted).filter_map(get).collect();
-        cases.push((name::of(verdict, anomaly, &operations, all), operations, omitted, index));
+        cases.push((name::of(verdict, anomaly, &operations, &related), operations, omitted, index));
     }
     cases.sort_by_key(|(name, operations, ..)| (name.clarity, operations.len()));
     let wanted: BTreeSet<Invocation> =
@@ -129,12 +133,15 @@ pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<
 
 fn row(o: &Operation, exchanges: &BTreeMap<Invocation, Exchange>) -> Row {
     let Exchange { response, node } = exchanges.get(&(o.process, o.call)).cloned().unwrap_or_default();
-    let node = node.or_else(|| o.meta.node.as_deref().map(str::to_owned));
+    let home = o.meta.node.as_deref().map(str::to_owned);
+    let node = node.map(|node| circumstances::printable(&node, 60)).or(home.clone());
+    let via = home.filter(|home| Some(home) != node.as_ref());
     Row {
         id: o.id,
         label: label(o),
         process: o.process,
         node,
+        via,
         call: o.call,
         ret: o.ret,
         offending: false,

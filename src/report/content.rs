@@ -105,7 +105,7 @@ fn is_about_operations(verdict: &Verdict) -> bool {
 /// The property that a verdict is about.
 fn property(verdict: &Verdict) -> String {
     match (verdict.checker.as_str(), verdict.stats.get("consistency_model").and_then(Json::as_str)) {
-        (_, Some(model)) => format!("{model} transactions"),
+        (_, Some(model)) => format!("isolation ({model})"),
         ("linearizable", _) => "linearizability".to_owned(),
         (name @ ("sequential" | "causal"), _) => format!("{name} consistency"),
         ("convergence", _) => "eventual convergence".to_owned(),

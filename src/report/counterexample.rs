@@ -40,6 +40,11 @@ fn times(row: &Row, all: &[Row]) -> String {
     }
 }
 
+fn node(row: &Row) -> Option<String> {
+    let node = row.node.as_ref()?;
+    Some(row.via.as_ref().map_or(node.clone(), |via| format!("{node} via {via}")))
+}
+
 fn omitted(finding: &Finding) -> Option<String> {
     (finding.omitted > 0)
         .then(|| format!("{} earlier operations are listed only in the JSON results.", finding.omitted))
@@ -48,13 +53,13 @@ fn omitted(finding: &Finding) -> Option<String> {
 pub(super) fn operations_text(finding: &Finding) -> String {
     let all = &finding.operations;
     let (bars, last) = ranks(all);
-    let scale = (BAR / (last + 1)).min(if all.len() <= 3 { 2 } else { 1 });
+    let scale = (BAR / (last + 1)).min(2);
     let cells = |(row, (from, to)): (&Row, (usize, usize))| {
         let (mark, line) = if row.offending { ("✗", "=") } else { ("", "-") };
         let end = if row.ret.is_some() { '|' } else { '>' };
         let bar = (scale > 0 && all.len() > 1)
             .then(|| format!("{}|{}{end}", "·".repeat(from * scale), line.repeat((to - from) * scale - 1)));
-        let node = row.node.clone().unwrap_or_default();
+        let node = node(row).unwrap_or_default();
         [
             mark.into(),
             row.label.clone(),
@@ -95,14 +100,14 @@ const HEADER: [&str; 7] = ["", "operation", "node", "process", "id", "time, s", 
 
 fn describe(row: &Row, all: &[Row]) -> String {
     let times = Some(times(row, all)).filter(|times| !times.is_empty()).map(|times| times + " s");
-    let parts = [row.node.clone(), Some(format!("process {}, id {}", row.process, row.id)), times];
+    let parts = [node(row), Some(format!("process {}, id {}", row.process, row.id)), times];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
 /// The marks, and the lines nearest to the last operation among them.
 pub(super) fn logs_text(finding: &Finding) -> String {
     let logs = &finding.logs;
-    let Some(focus) = logs.iter().rfind(|line| line.source == "operation").or(logs.last()) else {
+    let Some(focus) = logs.iter().rfind(|line| line.source == "operation") else {
         return String::new();
     };
     let mut nearest: Vec<usize> = (0..logs.len()).filter(|i| !logs[*i].is_mark()).collect();
@@ -127,7 +132,11 @@ pub(super) fn operations_html(finding: &Finding) -> Markup {
         ol.minimal {
             @for (row, (from, to)) in all.iter().zip(bars) {
                 li.offending[row.offending] data-id=(row.id) {
-                    code.what { @if row.offending { "✗ " } (row.label) }
+                    code.what {
+                        @for (i, part) in row.label.split_inclusive("; ").enumerate() {
+                            span { @if row.offending && i == 0 { "✗ " } (part) } " "
+                        }
+                    }
                     span.where { (describe(row, all)) }
                     span.track aria-hidden="true" {
                         i.open[row.ret.is_none()] style=(format!("margin-left:{:.1}%;width:{:.1}%", percent(from), percent(to - from))) {}

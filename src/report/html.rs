@@ -258,7 +258,7 @@ fn anomaly(anomaly: &Anomaly, number: usize, evidence: &Evidence<'_>) -> Markup 
     html! {
         article id=(format!("v{number}")) {
             h4 {
-                span.number { (number) } " " (words::title(anomaly))
+                span.number { (number) } " " span title=(anomaly.name) { (finding.as_ref().map_or(&anomaly.name, |finding| &finding.title)) }
                 @if timed { " " a.back href=(format!("#t{number}")) { "on the timeline" } }
             }
             @if let Some(finding) = &finding {

@@ -125,7 +125,7 @@ pub(super) fn draw(
             (legend(&drawn, palette))
             (faults(r))
             (leaders(r, to))
-            (violations("violations", marks.iter().filter(|mark| !mark.missed).collect(), to))
+            (violations("findings", marks.iter().filter(|mark| !mark.missed).collect(), to))
             (violations("missed", marks.iter().filter(|mark| mark.missed).collect(), to))
             (rate(r, &load, to))
             @if let Some(keys) = keys { (divergent(r, keys, to)) }
@@ -252,7 +252,7 @@ fn leaders(r: &Results, to: f64) -> Markup {
 
 fn violations(name: &str, mut sorted: Vec<&Mark>, to: f64) -> Markup {
     // Those that would cover each other are one mark.
-    let wide = (to * 1e9 / 30.0) as u64;
+    let wide = (to * 1e9 / 10.0) as u64;
     sorted.sort_by_key(|mark| (mark.at_ns, mark.number));
     let mut groups: Vec<Vec<&Mark>> = Vec::new();
     for mark in sorted {
@@ -270,7 +270,7 @@ fn violations(name: &str, mut sorted: Vec<&Mark>, to: f64) -> Markup {
                         @let first = group.iter().min_by_key(|mark| mark.number).unwrap_or(&group[0]);
                         a.mark href=(format!("#v{}", first.number)) style=(place(first.at_ns, first.at_ns)) title=(first.what) {
                             @for mark in group { i id=(format!("t{}", mark.number)) {} }
-                            (first.number) @if group.len() > 1 { " +" (group.len() - 1) }
+                            (first.number) @if group.len() > 1 { "+" }
                         }
                     }
                 }

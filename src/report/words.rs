@@ -136,7 +136,7 @@ fn order(anomaly: &Anomaly) -> Option<String> {
 }
 
 /// Its usual name, followed by the checker's name for it.
-pub(super) fn title(anomaly: &Anomaly) -> String {
+fn title(anomaly: &Anomaly) -> String {
     match Finding::of(anomaly) {
         Some(Finding { title, .. }) if title.contains(&anomaly.name) => title,
         Some(Finding { title, .. }) => format!("{title} [{}]", anomaly.name),

@@ -151,7 +151,7 @@ pub(super) fn of_one(
         text += &if others.is_empty() {
             format!(" at {node}")
         } else {
-            format!(" at {node} (other operations at {others})")
+            format!(" at {node} (also involving {others})")
         };
     }
     let sampled = anomaly.details["times_ns"]
@@ -184,7 +184,9 @@ pub(super) fn of_lost(writes: &[Row], certain: bool, faults: Option<&[Interval]>
 pub(super) fn logs(run: &Run<'_>, (from, to): Span, rows: &[Row]) -> Vec<LogLine> {
     static COLOUR: LazyLock<regex::Regex> =
         LazyLock::new(|| regex::Regex::new("\x1b\\[[0-9;]*m").expect("it is valid"));
-    let within = from.saturating_sub(MARGIN)..=to.saturating_add(MARGIN);
+    // A write may be lost at any time before the read that misses it.
+    let last = rows.iter().map(|row| span(row).1).fold(to, u64::max);
+    let within = from.saturating_sub(MARGIN)..=last.saturating_add(MARGIN);
     let line = |time_ns, source: &str, text: &str| LogLine {
         time_ns,
         source: source.to_owned(),
@@ -229,6 +231,7 @@ mod tests {
             label: String::new(),
             process: 0,
             node: Some(node.into()),
+            via: None,
             call: ms * MS,
             ret: Some(ms * MS + 1),
             offending: false,

@@ -14,12 +14,12 @@ pub(super) struct Name {
     pub(super) clarity: u8,
 }
 
-pub(super) fn of(verdict: &Verdict, anomaly: &Anomaly, shown: &[Operation], all: Operations<'_>) -> Name {
+pub(super) fn of(verdict: &Verdict, anomaly: &Anomaly, shown: &[Operation], related: &[Operation]) -> Name {
     let name = anomaly.name.as_str();
     let model = verdict.stats.get("model").and_then(Json::as_str);
     let usual = match name {
         "not-linearizable" if matches!(model, Some("register" | "cas-register" | "kv")) => {
-            of_register(anomaly, shown, all)
+            of_register(anomaly, shown, related)
         }
         "lost" if shown.iter().any(is_acknowledged_write) => Some(LOST_WRITE),
         "stale" => Some(STALE_READ),
@@ -42,7 +42,7 @@ pub(super) fn of(verdict: &Verdict, anomaly: &Anomaly, shown: &[Operation], all:
         _ if name == verdict.checker && !name.ends_with("fork") => format!("Violation of {name}"),
         _ => capitalised(&name.replace('-', " ")),
     };
-    let clarity = usual.map_or(2, |usual| u8::from(![LOST_WRITE, LOST_UPDATE].contains(&usual)));
+    let clarity = usual.map_or(2, |usual| u8::from(usual != LOST_WRITE));
     Name { title, clarity }
 }
 
@@ -96,11 +96,32 @@ fn written(o: &Operation) -> Option<&Value> {
     }
 }
 
-fn of_register(anomaly: &Anomaly, shown: &[Operation], all: Operations<'_>) -> Option<&'static str> {
+/// The operations outside the counterexamples that decide their names: writes of the values that
+/// were observed, appends, and final reads. One pass, since a history may be huge.
+pub(super) fn related(verdict: &Verdict, all: Operations<'_>) -> Vec<Operation> {
+    let ids = verdict.anomalies.iter().filter(|anomaly| anomaly.name == "not-linearizable");
+    let ids = ids
+        .filter_map(|anomaly| Some(anomaly.details["operation"].as_u64()? as usize))
+        .filter(|id| *id < all.len());
+    let offenders: Vec<Operation> = ids.map(|id| all.get(id)).filter(|o| observed(o).is_some()).collect();
+    if offenders.is_empty() {
+        return offenders;
+    }
+    let matters = |o: &Operation| {
+        offenders.iter().filter(|offender| offender.op.key() == o.op.key()).any(|offender| {
+            written(o) == observed(offender)
+                || matches!(o.op, Op::Append { .. })
+                || o.meta.phase.as_deref() == Some("final")
+        })
+    };
+    all.iter().filter(matters).collect()
+}
+
+fn of_register(anomaly: &Anomaly, shown: &[Operation], related: &[Operation]) -> Option<&'static str> {
     let offender = shown.iter().find(|o| anomaly.details["operation"] == o.id)?;
     let (seen, end) = (observed(offender)?, offender.ret?);
     let of_key: Vec<Operation> =
-        all.iter().filter(|o| o.op.key() == offender.op.key() && o.id != offender.id).collect();
+        related.iter().filter(|o| o.op.key() == offender.op.key() && o.id != offender.id).cloned().collect();
     if of_key.iter().any(|o| matches!(o.op, Op::Append { .. })) {
         return None;
     }
