@@ -3,7 +3,8 @@
   variables:
     VERSION: 0.1.0
     ARGS: ""
-    RELEASES: https://github.com/OWNER/tribunal/releases/download
+    # The URL under which you host the files from .ci/release.
+    RELEASES: ""
   script:
     - curl -fsSLO "$RELEASES/v$VERSION/tribunal-x86_64-linux"
     - curl -fsSLO "$RELEASES/v$VERSION/tribunal-x86_64-linux.sha256"
