@@ -1,48 +1,84 @@
-//! What the README tells a newcomer to type works.
+//! Quick checks of the manual: the README's main command, links and test files.
+//! `tests/manual.rs` executes the other commands.
 
-mod common;
+#[path = "manual/pages.rs"]
+mod pages;
 
-use common::{run, tribunal};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
-const README: &str = include_str!("../README.md");
+fn manual() -> impl Iterator<Item = PathBuf> {
+    ["README.md", "CHANGELOG.md"].map(|page| pages::root().join(page)).into_iter().chain(pages::below("docs"))
+}
+
+/// The exit code and the output of `tribunal`.
+fn tribunal(directory: &Path, args: &str) -> (Option<i32>, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_tribunal"));
+    // The variable that an example names in `password-env`.
+    command.env("API_TOKEN", "example");
+    let output = command.args(args.split_whitespace()).current_dir(directory).output().unwrap();
+    (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
 
 #[test]
-fn the_commands_of_the_readme_work() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut tried = 0;
-    for command in README.lines().filter_map(|line| line.strip_prefix("$ ")) {
-        match command.strip_prefix("cargo run --release -- ") {
-            // In virtual time it takes a second; `main_job` does it on real processes.
-            Some(args) => {
-                let args = args.split_whitespace().chain(["--on", "sim", "--seed", "1"]);
-                let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
-                assert_eq!(code, 0, "{command}: {stdout}{stderr}");
-                tried += 1;
+fn the_main_commands_of_the_readme_work() {
+    let (_, blocks) = pages::read(&pages::root().join("README.md"));
+    let commands: Vec<_> = blocks.iter().flat_map(pages::Block::commands).collect();
+    assert_eq!(commands[..2], ["cargo run --release -- run", "cargo test --workspace"]);
+    let directory = tempfile::tempdir().unwrap();
+    // Simulated, to be quick; `main_job` does it on real processes.
+    let (code, output) = tribunal(directory.path(), "run --on sim --seed 1");
+    assert_eq!(code, Some(0), "{output}");
+    let with_bug = commands.iter().find(|command| command.contains("--bug")).unwrap();
+    let (code, output) = tribunal(directory.path(), with_bug.strip_prefix("tribunal ").unwrap());
+    assert_eq!(code, Some(1), "{output}");
+}
+
+/// The anchors that GitHub gives to the headings of a page.
+fn anchors(page: &Path) -> Vec<String> {
+    let (prose, _) = pages::read(page);
+    let headings = prose.lines().filter(|line| line.starts_with('#'));
+    let dropped = |c: char| !c.is_alphanumeric() && !" -_".contains(c);
+    headings.map(|line| line.replace(dropped, "").trim().to_lowercase().replace(' ', "-")).collect()
+}
+
+#[test]
+fn relative_links_and_anchors_resolve() {
+    let (mut broken, mut count) = (Vec::new(), 0);
+    for page in manual() {
+        let (prose, _) = pages::read(&page);
+        let links = prose.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            if !(target.exists() && (anchor.is_empty() || anchors(&target).iter().any(|a| a == anchor))) {
+                broken.push(format!("{}: {link}", page.display()));
             }
-            // This very command.
-            None => assert_eq!(command, "cargo test --workspace"),
+            count += 1;
         }
     }
-    assert_eq!(tried, 1);
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    assert!(count > 100, "only {count} links were found");
 }
 
 #[test]
-fn the_violation_of_the_readme_is_found() {
-    let flags = "--bug quorum-off-by-one --seed 1";
-    assert!(README.contains(&format!("With `{flags}` it finds the\nviolation above")));
-    let folder = tempfile::tempdir().unwrap();
-    let args = ["run", "--on", "sim"].into_iter().chain(flags.split(' '));
-    let (code, stdout, _) = run(tribunal(folder.path()).args(args));
-    assert_eq!(code, 1, "{stdout}");
-    assert!(
-        stdout.contains("INVALID hunt (seed 1)") && stdout.contains("longest order that works"),
-        "{stdout}"
-    );
-}
-
-#[test]
-fn the_test_file_of_the_readme_is_right() {
-    let block = README.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
-    let scenario = tribunal::Scenario::parse("README.md", block).unwrap_or_else(|e| panic!("{e}"));
-    assert_eq!(scenario.workload.ops(), ["read", "write"]);
+fn yaml_blocks_are_valid_test_files() {
+    let (mut refused, mut count) = (Vec::new(), 0);
+    let directory = tempfile::tempdir().unwrap();
+    for page in manual() {
+        let blocks = pages::read(&page).1.into_iter();
+        for block in blocks.filter(|block| block.language == "yaml" && !block.marks.contains_key("skip")) {
+            fs::write(directory.path().join("test.yaml"), &block.text).unwrap();
+            let (code, output) = tribunal(directory.path(), "run test.yaml --dry-run");
+            if code != Some(0) {
+                refused.push(format!("{}: {output}", page.display()));
+            }
+            count += 1;
+        }
+    }
+    assert!(refused.is_empty(), "{}", refused.join("\n"));
+    assert!(count > 10, "only {count} test files were found");
 }

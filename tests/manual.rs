@@ -1,0 +1,88 @@
+//! Follows the README, the tutorial and the guides as a reader would, each from an empty directory.
+//! Needs root, Docker, python3 and jq. Comments directly above a code block say what to expect:
+//!
+//! | comment | meaning |
+//! |---|---|
+//! | `<!-- file: NAME -->` | the block is saved under this name |
+//! | `<!-- exit: 1 -->` | the exit code of each `$` command; 0 by default |
+//! | `<!-- prints: TEXT -->` | the block's last command prints this |
+//! | `<!-- output: excerpt -->` | the previous command printed the block, except where it has `…` |
+//! | `<!-- skip: REASON -->` | why the commands cannot run here |
+
+#[path = "manual/pages.rs"]
+mod pages;
+
+use std::{env, fs, os::unix::fs::symlink, path::Path, process::Command, time::Instant};
+
+/// Runs a command line, and returns its standard output if it exits as expected.
+fn execute(command: &str, expected: i32, directory: &Path, bin: &Path) -> Result<String, String> {
+    let started = Instant::now();
+    let output = Command::new("bash")
+        .args(["-o", "pipefail", "-c", command])
+        .env("PATH", format!("{}:{}", bin.display(), env::var("PATH").unwrap()))
+        .current_dir(directory)
+        .output()
+        .unwrap();
+    println!("{:5.1} s  {command}", started.elapsed().as_secs_f64());
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    if output.status.code() == Some(expected) {
+        Ok(stdout.into_owned())
+    } else {
+        Err(format!("`{command}`: {}, expected {expected}\n{stdout}{stderr}", output.status))
+    }
+}
+
+/// Whether the output has the quoted text, however it is wrapped.
+fn find(quote: &str, output: &str) -> Result<(), String> {
+    let unwrapped = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    match quote.split('…').find(|part| !unwrapped(output).contains(&unwrapped(part))) {
+        Some(part) => Err(format!("the page quotes\n{part}\nbut the output is\n{output}")),
+        None => Ok(()),
+    }
+}
+
+/// Returns how many commands ran.
+fn follow(page: &Path, bin: &Path) -> Result<usize, String> {
+    let directory = tempfile::tempdir().unwrap();
+    let (mut output, mut count) = (String::new(), 0);
+    for block in pages::read(page).1 {
+        if let Some(reason) = block.marks.get("skip") {
+            block.commands().for_each(|command| println!("skipped  {command} ({reason})"));
+            continue;
+        }
+        if let Some(name) = block.marks.get("file") {
+            fs::write(directory.path().join(name), &block.text).unwrap();
+        }
+        let expected = block.marks.get("exit").map_or(0, |code| code.parse().unwrap());
+        for command in block.commands() {
+            output = execute(command, expected, directory.path(), bin)?;
+            count += 1;
+        }
+        if let Some(text) = block.marks.get("prints") {
+            find(text, &output)?;
+        }
+        if block.marks.contains_key("output") {
+            find(&block.text, &output)?;
+        }
+    }
+    Ok(count)
+}
+
+/// One page at a time, so that clusters do not compete for the CPU. `TRIBUNAL_PAGE` selects pages by name.
+#[test]
+fn the_commands_of_the_manual_do_what_it_says() {
+    let bin = tempfile::tempdir().unwrap();
+    symlink(env!("CARGO_BIN_EXE_tribunal"), bin.path().join("tribunal")).unwrap();
+    let first = ["README.md", "docs/tutorial.md"].map(|page| pages::root().join(page));
+    let selected = env::var("TRIBUNAL_PAGE").unwrap_or_default();
+    let (mut failures, mut count) = (Vec::new(), 0);
+    let all = first.into_iter().chain(pages::below("docs/guides"));
+    for page in all.filter(|page| page.to_string_lossy().contains(&selected)) {
+        match follow(&page, bin.path()) {
+            Ok(commands) => count += commands,
+            Err(why) => failures.push(format!("{}: {why}", page.display())),
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+    assert!(count > 0, "no command was found");
+}
