@@ -5,7 +5,7 @@
 //!   replica  reads  stale  stale ms p50   p90   p99   max  versions max  arrived ms
 //!   n1        1756    122             0     0   625  1734            54          19
 //! ```
-//! Read from the checker's stats, whose schema `docs/results-json.md` describes; nothing if the
+//! Read from the checker's stats, whose schema `docs/reference/results-json.md` describes; nothing if the
 //! checker did not judge.
 
 use super::{columns::Table, count, ms, overview::DivergentKeys};

@@ -41,7 +41,7 @@ struct Operation {
     node: Option<String>,
 }
 
-/// What the checker says of orders; see `docs/results-json.md`.
+/// What the checker says of orders; see `docs/reference/results-json.md`.
 #[derive(Deserialize)]
 struct Orders {
     count: u64,
