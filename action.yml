@@ -1,5 +1,5 @@
 name: Tribunal
-description: Puts a replicated system on trial, and fails the job if a promise is broken
+description: Tests a distributed system under faults, and fails the job unless the verdict is valid
 inputs:
   version:
     description: The release, such as 0.1.0
@@ -8,10 +8,10 @@ inputs:
     description: Arguments of `tribunal run`; quotes group words, as in a shell
     default: ""
   artifact:
-    description: The name under which the folder `store` is kept; each job of a matrix needs its own
+    description: The name under which the directory `store` is kept; each job of a matrix needs its own
     default: tribunal-${{ github.job }}-${{ strategy.job-index }}
   releases:
-    description: Where releases are
+    description: The base URL of release downloads
     default: https://github.com/${{ github.action_repository }}/releases/download
 runs:
   using: composite

@@ -1,4 +1,4 @@
-doc: A synced bit of one node's data is flipped while leaders come and go. A node that starts all the same has forgotten what it promised.
+doc: A synced bit of one node's data is flipped during leader changes. A node that starts anyway has lost its Paxos promises.
 start-after: 1s
 lanes:
   - every: 300ms..900ms

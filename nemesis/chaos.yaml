@@ -1,4 +1,4 @@
-doc: Kills, pauses and partitions, one after another, with short quiet times between. The default.
+doc: Kills, pauses and partitions, one after another, with short fault-free intervals. The default.
 start-after: 2s
 lanes:
   - every: 700ms..1500ms

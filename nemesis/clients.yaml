@@ -1,4 +1,4 @@
-doc: Clients cannot reach a node, or hear nothing of what it answers, while the nodes reach each other; and named links are cut.
+doc: Partitions between clients and nodes, two-way and one-way, and cuts of named links.
 start-after: 1s
 lanes:
   - every: 500ms..1s

@@ -1,4 +1,4 @@
-doc: Wall clocks that jump, flutter and run at another rate.
+doc: Clock skew. Wall clocks jump, strobe and drift.
 start-after: 1s
 lanes:
   - every: 300ms..800ms

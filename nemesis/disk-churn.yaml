@@ -1,4 +1,4 @@
-doc: Disks fail for a while, and nodes are killed. What a node has answered after its disk failed must not be relied on.
+doc: Disk errors and kills. A node must not acknowledge writes after its disk has failed.
 start-after: 1s
 lanes:
   - every: 300ms..900ms

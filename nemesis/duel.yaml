@@ -1,4 +1,4 @@
-doc: Slow and uneven links, so that proposers meet, and now and then a node that stands still.
+doc: Slow and uneven links, so that proposers collide, and occasional pauses.
 start-after: 1s
 links: {delay: 2ms, jitter: 8ms}
 lanes:

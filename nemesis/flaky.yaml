@@ -1,4 +1,4 @@
-doc: Slow links whose connections are reset, so that messages are lost, and leaders that stand still.
+doc: Slow links whose connections are reset, so that messages are lost, and paused leaders.
 start-after: 1s
 links: {delay: 12ms, jitter: 4ms}
 lanes:

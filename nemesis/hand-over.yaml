@@ -1,4 +1,4 @@
-doc: The leader is stopped with SIGTERM and takes its leave, sometimes while it is cut off; it comes back soon.
+doc: The leader is stopped with SIGTERM and transfers leadership, sometimes while partitioned; it restarts soon.
 start-after: 1s
 lanes:
   - every: 500ms..1s

@@ -1,4 +1,4 @@
-doc: Kill -9 of a majority or of everyone at the same moment. What was not on disk is gone.
+doc: Kill -9 of a majority or of all nodes at once. State that was not on disk is lost.
 start-after: 1s
 lanes:
   - every: 800ms..1300ms

@@ -1,4 +1,4 @@
-doc: The leader is killed again and again, each time after a new one has settled, and followers fall behind meanwhile.
+doc: The leader is killed repeatedly, each time after a new one has settled, and followers fall behind meanwhile.
 start-after: 1s
 links: {delay: 4ms, jitter: 2ms}
 lanes:

@@ -1,4 +1,4 @@
-doc: The leader is stopped again and again, with commands under way.
+doc: The leader is paused repeatedly, with commands in flight.
 start-after: 1s
 lanes:
   - every: 500ms..1s

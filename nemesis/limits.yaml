@@ -1,4 +1,4 @@
-doc: Nodes with little processor time. Needs containers.
+doc: CPU limits. Needs containers.
 start-after: 1s
 lanes:
   - every: 500ms..1s

@@ -1,4 +1,4 @@
-doc: Links that lose a part of their packets, and links of little bandwidth.
+doc: Packet loss and bandwidth limits.
 start-after: 1s
 lanes:
   - every: 300ms..800ms

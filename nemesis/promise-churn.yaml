@@ -1,4 +1,4 @@
-doc: A leader stands still while another is elected through the node between them; that node restarts, and only the first is there.
+doc: The leader is paused while another is elected through a bridge node; that node restarts and reaches only the first.
 repeat-every: 5s
 steps:
   - {at: 1s, for: 3200ms, do: {fault: partition, shape: leader-bridge}}

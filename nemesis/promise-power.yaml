@@ -1,4 +1,4 @@
-doc: Like promise-churn, but the node in between loses its power, and with it what it had not synced.
+doc: Like promise-churn, but the bridge node has a power failure and loses its unsynced data.
 repeat-every: 5s
 steps:
   - {at: 1s, for: 3200ms, do: {fault: partition, shape: leader-bridge}}

@@ -1,4 +1,4 @@
-doc: Everything at once, and no rest; the hardest that a simulated cluster (tribunal sim) can be put through.
+doc: All simulated faults at once, without pause; the hardest plan for tribunal sim.
 start-after: 300ms
 links: {delay: 200us, jitter: 6ms, loss: 0.02, duplicate: 0.03}
 lanes:

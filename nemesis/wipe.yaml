@@ -1,4 +1,4 @@
-doc: One node loses its disk under load, while others are cut off and killed. It should learn what it had promised before it votes.
+doc: One node loses its disk under load, while others are cut off and killed. It should recover its Paxos promises before it votes.
 start-after: 1s
 lanes:
   - every: 300ms..900ms

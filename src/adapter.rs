@@ -93,7 +93,7 @@ pub trait Adapter: Send + Sync {
 
     /// Tells a node to lead.
     async fn promote(&self, node: &Node) -> Result<(), String> {
-        Err(format!("{} does not say how to promote {}", self.name(), node.name))
+        Err(format!("{} does not define how to promote {}", self.name(), node.name))
     }
 
     /// How many messages the nodes of this run have sent each other so far, where that is counted.

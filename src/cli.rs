@@ -17,6 +17,7 @@ mod list;
 mod logging;
 mod maelstrom;
 mod run;
+mod schema;
 mod serve;
 mod settings;
 mod sim;
@@ -89,6 +90,8 @@ enum Command {
     /// Run a demonstration: protocol comparisons, injected bugs, known violations
     #[command(subcommand)]
     Demo(Demo),
+    /// Print the JSON Schema of test files, for completion and validation in editors
+    Schema,
     /// Print a shell completion script
     Completions(completions::Args),
     // The demonstrations under their earlier names.
@@ -186,6 +189,7 @@ fn carry_out(command: Command) -> Result<u8, Failure> {
         Command::Completions(args) => completions::main(args),
         Command::List(args) => list::main(args),
         Command::Clean(args) => clean::main(args),
+        Command::Schema => schema::main(),
         Command::Doctor => doctor::main(),
         Command::Image(args) => image::main(args),
         Command::Helper(helper) => {
@@ -229,7 +233,9 @@ fn interrupts() -> watch::Receiver<bool> {
             }
         };
         next(true).await;
-        errln!("\ninterrupted: healing, tearing down and judging what there is (again to quit at once)");
+        errln!(
+            "\ninterrupted: healing, tearing down and checking the history so far (again to quit at once)"
+        );
         let _ = pressed.send(true);
         let same_wish = async {
             loop {
@@ -251,3 +257,6 @@ fn ignores(signal: tokio::signal::unix::SignalKind) -> bool {
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
     mask >> (signal.as_raw_value() - 1) & 1 == 1
 }
+
+#[cfg(test)]
+mod docs;

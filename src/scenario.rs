@@ -10,6 +10,7 @@
 //! ```
 //! Unknown fields are refused, with their place in the file; see `diagnostic`.
 
+pub(crate) mod aliases;
 pub(crate) mod claims;
 mod cluster;
 mod extensions;
@@ -151,6 +152,7 @@ pub struct Bounds {
     pub final_reads: Span,
     /// How long replicas must have stood still, and differed, to have diverged for good. Within the
     /// final reads.
+    #[serde(alias = "stable-for")]
     pub stand_still: Span,
     /// Judging.
     pub check: Span,
@@ -269,7 +271,7 @@ impl Scenario {
         let unsafe_char = |c: char| c == '/' || c.is_control();
         if self.name == "latest" || self.name.starts_with('.') || self.name.contains(unsafe_char) {
             return Some(format!(
-                "the name `{}` cannot be a folder in the store; use letters, digits and dashes, and not `latest`",
+                "the name `{}` cannot be a directory in the store; use letters, digits and dashes, and not `latest`",
                 self.name
             ));
         }
@@ -291,19 +293,19 @@ impl Scenario {
         }
         if self.load.retries > 0 && !self.load.sessions && self.system.definition().deduplicates() {
             return Some(
-                "`retries` without `sessions` may apply an operation twice: nothing tells the second from another one".to_owned(),
+                "`retries` without `sessions` may apply an operation twice: a retry cannot be told from a new request".to_owned(),
             );
         }
         if self.samples_replicas() {
             let (stand_still, bound) = (self.bounds.stand_still, self.bounds.final_reads);
             if stand_still >= bound || stand_still.is_zero() {
                 return Some(format!(
-                    "`stand-still` is {stand_still}; it must be more than nothing, and less than `final-reads`, {bound}"
+                    "`stand-still` is {stand_still}; it must be more than 0, and less than `final-reads`, {bound}"
                 ));
             }
             if self.load.retries > 0 {
                 return Some(
-                    "`retries` would let another node answer than the one that is looked at".to_owned(),
+                    "`retries` could send a read to a node other than the sampled replica".to_owned(),
                 );
             }
         }

@@ -122,7 +122,7 @@ pub fn refusal(plan: &TestPlan) -> Option<String> {
     let workload = &plan.scenario.workload;
     if let Some(op) = plan.scenario.operations().into_iter().find(|op| !OPERATIONS.contains(op)) {
         return Some(format!(
-            "the workload `{}` asks for `{op}`, which the simulated cluster does not speak; it speaks {}",
+            "the workload `{}` needs `{op}`, which the simulated cluster does not support; it supports {}",
             workload.name,
             OPERATIONS.join(", ")
         ));
@@ -142,7 +142,7 @@ pub fn refusal(plan: &TestPlan) -> Option<String> {
 pub fn unsimulated(plan: &Plan) -> Option<String> {
     let of_link = |link: &LinkShape| {
         let mut needs = link.needs().into_iter();
-        let corrupt = "simulated messages have no bits: what arrives broken is lost, so use loss";
+        let corrupt = "simulated messages cannot be corrupted: use loss";
         let corrupts = (link.corrupt > 0.0).then(|| corrupt.to_owned());
         needs.find_map(|need| supports(need).err()).or(corrupts)
     };
@@ -155,7 +155,7 @@ pub fn unsimulated(plan: &Plan) -> Option<String> {
     let fault = plan.faults().find_map(|fault| Some((format!("do `{}`", fault.describe()), why(fault)?)));
     let links = || Some(("shape `links` so".to_owned(), of_link(&plan.links)?));
     let (what, why) = fault.or_else(links)?;
-    Some(format!("a simulated cluster cannot {what}, which the plan asks for: {why}"))
+    Some(format!("a simulated cluster cannot {what}, which the plan requires: {why}"))
 }
 
 /// How a run in virtual time is carried out.
@@ -215,7 +215,7 @@ pub fn carry_out(plan: &TestPlan, means: Means<'_>) -> Run {
     let simulated_ns = time::World::now(&*world);
     let hanging = if failed.is_none() && record.troubles.is_empty() { world.hanging() } else { 0 };
     if hanging > 0 {
-        let why = format!("{hanging} votes of transactions wait for their end, and nothing goes on");
+        let why = format!("{hanging} transaction votes are waiting for an outcome, without progress");
         inside = Verdict { validity: Validity::Invalid, reason: Some(why), ..inside };
     }
     record.inside = Some(inside);

@@ -119,7 +119,7 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
     } else if !plan.scenario.matrix.is_empty() {
         "`matrix` is expanded by the command line; this function makes one run".to_owned()
     } else if needs.contains(&Capability::Promote) && !adapter.promotes() {
-        format!("the plan has the fault `promote`, and {name} does not say how a node is told to lead")
+        format!("the plan has the fault `promote`, and {name} does not define how to promote a node")
     } else if needs.contains(&Capability::Members) {
         "the plan has the fault `remove-member`, which only the bundled cluster supports, with `--on sim`"
             .to_owned()
@@ -335,7 +335,7 @@ async fn carry_out(
         let quiet = plan.scenario.profile().logs_may_be_empty;
         let looked = move || logs::record(&store, &nodes, &patterns, quiet);
         let looked = tokio::task::spawn_blocking(looked).await?;
-        let trouble = |error| format!("the nodes' logs could not be looked through: {error:#}");
+        let trouble = |error| format!("the nodes' logs could not be scanned: {error:#}");
         record.troubles.extend(looked.err().map(trouble));
     }
     conclude(plan, store, record, &progress).await
@@ -435,7 +435,7 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<V
                 };
                 drop(taken());
                 let answer = tokio::time::timeout(session.op_timeout, client.invoke(&op)).await;
-                let outcome = answer.unwrap_or_else(|_| Outcome::Info("no answer in time".to_owned()));
+                let outcome = answer.unwrap_or_else(|_| Outcome::Info("no response in time".to_owned()));
                 if !matches!(outcome, Outcome::Info(_)) {
                     kept.insert((workload, left), client);
                 }
@@ -458,7 +458,7 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<V
 
 /// Judges a run that is over, and writes down what came of it.
 async fn conclude(plan: TestPlan, store: Store, record: Record, progress: &Progress) -> Result<Results> {
-    progress.phase("judging");
+    progress.phase("checking");
     // The checkers keep a core busy for as long as they like: not on a thread that serves tasks.
     let (results, plan, store) = tokio::task::spawn_blocking(move || {
         let results = judge::judge(&store.file("history.jsonl"), &plan, record, store.folder());

@@ -18,7 +18,7 @@ fn with_test(yaml: &str, args: &[&str]) -> (i32, String) {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("test.yaml"), yaml).unwrap();
     let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
-    assert_eq!(stdout, "", "nothing was judged");
+    assert_eq!(stdout, "", "nothing was checked");
     assert_eq!(processes_in(folder.path()), Vec::<String>::new());
     if code == 254 {
         assert!(!folder.path().join("store").exists(), "something was started");
@@ -128,11 +128,11 @@ fn an_engine_that_does_not_answer_is_named_in_time() {
     let began = Instant::now();
     let (code, stdout, stderr) = run(tribunal(folder.path()).args(["clean", "--dry-run"]).env("PATH", &path));
     assert_eq!(code, 0, "{stdout}\n{stderr}");
-    assert!(stderr.contains("Docker was not looked at") && stderr.contains("did not end within"), "{stderr}");
-    assert_ne!(stdout, "nothing was left\n", "the engine was not asked");
+    assert!(stderr.contains("Docker was not inspected") && stderr.contains("did not end within"), "{stderr}");
+    assert_ne!(stdout, "no leftovers found\n", "the engine was not asked");
     let (code, stdout, stderr) = run(tribunal(folder.path()).arg("doctor").env("PATH", &path));
     assert_eq!(code, 0, "{stderr}");
-    assert!(stdout.contains("no Docker engine answers"), "{stdout}");
+    assert!(stdout.contains("no Docker engine responds"), "{stdout}");
     assert!(began.elapsed() < Duration::from_secs(150), "{:?}", began.elapsed());
 }
 
@@ -156,7 +156,10 @@ async fn a_node_that_does_not_start_is_named_with_its_log() {
         ..Options::new(folder.path()).unwrap()
     };
     let error = try_bundled(&scenario, &options(&program)).await.unwrap_err().to_string();
-    assert!(error.contains(" ended by itself (exit code 3)") && error.contains("no disk today"), "{error}");
+    assert!(
+        error.contains(" exited unexpectedly (exit code 3)") && error.contains("no disk today"),
+        "{error}"
+    );
     let error = try_bundled(&scenario, &options(Path::new("/nonexistent"))).await.unwrap_err().to_string();
     assert!(error.contains("start n1: cannot run `/nonexistent`"), "{error}");
     assert_eq!(processes_in(folder.path()), Vec::<String>::new());

@@ -145,7 +145,7 @@ async fn a_fault_gets_its_context_and_appears_in_the_stored_run() {
 
 #[tokio::test]
 async fn a_fault_that_misbehaves_is_healed_and_gives_unknown() {
-    let mut cases = vec![("inject", "skip", "had an effect"), ("heal", "skip", "still in effect")];
+    let mut cases = vec![("inject", "skip", "had an observable effect"), ("heal", "skip", "still in effect")];
     for method in ["inject", "observe", "heal"] {
         let ways =
             [("err", "broken"), ("panic", "panicked: broken"), ("hang", "timed out"), ("block", "timed out")];

@@ -371,7 +371,7 @@ fn a_compose_service_that_exits_is_shown_with_its_exit_code_and_log() {
     let (code, _, stderr) = run(tribunal(directory.path()).args(args.split(' ')));
     assert_eq!(code, 255, "{stderr}");
     assert!(
-        stderr.contains("n1 ended by itself (exit code 254)") && stderr.contains("--no-such-flag"),
+        stderr.contains("n1 exited unexpectedly (exit code 254)") && stderr.contains("--no-such-flag"),
         "{stderr}"
     );
 }

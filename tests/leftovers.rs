@@ -245,7 +245,7 @@ fn a_living_run_is_never_touched() {
     let (code, stdout, stderr) = run(tribunal(folder.path()).arg("clean"));
     std::fs::remove_dir_all(forged).unwrap();
     assert_eq!(code, 0, "{stderr}");
-    assert!(stdout.contains("its run goes on") && !stdout.contains("removed"), "{stdout}");
+    assert!(stdout.contains("its run is still active") && !stdout.contains("removed"), "{stdout}");
     // It goes on until we end it; an interrupted run is no pass, however valid.
     assert!(Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success());
     let out = child.wait_with_output().unwrap();
@@ -255,5 +255,5 @@ fn a_living_run_is_never_touched() {
     let other = r["checkers"]["guards"]["stats"]["other"].as_array().unwrap();
     assert!(other.iter().any(|why| why == "the run was interrupted"), "{r:#}");
     // It was not hurt: a node that was ended, or a fault that was undone, would be told of.
-    assert!(!other.iter().any(|why| why.as_str().unwrap().contains("ended")), "{r:#}");
+    assert!(!other.iter().any(|why| why.as_str().unwrap().contains("exited unexpectedly")), "{r:#}");
 }

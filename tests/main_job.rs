@@ -158,7 +158,7 @@ fn guards_turn_empty_passes_into_unknown() {
     let cases: [(&str, &[&str]); 3] = [
         ("ever overlapped", &["alone.yaml"]),
         ("too short for one", &["--nemesis", "kill", "--time-limit", "2s"]),
-        ("no `slow` had an effect", &["slow-nothing.yaml", "--time-limit", "5s"]),
+        ("no `slow` had an observable effect", &["slow-nothing.yaml", "--time-limit", "5s"]),
     ];
     // A fault that does next to nothing cannot be seen to bite: the observer must say so.
     let plan = "{name: slow-nothing, nemesis: {steps: [{at: 1s, for: 1s, do: {fault: slow, link: {reset-probability: 0.000000001}}}]}}";

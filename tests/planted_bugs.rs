@@ -1,7 +1,7 @@
 //! Every planted bug is found, and the correct cluster is left alone under the very same tests and
 //! plans: all in virtual time, and a few on real processes.
 //!
-//! `tribunal bugs` measures how often each bug is found over many seeds; see `docs/bugs.md`.
+//! `tribunal bugs` measures how often each bug is found over many seeds; see `docs/paxos-kv/injected-bugs.md`.
 
 mod common;
 

@@ -1,5 +1,5 @@
 //! The invariants of the architecture, phrased as absences, checked on the source itself. See
-//! `docs/architecture.md`.
+//! `docs/development/architecture.md`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -304,4 +304,33 @@ fn only_the_journal_makes_numbered_events() {
         let makes = code(&text).contains("Event {");
         assert!(!makes || name == "src/runner/journal.rs", "{name} makes events");
     }
+}
+
+#[test]
+fn help_and_listings_use_standard_terms() {
+    let private = regex::bytes::RegexBuilder::new(concat!(
+        r"\s(judg\w+|trials?|planted|folders?|speaks?|liars?|ships|mend|agree\s+later",
+        r"|virtual\s+time|(stood|stands?)\s+still|length\s+of\s+time)[\s.,;:]",
+    ))
+    .unicode(false)
+    .case_insensitive(true)
+    .build()
+    .unwrap();
+    let mut pending = ["list", "list bugs", "schema", "help", "help node"].map(str::to_owned).to_vec();
+    let mut checked = 0;
+    while let Some(line) = pending.pop() {
+        let output = std::process::Command::new(env!("CARGO_BIN_EXE_tribunal"))
+            .args(line.split(' '))
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "tribunal {line}");
+        let text = String::from_utf8(output.stdout).unwrap();
+        assert_eq!(private.find(text.as_bytes()).map(|term| &text[term.range()]), None, "tribunal {line}");
+        let commands = text.lines().skip_while(|row| *row != "Commands:").take_while(|row| !row.is_empty());
+        let names = commands.filter_map(|row| row.strip_prefix("  ")?.split(' ').next());
+        pending
+            .extend(names.filter(|name| !["", "help"].contains(name)).map(|name| format!("{line} {name}")));
+        checked += 1;
+    }
+    assert!(checked > 20, "the subcommands were not found");
 }

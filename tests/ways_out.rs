@@ -99,7 +99,7 @@ fn a_tester_that_was_stopped_for_long_says_so() {
     child.stdout.take().unwrap().read_to_string(&mut text).unwrap();
     child.stderr.take().unwrap().read_to_string(&mut errors).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(2), "{text}\n{errors}");
-    assert!(reason(folder.path()).contains("the tester itself stood still for"), "{text}");
+    assert!(reason(folder.path()).contains("the tester itself stalled for"), "{text}");
 }
 
 #[test]

@@ -1,5 +1,5 @@
 name: bank-saga
-doc: transfers between groups of accounts in the style saga; money may be on its way, and arrives
+doc: cross-shard transfers as sagas; only the final total is checked
 workload: {name: bank, keys: 6}
 system: {groups: 3, style: saga}
 cluster: {nodes: 3}

@@ -1,5 +1,5 @@
 name: bank-tcc
-doc: transfers between groups of accounts in the style tcc; money may be on its way, and arrives
+doc: cross-shard transfers with try-confirm-cancel; only the final total is checked
 workload: {name: bank, keys: 6}
 system: {groups: 3, style: tcc}
 cluster: {nodes: 3}

@@ -1,5 +1,5 @@
 name: convergence
-doc: writes, and stale reads at every replica, with partitions and kills; left alone, all replicas must come to the same state
+doc: writes, and stale reads at every replica, with partitions and kills; all replicas must converge
 workload: {name: convergence, mix: {read: 4, write: 4, cas: 2}}
 load: {rate: 300, time-limit: 20s}
 objectives: {converge-within: 10s}

@@ -1,5 +1,5 @@
 name: eventual-notes
-doc: copies that agree later by write repair, and nothing else
+doc: eventual consistency with write repair (hinted handoff) only
 workload: {name: convergence, keys: 200, mix: {read: 4, write: 6, cas: 0}}
 system: {protocol: eventual, repair: [write], write-level: one, read-level: one}
 cluster: {nodes: 3}

@@ -1,5 +1,5 @@
 name: eventual-reads
-doc: copies that agree later by repair of what is read, and nothing else
+doc: eventual consistency with read repair only
 workload: {name: convergence, keys: 200, mix: {read: 4, write: 6, cas: 0}}
 system: {protocol: eventual, repair: [read], write-level: one, read-level: one}
 cluster: {nodes: 3}

@@ -1,5 +1,5 @@
 name: hunt-bft-six
-doc: the hunt under Byzantine agreement, with as many nodes as have two halves of 2F + 1
+doc: the hunt test under Byzantine agreement with six nodes, which split into two halves of 2F + 1
 fail-fast: true
 cluster: {nodes: 6}
 workload: {keys: 4, ops-per-key: 120}

@@ -1,5 +1,5 @@
 name: hunt-bft
-doc: the hunt under Byzantine agreement
+doc: the hunt test under Byzantine agreement
 fail-fast: true
 cluster: {nodes: 4}
 workload: {keys: 4, ops-per-key: 120}

@@ -1,5 +1,5 @@
 name: hunt-cheap
-doc: the hunt under Cheap Paxos
+doc: the hunt test under Cheap Paxos
 fail-fast: true
 cluster: {nodes: 3}
 workload: {keys: 4, ops-per-key: 120}

@@ -1,5 +1,5 @@
 name: hunt-eventual-wide
-doc: the same with five nodes, of which three have a copy of each key
+doc: hunt-eventual with five nodes and a replication factor of three
 fail-fast: true
 workload: {keys: 4, ops-per-key: 120, mix: {read: 5, write: 5, cas: 0}}
 system: {protocol: eventual, stamps: ordered, copies: 3}

@@ -1,5 +1,5 @@
 name: hunt-eventual
-doc: quorums of copies with ordered stamps, which are linearizable
+doc: quorum reads and writes with ordered timestamps (ABD), which are linearizable
 fail-fast: true
 workload: {keys: 2, ops-per-key: 200, mix: {read: 7, write: 3, cas: 0}}
 system: {protocol: eventual, stamps: ordered}

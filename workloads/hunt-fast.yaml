@@ -1,5 +1,5 @@
 name: hunt-fast
-doc: the hunt under Fast Paxos
+doc: the hunt test under Fast Paxos
 fail-fast: true
 workload: {keys: 4, ops-per-key: 120}
 system: {protocol: fast-paxos}

@@ -1,5 +1,5 @@
 name: hunt-groups
-doc: transactions over three groups of keys, each with a log of its own; strictly serializable
+doc: strictly serializable transactions over three shards
 fail-fast: true
 workload: {name: append, keys: 6, ops-per-key: 60}
 system: {groups: 3}

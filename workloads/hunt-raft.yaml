@@ -1,5 +1,5 @@
 name: hunt-raft
-doc: the hunt under Raft
+doc: the hunt test under Raft
 fail-fast: true
 workload: {keys: 4, ops-per-key: 120}
 system: {protocol: raft}

@@ -1,5 +1,5 @@
 name: hunt-snapshots
-doc: the hunt with snapshots every few entries, short logs, and clients that repeat unanswered commands
+doc: the hunt test with snapshots every few entries, short logs, and clients that retry commands
 fail-fast: true
 workload: {keys: 4, ops-per-key: 120, mix: {read: 3, write: 2, cas: 5}}
 cluster: {nodes: 3}

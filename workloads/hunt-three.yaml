@@ -1,5 +1,5 @@
 name: hunt-three
-doc: the hunt with three nodes, where two are a majority
+doc: the hunt test with three nodes, where two are a majority
 fail-fast: true
 cluster: {nodes: 3}
 workload: {keys: 4, ops-per-key: 120}

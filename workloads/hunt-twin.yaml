@@ -1,5 +1,5 @@
 name: hunt-twin
-doc: the leader runs twice under one identity; every protocol that trusts its nodes gives wrong answers
+doc: the leader runs twice under one identity; only Byzantine fault tolerance survives this
 fail-fast: true
 workload: {keys: 4, ops-per-key: 200}
 load: {rate: 200, time-limit: 12s}

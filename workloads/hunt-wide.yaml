@@ -1,5 +1,5 @@
 name: hunt-wide
-doc: the hunt over keys that live briefly, so that what was written last is not soon written over
+doc: the hunt test over short-lived keys, so that lost writes are not overwritten
 fail-fast: true
 workload: {keys: 6, ops-per-key: 4}
 load: {rate: 200, time-limit: 28s}

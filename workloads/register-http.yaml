@@ -1,3 +1,3 @@
 name: register-http
-doc: the register test through the cluster's HTTP face
+doc: the register test through the cluster's HTTP API
 system: {interface: http}

@@ -39,7 +39,7 @@ const NAME: &str = "convergence";
 
 pub(crate) const ENTRY: Entry = Entry::with(
     NAME,
-    "replicas that are left alone come to the same state, and nothing acknowledged is missing",
+    "eventual consistency: replicas converge after writes stop, and no acknowledged write is lost",
     &[Setting::StandStill],
     |settings| {
         let stand_still_ns = settings.stand_still_ns.unwrap_or(Options::default().stand_still_ns);
@@ -191,12 +191,12 @@ fn doubts(evidence: &Evidence, finals: &[Final<'_>]) -> Vec<String> {
     if evidence.reads().next().is_none() {
         let unnamed = match evidence.nameless {
             0 => String::new(),
-            n => format!(": {n} stale reads do not say which node answered"),
+            n => format!(": {n} stale reads do not name the node that served them"),
         };
         return vec![format!("no replica was read{unnamed}")];
     }
     if !evidence.keys.iter().any(|key| key.versions.is_written()) {
-        doubts.push("no write was acknowledged: there was nothing to come to".to_owned());
+        doubts.push("no write was acknowledged, so convergence was not tested".to_owned());
     }
     if evidence.nodes.len() < 2 {
         doubts.push("there is only one replica".to_owned());
@@ -215,16 +215,16 @@ fn doubts(evidence: &Evidence, finals: &[Final<'_>]) -> Vec<String> {
         })
         .collect();
     if !answered.contains(&true) {
-        doubts.push(format!("no replica answered after {}, when everything was quiet", words::at(since)));
+        doubts.push(format!("no replica responded after quiescence at {}", words::at(since)));
         return doubts;
     }
     for (node, _) in answered.iter().enumerate().filter(|(_, answered)| !**answered) {
         let silences = || evidence.silences.iter().filter(|s| s.node == node && s.call > since);
         let name = &evidence.nodes[node];
         doubts.push(match silences().next_back() {
-            None => format!("{name} was not read after {}, when everything was quiet", words::at(since)),
+            None => format!("{name} was not read after quiescence at {}", words::at(since)),
             Some(last) => format!(
-                "{name} did not answer in the end ({} reads; the last: {})",
+                "{name} did not respond to the final reads ({} reads; the last: {})",
                 silences().count(),
                 last.why
             ),
@@ -239,7 +239,7 @@ fn doubts(evidence: &Evidence, finals: &[Final<'_>]) -> Vec<String> {
             .filter(|(node, stand)| stand.is_none() && answered[*node] && !key.elsewhere.contains(node));
         let missing: Vec<&str> = missing.map(|(node, _)| &*evidence.nodes[node]).collect();
         if exists && !missing.is_empty() {
-            unread.push(format!("key {} was not read in the end at {}", key.key, missing.join(" ")));
+            unread.push(format!("key {} has no final read at {}", key.key, missing.join(" ")));
         }
     }
     let more = unread.len().saturating_sub(words::MAX_NAMED);

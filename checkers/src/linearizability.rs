@@ -107,7 +107,7 @@ pub(crate) const NAME: &str = "linearizable";
 
 pub(crate) const ENTRY: Entry = Entry::with(
     NAME,
-    "each operation seems to take effect at one instant between its call and its return",
+    "linearizability: each operation takes effect atomically between its invocation and its response",
     &[Setting::Model, Setting::Initial],
     |settings| {
         let model = settings.model.unwrap_or(ModelName::CasRegister);
@@ -116,7 +116,7 @@ pub(crate) const ENTRY: Entry = Entry::with(
 );
 
 /// Why there is no verdict on a history of which no operation that is judged was answered.
-const NOTHING: &str = "there is no operation to judge";
+const NOTHING: &str = "there is no operation to check";
 
 /// The checker. A history is linearizable if every operation can be thought to take effect at one
 /// instant between its call and its return, so that the answers are those of a system with one

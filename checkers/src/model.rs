@@ -229,7 +229,7 @@ macro_rules! models {
 
 models! {
     /// [`Register`].
-    Register = "register", "one value a key; read and write",
+    Register = "register", "one value per key; read and write",
         |initial: &Value| Ok(Register { initial: initial.clone() });
     /// [`CasRegister`].
     CasRegister = "cas-register", "a register that can also compare-and-set",
@@ -245,13 +245,13 @@ models! {
     Counter = "counter", "a number; add and read",
         |initial| Ok(Counter { initial: number(initial, 0)? });
     /// [`Set`].
-    Set = "set", "elements; add, remove, contains and read",
+    Set = "set", "a set; add, remove, contains and read",
         |initial| Ok(Set { initial: list(initial)?.into_iter().collect() });
     /// [`FifoQueue`].
     FifoQueue = "fifo-queue", "first in, first out; enqueue, dequeue and drain",
         |initial| Ok(FifoQueue { initial: list(initial)?.into() });
     /// [`UnorderedQueue`].
-    UnorderedQueue = "unordered-queue", "what went in comes out, in any order; enqueue, dequeue and drain",
+    UnorderedQueue = "unordered-queue", "an unordered queue; enqueue, dequeue and drain",
         |initial| Ok(Nondeterministic(UnorderedQueue::of(list(initial)?)));
     /// [`Stack`].
     Stack = "stack", "last in, first out; push and pop",
@@ -262,13 +262,13 @@ models! {
     OwnedMutex = "owned-mutex", "a lock that only its owner may release",
         |initial| free(initial).map(|()| OwnedMutex::plain());
     /// [`OwnedMutex::reentrant`].
-    ReentrantMutex = "reentrant-mutex", "a lock that its owner may take again",
+    ReentrantMutex = "reentrant-mutex", "a reentrant lock",
         |initial| free(initial).map(|()| OwnedMutex::reentrant());
     /// [`OwnedMutex::fenced`].
-    FencedMutex = "fenced-mutex", "a lock that only its owner may release, whose tokens grow",
+    FencedMutex = "fenced-mutex", "a lock that only its owner may release, with increasing fencing tokens",
         |initial| free(initial).map(|()| OwnedMutex::fenced());
     /// [`Semaphore`].
-    Semaphore = "semaphore", "a number of permits (2 unless told); acquire and release",
+    Semaphore = "semaphore", "a semaphore (2 permits by default); acquire and release",
         Semaphore::beginning;
 }
 

@@ -164,9 +164,9 @@ impl FromStr for Prefix {
     fn from_str(text: &str) -> Result<Self, String> {
         let parts: Vec<&str> = text.split(' ').collect();
         let [slot, hash, state, sessions] = parts[..] else {
-            return Err(format!("\"{text}\" is no checkpoint: expected a slot and three hashes"));
+            return Err(format!("\"{text}\" is not a checkpoint: expected a slot and three hashes"));
         };
-        let slot = slot.parse().map_err(|_| format!("\"{slot}\" is no slot"))?;
+        let slot = slot.parse().map_err(|_| format!("\"{slot}\" is not a slot"))?;
         Ok(Prefix { slot, hash: hash.into(), state: state.into(), sessions: sessions.into() })
     }
 }
@@ -187,7 +187,8 @@ impl FromStr for SlotState {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("\"{text}\" is no slot of a log: expected a slot, a ballot, a hash and flags");
+        let wrong =
+            || format!("\"{text}\" is not a slot of a log: expected a slot, a ballot, a hash and flags");
         let mut parts = text.splitn(5, ' ');
         let mut next = || parts.next().ok_or_else(wrong);
         let slot = next()?.parse().map_err(|_| wrong())?;

@@ -29,7 +29,7 @@ const NAME: &str = "sequential";
 
 pub(crate) const ENTRY: Entry = Entry::with(
     NAME,
-    "one order fits what each process did and every read of a register, whatever the time",
+    "sequential consistency: one total order agrees with each process's order and with every read",
     &[Setting::Initial],
     |settings| {
         let initial = settings.initial.clone();
@@ -100,12 +100,11 @@ impl Checker for Sequential {
                 let evidence = minimise(&acts, evidence, budget);
                 verdict.validity = Validity::Invalid;
                 verdict.anomalies.push(explain(&acts, operations, evidence, words));
-                verdict.reason =
-                    Some("there is no order that all processes and all answers agree with".into());
+                verdict.reason = Some("no total order agrees with all processes and all responses".into());
             }
             Answer::Unknown(why) => verdict = Verdict::unknown(NAME, why),
             Answer::Valid if acts.reads() == 0 => {
-                verdict = Verdict::unknown(NAME, "nothing was read: there is nothing to judge");
+                verdict = Verdict::unknown(NAME, "nothing was read: there is nothing to check");
             }
             Answer::Valid => {}
         }
@@ -186,7 +185,7 @@ fn explain(acts: &Acts, operations: Operations<'_>, evidence: Vec<u32>, words: O
     Anomaly {
         name: "not-sequential".into(),
         message: format!(
-            "no order keeps what each process did and lets every read find the last write: {because}. {}",
+            "no total order preserves each process's order and lets every read return the last write: {because}. {}",
             told.join("; ")
         ),
         operations: ids,

@@ -72,13 +72,13 @@ const RW_REGISTER: &str = "rw-register";
 
 pub(crate) const APPENDS: Entry = Entry::with(
     LIST_APPEND,
-    "transactions that append to lists keep their consistency model",
+    "transactions that append to lists satisfy their consistency model",
     &[Setting::ConsistencyModel],
     |settings| Ok(Box::new(list_append(settings.into()))),
 );
 pub(crate) const REGISTERS: Entry = Entry::with(
     RW_REGISTER,
-    "transactions that overwrite registers keep their consistency model",
+    "transactions that overwrite registers satisfy their consistency model",
     &[Setting::ConsistencyModel, Setting::Keys, Setting::Initial],
     |settings| {
         Ok(Box::new(Registers { checker: rw_register(settings.into()), initial: settings.initial.clone() }))

@@ -163,7 +163,7 @@ impl Verdict {
             merged.stats.insert(verdict.checker, Json::Object(verdict.stats));
         }
         if validities.is_empty() {
-            reasons.push("nothing was judged".into());
+            reasons.push("nothing was checked".into());
         }
         merged.validity = Validity::merge(validities);
         merged.reason = (!reasons.is_empty()).then(|| reasons.join("; "));

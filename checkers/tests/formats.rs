@@ -217,11 +217,8 @@ fn what_did_not_swap_is_a_failure_to_jepsen_and_an_observation_to_us() {
 #[test]
 fn what_is_broken_says_where() {
     for (text, expected) in [
-        (
-            "{:type :invoke :f :read :process 0}\n{:type :ok :f",
-            "line 2, column 1: what begins here has no end",
-        ),
-        ("[{:type :invoke :f :read :process 0}", "line 1, column 1: what begins here has no end"),
+        ("{:type :invoke :f :read :process 0}\n{:type :ok :f", "line 2, column 1: unexpected end of file"),
+        ("[{:type :invoke :f :read :process 0}", "line 1, column 1: unexpected end of file"),
         ("{:type :invoke :f}", "line 1, column 18: expected the value of :f, found '}'"),
         ("{:type :invoke,\n :f @x}", "line 2, column 5: expected a form, found '@'"),
         ("{:type :invoke :f :read}", "line 1, column 1: an event needs a process"),
@@ -247,7 +244,7 @@ fn what_is_broken_says_where() {
         ),
         ("(5)", "expected an event, a map such as"),
         ("[{:a 1}]\n]", "line 1, column 2: an event needs a process"),
-        ("{:a \"\\q\"}", "line 1, column 6: \\q is no escape in a string"),
+        ("{:a \"\\q\"}", "line 1, column 6: \\q is not an escape in a string"),
         ("{\"type\":\"ok\",\n \"f\" 1}", "line 2, column 6: expected ':', found '1'"),
         (
             "[{\"type\":\"info\",\"process\":\"nemesis\"} {}]",

@@ -267,7 +267,7 @@ fn another_header_is_refused() {
     let newer = read("{\"format\":\"tribunal-history\",\"version\":2}\n");
     assert_eq!(
         newer,
-        "the history is of version 2, but this build reads up to version 1; judge it with a newer build"
+        "the history is of version 2, but this build reads up to version 1; check it with a newer build"
     );
     assert!(read("{\"format\":\"shopping\",\"version\":1}\n").contains("its format is \"shopping\""));
     assert!(read("{:type :invoke, :f :read}\n").contains("not the header of a tribunal history"));

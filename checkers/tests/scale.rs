@@ -125,7 +125,7 @@ fn a_specialist_needs_no_search() {
             assert_eq!(verdict.validity, Validity::Invalid);
             assert!(steps(&verdict) < 10_000, "{}", steps(&verdict));
             let anomaly = &verdict.anomalies[0];
-            assert!(anomaly.message.contains("given the operations shown"), "{}", anomaly.message);
+            assert!(anomaly.message.contains("operations shown"), "{}", anomaly.message);
         }
     }
 }
@@ -151,7 +151,7 @@ fn a_value_from_nowhere_is_guilt_even_when_the_search_gives_up() {
     assert_eq!(verdict.validity, Validity::Invalid);
     let anomaly = &verdict.anomalies[0];
     assert!(
-        anomaly.message.contains("returned 777, but nothing can have left that value"),
+        anomaly.message.contains("returned 777, but no operation can have written that value"),
         "{}",
         anomaly.message
     );

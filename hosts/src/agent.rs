@@ -382,7 +382,7 @@ impl Agent {
 
     #[cfg(not(target_os = "linux"))]
     fn clocks(&self, _request: &Request) -> Result<Value, String> {
-        Err("the clock of a process can be set wrong on Linux only".to_owned())
+        Err("the clock of a process can be skewed on Linux only".to_owned())
     }
 
     /// In the order in which a controller would have done it: nodes end before the ground goes away

@@ -84,7 +84,7 @@ impl Agent {
         match hello {
             Ok(Ok(hello)) => agent.hello = hello,
             Ok(Err(why)) => bail!("{why} (started with `{shown}`)"),
-            Err(_) => bail!("{what} said nothing within {HELLO:?} (started with `{shown}`)"),
+            Err(_) => bail!("{what} did not respond within {HELLO:?} (started with `{shown}`)"),
         }
         Ok(agent)
     }
@@ -108,9 +108,9 @@ impl Agent {
         drop(stdin);
         written?;
         let answer = tokio::time::timeout(PATIENCE, answer).await;
-        let answer = answer.map_err(|_| format!("{} did not answer within {PATIENCE:?}", self.what))?;
+        let answer = answer.map_err(|_| format!("{} did not respond within {PATIENCE:?}", self.what))?;
         let value = answer.map_err(|_| gone())??;
-        serde_json::from_value(value).map_err(|e| format!("{} answered strangely: {e}", self.what))
+        serde_json::from_value(value).map_err(|e| format!("{} sent an invalid response: {e}", self.what))
     }
 
     /// Runs a program there and returns its standard output.

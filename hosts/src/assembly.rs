@@ -119,17 +119,15 @@ impl Cluster for Assembly {
             return Ok(());
         }
         if capability == Capability::Promote {
-            let why = || format!("{} does not say how a node is told to lead", self.p.adapter.name());
+            let why = || format!("{} does not define how to promote a node", self.p.adapter.name());
             return self.p.adapter.promotes().then_some(()).ok_or_else(why);
         }
         let answers = self.parts().into_iter().find_map(|part| part.supports(capability));
         answers.unwrap_or_else(|| {
             Err(match capability {
-                Capability::Cpu | Capability::Memory => {
-                    "CPU and memory limits are the Docker engine's: `--on docker` can".to_owned()
-                }
+                Capability::Cpu | Capability::Memory => "CPU and memory limits need `--on docker`".to_owned(),
                 Capability::Twin => NO_TWINS.to_owned(),
-                _ => "this kind of cluster cannot; `tribunal doctor` shows which can".to_owned(),
+                _ => "this environment does not support it; `tribunal doctor` shows which do".to_owned(),
             })
         })
     }
@@ -167,7 +165,7 @@ impl Cluster for Assembly {
     }
 
     async fn state(&self, node: &NodeName) -> NodeState {
-        match self.index("look at", node) {
+        match self.index("inspect", node) {
             Ok(i) => self.p.processes.state(i).await,
             Err(e) => NodeState::Unknown(e.why),
         }
@@ -274,7 +272,7 @@ impl Cluster for Assembly {
     }
 
     async fn trouble_disk(&self, node: &NodeName, trouble: DiskTrouble) -> Result<(), ClusterError> {
-        on("trouble the disk of", node, self.p.disks.trouble(self.index("disk", node)?, trouble).await)
+        on("inject a disk fault on", node, self.p.disks.trouble(self.index("disk", node)?, trouble).await)
     }
 
     async fn disk_stats(&self, node: &NodeName) -> DiskStats {

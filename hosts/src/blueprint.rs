@@ -77,7 +77,7 @@ impl Blueprint {
         let kinds = self.adapter.ports();
         let Some(&peer_port) = kinds.first() else {
             bail!(
-                "the adapter `{}` names no ports, so the places of its nodes are unknown",
+                "the adapter `{}` names no ports, so the addresses of its nodes are unknown",
                 self.adapter.name()
             );
         };
@@ -157,12 +157,12 @@ impl Blueprint {
         for name in &self.names {
             let backing = self.store.data(name);
             std::fs::create_dir_all(&backing)
-                .with_context(|| format!("cannot make the folder {}", backing.display()))?;
+                .with_context(|| format!("cannot create the directory {}", backing.display()))?;
             let mut folder = Folder { backing, mount: None, agent: agent.clone() };
             if let (true, None, Some(agent)) = (faulty, &why_not, &agent) {
                 let at = self.store.file("disks").join(&**name);
                 std::fs::create_dir_all(&at)
-                    .with_context(|| format!("cannot make the folder {}", at.display()))?;
+                    .with_context(|| format!("cannot create the directory {}", at.display()))?;
                 let mount = Request::Mount { folder: folder.backing.clone(), at: at.clone() };
                 agent.ask::<()>(mount).await.map_err(anyhow::Error::msg)?;
                 folder.mount = Some(at);

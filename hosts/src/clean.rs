@@ -61,10 +61,10 @@ pub async fn clean(run: Option<&str>, only_list: bool) -> Cleaned {
         };
         match life {
             Life::Dead if only_list => {
-                out.left.extend(things.iter().map(|t| format!("{t}: its run is dead")))
+                out.left.extend(things.iter().map(|t| format!("{t}: its run has ended")))
             }
             Life::Dead => remove(&name, &things, &mut out).await,
-            Life::Alive => out.left.extend(things.iter().map(|t| format!("{t}: its run goes on"))),
+            Life::Alive => out.left.extend(things.iter().map(|t| format!("{t}: its run is still active"))),
             Life::Unknown(why) => out.left.extend(
                 things.iter().map(|t| format!("{t}: {why}; `tribunal clean --run {name}` removes it anyway")),
             ),
@@ -86,7 +86,7 @@ fn believed(claim: &Claim, things: &[Thing]) -> bool {
 pub async fn sweep() {
     let done = clean(None, false).await;
     if !done.removed.is_empty() {
-        errln!("removed what a dead run had left: {}", done.removed.join(", "));
+        errln!("removed the leftovers of an aborted run: {}", done.removed.join(", "));
     }
     for failed in done.failed {
         errln!("warning: {failed}");

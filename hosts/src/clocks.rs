@@ -81,8 +81,8 @@ impl Clocks {
         let calls = self.raw_calls(i, pid).await?;
         if calls > 0 {
             return Err(format!(
-                "it asks the kernel for the time by raw system calls ({calls} in {WATCHED_MS} ms), which no patch of its \
-                 vDSO reaches"
+                "it reads the time by raw system calls ({calls} in {WATCHED_MS} ms), which no patch of \
+                 its vDSO reaches"
             ));
         }
         *self.all[i].watched.lock() = Some(pid);

@@ -27,7 +27,7 @@ impl Deaths {
 
 /// Says how a node exited and what it logged last.
 pub(crate) fn describe(node: &str, how: &str, log: &Path) -> String {
-    format!("{node} ended by itself ({how}); see {}{}", log.display(), quote_log(&crate::tail(log)))
+    format!("{node} exited unexpectedly ({how}); see {}{}", log.display(), quote_log(&crate::tail(log)))
 }
 
 /// Formats the last lines of a node's log for the end of an error message.

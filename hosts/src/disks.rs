@@ -174,7 +174,7 @@ impl Disks {
     /// Damages synced bytes of a node that is not running.
     pub async fn damage(&self, i: usize, damage: Damage, seed: u64) -> Result<String, String> {
         let folder = &self.folders[i];
-        let agent = folder.agent.as_ref().ok_or("no agent reaches its data folder")?;
+        let agent = folder.agent.as_ref().ok_or("no agent reaches its data directory")?;
         if damage == Damage::Wipe {
             // Through the file system of ours, if there is one: it would go on knowing what is gone
             // below it.
@@ -206,7 +206,7 @@ impl Part for Disks {
             }
             Capability::Damage => Some(match self.folders.iter().all(|f| f.agent.is_some()) {
                 true => Ok(()),
-                false => Err("the tester cannot reach the nodes' data folders".to_owned()),
+                false => Err("the tester cannot reach the nodes' data directories".to_owned()),
             }),
             _ => None,
         }

@@ -50,7 +50,7 @@ impl Cluster for External {
         &self.names
     }
     fn supports(&self, _capability: Capability) -> Result<(), String> {
-        Err("the nodes of an external cluster are not the tester's to break; `--on process` can".to_owned())
+        Err("faults cannot be injected into an external cluster; use `--on process`".to_owned())
     }
     async fn start(&self, node: &NodeName) -> Result<(), ClusterError> {
         Err(not_ours("start", node))

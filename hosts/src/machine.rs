@@ -50,7 +50,7 @@ pub fn clocks_are_known() -> Result<(), String> {
     if cfg!(all(target_os = "linux", target_arch = "x86_64")) {
         return Ok(());
     }
-    Err("the clock of a process is set wrong by patching its vDSO: Linux on x86-64 only".to_owned())
+    Err("the clock of a process is skewed by patching its vDSO: Linux on x86-64 only".to_owned())
 }
 
 /// Whether the wall clock of a process on this machine can be set wrong: reads that of a child as
@@ -71,7 +71,7 @@ pub fn clocks() -> Result<(), String> {
 /// Whether nodes can live in network namespaces: makes one with all that a node's has.
 pub fn namespaces() -> Result<(), String> {
     if !cfg!(target_os = "linux") {
-        return Err("network namespaces are Linux's".to_owned());
+        return Err("network namespaces need Linux".to_owned());
     }
     programs(&[
         ("ip", "iproute2"),
@@ -86,7 +86,7 @@ pub fn namespaces() -> Result<(), String> {
         let instead = match root() {
             Ok(()) => "a container must be started with `--privileged`",
             // Ubuntu from 24.04 on, and Docker's default profile.
-            Err(_) => "users may make none here: run it with sudo",
+            Err(_) => "unprivileged users cannot create one here: run it with sudo",
         };
         format!("no network namespace could be made and used ({why}); {instead}")
     })
@@ -123,10 +123,10 @@ pub fn become_root() -> Result<(), String> {
 pub fn docker() -> Result<(), String> {
     programs(&[("docker", "docker.io")])?;
     let out = output(Command::new("docker").args(["version", "--format", "{{.Server.Os}}"]), ENGINE);
-    let out = out.map_err(|e| format!("no Docker engine answers: `docker version`: {e}"))?;
+    let out = out.map_err(|e| format!("no Docker engine responds: `docker version`: {e}"))?;
     if !out.status.success() {
         let said = String::from_utf8_lossy(&out.stderr);
-        return Err(format!("no Docker engine answers: {}", said.trim()));
+        return Err(format!("no Docker engine responds: {}", said.trim()));
     }
     match String::from_utf8_lossy(&out.stdout).trim() {
         "linux" => Ok(()),

@@ -37,7 +37,7 @@ impl Part for Net {
         if let (Some(why), Capability::Cut | Capability::Delay | Capability::Rate | Capability::Reset) =
             (&self.bypassed, capability)
         {
-            return Some(Err(format!("{why}, and this system tells its nodes no addresses of proxies")));
+            return Some(Err(format!("{why}, and this system does not pass proxy addresses to its nodes")));
         }
         match capability {
             Capability::Cut | Capability::Delay | Capability::Rate | Capability::Reset => Some(Ok(())),

@@ -160,7 +160,7 @@ pub fn folder() -> PathBuf {
 /// write to, another user can be faster.
 pub fn own_folder() -> Result<PathBuf> {
     let folder = folder();
-    let cannot = || format!("cannot make the folder {}", folder.display());
+    let cannot = || format!("cannot create the directory {}", folder.display());
     if let Some(parent) = folder.parent() {
         fs::create_dir_all(parent).with_context(cannot)?;
     }
@@ -180,7 +180,7 @@ pub fn own_folder() -> Result<PathBuf> {
     }
     if !known.is_dir() || known.uid() != me {
         bail!(
-            "{} is not a folder of this user: remove it, or set XDG_RUNTIME_DIR to one that is",
+            "{} is not a directory of this user: remove it, or set XDG_RUNTIME_DIR to one that is",
             folder.display()
         );
     }

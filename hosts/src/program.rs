@@ -62,7 +62,7 @@ pub fn quiet(command: &mut Command) -> Result<String, String> {
         return Ok(String::from_utf8_lossy(&out.stdout).into_owned());
     }
     let said = String::from_utf8_lossy(&out.stderr);
-    Err(said.lines().next().unwrap_or("it failed and said nothing").trim().to_owned())
+    Err(said.lines().next().unwrap_or("it failed without output").trim().to_owned())
 }
 
 /// How a process ended, in words.

@@ -37,7 +37,7 @@ pub async fn prepare(mut around: Blueprint) -> Result<Assembly> {
     let logins = logins(&around)?;
     let sockets = owner::own_folder()?.join(format!("{}-ssh", around.run));
     std::fs::create_dir_all(&sockets)
-        .with_context(|| format!("cannot make the folder {}", sockets.display()))?;
+        .with_context(|| format!("cannot create the directory {}", sockets.display()))?;
     let mut ground =
         Scaffold { hosts: vec![], agents: vec![], sockets: sockets.clone(), _record: around.record.take() };
     for (login, name) in logins.into_iter().zip(&around.names) {

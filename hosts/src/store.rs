@@ -32,9 +32,9 @@ impl Store {
     /// and points `latest` at it. Two runs that start in the same moment get folders of their own.
     pub fn create(base: &Path, test: &str, time: &str) -> Result<Store> {
         let parent = base.join(test);
-        let hint = "give a folder that can be written with --store";
+        let hint = "choose a writable directory with --store";
         fs::create_dir_all(&parent)
-            .with_context(|| format!("cannot make the folder {}: {hint}", parent.display()))?;
+            .with_context(|| format!("cannot create the directory {}: {hint}", parent.display()))?;
         let mut n = 1;
         let folder = loop {
             let name = if n == 1 { time.to_owned() } else { format!("{time}-{n}") };
@@ -43,8 +43,9 @@ impl Store {
                 Ok(()) => break folder,
                 Err(e) if e.kind() == io::ErrorKind::AlreadyExists => n += 1,
                 Err(e) => {
-                    return Err(e)
-                        .with_context(|| format!("cannot make the folder {}: {hint}", folder.display()));
+                    return Err(e).with_context(|| {
+                        format!("cannot create the directory {}: {hint}", folder.display())
+                    });
                 }
             }
         };

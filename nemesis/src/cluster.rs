@@ -39,9 +39,7 @@ impl std::str::FromStr for Link {
             Some((from, to)) if !from.is_empty() && !to.is_empty() && !to.contains(['>', '→']) => {
                 Ok(Link { from: from.into(), to: to.into() })
             }
-            _ => Err(format!(
-                "`{text}` is no link; write who does not reach whom, such as n1>n2 or clients>n1"
-            )),
+            _ => Err(format!("`{text}` is not a link; write FROM>TO, such as n1>n2 or clients>n1")),
         }
     }
 }
@@ -475,7 +473,7 @@ pub trait Cluster: Send + Sync {
     }
     /// Sets what goes wrong with a node's disk from now on.
     async fn trouble_disk(&self, node: &NodeName, _trouble: DiskTrouble) -> Result<(), ClusterError> {
-        Err(unsupported("trouble the disk of", node))
+        Err(unsupported("inject a disk fault on", node))
     }
     /// Counters of a node's disk.
     async fn disk_stats(&self, _node: &NodeName) -> DiskStats {

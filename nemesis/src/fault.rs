@@ -108,6 +108,15 @@ impl FaultKind {
         self.kind().doc
     }
 
+    /// The keys that it takes in a plan, in addition to `target` and `weight`.
+    ///
+    /// ```
+    /// assert_eq!(nemesis::FaultKind::ClockBump.keys(), ["clock"]);
+    /// ```
+    pub fn keys(self) -> Vec<&'static str> {
+        self.kind().takes.iter().map(|field| field.name()).collect()
+    }
+
     /// Whether synced bytes are lost.
     pub const fn damages(self) -> bool {
         self.kind().damages
@@ -208,18 +217,19 @@ impl Fault {
     pub fn mistake(&self) -> Option<String> {
         let kind = self.fault.kind();
         let fields = [
-            (Field::Shape, "shape", self.shape.is_some()),
-            (Field::Cut, "cut", !self.cut.is_empty()),
-            (Field::Groups, "groups", !self.groups.is_empty()),
-            (Field::Reset, "reset", self.reset),
-            (Field::Link, "link", self.link.is_some()),
-            (Field::Peers, "peers", self.peers.is_some()),
-            (Field::Clock, "clock", self.clock.is_some()),
-            (Field::Disk, "disk", self.disk.is_some()),
-            (Field::Limit, "limit", self.limit.is_some()),
+            (Field::Shape, self.shape.is_some()),
+            (Field::Cut, !self.cut.is_empty()),
+            (Field::Groups, !self.groups.is_empty()),
+            (Field::Reset, self.reset),
+            (Field::Link, self.link.is_some()),
+            (Field::Peers, self.peers.is_some()),
+            (Field::Clock, self.clock.is_some()),
+            (Field::Disk, self.disk.is_some()),
+            (Field::Limit, self.limit.is_some()),
         ];
-        let needless = fields.iter().find(|(field, _, given)| *given && !kind.takes.contains(field));
-        if let Some((field, name, _)) = needless {
+        let needless = fields.iter().find(|(field, given)| *given && !kind.takes.contains(field));
+        if let Some((field, _)) = needless {
+            let name = field.name();
             let whose = FaultKind::ALL.iter().filter(|other| other.kind().takes.contains(field));
             let whose: Vec<&str> = whose.map(|other| other.name()).collect();
             return Some(format!("`{}` takes no `{name}`; that belongs to {}", kind.name, whose.join(", ")));

@@ -190,7 +190,7 @@ pub fn mistake(cut: &[Link], groups: &[Vec<NodeName>]) -> Option<String> {
     }
     if groups.len() == 1 || groups.iter().any(Vec::is_empty) {
         return Some(
-            "`groups` are two at least, none of them empty: those of different groups are cut off".to_owned(),
+            "`groups` needs at least two non-empty groups; the links between groups are cut".to_owned(),
         );
     }
     let mut seen = Set::new();
@@ -308,7 +308,7 @@ mod tests {
         assert!("n1-n2".parse::<Link>().is_err() && ">n2".parse::<Link>().is_err());
         assert!(mistake(&[link("n1>n1")], &[]).unwrap().contains("to itself"));
         assert!(mistake(&[], &[group("n1 n2"), group("n2")]).unwrap().contains("n2 is in more than one"));
-        assert!(mistake(&[], &[group("n1 n2")]).unwrap().contains("two at least"));
+        assert!(mistake(&[], &[group("n1 n2")]).unwrap().contains("at least two"));
     }
 
     #[test]

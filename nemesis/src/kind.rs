@@ -50,6 +50,23 @@ pub(crate) enum Field {
     Limit,
 }
 
+impl Field {
+    /// Its key in a plan.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Field::Shape => "shape",
+            Field::Cut => "cut",
+            Field::Groups => "groups",
+            Field::Reset => "reset",
+            Field::Link => "link",
+            Field::Peers => "peers",
+            Field::Clock => "clock",
+            Field::Disk => "disk",
+            Field::Limit => "limit",
+        }
+    }
+}
+
 /// What a fault lacks, by an example.
 pub(crate) fn lacks(fault: &Fault, ok: bool, example: &str) -> Option<String> {
     (!ok).then(|| format!("`{}` needs {example}", fault.fault))

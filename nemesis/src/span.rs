@@ -33,7 +33,7 @@ impl FromStr for Span {
     type Err = String;
     fn from_str(s: &str) -> Result<Self, String> {
         if s.trim().starts_with('-') {
-            return Err(format!("`{s}` is negative; a length of time cannot be"));
+            return Err(format!("`{s}` is negative; a duration cannot be"));
         }
         let duration = match s.trim().parse::<f64>() {
             Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
@@ -42,7 +42,7 @@ impl FromStr for Span {
         match duration {
             Some(duration) if duration <= LONGEST => Ok(Span(duration)),
             Some(_) => Err(format!("`{s}` is too long; the limit for a duration is 100 years")),
-            None => Err(format!("`{s}` is no length of time; write for example 250ms, 1.5s or 2m")),
+            None => Err(format!("`{s}` is not a duration; write for example 250ms, 1.5s or 2m")),
         }
     }
 }
@@ -83,7 +83,7 @@ struct SpanVisitor;
 impl de::Visitor<'_> for SpanVisitor {
     type Value = Span;
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a length of time such as 250ms, 1.5s or 2m")
+        f.write_str("a duration such as 250ms, 1.5s or 2m")
     }
     fn visit_str<E: de::Error>(self, s: &str) -> Result<Span, E> {
         s.parse().map_err(E::custom)

@@ -86,7 +86,7 @@ impl FromStr for Target {
                 let names: Vec<&str> = names.split(',').map(str::trim).collect();
                 if let Some(bad) = names.iter().find(|x| !looks_like_a_node(x)) {
                     return Err(format!(
-                        "`{bad}` is no target; use one, leader, follower, bridge, minority, majority, all, or names such as n1,n3"
+                        "`{bad}` is not a target; use one, leader, follower, bridge, minority, majority, all, or names such as n1,n3"
                     ));
                 }
                 Target::Named(names.into_iter().map(NodeName::from).collect())

@@ -275,7 +275,7 @@ impl Driver {
 fn log(note: &Note) {
     match note {
         Note::Candidate { ballot, after } => {
-            tracing::info!("stands for election: ballot {ballot}, after slot {after}")
+            tracing::info!("became a candidate: ballot {ballot}, after slot {after}")
         }
         Note::Elected { ballot, reproposed, barrier } => {
             tracing::info!(
@@ -288,8 +288,8 @@ fn log(note: &Note) {
             "node {leader} wants a lease of {asked:?}, longer than this node's; give all nodes the same --lease-ms"
         ),
         Note::LostItsDisk { epoch } => tracing::warn!(
-            "the data directory was empty, but other nodes know this one: it rejoins as incarnation {epoch}, and has no vote \
-             until it knows everything that it may have voted for"
+            "the data directory was empty, but other nodes know this one: it rejoins as incarnation \
+             {epoch}, and has no vote until it supports everything that it may have voted for"
         ),
         Note::VotesAgain { applied } => {
             tracing::info!("votes again, having applied all up to slot {applied}")
@@ -298,7 +298,7 @@ fn log(note: &Note) {
             "joins as incarnation {epoch}: it learns, and has no vote until a change of the members adds it"
         ),
         Note::Configuration { config, since, member } => tracing::info!(
-            "configuration {config} has begun behind slot {since}; this node is {} of its members",
+            "configuration {config} has begun after slot {since}; this node is {} of its members",
             if *member { "one" } else { "none" }
         ),
         Note::Truncated { slot } => tracing::info!("truncated the log up to slot {slot}"),
@@ -307,7 +307,7 @@ fn log(note: &Note) {
         }
         Note::VotedTwice { node, height } => {
             tracing::warn!(
-                "node {node} has signed two votes for one round of block {height}: it lies, or runs twice"
+                "node {node} has signed two votes for one round of block {height}: it is Byzantine, or runs twice"
             );
         }
         Note::Conflict { slot } => tracing::error!(

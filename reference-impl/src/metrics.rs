@@ -206,15 +206,10 @@ pub fn render(metrics: &Metrics, s: &crate::proto::v1::StatusReply, queues: &Que
         let label = |entry: &str| format!("path=\"{}\",entry=\"{entry}\"", path.name());
         [(label("direct"), n(direct)), (label("forwarded"), n(forwarded))]
     });
-    page.family("counter", "commits_total", "Commands that were answered, by the way they took.", served);
+    page.family("counter", "commits_total", "Completed commands, by request path.", served);
     let failed =
         ERRORS.iter().zip(&metrics.failed).map(|(code, count)| (format!("code=\"{code}\""), n(count)));
-    page.family(
-        "counter",
-        "errors_total",
-        "Commands that were not answered, by what was said instead.",
-        failed,
-    );
+    page.family("counter", "errors_total", "Commands that did not complete, by error.", failed);
     let kind = |kind: &str| format!("kind=\"{kind}\"");
     let sent = s.sent.iter().map(|sent| (kind(&sent.kind), sent.count));
     page.family("counter", "messages_sent_total", "Messages put on links to other nodes.", sent);
@@ -224,9 +219,13 @@ pub fn render(metrics: &Metrics, s: &crate::proto::v1::StatusReply, queues: &Que
     page.histogram("fsync_seconds", "How long a sync of the log took.", &metrics.sync_us, 1e6);
     page.histogram("fsync_records", "Records that one sync of the log covered.", &metrics.sync_records, 1.0);
     for (name, help, value) in [
-        ("elections_total", "Times the node stood for election.", n(&metrics.elections)),
+        ("elections_total", "Times the node became a candidate.", n(&metrics.elections)),
         ("elections_won_total", "Times the node became leader.", s.elections_won),
-        ("stepped_down_total", "Times the node ceased to lead, or to stand.", n(&metrics.stepped_down)),
+        (
+            "stepped_down_total",
+            "Times the node stepped down as leader or candidate.",
+            n(&metrics.stepped_down),
+        ),
         ("preempted_total", "Rounds of Basic Paxos that were lost to other proposers.", s.preempted),
         ("snapshots_saved_total", "Snapshots written to the disk.", n(&metrics.saved)),
         ("snapshots_installed_total", "Snapshots of other nodes put in place.", n(&metrics.installed)),
@@ -250,7 +249,7 @@ pub fn render(metrics: &Metrics, s: &crate::proto::v1::StatusReply, queues: &Que
         ("snapshot_slot", "The last slot of the snapshot on the disk.", s.snapshot_slot),
         (
             "open_writes",
-            "Writes that not all copies have confirmed, where copies agree later.",
+            "Writes that not all replicas have acknowledged, under eventual consistency.",
             s.open_writes,
         ),
         ("unsynced_writes", "Writes that are on their way to the disk.", s.unsynced),

@@ -115,7 +115,7 @@ pub enum Action {
 }
 
 /// The property that must hold in every state.
-const WRONG: &str = "nothing is wrong";
+const WRONG: &str = "no faults";
 
 /// A time beyond all patience.
 const LONG: Duration = Duration::from_secs(1_000);

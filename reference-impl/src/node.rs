@@ -75,16 +75,16 @@ pub struct NodeArgs {
     /// When a record counts as written.
     #[arg(long, value_enum, default_value = "group")]
     pub fsync: Fsync,
-    /// Plant a known bug (only in a test run; may be given more than once).
+    /// Inject a known bug (only in a test run; may be given more than once).
     #[arg(long = "bug", value_name = "NAME")]
     pub bugs: Vec<String>,
-    /// Let this node lie (only in a test run).
-    #[arg(long, value_name = "HOW", value_enum)]
+    /// Give this node a Byzantine behaviour (only in a test run).
+    #[arg(long, value_name = "HOW", value_enum, visible_alias = "byzantine")]
     pub lie: Option<Lie>,
     /// Milliseconds between two heartbeats of a leader.
     #[arg(long, value_name = "MS", default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..))]
     pub heartbeat_ms: u64,
-    /// Milliseconds for which an acceptor binds itself to a leader; the same for all nodes.
+    /// Duration of a leader's lease, in milliseconds; the same for all nodes.
     #[arg(long, value_name = "MS", default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..))]
     pub lease_ms: u64,
     /// Milliseconds of silence after which a leader is suspected, drawn from this range.
@@ -96,34 +96,32 @@ pub struct NodeArgs {
     /// Slots that stay in the log at least, for nodes that are a little behind.
     #[arg(long, value_name = "N", default_value_t = 10_000)]
     pub keep: u64,
-    /// Start with an empty data directory without asking the other nodes. Only for a node that has
-    /// never taken part: one that has lost its disk would break promises.
+    /// Start with an empty data directory without consulting the other nodes. Only for a new node: this
+    /// is unsafe for one that has lost its disk.
     #[arg(long)]
     pub bootstrap: bool,
-    /// Start as a learner: --peer names the members of the cluster, as far as they are known. A
-    /// learner decides nothing. It learns what is chosen, and answers reads in the mode `stale`,
-    /// until a change of the members adds it. (Ignored once the log knows a later configuration.)
+    /// Start as a learner; --peer names the known members. A learner replicates the log and serves
+    /// `stale` reads, and does not vote until a reconfiguration adds it. (Ignored once the log has a
+    /// later configuration.)
     #[arg(long, conflicts_with = "bootstrap")]
     pub join: bool,
     /// What a Basic Paxos proposer does after a lost round.
     #[arg(long, value_enum, default_value_t)]
     pub backoff: Backoff,
-    /// Under --protocol eventual: how many nodes have a copy of each key; all of them if it is left
-    /// out.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    /// With --protocol eventual: the replication factor; all nodes by default.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), visible_alias = "replicas")]
     pub copies: Option<u32>,
-    /// Under --protocol eventual: how copies come to agree.
+    /// With --protocol eventual: how replicas converge.
     #[arg(long, value_name = "HOW,…", value_enum, value_delimiter = ',', default_value = "write,read,sync")]
     pub repair: Vec<Repair>,
-    /// Under --protocol eventual: milliseconds between two comparisons that a node begins.
+    /// With --protocol eventual: the anti-entropy interval, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub sync_ms: u64,
-    /// Under --protocol eventual: where stamps come from.
-    #[arg(long, value_enum, default_value_t)]
+    /// With --protocol eventual: how writes get their timestamps.
+    #[arg(long, value_enum, default_value_t, visible_alias = "timestamps")]
     pub stamps: Stamps,
-    /// Under --protocol multi-paxos: divide the keys among so many groups, each with a log of its
-    /// own.
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64))]
+    /// With --protocol multi-paxos: the number of shards, each with its own log.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=64), visible_alias = "shards")]
     pub groups: u32,
     /// Seed of the random waits.
     #[arg(long, value_name = "N", default_value_t = 0)]
@@ -369,7 +367,9 @@ impl Node {
                 .and_then(|()| log.sync())
                 .map_err(|source| NodeError::System { doing: "write the log", source })?,
             None => {
-                tracing::info!("the data directory is empty: asks all other nodes whether they know this one")
+                tracing::info!(
+                    "the data directory is empty: asking all other nodes whether they know this one"
+                )
             }
         }
         let clock = Clock::start(config.hooks);
@@ -383,7 +383,7 @@ impl Node {
             core.status().applied,
         );
         if !args.bugs.is_empty() {
-            tracing::warn!("planted bugs: {}", args.bugs.join(", "));
+            tracing::warn!("injected bugs: {}", args.bugs.join(", "));
         }
 
         let storage = log.storage();

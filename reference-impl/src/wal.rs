@@ -35,8 +35,7 @@ pub enum Fsync {
     /// After a sync that covers everything that was waiting.
     #[default]
     Group,
-    /// As soon as the operating system has it. A crash of the machine can break the protocol's
-    /// promises.
+    /// As soon as the operating system has it. A machine crash can lose acknowledged writes.
     None,
 }
 
@@ -90,7 +89,7 @@ impl Identity {
             ("the protocol", header.protocol.clone(), self.protocol.name().to_owned()),
             // A log of before there were groups names none.
             ("the number of groups", header.groups.max(1).to_string(), self.groups.to_string()),
-            ("the number of copies", copies(header.copies), copies(self.copies.unwrap_or(0))),
+            ("the replication factor", copies(header.copies), copies(self.copies.unwrap_or(0))),
         ];
         for (what, found, expected) in checks {
             if found != expected {
@@ -121,8 +120,9 @@ pub enum WalError {
         expected: String,
     },
     /// What was synced has changed.
-    #[error("{} is damaged at byte {offset}: a record there is unreadable, but the record at byte {next} is intact, so this is \
-             not a torn write. Restore the file from a copy; do NOT delete or cut it, the node would forget its promises",
+    #[error("{} is damaged at byte {offset}: a record there is unreadable, but the record at byte {next} is \
+     intact, so this is not a torn write. Restore the file from a backup; do NOT delete or cut it, the \
+     node would forget its promises",
              .file.display())]
     Corrupt {
         /// The log.
@@ -133,8 +133,8 @@ pub enum WalError {
         next: u64,
     },
     /// It ends before what was synced.
-    #[error("{} is damaged: it is readable up to byte {end}, but {synced} bytes of it were synced. Restore the file from a \
-             copy; do NOT delete it, the node would forget its promises", .file.display())]
+    #[error("{} is damaged: it is readable up to byte {end}, but {synced} bytes of it were synced. Restore the \
+     file from a backup; do NOT delete it, the node would forget its promises", .file.display())]
     Cut {
         /// The log.
         file: PathBuf,
@@ -144,8 +144,9 @@ pub enum WalError {
         synced: u64,
     },
     /// The snapshot has changed since it was written.
-    #[error("{} is damaged at byte {offset}: what follows is not what was written. Restore the file from a copy, or give the \
-             node an empty --data and let it rejoin; do NOT delete it alone, the log begins where it ends", .file.display())]
+    #[error("{} is damaged at byte {offset}: what follows is not what was written. Restore the file from a \
+     backup, or give the node an empty --data and let it rejoin; do NOT delete it alone, the log begins \
+     where it ends", .file.display())]
     Snapshot {
         /// The snapshot.
         file: PathBuf,
@@ -153,7 +154,7 @@ pub enum WalError {
         offset: u64,
     },
     /// The log says that there is a snapshot, but there is none, or an older one.
-    #[error("{} begins behind slot {slot}, but the snapshot beside it {found}. Restore both files from the same copy", .file.display())]
+    #[error("{} begins after slot {slot}, but the snapshot beside it {found}. Restore both files from the same backup", .file.display())]
     Gap {
         /// The log.
         file: PathBuf,
@@ -163,7 +164,7 @@ pub enum WalError {
         found: String,
     },
     /// It is not a log of this program, or its beginning is damaged.
-    #[error("{} does not begin like a paxos-kv log of format 1 to 3: {why}. If it is one, restore it from a copy", .file.display())]
+    #[error("{} does not begin like a paxos-kv log of format 1 to 3: {why}. If it is one, restore it from a backup", .file.display())]
     Foreign {
         /// The log.
         file: PathBuf,
@@ -432,7 +433,7 @@ pub fn synced_bytes(dir: &Path) -> io::Result<u64> {
     let note = note::read(&File::open(dir.join("synced"))?)?;
     match (header, note) {
         (Some(header), Some(note)) => Ok(note.saturating_sub(header.base).max(header.complete)),
-        _ => Err(io::Error::other("the header of the log or the note beside it is unreadable")),
+        _ => Err(io::Error::other("the header of the log or the sync marker beside it is unreadable")),
     }
 }
 
@@ -503,7 +504,7 @@ fn recover(
 ) -> Result<(Recovered, u64, disk::Header), WalError> {
     let foreign = |why: String| WalError::Foreign { file: path.to_owned(), why };
     if !bytes.starts_with(frame::MAGIC) {
-        return Err(foreign("its first eight bytes are others".to_owned()));
+        return Err(foreign("its first eight bytes do not match".to_owned()));
     }
     let scan = frame::scan(bytes, hooks.tells_damage_from_end()).map_err(|damage| WalError::Corrupt {
         file: path.to_owned(),

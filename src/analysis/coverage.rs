@@ -191,8 +191,8 @@ impl Coverage {
         if !alone.is_empty() {
             let clients = if alone.len() == 1 { "client" } else { "clients" };
             reasons.push(format!(
-                "{} of {} clients were hardly ever served ({clients} {}): each needs answers to {} of what it asks, and \
-                 for {} of the time",
+                "{} of {} clients were hardly ever served ({clients} {}): each needs responses to {} of \
+                 its requests, and for {} of the time",
                 alone.len(),
                 self.clients.len(),
                 alone.join(", "),

@@ -112,7 +112,7 @@ pub fn guards(evidence: &Evidence<'_>) -> Verdict {
     reasons.extend(nothing_overlapped(evidence).filter(|_| evidence.needs_overlap));
     reasons.extend(nothing_seen(evidence));
     if evidence.record.links.is_some_and(|l| l.measured_ns < l.asked_ns) {
-        reasons.push("the links did not delay as they were asked to".to_owned());
+        reasons.push("the links did not have the configured delay".to_owned());
     }
     let unseen = faults_that_never_bit(evidence);
     if unseen.is_empty() && !evidence.drawn {
@@ -177,7 +177,7 @@ fn ok(op: &Operation) -> bool {
 fn the_tester_stood_still(record: &Record) -> Option<String> {
     let (still, load) = (record.stood_still_ns, record.load_end_ns.saturating_sub(record.load_start_ns));
     let too_long = still as f64 > load as f64 * STANDSTILL;
-    too_long.then(|| format!("the tester itself stood still for {} of {}", seconds(still), seconds(load)))
+    too_long.then(|| format!("the tester itself stalled for {} of {}", seconds(still), seconds(load)))
 }
 
 /// Each kind must have succeeded during the load, before the first fault, after the last one, and
@@ -283,7 +283,7 @@ fn nothing_seen(e: &Evidence<'_>) -> Option<String> {
     };
     // Where replicas are watched, what they are asked at the end is judged as well.
     let none = !e.operations.iter().filter(|o| e.replicas || o.meta.phase.is_none()).any(|o| could_see(&o));
-    none.then(|| "no read that is judged could have seen a write".to_owned())
+    none.then(|| "no checked read could have seen a write".to_owned())
 }
 
 /// The planned kinds of faults of which none was seen to bite, and why.
@@ -304,7 +304,7 @@ fn faults_that_never_bit(e: &Evidence<'_>) -> Vec<(AnyKind, String)> {
             (0, _) => format!("the plan names the fault `{kind}`, but the run was too short for one"),
             (_, None) => format!("no `{kind}` was injected before the run ended"),
             (_, Some(f)) => {
-                format!("no `{kind}` had an effect that could be seen (the first: {})", f.effect.what)
+                format!("no `{kind}` had an observable effect (the first: {})", f.effect.what)
             }
         };
         out.push((kind, why));
@@ -476,7 +476,7 @@ mod tests {
         let record =
             |still| Record { load_end_ns: 100 * UNIT, stood_still_ns: still * UNIT, ..Record::default() };
         assert_eq!(judge(&busy(), &record(10), &[]), "");
-        assert_eq!(judge(&busy(), &record(20), &[]), "the tester itself stood still for 2.0 s of 10.0 s");
+        assert_eq!(judge(&busy(), &record(20), &[]), "the tester itself stalled for 2.0 s of 10.0 s");
     }
 
     #[test]
@@ -543,7 +543,7 @@ mod tests {
                 *mode = ReadMode::Stale;
             }
         }
-        assert!(why(&stale, false).contains("no read that is judged could have seen a write"));
+        assert!(why(&stale, false).contains("no checked read could have seen a write"));
         assert_eq!(why(&stale, true), "");
         for op in stale.iter_mut().filter(|o| o.op.f() == "read") {
             op.meta.phase = Some(SAMPLE.into());
@@ -554,7 +554,10 @@ mod tests {
     #[test]
     fn a_fault_that_never_bit_is_reported() {
         let why = judge(&busy(), &with(fault(FaultKind::Pause, 30, 60, false)), &["pause"]);
-        assert!(why.contains("no `pause` had an effect") && why.contains("what was seen"), "{why}");
+        assert!(
+            why.contains("no `pause` had an observable effect") && why.contains("what was seen"),
+            "{why}"
+        );
         assert!(judge(&busy(), &Record::default(), &["kill"]).contains("too short"));
     }
 
@@ -589,6 +592,6 @@ mod tests {
         let record = Record { journal_failed: true, ..Record::default() };
         assert!(judge(&busy(), &record, &[]).contains("disk full"));
         let links = Some(crate::runner::record::LinkDelay { asked_ns: 10, measured_ns: 3 });
-        assert!(judge(&busy(), &Record { links, ..Record::default() }, &[]).contains("did not delay"));
+        assert!(judge(&busy(), &Record { links, ..Record::default() }, &[]).contains("configured delay"));
     }
 }

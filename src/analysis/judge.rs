@@ -43,7 +43,7 @@ use std::{
 #[doc(hidden)]
 pub use crate::compat::judge::*;
 
-/// `results.json`. The schema is documented in `docs/results-json.md`.
+/// `results.json`. The schema is documented in `docs/reference/results-json.md`.
 #[derive(Clone, Debug, Serialize)]
 pub struct Results {
     /// The verdict: `true`, `false` or `"unknown"`. Always the first field.
@@ -440,7 +440,7 @@ mod tests {
             let written = serde_json::to_value(&results).unwrap();
             let wrong: Vec<String> = validator.iter_errors(&written).map(|error| error.to_string()).collect();
             assert!(wrong.is_empty(), "{wrong:#?}");
-            // A new field needs a line in the schema, and a word in `docs/results-json.md`.
+            // A new field needs a line in the schema, and a word in `docs/reference/results-json.md`.
             for field in written.as_object().unwrap().keys() {
                 assert!(schema["properties"].get(field).is_some(), "`{field}` is not in the schema");
             }

@@ -98,8 +98,8 @@ fn answers_per_second(wanted: &Objectives, record: &Record) -> Option<Verdict> {
     let answers: u64 = record.clients.iter().map(|client| client.ok).sum();
     let seconds = record.load_end_ns.saturating_sub(record.load_start_ns) as f64 / 1e9;
     let rate = if seconds > 0.0 { answers as f64 / seconds } else { 0.0 };
-    let missed =
-        (rate < limit).then(|| format!("{rate:.1} operations succeeded each second; `{FIELD}` is {limit}"));
+    let missed = (rate < limit)
+        .then(|| format!("throughput was {rate:.1} operations per second; `{FIELD}` is {limit}"));
     Some(bounded(FIELD, json!({"limit": limit, "reached": rate}), missed))
 }
 
@@ -109,7 +109,7 @@ fn messages_per_operation(wanted: &Objectives, record: &Record) -> Option<Verdic
     let Some(needed) = record.messages_per_operation() else {
         return Some(Verdict::unknown(
             NAME,
-            format!("`{FIELD}`: nothing counts the messages of this system"),
+            format!("`{FIELD}`: the messages of this system are not counted"),
         ));
     };
     let missed =

@@ -106,7 +106,7 @@ fn check(args: &Args, request: &Request, path: &Path) -> Result<u8> {
         outln!("{}", serde_json::to_string(&Output { worst, other_verdicts, file })?);
     } else {
         let more = match args.online {
-            true => "judge without --online for evidence",
+            true => "check without --online for a counterexample",
             false => "--html FILE draws them, --json has them all",
         };
         if let Some(file) = file {

@@ -39,8 +39,9 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             errln!("warning: {place}");
         }
         if done.removed.is_empty() && done.left.is_empty() && done.failed.is_empty() {
-            let where_seen = if done.unseen.is_empty() { "" } else { " where this could look" };
-            outln!("nothing was left{where_seen}");
+            let where_seen =
+                if done.unseen.is_empty() { "" } else { " in the places that could be inspected" };
+            outln!("no leftovers found{where_seen}");
         }
         Ok(if done.failed.is_empty() { exit::VALID } else { exit::FAILED })
     })

@@ -34,7 +34,7 @@ const MARGIN: f64 = 0.05;
 /// More runs of one side say nothing new.
 const MOST: usize = 50;
 /// The line for operations a second.
-const RATE: &str = "answers a second";
+const RATE: &str = "throughput, ops/s";
 
 /// The figures of one side: by test, and by what was measured.
 type Figures = BTreeMap<(String, String), Vec<f64>>;
@@ -72,7 +72,7 @@ pub(super) fn compare(base: &Path, new: &Path) -> Result<(String, bool)> {
         let change = Change::of(old, new, ERROR / both as f64);
         // More operations a second are better, more milliseconds are worse.
         let verdict = match (change.differs(), what == RATE) {
-            (None, _) => "cannot tell",
+            (None, _) => "inconclusive",
             (Some(more), rate) if more != rate => "slower",
             _ => "faster",
         };
@@ -141,7 +141,7 @@ fn figures(folder: &Path) -> Result<Figures> {
     // A path that was taken now and then is no common case.
     figures.retain(|(test, _), values| values.len() * 2 > runs[test]);
     if figures.is_empty() {
-        bail!("{} holds no valid run (of {} that were judged)", folder.display(), files.len());
+        bail!("{} holds no valid run (of {} that were checked)", folder.display(), files.len());
     }
     Ok(figures)
 }

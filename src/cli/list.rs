@@ -19,7 +19,7 @@ const FOR_ALL: [&str; 7] = ["chaos", "none", "kill", "kill-all", "partition", "w
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// `bugs`: the planted bugs, with the tests and fault plans that reveal them
+    /// `bugs`: the injected bugs, with the tests and fault plans that reveal them
     #[arg(value_name = "PAGE")]
     page: Option<Page>,
 }
@@ -63,28 +63,31 @@ fn hunts(name: &str) -> bool {
     name.starts_with("hunt") || of_bug && !FOR_ALL.contains(&name)
 }
 
-fn tests(hunting: bool) -> impl Iterator<Item = (&'static str, String)> {
+pub(super) fn tests(hunting: bool) -> impl Iterator<Item = (&'static str, String)> {
     let names = TESTS.iter().map(|test| test.0).filter(move |name| hunts(name) == hunting);
     names.map(|name| (name, Scenario::load(name).map(|scenario| scenario.doc).unwrap_or_default()))
 }
 
-fn plans(hunting: bool) -> impl Iterator<Item = (&'static str, String)> {
+pub(super) fn plans(hunting: bool) -> impl Iterator<Item = (&'static str, String)> {
     let plans = PLANS.iter().filter(move |(name, _)| hunts(name) == hunting);
     plans.map(|(name, text)| {
         (*name, serde_yaml::from_str::<Plan>(text).map(|plan| plan.doc).unwrap_or_default())
     })
 }
 
-/// A system, and the workloads whose operations it speaks.
-fn system(system: &dyn System) -> (&str, String) {
+/// The workloads whose operations a system supports.
+pub(super) fn workloads_of(system: &dyn System) -> Vec<&'static str> {
     let adapter = system.adapter(&RunContext::default());
     let spoken = Registry::installed().workloads.iter().map(|entry| &entry.part).filter(|workload| {
         let spec = workloads::WorkloadSpec { name: workload.name().to_owned(), ..Default::default() };
         workload.operations(&spec).iter().all(|op| adapter.operations().contains(op))
             && (!workload.checkers().contains(&"convergence") || adapter.shows_replicas())
     });
-    let spoken: Vec<&str> = spoken.map(|workload| workload.name()).collect();
-    (system.name(), format!("{} [{}]", system.doc(), spoken.join(", ")))
+    spoken.map(|workload| workload.name()).collect()
+}
+
+fn system(system: &dyn System) -> (&str, String) {
+    (system.name(), format!("{} [{}]", system.doc(), workloads_of(system).join(", ")))
 }
 
 fn workload(Entry { name, doc, part, .. }: &Entry<workloads::SharedWorkload>) -> (&str, String) {
@@ -93,18 +96,18 @@ fn workload(Entry { name, doc, part, .. }: &Entry<workloads::SharedWorkload>) ->
     (name, format!("{doc}{options}"))
 }
 
-fn described<T>(parts: &Parts<T>) -> impl Iterator<Item = (&str, String)> {
+pub(super) fn described<T>(parts: &Parts<T>) -> impl Iterator<Item = (&str, String)> {
     parts.iter().map(|entry| (entry.name.as_str(), entry.doc.clone()))
 }
 
 fn render() -> String {
     let mut out = Listing::default();
     let registry = Registry::installed();
-    let any = (ANY, "settings, load and faults drawn at random by the seed".to_owned());
+    let any = (ANY, "a randomised (swarm) test: the seed chooses settings, load and faults".to_owned());
     out.section("Tests (tribunal run NAME)", tests(false).chain([any]));
     out.section("Workloads (tribunal run NAME --system SYSTEM)", registry.workloads.iter().map(workload));
     out.section(
-        "Systems, with the workloads that each speaks",
+        "Systems, with the workloads that each supports",
         registry.systems.iter().map(|entry| system(&*entry.part)),
     );
     let doc = |name| Scenario::load(name).map(|scenario| scenario.doc).unwrap_or_default();
@@ -116,7 +119,7 @@ fn render() -> String {
     plans.extend(registry.faults.own().map(|fault| (fault.name.as_str(), fault.doc.clone())));
     out.section("Fault plans (--nemesis NAME)", plans);
     out.section("Faults", described(&registry.faults));
-    out.section("Shapes of partitions", [("shape", Shape::names())]);
+    out.section("Partition shapes", [("shape", Shape::names())]);
     out.section("Checkers", described(&registry.checkers));
     out.section("Models", described(&registry.models));
     out.done()
@@ -125,8 +128,8 @@ fn render() -> String {
 fn render_bugs() -> String {
     let mut out = Listing::default();
     let line = |b: &bugs::BugInfo| format!("{} [{}; {}]", b.breaks, b.family, b.plan);
-    out.section("Planted bugs (--bug NAME)", bugs::catalogue().iter().map(|bug| (bug.name, line(bug))));
-    out.section("Tests that look for them", tests(true));
+    out.section("Injected bugs (--bug NAME)", bugs::catalogue().iter().map(|bug| (bug.name, line(bug))));
+    out.section("Tests that reveal them", tests(true));
     out.section("Fault plans that reveal them", plans(true));
     out.done()
 }

@@ -140,7 +140,7 @@ struct Shard {
 impl FromStr for Shard {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{text}` is no share; write for example 2/5, the second of five");
+        let wrong = || format!("`{text}` is not a shard; write for example 2/5, the second of five");
         let (number, of) = text.split_once('/').ok_or_else(wrong)?;
         let (number, of) = (number.parse().map_err(|_| wrong())?, of.parse().map_err(|_| wrong())?);
         if (1..=of).contains(&number) { Ok(Shard { number, of }) } else { Err(wrong()) }
@@ -236,7 +236,7 @@ impl Runs {
         let first = args.seed.or(test.seed).unwrap_or(drawn);
         let seeds = match (&args.seeds, args.repeat) {
             (Some(Seeds(seeds)), _) => seeds.clone(),
-            (None, 0) => return Err(Diagnostic::plain("`--repeat 0` would judge nothing")),
+            (None, 0) => return Err(Diagnostic::plain("`--repeat 0` would check nothing")),
             (None, more) => {
                 let last = first.checked_add(u64::from(more) - 1);
                 first..=last.ok_or_else(|| Diagnostic::plain("`--repeat` runs past the largest seed"))?
@@ -264,7 +264,7 @@ impl Runs {
         }
         let runs = Runs { cells, seeds, shard: args.shard.unwrap_or(Shard { number: 1, of: 1 }) };
         match runs.count() {
-            0 => Err(Diagnostic::plain("this share of the runs is empty")),
+            0 => Err(Diagnostic::plain("this shard of the runs is empty")),
             n if n > limits::RUNS => {
                 Err(Diagnostic::plain(format!("{n} runs exceed the limit of {}", limits::RUNS)))
             }

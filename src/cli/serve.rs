@@ -73,7 +73,7 @@ fn router(store: Arc<PathBuf>) -> Router {
 
 async fn local_only(request: Request, next: Next) -> Response<Body> {
     if !is_local(request.headers()) {
-        return refuse(StatusCode::FORBIDDEN, "this is served to this machine only");
+        return refuse(StatusCode::FORBIDDEN, "only requests from this machine are served");
     }
     next.run(request).await
 }
@@ -190,7 +190,7 @@ async fn list(State(store): Store, Query(asked): Parameters) -> Response<Body> {
     let main = html! {
         section {
             h1 { "Runs" }
-            form { input name="q" value=(filter) placeholder="invalid etcd" aria-label="words that a run must have"; " " button { "filter" } " " (shown.len()) " of " (runs.len()) }
+            form { input name="q" value=(filter) placeholder="invalid etcd" aria-label="filter runs by keywords"; " " button { "filter" } " " (shown.len()) " of " (runs.len()) }
             form action="/compare" {
                 table.rows {
                     thead { tr { @for title in ["verdict", "run", "system", "seed", "seconds", "base", "new"] { th { (title) } } } }

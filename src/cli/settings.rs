@@ -3,7 +3,7 @@
 use super::heading;
 use crate::{
     diagnostic::Diagnostic,
-    scenario::{Protocol, Scenario, TestFile, ambiguous_duration, claims},
+    scenario::{Protocol, Scenario, TestFile, aliases, ambiguous_duration, claims},
     systems::declared::PASSWORD_VARIABLE,
 };
 use checkers::transactions::ConsistencyModel;
@@ -54,7 +54,7 @@ pub(super) fn setting(text: &str) -> Result<(String, serde_json::Value), String>
 pub(super) fn apply(set: &[(String, serde_json::Value)], test: &mut TestFile) -> Result<(), Diagnostic> {
     // The bundled cluster's settings are keys of its section, and some have flags.
     for (name, value) in if test.scenario.system.is_bundled() { set } else { &[] } {
-        let key = format!("system.{name}");
+        let key = format!("system.{}", aliases::canonical("system", name));
         let twice = test.flag_sets(&key).then(|| format!("`{name}` is set twice, by flags or the matrix"));
         let value = serde_yaml::to_value(value).unwrap_or_default();
         if let Some(why) = twice.or_else(|| ambiguous_duration(&name.as_str().into(), &value, false)) {

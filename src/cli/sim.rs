@@ -105,7 +105,8 @@ pub(super) struct Seeds(pub(super) RangeInclusive<u64>);
 impl FromStr for Seeds {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{text}` are no seeds; write for example 1..1000 (both included) or 17");
+        let wrong =
+            || format!("`{text}` is not a seed range; write for example 1..1000 (both included) or 17");
         let (from, to) = text.split_once("..").unwrap_or((text, text));
         let number = |text: &str| text.trim().parse::<u64>().map_err(|_| wrong());
         let (from, to) = (number(from)?, number(to)?);
@@ -129,7 +130,7 @@ impl FromStr for Numbers {
         let mut all = Vec::new();
         for part in text.split(',').filter(|part| !part.trim().is_empty()) {
             let Seeds(range) =
-                part.parse().map_err(|_| format!("`{part}` is no number and no range; write 3,7..9"))?;
+                part.parse().map_err(|_| format!("`{part}` is not a number or a range; write 3,7..9"))?;
             if all.len() > 10_000_000 {
                 return Err(format!("`{part}` are too many operations"));
             }
@@ -166,7 +167,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         return Err(Failure::Arguments(anyhow!(why)));
     }
     if !scenario.objectives.is_none() {
-        errln!("note: objectives are judged by `tribunal run --on sim`, not here");
+        errln!("note: objectives are checked by `tribunal run --on sim`, not here");
     }
     let plan = TestPlan::new(&scenario, *seeds.start()).or_arguments()?;
     if let Some(why) = sim::refusal(&plan) {
@@ -265,7 +266,7 @@ fn totals(seeds: &RangeInclusive<u64>, scenario: &Scenario, summary: &Summary) -
         None => format!("{word} {}: seeds {}..{}", scenario.name, seeds.start(), seeds.end()),
     };
     let who = match &scenario.name {
-        name if name == ANY => "drawn tests".to_owned(),
+        name if name == ANY => "randomised tests".to_owned(),
         _ => format!("{} nodes, {}", scenario.cluster.nodes, scenario.system.protocol),
     };
     let _ = write!(
@@ -317,9 +318,8 @@ fn shrunken(args: &Args, shrunk: &Shrunk) -> anyhow::Result<String> {
     let first = Case { scenario, seed: shrunk.seed, only: None };
     let _ = write!(
         out,
-        "\nshrunk in {} trials: from {} faults to {}, from {} operations to {}, from {} to {}\n\
-         what is left of the plan:\n\n{}\n\
-         to see it again: {}\nbefore it was shrunk: {}\n",
+        "\nshrunk in {} runs: from {} faults to {}, from {} operations to {}, from {} to {}\nminimal \
+         fault plan:\n\n{}\nto see it again: {}\nbefore it was shrunk: {}\n",
         shrunk.trials,
         before.faults,
         after.faults,

@@ -40,7 +40,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let scenario = resolve(&args).or_arguments()?;
     let Some(declared) = scenario.system.declared() else {
         return Err(Failure::Arguments(anyhow::anyhow!(
-            "{} needs no trying, since no file declares its requests: use `run`",
+            "`try` does not apply to {}, since no file declares its requests: use `run`",
             scenario.system.name
         )));
     };
@@ -120,7 +120,7 @@ fn render(asked: &[Asked]) -> (String, bool) {
             Outcome::Info(why) => (
                 format!("unknown, it may have happened: {why}"),
                 Some(format!(
-                    "{op}: say in `ok` when such an answer is one, or in `fail` that nothing happened"
+                    "{op}: classify this response with `ok` if it succeeded, or with `fail` if it had no effect"
                 )),
             ),
         };
@@ -136,7 +136,7 @@ fn render(asked: &[Asked]) -> (String, bool) {
     if to_mend.is_empty() {
         out += "Each operation was understood.\n";
     } else {
-        out += "To mend:\n";
+        out += "To fix:\n";
         to_mend.iter().for_each(|mend| out += &format!("  {mend}\n"));
     }
     (out, to_mend.is_empty())
@@ -154,7 +154,7 @@ mod tests {
         );
         let asked = |op: &Op, answer: &str, outcome| Asked {
             op: op.clone(),
-            trace: vec!["request  GET http://127.0.0.1:7001/kv/1".to_owned(), format!("answer   {answer}")],
+            trace: vec!["request  GET http://127.0.0.1:7001/kv/1".to_owned(), format!("response {answer}")],
             outcome,
         };
         let (text, understood) = render(&[

@@ -54,9 +54,9 @@ fn rows(stats: &Map<String, Json>) -> Vec<Vec<String>> {
 }
 
 /// What the columns mean.
-pub(super) const MEANING: &str = "A read is stale if what it found had certainly been overwritten before \
-    it was called: by so many ms, and at most by so many versions. Arrived: how many ms after everything \
-    was quiet a replica was first seen to hold what it held in the end.";
+pub(super) const MEANING: &str = "A read is stale if its value had been overwritten before the read was invoked; staleness is given in ms \
+ and in versions. Arrived: the time in ms from quiescence until a replica was first seen in its final \
+ state.";
 
 /// When all had come together, in words; the last word on it if they did not is the verdict.
 pub(super) fn together(r: &Results) -> Option<String> {

@@ -167,7 +167,7 @@ mod tests {
         let verdict = judged(&[("n1", b"ready\n"), ("n2", PANIC.as_bytes())], &LogsSpec::default());
         assert_eq!(verdict.validity, Validity::Invalid);
         let messages: Vec<&str> = verdict.anomalies.iter().map(|anomaly| anomaly.message.as_str()).collect();
-        let expected = "the log of n2 says in line 3: thread 'tokio-rt-worker' (71) panicked at src/wal.rs:7:5: / the log has a hole";
+        let expected = "the log of n2 matches in line 3: thread 'tokio-rt-worker' (71) panicked at src/wal.rs:7:5: / the log has a hole";
         assert_eq!(messages, [expected]);
         assert_eq!((&verdict.stats["logs"], &verdict.stats["lines"]), (&json!(2), &json!(7)));
     }
@@ -220,6 +220,6 @@ mod tests {
     fn a_wrong_pattern_is_a_mistake() {
         assert_eq!(LogsSpec::default().mistake(), None);
         let wrong = LogsSpec { patterns: vec!["(".to_owned()], ..LogsSpec::default() };
-        assert_eq!(wrong.mistake().unwrap(), "`(` is no regular expression: unclosed group");
+        assert_eq!(wrong.mistake().unwrap(), "`(` is not a regular expression: unclosed group");
     }
 }

@@ -156,7 +156,7 @@ pub fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
     let (speaks, workload) = (adapter.operations(), &plan.scenario.workload);
     if plan.scenario.samples_replicas() && !adapter.shows_replicas() {
         return Err(Refused(format!(
-            "the workload `{}` watches replicas, which `{}` does not show: a read would need the mode `stale`",
+            "the workload `{}` samples replicas, which `{}` does not support: a read would need the mode `stale`",
             workload.name,
             adapter.name()
         ))
@@ -165,7 +165,7 @@ pub fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
     match plan.scenario.operations().into_iter().find(|op| !speaks.contains(op)) {
         None => Ok(()),
         Some(op) => Err(Refused(format!(
-            "the workload `{}` asks for `{op}`, which the adapter `{}` does not speak; it speaks {} (a share of 0 in `mix` leaves an operation out)",
+            "the workload `{}` needs `{op}`, which the adapter `{}` does not support; it supports {} (a weight of 0 in `mix` leaves an operation out)",
             workload.name,
             adapter.name(),
             speaks.join(", ")
@@ -484,7 +484,7 @@ pub(crate) async fn all_ready(
 ) -> Result<(), String> {
     let deadline = time::now() + limit.as_nanos() as u64;
     for node in defendant.members() {
-        let mut why = "it does not answer".to_owned();
+        let mut why = "it does not respond".to_owned();
         loop {
             let asked = time::timeout(Duration::from_secs(1), adapter.ready(node)).await;
             match asked {

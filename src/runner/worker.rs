@@ -65,7 +65,7 @@ fn bounded(outcome: Outcome) -> Outcome {
     match outcome {
         Outcome::Ok(ret, _) if size_of_answer(&ret) > LARGEST_ANSWER => {
             let (size, most) = (size_of_answer(&ret) >> 20, LARGEST_ANSWER >> 20);
-            Outcome::Info(format!("the answer has {size} MB; at most {most} MB are taken"))
+            Outcome::Info(format!("the response has {size} MB; at most {most} MB are taken"))
         }
         Outcome::Ok(..) => outcome,
         Outcome::Fail(why) => Outcome::Fail(cut(why)),
@@ -502,6 +502,6 @@ mod tests {
             |bytes: usize| Outcome::ok(Ret::Value(Value::from_iter([Value::from("x".repeat(bytes))])));
         assert_eq!(bounded(answer(1 << 20)), answer(1 << 20));
         let Outcome::Info(why) = bounded(answer(17 << 20)) else { panic!() };
-        assert_eq!(why, "the answer has 17 MB; at most 16 MB are taken");
+        assert_eq!(why, "the response has 17 MB; at most 16 MB are taken");
     }
 }

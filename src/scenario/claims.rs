@@ -68,7 +68,7 @@ pub(crate) fn unverified(s: &Scenario) -> Option<String> {
 pub(super) fn mistake(s: &Scenario) -> Option<String> {
     let claim = s.system.claims().filter(|_| s.system.has_own_claim())?;
     if claim != EVENTUAL && claim.parse::<ConsistencyModel>().is_err() {
-        return Some(format!("`{claim}` is no consistency model: see `tribunal check --help`"));
+        return Some(format!("`{claim}` is not a consistency model: see `tribunal check --help`"));
     }
     let isolation =
         checker_for("list-append", &claim).is_some() && s.system.inspect().operations().contains(&"txn");

@@ -91,7 +91,9 @@ impl ClusterSpec {
         }
         // Programs that are given it would take it for one of their own options.
         if let Some(bad) = self.image.iter().chain(&self.services).find(|name| name.starts_with('-')) {
-            return Some(format!("`{bad}` is no name of an image or a service: it looks like an option"));
+            return Some(format!(
+                "`{bad}` is not a valid name for an image or a service: it looks like an option"
+            ));
         }
         if on == On::Ssh && self.hosts.len() != nodes {
             return Some(format!(
@@ -101,7 +103,7 @@ impl ClusterSpec {
         }
         match (&self.compose, self.services.is_empty()) {
             (Some(_), true) => Some("`compose` needs `services`: which of them are the nodes".to_owned()),
-            (None, false) => Some("`services` are those of a `compose` file".to_owned()),
+            (None, false) => Some("`services` needs a `compose` file".to_owned()),
             _ => None,
         }
     }
@@ -120,7 +122,7 @@ pub enum On {
     Docker,
     /// Hosts reached over OpenSSH.
     Ssh,
-    /// A simulation, in virtual time: only the bundled cluster.
+    /// Deterministic simulation (the bundled cluster only).
     Sim,
 }
 

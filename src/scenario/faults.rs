@@ -33,7 +33,7 @@ pub(crate) fn resolve(s: &Scenario) -> Result<(Plan, Vec<String>), String> {
         let Err(why) = system.tolerates(kind, s) else { continue };
         plan = plan.without(kind.into());
         if plan.kinds().is_empty() {
-            return Err(format!("`{kind}` is not for this cluster: {why}"));
+            return Err(format!("`{kind}` does not apply to this cluster: {why}"));
         }
         removed.push(format!("the fault `{kind}` was removed from the plan for this cluster: {why}"));
     }
@@ -95,7 +95,7 @@ fn one(name: &str, s: &Scenario) -> Result<Plan, String> {
             nemesis::PLANS.iter().map(|p| p.0).chain(own().map(|fault| &*fault.name)).collect();
         let hint = diagnostic::did_you_mean(name, &names);
         return Err(format!(
-            "there is no fault plan `{name}`{hint} (there is {}, or give the path of a file)",
+            "there is no fault plan `{name}`{hint} (available: {}, or give the path of a file)",
             names.join(", ")
         ));
     }

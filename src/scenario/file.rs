@@ -4,7 +4,7 @@
 mod sections;
 
 use super::{
-    NemesisSpec, Scenario, TESTS, faults, legacy,
+    NemesisSpec, Scenario, TESTS, aliases, faults, legacy,
     registry::Registry,
     system::Given,
     system_spec::SystemSpec,
@@ -61,7 +61,7 @@ impl TestFile {
         names.extend(workloads.filter(|name| TESTS.iter().all(|test| test.0 != *name)));
         let hint = match diagnostic::did_you_mean(name, &names) {
             none if none.is_empty() => {
-                format!(" (there is {}, or give the path of a test file)", names.join(", "))
+                format!(" (available: {}, or give the path of a test file)", names.join(", "))
             }
             hint => hint,
         };
@@ -76,7 +76,7 @@ impl TestFile {
         }
         if !yaml::is_path(name) {
             return Err(Diagnostic::plain(format!(
-                "there is no system `{name}`{} (there is {}, or give the path of a file that declares one)",
+                "there is no system `{name}`{} (available: {}, or give the path of a file that declares one)",
                 diagnostic::did_you_mean(name, &names),
                 names.join(", ")
             )));
@@ -199,7 +199,10 @@ impl TestFile {
                 (known.as_mapping_mut(), value.as_mapping(), section != "nemesis")
             {
                 for (key, value) in keys {
-                    known.entry(key.clone()).or_insert(value.clone());
+                    let [section, name] = [section, key].map(|name| name.as_str().unwrap_or_default());
+                    if aliases::get(section, known, name).is_none() {
+                        known.insert(key.clone(), value.clone());
+                    }
                 }
             }
         }

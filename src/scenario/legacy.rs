@@ -2,7 +2,7 @@
 
 use serde_yaml::{Mapping, Value};
 
-const MOVED: [&str; 9] =
+pub(crate) const MOVED: [&str; 9] =
     ["adapter", "protocol", "fsync", "bug", "heartbeat", "lease", "election", "snapshot-every", "keep"];
 
 /// What became of `cluster.stand-ins` and `run --stand-ins`. Both only permitted a substitute, so a

@@ -1,4 +1,4 @@
-//! Upper bounds on what a test may ask for, listed in `docs/reference.md`. They are checked before
+//! Upper bounds on what a test may ask for, listed in `docs/reference/limits.md`. They are checked before
 //! anything is allocated.
 
 use super::Scenario;

@@ -47,7 +47,7 @@ impl LogsSpec {
         let wrong = |pattern: &String| {
             let error = set(std::slice::from_ref(pattern)).err()?.to_string();
             let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();
-            Some(format!("`{pattern}` is no regular expression: {reason}"))
+            Some(format!("`{pattern}` is not a regular expression: {reason}"))
         };
         self.patterns.iter().chain(&self.ignore).find_map(wrong)
     }

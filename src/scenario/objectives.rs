@@ -29,6 +29,7 @@ pub struct Objectives {
     pub latency: LatencyObjectives,
     /// The least operations that must succeed each second, on average over the load.
     #[serde(alias = "answers_per_second", skip_serializing_if = "Option::is_none")]
+    #[serde(alias = "throughput")]
     pub answers_per_second: Option<f64>,
     /// The most messages between nodes for each operation, on average.
     #[serde(alias = "messages_per_operation", skip_serializing_if = "Option::is_none")]
@@ -51,7 +52,7 @@ impl Objectives {
             let with = workloads::WORKLOADS.iter().filter(|w| w.checkers().contains(&"convergence"));
             let with: Vec<&str> = with.map(|w| w.name()).collect();
             return Some(format!(
-                "`converge-within` can be demanded of workloads that are judged for convergence ({}); `{}` is not",
+                "`converge-within` applies to workloads that are checked for convergence ({}); `{}` is not",
                 with.join(", "),
                 test.workload.name
             ));
@@ -70,7 +71,7 @@ impl Objectives {
         }
         let known = |kind: &&String| test.registry().faults.get(kind).is_some();
         if let Some(kind) = self.availability.recover_after.keys().find(|kind| !known(kind)) {
-            return Some(format!("`{kind}` in `recover-after` is no kind of fault: see `tribunal list`"));
+            return Some(format!("`{kind}` in `recover-after` is not a kind of fault: see `tribunal list`"));
         }
         let numbers = [
             ("answers-per-second", self.answers_per_second),
@@ -82,7 +83,7 @@ impl Objectives {
             return Some(format!("`{name}` is {}; it must be more than 0", number.unwrap_or_default()));
         }
         if self.converge_within.is_some_and(|span| span.is_zero()) {
-            return Some("`converge-within` is zero; no cluster is that fast".to_owned());
+            return Some("`converge-within` is zero; it must be more than 0".to_owned());
         }
         None
     }

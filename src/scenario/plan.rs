@@ -210,7 +210,7 @@ impl TestPlan {
         let judged = s.workload.read_mode.claims_linearizability() || s.samples_replicas();
         if s.operations().contains(&"read") && !judged {
             all.push(format!(
-                "reads in the mode `{}` claim nothing, so none is judged: this run cannot pass",
+                "reads in the mode `{}` have no consistency guarantee, so none is checked: this run cannot pass",
                 s.workload.read_mode
             ));
         }
@@ -244,7 +244,7 @@ impl TestPlan {
         }
         if self.full_plan.links != nemesis::LinkShape::default() {
             let l = self.full_plan.links;
-            line(format!("links     delay {}, jitter {}, all along", l.delay, l.jitter));
+            line(format!("links     delay {}, jitter {}, throughout", l.delay, l.jitter));
         }
         if self.full_schedule.steps.is_empty() {
             line("faults    none".to_owned());
@@ -310,7 +310,7 @@ mod tests {
             "{late:?}"
         );
         assert!(warnings("{load: {clients: 1}}")[0].contains("one client"));
-        assert!(warnings("{workload: {read-mode: stale}}")[0].contains("claim nothing"));
+        assert!(warnings("{workload: {read-mode: stale}}")[0].contains("no consistency guarantee"));
     }
 
     #[test]

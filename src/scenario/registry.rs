@@ -104,7 +104,7 @@ impl<T> Parts<T> {
         self.get(name).ok_or_else(|| {
             let names = self.names();
             format!(
-                "there is no {} `{name}`{} (there is {})",
+                "there is no {} `{name}`{} (available: {})",
                 self.kind,
                 did_you_mean(name, &names),
                 names.join(", ")

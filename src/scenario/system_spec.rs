@@ -43,7 +43,7 @@ pub struct SystemSpec {
     #[serde(skip_serializing_if = "is_zero")]
     pub learners: u32,
     /// Nodes that lie, and how: `{n3: equivocate}`.
-    #[serde(skip_serializing_if = "Map::is_empty")]
+    #[serde(skip_serializing_if = "Map::is_empty", alias = "byzantine")]
     pub lies: Map<String, Lie>,
     /// How often the leader is heard.
     pub heartbeat: Span,
@@ -56,13 +56,13 @@ pub struct SystemSpec {
     /// How many slots at least stay in its log then, for nodes that are a little behind.
     pub keep: u64,
     /// Under `multi-paxos`: among how many groups the keys are divided, each with a log of its own.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", alias = "shards")]
     pub groups: Option<u32>,
     /// How transactions over several groups keep their promise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub style: Option<Style>,
     /// Under `eventual`: how many nodes have a copy of each key; all if it is left out.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", alias = "replicas")]
     pub copies: Option<u32>,
     /// Under `eventual`: how copies come to agree.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,7 +71,7 @@ pub struct SystemSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sync: Option<Span>,
     /// Under `eventual`: where stamps come from.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", alias = "timestamps")]
     pub stamps: Option<Stamps>,
     /// Under `eventual`: how many copies a write waits for.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -239,7 +239,7 @@ pub enum Interface {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fsync {
-    /// One fsync for each batch of records, before it is answered for.
+    /// One fsync for each batch of records, before it is acknowledged.
     Always,
     /// Like `always`, with the records of many batches in one fsync.
     #[default]

@@ -1,6 +1,7 @@
 //! Reads YAML as editors and scripts write it: from pipes, with byte order marks, merge keys and
 //! `x-` keys that hold anchors.
 
+use super::aliases::{self, ALIASES};
 use crate::diagnostic::Diagnostic;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -85,12 +86,18 @@ impl Document {
     /// The value at a path such as `load.rate`.
     pub(super) fn get(&self, path: &str) -> Option<&Value> {
         let mut keys = path.split('.');
-        let first = self.root.get(keys.next()?)?;
-        keys.try_fold(first, |value, key| value.get(key))
+        let section = keys.next()?;
+        keys.try_fold(self.root.get(section)?, |value, key| aliases::get(section, value.as_mapping()?, key))
     }
 
     /// An error at the first word that the message has in backticks.
-    pub(super) fn error(&self, message: String) -> Diagnostic {
+    pub(super) fn error(&self, mut message: String) -> Diagnostic {
+        for (section, alias, key) in ALIASES {
+            let written = self.root.get(section).is_some_and(|keys| keys.get(alias).is_some());
+            if written && message.starts_with(&format!("`{key}`")) {
+                message = message.replacen(key, alias, 1);
+            }
+        }
         Diagnostic::at_mention(&self.file, &self.text, message)
     }
 

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A tester that cries wolf is found out here, and so is a control in which nothing happens: each
-//! says what must be seen. The list is in `docs/bugs.md`.
+//! says what must be seen. The list is in `docs/paxos-kv/injected-bugs.md`.
 
 use super::{Judged, Run, judge, simulate};
 use crate::scenario::{NemesisSpec, Scenario, plan::TestPlan};

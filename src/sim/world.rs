@@ -352,7 +352,9 @@ pub(crate) fn supports(capability: Capability) -> Result<(), String> {
         Capability::Cpu => "simulated nodes take no time to work: use pause, or slow links",
         Capability::Memory => "simulated nodes take no memory of their own",
         Capability::Promote => "simulated nodes elect their leader by themselves",
-        Capability::Twin => "simulated nodes run twice all along or never: `system: {lies: {n1: twin}}`",
+        Capability::Twin => {
+            "simulated nodes run twice for the whole run or never: `system: {lies: {n1: twin}}`"
+        }
         _ => return Ok(()),
     }
     .to_owned())

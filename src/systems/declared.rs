@@ -23,7 +23,7 @@ mod start;
 mod system;
 pub(crate) mod template;
 mod validate;
-mod words;
+pub(crate) mod words;
 
 use self::{
     request::Request,
@@ -573,7 +573,7 @@ impl Adapter for DeclaredAdapter {
         if let Some(speaker) = self.spec.speaker() {
             return speaker.promote(&self.reached(node, None)?).await;
         }
-        let request = self.spec.promote.as_ref().ok_or("the system does not say how")?;
+        let request = self.spec.promote.as_ref().ok_or("the system does not define `promote`")?;
         let said = http::Question::new(self, node)?.ask(request, &json!({})).await;
         said.map(|_| ()).map_err(|why| why.to_string())
     }

@@ -24,7 +24,7 @@ use workloads::{Client, Outcome};
 pub(super) const ETCD: Shipped = Shipped {
     name: "etcd",
     spec: r#"
-doc: "etcd; with `settings: {serializable: true}` members answer reads by themselves"
+doc: "etcd; with `settings: {serializable: true}` members serve reads locally"
 settings: {serializable: false, snapshot-count: 100000}
 ports: [peer, client]
 start:

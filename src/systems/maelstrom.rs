@@ -27,7 +27,7 @@ pub(super) use hub::address as services;
 pub(crate) const MAELSTROM: Shipped = Shipped {
     name: "maelstrom",
     spec: r#"
-doc: "any node that speaks Maelstrom's protocol: `--bin './node'`"
+doc: "any node that implements Maelstrom's protocol: `--bin './node'`"
 settings:
   bin: ""
   latency: 0
@@ -66,12 +66,12 @@ impl Speaker for Maelstrom {
     }
 
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
-        let unreachable = |error| format!("it has not answered `init` ({error})");
+        let unreachable = |error| format!("it has not responded to `init` ({error})");
         let mut line = Connection::open(at.own("main")).await.map_err(unreachable)?;
         match line.reader.next().await {
             Some(Frame::Greeting { ready: true, .. }) => Ok(()),
-            Some(_) => Err("it has not answered `topology`".to_owned()),
-            None => Err("it has not answered `init`".to_owned()),
+            Some(_) => Err("it has not responded to `topology`".to_owned()),
+            None => Err("it has not responded to `init`".to_owned()),
         }
     }
 

@@ -26,7 +26,7 @@ use workloads::{Client, Outcome};
 pub(super) const NATS: Shipped = Shipped {
     name: "nats",
     spec: r#"
-doc: "NATS with JetStream; with `settings: {reads: direct}` replicas answer reads"
+doc: "NATS with JetStream; with `settings: {reads: direct}` replicas serve reads"
 settings: {reads: leader, replicas: 3}
 claims: sequential
 ports: [peer, client]
@@ -71,7 +71,7 @@ impl Speaker for Nats {
 
     fn disclaimer(&self, settings: &std::collections::BTreeMap<String, Json>) -> Option<&'static str> {
         (settings.get("reads")? == "direct").then_some(
-            "NATS promises no consistency for direct reads: the claim that is checked is this test's, \
+            "NATS guarantees no consistency for direct reads: the claim that is checked is this test's, \
              and a stale read is not a bug in NATS",
         )
     }
@@ -290,7 +290,7 @@ fn of_the_leader(message: &Json) -> Result<Held, Outcome> {
         (Some(bytes), Some(version)) => {
             Ok(Held { text: Some(String::from_utf8_lossy(&bytes).into_owned()), version })
         }
-        _ => Err(Outcome::Info(format!("{message} is no message"))),
+        _ => Err(Outcome::Info(format!("{message} is not a message"))),
     }
 }
 

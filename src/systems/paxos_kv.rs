@@ -60,7 +60,7 @@ impl System for Bundled {
     }
 
     fn doc(&self) -> &str {
-        "the bundled cluster: Paxos in four kinds, Raft, Byzantine agreement, copies that agree later"
+        "the bundled cluster: four Paxos variants, Raft, Byzantine fault tolerance, eventual consistency"
     }
 
     fn settings(&self) -> Config {
@@ -102,7 +102,7 @@ impl System for Bundled {
                 if self.0.goes_by_clocks() =>
             {
                 Some(
-                    "its timestamps come from clocks, so skew loses writes by design; `--stamps ordered` tolerates it",
+                    "its timestamps come from clocks, so skew loses writes by design; `--timestamps ordered` tolerates it",
                 )
             }
             _ => None,

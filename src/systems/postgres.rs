@@ -22,7 +22,7 @@ use workloads::{Client, Outcome, counter::is_counter};
 pub(super) const POSTGRES: Shipped = Shipped {
     name: "postgres",
     spec: r#"
-doc: "PostgreSQL, a primary with standbys; `settings: {isolation: repeatable read}` isolates less"
+doc: "PostgreSQL, a primary with standbys; `settings: {isolation: repeatable read}` weakens isolation"
 settings: {isolation: serializable, synchronous: "off", reads: primary}
 claims: "{{ {'serializable': 'strong-session-serializable', 'repeatable read': 'snapshot-isolation', 'read committed': 'read-committed'}[settings.isolation] }}"
 user: postgres
@@ -403,7 +403,7 @@ fn understood(op: &Op, rows: &[Option<String>]) -> Result<Ret, String> {
         Op::Read { .. } | Op::Generate { .. } => Ret::Value(value(rows.first().unwrap_or(&None))?),
         _ => Ret::Done,
     };
-    if op.accepts(&ret) { Ok(ret) } else { Err(format!("{ret} is no answer to a {}", op.f())) }
+    if op.accepts(&ret) { Ok(ret) } else { Err(format!("{ret} is not a valid response to a {}", op.f())) }
 }
 
 #[cfg(test)]

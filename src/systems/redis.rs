@@ -250,7 +250,7 @@ fn understood(op: &Op, reply: Reply) -> Result<Ret, String> {
             [Reply::Number(swapped), found] => {
                 Ret::Swapped { swapped: *swapped == 1, found: Some(value(found.clone())?) }
             }
-            other => return Err(format!("a script said {other:?}")),
+            other => return Err(format!("a script returned {other:?}")),
         },
         (Op::Txn { mops }, Reply::List(said)) => {
             // One command may fail while the others are done.
@@ -263,7 +263,7 @@ fn understood(op: &Op, reply: Reply) -> Result<Ret, String> {
         (Op::Read { .. } | Op::Dequeue { .. } | Op::Generate { .. }, reply) => Ret::Value(value(reply)?),
         _ => Ret::Done,
     };
-    if op.accepts(&ret) { Ok(ret) } else { Err(format!("{ret} is no answer to a {}", op.f())) }
+    if op.accepts(&ret) { Ok(ret) } else { Err(format!("{ret} is not a valid response to a {}", op.f())) }
 }
 
 fn value(reply: Reply) -> Result<Value, String> {

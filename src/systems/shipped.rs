@@ -82,7 +82,7 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
 
     /// Tells a node to lead.
     async fn promote(&self, at: &Reached<'_>) -> Result<(), String> {
-        Err(format!("{} cannot be told to lead", at.node.name))
+        Err(format!("{} cannot be promoted", at.node.name))
     }
 
     /// How many messages the nodes of a run have sent each other so far, where that is counted.

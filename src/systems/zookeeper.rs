@@ -18,7 +18,7 @@ use workloads::{Client, Outcome};
 pub(super) const ZOOKEEPER: Shipped = Shipped {
     name: "zookeeper",
     spec: r#"
-doc: "ZooKeeper; with `settings: {reads: local}` servers answer reads by themselves"
+doc: "ZooKeeper; with `settings: {reads: local}` servers serve reads locally"
 settings: {reads: quorum}
 ports: [peer, election, client]
 failover: 15s

@@ -97,9 +97,9 @@ impl Here {
     }
 
     fn answer(&self, on: On, capability: Capability) -> Answer {
-        let limits = || Answer::No("CPU and memory limits are the Docker engine's: use docker".to_owned());
+        let limits = || Answer::No("CPU and memory limits need the Docker engine: use docker".to_owned());
         if capability == Capability::Members && on != On::Sim {
-            return Answer::No("members change in a simulated cluster only: use sim".to_owned());
+            return Answer::No("reconfiguration works in a simulated cluster only: use sim".to_owned());
         }
         if capability == Capability::Twin && !matches!(on, On::Process | On::Sim) {
             return Answer::No(NO_TWINS.to_owned());
@@ -190,7 +190,7 @@ pub fn table(kinds: &[Kind]) -> String {
             };
             let cell = match &kind.answers[row] {
                 Answer::Yes => "yes".to_owned(),
-                Answer::Theirs => "the host's".to_owned(),
+                Answer::Theirs => "per host".to_owned(),
                 Answer::Untried(why) => numbered("perhaps", why),
                 Answer::No(why) => numbered("no", why),
             };
@@ -205,7 +205,7 @@ pub fn table(kinds: &[Kind]) -> String {
         let _ = writeln!(out, "({}) {why}", i + 1);
     }
     if kinds.iter().any(|k| k.answers.contains(&Answer::Theirs)) {
-        out.push_str("the host's: what the hosts behind ssh can do, `tribunal doctor` says there\n");
+        out.push_str("per host: run `tribunal doctor` on each ssh host to see what it supports\n");
     }
     out
 }

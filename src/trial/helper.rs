@@ -16,10 +16,10 @@ use tokio::signal::unix::{SignalKind, signal};
 pub(crate) enum Helper {
     /// Runs one node of the bundled cluster
     Node(Box<paxos_kv::node::NodeArgs>),
-    /// Does the tester's work where a node lives: asked on its standard input by the controller
+    /// Executes the controller's requests, read from standard input, on a node's host
     #[command(hide = true)]
     Agent(AgentArgs),
-    /// Carries messages for a node that speaks by standard input and output
+    /// Relays the messages of a Maelstrom node
     #[command(hide = true)]
     Line(LineArgs),
 }
@@ -30,7 +30,7 @@ pub(crate) struct AgentArgs {
     /// The run that this agent belongs to
     #[arg(long)]
     run: String,
-    /// Remove this folder at the end
+    /// Remove this directory at the end
     #[arg(long)]
     folder: Option<PathBuf>,
     /// Only keep the container, and so its network, alive

@@ -75,7 +75,7 @@ fn faults_on_links_that_only_probes_use_have_no_effect() {
     }
     let steps = "{at: 1s, for: 1s, do: {fault: partition, groups: [[n2], [n3]]}}, \
                  {at: 3s, for: 1s, do: {fault: loss, target: n2, peers: n3, link: {loss: 0.5}}}";
-    Run::of(&kv("netns", ":", steps)).assert(2, &["0 of 2 faults had an effect"]);
+    Run::of(&kv("netns", ":", steps)).assert(2, &["0 of 2 faults took effect"]);
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn set_up_reports_the_node_that_exited_while_others_wait_for_it() {
     }
     for on in ["process", "netns"] {
         let run = Run::of(&kv(on, "[ {{ node.id }} = 3 ] || sleep 600; echo bad flag; exit 7", ""));
-        run.assert(255, &["n3 ended by itself (exit code 7)", "the end of its log: bad flag"]);
+        run.assert(255, &["n3 exited unexpectedly (exit code 7)", "the end of its log: bad flag"]);
     }
 }
 
@@ -110,7 +110,7 @@ fn a_node_that_does_not_restart_is_shown_with_its_log() {
     }
     let prelude = r#"mkdir "$0/lock" 2>/dev/null || { echo stale lock; exit 4; }"#;
     let run = Run::of(&kv("process", prelude, "{at: 3s, for: 1s, do: {fault: kill, target: n2}}"));
-    run.assert(2, &["n2 ended by itself (exit code 4)", "the end of its log: stale lock"]);
+    run.assert(2, &["n2 exited unexpectedly (exit code 4)", "the end of its log: stale lock"]);
 }
 
 #[test]
@@ -210,7 +210,7 @@ mod full {
                      load: {{rate: 50, time-limit: 20s}}, \
                      nemesis: {{steps: [{{at: 5s, for: 1s, do: {{fault: power-failure, target: all}}}}]}}}}"
                 ));
-                run.assert(code, &["1 of 1 fault had an effect"]);
+                run.assert(code, &["1 of 1 fault took effect"]);
             }
         }
     }

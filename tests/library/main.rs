@@ -90,7 +90,7 @@ fn mistakes_are_refused_before_anything_runs() {
         ("system: {name: store, settings: {mdoe: busy}}", "did you mean `mode`"),
         ("system: {name: store, settings: {mode: 7}}", "`mode`: invalid type"),
         ("system: {name: store, start: [cat]}", "unknown field `start`"),
-        ("system: {name: store, claims: strong}", "no consistency model"),
+        ("system: {name: store, claims: strong}", "not a consistency model"),
         ("system: {name: store, claims: sequential}", "`nullable` would have no effect"),
         ("workload: {options: {seats: 1}}", "`seats` is unknown"),
         ("workload: {model: nulable}", "did you mean `nullable`"),

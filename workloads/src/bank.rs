@@ -20,7 +20,7 @@ impl Workload for Bank {
     }
 
     fn doc(&self) -> &'static str {
-        "money is moved between accounts, and its total stays"
+        "transfers between accounts, which must preserve the total balance"
     }
 
     fn checkers(&self) -> &'static [&'static str] {

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 /// The broadcast workload.
 pub const BROADCAST: Broadcast =
-    Broadcast { name: "broadcast", doc: "what is told to one node reaches all (Maelstrom)" };
+    Broadcast { name: "broadcast", doc: "messages sent to one node must reach all nodes (Maelstrom)" };
 /// The same for nodes that call it a set.
 pub const G_SET: Broadcast =
-    Broadcast { name: "g-set", doc: "one set that only grows, and reaches all nodes (Maelstrom)" };
+    Broadcast { name: "g-set", doc: "one eventually consistent grow-only set (Maelstrom)" };
 
 /// One of the two.
 #[derive(Debug)]

@@ -23,7 +23,7 @@ impl Workload for Convergence {
     }
 
     fn doc(&self) -> &'static str {
-        "write, compare-and-set and stale reads of every replica over a few keys that stay"
+        "write, compare-and-set and stale reads of every replica over a few fixed keys"
     }
 
     fn checkers(&self) -> &'static [&'static str] {
@@ -37,7 +37,7 @@ impl Workload for Convergence {
     fn mistake(&self, spec: &WorkloadSpec) -> Option<String> {
         let mode = spec.read_mode;
         (!matches!(mode, ReadMode::Default | ReadMode::Stale)).then(|| {
-            format!("the `read-mode` of the workload convergence is stale, since it looks at replicas; `{mode}` does not")
+            format!("the `read-mode` of the workload convergence is stale, since it samples replicas; `{mode}` does not")
         })
     }
 

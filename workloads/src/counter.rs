@@ -11,17 +11,20 @@ use rand::RngExt;
 use std::time::Duration;
 
 /// The counter workload.
-pub const COUNTER: Counter =
-    Counter { name: "counter", doc: "numbers are added to counters, each of them once", end: false };
+pub const COUNTER: Counter = Counter {
+    name: "counter",
+    doc: "additions to counters, each of which must be applied exactly once",
+    end: false,
+};
 /// Judged by the last reads.
-pub const PN_COUNTER: Counter =
-    Counter { name: "pn-counter", doc: "one counter that is right in the end (Maelstrom)", end: true };
-/// The same, without negative numbers.
-pub const G_COUNTER: Counter = Counter {
-    name: "g-counter",
-    doc: "one counter that grows, and is right in the end (Maelstrom)",
+pub const PN_COUNTER: Counter = Counter {
+    name: "pn-counter",
+    doc: "one eventually consistent counter with increments and decrements (Maelstrom)",
     end: true,
 };
+/// The same, without negative numbers.
+pub const G_COUNTER: Counter =
+    Counter { name: "g-counter", doc: "one eventually consistent grow-only counter (Maelstrom)", end: true };
 
 /// Whether this workload adds to numbers. Others that say `add` add an element to a set.
 pub fn is_counter(workload: &str) -> bool {

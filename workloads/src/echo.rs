@@ -18,7 +18,7 @@ impl Workload for Echo {
     }
 
     fn doc(&self) -> &'static str {
-        "what was said comes back (Maelstrom)"
+        "each response must repeat its request's payload (Maelstrom)"
     }
 
     fn checkers(&self) -> &'static [&'static str] {

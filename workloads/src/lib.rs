@@ -197,7 +197,7 @@ impl WorkloadSpec {
             let near = names.iter().find(|n| strsim::jaro_winkler(n, &self.name) > 0.7);
             let hint = near.map(|n| format!("; did you mean `{n}`?")).unwrap_or_default();
             return Some(format!(
-                "there is no workload `{}`: there is {}{hint}",
+                "there is no workload `{}` (available: {}){hint}",
                 self.name,
                 names.join(", ")
             ));
@@ -212,13 +212,13 @@ impl WorkloadSpec {
         }
         if self.mix.read + self.mix.write == 0 && !workload.operations(self).contains(&"cas") {
             return Some(format!(
-                "a `mix` without read and write asks for nothing in the workload {}",
+                "a `mix` without read and write generates no operations in the workload {}",
                 self.name
             ));
         }
         if self.mix.read + self.mix.write + self.mix.cas == 0 {
             return Some(
-                "a `mix` of nothing asks for nothing; give one of read, write, cas a share".to_owned(),
+                "a `mix` of zeros generates no operations; give one of read, write, cas a weight".to_owned(),
             );
         }
         workload.mistake(self)

@@ -21,7 +21,7 @@ impl Workload for Lock {
     }
 
     fn doc(&self) -> &'static str {
-        "locks that one process has at a time, with fencing tokens"
+        "mutual exclusion locks with fencing tokens"
     }
 
     fn checkers(&self) -> &'static [&'static str] {

@@ -19,7 +19,7 @@ use std::{collections::BTreeMap, time::Duration};
 pub const LOG: Log =
     Log { name: "log", doc: "values are sent to logs, and read in their order without gaps" };
 /// The same, of what nodes tell by themselves.
-pub const WATCH: Log = Log { name: "watch", doc: "nodes tell what changes, in order and without gaps" };
+pub const WATCH: Log = Log { name: "watch", doc: "each node reports changes, in order and without gaps" };
 
 /// One of the two.
 #[derive(Debug)]

@@ -20,7 +20,7 @@ impl Workload for Queue {
     }
 
     fn doc(&self) -> &'static str {
-        "what was put into queues comes out, once"
+        "enqueue and dequeue; no element may be lost"
     }
 
     fn checkers(&self) -> &'static [&'static str] {

@@ -21,7 +21,7 @@ impl Workload for Set {
     }
 
     fn doc(&self) -> &'static str {
-        "elements are added to sets, and must stay"
+        "additions to sets; no acknowledged element may be lost"
     }
 
     fn checkers(&self) -> &'static [&'static str] {

@@ -18,7 +18,7 @@ impl Workload for UniqueIds {
     }
 
     fn doc(&self) -> &'static str {
-        "ids, none of which may be given twice"
+        "id generation; all ids must be unique"
     }
 
     fn checkers(&self) -> &'static [&'static str] {

@@ -1,5 +1,5 @@
 name: etcd-stale-reads
-doc: A member that is cut off answers serializable reads with what it has (etcd's manual says so)
+doc: A partitioned member serves stale serializable reads (documented by etcd)
 system: {name: etcd, settings: {serializable: true}}
 cluster: {nodes: 3}
 load: {rate: 200, time-limit: 16s}

@@ -1,5 +1,5 @@
 name: nats-direct-reads
-doc: Replicas answer direct reads with what they have, without any fault
+doc: Replicas serve stale direct reads, without any fault
 system: {name: nats, claims: linearizable, settings: {reads: direct}}
 cluster: {nodes: 3}
 workload: {name: register, mix: {read: 4, write: 3, cas: 0}}

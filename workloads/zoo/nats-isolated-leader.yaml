@@ -1,5 +1,5 @@
 name: nats-isolated-leader
-doc: The leader of a stream goes on answering reads for seconds after it was cut off
+doc: The leader of a stream keeps serving reads for seconds after it is partitioned
 system: {name: nats, claims: linearizable}
 cluster: {nodes: 3}
 workload: {name: register, ops-per-key: 60, mix: {read: 4, write: 3, cas: 0}}

@@ -1,5 +1,5 @@
 name: postgres-lost-writes
-doc: What a primary acknowledged by itself is gone when a standby is promoted
+doc: Asynchronously replicated writes are lost when a standby is promoted
 system: {name: postgres}
 cluster: {nodes: 3}
 workload: {name: set, mix: {read: 0, write: 1}}

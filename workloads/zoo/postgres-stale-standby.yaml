@@ -1,5 +1,5 @@
 name: postgres-stale-standby
-doc: A standby answers reads with what it has, without any fault
+doc: A standby serves stale reads, without any fault
 system: {name: postgres, settings: {reads: local}}
 cluster: {nodes: 3}
 load: {rate: 300, time-limit: 8s}

@@ -1,5 +1,5 @@
 name: redis-lost-writes
-doc: A primary that is cut off goes on acknowledging writes, and loses them when it is found again
+doc: A partitioned primary keeps acknowledging writes, and loses them when it rejoins
 system: {name: redis}
 cluster: {nodes: 3}
 workload: {name: set, mix: {read: 0, write: 1}}

@@ -212,7 +212,9 @@ impl Draft {
                 value.clone()
             }
             other => {
-                self.beyond.get_or_insert_with(|| format!("what `{}` leaves is not known here", other.f()));
+                self.beyond.get_or_insert_with(|| {
+                    format!("the effect of `{}` is unknown to this checker", other.f())
+                });
                 return;
             }
         };
@@ -251,7 +253,7 @@ impl Draft {
                     read.value = sorted.into();
                 }
                 Value::List(_) => {}
-                other => return Err(format!("operation {} read {other}, which is no list", read.id)),
+                other => return Err(format!("operation {} read {other}, which is not a list", read.id)),
             }
         }
         Ok((Versions::growing(self.writes), self.reads))

@@ -1,5 +1,5 @@
 //! What is told beside the verdict: staleness, lag, divergence over time. The schema is in
-//! `docs/results-json.md`.
+//! `docs/reference/results-json.md`.
 
 use serde_json::{Map, Value as Json, json};
 

@@ -83,7 +83,7 @@ impl<'a> Findings<'a> {
                     "failed-write-read",
                     value,
                     ids.clone(),
-                    format!("which only {} tried to leave, without effect", named(&ids)),
+                    format!("which only {} tried to write, without effect", named(&ids)),
                 )
             }
             Foreign::Future(value, all) => {
@@ -92,7 +92,7 @@ impl<'a> Findings<'a> {
                     "future-read",
                     value,
                     ids.clone(),
-                    format!("before {} was called, which left it", named(&ids)),
+                    format!("before {} was invoked, which wrote it", named(&ids)),
                 )
             }
         };
@@ -123,7 +123,7 @@ impl<'a> Findings<'a> {
         };
         let (na, nb) = (names(a), names(b));
         let message = format!(
-            "key {}: {}. {na} and {nb} stood still for {}, from {} to {}; everything was quiet since {}.{}{}",
+            "key {}: {}. {na} and {nb} were stable for {}, from {} to {}; quiescent since {}.{}{}",
             key.key,
             self.holdings(stands),
             at(lasted),
@@ -152,8 +152,8 @@ impl<'a> Findings<'a> {
     pub(super) fn lost(&mut self, key: &Register, stands: &[Option<Stand>], stand: &Stand, write: &Write) {
         let node = &self.evidence.nodes[stand.node];
         let message = format!(
-            "key {}: {} (operation {}) was acknowledged at {}, and {node} held {} instead from {} to {}, for {}; \
-             everything was quiet since {}. In the end {}",
+            "key {}: {} (operation {}) was acknowledged at {}, and {node} held {} instead from {} to {}, \
+             for {}; quiescent since {}. In the end {}",
             key.key,
             told(write),
             write.id,
@@ -179,7 +179,7 @@ impl<'a> Findings<'a> {
     /// A key on which replicas differ, but not for good.
     pub(super) fn open(&mut self, key: &Register, stands: &[Option<Stand>]) {
         let lacking = stands.iter().flatten().find_map(|stand| key.versions.lacks(&stand.value));
-        let lacking = lacking.map(|write| format!(" ({} is lacking)", told(write))).unwrap_or_default();
+        let lacking = lacking.map(|write| format!(" ({} is missing)", told(write))).unwrap_or_default();
         self.open.push(format!("key {}: {}{lacking}", key.key, self.holdings(stands)));
     }
 
@@ -225,7 +225,7 @@ impl<'a> Findings<'a> {
             };
             let healed = match self.evidence.quiet.healed {
                 Some(_) => "",
-                None => "; and nothing in the history says that the faults were healed",
+                None => "; and the history does not record that the faults were healed",
             };
             let shown = self.open.iter().take(MAX_NAMED).cloned().collect::<Vec<_>>().join("; ");
             reasons.push(format!("still converging when the history ended: {shown}{more}{healed}"));

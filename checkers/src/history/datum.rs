@@ -190,7 +190,7 @@ impl Values {
             return Datum(self.recent[rough] + FIRST);
         }
         let at = self.entries.len() as u32;
-        assert!(at < NUMBER - 1 - FIRST, "a history of more than two thousand million different values");
+        assert!(at < NUMBER - 1 - FIRST, "a history of more than two billion different values");
         self.entries.push(Entry::List(self.elements.len() as u64, list.len() as u32));
         self.elements.extend_from_slice(list);
         self.older.push(LOOSE);
@@ -258,7 +258,7 @@ impl Values {
             at = self.older[at as usize];
         }
         let at = self.entries.len() as u32;
-        assert!(at < NUMBER - 1 - FIRST, "a history of more than two thousand million different values");
+        assert!(at < NUMBER - 1 - FIRST, "a history of more than two billion different values");
         self.entries.push(make(&mut self.elements));
         self.older.push(newest);
         self.newest.insert(hash, at);

@@ -22,7 +22,7 @@ use crate::History;
 /// Reads a history.
 ///
 /// The history follows the rules of [`History::operations`] wherever the file allows it;
-/// `docs/history.md` has the details. Maps may stand one a line or all in a list, with their fields
+/// `docs/reference/history.md` has the details. Maps may stand one a line or all in a list, with their fields
 /// in any order.
 ///
 /// # Errors

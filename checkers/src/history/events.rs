@@ -134,7 +134,7 @@ impl Events {
     /// Adds a row, which is [noted](Pairing::see) already, and its metadata kept.
     fn add(&mut self, row: Row, index: u64) {
         let at = self.rows.len();
-        assert!(at < u32::MAX as usize, "a history of more than four thousand million events");
+        assert!(at < u32::MAX as usize, "a history of more than four billion events");
         if index != at as u64 || self.indexes.is_some() {
             self.indexes.get_or_insert_with(|| (0..at as u64).collect()).push(index);
         }

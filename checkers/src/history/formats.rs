@@ -131,7 +131,7 @@ pub enum ReadError {
     Empty,
     /// It begins like nothing that can be read.
     #[error(
-        "line {line}, column {column}: a history begins with a map, a list or a comment, found {found}; formats are jsonl (docs/history.md), Jepsen's edn, and the same as json"
+        "line {line}, column {column}: a history begins with a map, a list or a comment, found {found}; formats are jsonl (docs/reference/history.md), Jepsen's edn, and the same as json"
     )]
     NotAHistory {
         /// The line, from 1.

@@ -123,7 +123,7 @@ pub enum ReadError {
     },
     /// Written by a newer tribunal.
     #[error(
-        "the history is of version {found}, but this build reads up to version {known}; judge it with a newer build"
+        "the history is of version {found}, but this build reads up to version {known}; check it with a newer build"
     )]
     NewerVersion {
         /// The version in the header.

@@ -123,7 +123,7 @@ impl<'a> Operations<'a> {
         let kinds = self.first_of_each(|id| self.end(id) != End::Fail);
         let other = kinds.iter().find(|operation| !known.contains(&operation.op.f()))?;
         let (name, id, known) = (other.op.f(), other.id, known.join(", "));
-        Some(format!("this checker does not know \"{name}\" (operation {id}); it knows {known}"))
+        Some(format!("this checker does not support \"{name}\" (operation {id}); it supports {known}"))
     }
 
     /// The number of the process that called it.

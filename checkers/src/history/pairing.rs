@@ -112,13 +112,15 @@ pub enum Problem {
         open: u64,
     },
     /// Success without an answer.
-    #[error("it says ok to \"{op}\" without an answer; record what was returned, or info if that is unknown")]
+    #[error(
+        "it completes \"{op}\" as ok without a result; record what was returned, or info if that is unknown"
+    )]
     NoAnswer {
         /// What was invoked.
         op: String,
     },
     /// An answer of the wrong shape.
-    #[error("it answers \"{op}\" with {ret}, which is no answer to it")]
+    #[error("it completes \"{op}\" with {ret}, which is not a valid result for it")]
     WrongAnswer {
         /// What was invoked.
         op: String,
@@ -126,7 +128,7 @@ pub enum Problem {
         ret: String,
     },
     /// An answer on something else than ok.
-    #[error("it carries an answer on \"{kind}\"; only ok has one")]
+    #[error("it carries a response on \"{kind}\"; only ok has one")]
     UnexpectedAnswer {
         /// Its kind.
         kind: Kind,

@@ -218,7 +218,7 @@ pub(super) fn judge<M: Model>(model: &M, records: &Records<'_>, turns: u32, budg
             KeyResult::Unknown(_) => {}
             // Never cry wolf.
             KeyResult::Valid => {
-                let reason = "two judges disagree: one finds no place for operations that another can place; please \
+                let reason = "two algorithms disagree: one finds no place for operations that another can place; please \
                               report this as a bug, with the history";
                 verdict.result = KeyResult::Unknown(reason.into());
                 return verdict;

@@ -112,12 +112,13 @@ impl Online {
 
     fn invoke(&mut self, process: u64, event: &Event) {
         if let Some(before) = self.clients.get(&process) {
-            self.broken = Some(format!("process {process} asked {} while {} was open", event.op, before.op));
+            self.broken =
+                Some(format!("process {process} invoked {} while {} was open", event.op, before.op));
             return;
         }
         if self.crashed.contains(&Value::Int(process as i64)) {
             let problem = "after one of its operations had ended in info, and may still be running";
-            self.broken = Some(format!("process {process} asked {} {problem}", event.op));
+            self.broken = Some(format!("process {process} invoked {} {problem}", event.op));
             return;
         }
         let id = self.counts.operations;
@@ -130,7 +131,7 @@ impl Online {
             (true, true) => match op.key() {
                 Some(key) => Some(key.clone()),
                 None => {
-                    let reason = "has no key: it may touch any, so none can be judged";
+                    let reason = "has no key: it may touch any, so none can be checked";
                     self.broken = Some(format!("operation {id} of process {process}, {op}, {reason}"));
                     return;
                 }
@@ -147,19 +148,19 @@ impl Online {
 
     fn complete(&mut self, process: u64, event: &Event) {
         let Some(asked) = self.clients.remove(&process) else {
-            self.broken = Some(format!("process {process} was told of {}, which it did not ask", event.op));
+            self.broken = Some(format!("process {process} completed {}, which it did not invoke", event.op));
             return;
         };
         if !same_request(&asked.op, &event.op) {
             self.broken =
-                Some(format!("process {process} was told of {}, but it asked {}", event.op, asked.op));
+                Some(format!("process {process} completed {}, but it invoked {}", event.op, asked.op));
             return;
         }
         if let Some(ret) = &event.ret
             && (event.kind != Kind::Ok || !event.op.accepts(ret))
         {
             let kind = event.kind;
-            self.broken = Some(format!("{ret} is no answer to {} that ended in {kind}", event.op));
+            self.broken = Some(format!("{ret} is not a valid response to {} that ended in {kind}", event.op));
             return;
         }
         if event.kind == Kind::Info {
@@ -170,10 +171,8 @@ impl Online {
             (Kind::Ok, Some(ret)) => OpOutcome::Ok(ret.clone()),
             (Kind::Ok, None) if !event.op.must_answer() => OpOutcome::Ok(Ret::Done),
             (Kind::Ok, None) => {
-                self.broken = Some(format!(
-                    "process {process} was told that {} succeeded, without an answer",
-                    event.op
-                ));
+                self.broken =
+                    Some(format!("process {process} completed {} as ok, without a result", event.op));
                 return;
             }
             (Kind::Fail, _) => OpOutcome::Fail,
@@ -278,7 +277,8 @@ impl Online {
             self.retired.insert(key);
         }
         if self.retired.others.len() > MAX_RETIRED {
-            self.broken = Some(format!("more than {MAX_RETIRED} keys that are no numbers have been retired"));
+            self.broken =
+                Some(format!("more than {MAX_RETIRED} keys that are not numbers have been retired"));
         }
     }
 
@@ -300,7 +300,7 @@ impl Online {
             return;
         }
         if event.time == u64::MAX {
-            self.broken = Some(format!("event {} is of the last moment that there is", event.index));
+            self.broken = Some(format!("event {} has the largest possible timestamp", event.index));
             return;
         }
         self.now = event.time;
@@ -377,7 +377,7 @@ impl Online {
             ));
         }
         if let Some(broken) = &self.broken {
-            reasons.push(format!("the history is malformed, or cannot be judged while it grows: {broken}"));
+            reasons.push(format!("the history is malformed, or cannot be checked online: {broken}"));
         } else if !counts.answered {
             reasons.push(NOTHING.into());
         }

@@ -171,7 +171,7 @@ impl Keys {
             let Some(key) = key else {
                 let operation = operations.get(id);
                 return Err(format!(
-                    "operation {} of process {}, {}, has no key: it may touch any, so none can be judged",
+                    "operation {} of process {}, {}, has no key: it may touch any, so none can be checked",
                     operation.id, operation.process, operation.op
                 ));
             };

@@ -38,7 +38,7 @@ impl Model for CasRegister {
     fn fit(&self, calls: &[(&Op, Option<&Ret>)]) -> Result<Self, String> {
         for (op, _) in calls {
             if !matches!(op, Op::Read { .. } | Op::Write { .. } | Op::Cas { .. }) {
-                return Err(register::unknown_op(self.name(), op, "it knows read, write and cas"));
+                return Err(register::unknown_op(self.name(), op, "it supports read, write and cas"));
             }
         }
         Ok(self.clone())

@@ -77,7 +77,7 @@ impl Model for Set {
     fn fit(&self, calls: &[(&Op, Option<&Ret>)]) -> Result<Self, String> {
         let known: fn(&Op) -> bool =
             |op| matches!(op, Op::Add { .. } | Op::Remove { .. } | Op::Contains { .. } | Op::Read { .. });
-        only(self.name(), calls, known, "it knows add, remove, contains and read")?;
+        only(self.name(), calls, known, "it supports add, remove, contains and read")?;
         Ok(self.clone())
     }
 
@@ -150,7 +150,7 @@ impl Model for FifoQueue {
     fn fit(&self, calls: &[(&Op, Option<&Ret>)]) -> Result<Self, String> {
         let known: fn(&Op) -> bool =
             |op| matches!(op, Op::Enqueue { .. } | Op::Dequeue { .. } | Op::Drain { .. });
-        only(self.name(), calls, known, "it knows enqueue, dequeue and drain")?;
+        only(self.name(), calls, known, "it supports enqueue, dequeue and drain")?;
         Ok(self.clone())
     }
 
@@ -221,7 +221,7 @@ impl Model for Stack {
 
     fn fit(&self, calls: &[(&Op, Option<&Ret>)]) -> Result<Self, String> {
         let known: fn(&Op) -> bool = |op| matches!(op, Op::Push { .. } | Op::Pop { .. });
-        only(self.name(), calls, known, "it knows push and pop")?;
+        only(self.name(), calls, known, "it supports push and pop")?;
         Ok(self.clone())
     }
 

@@ -35,7 +35,7 @@ impl Model for Counter {
                 Op::Add { value, .. } => {
                     return Err(format!("the model counter can add numbers only, not {value}"));
                 }
-                op => return Err(register::unknown_op(self.name(), op, "it knows add and read")),
+                op => return Err(register::unknown_op(self.name(), op, "it supports add and read")),
             }
         }
         Ok(self.clone())
@@ -70,7 +70,7 @@ impl Model for Counter {
     }
 
     fn situation(&self, state: &i64) -> String {
-        format!("the counter stands at {state}")
+        format!("the counter is {state}")
     }
 }
 

@@ -50,7 +50,7 @@ impl Kv {
                 Ok(())
             }
             other => Err(format!(
-                "the key is appended to and also holds {other}: the model kv can append to text and to lists only"
+                "the key is appended to and also holds {other}: the model kv can append to strings and to lists only"
             )),
         };
         hold(&self.initial)?;
@@ -75,10 +75,10 @@ impl Kv {
         }
         match (held_text, held_list) {
             (Some(text), Some(list)) => {
-                Err(format!("the key is appended to and holds both text ({text}) and a list ({list})"))
+                Err(format!("the key is appended to and holds both a string ({text}) and a list ({list})"))
             }
             (Some(text), None) if !appended_text_only => {
-                Err(format!("the key holds text ({text}), but something else than text is appended to it"))
+                Err(format!("the key holds a string ({text}), but a value of another type is appended to it"))
             }
             (None, None) => Ok(!appended_text_only),
             (_, list) => Ok(list.is_some()),
@@ -106,14 +106,14 @@ impl Model for Kv {
                 (Op::Delete { .. }, None | Some(Ret::Done | Ret::Value(Value::Bool(_)))) => {}
                 (Op::Delete { .. }, Some(ret)) => {
                     return Err(format!(
-                        "{op} answers {ret}: the model kv knows only true, false and nothing"
+                        "{op} returns {ret}: the model kv supports only true, false and nothing"
                     ));
                 }
                 _ => {
                     return Err(register::unknown_op(
                         self.name(),
                         op,
-                        "it judges reads, writes, cas, append, delete",
+                        "it supports reads, writes, cas, append, delete",
                     ));
                 }
             }

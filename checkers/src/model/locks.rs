@@ -13,7 +13,7 @@ use crate::{Op, Ret, Value};
 
 fn only_locks(name: &str, calls: &[(&Op, Option<&Ret>)]) -> Result<(), String> {
     match calls.iter().find(|(op, _)| !matches!(op, Op::Acquire { .. } | Op::Release { .. })) {
-        Some((op, _)) => Err(register::unknown_op(name, op, "it knows acquire and release")),
+        Some((op, _)) => Err(register::unknown_op(name, op, "it supports acquire and release")),
         None => Ok(()),
     }
 }

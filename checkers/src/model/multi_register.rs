@@ -56,7 +56,7 @@ impl Model for MultiRegister {
                 op => matches!(op, Op::Read { .. } | Op::Write { .. } | Op::Cas { .. }),
             };
             if !known {
-                let hint = "it knows read, write, cas, and transactions of reads and writes";
+                let hint = "it supports read, write, cas, and transactions of reads and writes";
                 return Err(register::unknown_op(self.name(), op, hint));
             }
         }

@@ -30,7 +30,7 @@ impl Model for Register {
     fn fit(&self, calls: &[(&Op, Option<&Ret>)]) -> Result<Self, String> {
         for (op, _) in calls {
             if !matches!(op, Op::Read { .. } | Op::Write { .. }) {
-                return Err(unknown_op(self.name(), op, "cas-register and kv know more"));
+                return Err(unknown_op(self.name(), op, "cas-register and kv support more"));
             }
         }
         Ok(self.clone())
@@ -94,5 +94,5 @@ pub(super) fn weight(value: &Value) -> usize {
 }
 
 pub(super) fn unknown_op(model: &str, op: &Op, hint: &str) -> String {
-    format!("the model {model} does not know \"{}\" ({op}); {hint}", op.f())
+    format!("the model {model} does not support \"{}\" ({op}); {hint}", op.f())
 }

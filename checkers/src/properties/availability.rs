@@ -25,7 +25,7 @@ const NAME: &str = "availability";
 
 pub(crate) const ENTRY: Entry = Entry::new(
     NAME,
-    "how long no client was served, and how soon after a heal every kind of operation was",
+    "the longest gap without a successful operation, and the recovery time after each fault",
     || Box::new(availability(AvailabilityOptions::default())),
 );
 
@@ -187,7 +187,7 @@ fn gaps(operations: Operations<'_>, max_gap: Option<Span>, findings: &mut Findin
         findings.guilty(
             "unavailable",
             gap.evidence.into_iter().flatten().collect(),
-            format!("no {name} succeeded for {span}, from {from} to {to}, though clients asked; at most {limit} was demanded"),
+            format!("no {name} succeeded for {span}, from {from} to {to}, despite requests; the objective is {limit}"),
             json!({"kind": name, "ns": gap.to - gap.from, "from_ns": gap.from, "to_ns": gap.to, "limit_ns": limit.0}),
         );
     }
@@ -286,7 +286,7 @@ fn recoveries(
                     findings.guilty(
                         "slow-recovery",
                         [Some(asked), kind.served.map(|(_, id)| id)].into_iter().flatten().collect(),
-                        format!("after `{}` was healed at {}, {what}; {limit} was demanded", heal.fault, Span(heal.at)),
+                        format!("after `{}` was healed at {}, {what}; the objective is {limit}", heal.fault, Span(heal.at)),
                         json!({"fault": heal.fault, "at_ns": heal.at, "kind": f, "ns": took, "limit_ns": limit.0}),
                     );
                 }
@@ -297,7 +297,7 @@ fn recoveries(
     findings.stat("heals_with_other_faults_in_force", covered);
     for demanded in unseen {
         let heal = demanded.map_or("no heal".to_owned(), |kind| format!("no heal of the fault `{kind}`"));
-        findings.doubt(format!("after {heal} there was time enough, and an operation, to see a recovery"));
+        findings.doubt(format!("{heal} was followed by enough time and operations to measure recovery"));
     }
 }
 

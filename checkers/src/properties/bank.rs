@@ -17,13 +17,13 @@ const NAME: &str = "bank";
 const FINAL_NAME: &str = "final-bank";
 
 pub(crate) const ENTRY: Entry =
-    Entry::new(NAME, "transfers keep the total of all accounts, and none is overdrawn", || {
+    Entry::new(NAME, "transfers preserve the total balance, and no account is overdrawn", || {
         Box::new(bank(BankOptions::default()))
     });
 
 pub(crate) const FINAL: Entry = Entry::new(
     FINAL_NAME,
-    "when all is over, transfers have kept the total, and no account is overdrawn",
+    "the final read shows the original total balance, and no overdrawn account",
     || Box::new(bank(BankOptions { end: true, ..BankOptions::default() })),
 );
 
@@ -67,7 +67,7 @@ pub fn bank(options: BankOptions) -> impl Checker {
             let read = &read;
             let Some(balances) = balances(read) else {
                 findings.doubt(format!(
-                    "operation {} read {read}, which is no list of pairs of account and balance",
+                    "operation {} read {read}, which is not a list of pairs of account and balance",
                     operation.id
                 ));
                 continue;
@@ -103,7 +103,7 @@ pub fn bank(options: BankOptions) -> impl Checker {
             match total {
                 None => total = Some((sum, Some(operation.id))),
                 Some((total, first)) if total != sum => {
-                    let message = says(format!("that is {sum}, and not {total}"));
+                    let message = says(format!("the total is {sum} instead of {total}"));
                     let evidence = first.into_iter().chain([operation.id]).collect();
                     findings.guilty("wrong-total", evidence, message, details());
                 }

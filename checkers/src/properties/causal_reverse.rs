@@ -15,10 +15,11 @@ use crate::{Checker, Key, Mop, Op, OpOutcome, Operation, Ret, Value, registry::E
 
 const NAME: &str = "causal-reverse";
 
-pub(crate) const ENTRY: Entry =
-    Entry::new(NAME, "a write is never seen without those that had returned before it was called", || {
-        Box::new(causal_reverse())
-    });
+pub(crate) const ENTRY: Entry = Entry::new(
+    NAME,
+    "a write is never visible without the writes that completed before it was invoked",
+    || Box::new(causal_reverse()),
+);
 
 /// What was written: when it was first asked for, and when it was first acknowledged, if it was.
 #[derive(Clone, Copy)]
@@ -130,7 +131,7 @@ pub fn causal_reverse() -> impl Checker {
         }
         findings.stat("reads_that_could_show_it", chances);
         if chances == 0 {
-            findings.doubt("no read saw anything that was called after something else had returned");
+            findings.doubt("no read saw a write that was invoked after another had completed");
         }
     })
 }
@@ -151,7 +152,7 @@ fn judge(
             NAME,
             vec![cause, effect, read],
             format!(
-                "operation {read} saw {what} {seen} and not {lacks}, though operation {effect} was called {} ns after operation {cause} had returned",
+                "operation {read} saw {what} {seen} and not {lacks}, though operation {effect} was invoked {} ns after operation {cause} had returned",
                 call - ret
             ),
             json!({"seen": seen, "lacks": lacks}),

@@ -17,7 +17,7 @@ const NAME: &str = "counter";
 
 pub(crate) const ENTRY: Entry = Entry::new(
     NAME,
-    "every read of a counter is possible, given what was added before and meanwhile",
+    "every read of a counter is within the bounds set by completed and concurrent additions",
     || Box::new(counter()),
 );
 
@@ -93,7 +93,7 @@ pub fn counter() -> impl Checker {
                     Value::Int(value) => *value,
                     Value::Nil => 0,
                     other => {
-                        findings.doubt(format!("operation {} read {other}, which is no number", read.id));
+                        findings.doubt(format!("operation {} read {other}, which is not a number", read.id));
                         continue;
                     }
                 };

@@ -13,7 +13,8 @@ use crate::{Checker, Op, OpOutcome, Ret, history::value::with_integers, registry
 
 const NAME: &str = "echo";
 
-pub(crate) const ENTRY: Entry = Entry::new(NAME, "what was said comes back", || Box::new(echo()));
+pub(crate) const ENTRY: Entry =
+    Entry::new(NAME, "every response repeats its request's payload", || Box::new(echo()));
 
 /// Judges custom operations `echo`. Unknown if none succeeded.
 pub fn echo() -> impl Checker {
@@ -31,7 +32,7 @@ pub fn echo() -> impl Checker {
             };
             answered += 1;
             if with_integers(back) != with_integers(value) {
-                let message = format!("operation {} said {value}, and {back} came back", operation.id);
+                let message = format!("operation {} sent {value} and received {back}", operation.id);
                 findings.guilty(
                     "another-echo",
                     vec![operation.id],
@@ -41,7 +42,7 @@ pub fn echo() -> impl Checker {
             }
         }
         if answered == 0 {
-            findings.doubt("nothing was answered");
+            findings.doubt("no request got a response");
         }
         findings.stat("answered", answered);
     })

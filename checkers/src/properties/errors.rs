@@ -19,7 +19,7 @@ use crate::{Checker, OpOutcome, Operation, registry::Entry};
 const NAME: &str = "unhandled-errors";
 
 pub(crate) const ENTRY: Entry =
-    Entry::new(NAME, "which errors the clients met, the same ones together", || Box::new(unhandled_errors()));
+    Entry::new(NAME, "client errors, grouped by message", || Box::new(unhandled_errors()));
 
 /// How many classes are told, and how many examples of each.
 const CLASSES: usize = 100;
@@ -78,7 +78,7 @@ pub fn unhandled_errors() -> impl Checker {
         });
         findings.stat("by_class", told.collect::<Vec<_>>());
         if operations.is_empty() {
-            findings.doubt("nothing was asked");
+            findings.doubt("no operation was invoked");
         }
     })
 }

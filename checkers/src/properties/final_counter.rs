@@ -15,8 +15,11 @@ use crate::{Checker, Op, OpOutcome, Ret, Value, registry::Entry};
 
 const NAME: &str = "final-counter";
 
-pub(crate) const ENTRY: Entry =
-    Entry::new(NAME, "in the end a counter is the sum of what was added", || Box::new(final_counter()));
+pub(crate) const ENTRY: Entry = Entry::new(
+    NAME,
+    "the final value of a counter is the sum of its additions",
+    || Box::new(final_counter()),
+);
 
 /// So many different sums are told from each other. With more, only the bounds are judged.
 const MOST_SUMS: usize = 100_000;
@@ -58,7 +61,7 @@ pub fn final_counter() -> impl Checker {
                         Value::Int(value) => counter.reads.push(((*value).into(), operation.id)),
                         Value::Nil => counter.reads.push((0, operation.id)),
                         _ => findings
-                            .doubt(format!("operation {} read {read}, which is no number", operation.id)),
+                            .doubt(format!("operation {} read {read}, which is not a number", operation.id)),
                     }
                 }
                 _ => {}
@@ -91,7 +94,7 @@ pub fn final_counter() -> impl Checker {
         finals.doubt_missing(findings);
         findings.stat("reads", reads);
         if reads == 0 {
-            findings.doubt("no counter was read in the end");
+            findings.doubt("no counter has a final read");
         }
     })
 }

@@ -102,7 +102,7 @@ pub fn set() -> impl Checker {
                 let failed: Vec<usize> =
                     failed.iter().filter(|(of, _)| of == value).map(|(_, id)| *id).collect();
                 let why =
-                    if failed.is_empty() { "it was never added" } else { "its add was said to have failed" };
+                    if failed.is_empty() { "it was never added" } else { "its add was reported as failed" };
                 findings.guilty(
                     "unexpected",
                     [failed, vec![last.id]].concat(),

@@ -20,7 +20,7 @@ use crate::{
 
 const NAME: &str = "latency";
 
-pub(crate) const ENTRY: Entry = Entry::new(NAME, "operations are as fast as was demanded", || {
+pub(crate) const ENTRY: Entry = Entry::new(NAME, "latency percentiles meet their objectives", || {
     Box::new(latency(LatencyObjectives::default()))
 });
 
@@ -117,8 +117,8 @@ impl LatencyObjective {
         };
         match self.faults {
             None => whose,
-            Some(Faults::None) => whose + " without a fault in force",
-            Some(Faults::InForce) => whose + " with a fault in force",
+            Some(Faults::None) => whose + " without an active fault",
+            Some(Faults::InForce) => whose + " with an active fault",
         }
     }
 
@@ -227,7 +227,7 @@ pub fn latency(objectives: LatencyObjectives) -> impl Checker {
                 findings.guilty(
                     "too-slow",
                     slowest.into_iter().map(|(_, id)| id).collect(),
-                    format!("{name} of {whose} was {}, over {} of them; {limit} was demanded", Span(was), latency.count),
+                    format!("{name} of {whose} was {}, over {} of them; the objective is {limit}", Span(was), latency.count),
                     json!({"of": whose, "quantile": name, "ns": was, "limit_ns": limit.0, "count": latency.count}),
                 );
             }

@@ -20,7 +20,7 @@ use crate::{Checker, Key, Op, OpOutcome, Operation, Ret, Value, registry::Entry}
 const NAME: &str = "lock";
 
 pub(crate) const ENTRY: Entry =
-    Entry::new(NAME, "no two processes hold a lock at the same time, and fencing tokens grow", || {
+    Entry::new(NAME, "no two processes hold a lock at the same time, and fencing tokens increase", || {
         Box::new(lock(LockOptions::default()))
     });
 
@@ -104,7 +104,7 @@ pub fn lock(options: LockOptions) -> impl Checker {
             let again = |a: &Fence, b: &Fence| options.reentrant && a.owner == b.owner && a.token == b.token;
             for (now, newest) in went_back(&lock.given, |a, b| a >= b, again) {
                 let message = format!(
-                    "key {key}: operation {} was given token {}, though operation {} had been given {} before it was called",
+                    "key {key}: operation {} was given token {}, though operation {} had been given {} before it was invoked",
                     now.id, now.token, newest.id, newest.token
                 );
                 findings.guilty(
@@ -128,7 +128,7 @@ pub fn lock(options: LockOptions) -> impl Checker {
             }
             for (now, newest) in went_back(&lock.used, |a, b| a > b, |_, _| false) {
                 let message = format!(
-                    "key {key}: operation {} was served under token {}, though operation {} had been served under {} before it was called",
+                    "key {key}: operation {} was served under token {}, though operation {} had been served under {} before it was invoked",
                     now.id, now.token, newest.id, newest.token
                 );
                 findings.guilty("stale-token", vec![newest.id, now.id], message, fenced(&key, now, newest));
@@ -138,7 +138,7 @@ pub fn lock(options: LockOptions) -> impl Checker {
             findings.stat(name, count);
         }
         if contended == 0 && used < 2 {
-            findings.doubt("no lock was taken by two");
+            findings.doubt("no lock was acquired by two processes");
         }
     })
 }

@@ -17,7 +17,7 @@ use crate::{Checker, Op, Process, registry::Entry};
 const NAME: &str = "log-patterns";
 
 pub(crate) const ENTRY: Entry =
-    Entry::new(NAME, "nothing in the nodes' logs that should not be there: no panic", || {
+    Entry::new(NAME, "the nodes' logs contain no panic or other forbidden pattern", || {
         Box::new(log_patterns())
     });
 
@@ -48,7 +48,7 @@ pub fn log_patterns() -> impl Checker {
                     lines += value["lines"].as_u64().unwrap_or(0);
                     quiet |= value["quiet"] == true;
                     if let Json::String(error) = &value["error"] {
-                        findings.doubt(format!("the log of {node} could not be looked through: {error}"));
+                        findings.doubt(format!("the log of {node} could not be scanned: {error}"));
                     }
                 }
                 LOG_FINDING => {
@@ -57,7 +57,7 @@ pub fn log_patterns() -> impl Checker {
                     findings.guilty(
                         "log-finding",
                         vec![],
-                        format!("the log of {node} says in line {line}: {}", text("text")),
+                        format!("the log of {node} matches in line {line}: {}", text("text")),
                         json!({
                             "node": node, "line": line, "text": text("text"), "pattern": text("pattern"),
                             "event": event.index,
@@ -72,7 +72,7 @@ pub fn log_patterns() -> impl Checker {
         }
         if lines == 0 && !(quiet && logs > 0) {
             findings.doubt(match logs {
-                0 => "the nodes' logs were not looked through",
+                0 => "the nodes' logs were not scanned",
                 _ => "the nodes' logs are empty",
             });
         }
@@ -121,7 +121,7 @@ mod tests {
         let verdict = log_patterns().check(&observed(&[finding]), &crate::Budget::unlimited());
         assert_eq!(
             verdict.anomalies[0].message,
-            "the log of n2 says in line 7: thread 'main' panicked at x.rs"
+            "the log of n2 matches in line 7: thread 'main' panicked at x.rs"
         );
     }
 

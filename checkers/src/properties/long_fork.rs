@@ -121,17 +121,16 @@ pub fn long_fork() -> impl Checker {
             findings.stat(name, count);
         }
         if several > 0 {
-            findings.doubt(format!(
-                "{several} times a key was read that was written more than once: such reads were left out"
-            ));
+            findings
+                .doubt(format!("{several} reads were skipped, because their key was written more than once"));
         }
         if strange > 0 {
             findings.doubt(format!(
-                "{strange} times a value was read that is not known to have been written there"
+                "{strange} reads returned a value that is not known to have been written to that key"
             ));
         }
         if !comparable {
-            findings.doubt("no two reads of the same keys saw some of them and not all");
+            findings.doubt("no two reads of the same keys saw only some of their writes");
         }
     })
 }

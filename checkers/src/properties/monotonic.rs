@@ -17,7 +17,7 @@ use crate::{Checker, Key, Op, OpOutcome, Operation, Ret, Value, registry::Entry}
 const NAME: &str = "monotonic";
 
 pub(crate) const ENTRY: Entry =
-    Entry::new(NAME, "what can only grow is never seen to shrink", || Box::new(monotonic()));
+    Entry::new(NAME, "a value that only increases is never observed to decrease", || Box::new(monotonic()));
 
 /// A number that was read.
 #[derive(Clone, Copy)]
@@ -83,10 +83,7 @@ pub fn monotonic() -> impl Checker {
             let mut reasons: Vec<String> =
                 left_out.iter().map(|(why, count)| format!("{count} keys {why}")).collect();
             reasons.sort();
-            reasons.insert(
-                0,
-                "of no key that can only grow two numbers were told one after the other".to_owned(),
-            );
+            reasons.insert(0, "no monotonic key was observed twice in sequence".to_owned());
             findings.doubt(reasons.join(", "));
         }
     })
@@ -116,13 +113,13 @@ impl Growing {
                     self.adds = true;
                     tell(more > 0, true);
                 }
-                Some(_) => self.shrinks = Some("were made to shrink"),
-                None => self.shrinks = Some("are no numbers"),
+                Some(_) => self.shrinks = Some("were decreased"),
+                None => self.shrinks = Some("are not numbers"),
             },
             Op::Write { value, .. } => match (number(value), operation.ret) {
                 (Some(number), Some(ret)) => self.writes.push((operation.call, ret, number)),
                 (Some(_), None) => self.shrinks = Some("may have been written at any time"),
-                (None, _) => self.shrinks = Some("are no numbers"),
+                (None, _) => self.shrinks = Some("are not numbers"),
             },
             _ => self.shrinks = Some("were changed in other ways"),
         }
@@ -161,7 +158,7 @@ impl Growing {
             };
             own.see(*told);
             let message = format!(
-                "key {key}: operation {} of process {} was told {}, after operation {} of process {} had been told {}",
+                "key {key}: operation {} of process {} observed {}, after operation {} of process {} had observed {}",
                 told.id, told.process, told.number, before.id, before.process, before.number
             );
             findings.guilty(

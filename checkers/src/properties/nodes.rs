@@ -29,7 +29,7 @@ const NAME: &str = "node-invariants";
 
 pub(crate) const ENTRY: Entry = Entry::new(
     NAME,
-    "what nodes say of themselves fits together: one value a slot, equal prefixes, promises kept",
+    "the nodes' internal states agree: one value per slot, equal log prefixes, durable Paxos promises",
     || Box::new(node_invariants()),
 );
 
@@ -118,7 +118,7 @@ impl Judge {
                     let look = Look { state: &state, time: event.time, event: event.index };
                     self.look(&look, findings);
                 }
-                Err(error) => findings.doubt(format!("event {} is no state of a node: {error}", event.index)),
+                Err(error) => findings.doubt(format!("event {} is not a node state: {error}", event.index)),
             },
             _ => {}
         }

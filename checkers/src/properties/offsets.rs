@@ -27,9 +27,7 @@ use crate::{Checker, Key, Operation, registry::Entry};
 const NAME: &str = "log";
 
 pub(crate) const ENTRY: Entry =
-    Entry::new(NAME, "what was sent to a log has one place in it, and no reader passes it by", || {
-        Box::new(log())
-    });
+    Entry::new(NAME, "each message in a log has one offset, and no consumer skips it", || Box::new(log()));
 
 /// A poll: what it showed from an offset on.
 struct Poll {
@@ -99,7 +97,7 @@ pub fn log() -> impl Checker {
         findings.stat("sent", sent);
         findings.stat("shown", shown);
         if shown == 0 {
-            findings.doubt("no poll showed anything");
+            findings.doubt("no poll returned a message");
         }
     })
 }
@@ -113,7 +111,7 @@ impl Log {
                 let (first, by) = taken.get();
                 if first != value {
                     let message = format!(
-                        "key {key}, offset {offset}: operation {by} knows {first} there, and operation {id} {value}"
+                        "key {key}, offset {offset}: operation {by} saw {first} there, and operation {id} {value}"
                     );
                     let details = json!({"key": key, "offset": offset, "values": [first, value]});
                     findings.guilty("two-values", vec![*by, id], message, details);
@@ -135,7 +133,7 @@ impl Log {
         for (offset, value) in &shown {
             if *offset < least {
                 let message = format!(
-                    "key {key}: operation {id} asked from {from} on and was shown {value} at {offset}, where {least} was the least"
+                    "key {key}: operation {id} polled from {from} and received {value} at {offset}, below the expected minimum of {least}"
                 );
                 findings.guilty("went-back", vec![id], message, json!({"key": key, "offset": offset}));
             }
@@ -167,8 +165,8 @@ impl Log {
                     let missing = self.places.range((Bound::Included(at), Bound::Excluded(*offset))).next();
                     if let Some((missing, (value, by))) = missing {
                         let message = format!(
-                            "key {key}: operation {} asked from {} on and was shown {offset}, but not {value} at {missing}, which \
-                             operation {by} knows",
+                            "key {key}: operation {} polled from {} and received {offset}, but not \
+                             {value} at {missing}, which operation {by} saw",
                             poll.id, poll.from
                         );
                         let details = json!({"key": key, "offset": missing, "value": value});

@@ -18,7 +18,7 @@ use crate::{Checker, Key, Op, OpOutcome, Ret, Value, registry::Entry};
 const NAME: &str = "queue";
 
 pub(crate) const ENTRY: Entry =
-    Entry::new(NAME, "whatever comes out of a queue has gone in before", || Box::new(queue()));
+    Entry::new(NAME, "every dequeued element was enqueued before", || Box::new(queue()));
 
 /// Judges `enqueue`, `dequeue` and `drain`. Unknown if nothing came out.
 pub fn queue() -> impl Checker {
@@ -58,16 +58,16 @@ pub fn queue() -> impl Checker {
                 None => {
                     let (who, times) = (who.clone(), who.len());
                     let message = if times == 1 {
-                        format!("{value} came out of key {key} before it had been put in")
+                        format!("{value} was dequeued from key {key} before it was enqueued")
                     } else {
-                        format!("{value} came out of key {key} more often than it had gone in")
+                        format!("{value} was dequeued from key {key} more often than it was enqueued")
                     };
                     findings.guilty("unexpected", who, message, json!({"key": key, "value": value}));
                 }
             }
         }
         if out == 0 {
-            findings.doubt("nothing came out");
+            findings.doubt("nothing was dequeued");
         }
         findings.stat("taken", out);
     })

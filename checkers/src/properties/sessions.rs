@@ -85,21 +85,21 @@ macro_rules! entry {
     };
 }
 entry!(READ_YOUR_WRITES, ReadYourWrites, "a session reads what it wrote");
-entry!(MONOTONIC_READS, MonotonicReads, "a session never reads older than it has read");
+entry!(MONOTONIC_READS, MonotonicReads, "a session never reads an older state than it has already read");
 entry!(MONOTONIC_WRITES, MonotonicWrites, "a write of a session is seen only with its earlier ones");
 entry!(
     WRITES_FOLLOW_READS,
     WritesFollowReads,
     "a write of a session is seen only with what the session had read before"
 );
-entry!(CAUSAL, Causal, "all session guarantees together: what may be a cause is seen before its effect");
+entry!(CAUSAL, Causal, "causal consistency: all four session guarantees together");
 
 impl TryFrom<&Settings> for SessionOptions {
     type Error = String;
     fn try_from(settings: &Settings) -> Result<Self, String> {
         let KeyAssumptions { linearizable, sequential, wfr } = settings.keys;
         match sequential || wfr {
-            true => Err("session guarantees understand only keys that are linearizable".to_owned()),
+            true => Err("session guarantees support only keys that are linearizable".to_owned()),
             false => Ok(SessionOptions { linearizable_writes: linearizable }),
         }
     }
@@ -159,7 +159,7 @@ pub fn session(guarantee: Guarantee, options: SessionOptions) -> impl Checker {
             let mut judge = Judge::new(&accesses, operations, options.linearizable_writes);
             judge.judge(Guarantee::Causal);
             if let Some(fault) = judge.faults.first() {
-                findings.doubt(format!("all session guarantees together are broken: {}", fault.message));
+                findings.doubt(format!("causal consistency is violated: {}", fault.message));
             }
         }
         if !broken && !options.linearizable_writes {
@@ -167,7 +167,7 @@ pub fn session(guarantee: Guarantee, options: SessionOptions) -> impl Checker {
             judge.judge(guarantee);
             if let Some(fault) = judge.faults.first() {
                 findings.doubt(format!(
-                    "it is broken if writes take effect in the order of real time, which was not said: {}",
+                    "it is violated if writes take effect in real-time order, which was not assumed: {}",
                     fault.message
                 ));
             }
@@ -192,10 +192,10 @@ fn nothing_to_see(guarantee: Guarantee) -> &'static str {
         Guarantee::ReadYourWrites => "no session read what it had written before",
         Guarantee::MonotonicReads => "no session read a key again after it had seen a write of it",
         Guarantee::MonotonicWrites => {
-            "by itself it shows only in sets, and no read of a set saw the later one of two adds of a session"
+            "it can be checked separately only in sets, and no read of a set saw the later one of two adds of a session"
         }
         Guarantee::WritesFollowReads => {
-            "by itself it shows only in sets, and no read of a set saw what a session added after it had read the set"
+            "it can be checked separately only in sets, and no read of a set saw what a session added after it had read the set"
         }
         Guarantee::Causal => "no read had to choose between several writes",
     }
@@ -440,12 +440,12 @@ impl<'a> Judge<'a> {
                 }
                 Why::Session => format!("process {process} did them in this order"),
                 Why::Replaced => "the second replaced the first".to_owned(),
-                Why::RealTime | Why::Helper => "the first returned before the second was called".to_owned(),
+                Why::RealTime | Why::Helper => "the first returned before the second was invoked".to_owned(),
             };
             steps.push(format!("{} comes before {}: {because}", self.says(from), self.says(to)));
         }
         let key = self.accesses.writes[circle[0].0 as usize].key;
-        let message = format!("writes would have to come in a circle. {}", steps.join("; "));
+        let message = format!("the order of writes would have a cycle. {}", steps.join("; "));
         self.fault(operations, message, key);
     }
 }

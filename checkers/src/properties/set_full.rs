@@ -122,8 +122,10 @@ pub fn set_full(linearizable: bool) -> impl Checker {
                         Value::List(all) => &all[..],
                         Value::Nil => &[],
                         other => {
-                            findings
-                                .doubt(format!("operation {} read {other}, which is no set", operation.id));
+                            findings.doubt(format!(
+                                "operation {} read {other}, which is not a set",
+                                operation.id
+                            ));
                             continue;
                         }
                     };
@@ -194,7 +196,7 @@ pub fn set_full(linearizable: bool) -> impl Checker {
                         evidence.push(read);
                         evidence.dedup();
                         let message = format!(
-                            "{value} was in key {key} since operation {by}, {} ms before operation {read} was called, which did not read it, nor did any later one",
+                            "{value} was in key {key} since operation {by}, {} ms before operation {read} was invoked, which did not read it, nor did any later one",
                             (call - known) / 1_000_000
                         );
                         findings.guilty("lost", evidence, message, details());

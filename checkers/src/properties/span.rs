@@ -29,7 +29,7 @@ impl FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Span, String> {
-        let wrong = || format!("`{text}` is no length of time; write for example 250ms, 1.5s or 2m");
+        let wrong = || format!("`{text}` is not a duration; write for example 250ms, 1.5s or 2m");
         let trimmed = text.trim();
         let (unit, scale) = UNITS.iter().find(|(unit, _)| trimmed.ends_with(unit)).ok_or_else(wrong)?;
         let number: f64 = trimmed[..trimmed.len() - unit.len()].trim().parse().map_err(|_| wrong())?;

@@ -18,7 +18,7 @@ use crate::{Checker, OpOutcome, registry::Entry};
 const NAME: &str = "stats";
 
 pub(crate) const ENTRY: Entry =
-    Entry::new(NAME, "of every kind of operation one succeeded", || Box::new(stats()));
+    Entry::new(NAME, "every kind of operation succeeded at least once", || Box::new(stats()));
 
 #[derive(Default)]
 struct Kind {
@@ -46,7 +46,7 @@ pub fn stats() -> impl Checker {
             }
         }
         if kinds.is_empty() {
-            findings.doubt("nothing was asked");
+            findings.doubt("no operation was invoked");
         }
         for (f, kind) in &kinds {
             let mut errors: Vec<(&String, &u64)> = kind.errors.iter().collect();
@@ -57,7 +57,7 @@ pub fn stats() -> impl Checker {
             });
             findings.stat(f, told);
             if kind.ok == 0 {
-                findings.doubt(format!("no {f} succeeded ({} asked)", kind.asked));
+                findings.doubt(format!("no {f} succeeded ({} invoked)", kind.asked));
             }
         }
     })

@@ -17,7 +17,7 @@ use crate::{Checker, Op, OpOutcome, Ret, Value, registry::Entry};
 const NAME: &str = "total-queue";
 
 pub(crate) const ENTRY: Entry =
-    Entry::new(NAME, "whatever was enqueued comes out, and nothing else", || Box::new(total_queue()));
+    Entry::new(NAME, "every enqueued element is dequeued, and no other", || Box::new(total_queue()));
 
 #[derive(Default)]
 struct Element {
@@ -111,7 +111,7 @@ pub fn total_queue() -> impl Checker {
                     findings.guilty(
                         "unexpected",
                         element.taken.clone(),
-                        format!("{value} came out of key {key} and was never enqueued"),
+                        format!("{value} was dequeued from key {key} and was never enqueued"),
                         json!({"key": key, "value": value}),
                     );
                 }
@@ -133,7 +133,7 @@ pub fn total_queue() -> impl Checker {
                         "lost",
                         element.acknowledged.clone(),
                         format!(
-                            "{value} was enqueued into key {key}, acknowledged, and never came out{more}"
+                            "{value} was enqueued into key {key}, acknowledged, and never dequeued{more}"
                         ),
                         json!({"key": key, "value": value}),
                     );

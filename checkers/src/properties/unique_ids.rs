@@ -14,7 +14,7 @@ use crate::{Checker, Op, OpOutcome, Ret, Value, registry::Entry};
 
 const NAME: &str = "unique-ids";
 
-pub(crate) const ENTRY: Entry = Entry::new(NAME, "no id is given twice", || Box::new(unique_ids()));
+pub(crate) const ENTRY: Entry = Entry::new(NAME, "no id is generated twice", || Box::new(unique_ids()));
 
 /// Judges `generate`: whether all ids of one key are different. Unknown if none was given.
 pub fn unique_ids() -> impl Checker {

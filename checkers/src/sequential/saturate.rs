@@ -97,7 +97,7 @@ pub(super) fn saturate(
             let circle = saturation.circle(&left);
             return Err(Answer::Invalid(
                 saturation.proof(circle),
-                Some("what must come before what goes in a circle".into()),
+                Some("the ordering constraints form a cycle".into()),
             ));
         }
         *steps += cells as u64 + n as u64;

@@ -32,8 +32,7 @@ const OPERATIONS: usize = 300_000;
 /// Judges the weaker guarantees, with few steps.
 pub fn still_holds(history: &History, initial: Value, budget: &Budget) -> StillHolds {
     if history.paired().is_ok_and(|operations| operations.len() > OPERATIONS) {
-        let words =
-            format!("what weaker guarantees it keeps is not looked at beyond {OPERATIONS} operations");
+        let words = format!("weaker guarantees are not checked beyond {OPERATIONS} operations");
         return StillHolds { sequential: Validity::Unknown, sessions: Vec::new(), words };
     }
     let options = SequentialOptions { initial, stale_reads: false, max_steps: STEPS };
@@ -59,7 +58,7 @@ pub fn still_holds(history: &History, initial: Value, budget: &Budget) -> StillH
         Validity::Invalid => "it is not even sequentially consistent".to_owned(),
     };
     if let Some(names) = named(Validity::Valid) {
-        words += &format!("; still kept: {names}");
+        words += &format!("; no violation found of: {names}");
     }
     if let Some(names) = named(Validity::Invalid) {
         words += &format!("; broken: {names}");

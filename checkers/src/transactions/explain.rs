@@ -227,7 +227,7 @@ fn sentence(txns: &Transactions, finding: &Finding, names: &Namer<'_>) -> String
             others("observed it as well")
         ),
         G1b => format!(
-            "{} observed {} in key {key}, which {} wrote, and {} then wrote more to the key: its state was not meant to be seen",
+            "{} observed {} in key {key}, which {} wrote, and {} then wrote more to the key: an intermediate read",
             t(1),
             value(0),
             t(0),
@@ -239,7 +239,7 @@ fn sentence(txns: &Transactions, finding: &Finding, names: &Namer<'_>) -> String
             read(0)
         ),
         DuplicateElements => {
-            format!("{} found {} in key {key}, in which {} stands twice", t(0), read(0), value(0))
+            format!("{} found {} in key {key}, in which {} appears twice", t(0), read(0), value(0))
         }
         IncompatibleOrder if finding.values.len() == 2 => format!(
             "{} found {} in key {key}, with {} before {}, but {} appended {} first",
@@ -251,7 +251,7 @@ fn sentence(txns: &Transactions, finding: &Finding, names: &Namer<'_>) -> String
             value(1)
         ),
         IncompatibleOrder => format!(
-            "{} found {} in key {key}, and {} found {}: neither is how the other began{}",
+            "{} found {} in key {key}, and {} found {}: neither is a prefix of the other{}",
             t(0),
             read(0),
             t(1),
@@ -303,7 +303,7 @@ fn sentence(txns: &Transactions, finding: &Finding, names: &Namer<'_>) -> String
         CyclicVersions => {
             let round: Vec<String> = (0..finding.values.len()).chain([0]).map(value).collect();
             format!(
-                "the values of key {key} come one before the other in a circle, {}; the assumption ({}) is dropped for this key",
+                "the values of key {key} are ordered in a cycle, {}; the assumption ({}) is dropped for this key",
                 round.join(" < "),
                 Source::ALL[finding.mops[0] as usize].name()
             )

@@ -261,7 +261,7 @@ impl Builder {
             }
             (Datatype::ListAppend, Some(other)) => {
                 self.push(key, MopKind::Blind, 0, 0);
-                self.set_aside(key, || format!("a read of key {key} found {other}, which is no list"));
+                self.set_aside(key, || format!("a read of key {key} found {other}, which is not a list"));
             }
         }
     }
@@ -274,7 +274,7 @@ impl Builder {
         let made = &mut self.made;
         if made.len() > MOST || made.mops.len() > MOST || made.elements.len() > u32::MAX as usize {
             return Err(format!(
-                "{} transactions with {} micro-operations that read {} elements are more than this checker counts to",
+                "{} transactions with {} micro-operations that read {} elements are more than this checker supports",
                 made.len(),
                 made.mops.len(),
                 made.elements.len()
@@ -373,11 +373,13 @@ impl Builder {
             _ if outcome == TxnOutcome::Fail => {}
             other => match other.key() {
                 Some(key) => {
-                    self.set_aside(key, || format!("operation {} is no transaction: {other}", operation.id));
+                    self.set_aside(key, || {
+                        format!("operation {} is not a transaction: {other}", operation.id)
+                    });
                 }
                 None => {
                     return Err(format!(
-                        "operation {} of process {}, {other}, may touch any key, so none can be judged",
+                        "operation {} of process {}, {other}, may touch any key, so none can be checked",
                         operation.id, operation.process
                     ));
                 }
@@ -393,7 +395,7 @@ impl Builder {
             self.write(key, value);
         } else if self.made.outcome.last() != Some(&TxnOutcome::Fail) {
             let what = if datatype == Datatype::RwRegister { "overwritten" } else { "appended to" };
-            self.set_aside(key, || format!("key {key} is {what}, which this checker does not judge"));
+            self.set_aside(key, || format!("key {key} is {what}, which this checker does not check"));
         }
     }
 }

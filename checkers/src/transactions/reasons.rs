@@ -67,7 +67,7 @@ impl<'a> Reasons<'a> {
         let (a, b) = (names.of(a), names.of(b));
         let gap = ms(begin.saturating_sub(end));
         Reason {
-            words: format!("{a} returned at {} and {b} was called {gap} later, at {}", ms(end), ms(begin)),
+            words: format!("{a} returned at {} and {b} was invoked {gap} later, at {}", ms(end), ms(begin)),
             details: json!({"returned_ns": end, "called_ns": begin}),
         }
     }
@@ -170,7 +170,7 @@ impl<'a> Reasons<'a> {
                 format!("one process had {from} in {first} before it had {to} in {then}")
             }
             Source::Linearizable => {
-                format!("{first}, which had {from}, returned before {then}, which had {to}, was called")
+                format!("{first}, which had {from}, returned before {then}, which had {to}, was invoked")
             }
         }
     }

@@ -173,8 +173,8 @@ fn summary(
     let names =
         |models: &[ConsistencyModel]| models.iter().map(|model| model.name()).collect::<Vec<_>>().join(", ");
     let left = match &boundary.may_hold[..] {
-        [] => "no model that is judged here is left".into(),
-        models => format!("nothing speaks against {}", known(models)),
+        [] => "every supported model is ruled out".into(),
+        models => format!("no violation found of {}", known(models)),
     };
     let cut = cut_short(found).map(|why| format!("; but {why}: more may be ruled out than was seen"));
     format!(
@@ -190,7 +190,7 @@ fn known(models: &[ConsistencyModel]) -> String {
     let partial = |model: &ConsistencyModel| model.entry().partial;
     let mark = |model: &ConsistencyModel| if partial(model) { "*" } else { "" };
     let names: Vec<_> = models.iter().map(|model| format!("{}{}", model.name(), mark(model))).collect();
-    let note = if models.iter().any(partial) { " (* forbids more than is looked for here)" } else { "" };
+    let note = if models.iter().any(partial) { " (* forbids more than is checked here)" } else { "" };
     names.join(", ") + note
 }
 
@@ -227,14 +227,14 @@ fn doubts(txns: &Transactions, model: ConsistencyModel, found: &Found) -> Vec<St
     }
     if let Some(reason) = &txns.mixed_reason {
         let keys = txns.mixed.iter().filter(|mixed| **mixed).count();
-        doubts.push(format!("{keys} keys were set aside: {reason}"));
+        doubts.push(format!("{keys} keys were skipped: {reason}"));
     }
     if let Some((key, value)) = found.learned.ambiguous.first() {
         let (key, value) = (&txns.keys[*key as usize], &txns.values[*value as usize]);
         let what = if txns.datatype == Datatype::ListAppend { "appended to" } else { "written to" };
         doubts.push(format!(
-            "{value} was {what} key {key} by more than one transaction, or is its initial value, so its reads tell nothing; \
-             so in {} keys",
+            "{value} was {what} key {key} by more than one transaction, or is its initial value, so its \
+             reads are ambiguous; this affects {} keys",
             found.learned.ambiguous.len()
         ));
     }
@@ -257,7 +257,7 @@ fn doubts(txns: &Transactions, model: ConsistencyModel, found: &Found) -> Vec<St
         .any(|found| found.order == Answer::Unknown)
     {
         doubts.push(format!(
-            "the order of versions is not known, and none that keeps {model} was found in time"
+            "the order of versions is not known, and none that satisfies {model} was found in time"
         ));
     }
     if found.cancelled {

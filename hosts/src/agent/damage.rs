@@ -20,7 +20,7 @@ use std::{
 pub(super) fn damage(folder: &Path, truncate: bool, seed: u64) -> Result<(String, Request), String> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut files = Vec::new();
-    collect(folder, &mut files).map_err(|e| format!("cannot look into {}: {e}", folder.display()))?;
+    collect(folder, &mut files).map_err(|e| format!("cannot list {}: {e}", folder.display()))?;
     let marker = folder.join(crate::SET_UP_MARKER);
     let configuration = fs::read_to_string(&marker).unwrap_or_default();
     files.retain(|file| *file != marker && configuration.lines().all(|name| *file != folder.join(name)));

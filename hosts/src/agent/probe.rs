@@ -80,7 +80,7 @@ impl Receiver {
     pub(super) fn arrived(&self, train: u64) -> Result<Probe, String> {
         let known = self.trains.lock().remove(&train);
         let Train { seen, sum_ns, checksum_errors_before, .. } =
-            known.ok_or_else(|| format!("no probe expected train {train}"))?;
+            known.ok_or_else(|| format!("no probe expected burst {train}"))?;
         Ok(Probe {
             corrupted: checksum_errors().saturating_sub(checksum_errors_before) as u32,
             mean_ns: (sum_ns / i128::from(seen.arrived.max(1))) as i64,

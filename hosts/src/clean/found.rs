@@ -55,7 +55,7 @@ impl fmt::Display for Thing {
             Thing::Mount(at) => write!(f, "mount {}", at.display()),
             Thing::Chain(table, _, name) => write!(f, "firewall chain {name} (table {table})"),
             Thing::Qdisc(device) => write!(f, "qdisc of {device}"),
-            Thing::Folder(at, _) => write!(f, "folder {}", at.display()),
+            Thing::Folder(at, _) => write!(f, "directory {}", at.display()),
         }
     }
 }
@@ -105,7 +105,7 @@ impl Found {
         found.qdiscs(&known);
         match engine::answers().await {
             Ok(()) => found.docker().await,
-            Err(why) => found.unseen.push(format!("Docker was not looked at: {why}")),
+            Err(why) => found.unseen.push(format!("Docker was not inspected: {why}")),
         }
         found
     }
@@ -148,7 +148,7 @@ impl Found {
             return;
         }
         if machine::root().is_err() {
-            self.unseen.push("the firewall was not looked at, which needs root".to_owned());
+            self.unseen.push("the firewall was not inspected, which needs root".to_owned());
             return;
         }
         let chains = [
@@ -165,7 +165,7 @@ impl Found {
                     }
                 }
                 Err(why) => {
-                    self.unseen.push(format!("the firewall's table {table} was not looked at: {why}"))
+                    self.unseen.push(format!("the firewall's table {table} was not inspected: {why}"))
                 }
             }
         }

@@ -37,7 +37,7 @@ use tokio::sync::Mutex;
 
 /// Why no fault of the disk is injected.
 pub const DATA_IS_ITS_OWN: &str =
-    "the data of a compose project is its own; put the image on trial with `cluster: {image: …}` instead";
+    "a compose project manages its own data; test the image with `cluster: {image: …}` instead";
 /// Subnets that are tried.
 const ATTEMPTS: u8 = 16;
 
@@ -145,7 +145,7 @@ async fn address_of(id: &str) -> Result<Ipv4Addr> {
         // A cut by one address would leave the others.
         bail!("it must have exactly one address, in one network and of IPv4, and it has: {text}");
     };
-    first.parse().with_context(|| format!("`{first}` is no IPv4 address"))
+    first.parse().with_context(|| format!("`{first}` is not an IPv4 address"))
 }
 
 /// Makes side containers.
@@ -248,7 +248,9 @@ async fn command() -> Result<Vec<String>> {
     match crate::program::find("docker-compose") {
         Some(path) => Ok(vec![path.to_string_lossy().into_owned()]),
         None => {
-            bail!("neither `docker compose` nor `docker-compose` is there (Debian's package docker-compose)")
+            bail!(
+                "neither `docker compose` nor `docker-compose` is installed (Debian's package docker-compose)"
+            )
         }
     }
 }

@@ -100,7 +100,10 @@ impl Containers {
         let text = docker(&["inspect", "--format", FORMAT, &self.all[i].container]).await?;
         let words: Vec<&str> = text.split_whitespace().collect();
         let [status, code, oom, pid, id, begun] = words[..] else {
-            return Err(format!("the engine says strange things of {}: {text}", self.all[i].container));
+            return Err(format!(
+                "the engine reports an unexpected state for {}: {text}",
+                self.all[i].container
+            ));
         };
         Ok(Inspected {
             status: status.to_owned(),

@@ -43,7 +43,7 @@ pub(super) async fn output(
     match tokio::time::timeout(limit, command.output()).await {
         Ok(out) => out.map_err(|e| format!("cannot run `{shown}`: {e}")),
         Err(_) => Err(format!(
-            "`{shown}` did not end within {} s: the engine does not answer; see `docker version` and DOCKER_HOST",
+            "`{shown}` did not end within {} s: the engine does not respond; see `docker version` and DOCKER_HOST",
             limit.as_secs()
         )),
     }
@@ -52,7 +52,7 @@ pub(super) async fn output(
 /// Whether an engine answers, asked on a thread that may wait.
 pub async fn answers() -> Result<(), String> {
     let asked = tokio::task::spawn_blocking(crate::machine::docker).await;
-    asked.unwrap_or_else(|e| Err(format!("the Docker engine could not be asked: {e}")))
+    asked.unwrap_or_else(|e| Err(format!("the Docker engine could not be queried: {e}")))
 }
 
 /// Whether Docker or Podman refused to create a network because its subnet is in use.

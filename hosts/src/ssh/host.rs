@@ -27,7 +27,7 @@ impl FromStr for Login {
     fn from_str(s: &str) -> Result<Self> {
         let (destination, port) = match s.rsplit_once(':') {
             Some((left, port)) => {
-                (left, port.parse().with_context(|| format!("in `{s}`: `{port}` is no port"))?)
+                (left, port.parse().with_context(|| format!("in `{s}`: `{port}` is not a port"))?)
             }
             None => (s, 22),
         };
@@ -131,7 +131,7 @@ impl Host {
     /// # Errors
     /// If the login or the copy fails.
     pub async fn upload(&self, program: &Path) -> Result<PathBuf> {
-        let name = program.file_name().with_context(|| format!("{} is no file", program.display()))?;
+        let name = program.file_name().with_context(|| format!("{} is not a file", program.display()))?;
         let there = self.folder.join(name);
         let file =
             std::fs::File::open(program).with_context(|| format!("cannot read {}", program.display()))?;

@@ -34,7 +34,7 @@ pub(crate) const BUMP: Kind = Kind {
 };
 pub(crate) const STROBE: Kind = Kind {
     name: "clock-strobe",
-    doc: "the target's wall clock jumps to and fro (clock: {ahead: 2s, every: 100ms})",
+    doc: "the target's wall clock jumps back and forth (clock: {ahead: 2s, every: 100ms})",
     mistake: |fault| {
         let clock = fault.clock.unwrap_or_default();
         let ok = jumps(&clock) && clock.every.ns() >= 5 * MS && clock.rate == 0.0;

@@ -27,12 +27,12 @@ pub(crate) const BIT_FLIP: Kind = Kind {
 };
 pub(crate) const TRUNCATE: Kind = Kind {
     name: "truncate",
-    doc: "cut off synced bytes of the target's data while it is down; it should refuse to start",
+    doc: "truncate synced bytes of the target's data while it is down; it should refuse to start",
     ..BIT_FLIP
 };
 pub(crate) const WIPE: Kind = Kind {
     name: "wipe",
-    doc: "kill the target, empty its data folder, and start it; it should not vote at once",
+    doc: "kill the target, empty its data directory, and start it; it should not vote at once",
     ..BIT_FLIP
 };
 

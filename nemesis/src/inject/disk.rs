@@ -15,7 +15,7 @@ use async_trait::async_trait;
 
 pub(crate) const SLOW: Kind = Kind {
     name: "slow-disk",
-    doc: "fsync in the target's data folder takes longer (disk: {sync-delay: 100ms})",
+    doc: "fsync in the target's data directory takes longer (disk: {sync-delay: 100ms})",
     needs: Some(Capability::Disk),
     takes: &[Field::Disk],
     mistake: |fault| {
@@ -28,7 +28,7 @@ pub(crate) const SLOW: Kind = Kind {
 };
 pub(crate) const FULL: Kind = Kind {
     name: "disk-full",
-    doc: "no space is left in the target's data folder (disk: {space-bytes: 0})",
+    doc: "no space is left in the target's data directory (disk: {space-bytes: 0})",
     mistake: |fault| {
         let ok = fault.disk.is_none_or(|d| d.sync_delay.is_zero());
         lacks(fault, ok, "at most `disk: {space-bytes: 65536}`")
@@ -38,7 +38,7 @@ pub(crate) const FULL: Kind = Kind {
 };
 pub(crate) const ERROR: Kind = Kind {
     name: "disk-error",
-    doc: "writes and fsyncs in the target's data folder fail with EIO",
+    doc: "writes and fsyncs in the target's data directory fail with EIO",
     takes: &[],
     mistake: |_| None,
     ..FULL

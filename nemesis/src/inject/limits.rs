@@ -16,7 +16,7 @@ use async_trait::async_trait;
 
 pub(crate) const CPU: Kind = Kind {
     name: "cpu-limit",
-    doc: "the target gets little processor time (limit: {cpus: 0.1})",
+    doc: "limit the target's CPU time (limit: {cpus: 0.1})",
     needs: Some(Capability::Cpu),
     takes: &[Field::Limit],
     mistake: |fault| {
@@ -29,7 +29,7 @@ pub(crate) const CPU: Kind = Kind {
 };
 pub(crate) const MEMORY: Kind = Kind {
     name: "memory-limit",
-    doc: "the target gets little memory (limit: {memory-mb: 16})",
+    doc: "limit the target's memory (limit: {memory-mb: 16})",
     needs: Some(Capability::Memory),
     mistake: |fault| {
         let ok = fault.limit.is_some_and(|l| l.memory_mb > 0 && l.cpus == 0.0);

@@ -29,7 +29,7 @@ pub(crate) const RESTART: Kind =
     Kind { name: "restart", doc: "SIGTERM the target and start it again as soon as it is gone", ..KILL };
 pub(crate) const STOP: Kind = Kind {
     name: "stop",
-    doc: "SIGTERM the target, so that it can take its leave; started again when the interval ends",
+    doc: "SIGTERM the target, for a graceful shutdown; started again when the interval ends",
     ..KILL
 };
 pub(crate) const POWER_FAILURE: Kind = Kind {

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 
 pub(crate) const PROMOTE: Kind = Kind {
     name: "promote",
-    doc: "tell the target to lead, as an operator does; give it the target `follower`",
+    doc: "promote the target to leader, as an operator would; use the target `follower`",
     needs: Some(Capability::Promote),
     takes: &[],
     mistake: |_| None,

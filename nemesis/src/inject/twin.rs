@@ -19,7 +19,7 @@ use sorted::Set;
 
 pub(crate) const TWIN: Kind = Kind {
     name: "twin",
-    doc: "run the target twice, each copy with half of the others; for protocols that survive liars",
+    doc: "run two instances of the target, each connected to half of the others; for Byzantine fault tolerance",
     needs: Some(Capability::Twin),
     takes: &[],
     mistake: |_| None,

@@ -71,12 +71,12 @@ pub enum Op {
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Style {
-    /// Two-phase commit: keys are locked until the end, and halves are never seen.
+    /// Two-phase commit: keys stay locked until the outcome is known.
     #[default]
     Rigid,
     /// Try, confirm, cancel: money is set aside first.
     Tcc,
-    /// One group does its part after the other, and undoes it if one refuses.
+    /// Shards commit one after another, and compensate if one refuses.
     Saga,
 }
 

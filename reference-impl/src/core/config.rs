@@ -48,13 +48,13 @@ pub enum Protocol {
     BasicPaxos,
     /// A leader lets any node propose in a round that needs more than a majority.
     FastPaxos,
-    /// Multi-Paxos that leaves a minority of the nodes alone while the others answer.
+    /// Multi-Paxos with auxiliary members, which take part only after a failure.
     CheapPaxos,
-    /// A leader's log, which the others copy; each command takes one round trip.
+    /// Followers replicate the leader's log; each command takes one round trip.
     Raft,
-    /// Of 3F + 1 nodes F may say what they like; each command takes three message delays.
+    /// Tolerates F Byzantine nodes of 3F + 1; each command takes three message delays.
     Bft,
-    /// Nothing is decided: each node has a copy, and copies agree later.
+    /// Eventual consistency: leaderless replication without consensus.
     Eventual,
 }
 

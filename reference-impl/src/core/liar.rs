@@ -29,19 +29,19 @@ use super::{Core, Effect, Input};
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Lie {
-    /// Half of the nodes are given another value for the same place.
+    /// Sends half of the nodes a different value for the same slot.
     Equivocate,
-    /// It promises and accepts everything, and remembers nothing.
+    /// Grants every prepare and accept, and stores nothing.
     YesMan,
-    /// It tells of votes that were not given, and of commands that no client has sent.
+    /// Forges votes and client commands.
     Forge,
-    /// It runs twice: each half of the nodes meets another one.
+    /// Runs as two instances, each connected to half of the nodes.
     Twin,
-    /// It tells clients what is not so.
+    /// Sends clients wrong responses.
     WrongAnswers,
-    /// Half of the nodes hear nothing from it.
+    /// Sends nothing to half of the nodes.
     Mute,
-    /// It says old things again.
+    /// Replays old messages.
     Replay,
 }
 

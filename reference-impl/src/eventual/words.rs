@@ -57,15 +57,14 @@ impl Version {
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Level {
-    /// One copy, or the note of the node that was asked: a write is taken whatever is down. A read
-    /// takes one copy.
+    /// One replica or, for writes, a hint on the coordinator.
     Any,
-    /// One copy.
+    /// One replica.
     One,
-    /// More than half of the copies.
+    /// A majority of the replicas.
     #[default]
     Quorum,
-    /// All copies.
+    /// All replicas.
     All,
 }
 
@@ -73,14 +72,13 @@ pub enum Level {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, clap::ValueEnum, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Repair {
-    /// A write is sent again until every copy has confirmed it (hinted handoff).
+    /// A write is resent until every replica has acknowledged it (hinted handoff).
     Write,
-    /// A read brings the newest version to the copies that are behind, and waits for as many as its
-    /// level asks for.
+    /// A read updates stale replicas, and waits for as many as its consistency level requires.
     Read,
-    /// The same, and does not wait.
+    /// Read repair without waiting.
     ReadAsync,
-    /// Copies compare digests of all that they hold (anti-entropy).
+    /// Replicas compare digests of their data (anti-entropy).
     Sync,
 }
 
@@ -90,17 +88,15 @@ pub enum Repair {
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Stamps {
-    /// A hybrid logical clock: the time of day, but always later than every stamp that the node has
-    /// heard of (Kulkarni et al., OPODIS 2014). One round; a write loses to an earlier one whose
-    /// clock was ahead.
+    /// A hybrid logical clock (Kulkarni et al., OPODIS 2014). One round; a write loses to an earlier
+    /// one whose clock was ahead.
     #[default]
     Clock,
-    /// The same, but a copy that has something newer says so, and a write that is late almost
-    /// everywhere is stamped again. One round if clocks agree. Not linearizable: who has read the
-    /// write under its first stamp sees it twice.
+    /// Like `clock`, but a write that almost all replicas report as outdated gets a new timestamp. One
+    /// round if clocks agree. Not linearizable: such a write can take effect twice.
     Raised,
-    /// More than a quorum's newest: a round more, and no clock (Attiya, Bar-Noy and Dolev, JACM
-    /// 1995, with many writers). Reads and writes of a quorum are linearizable then.
+    /// Greater than the newest timestamp of a quorum: an extra round, and no clock (multi-writer ABD;
+    /// Attiya, Bar-Noy and Dolev, JACM 1995). Quorum reads and writes are then linearizable.
     Ordered,
 }
 

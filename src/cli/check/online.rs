@@ -19,7 +19,7 @@ pub(super) fn check(args: &Args, request: &Request, input: &Input) -> Result<(Ve
         bail!("--online works only with the checker linearizable");
     }
     if request.settings.initial != Value::Nil || args.html.is_some() || args.keyed.is_some() {
-        bail!("--online does not go with --initial, --keyed and --html");
+        bail!("--online cannot be combined with --initial, --keyed and --html");
     }
     request.refuse_unused(&[entry(LINEARIZABLE)?])?;
     let context = || format!("in {input} (--online reads jsonl only)");

@@ -35,17 +35,17 @@ pub(super) struct Flags {
     /// separated by commas [default: the run's claim, or strict-serializable]
     #[arg(long, short, visible_alias = "consistency-models", value_delimiter = ',')]
     consistency_model: Vec<String>,
-    /// For rw-register: what may be assumed of each key over and above what the claimed model
-    /// promises; linearizable, sequential or wfr (writes follow reads). For session guarantees:
-    /// linearizable, if writes take effect in the order of real time
+    /// For rw-register: what to assume of each key beyond the consistency model: linearizable,
+    /// sequential or wfr (writes follow reads). For session guarantees: linearizable, if writes take
+    /// effect in real-time order
     #[arg(long)]
     keys: Option<String>,
-    /// For convergence: how long replicas must have stood still, and differed, to have diverged for
-    /// good [default: 10s]
-    #[arg(long)]
+    /// For convergence: how long replicas must be stable and different to count as diverged [default:
+    /// 10s]
+    #[arg(long, visible_alias = "stable-for")]
     stand_still: Option<Span>,
-    /// What is there at first, as JSON: what each key holds, a counter's number, a list of
-    /// elements, a semaphore's permits. In edn and json histories reads of null say nothing then
+    /// The initial state, as JSON: each key's value, a counter's number, a list of elements, or a
+    /// semaphore's permits. In edn and json histories, reads of null are then ignored
     #[arg(long, allow_negative_numbers = true)]
     initial: Option<String>,
     /// For bank and final-bank: the sum of all balances [default: that of the first read]
@@ -118,7 +118,7 @@ impl Choice {
 }
 
 fn not_found(what: &str, name: &str, known: &[&str]) -> anyhow::Error {
-    anyhow!("there is no {what} `{name}`{} (there is {})", did_you_mean(name, known), known.join(", "))
+    anyhow!("there is no {what} `{name}`{} (available: {})", did_you_mean(name, known), known.join(", "))
 }
 
 pub(super) fn entry(name: &str) -> Result<&'static Entry> {
@@ -206,7 +206,7 @@ impl Request {
         let for_bank = for_bank.filter(|_| !entries.iter().any(|entry| is_bank(entry)));
         let Some(flag) = unused.map(Setting::name).or(for_bank) else { return Ok(()) };
         let names: Vec<&str> = entries.iter().map(|entry| entry.name.as_str()).collect();
-        bail!("--{flag} means nothing to the checker {}", names.join(" or "))
+        bail!("--{flag} does not apply to the checker {}", names.join(" or "))
     }
 
     /// The checkers for a history of one of our own runs.

@@ -194,9 +194,8 @@ async fn one(mut job: Job, options: &Options) -> Outcome {
 
 /// The table, and whether every bug was found in nine of ten seeds and every control passed.
 fn table(outcomes: &[Outcome]) -> (String, bool) {
-    let mut out = String::from(
-        "| what | runs | as it should be | median seconds | otherwise |\n|---|---|---|---|---|\n",
-    );
+    let mut out =
+        String::from("| what | runs | as expected | median seconds | otherwise |\n|---|---|---|---|---|\n");
     let mut right = !outcomes.is_empty();
     let mut rows: Vec<(&str, bool)> = Vec::new();
     for o in outcomes {

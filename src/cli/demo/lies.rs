@@ -66,8 +66,8 @@ pub(in crate::cli) fn of_one_liar(protocol: Protocol, nodes: u32) -> String {
         jobs: NonZeroUsize::MIN,
     };
     match judge(&args, Lie::Twin, protocol) {
-        Ok(cell) if cell.broken.is_some() => "fools it".to_owned(),
-        Ok(cell) if !cell.vain => "is borne".to_owned(),
+        Ok(cell) if cell.broken.is_some() => "breaks it".to_owned(),
+        Ok(cell) if !cell.vain => "is tolerated".to_owned(),
         _ => "-".to_owned(),
     }
 }
@@ -88,7 +88,8 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
                 codes.push(if cell.vain { exit::UNKNOWN } else { exit::INVALID });
             }
             if let Some(story) = cell.broken {
-                stories += &format!("\n{} under {protocol}, the first wrong answer:\n{story}\n", lie.name());
+                stories +=
+                    &format!("\n{} under {protocol}, the first wrong response:\n{story}\n", lie.name());
             }
         }
         rows.push(row);
@@ -128,9 +129,9 @@ fn judge(args: &Args, lie: Lie, protocol: Protocol) -> Result<Cell, Failure> {
         (next, stood_still) = (seed + 1, stood_still + 1);
     }
     let text = match stood_still {
-        _ if told == 0 => "no lie was told".to_owned(),
+        _ if told == 0 => "no Byzantine message".to_owned(),
         0 => format!("survived {} runs", args.seeds),
-        n => format!("stood still in {n} of {} runs", args.seeds),
+        n => format!("stalled in {n} of {} runs", args.seeds),
     };
     Ok(Cell { text, broken: None, vain: told == 0 || stood_still > 0 })
 }

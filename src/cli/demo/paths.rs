@@ -61,7 +61,7 @@ pub(in crate::cli) fn protocols(names: &str) -> Result<Protocols, String> {
     }
     let named = |name| match Protocol::from_str(name, false)? {
         protocol if protocol.decides() => Ok(protocol),
-        other => Err(format!("under `{other}` nothing is decided: see `tribunal demo repairs`")),
+        other => Err(format!("`{other}` does not use consensus: see `tribunal demo repairs`")),
     };
     names.split(',').map(named).collect::<Result<_, _>>().map(Protocols)
 }
@@ -115,10 +115,12 @@ async fn all(args: &Args) -> Result<u8> {
     page.say(&show::headline(&main, rtt));
     page.say("\nCommit time at the proposer, in round trips:\n\n");
     page.say(&show::side_by_side(&main, rtt));
-    page.say("\nMessages between nodes for each commit, heartbeats apart:\n\n");
+    page.say("\nMessages between nodes for each commit, excluding heartbeats:\n\n");
     page.say(&show::messages(&main));
     let bounds = bounds::of(&main, args.nodes, args.delay);
-    page.say("\nWhat theory demands, for links told to delay by d and measured to delay by D on average, p50 in ms:\n\n");
+    page.say(
+        "\nTheoretical bounds, for a configured link delay d and a measured mean delay D, p50 in ms:\n\n",
+    );
     page.say(&bounds::table_of(&bounds));
     for (protocol, m) in &main {
         for (view, values) in m.views() {

@@ -57,7 +57,7 @@ const READS: u32 = 1_200;
 
 pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
     crate::cli::sim::simulable(test(&args, "eventual", &[Repair::Read])?)?;
-    errln!("one of three copies is cut off for 2 s, and comes back …");
+    errln!("one of three replicas is cut off for 2 s, and comes back …");
     out!("{}", costs());
     out!("\n{}", calm());
     errln!("{} runs of each kind under {} …", args.seeds, args.plan);
@@ -87,7 +87,7 @@ fn costs() -> String {
         let alone = (0..KINDS.len() - 1).filter(|i| costs[*i].took.is_some());
         cheapest.extend(alone.min_by_key(|i| costs[*i].bytes).map(|i| (name, i)));
     }
-    let head = ["keys that differ", "repair", "bytes a key", "messages a key", "agree after s"];
+    let head = ["keys that differ", "repair", "bytes per key", "messages per key", "convergence s"];
     let mut out = table(&head, &rows, 3);
     let where_it_is = |wanted: bool| -> String {
         let names: Vec<&str> =
@@ -95,13 +95,11 @@ fn costs() -> String {
         names.join("; ")
     };
     let claim = match cheapest.iter().filter(|(_, i)| *i == 0).count() {
-        all if all == OUTAGES.len() => {
-            "\"Write repair is the cheapest, for it compares nothing\" holds here everywhere.".to_owned()
-        }
-        0 => "\"Write repair is the cheapest, for it compares nothing\" holds here nowhere.".to_owned(),
+        all if all == OUTAGES.len() => "Write repair sends the least data in every case.".to_owned(),
+        0 => "Write repair sends the least data in no case.".to_owned(),
         _ => format!(
-            "\"Write repair is the cheapest, for it compares nothing\" holds here for {}. It does not for {}: \
-             two nodes that took writes of one key send it twice.",
+            "Write repair sends the least data for {}. It does not for {}: two nodes that took writes of \
+             one key send it twice.",
             where_it_is(true),
             where_it_is(false)
         ),
@@ -119,7 +117,7 @@ fn calm() -> String {
         [(*name).to_owned()].into_iter().chain(rest).chain(waits).collect()
     };
     let rows: Vec<Vec<String>> = KINDS.iter().map(row).collect();
-    let head = ["nothing is wrong", "idle B/s", "disk writes", "any ms", "one ms", "quorum ms", "all ms"];
+    let head = ["no faults", "idle B/s", "disk writes", "any ms", "one ms", "quorum ms", "all ms"];
     table(&head, &rows, 6)
 }
 
@@ -180,7 +178,7 @@ fn agreement(args: &Args) -> Result<String> {
             ms(oldest.as_ref()),
         ]);
     }
-    let head = ["repair", "runs that differ in the end", "agree after ms, p50/max", "stale reads", "p99 ms"];
+    let head = ["repair", "runs that diverged", "convergence ms, p50/max", "stale reads", "p99 ms"];
     Ok(table(&head, &rows, 4))
 }
 
@@ -201,9 +199,9 @@ fn guarantees(args: &Args) -> Result<String> {
     let kinds = [
         ("quorum", "", Clock, quorums, Some(Read)),
         ("clocks 50 ms apart", APART, Clock, quorums, Some(Read)),
-        ("… and clients forget stamps", APART, Clock, quorums, Some(Read)),
-        ("… and stamps are raised", APART, Raised, quorums, Some(Read)),
-        ("… and stamps are ordered", APART, Ordered, quorums, Some(Read)),
+        ("… and clients forget timestamps", APART, Clock, quorums, Some(Read)),
+        ("… and timestamps are raised", APART, Raised, quorums, Some(Read)),
+        ("… and timestamps are ordered", APART, Ordered, quorums, Some(Read)),
         ("repair not awaited", "", Clock, quorums, Some(ReadAsync)),
         ("no read repair", "", Clock, quorums, None),
         ("write all, read one", "", Clock, [All, One], Some(Read)),
@@ -222,7 +220,7 @@ fn guarantees(args: &Args) -> Result<String> {
             (test.load.clients, test.load.rate) = (6, 300.0);
             (test.system.write_level, test.system.read_level) = (Some(write), Some(read));
             test.system.roaming = Some(true);
-            test.system.forgetful = Some(name.ends_with("forget stamps"));
+            test.system.forgetful = Some(name.ends_with("forget timestamps"));
             let plan = |seed| Ok(TestPlan::with(&test, faults.clone(), seed));
             let runs = judged(args, &test, &plan, checkers)?;
             let invalid = |i: usize| runs.iter().filter(|run| run[i].validity == Validity::Invalid).count();

@@ -57,7 +57,7 @@ pub(super) async fn aftermath(
     let left = final_reads(shared, bounds.final_reads.ns()).await;
     if left > 0 {
         troubles.push(format!(
-            "{left} final reads were not answered within {}{}",
+            "{left} final reads got no response within {}{}",
             bounds.final_reads,
             shared.last_error(worker::FINAL)
         ));

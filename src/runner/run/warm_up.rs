@@ -42,7 +42,7 @@ pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Optio
         confirm(shared, mapping, &scenario.operations()).await;
         if let Some(why) = mapping.finish() {
             return Err(Refused(format!(
-                "warm-up shows a likely mapping mistake, so the system was not tested: {why}"
+                "warm-up shows a likely mapping error, so the system was not tested: {why}"
             ))
             .into());
         }

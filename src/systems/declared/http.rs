@@ -87,7 +87,7 @@ impl Question {
         for _ in 0..MOST_REDIRECTS {
             let answer = self.send(request, method, &url, &scope).await?;
             self.note(|| {
-                format!("answer   {} {}", answer.status.as_u16(), String::from_utf8_lossy(&answer.body))
+                format!("response {} {}", answer.status.as_u16(), String::from_utf8_lossy(&answer.body))
             });
             exchange::response(|| {
                 self.access.redact(format!(
@@ -119,7 +119,7 @@ impl Question {
                 _ => return Err(Unclear::Info(ok.err().unwrap_or_else(|| response.summary()))),
             }
         }
-        Err(Unclear::Fail(format!("it was sent on more than {MOST_REDIRECTS} times")))
+        Err(Unclear::Fail(format!("it was redirected more than {MOST_REDIRECTS} times")))
     }
 
     fn redirected(&self, from: &str, location: &str) -> Result<String, Unclear> {

@@ -72,7 +72,7 @@ pub(super) async fn connect(adapter: &DeclaredAdapter, session: &Session) -> Res
     });
     let said = client.exchange(&hello).await?;
     if said["hello"] != 1 {
-        return Err(format!("the client `{program}` answered {said} to hello, not {{\"hello\":1}}"));
+        return Err(format!("the client `{program}` responded {said} to hello, not {{\"hello\":1}}"));
     }
     Ok(Box::new(client))
 }
@@ -86,9 +86,9 @@ impl ProgramClient {
         let gone = |e: std::io::Error| format!("the client ended: {e}");
         self.into.write_all(format!("{line}\n").as_bytes()).await.map_err(gone)?;
         let answer = self.from.next_line().await.map_err(gone)?.ok_or("the client ended")?;
-        note(format!("answer   {answer}"));
+        note(format!("response {answer}"));
         exchange::response(|| self.access.redact(answer.clone()));
-        serde_json::from_str(&answer).map_err(|e| format!("the client said `{answer}`: {e}"))
+        serde_json::from_str(&answer).map_err(|e| format!("the client printed `{answer}`: {e}"))
     }
 }
 
@@ -109,7 +109,7 @@ impl Client for ProgramClient {
                 .map_or_else(Outcome::Info, Outcome::ok),
             Some("fail") => Outcome::Fail(why()),
             Some("info") => Outcome::Info(why()),
-            _ => Outcome::Info(format!("the client said {said}, whose `type` is not ok, fail or info")),
+            _ => Outcome::Info(format!("the client printed {said}, whose `type` is not ok, fail or info")),
         }
     }
 }

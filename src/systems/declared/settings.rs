@@ -98,7 +98,7 @@ impl Declared {
                 .extend(self.connection_settings().iter().filter(|name| !self.settings.contains_key(**name)));
             let hint = crate::diagnostic::did_you_mean(name, &known);
             return Err(format!(
-                "{} has no setting `{name}`{hint} (there is {})",
+                "{} has no setting `{name}`{hint} (available: {})",
                 self.name,
                 known.join(", ")
             ));
@@ -110,7 +110,8 @@ impl Declared {
         self.settings != self.built_in().unwrap_or_default().settings
     }
 
-    fn choices(&self, name: &str) -> Option<&'static [&'static str]> {
+    /// The values of a setting that is one of several words.
+    pub(crate) fn choices(&self, name: &str) -> Option<&'static [&'static str]> {
         CHOICES.iter().find(|choice| (choice.0, choice.1) == (&self.name, name)).map(|choice| choice.2)
     }
 

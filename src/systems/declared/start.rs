@@ -38,7 +38,7 @@ impl Commands {
 
 impl<'de> Deserialize<'de> for Commands {
     fn deserialize<D: de::Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
-        let wrong = || "a command is a list of words; several are a list of such lists".to_owned();
+        let wrong = || "a command is a list of arguments; several are a list of such lists".to_owned();
         let words = |json: &Json| -> Result<Vec<Template>, String> {
             let word = |word: &Json| match word {
                 Json::String(text) => Template::text(text),

@@ -26,7 +26,7 @@ static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     engine.add_filter("b64", |value: Value| STANDARD.encode(plain(&value)));
     engine.add_filter("unb64", |value: Value| -> Result<Value, Error> {
         let Some(text) = value.as_str() else { return Ok(Value::UNDEFINED) };
-        let wrong = |e: String| Error::new(ErrorKind::InvalidOperation, format!("no base64: {e}"));
+        let wrong = |e: String| Error::new(ErrorKind::InvalidOperation, format!("invalid base64: {e}"));
         let bytes = STANDARD.decode(text).map_err(|e| wrong(e.to_string()))?;
         Ok(String::from_utf8(bytes).map_err(|e| wrong(e.to_string()))?.into())
     });
@@ -176,7 +176,7 @@ impl Template {
             let known = known.into_iter().collect::<Vec<_>>();
             let hint =
                 crate::diagnostic::did_you_mean(&name, &known.iter().map(String::as_str).collect::<Vec<_>>());
-            return Some(format!("`{name}` is not known here{hint} (there is {})", known.join(", ")));
+            return Some(format!("`{name}` is not known here{hint} (available: {})", known.join(", ")));
         }
         self.value(scope).err()
     }
@@ -212,7 +212,7 @@ impl<'de> Deserialize<'de> for Template {
             Json::String(text) => Template::text(&text),
             Json::Number(number) => Template::text(&number.to_string()),
             Json::Bool(truth) => Template::text(&truth.to_string()),
-            _ => Err("a text is wanted here".to_owned()),
+            _ => Err("expected a string".to_owned()),
         }
         .map_err(de::Error::custom)
     }

@@ -22,20 +22,22 @@ impl Declared {
         }
         if !self.at.is_empty() && !self.start.is_empty() {
             return Some(
-                "`at` names nodes that run already, and `start` starts some: one of them".to_owned(),
+                "`at` names nodes that run already, and `start` starts some: use only one of them".to_owned(),
             );
         }
         match (self.client.is_empty(), self.requests.first_key_value()) {
             (true, None) if self.speaker().is_none() => {
                 let known = SYSTEMS.iter().map(|system| system.name).collect::<Vec<_>>().join(", ");
                 return Some(format!(
-                    "`{}` is none of the systems that ship ({BUNDLED}, {known}), and nothing says how clients ask it: \
-                     declare `read`, `write` and so on, or a `client`",
+                    "`{}` is not a built-in system ({BUNDLED}, {known}), and it has no requests: declare \
+                     `read`, `write` and so on, or a `client`",
                     self.name
                 ));
             }
             (false, Some((name, _))) => {
-                return Some(format!("`{name}` declares a request, but the `client` speaks to the nodes"));
+                return Some(format!(
+                    "`{name}` declares a request, but the `client` program sends all requests"
+                ));
             }
             _ => {}
         }
@@ -51,7 +53,9 @@ impl Declared {
             match claims {
                 Ok(claims) if claims.parse::<ConsistencyModel>().is_ok() || claims == EVENTUAL => {}
                 Ok(claims) => {
-                    return Some(format!("`{claims}` is no consistency model: see `tribunal check --help`"));
+                    return Some(format!(
+                        "`{claims}` is not a consistency model: see `tribunal check --help`"
+                    ));
                 }
                 Err(why) => return Some(why),
             }
@@ -159,7 +163,7 @@ impl Declared {
         }
         let unknown = self.operations.iter().find(|f| !known.contains(f.as_str()))?;
         Some(format!(
-            "`{unknown}` is not an operation of any workload (there is {})",
+            "`{unknown}` is not an operation of any workload (available: {})",
             Vec::from_iter(known).join(", ")
         ))
     }

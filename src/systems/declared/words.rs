@@ -31,16 +31,18 @@ pub(super) fn scope(mut asked: Json) -> Json {
 ///
 /// # Errors
 /// It was told something that is no answer to it.
-pub(super) fn answered(op: &Op, told: &Json) -> Result<Ret, String> {
+pub(crate) fn answered(op: &Op, told: &Json) -> Result<Ret, String> {
     let value =
-        |json: &Json| Value::deserialize(integral(json)).map_err(|e| format!("{json} is no value: {e}"));
+        |json: &Json| Value::deserialize(integral(json)).map_err(|e| format!("{json} is not a value: {e}"));
     let ret = match op {
         Op::Cas { .. } => {
-            let swapped = told["swapped"].as_bool().ok_or("a cas must say whether it `swapped`")?;
+            let swapped = told["swapped"].as_bool().ok_or("the response to a cas needs `swapped`")?;
             Ret::Swapped { swapped, found: told.get("found").map(value).transpose()? }
         }
         Op::Txn { .. } => {
-            let parts = told["value"].as_array().ok_or("a txn must say what it did, as `value`")?;
+            let parts = told["value"]
+                .as_array()
+                .ok_or("the response to a txn needs its micro-operations as `value`")?;
             let reads = parts.iter().filter(|part| part[0] == "r").map(|part| value(&part[2]));
             Ret::Txn(reads.collect::<Result<_, _>>()?)
         }
@@ -50,7 +52,7 @@ pub(super) fn answered(op: &Op, told: &Json) -> Result<Ret, String> {
             None => Ret::Done,
         },
     };
-    if op.accepts(&ret) { Ok(ret) } else { Err(format!("{told} is no answer to a {}", op.f())) }
+    if op.accepts(&ret) { Ok(ret) } else { Err(format!("{told} is not a valid response to a {}", op.f())) }
 }
 
 /// The JSON with `1` in place of `1.0`, as far as a double holds integers exactly.

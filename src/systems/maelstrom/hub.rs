@@ -100,7 +100,7 @@ fn congested_at(name: &str) -> Option<u64> {
 /// Says so if the tester has held up messages of a run.
 fn congestion_warning(name: &str) -> Option<String> {
     congested_at(name).map(|_| {
-        format!("some messages took over {HELD:?} longer than asked, so latencies may be this machine's")
+        format!("some messages took over {HELD:?} longer than configured, so latencies may be this machine's")
     })
 }
 

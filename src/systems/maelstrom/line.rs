@@ -104,7 +104,7 @@ pub(crate) fn carry(args: &LineArgs) -> Result<()> {
 
 async fn run(args: &LineArgs) -> Result<()> {
     let (inputs, mut received) = channel(1024);
-    let (hub, environment) = join(args, inputs.clone()).await.context("the tester does not answer")?;
+    let (hub, environment) = join(args, inputs.clone()).await.context("the tester does not respond")?;
     let (mut node, stdin) = spawn(&args.command, environment.settings.log_stderr, &inputs)?;
     let nodes: Vec<(&str, &str)> = args.nodes.iter().filter_map(|node| node.split_once('=')).collect();
     let idle = environment.has_faults.then(|| HEARTBEAT * nodes.len().max(10) as u32);
@@ -247,7 +247,7 @@ impl Router<'_> {
                 self.log("stderr", &line)?;
             }
             Input::StdoutClosed => {
-                let when = self.awaited.map(|request| format!(" before it had answered `{request}`"));
+                let when = self.awaited.map(|request| format!(" before it had responded to `{request}`"));
                 bail!("the node ended{} ({})", when.unwrap_or_default(), node.wait().await?);
             }
             Input::Accepted(stream) => {

@@ -38,7 +38,7 @@ impl Looker for PaxosKvLooker {
         };
         let seen = kv.observe(request).await.map_err(|status| root_cause(&status))?.into_inner();
         self.channel = Some(kv);
-        state(self.node.name.to_string(), seen).ok_or_else(|| "the node told nothing of its state".to_owned())
+        state(self.node.name.to_string(), seen).ok_or_else(|| "the node did not report its state".to_owned())
     }
 }
 

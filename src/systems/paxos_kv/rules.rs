@@ -17,7 +17,7 @@ pub(super) fn mistake(s: &Scenario) -> Option<String> {
     }
     if !s.system.protocol.trusts() && (s.system.interface == Interface::Http || !s.load.sessions) {
         return Some(format!(
-            "under `{}` clients sign their commands, and number them: that takes the interface grpc, and `sessions`",
+            "under `{}` clients sign their commands, and number them: that needs the interface grpc, and `sessions`",
             s.system.protocol
         ));
     }
@@ -29,28 +29,31 @@ fn mistake_about_copies(s: &Scenario) -> Option<String> {
     if s.system.protocol.decides() {
         let halves = s.system.is_flexible() && s.system.claims.is_none() && s.workload.name != "bank";
         return halves.then(|| {
-            "`style` lets clients see halves of transactions: only the workload bank can judge that"
-                .to_owned()
+            "`style` exposes partial transactions: only the workload bank can check that".to_owned()
         });
     }
     if let Some(op) = s.operations().into_iter().find(|op| !["read", "write", "delete"].contains(op)) {
         return Some(format!(
-            "`{op}` takes a decision, and under the protocol eventual there is none: give the workload register or \
-                 convergence a `mix` without cas, or take the test `eventual`"
+            "`{op}` requires consensus, which the protocol eventual does not have: use the workload \
+             register or convergence with `mix: {{cas: 0}}`, or the test `eventual`"
         ));
     }
     if s.system.interface == Interface::Http {
-        return Some("`interface: http` knows no levels: the protocol eventual takes grpc".to_owned());
+        return Some(
+            "`interface: http` has no consistency levels: the protocol eventual needs grpc".to_owned(),
+        );
     }
     if s.load.retries > 0 {
-        return Some("`retries` would write a value again, and newer than what was written since".to_owned());
+        return Some(
+            "`retries` would repeat a write with a newer timestamp, overwriting later writes".to_owned(),
+        );
     }
     let judged = s.samples_replicas() || s.system.levels_meet() || s.system.claims.is_some();
     (!judged).then(|| {
-            "these levels, repairs and stamps promise nothing that the workload register could judge; take the workload \
-             convergence"
-                .to_owned()
-        })
+        "these consistency levels, repairs and timestamps guarantee nothing that the workload \
+             register can check; use the workload convergence"
+            .to_owned()
+    })
 }
 
 /// Why this cluster does not claim to survive the loss of a disk, if so.
@@ -58,15 +61,13 @@ pub(super) fn bears_no_wipe(s: &Scenario) -> Option<&'static str> {
     let liars_at_most = s.system.protocol.liars_at_most(s.cluster.nodes as usize);
     match s.system.protocol {
         Protocol::CheapPaxos => {
-            Some("while others are silent a single member decides, and its disk has the only copy")
+            Some("while others are down a single member decides, and its disk is the only replica")
         }
-        _ if s.system.groups.is_some() => {
-            Some("no node can tell another one what it has forgotten of its votes")
-        }
-        Protocol::Eventual => Some("a copy that has lost its disk has forgotten what it had confirmed"),
-        Protocol::Bft if s.system.lies.len() >= liars_at_most => {
-            Some("a node that has forgotten its votes counts as one that lies, and there is room for no more")
-        }
+        _ if s.system.groups.is_some() => Some("a node cannot recover lost votes from other nodes"),
+        Protocol::Eventual => Some("a replica that loses its disk loses writes that it has acknowledged"),
+        Protocol::Bft if s.system.lies.len() >= liars_at_most => Some(
+            "a node that has lost its votes counts as Byzantine, and the cluster tolerates no more of those",
+        ),
         _ => None,
     }
 }

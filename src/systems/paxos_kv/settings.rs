@@ -50,7 +50,7 @@ impl SystemSpec {
     /// Why some requests are refused that others would serve, if so.
     pub(crate) fn refuses_by_design(&self, nodes: usize) -> Option<&'static str> {
         let some = self.copies.is_some_and(|copies| (copies as usize) < nodes);
-        some.then_some("not every node has a copy of each key")
+        some.then_some("not every node is a replica of each key")
     }
 
     /// Whether clocks decide which of two writes is newer.
@@ -82,7 +82,7 @@ impl SystemSpec {
             1 => ", 1 of them a learner".to_owned(),
             n => format!(", {n} of them learners"),
         };
-        let lies = self.lies.iter().map(|(node, lie)| format!(", {node} lies ({})", lie.name()));
+        let lies = self.lies.iter().map(|(node, lie)| format!(", {node} is Byzantine ({})", lie.name()));
         format!("{}, fsync {}{learners}{bug}{}", self.protocol, self.fsync, lies.collect::<String>())
     }
 
@@ -142,7 +142,7 @@ impl SystemSpec {
             return Some(unknown.to_string());
         }
         if self.learners > 0 && !self.protocol.has_learners() {
-            return Some(format!("`learners` are not for `{}`: it has none", self.protocol));
+            return Some(format!("`learners` are not supported by `{}`", self.protocol));
         }
         let several = self.groups.is_some_and(|groups| groups > 1);
         if several && (self.protocol != Protocol::MultiPaxos || self.learners > 0) {

@@ -84,7 +84,7 @@ pub(super) async fn master(access: &Access, node: &Node) -> Result<Vec<Reply>, S
     };
     match reply.await {
         Ok(Reply::List(fields)) => Ok(fields),
-        Ok(other) => Err(format!("its sentinel said {other:?}")),
+        Ok(other) => Err(format!("its sentinel returned {other:?}")),
         Err(e) => Err(format!("its sentinel: {e}")),
     }
 }

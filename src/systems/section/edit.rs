@@ -3,6 +3,7 @@
 
 use crate::{
     scenario::{
+        aliases,
         system::System,
         system_spec::{BUNDLED, Other, SystemSpec},
     },
@@ -67,6 +68,9 @@ impl SystemSpec {
         if changes.is_empty() {
             return Ok(());
         }
+        let key = |name| if self.is_bundled() { aliases::canonical("system", name) } else { name };
+        let changes: &Config =
+            &changes.iter().map(|(name, value)| (key(name).to_owned(), value.clone())).collect();
         let system = self.definition();
         let system = system.settings().overridden(changes).and_then(|all| system.with_settings(&all));
         let system = system.map_err(|error| match &error {
@@ -74,7 +78,7 @@ impl SystemSpec {
                 let known: Vec<&str> = known.iter().map(String::as_str).collect();
                 let hint = crate::diagnostic::did_you_mean(name, &known);
                 let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-                format!("{} has no setting `{name}`{hint} (there is {known})", self.name)
+                format!("{} has no setting `{name}`{hint} (available: {known})", self.name)
             }
             _ => format!("in the settings of {}: {error}", self.name),
         })?;
@@ -119,7 +123,7 @@ impl SystemSpec {
         match &self.other {
             Some(_) => self.declared()?.mistake(),
             None if self.is_bundled() => self.settings_mistake(),
-            None => Some(format!("there is no system `{}` (there is {BUNDLED})", self.name)),
+            None => Some(format!("there is no system `{}` (available: {BUNDLED})", self.name)),
         }
     }
 }

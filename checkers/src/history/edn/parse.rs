@@ -127,8 +127,7 @@ impl<'a> Parser<'a> {
     fn enter(&mut self) -> Result<(), Stop> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return self
-                .bad(self.at, format!("forms nest more than {MAX_DEPTH} deep here, which no history does"));
+            return self.bad(self.at, format!("forms nest more than {MAX_DEPTH} deep here"));
         }
         Ok(())
     }
@@ -150,7 +149,7 @@ impl<'a> Parser<'a> {
                 let start = self.at;
                 let word = self.token()?;
                 if word.len() < 2 {
-                    return self.bad(start, "a keyword has a name behind its colon");
+                    return self.bad(start, "a keyword needs a name after its colon");
                 }
                 Ok(Datum::Keyword(&word[1..]))
             }
@@ -237,7 +236,7 @@ impl<'a> Parser<'a> {
         let start = self.at;
         match self.peek(1) {
             None if self.ended => {
-                self.bad(start, "expected a tag or a set behind '#', found the end of the file")
+                self.bad(start, "expected a tag or a set after '#', found the end of the file")
             }
             None => Err(Stop::More),
             Some(b'{') => {
@@ -262,7 +261,7 @@ impl<'a> Parser<'a> {
             }
             Some(_) => {
                 let what = found(&self.text[start + 1..]);
-                self.bad(start, format!("expected a tag or a set behind '#', found {what}"))
+                self.bad(start, format!("expected a tag or a set after '#', found {what}"))
             }
         }
     }
@@ -285,7 +284,7 @@ impl<'a> Parser<'a> {
         // The first character may be a delimiter: `\(`, `\"`.
         let Some(first) = self.peek(1) else {
             return if self.ended {
-                self.bad(start, "a character is missing behind '\\'")
+                self.bad(start, "a character is missing after '\\'")
             } else {
                 Err(Stop::More)
             };
@@ -308,7 +307,7 @@ impl<'a> Parser<'a> {
         };
         match char {
             Some(char) => Ok(Datum::Other(spell(char))),
-            None => self.bad(start, format!("\\{name} is no character")),
+            None => self.bad(start, format!("\\{name} is not a character")),
         }
     }
 
@@ -317,7 +316,7 @@ impl<'a> Parser<'a> {
         let token = self.token()?;
         match number(token) {
             Some(datum) => Ok(datum),
-            None => self.bad(start, format!("{token} is no number")),
+            None => self.bad(start, format!("{token} is not a number")),
         }
     }
 }

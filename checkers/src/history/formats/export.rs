@@ -162,9 +162,9 @@ fn check(event: &Event) -> io::Result<()> {
         (_, _, Op::Custom { f, .. }) if BUILT_IN.contains(&&**f) => {
             "a custom operation takes a built-in name; use the operation of that name"
         }
-        (None, Kind::Ok, op) if op.must_answer() => "an ok of this operation needs an answer",
-        (Some(_), kind, _) if kind != Kind::Ok => "only ok may carry an answer",
-        (Some(ret), _, op) if !op.accepts(ret) => "the answer has a shape that this operation cannot get",
+        (None, Kind::Ok, op) if op.must_answer() => "an ok of this operation needs a response",
+        (Some(_), kind, _) if kind != Kind::Ok => "only ok may carry a response",
+        (Some(ret), _, op) if !op.accepts(ret) => "the response has a shape that this operation cannot get",
         _ => return Ok(()),
     };
     let message = format!(

@@ -182,7 +182,7 @@ fn look<R: Read, T: Advance>(
 fn never_closed(place: Place) -> FormError {
     FormError::At {
         place,
-        problem: "what begins here has no end: the file ends first; was it cut off?".into(),
+        problem: "unexpected end of file in the value that begins here; was the file cut off?".into(),
     }
 }
 

@@ -117,7 +117,7 @@ impl Ours {
         }
         if header.version > Header::VERSION {
             return Err(format!(
-                "the history is of version {}, but this build reads up to version {}; judge it with a newer build",
+                "the history is of version {}, but this build reads up to version {}; check it with a newer build",
                 header.version,
                 Header::VERSION
             ));
@@ -240,7 +240,7 @@ impl Import {
         let indexed = !self.unnumbered && self.disordered.is_none();
         let consequence = match times::order(&self.events, &self.stamps, self.reading.dialect, indexed) {
             Order::Lines => return None,
-            Order::Unusable(why) => format!("the lines count, because {why}"),
+            Order::Unusable(why) => format!("the order of the lines is used, because {why}"),
             Order::Times(times) => {
                 self.events.iter_mut().zip(times).for_each(|(event, time)| event.time = time);
                 self.unsorted = true;
@@ -414,11 +414,11 @@ impl Import {
                 let f = match &form.f {
                     Some(f) => f.clone(),
                     None if is_transaction(None, argument) => "txn".into(),
-                    None => return Err("the invocation has no f: what was asked for?".into()),
+                    None => return Err("the invocation has no f (the name of the operation)".into()),
                 };
                 if self.keyed && key.is_none() && (has_key(&f) || *f == *"txn") {
                     return Err(format!(
-                        "{f} needs a value of [key value], since operations before it have keys, found {}; if they are plain values, say so",
+                        "{f} needs a value of [key value], since operations before it have keys, found {}; if they are plain values, override the detection of keys",
                         value.brief()
                     ));
                 }

@@ -142,7 +142,9 @@ impl Reading {
                     (None, Some(Ret::Value((*there).into())))
                 }
                 _ => {
-                    return Err("contains is ok without an answer; it is the field ret: true or false".into());
+                    return Err(
+                        "contains is ok without a response; it is the field ret: true or false".into()
+                    );
                 }
             },
             Op::Txn { .. } => {

@@ -92,7 +92,7 @@ fn escape(text: &[u8], at: usize, out: &mut String, octal: bool) -> Result<usize
             return Ok(at + 1 + digits);
         }
         other => {
-            let problem = format!("\\{} is no escape in a string", other.escape_ascii());
+            let problem = format!("\\{} is not an escape in a string", other.escape_ascii());
             return Err(Stop::Bad { at, problem });
         }
     });

@@ -65,7 +65,7 @@ impl<'a> Parser<'a> {
     fn enter(&mut self) -> Result<(), Stop> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            let problem = format!("values nest more than {MAX_DEPTH} deep here, which no history does");
+            let problem = format!("values nest more than {MAX_DEPTH} deep here");
             return Err(Stop::Bad { at: self.at, problem });
         }
         self.at += 1;
@@ -153,6 +153,6 @@ impl<'a> Parser<'a> {
         let float = || token.parse().ok().filter(|float: &f64| float.is_finite()).map(Datum::Float);
         integer(token)
             .or_else(float)
-            .ok_or_else(|| Stop::Bad { at: start, problem: format!("{token} is no number") })
+            .ok_or_else(|| Stop::Bad { at: start, problem: format!("{token} is not a number") })
     }
 }

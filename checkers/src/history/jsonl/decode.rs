@@ -65,7 +65,7 @@ impl Broken {
             return Err(ReadError::Line { line: number, column: self.column, problem: self.problem });
         }
         let reason = format!(
-            "line {number} ends after {dropped} bytes in the middle of an event; it was dropped, the {events} events before it are judged"
+            "line {number} ends after {dropped} bytes in the middle of an event; it was dropped, the {events} events before it are checked"
         );
         Ok(Cut { line: number, offset, dropped, reason })
     }

@@ -49,7 +49,7 @@ fn encode_argument(line: &mut Vec<u8>, event: &Event) -> io::Result<()> {
         (op, ..) if op.asks() => line.extend_from_slice(b",\"value\":null"),
         (Op::Txn { .. }, Kind::Ok, Some(_)) => {}
         (Op::Txn { .. }, Kind::Ok, None) => {
-            return Err(refuse(event, "a transaction that is ok must say what its reads found"));
+            return Err(refuse(event, "an ok transaction must include the results of its reads"));
         }
         (Op::Txn { mops }, ..) => push_mops(line, mops, &[]),
         (
@@ -113,10 +113,10 @@ fn push_mops(line: &mut Vec<u8>, mops: &[Mop], found: &[Value]) {
 fn encode_answer(line: &mut Vec<u8>, event: &Event) -> io::Result<()> {
     let Some(ret) = &event.ret else { return Ok(()) };
     if event.kind != Kind::Ok {
-        return Err(refuse(event, "only ok may carry an answer"));
+        return Err(refuse(event, "only ok may carry a response"));
     }
     if !event.op.accepts(ret) {
-        return Err(refuse(event, "the answer has a shape that this operation cannot get"));
+        return Err(refuse(event, "the response has a shape that this operation cannot get"));
     }
     match ret {
         Ret::Done => {}

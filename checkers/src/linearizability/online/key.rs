@@ -236,7 +236,7 @@ impl Watched {
             Some(Outcome::GaveUp(GaveUp::Cancelled)) => return Some(Ended::Unknown("cancelled".into())),
             Some(_) => {
                 return Some(Ended::Unknown(format!(
-                    "too much was possible at once: {} states and orders",
+                    "too many concurrent possibilities: {} states and orders",
                     self.frontier.largest
                 )));
             }

@@ -106,7 +106,8 @@ fn it_says_what_the_judge_of_whole_histories_says() {
         let history = history(seed, length, 0.2, seed % 2 == 0);
         let whole = linearizable(ModelName::CasRegister).check(&history, &Budget::unlimited());
         let seen = watched(&history, ModelName::CasRegister);
-        if seen.validity == Validity::Unknown && seen.reason.as_ref().is_some_and(|r| r.contains("too much"))
+        if seen.validity == Validity::Unknown
+            && seen.reason.as_ref().is_some_and(|r| r.contains("too many concurrent"))
         {
             // Where hundreds of operations are of unknown outcome only the depth-first search may
             // know.
@@ -251,15 +252,15 @@ fn what_is_malformed_is_unknown() {
     let done = |at: u64, op: Op| event(at, at, 0, Kind::Ok, op, Some(Ret::Done));
     let cases: [(Vec<Event>, &str); 7] = [
         (vec![call(0, write(1)), done(0, write(1))], "index 0 follows index 0"),
-        (vec![call(0, write(1)), done(1, write(2))], "but it asked write of 1"),
+        (vec![call(0, write(1)), done(1, write(2))], "but it invoked write of 1"),
         (vec![call(0, write(1)), call(1, write(2))], "while write of 1 to key 1 was open"),
-        (vec![done(0, write(1))], "which it did not ask"),
-        (vec![call(0, read()), done(1, read())], "is no answer"),
+        (vec![done(0, write(1))], "which it did not invoke"),
+        (vec![call(0, read()), done(1, read())], "is not a valid response"),
         (
             vec![call(0, write(1)), event(1, 1, 0, Kind::Info, write(1), None), call(2, write(2))],
             "may still be running",
         ),
-        (vec![event(0, u64::MAX, 0, Kind::Invoke, write(1), None)], "the last moment"),
+        (vec![event(0, u64::MAX, 0, Kind::Invoke, write(1), None)], "largest possible timestamp"),
     ];
     for (events, why) in cases {
         let mut judge = Online::new(ModelName::Register, Budget::unlimited());

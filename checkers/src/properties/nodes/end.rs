@@ -69,13 +69,13 @@ impl End {
     pub(super) fn conclude(&self, voters: usize, slots: &Slots, findings: &mut Findings) {
         findings.stat("last_looks", self.last_looks.len() as u64);
         if self.excused {
-            return findings.stat("end", "not judged: the power failed, and nodes do not survive that");
+            return findings.stat("end", "not checked: the power failed, and nodes do not survive that");
         }
         if self.configs.len() > 1 {
-            return findings.stat("end", "not judged: the set of nodes has changed");
+            return findings.stat("end", "not checked: the set of nodes has changed");
         }
         if self.last_looks.is_empty() {
-            return findings.doubt("the nodes were not looked at when all was over");
+            return findings.doubt("the nodes were not sampled at the end of the run");
         }
         let majority = voters / 2 + 1;
         let mut durable: Vec<u64> = self.last_looks.values().map(|holds| holds.durable).collect();
@@ -134,7 +134,7 @@ impl End {
             );
         } else if open > 0 {
             findings.doubt(format!(
-                "not all nodes could be asked in the end whether they hold what was chosen ({open} slots are open)"
+                "not all nodes could be sampled at the end for the chosen values ({open} slots are open)"
             ));
         }
     }

@@ -406,7 +406,7 @@ fn a_pass_needs_answers_comparisons_and_a_last_look() {
     assert!(why(two(|one, _| one.applied = 3)).contains("no two nodes were ever seen at the same slot"));
     assert!(why(two(|_, other| other.node = "n0".into())).contains("n1 was never seen"));
     let early = two(|one, other| (one.last_look, other.last_look) = (false, false));
-    assert!(why(early).contains("the nodes were not looked at when all was over"));
+    assert!(why(early).contains("the nodes were not sampled at the end of the run"));
     // One that was not asked in the end, or has lost its votes, may hold what the other does not.
     assert!(why(two(|_, other| other.last_look = false)).contains("slots are open"));
     assert!(why(two(|_, other| (other.durable, other.votes) = (2, false))).contains("2 slots are open"));

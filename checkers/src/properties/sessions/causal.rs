@@ -266,7 +266,7 @@ impl Judge<'_> {
                 .collect();
             let told: Vec<String> =
                 circle.iter().map(|(_, step, _)| self.says(step.operation as usize)).collect();
-            let message = format!("what was seen would have been its own cause: {}", told.join("; "));
+            let message = format!("the causal order would have a cycle: {}", told.join("; "));
             self.fault(operations, message, circle[0].1.key);
         }
     }

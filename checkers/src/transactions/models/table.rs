@@ -194,7 +194,7 @@ pub const PHENOMENA: &[PhenomenonEntry] = &[
         "a transaction's reads do not agree with its own earlier reads and writes",
         &[],
     ),
-    row(DuplicateElements, "duplicate-elements", "an element stands twice in a list", &[]),
+    row(DuplicateElements, "duplicate-elements", "an element appears twice in a list", &[]),
     row(
         IncompatibleOrder,
         "incompatible-order",
@@ -217,7 +217,7 @@ pub const PHENOMENA: &[PhenomenonEntry] = &[
     row(
         NoOrder,
         "no-order",
-        "whichever order the versions of keys are put in, the claimed model is broken",
+        "whichever order the versions of keys are put in, the claimed model is violated",
         &[],
     ),
     row(

@@ -289,7 +289,7 @@ async fn quiet(args: &Args, adapter: &PaxosKv, members: &[Node]) -> Result<BTree
         last = Some(all);
         tokio::time::sleep(args.delay.0 * 3 + Duration::from_millis(20)).await;
     }
-    bail!("the cluster does not come to rest though it is asked for nothing")
+    bail!("the cluster does not become idle without requests")
 }
 
 /// Writes until `end`; the command under way is waited for.
@@ -317,7 +317,7 @@ async fn write(client: &mut dyn Client, key: usize, i: usize) -> Result<Option<S
     let Outcome::Ok(Ret::Done, served) = outcome else { return Ok(None) };
     Ok(Some(Sample {
         client_ns,
-        commit_ns: served.commit_ns.context("the cluster did not say how long the commit took")?,
+        commit_ns: served.commit_ns.context("the cluster did not report the commit latency")?,
         forwarded: served.forwarded.unwrap_or(false),
         rounds: served.rounds.unwrap_or(1),
     }))

@@ -61,7 +61,7 @@ pub(super) fn headline(all: &[(Protocol, Measured)], rtt: f64) -> String {
         }
         let measured = 2 * m.delay_ns;
         notes += &format!(
-            "  {protocol}: the proxies' measured round trip is {} ms; {} commands unanswered\n",
+            "  {protocol}: the proxies' measured round trip is {} ms; {} commands without a response\n",
             crate::report::ms(measured),
             m.errors
         );
@@ -171,7 +171,7 @@ pub(super) fn summary(
         "messages",
         "syncs",
         "node dies",
-        "one liar",
+        "one Byzantine",
     ];
     table(&header, &all.iter().map(row).collect::<Vec<_>>(), 8)
 }
@@ -212,7 +212,7 @@ pub(super) fn contention(rows: &[Vec<String>]) -> String {
         "client p50 ms",
         "commits/s",
         "per client",
-        "unanswered",
+        "no response",
     ];
     table(&header, rows, 9)
 }

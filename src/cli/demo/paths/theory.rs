@@ -67,7 +67,7 @@ pub(super) fn of(protocol: Protocol, nodes: u32) -> Theory {
             messages: (n - 1.0) * (2.0 * n + 1.0),
             kinds: &["propose", "prevote", "precommit"],
             lease_reads: false,
-            survives: "F liars of 3F + 1",
+            survives: "F Byzantine nodes of 3F + 1",
         },
         Protocol::Eventual => unreachable!("it has no commits, and cannot be named here"),
     }

@@ -1,0 +1,55 @@
+//! The reference page of commands and flags.
+
+use super::{code, table};
+use crate::cli::{Cli, EXIT_CODES};
+use clap::{Arg, Command, CommandFactory, builder::StyledStr};
+
+pub(super) fn page() -> String {
+    let mut root = Cli::command().disable_help_subcommand(true);
+    root.build();
+    let index = visible(&root)
+        .map(|command| [format!("[{0}](#tribunal-{0})", command.get_name()), text(command.get_about())]);
+    let sections: String = visible(&root).map(section).collect();
+    format!("# Command line\n\n{}\n\n{EXIT_CODES}\n\n{sections}", table(["Command", "Description"], index))
+}
+
+fn visible(command: &Command) -> impl Iterator<Item = &Command> {
+    command.get_subcommands().filter(|command| !command.is_hide_set())
+}
+
+fn text(help: Option<&StyledStr>) -> String {
+    help.map(ToString::to_string).unwrap_or_default()
+}
+
+fn section(command: &Command) -> String {
+    let mut usage = command.clone().render_usage().to_string();
+    usage.extend(command.get_visible_aliases().map(|alias| format!("\nAlias: {alias}")));
+    usage.extend(command.get_after_help().map(|help| format!("\n\n{help}")));
+    let (name, about) = (command.get_bin_name().unwrap(), text(command.get_about()));
+    let mut out = format!("## {name}\n\n{about}.\n\n```text\n{usage}\n```\n\n");
+    let mut arguments: Vec<&Arg> =
+        command.get_arguments().filter(|arg| !arg.is_hide_set() && arg.get_id() != "help").collect();
+    while let Some(heading) = arguments.first().copied().map(Arg::get_help_heading) {
+        let rows = arguments.extract_if(.., |arg| arg.get_help_heading() == heading).map(row);
+        out += &(table([heading.unwrap_or("Argument"), "Description"], rows) + "\n\n");
+    }
+    out.extend(visible(command).map(section));
+    out
+}
+
+fn row(arg: &Arg) -> [String; 2] {
+    let mut names = vec![arg.to_string()];
+    names.extend(arg.get_short().map(|short| format!("-{short}")));
+    names.extend(arg.get_visible_aliases().into_iter().flatten().map(|alias| format!("--{alias}")));
+    let mut help = text(arg.get_long_help().or(arg.get_help()));
+    let values = code(
+        arg.get_possible_values().iter().filter(|value| !value.is_hide_set()).map(|value| value.get_name()),
+    );
+    let defaults = code(arg.get_default_values().iter().map(|value| value.to_string_lossy()));
+    for (label, list) in [("values", values), ("default", defaults)] {
+        if arg.get_action().takes_values() && !list.is_empty() {
+            help += &format!(" [{label}: {list}]");
+        }
+    }
+    [code(names), help]
+}

@@ -1,0 +1,696 @@
+# The fixed definitions of the test file's JSON Schema. schema.rs adds names, aliases and merge keys,
+# and closes every definition that has `properties` to other keys.
+scalar: {type: [string, number, boolean]}
+template: {type: string, pattern: '\{[{%]'}
+file: {type: string, pattern: '[/.]|^-$'}
+command: {type: array, items: {type: [string, number]}}
+port: {type: integer, minimum: 0, maximum: 65535}
+probability: {type: number, minimum: 0, maximum: 1}
+node-names: {type: string, pattern: '^ *n[0-9]+( *, *n[0-9]+)* *$'}
+directed-link: {type: string, pattern: '.>.'}
+system-or-file: {anyOf: [{$ref: "#/definitions/system-name"}, {$ref: "#/definitions/file"}]}
+
+test:
+  properties:
+    name:
+      description: "The test's name, and its directory in the store. Default: the file's name."
+      $ref: "#/definitions/scalar"
+    doc:
+      description: A one-line description.
+      $ref: "#/definitions/scalar"
+    workload:
+      description: The operations that clients invoke, and their checkers.
+      anyOf: [{$ref: "#/definitions/workload-name"}, {$ref: "#/definitions/workload"}]
+    system:
+      description: The system under test.
+      anyOf: [{$ref: "#/definitions/system-name"}, {$ref: "#/definitions/system-section"}]
+    cluster:
+      description: Where the nodes run, and how many there are.
+      anyOf: [{$ref: "#/definitions/cluster"}, {type: "null"}]
+    load:
+      description: Clients, request rate and duration.
+      anyOf: [{$ref: "#/definitions/load"}, {type: "null"}]
+    nemesis:
+      description: "The fault plan: a name, a file, a list of those, or an inline plan."
+      anyOf: [{$ref: "#/definitions/plan-name"}, {type: array, items: {$ref: "#/definitions/plan-name"}}, {$ref: "#/definitions/plan"}]
+    objectives:
+      description: Performance and availability objectives. A missed one gives exit code 3.
+      anyOf: [{$ref: "#/definitions/objectives"}, {type: "null"}]
+    matrix:
+      description: Values of which `tribunal run` tests every combination.
+      anyOf: [{$ref: "#/definitions/matrix"}, {type: "null"}]
+    fail-fast:
+      description: End the run at the first linearizability violation.
+      type: boolean
+    online:
+      description: Check linearizability during the run, for histories that exceed memory.
+      type: boolean
+    logs:
+      description: Patterns that must not appear in the nodes' logs.
+      anyOf: [{$ref: "#/definitions/logs"}, {type: "null"}]
+    seed:
+      description: "The seed of the fault schedule and the workload. Default: random."
+      type: [integer, "null"]
+      minimum: 0
+    bounds:
+      description: Time and size limits of the run's phases.
+      anyOf: [{$ref: "#/definitions/bounds"}, {type: "null"}]
+
+workload:
+  properties:
+    name:
+      description: The workload.
+      $ref: "#/definitions/workload-name"
+    keys:
+      description: The number of keys in use at any time.
+      type: integer
+      minimum: 0
+    ops-per-key:
+      description: A key is replaced by a new one after this many operations.
+      type: integer
+      minimum: 0
+    mix:
+      description: Relative weights of the operations.
+      anyOf: [{$ref: "#/definitions/mix"}, {type: "null"}]
+    read-mode:
+      description: The mode that reads request.
+      $ref: "#/definitions/read-mode"
+    options:
+      description: Options of this workload.
+      type: [object, "null"]
+    model:
+      description: The model for linearizability, in place of the workload's.
+      anyOf: [{$ref: "#/definitions/model-name"}, {type: "null"}]
+    checkers:
+      description: Checkers to run in addition to the workload's.
+      type: [array, "null"]
+      items: {$ref: "#/definitions/checker-name"}
+
+mix:
+  properties:
+    read:
+      description: The weight of reads.
+      type: integer
+      minimum: 0
+    write:
+      description: The weight of writes.
+      type: integer
+      minimum: 0
+    cas:
+      description: The weight of compare-and-set.
+      type: integer
+      minimum: 0
+    delete:
+      description: The weight of deletes (register and convergence).
+      type: integer
+      minimum: 0
+
+bundled:
+  properties:
+    name:
+      description: The system's name.
+      $ref: "#/definitions/system-name"
+    interface:
+      description: The API that clients use.
+      enum: [grpc, http]
+    protocol:
+      description: The replication protocol.
+      $ref: "#/definitions/protocol"
+    fsync:
+      description: When the log is synced to disk.
+      $ref: "#/definitions/fsync"
+    bug:
+      description: A bug to inject.
+      anyOf: [{$ref: "#/definitions/bug-name"}, {type: "null"}]
+    learners:
+      description: The number of additional non-voting nodes.
+      type: integer
+      minimum: 0
+    lies:
+      description: Byzantine behaviours, by node name.
+      type: [object, "null"]
+      additionalProperties: {$ref: "#/definitions/behaviour"}
+    heartbeat:
+      description: The leader's heartbeat interval.
+      $ref: "#/definitions/duration"
+    lease:
+      description: The duration of a leader's lease.
+      $ref: "#/definitions/duration"
+    election:
+      description: The election timeout.
+      $ref: "#/definitions/range"
+    snapshot-every:
+      description: Applied entries between snapshots; 0 for no snapshots.
+      type: integer
+      minimum: 0
+    keep:
+      description: The minimum number of log slots kept after a snapshot.
+      type: integer
+      minimum: 0
+    groups:
+      description: The number of shards (multi-paxos).
+      type: [integer, "null"]
+      minimum: 0
+    style:
+      description: The protocol of cross-shard transactions.
+      anyOf: [{$ref: "#/definitions/style"}, {type: "null"}]
+    copies:
+      description: "The replication factor (eventual). Default: all nodes."
+      type: [integer, "null"]
+      minimum: 0
+    repair:
+      description: How replicas converge (eventual).
+      type: [array, "null"]
+      items: {$ref: "#/definitions/repair"}
+    sync:
+      description: The anti-entropy interval (eventual).
+      anyOf: [{$ref: "#/definitions/duration"}, {type: "null"}]
+    stamps:
+      description: How writes get their timestamps (eventual).
+      anyOf: [{$ref: "#/definitions/timestamps"}, {type: "null"}]
+    write-level:
+      description: The consistency level of writes (eventual).
+      anyOf: [{$ref: "#/definitions/level"}, {type: "null"}]
+    read-level:
+      description: The consistency level of reads (eventual).
+      anyOf: [{$ref: "#/definitions/level"}, {type: "null"}]
+    roaming:
+      description: Clients that may fail over switch nodes on every request (eventual).
+      type: [boolean, "null"]
+    forgetful:
+      description: Clients do not send the newest timestamp that they have seen (eventual).
+      type: [boolean, "null"]
+    claims:
+      description: The consistency model to check.
+      anyOf: [{$ref: "#/definitions/claim"}, {type: "null"}]
+
+registered:
+  properties:
+    name:
+      description: The system's name.
+      $ref: "#/definitions/system-name"
+    settings:
+      description: The system's settings.
+      type: [object, "null"]
+    claims:
+      description: The consistency model to check.
+      anyOf: [{$ref: "#/definitions/claim"}, {type: "null"}]
+    own-claim:
+      description: The system's default consistency model, as recorded in a stored test.
+      anyOf: [{$ref: "#/definitions/claim"}, {type: "null"}]
+    failover:
+      description: The longest time that a healthy system needs to replace its leader.
+      anyOf: [{$ref: "#/definitions/duration"}, {type: "null"}]
+
+declared:
+  properties:
+    name:
+      description: A built-in system, or any name for a system that this section declares.
+      anyOf: [{$ref: "#/definitions/system-name"}, {$ref: "#/definitions/scalar"}]
+    doc:
+      description: A one-line description.
+      $ref: "#/definitions/scalar"
+    path:
+      description: A directory that is searched for programs first.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    claims:
+      description: The consistency model to check.
+      anyOf: [{anyOf: [{$ref: "#/definitions/claim"}, {type: "null"}]}, {$ref: "#/definitions/template"}]
+    user:
+      description: The user that nodes run as if the tester is root.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    failover:
+      description: The longest time that a healthy system needs to replace its leader.
+      $ref: "#/definitions/duration"
+    max-damaged-nodes:
+      description: How many nodes may lose or corrupt their data in one run.
+      type: integer
+      minimum: 0
+    settings:
+      description: Values for templates and clients, including login and TLS.
+      type: [object, "null"]
+    ports:
+      description: The names of a node's ports. Clients use the last.
+      type: array
+      items: {$ref: "#/definitions/scalar"}
+    start:
+      description: The command of a node, or several that run side by side.
+      anyOf: [{$ref: "#/definitions/command"}, {type: array, items: {$ref: "#/definitions/command"}}]
+    files:
+      description: Files to create in a node's empty data directory, by name.
+      type: [object, "null"]
+      additionalProperties: {$ref: "#/definitions/scalar"}
+    before:
+      description: Commands that run once in a node's empty data directory.
+      anyOf: [{$ref: "#/definitions/command"}, {type: array, items: {$ref: "#/definitions/command"}}]
+    at:
+      description: The addresses of nodes that are already running.
+      type: [array, "null"]
+      items: {type: string}
+    ready:
+      description: "The readiness probe. Default: the node accepts a connection."
+      anyOf: [{$ref: "#/definitions/request"}, {type: "null"}]
+    leader:
+      description: The probe for whether a node is the leader.
+      anyOf: [{$ref: "#/definitions/request"}, {type: "null"}]
+    promote:
+      description: The request that promotes a node to leader.
+      anyOf: [{$ref: "#/definitions/request"}, {type: "null"}]
+    fail:
+      description: An expression that is true for responses to operations that had no effect.
+    refuses:
+      description: The reason why some nodes refuse requests by design.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    client:
+      description: The command of a client program.
+      type: [array, "null"]
+      items: {$ref: "#/definitions/scalar"}
+    operations:
+      description: "The operations that the client program supports. Default: read, write, cas."
+      type: [array, "null"]
+      items: {type: string}
+    version:
+      description: A command that prints the system's version.
+      type: [array, "null"]
+      items: {$ref: "#/definitions/scalar"}
+
+request:
+  properties:
+    get:
+      description: The path of a GET request, as a template.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    post:
+      description: The path of a POST request, as a template.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    put:
+      description: The path of a PUT request, as a template.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    delete:
+      description: The path of a DELETE request, as a template.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    headers:
+      description: Request headers, as templates.
+      type: [object, "null"]
+      additionalProperties: {$ref: "#/definitions/scalar"}
+    json:
+      description: A JSON body whose strings are templates.
+    body:
+      description: A text body, as a template.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    ok:
+      description: "An expression that is true for success. Default: status 200, 201 or 204."
+    fail:
+      description: An expression that is true if the operation had no effect.
+    value:
+      description: An expression for the operation's result.
+    swapped:
+      description: An expression for whether a cas replaced the value.
+    found:
+      description: An expression for the value that a cas found.
+    claims:
+      description: "In `leader`: an expression for whether the node is the leader."
+    rank:
+      description: "In `leader`: an expression for the node's term. The highest wins."
+
+cluster:
+  properties:
+    "on":
+      description: Where the nodes run.
+      $ref: "#/definitions/environment"
+    nodes:
+      description: The number of nodes.
+      type: integer
+      minimum: 0
+    base-port:
+      description: "The first port of the nodes. Default: free ports."
+      anyOf: [{$ref: "#/definitions/port"}, {type: "null"}]
+    image:
+      description: The image of the nodes (docker).
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    compose:
+      description: A Compose file whose services are the nodes (docker).
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    services:
+      description: The Compose services that are nodes, in order.
+      type: [array, "null"]
+      items: {$ref: "#/definitions/scalar"}
+    ports:
+      description: Fixed port numbers, by port name.
+      type: [object, "null"]
+      additionalProperties: {$ref: "#/definitions/port"}
+    hosts:
+      description: One user@host:port for each node (ssh).
+      type: [array, "null"]
+      items: {type: string}
+    ssh-key:
+      description: The private key (ssh).
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    ssh-options:
+      description: OpenSSH options, as for -o.
+      type: [array, "null"]
+      items: {type: string}
+
+load:
+  properties:
+    clients:
+      description: The number of concurrent clients.
+      type: integer
+      minimum: 0
+    rate:
+      description: Operations per second over all clients; 0 for a closed loop.
+      type: number
+      minimum: 0
+    pace:
+      description: The distribution of arrivals.
+      enum: [constant, poisson]
+    time-limit:
+      description: The duration of load and faults.
+      $ref: "#/definitions/duration"
+    op-timeout:
+      description: After this time an operation's outcome is recorded as unknown.
+      $ref: "#/definitions/duration"
+    attempt-timeout:
+      description: The timeout of one attempt, if there are retries.
+      $ref: "#/definitions/duration"
+    retries:
+      description: How often a client retries an operation.
+      type: integer
+      minimum: 0
+    sessions:
+      description: Whether requests carry an id for deduplication.
+      type: boolean
+    max-wait:
+      description: An arrival that waits this long for a free client is dropped and counted.
+      $ref: "#/definitions/duration"
+
+objectives:
+  properties:
+    converge-within:
+      description: The time for replicas to converge after faults and writes end.
+      anyOf: [{$ref: "#/definitions/duration"}, {type: "null"}]
+    availability:
+      description: Limits on unavailability.
+      anyOf: [{$ref: "#/definitions/availability"}, {type: "null"}]
+    latency:
+      description: Limits on latency percentiles.
+      type: [array, "null"]
+      items: {$ref: "#/definitions/latency"}
+    answers-per-second:
+      description: The minimum throughput, in successful operations per second.
+      type: [number, "null"]
+      minimum: 0
+    messages-per-operation:
+      description: The maximum mean number of messages between nodes per operation.
+      type: [number, "null"]
+      minimum: 0
+
+availability:
+  properties:
+    max-gap:
+      description: The longest time without a successful operation.
+      anyOf: [{$ref: "#/definitions/duration-with-unit"}, {type: "null"}]
+    recover-within:
+      description: The recovery time after each fault is healed.
+      anyOf: [{$ref: "#/definitions/duration-with-unit"}, {type: "null"}]
+    recover-after:
+      description: The recovery time, by kind of fault.
+      type: [object, "null"]
+      additionalProperties: {$ref: "#/definitions/duration-with-unit"}
+
+latency:
+  properties:
+    operation:
+      description: "The operation, or `stable` for the elements of a set. Default: all."
+      type: [string, "null"]
+    path:
+      description: "The request path, such as 1-rtt. Default: all."
+      type: [string, "null"]
+    faults:
+      description: Only operations without, or with, an active fault.
+      anyOf: [{enum: [none, in-force]}, {type: "null"}]
+    from:
+      description: Measure from the scheduled time (corrected for coordinated omission) or from the invocation.
+      enum: [intended, call]
+    p50:
+      description: The limit for the median.
+      anyOf: [{$ref: "#/definitions/duration-with-unit"}, {type: "null"}]
+    p90:
+      description: The limit for the 90th percentile.
+      anyOf: [{$ref: "#/definitions/duration-with-unit"}, {type: "null"}]
+    p99:
+      description: The limit for the 99th percentile.
+      anyOf: [{$ref: "#/definitions/duration-with-unit"}, {type: "null"}]
+    p999:
+      description: The limit for the 99.9th percentile.
+      anyOf: [{$ref: "#/definitions/duration-with-unit"}, {type: "null"}]
+    max:
+      description: The limit for every operation.
+      anyOf: [{$ref: "#/definitions/duration-with-unit"}, {type: "null"}]
+
+matrix:
+  properties:
+    system:
+      description: "Systems: names or files."
+      type: [array, "null"]
+      items: {$ref: "#/definitions/system-or-file"}
+    protocol:
+      description: Protocols of the bundled cluster.
+      type: [array, "null"]
+      items: {$ref: "#/definitions/protocol"}
+    nemesis:
+      description: "Fault plans: names or files."
+      type: [array, "null"]
+      items: {$ref: "#/definitions/plan-name"}
+    nodes:
+      description: Cluster sizes.
+      type: [array, "null"]
+      items: {type: integer, minimum: 0}
+
+logs:
+  properties:
+    patterns:
+      description: "Regular expressions for forbidden lines. Default: panics and crashes."
+      type: [array, "null"]
+      items: {$ref: "#/definitions/scalar"}
+    ignore:
+      description: Regular expressions for lines that are allowed anyway.
+      type: [array, "null"]
+      items: {$ref: "#/definitions/scalar"}
+
+bounds:
+  properties:
+    set-up:
+      description: The time for all nodes to become ready.
+      $ref: "#/definitions/duration"
+    heal:
+      description: The time for all nodes to become ready after the faults.
+      $ref: "#/definitions/duration"
+    final-reads:
+      description: The time for the final reads.
+      $ref: "#/definitions/duration"
+    stand-still:
+      description: How long replicas must be stable and different to count as diverged.
+      $ref: "#/definitions/duration"
+    check:
+      description: The time for checking.
+      $ref: "#/definitions/duration"
+    check-memory-mb:
+      description: The checkers' memory, in MiB.
+      type: integer
+      minimum: 0
+    store-mb:
+      description: Disk space for the history and the logs, in MiB.
+      type: integer
+      minimum: 0
+
+plan:
+  properties:
+    doc:
+      description: A one-line description.
+      $ref: "#/definitions/scalar"
+    start-after:
+      description: No lane starts before this time.
+      $ref: "#/definitions/duration"
+    links:
+      description: The behaviour of every link between nodes throughout the run.
+      anyOf: [{$ref: "#/definitions/link"}, {type: "null"}]
+    lanes:
+      description: Sequences of random faults. Lanes run concurrently.
+      type: [array, "null"]
+      items: {$ref: "#/definitions/lane"}
+    steps:
+      description: Faults at fixed times.
+      type: [array, "null"]
+      items: {$ref: "#/definitions/step"}
+    repeat-every:
+      description: The period at which the steps repeat; 0 for once.
+      $ref: "#/definitions/duration"
+    one-at-a-time:
+      description: Delay each fault until the previous one has healed.
+      type: boolean
+
+lane:
+  required: [every, for, faults]
+  properties:
+    every:
+      description: The interval before each fault.
+      $ref: "#/definitions/range"
+    for:
+      description: The duration of each fault.
+      $ref: "#/definitions/range"
+    faults:
+      description: The faults to choose from.
+      type: array
+      items: {$ref: "#/definitions/fault"}
+
+step:
+  required: [at, for, do]
+  properties:
+    at:
+      description: The time since the start of the load.
+      $ref: "#/definitions/duration"
+    for:
+      description: The duration of the fault.
+      $ref: "#/definitions/duration"
+    do:
+      description: The fault.
+      $ref: "#/definitions/fault"
+
+fault:
+  required: [fault]
+  properties:
+    fault:
+      description: The kind of fault.
+      $ref: "#/definitions/fault-name"
+    target:
+      description: "The affected nodes. Default: one."
+      anyOf: [{$ref: "#/definitions/target"}, {$ref: "#/definitions/node-names"}]
+    shape:
+      description: The shape of a partition.
+      anyOf: [{$ref: "#/definitions/shape"}, {type: "null"}]
+    cut:
+      description: Links to cut, such as `n1>n2` or `clients>n1`.
+      type: [array, "null"]
+      items: {$ref: "#/definitions/directed-link"}
+    groups:
+      description: Groups of nodes; the links between groups are cut.
+      type: [array, "null"]
+      items: {type: array, items: {type: string}}
+    reset:
+      description: Reset connections instead of holding their traffic.
+      type: boolean
+    link:
+      description: The behaviour of the affected links.
+      anyOf: [{$ref: "#/definitions/link"}, {type: "null"}]
+    peers:
+      description: Affect only the links between the target and these nodes.
+      anyOf: [{anyOf: [{$ref: "#/definitions/target"}, {type: "null"}]}, {$ref: "#/definitions/node-names"}]
+    clock:
+      description: The clock skew.
+      anyOf: [{$ref: "#/definitions/clock"}, {type: "null"}]
+    disk:
+      description: The behaviour of the disk.
+      anyOf: [{$ref: "#/definitions/disk"}, {type: "null"}]
+    limit:
+      description: The resource limit.
+      anyOf: [{$ref: "#/definitions/limit"}, {type: "null"}]
+    weight:
+      description: How often the fault is chosen, relative to the others in its lane.
+      type: integer
+      minimum: 0
+    options:
+      description: The options of a user-defined fault.
+      type: [object, "null"]
+
+link:
+  properties:
+    delay:
+      description: The one-way delay.
+      $ref: "#/definitions/duration"
+    jitter:
+      description: The maximum of a uniformly random extra delay.
+      $ref: "#/definitions/duration"
+    reset-probability:
+      description: The probability that a chunk of data resets its connection.
+      $ref: "#/definitions/probability"
+    bytes-per-second:
+      description: The bandwidth; 0 for unlimited.
+      type: integer
+      minimum: 0
+    loss:
+      description: The probability that a packet is lost.
+      $ref: "#/definitions/probability"
+    duplicate:
+      description: The probability that a packet is duplicated.
+      $ref: "#/definitions/probability"
+    reorder:
+      description: The probability that a packet overtakes others; needs `delay`.
+      $ref: "#/definitions/probability"
+    corrupt:
+      description: The probability that a packet has a bit flipped.
+      $ref: "#/definitions/probability"
+
+clock:
+  properties:
+    ahead:
+      description: How far the clock is ahead.
+      $ref: "#/definitions/duration"
+    behind:
+      description: How far the clock is behind.
+      $ref: "#/definitions/duration"
+    every:
+      description: The time between the jumps of a strobe.
+      $ref: "#/definitions/duration"
+    rate:
+      description: The rate of a drifting clock, in seconds per second.
+      type: number
+      minimum: 0
+
+disk:
+  properties:
+    sync-delay:
+      description: The extra time that each fsync takes.
+      $ref: "#/definitions/duration"
+    space-bytes:
+      description: The bytes that can still be written before ENOSPC.
+      type: [integer, "null"]
+      minimum: 0
+
+limit:
+  properties:
+    cpus:
+      description: The number of CPUs, such as 0.1.
+      type: number
+      minimum: 0
+    memory-mb:
+      description: Memory in MiB.
+      type: integer
+      minimum: 0
+
+target:
+  anyOf:
+    - {const: one, description: "One random node."}
+    - {const: leader, description: "The current leader, or a random node if none is known."}
+    - {const: follower, description: "One random node other than the leader."}
+    - {const: bridge, description: "The middle node of an active bridge partition, or a random node."}
+    - {const: minority, description: "A random minority of at least one node."}
+    - {const: majority, description: "A random smallest majority."}
+    - {const: all, description: "All nodes."}
+
+shape:
+  anyOf:
+    - {const: isolate-one, description: "Isolates one random node."}
+    - {const: isolate-leader, description: "Isolates the leader."}
+    - {const: isolate-follower, description: "Isolates one follower."}
+    - {const: leader-minority, description: "Puts the leader in the largest possible minority."}
+    - {const: majority-minority, description: "Separates a random minority from the rest."}
+    - {const: halves, description: "Splits the nodes into two halves."}
+    - {const: majorities-ring, description: "Every node reaches a different majority; needs five nodes."}
+    - {const: bridge, description: "Two halves that are connected through one node."}
+    - {const: leader-bridge, description: "A bridge whose middle node is not the leader."}
+    - {const: leader-deaf, description: "The leader can send to other nodes but not receive."}
+    - {const: leader-mute, description: "The leader can receive from other nodes but not send."}
+    - {const: one-way, description: "One random node can only send, or only receive."}
+    - {const: clients, description: "Cuts the target off from the clients in both directions."}
+    - {const: clients-mute, description: "The target does not receive requests."}
+    - {const: clients-deaf, description: "Clients do not receive the target's responses."}
