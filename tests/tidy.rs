@@ -282,6 +282,8 @@ fn one_clock_makes_events() {
         "hosts/src/clean.rs",
         "hosts/src/children.rs",
         "hosts/src/ssh/processes.rs",
+        // A connection deadline, which never becomes the time of an event.
+        "src/systems/postgres.rs",
     ];
     // Agents make no events: they time what they do to a machine.
     let all = sources("src").into_iter().chain(sources("hosts/src"));
