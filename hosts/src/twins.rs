@@ -33,6 +33,9 @@ pub struct Twins {
     running: Mutex<BTreeMap<usize, Children>>,
 }
 
+// `BTreeMap` demands `RefUnwindSafe` of the values that it owns; released programs may rely on this trait.
+impl std::panic::UnwindSafe for Twins {}
+
 impl Twins {
     /// None runs yet.
     pub fn new(spare: Vec<Spare>, claims: Vec<Claim>) -> Self {
