@@ -349,3 +349,10 @@ fn running_servers_refuse_what_their_clients_cannot_honour() {
         assert!(refusal.contains(error), "{system}: {refusal}");
     }
 }
+
+#[test]
+fn an_explicitly_empty_mapping_takes_the_defaults() {
+    let dir = with_file("{}");
+    assert_eq!(planned(&dir, "t.yaml").unwrap()[0]["workload"]["name"], "register");
+    assert_eq!(planned(&dir, "--nemesis t.yaml").unwrap()[0]["nemesis"]["lanes"], json!([]));
+}

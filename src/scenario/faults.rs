@@ -101,7 +101,7 @@ fn one(name: &str, s: &Scenario) -> Result<Plan, String> {
     }
     let text = yaml::read(name).map_err(|e| format!("cannot read the fault plan `{name}`: {e}"))?;
     let document = Document::parse(name, &text).map_err(|e| e.to_string())?;
-    if document.root.is_empty() {
+    if document.is_blank() {
         return Err(format!("the fault plan `{name}` is empty; use `none` for a run without faults"));
     }
     document.deserialize().map_err(|e| e.to_string())

@@ -97,7 +97,7 @@ impl TestFile {
         let text = yaml::read(name)
             .map_err(|e| Diagnostic::plain(format!("cannot read the test file {name}: {e}")))?;
         let mut document = Document::parse(name, &text)?;
-        if document.root.is_empty() {
+        if document.is_blank() {
             return Err(Diagnostic::plain(format!(
                 "the test file {name} is empty; `tribunal run` without a file runs the default test"
             )));

@@ -83,6 +83,11 @@ impl Document {
         }
     }
 
+    /// Whether the text has nothing but comments. `{}` is not blank.
+    pub(super) fn is_blank(&self) -> bool {
+        self.root.is_empty() && self.unedited.trim() != "{}"
+    }
+
     /// The value at a path such as `load.rate`.
     pub(super) fn get(&self, path: &str) -> Option<&Value> {
         let mut keys = path.split('.');
