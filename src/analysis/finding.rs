@@ -70,7 +70,7 @@ pub(crate) fn ranked(verdict: &Verdict) -> Vec<&Anomaly> {
 
 /// What is known of a run apart from its history.
 pub(crate) struct Run<'a> {
-    pub(crate) directory: &'a Path,
+    pub(crate) directory: Option<&'a Path>,
     pub(crate) nodes: &'a [String],
     pub(crate) faults: Vec<Interval>,
 }
@@ -96,7 +96,7 @@ pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<
         cases.iter().flat_map(|case| &case.1).chain(&lost).map(|o| (o.process, o.call)).collect();
     let exchanges = run
         .filter(|_| !wanted.is_empty())
-        .map(|run| responses::read(run.directory, &wanted))
+        .and_then(|run| Some(responses::read(run.directory?, &wanted)))
         .unwrap_or_default();
     let mut lost = Some(lost).filter(|lost| !lost.is_empty());
     for (rank, (name, operations, omitted, index)) in cases.into_iter().enumerate() {

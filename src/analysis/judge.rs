@@ -273,7 +273,7 @@ pub(crate) fn convergence_so_far(plan: &TestPlan, book: &Book) -> Option<Validit
 
 /// Judges a run from what is in its folder.
 pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path) -> Result<Results> {
-    let directory = history.parent().unwrap_or(folder);
+    let directory = history.parent();
     let history = read_history(history)?;
     let operations = history.operations().context("the recorded history is malformed")?;
     let mut checkers: Map<String, Verdict> =

@@ -13,7 +13,7 @@ use super::{
     heading, settings,
 };
 use crate::{
-    analysis::judge,
+    analysis::{finding, judge},
     diagnostic::{Diagnostic, notice},
     exit::{self, Refused},
     report,
@@ -288,9 +288,14 @@ fn verdicts(judged: &sim::Judged, run: &sim::Run) -> String {
     let mut all = judged.verdicts.clone();
     all.sort_by_key(|verdict| std::cmp::Reverse(verdict.validity));
     let mut out = String::new();
+    let faults = run.record.all_faults().into_iter().map(Into::into).collect();
+    let context = finding::Run { directory: None, nodes: &[], faults };
     for mut verdict in all {
         if verdict.checker == "linearizable" && verdict.validity == Validity::Invalid {
             judge::note_what_still_holds(&mut verdict, &run.history, Value::Nil);
+        }
+        if let Ok(operations) = run.history.paired() {
+            finding::note(&mut verdict, operations, Some(&context));
         }
         let _ = write!(
             out,

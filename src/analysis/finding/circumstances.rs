@@ -193,9 +193,10 @@ pub(super) fn logs(run: &Run<'_>, (from, to): Span, rows: &[Row]) -> Vec<LogLine
         text: printable(text, 300),
     };
     let mut lines = Vec::new();
+    let Some(directory) = run.directory else { return lines };
     // The names may come from a stored history.
     for node in run.nodes.iter().filter(|node| !node.contains('/')) {
-        let found = log_times::around(&run.directory.join(format!("nodes/{node}.log")), to, &within, LINES);
+        let found = log_times::around(&directory.join(format!("nodes/{node}.log")), to, &within, LINES);
         lines.extend(
             found.into_iter().flatten().map(|(time, text)| line(time, node, &COLOUR.replace_all(&text, ""))),
         );

@@ -62,7 +62,7 @@ impl StoredRun {
 
     /// Its faults, logs and responses.
     pub(super) fn context<'a>(&'a self, nodes: &'a [String]) -> Option<finding::Run<'a>> {
-        Some(finding::Run { directory: self.results.parent()?, nodes, faults: self.results()?.faults })
+        Some(finding::Run { directory: self.results.parent(), nodes, faults: self.results()?.faults })
     }
 
     /// The stored verdicts that kept the run from passing and are not those of its workload: the
