@@ -184,7 +184,7 @@ async fn a_disk_is_healed_only_if_it_was_asked_and_did_what_it_was_asked() {
     let late = of(|n| DiskStats { errors: n.min(5), writes: n, syncs: n, ..DiskStats::default() }).await;
     assert!(late.healed.seen && !late.unhealed, "{late:?}");
     let idle = of(|n| DiskStats { errors: n.min(1), ..DiskStats::default() }).await;
-    assert!(!idle.healed.seen && idle.healed.what.contains("no operation was invoked"), "{idle:?}");
+    assert!(!idle.healed.seen && idle.healed.what.contains("nothing was asked"), "{idle:?}");
     assert!(!idle.unhealed, "not known");
     // One late count, and then no more traffic.
     let silent =
