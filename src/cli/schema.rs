@@ -71,8 +71,8 @@ pub(super) fn schema(registry: &Registry) -> Json {
 
 /// The definitions, with exactly the keys that each section's deserializer takes.
 pub(super) fn sections() -> Json {
-    let mut all: Json =
-        serde_yaml::from_str(include_str!("schema/definitions.yaml")).expect("the definitions are YAML");
+    let text = concat!(include_str!("schema/definitions.yaml"), include_str!("schema/workload.yaml"));
+    let mut all: Json = serde_yaml::from_str(text).expect("the definitions are YAML");
     for (section, alias, key) in ALIASES {
         let keys = &mut all[if section == "system" { "bundled" } else { section }]["properties"];
         keys[alias] = keys[key].clone();
