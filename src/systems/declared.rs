@@ -9,6 +9,7 @@
 //! ```
 //! An answer that is neither `ok` nor `fail` leaves the outcome unknown.
 
+mod adapter;
 mod caveats;
 mod connection;
 mod executable;
@@ -18,6 +19,7 @@ mod program;
 mod ready;
 mod request;
 mod response;
+mod scope;
 mod settings;
 mod start;
 mod system;
@@ -25,37 +27,29 @@ pub(crate) mod template;
 mod validate;
 pub(crate) mod words;
 
+pub(crate) use self::{
+    adapter::{DeclaredAdapter, RunState, Trace},
+    settings::PASSWORD_VARIABLE,
+    start::quoted,
+};
 use self::{
     request::Request,
     settings::Settings,
     start::Commands,
     template::{Expression, Template, known},
 };
-pub(crate) use self::{settings::PASSWORD_VARIABLE, start::quoted};
 use super::{
-    maelstrom::{self, MAELSTROM},
-    shipped::{Reached, Shipped, Speaker},
-    support::access::Access,
+    maelstrom::MAELSTROM,
+    shipped::{Shipped, Speaker},
 };
-use crate::adapter::{Adapter, Claim, Node, Session, readiness::MISCONFIGURED};
-use async_trait::async_trait;
-use checkers::{Op, ReadMode, jsonl};
-use minijinja::Value;
-use nemesis::{NodeName, Span};
-use parking_lot::Mutex;
+use checkers::ReadMode;
+use nemesis::Span;
 use serde::{
     Serialize,
     de::{self, MapAccess},
 };
 use serde_json::{Value as Json, json};
-use std::{
-    collections::BTreeMap,
-    net::SocketAddr,
-    path::PathBuf,
-    process::Command,
-    sync::{Arc, OnceLock},
-};
-use workloads::Client;
+use std::{collections::BTreeMap, path::PathBuf};
 
 /// What a file may say of such a system, beside its operations.
 const FIELDS: [&str; 20] = [
@@ -338,37 +332,6 @@ impl Declared {
             self.settings.insert("bin".to_owned(), found.into());
         }
     }
-
-    /// What templates know: the node, the others, all of them, the settings, and `more`.
-    fn scope(&self, node: &Node, run: &str, more: Json) -> Value {
-        let running = self.endpoints();
-        let one = |name: &NodeName, id: u32, ports: &sorted::Map<&'static str, SocketAddr>| {
-            let mut it = json!({"name": name.to_string(), "id": id});
-            ports.iter().for_each(|(port, address)| it[*port] = address.to_string().into());
-            if let (Some(address), Some(port)) = (running.get(id as usize - 1), self.ports.last()) {
-                it[port] = address.as_str().into();
-            }
-            it
-        };
-        let mut own = one(&node.name, node.id, &node.ports);
-        own["data"] = json!(std::path::absolute(&node.data).unwrap_or_else(|_| node.data.clone()));
-        let peers: Vec<Json> = if running.is_empty() {
-            node.peers.iter().map(|peer| one(&peer.name, peer.id, &peer.ports)).collect()
-        } else {
-            let others = (1..=running.len() as u32).filter(|id| *id != node.id);
-            others.map(|id| one(&format!("n{id}").into(), id, &sorted::Map::new())).collect()
-        };
-        let mut nodes = peers.clone();
-        nodes.push(own.clone());
-        nodes.sort_by_key(|node| node["id"].as_u64());
-        let mut fixed =
-            json!({"node": own, "peers": peers, "nodes": nodes, "run": run, "settings": *self.settings});
-        if self.name == MAELSTROM.name {
-            fixed["program"] = json!(std::env::current_exe().unwrap_or_default());
-            fixed["services"] = maelstrom::services().into();
-        }
-        minijinja::value::merge_maps([known(more), known(fixed)])
-    }
 }
 
 /// An operation in the words of a history, to try templates and services with.
@@ -396,199 +359,4 @@ fn sample_operation(f: &str) -> Json {
 /// Names that live as long as the program: they are as few as the test files that it reads.
 fn kept(names: &[impl AsRef<str>]) -> Vec<&'static str> {
     names.iter().map(|name| &*name.as_ref().to_owned().leak()).collect()
-}
-
-/// What was sent, what came back, and what it was taken for: for people who write such a file.
-pub(crate) type Trace = Arc<Mutex<Vec<String>>>;
-
-/// What the clients of a declared system share with their run.
-#[derive(Debug, Default)]
-pub(crate) struct RunState {
-    pub(crate) mapping: mapping::Mapping,
-    /// Where client programs write their standard error; the terminal if it is not set.
-    pub(crate) client_log: OnceLock<PathBuf>,
-}
-
-/// Starts the nodes of a declared system, and connects clients to them.
-pub(crate) struct DeclaredAdapter {
-    spec: Arc<Declared>,
-    access: Result<Arc<Access>, String>,
-    ports: Vec<&'static str>,
-    operations: Vec<&'static str>,
-    run: String,
-    trace: Option<Trace>,
-    pub(crate) state: Arc<RunState>,
-}
-
-impl DeclaredAdapter {
-    /// `trace` is told of each request and answer.
-    pub(crate) fn new(mut spec: Declared, run: String, trace: Option<Trace>) -> Self {
-        let access = spec.access().map(Arc::new);
-        if let Ok(access) = &access {
-            spec.resolve_settings(access);
-            tracing::debug!(system = spec.name, at = ?access.running, tls = access.tls.is_some(), key_prefix = access.key_prefix, "client configuration");
-        }
-        let speaks = kept(&spec.speaks());
-        let ports = if spec.at.is_empty() { kept(&spec.ports) } else { vec![] };
-        DeclaredAdapter {
-            access,
-            ports,
-            operations: speaks,
-            spec: Arc::new(spec),
-            run,
-            trace,
-            state: Arc::default(),
-        }
-    }
-
-    /// One operation of each kind that clients speak, with the workload that it belongs to.
-    pub(crate) fn samples(&self) -> Vec<(&'static str, Op)> {
-        let speaks = |f: &str| self.operations.contains(&f);
-        let mut all = Vec::new();
-        for f in OPERATIONS.into_iter().filter(|f| speaks(f)) {
-            let workload = match f {
-                "read" if speaks("add") && !speaks("write") => continue,
-                "add" | "contains" | "remove" => "set",
-                "txn" => "append",
-                "enqueue" | "dequeue" | "drain" => "queue",
-                "acquire" | "release" => "lock",
-                "generate" => "unique-ids",
-                "transfer" => "bank",
-                "send" | "poll" => "log",
-                _ => "register",
-            };
-            all.push((workload, sample_operation(f)));
-            if f == "add" && speaks("read") {
-                all.push((workload, json!({"f": "read", "key": sample_operation(f)["key"]})));
-            }
-        }
-        let parsed =
-            |(workload, op): (_, Json)| Some((workload, jsonl::operation(op.as_object()?.clone()).ok()?));
-        all.into_iter().filter_map(parsed).collect()
-    }
-
-    fn access(&self) -> Result<&Arc<Access>, String> {
-        self.access.as_ref().map_err(|why| format!("{MISCONFIGURED}: {why}"))
-    }
-
-    fn reached<'a>(&'a self, node: &'a Node, session: Option<&'a Session>) -> Result<Reached<'a>, String> {
-        Ok(Reached { node, session, settings: &self.spec.settings, access: self.access()? })
-    }
-
-    /// Where clients reach a node.
-    fn address(&self, node: &Node) -> String {
-        match self.spec.endpoints().get(node.id as usize - 1) {
-            Some(address) => address.clone(),
-            None => self.ports.last().map(|port| node.port(port).to_string()).unwrap_or_default(),
-        }
-    }
-}
-
-#[async_trait]
-impl Adapter for DeclaredAdapter {
-    fn name(&self) -> &str {
-        &self.spec.name
-    }
-
-    fn operations(&self) -> &[&str] {
-        &self.operations
-    }
-
-    fn shows_replicas(&self) -> bool {
-        self.spec.passes_mode(ReadMode::Stale)
-    }
-
-    fn refuses_by_design(&self) -> Option<&str> {
-        self.spec.refuses.as_deref()
-    }
-
-    fn ports(&self) -> &[&'static str] {
-        &self.ports
-    }
-
-    fn usual_ports(&self) -> &[(&'static str, u16)] {
-        self.spec.speaker().map_or(&[], Speaker::usual_ports)
-    }
-
-    fn heeds_peers(&self) -> bool {
-        // The file may name any address of a node.
-        false
-    }
-
-    fn command(&self, node: &Node) -> Option<Command> {
-        let scope = self.spec.scope(node, &self.run, json!({}));
-        // The templates have been tried: what fails here fails in the node's log.
-        let words = |words: &[Template]| template::command(words, &scope).unwrap_or_else(|e| vec![e]);
-        let start: Vec<Vec<String>> = self.spec.start.all().into_iter().map(words).collect();
-        let mut before: Vec<Vec<String>> = self.spec.before.all().into_iter().map(words).collect();
-        let files = self
-            .spec
-            .files
-            .iter()
-            .map(|(name, text)| (name.as_str(), text.render(&scope).unwrap_or_else(|e| e)));
-        let mut files = files.collect::<Vec<_>>();
-        let access = self.access.as_ref().ok()?;
-        let mut environment =
-            self.spec.speaker().map(|speaker| speaker.environment(access)).unwrap_or_default();
-        if let Some(authority) = &access.authority {
-            let (certificate, key) = authority.issue(node).ok()?;
-            files.extend([
-                ("tls/ca.pem", authority.bundle.clone()),
-                ("tls/cert.pem", certificate),
-                ("tls/key.pem", String::new()),
-            ]);
-            // Files are part of the command line, which other users can read.
-            let write_key = r#"chmod 600 "$0" && printf %s "$TRIBUNAL_TLS_KEY" > "$0""#;
-            let path = node.data.join("tls/key.pem");
-            before.insert(0, ["sh", "-c", write_key, &path.to_string_lossy()].map(str::to_owned).to_vec());
-            environment.push(("TRIBUNAL_TLS_KEY", Some(key)));
-        }
-        let mut command = start::command(&start, &before, &files, &node.data, self.spec.user.as_deref())?;
-        command.envs(self.spec.path_variable());
-        command.envs(environment.into_iter().filter_map(|(name, value)| Some((name, value?))));
-        Some(command)
-    }
-
-    async fn ready(&self, node: &Node) -> Result<(), String> {
-        ready::check(self, node).await
-    }
-
-    async fn leader_claim(&self, node: &Node) -> Option<Claim> {
-        if let Some(speaker) = self.spec.speaker() {
-            let rank = speaker.leads(&self.reached(node, None).ok()?).await?;
-            return Some(Claim { rank: (rank, 0), node: node.name.clone() });
-        }
-        let request = self.spec.leader.as_ref()?;
-        let response = http::Question::new(self, node).ok()?.ask(request, &json!({})).await.ok()?;
-        let claims = response.holds(request.claims.as_ref()?).ok()?;
-        let rank = request.rank.as_ref().and_then(|rank| response.value(rank).ok()?.to_string().parse().ok());
-        claims.then(|| Claim { rank: (rank.unwrap_or(0), 0), node: node.name.clone() })
-    }
-
-    fn promotes(&self) -> bool {
-        self.spec.promote.is_some() || self.spec.speaker().is_some_and(Speaker::promotes)
-    }
-
-    async fn promote(&self, node: &Node) -> Result<(), String> {
-        if let Some(speaker) = self.spec.speaker() {
-            return speaker.promote(&self.reached(node, None)?).await;
-        }
-        let request = self.spec.promote.as_ref().ok_or("the system does not define `promote`")?;
-        let said = http::Question::new(self, node)?.ask(request, &json!({})).await;
-        said.map(|_| ()).map_err(|why| why.to_string())
-    }
-
-    fn messages(&self) -> Option<u64> {
-        self.spec.speaker()?.messages(&self.run)
-    }
-
-    async fn connect(&self, session: &Session) -> Result<Box<dyn Client>, String> {
-        if let Some(speaker) = self.spec.speaker() {
-            return speaker.connect(&self.reached(&session.home, Some(session))?).await;
-        }
-        match self.spec.client.is_empty() {
-            true => http::connect(self, session).await,
-            false => program::connect(self, session).await,
-        }
-    }
 }
