@@ -40,11 +40,14 @@ mod analysis;
 mod builder;
 mod compat;
 mod diagnostic;
+mod expression;
 mod fault;
+mod idempotency;
 mod runner;
 mod time;
 
 pub use adapter::{Adapter, Claim, Looker, Node, Session, Wanted};
+pub use idempotency::idempotency_key;
 pub use analysis::judge::Results;
 pub use async_trait::async_trait;
 pub use builder::{Error, Tribunal};

@@ -12,7 +12,10 @@ use crate::{
     diagnostic::Diagnostic,
     exit,
     scenario::{NemesisSpec, On, Scenario, TestFile},
-    trial::{Asked, Options, ask_once},
+    trial::{
+        Options,
+        ask::{Asked, ask_once},
+    },
 };
 use checkers::{Op, Ret, Value};
 use std::path::PathBuf;

@@ -4,9 +4,17 @@
 //! {"f":"cas","key":1,"value":[5,7]}      ─▶      {"swapped":false,"found":6}
 //! ```
 
-use checkers::{Op, Ret, Value};
+use crate::idempotency::idempotency_key;
+use checkers::{Op, Ret, Value, jsonl};
 use serde::Deserialize;
 use serde_json::Value as Json;
+
+/// An operation as a client program gets it: its words, and `id` if it is idempotent.
+pub(super) fn asked(op: &Op) -> Json {
+    let mut words = jsonl::words(op);
+    words.extend(idempotency_key().map(|key| ("id".to_owned(), Json::from(&*key))));
+    Json::Object(words)
+}
 
 /// What the templates of a request know of an operation: its words, and for a cas `expected` and
 /// `new`. A value that it does not have is nil.
@@ -22,6 +30,9 @@ pub(super) fn scope(mut asked: Json) -> Json {
         for field in ["key", "value", "mode"] {
             let known = asked[field].take();
             asked[field] = known;
+        }
+        if let Some(key) = idempotency_key() {
+            asked["id"] = Json::from(&*key);
         }
     }
     asked
@@ -46,7 +57,10 @@ pub(crate) fn answered(op: &Op, told: &Json) -> Result<Ret, String> {
             let reads = parts.iter().filter(|part| part[0] == "r").map(|part| value(&part[2]));
             Ret::Txn(reads.collect::<Result<_, _>>()?)
         }
-        Op::Custom { .. } => told.get("value").map_or(Ret::Done, |json| Ret::Custom(integral(json))),
+        // A declared `cas` may use the request or the client of the built-in one.
+        Op::Custom { .. } => {
+            told.get("swapped").or(told.get("value")).map_or(Ret::Done, |json| Ret::Custom(integral(json)))
+        }
         _ => match told.get("value") {
             Some(json) => Ret::Value(value(json)?),
             None => Ret::Done,
@@ -69,7 +83,7 @@ fn integral(json: &Json) -> Json {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use checkers::{Mop, jsonl};
+    use checkers::Mop;
     use serde_json::json;
 
     #[test]
