@@ -7,7 +7,7 @@ use super::{
     disks::{Disks, Folder},
 };
 use crate::{
-    HostSpec,
+    HostSpec, Role,
     agent::Request,
     machine,
     owner::Record,
@@ -48,6 +48,7 @@ pub struct Blueprint {
     pub program: PathBuf,
     /// Says that the run exists.
     pub record: Option<Record>,
+    roles: Vec<Role>,
     local: OnceCell<Arc<Agent>>,
 }
 
@@ -66,7 +67,35 @@ impl Blueprint {
     ) -> Result<Self> {
         let record = Some(Record::write(&run)?);
         let local = OnceCell::new();
-        Ok(Blueprint { adapter, names, store, seed, run, spec, needs, program, record, local })
+        Ok(Blueprint { adapter, names, store, seed, run, spec, needs, program, record, roles: vec![], local })
+    }
+
+    /// Gives the nodes roles. `names` must be those of the roles' nodes. With Compose, each role is a service.
+    #[must_use]
+    pub fn with_roles(mut self, roles: Vec<Role>) -> Self {
+        if self.spec.compose.is_some() && !roles.is_empty() {
+            self.spec.services = roles.iter().map(|role| role.name.clone()).collect();
+        }
+        Blueprint { roles, ..self }
+    }
+
+    pub(crate) fn roles(&self) -> &[Role] {
+        &self.roles
+    }
+
+    pub(crate) fn role_of(&self, i: usize) -> Option<&Role> {
+        self.roles.iter().find(|role| role.node_names().contains(&self.names[i]))
+    }
+
+    /// The names of a node's ports.
+    pub(crate) fn ports_of(&self, i: usize) -> &[&'static str] {
+        self.role_of(i).map_or(self.adapter.ports(), |role| &role.ports)
+    }
+
+    /// The number that the test gives a port, under `ROLE.PORT` or `PORT`.
+    pub(crate) fn given_port(&self, role: Option<&Role>, port: &str) -> Option<u16> {
+        let own = role.and_then(|role| self.spec.ports.get(&format!("{}.{port}", role.name)));
+        own.or(self.spec.ports.get(port)).copied()
     }
 
     /// The nodes, on hosts with addresses of their own, so that their ports need not differ.
@@ -74,18 +103,20 @@ impl Blueprint {
     /// # Errors
     /// If the adapter names no ports.
     pub fn members(&self, addresses: &[Ipv4Addr], data: impl Fn(usize) -> PathBuf) -> Result<Vec<Node>> {
-        let kinds = self.adapter.ports();
-        let Some(&peer_port) = kinds.first() else {
+        if self.adapter.ports().is_empty() {
             bail!(
                 "the adapter `{}` names no ports, so the addresses of its nodes are unknown",
                 self.adapter.name()
             );
-        };
+        }
         let ports = |i: usize| -> Map<&'static str, SocketAddr> {
-            self.port_numbers().into_iter().map(|(kind, port)| (kind, (addresses[i], port).into())).collect()
+            self.port_numbers(i).into_iter().map(|(kind, port)| (kind, (addresses[i], port).into())).collect()
         };
         let services = &self.spec.services;
-        let host = |i: usize| services.get(i).filter(|_| services.len() == self.names.len()).cloned();
+        let host = |i: usize| match self.role_of(i) {
+            Some(role) => self.spec.compose.is_some().then(|| role.name.clone()),
+            None => services.get(i).filter(|_| services.len() == self.names.len()).cloned(),
+        };
         let member = |(i, name): (usize, &NodeName)| Node {
             name: name.clone(),
             host: host(i),
@@ -97,7 +128,7 @@ impl Blueprint {
                     name: peer.clone(),
                     host: host(j),
                     id: j as u32 + 1,
-                    address: ports(j)[peer_port],
+                    address: ports(j).get(self.ports_of(j)[0]).copied().unwrap_or((addresses[j], 0).into()),
                     ports: ports(j),
                 })
                 .collect(),
@@ -106,11 +137,13 @@ impl Blueprint {
         Ok(self.names.iter().enumerate().map(member).collect())
     }
 
-    /// The ports of every node that has an address of its own.
-    fn port_numbers(&self) -> Vec<(&'static str, u16)> {
+    /// The ports of a node that has an address of its own. Those of a compose service may be unknown.
+    fn port_numbers(&self, i: usize) -> Vec<(&'static str, u16)> {
         let numbers = self.spec.base_port.unwrap_or(FIRST_PORT)..;
-        let given = |kind: &str, port| self.spec.ports.get(kind).copied().unwrap_or(port);
-        numbers.zip(self.adapter.ports()).map(|(port, kind)| (*kind, given(kind, port))).collect()
+        let role = self.role_of(i);
+        let ours = role.is_none() || self.spec.compose.is_none();
+        let number = |kind: &str, port| self.given_port(role, kind).or(ours.then_some(port));
+        numbers.zip(self.ports_of(i)).filter_map(|(port, kind)| Some((*kind, number(kind, port)?))).collect()
     }
 
     /// The ports at which clients reach such a node, if the plan wants to cut them off: all but the
@@ -119,7 +152,12 @@ impl Blueprint {
         if !self.needs.contains(&Capability::Clients) {
             return vec![];
         }
-        let all: Vec<u16> = self.port_numbers().into_iter().map(|(_, port)| port).collect();
+        let mut all: Vec<u16> = Vec::new();
+        for (_, port) in (0..self.names.len()).flat_map(|i| self.port_numbers(i)) {
+            if !all.contains(&port) {
+                all.push(port);
+            }
+        }
         if all.len() > 1 && self.adapter.heeds_peers() { all[1..].to_vec() } else { all }
     }
 

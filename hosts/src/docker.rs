@@ -12,6 +12,7 @@ pub mod compose;
 pub mod containers;
 pub mod engine;
 pub mod image;
+pub mod services;
 mod timestamps;
 
 use super::{
@@ -31,7 +32,13 @@ use containers::{Container, Containers, GROUPS};
 use engine::docker;
 use nemesis::{Capability, NodeName};
 use parking_lot::Mutex;
-use std::{collections::BTreeSet, net::Ipv4Addr, path::Path, process::Command, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    net::Ipv4Addr,
+    path::{Path, PathBuf},
+    process::Command,
+    sync::Arc,
+};
 
 /// The first two bytes of the subnets.
 const SUBNETS: [u8; 2] = [10, 214];
@@ -56,15 +63,20 @@ pub async fn prepare(mut around: Blueprint) -> Result<Assembly> {
     if let Some(file) = &around.spec.compose {
         let config = project.insert(compose::config(file, &around.run).await?);
         let usual = if around.spec.base_port.is_none() { around.adapter.usual_ports() } else { &[] };
-        let ports = compose::ports(config, &around.spec.services, around.adapter.ports(), usual)?;
-        for (port, number) in ports {
-            around.spec.ports.entry(port).or_insert(number);
+        if around.roles().is_empty() {
+            for (port, number) in
+                compose::ports(config, &around.spec.services, around.adapter.ports(), usual)?
+            {
+                around.spec.ports.entry(port).or_insert(number);
+            }
+        }
+        for role in around.roles().to_vec() {
+            services::number_ports(&mut around, &role, &compose::listed_ports(config, Some(&role.name))?);
         }
     }
     let ground = Arc::new(Scaffold::new(&around.run, around.record.take()));
-    let around = Arc::new(around);
     let built = match project {
-        Some(config) => compose::build(&around, &config, &ground, &holders).await,
+        Some(config) => compose::build(around, &config, &ground, &holders).await,
         None => build(&around, &ground, &holders, &image).await,
     };
     match built {
@@ -108,6 +120,7 @@ async fn build(around: &Blueprint, ground: &Arc<Scaffold>, holders: &str, image:
     let clocks = clocks(around, ground, holders).await?;
     let addresses: Vec<Ipv4Addr> = spots.iter().map(|s| s.address).collect();
     let members = around.members(&addresses, |_| DATA.into())?;
+    let image = |i: usize| around.role_of(i).and_then(|role| role.image.as_deref()).unwrap_or(image);
     let container = |(i, name): (usize, &NodeName)| Container {
         name: name.clone(),
         container: format!("{network}-{name}"),
@@ -115,8 +128,8 @@ async fn build(around: &Blueprint, ground: &Arc<Scaffold>, holders: &str, image:
             around,
             &format!("{network}-{name}-net"),
             &disks.folder(i),
-            image,
-            image == holders,
+            image(i),
+            image(i) == holders,
         )),
         log: around.store.node_log(name),
         agent: spots[i].agent.clone(),
@@ -218,12 +231,19 @@ pub(super) async fn clocks(around: &Blueprint, ground: &Scaffold, image: &str) -
 pub(super) struct Scaffold {
     run: String,
     agents: Mutex<Vec<Arc<Agent>>>,
+    /// Containers that are no nodes, each with the file for its log.
+    pub(super) bystanders: Mutex<Vec<(String, PathBuf)>>,
     _record: Option<Record>,
 }
 
 impl Scaffold {
     pub(super) fn new(run: &str, record: Option<Record>) -> Self {
-        Scaffold { run: run.to_owned(), agents: Mutex::default(), _record: record }
+        Scaffold {
+            run: run.to_owned(),
+            agents: Mutex::default(),
+            bystanders: Mutex::default(),
+            _record: record,
+        }
     }
 
     /// Keeps an agent until the end.
@@ -241,6 +261,10 @@ impl Part for Arc<Scaffold> {
         // The last first: agents in containers end with them anyhow.
         for agent in agents.iter().rev() {
             left.extend(agent.close().await);
+        }
+        let bystanders = std::mem::take(&mut *self.bystanders.lock());
+        for (container, log) in bystanders {
+            containers::save_log(&container, &log).await;
         }
         left.extend(remove(&self.run).await);
         left

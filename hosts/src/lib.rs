@@ -22,6 +22,7 @@ pub mod blueprint;
 pub mod children;
 pub mod clean;
 pub mod clocks;
+pub mod command;
 mod deaths;
 mod descriptors;
 pub mod disks;
@@ -39,6 +40,7 @@ mod process_tree;
 pub mod processes;
 pub mod program;
 pub mod proxy;
+mod roles;
 pub mod spawner;
 pub mod ssh;
 pub mod store;
@@ -54,6 +56,7 @@ use async_trait::async_trait;
 pub use blueprint::Blueprint;
 pub use deaths::quote_log;
 use nemesis::{Capability, Cluster};
+pub use roles::Role;
 use sorted::Map;
 use std::{
     fs::File,

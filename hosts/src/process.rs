@@ -35,18 +35,18 @@ use std::{
 pub async fn prepare(around: Blueprint) -> Result<Assembly> {
     let Blueprint { adapter, names, store, seed, .. } = &around;
     let base_port = around.spec.base_port;
-    let kinds = adapter.ports();
-    let Some(&peer_port) = kinds.first() else {
+    if adapter.ports().is_empty() {
         bail!("the adapter `{}` names no ports, so no nodes can be started for it", adapter.name());
-    };
+    }
+    let peer_port = |i: usize| around.ports_of(i)[0];
     let mut claims = Vec::new();
     let mut ports = Vec::new();
     for i in 0..names.len() {
         let mut own = Map::new();
-        for (j, &kind) in kinds.iter().enumerate() {
+        for &kind in around.ports_of(i) {
             let claim = match base_port {
                 Some(base) => {
-                    let port = usize::from(base) + i * kinds.len() + j;
+                    let port = usize::from(base) + claims.len();
                     let port = u16::try_from(port).context("`base-port` leaves no room below 65536")?;
                     ports::claim(port)?
                 }
@@ -59,9 +59,9 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
     }
     let mut targets = Map::new();
     for from in names {
-        for (to, own) in names.iter().zip(&ports).filter(|(to, _)| *to != from) {
+        for (i, (to, own)) in names.iter().zip(&ports).enumerate().filter(|(_, (to, _))| *to != from) {
             // Nodes that heed `peers` reach each other by that port only.
-            let used = own.iter().filter(|(kind, _)| !adapter.heeds_peers() || **kind == peer_port);
+            let used = own.iter().filter(|(kind, _)| !adapter.heeds_peers() || **kind == peer_port(i));
             targets.insert(Link::new(from, to), used.map(|(_, address)| *address).collect::<Vec<_>>());
         }
     }
@@ -71,10 +71,10 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
     net.bypassed = trapped.as_ref().err().filter(|_| !adapter.heeds_peers()).cloned();
     let mut doors = Vec::new();
     if around.needs.contains(&Capability::Clients) {
-        for (name, own) in names.iter().zip(&ports) {
+        for (i, (name, own)) in names.iter().zip(&ports).enumerate() {
             let mut faces = own.clone();
             // Clients of the bundled cluster have nothing to do with the port of its nodes.
-            let theirs = |kind| kind != peer_port || kinds.len() == 1 || !adapter.heeds_peers();
+            let theirs = |kind| kind != peer_port(i) || own.len() == 1 || !adapter.heeds_peers();
             for (kind, port) in faces.iter_mut().filter(|(kind, _)| theirs(**kind)) {
                 *port = net.open_for_clients(name, *port).await.with_context(|| format!("port `{kind}`"))?;
             }
@@ -87,7 +87,7 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
     for ((id, name), own) in (1..).zip(names).zip(&ports) {
         let peers =
             (1..).zip(names).zip(&ports).filter(|((_, to), _)| *to != name).map(|((id, to), ports)| {
-                let own = ports[peer_port];
+                let own = ports[peer_port(id as usize - 1)];
                 let address = match &trapped {
                     Ok(()) => own,
                     // Each node is told other addresses.

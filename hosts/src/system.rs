@@ -22,6 +22,14 @@ pub trait System: Send + Sync {
     fn heeds_peers(&self) -> bool;
     /// The command that starts a node.
     fn command(&self, node: &Node) -> Option<Command>;
+    /// The variables to add to the environment of a node that Compose starts.
+    fn environment(&self, _node: &Node) -> Result<Vec<(String, String)>, String> {
+        Ok(vec![])
+    }
+    /// The least time that `ready` and `leader_claim` must be given.
+    fn probe_time(&self) -> Duration {
+        Duration::ZERO
+    }
     /// Whether a node can serve clients, and if not, why.
     async fn ready(&self, node: &Node) -> Result<(), String>;
     /// Whether this node claims to lead.
@@ -34,7 +42,8 @@ pub trait System: Send + Sync {
 
 /// Whether a node says promptly that it can serve clients.
 pub(crate) async fn answers(adapter: &dyn System, node: &Node) -> bool {
-    tokio::time::timeout(Duration::from_millis(400), adapter.ready(node)).await.is_ok_and(|r| r.is_ok())
+    let limit = adapter.probe_time().max(Duration::from_millis(400));
+    tokio::time::timeout(limit, adapter.ready(node)).await.is_ok_and(|r| r.is_ok())
 }
 
 /// The node with the highest claim to lead.
@@ -43,7 +52,10 @@ pub(crate) async fn leader(adapter: &Arc<dyn System>, members: &[Node]) -> Optio
         let (adapter, node) = (adapter.clone(), node.clone());
         tokio::spawn(async move {
             let claim = adapter.leader_claim(&node);
-            tokio::time::timeout(Duration::from_millis(250), claim).await.ok().flatten()
+            tokio::time::timeout(adapter.probe_time().max(Duration::from_millis(250)), claim)
+                .await
+                .ok()
+                .flatten()
         })
     });
     let asked: Vec<_> = asked.collect();

@@ -12,7 +12,7 @@ use super::{
     OWNER, RUN, Scaffold, clocks,
     containers::{Container, Containers, save_log},
     engine::{BUILDING, docker, output, subnet_is_taken},
-    enter, hold,
+    enter, hold, services,
 };
 use crate::{
     Blueprint,
@@ -44,12 +44,14 @@ const ATTEMPTS: u8 = 16;
 /// The project as Compose resolves it, with `include`, `extends`, merge keys and variables applied.
 pub(super) async fn config(file: &Path, run: &str) -> Result<String> {
     std::fs::metadata(file).with_context(|| format!("cannot read {}", file.display()))?;
-    Compose { project: format!("tribunal-{run}"), files: vec![file.to_owned()] }.run(&["config"]).await
+    Compose { project: format!("tribunal-{run}"), files: vec![file.to_owned()], variables: vec![] }
+        .run(&["config"])
+        .await
 }
 
 /// Starts the project, given its [`config`], and joins its services.
 pub(super) async fn build(
-    around: &Arc<Blueprint>,
+    mut around: Blueprint,
     config: &str,
     ground: &Arc<Scaffold>,
     side: &str,
@@ -57,19 +59,50 @@ pub(super) async fn build(
     let Some(file) = &around.spec.compose else { bail!("no compose file was given") };
     let project = format!("tribunal-{}", around.run);
     let override_file = around.store.file("compose-labels.yaml");
-    let compose = Compose { project, files: vec![file.clone(), override_file.clone()] };
+    let mut compose =
+        Compose { project, files: vec![file.clone(), override_file.clone()], variables: vec![] };
+    // Values may be secrets, so the stored file only refers to them.
+    let mut environment = Vec::new();
+    for (service, variables) in services::environment(&around)? {
+        for (name, value) in variables {
+            let variable = format!("TRIBUNAL_ENV_{}", compose.variables.len());
+            environment.push((service.clone(), name, format!("${{{variable}}}")));
+            compose.variables.push((variable, value));
+        }
+    }
+    let scales: Vec<String> =
+        around.roles().iter().map(|role| format!("--scale={}={}", role.name, role.nodes)).collect();
+    let up: Vec<&str> = ["up", "-d"].into_iter().chain(scales.iter().map(String::as_str)).collect();
+    // The containers of a scaled service cannot have a fixed address.
+    let mut single = around.spec.services.clone();
+    single.retain(|service| !around.roles().iter().any(|role| role.name == *service && role.nodes > 1));
     let first = around.run.bytes().fold(0u8, u8::wrapping_add);
     for attempt in 0..ATTEMPTS {
         let subnet = first.wrapping_add(attempt * 16);
-        let added = override_for(config, &around.run, &around.spec.services, subnet);
-        std::fs::write(&override_file, added.with_context(|| file.display().to_string())?)?;
-        match compose.run(&["up", "-d"]).await {
+        let mut added =
+            override_for(config, &around.run, &single, subnet).with_context(|| file.display().to_string())?;
+        for (service, name, value) in &environment {
+            set(&mut added, &["services", service, "environment", name], value.as_str().into());
+        }
+        std::fs::write(&override_file, serde_yaml::to_string(&added)?)?;
+        match compose.run(&up).await {
             Ok(_) => break,
             Err(why) if subnet_is_taken(&why.to_string()) && attempt + 1 < ATTEMPTS => {}
             Err(why) => return Err(why),
         }
     }
     let ids = compose.containers(&around.spec.services, around.names.len()).await?;
+    note_bystanders(&compose, &ids, &around, ground).await?;
+    for role in around.roles().to_vec() {
+        let first =
+            (0..ids.len()).find(|i| around.role_of(*i) == Some(&role)).context("a role has no node")?;
+        services::number_ports(&mut around, &role, &exposed_ports(&ids[first]).await?);
+        for id in ids[first..].iter().take(role.nodes as usize).filter(|_| role.nodes > 1) {
+            pin_address(id, &role.name).await?;
+        }
+    }
+    services::require_client_ports(&around)?;
+    let around = &Arc::new(around);
     let joined = join(around, ground, side, &ids).await;
     if joined.is_err() {
         // A service that exits can make any step fail, and is the better explanation.
@@ -85,6 +118,55 @@ pub(super) async fn build(
         }
     }
     joined
+}
+
+/// Has the logs of the project's other containers kept too.
+async fn note_bystanders(
+    compose: &Compose,
+    nodes: &[String],
+    around: &Blueprint,
+    ground: &Scaffold,
+) -> Result<()> {
+    const FORMAT: &str =
+        r#"{{.ID}} {{.Label "com.docker.compose.service"}}-{{.Label "com.docker.compose.container-number"}}"#;
+    let project = format!("label=com.docker.compose.project={}", compose.project);
+    let listed = docker(&["ps", "--all", "--no-trunc", "--filter", &project, "--format", FORMAT]).await;
+    for (id, name) in listed.map_err(anyhow::Error::msg)?.lines().filter_map(|line| line.split_once(' ')) {
+        if !nodes.iter().any(|node| id.starts_with(node)) {
+            ground.bystanders.lock().push((id.to_owned(), around.store.node_log(name)));
+        }
+    }
+    Ok(())
+}
+
+/// Makes a container of a scaled service keep its address, which two that restart together could swap.
+async fn pin_address(id: &str, service: &str) -> Result<()> {
+    const FORMAT: &str = "{{range $name, $n := .NetworkSettings.Networks}}{{$name}} {{$n.IPAddress}}{{range $n.Aliases}} {{.}}{{end}}{{end}}";
+    let text = docker(&["inspect", "--format", FORMAT, id]).await.map_err(anyhow::Error::msg)?;
+    // One that has exited has no address, and is reported later.
+    let [network, address, aliases @ ..] = &text.split_whitespace().collect::<Vec<_>>()[..] else {
+        return Ok(());
+    };
+    if address.parse::<Ipv4Addr>().is_err() {
+        return Ok(());
+    }
+    docker(&["network", "disconnect", network, id]).await.map_err(anyhow::Error::msg)?;
+    let aliases = aliases.iter().chain([&service]).flat_map(|alias| ["--alias", alias]);
+    let connect: Vec<&str> =
+        ["network", "connect"].into_iter().chain(aliases).chain([*network, id]).collect();
+    // The engine fixes addresses only in networks with a configured subnet.
+    if docker(&[&connect[..], &["--ip", address]].concat()).await.is_err() {
+        docker(&connect).await.map_err(anyhow::Error::msg)?;
+    }
+    Ok(())
+}
+
+/// The TCP ports that a container's image exposes, in ascending order.
+async fn exposed_ports(id: &str) -> Result<Vec<u16>> {
+    const FORMAT: &str = "{{range $port, $_ := .Config.ExposedPorts}}{{$port}} {{end}}";
+    let text = docker(&["inspect", "--format", FORMAT, id]).await.map_err(anyhow::Error::msg)?;
+    let ports = text.split_whitespace().filter_map(|port| port.strip_suffix("/tcp")?.parse().ok());
+    Ok(BTreeSet::from_iter(ports).into_iter().collect())
 }
 
 /// Puts a side container into the network of each of the running containers.
@@ -193,6 +275,8 @@ impl AgentOpener for Side {
 struct Compose {
     project: String,
     files: Vec<PathBuf>,
+    /// Added to its environment.
+    variables: Vec<(String, String)>,
 }
 
 impl Compose {
@@ -203,7 +287,7 @@ impl Compose {
         for file in &self.files {
             command.arg("--file").arg(file);
         }
-        command.args(arguments);
+        command.args(arguments).envs(self.variables.iter().cloned());
         let shown = format!("{program} {}", arguments.join(" "));
         let out = output(command, &shown, BUILDING).await.map_err(anyhow::Error::msg)?;
         if !out.status.success() {
@@ -264,20 +348,27 @@ pub(super) fn ports(
     wanted: &[&str],
     usual: &[(&str, u16)],
 ) -> Result<Vec<(String, u16)>> {
-    let project: Value = serde_yaml::from_str(config).context("`compose config` printed invalid YAML")?;
-    let service = services.first().and_then(|first| project.get("services")?.get(first));
-    let named = |field: &str| service.and_then(|s| s.get(field)?.as_sequence().cloned()).unwrap_or_default();
-    let mut numbers: Vec<u16> = named("expose").iter().chain(&named("ports")).filter_map(inside).collect();
-    let mut seen = BTreeSet::new();
-    numbers.retain(|number| seen.insert(*number));
+    let numbers = listed_ports(config, services.first())?;
     // A service that lists one usual number uses the others too; its remaining ports are for metrics
     // and the like.
-    let is_usual = !usual.is_empty() && (seen.is_empty() || usual.iter().any(|(_, n)| seen.contains(n)));
+    let is_usual =
+        !usual.is_empty() && (numbers.is_empty() || usual.iter().any(|(_, n)| numbers.contains(n)));
     if is_usual {
         return Ok(usual.iter().map(|(name, number)| ((*name).to_owned(), *number)).collect());
     }
     let wanted = if numbers.len() < wanted.len() { &wanted[wanted.len() - 1..] } else { wanted };
     Ok(wanted.iter().map(|port| (*port).to_owned()).zip(numbers).collect())
+}
+
+/// The ports that the file lists for a service, in order.
+pub(super) fn listed_ports(config: &str, service: Option<&String>) -> Result<Vec<u16>> {
+    let project: Value = serde_yaml::from_str(config).context("`compose config` printed invalid YAML")?;
+    let service = service.and_then(|name| project.get("services")?.get(name));
+    let named = |field: &str| service.and_then(|s| s.get(field)?.as_sequence().cloned()).unwrap_or_default();
+    let mut numbers: Vec<u16> = named("expose").iter().chain(&named("ports")).filter_map(inside).collect();
+    let mut seen = BTreeSet::new();
+    numbers.retain(|number| seen.insert(*number));
+    Ok(numbers)
 }
 
 /// The port in a container: 80 of `80`, `"8000:80"`, `"127.0.0.1:8000:80/tcp"` and `{target: 80}`.
@@ -290,7 +381,7 @@ fn inside(port: &Value) -> Option<u16> {
 /// A compose file that adds our labels to everything that another one makes, and gives the services
 /// on trial fixed addresses where that file has none: otherwise containers that are started again
 /// may swap theirs.
-fn override_for(text: &str, run: &str, services: &[String], subnet: u8) -> Result<String> {
+fn override_for(text: &str, run: &str, services: &[String], subnet: u8) -> Result<Mapping> {
     let project: Value = serde_yaml::from_str(text).context("`compose config` printed invalid YAML")?;
     let mut out = Mapping::new();
     // Older programs want the same version everywhere.
@@ -335,7 +426,7 @@ fn override_for(text: &str, run: &str, services: &[String], subnet: u8) -> Resul
         pool.insert("subnet".into(), format!("10.216.{subnet}.0/24").into());
         set(&mut out, &["networks", &network, "ipam", "config"], Value::Sequence(vec![Value::Mapping(pool)]));
     }
-    Ok(serde_yaml::to_string(&Value::Mapping(out))?)
+    Ok(out)
 }
 
 /// Something with our labels.
@@ -400,9 +491,13 @@ mod tests {
         let text = "version: '3.4'\nservices: {a: {image: x}, b: {image: y, networks: [net]}, c: {network_mode: host}}\n\
             networks: {net: {}, old: {external: true}}\nvolumes: {data: null}\n";
         let services = ["a", "b", "c"].map(str::to_owned);
-        let labels = override_for(text, "t0123abcd", &services, 9).unwrap();
+        let labels = serde_yaml::to_string(&override_for(text, "t0123abcd", &services, 9).unwrap()).unwrap();
         insta::assert_snapshot!(labels.replace(&Owner::this().to_string(), "[owner]"));
-        assert!(override_for("services: {a: {image: x}}", "t1", &[], 1).unwrap().contains("default"));
+        assert!(
+            override_for("services: {a: {image: x}}", "t1", &[], 1).unwrap()["networks"]
+                .get("default")
+                .is_some()
+        );
         assert!(override_for("networks: {}", "t1", &[], 1).unwrap_err().to_string().contains("no services"));
     }
 

@@ -1,0 +1,132 @@
+//! The services of a compose project, as roles.
+
+use super::compose;
+use crate::{Blueprint, Role};
+use anyhow::{Context, Result, bail};
+use parking_lot::Mutex;
+use serde_yaml::Value;
+use std::{
+    collections::BTreeMap,
+    net::Ipv4Addr,
+    path::{Path, PathBuf},
+};
+
+/// A service of a compose project.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Service {
+    /// Its name.
+    pub name: String,
+    /// How many containers it has.
+    pub replicas: u32,
+    /// Whether it can be a node: it keeps running, and has its own address in exactly one network.
+    pub can_be_node: bool,
+}
+
+/// The services of a compose file, as Compose resolves it. Each file is resolved once.
+///
+/// # Errors
+/// If Compose is missing or refuses the file.
+pub fn list(file: &Path) -> Result<Vec<Service>, String> {
+    static KNOWN: Mutex<BTreeMap<PathBuf, Vec<Service>>> = Mutex::new(BTreeMap::new());
+    if let Some(known) = KNOWN.lock().get(file) {
+        return Ok(known.clone());
+    }
+    // The caller may or may not be inside a runtime.
+    let resolve = || -> Result<Vec<Service>> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        parse(&runtime.block_on(compose::config(file, "services"))?)
+    };
+    let services = std::thread::scope(|scope| scope.spawn(resolve).join().expect("it does not panic"));
+    let services = services.map_err(|error| format!("{error:#}"))?;
+    KNOWN.lock().insert(file.to_owned(), services.clone());
+    Ok(services)
+}
+
+fn parse(config: &str) -> Result<Vec<Service>> {
+    let project: Value = serde_yaml::from_str(config).context("`compose config` printed invalid YAML")?;
+    let all = project["services"].as_mapping().context("it has no services")?;
+    let service = |(name, service): (&Value, &Value)| {
+        let name = name.as_str()?;
+        let awaited =
+            |other: &Value| other["depends_on"][name]["condition"] == "service_completed_successfully";
+        let networks = &service["networks"];
+        let networks = networks.as_mapping().map(|m| m.len()).or(networks.as_sequence().map(Vec::len));
+        let replicas = service["scale"].as_u64().or(service["deploy"]["replicas"].as_u64()).unwrap_or(1);
+        let can_be_node = replicas > 0
+            && networks.unwrap_or(1) <= 1
+            && service.get("network_mode").is_none()
+            && !all.values().any(awaited);
+        Some(Service { name: name.to_owned(), replicas: replicas.try_into().ok()?, can_be_node })
+    };
+    Ok(all.iter().filter_map(service).collect())
+}
+
+/// Takes the numbers of a role's ports that `cluster.ports` does not give from `numbers`, in order.
+/// If there are too few, the last port gets the first.
+pub(super) fn number_ports(around: &mut Blueprint, role: &Role, numbers: &[u16]) {
+    let ports =
+        if numbers.len() < role.ports.len() { &role.ports[role.ports.len() - 1..] } else { &role.ports };
+    for (port, number) in ports.iter().zip(numbers) {
+        if around.given_port(Some(role), port).is_none() {
+            around.spec.ports.insert(format!("{}.{port}", role.name), *number);
+        }
+    }
+}
+
+/// Refuses a role for clients whose port is still unknown.
+pub(super) fn require_client_ports(around: &Blueprint) -> Result<()> {
+    for role in around.roles().iter().filter(|role| role.clients) {
+        if let Some(port) = role.ports.last().filter(|port| around.given_port(Some(role), port).is_none()) {
+            bail!(
+                "the port of the service {0} is unknown: add `expose` to it, or set `cluster: {{ports: {{{0}.{port}: NUMBER}}}}`",
+                role.name
+            );
+        }
+    }
+    Ok(())
+}
+
+/// The environment that the test adds to each service. No container has an address yet, so nodes are
+/// known by their `host`.
+pub(super) fn environment(around: &Blueprint) -> Result<BTreeMap<String, Vec<(String, String)>>> {
+    let nodes = around.members(&vec![Ipv4Addr::UNSPECIFIED; around.names.len()], |_| PathBuf::new())?;
+    let mut all = BTreeMap::new();
+    for node in &nodes {
+        let variables = around.adapter.environment(node).map_err(anyhow::Error::msg)?;
+        let Some(service) = node.host.as_ref().or(around.spec.services.first()) else { continue };
+        if all.insert(service.clone(), variables.clone()).is_some_and(|other| other != variables) {
+            bail!(
+                "the containers of the service {service} share one environment, but `env` differs between them"
+            );
+        }
+    }
+    Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_services_that_keep_running_with_one_address_can_be_nodes() {
+        let services = parse(
+            "services:
+               app: {deploy: {replicas: 2}, depends_on: {migrate: {condition: service_completed_successfully}}}
+               db: {networks: {back: null}}
+               migrate: {}
+               proxy: {networks: [front, back]}
+               sidecar: {network_mode: 'service:db'}",
+        );
+        let found: Vec<_> =
+            services.unwrap().into_iter().map(|s| (s.name, s.replicas, s.can_be_node)).collect();
+        let expected = [
+            ("app", 2, true),
+            ("db", 1, true),
+            ("migrate", 1, false),
+            ("proxy", 1, false),
+            ("sidecar", 1, false),
+        ];
+        assert_eq!(found, expected.map(|(name, replicas, node)| (name.to_owned(), replicas, node)));
+    }
+}
