@@ -15,8 +15,8 @@
 //! ```
 
 use crate::{
-    ClockChange, CustomFault, DiskTrouble, Fault, FaultKind, Limits, Link, LinkShape, NodeName, Shape,
-    Target, custom::Options,
+    ClockChange, CustomFault, DiskTrouble, Fault, FaultKind, Limits, Link, LinkShape, NodeName, Restart,
+    Shape, Span, Target, custom::Options,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -134,6 +134,15 @@ pub enum AnyFault {
     BuiltIn(Box<Fault>),
     /// A user-defined fault.
     Custom(CustomFault),
+    /// A restart that is rolling or changes settings.
+    Restart(Restart),
+}
+
+impl AnyFault {
+    /// The fault itself, if it is a restart that is rolling or changes settings.
+    pub fn restart(&self) -> Option<&Restart> {
+        if let AnyFault::Restart(restart) = self { Some(restart) } else { None }
+    }
 }
 
 impl From<Fault> for AnyFault {
@@ -149,41 +158,74 @@ impl Planned for AnyFault {
         match self {
             AnyFault::BuiltIn(fault) => fault.kind().into(),
             AnyFault::Custom(fault) => fault.kind(),
+            AnyFault::Restart(restart) => restart.fault.kind().into(),
         }
     }
     fn target(&self) -> &Target {
         match self {
             AnyFault::BuiltIn(fault) => fault.target(),
             AnyFault::Custom(fault) => fault.target(),
+            AnyFault::Restart(restart) => restart.fault.target(),
         }
     }
     fn weight(&self) -> u32 {
         match self {
             AnyFault::BuiltIn(fault) => fault.weight(),
             AnyFault::Custom(fault) => fault.weight(),
+            AnyFault::Restart(restart) => restart.fault.weight(),
         }
     }
     fn built_in(&self) -> Option<&Fault> {
         match self {
             AnyFault::BuiltIn(fault) => fault.built_in(),
             AnyFault::Custom(fault) => fault.built_in(),
+            AnyFault::Restart(restart) => restart.fault.built_in(),
         }
     }
     fn mistake(&self) -> Option<String> {
         match self {
             AnyFault::BuiltIn(fault) => fault.mistake(),
             AnyFault::Custom(fault) => fault.mistake(),
+            AnyFault::Restart(restart) => restart.fault.mistake(),
+        }
+    }
+    fn describe(&self) -> String {
+        match self {
+            AnyFault::BuiltIn(fault) => fault.describe(),
+            AnyFault::Custom(fault) => fault.describe(),
+            AnyFault::Restart(restart) => restart.describe(),
         }
     }
 }
 
-/// The keys of both variants. Reading them in one pass keeps the position of an error.
+/// A target that may name roles and their nodes. Whether they exist is left to validation.
+#[derive(Default, Deserialize)]
+#[serde(try_from = "String")]
+struct AnyTarget(Target);
+
+impl TryFrom<String> for AnyTarget {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        let names = || text.split(',').map(str::trim);
+        let is_name =
+            |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
+        match text.parse() {
+            Err(_) if names().all(is_name) => {
+                Ok(AnyTarget(Target::Named(names().map(NodeName::from).collect())))
+            }
+            parsed => parsed.map(AnyTarget),
+        }
+    }
+}
+
+/// The keys of all variants. Reading them in one pass keeps the position of an error.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename = "Fault", expecting = "struct Fault")]
 struct Written {
     fault: AnyKind,
     #[serde(default)]
-    target: Target,
+    target: AnyTarget,
     shape: Option<Shape>,
     #[serde(default)]
     cut: Vec<Link>,
@@ -192,13 +234,16 @@ struct Written {
     #[serde(default)]
     reset: bool,
     link: Option<LinkShape>,
-    peers: Option<Target>,
+    peers: Option<AnyTarget>,
     clock: Option<ClockChange>,
     disk: Option<DiskTrouble>,
     limit: Option<Limits>,
     #[serde(default = "crate::fault::one")]
     weight: u32,
     options: Option<Options>,
+    rolling: Option<Span>,
+    #[serde(default)]
+    set: Options,
 }
 
 impl TryFrom<Written> for AnyFault {
@@ -207,7 +252,7 @@ impl TryFrom<Written> for AnyFault {
     fn try_from(written: Written) -> Result<Self, String> {
         let Written {
             fault,
-            target,
+            target: AnyTarget(target),
             shape,
             cut,
             groups,
@@ -219,26 +264,38 @@ impl TryFrom<Written> for AnyFault {
             limit,
             weight,
             options,
+            rolling,
+            set,
         } = written;
+        let (peers, special) = (peers.map(|peers| peers.0), rolling.is_some() || !set.is_empty());
+        if special && fault != FaultKind::Restart {
+            return Err(format!("`rolling` and `set` belong to `restart`, not to `{fault}`"));
+        }
         match fault {
             AnyKind::BuiltIn(fault) if options.is_some() => {
                 Err(format!("`options` belongs to user-defined faults, and `{fault}` is built in"))
             }
-            AnyKind::BuiltIn(fault) => Ok(Fault {
-                fault,
-                target,
-                shape,
-                cut,
-                groups,
-                reset,
-                link,
-                peers,
-                clock,
-                disk,
-                limit,
-                weight,
+            AnyKind::BuiltIn(fault) => {
+                let fault = Box::new(Fault {
+                    fault,
+                    target,
+                    shape,
+                    cut,
+                    groups,
+                    reset,
+                    link,
+                    peers,
+                    clock,
+                    disk,
+                    limit,
+                    weight,
+                });
+                Ok(if special {
+                    AnyFault::Restart(Restart { fault, rolling, set })
+                } else {
+                    AnyFault::BuiltIn(fault)
+                })
             }
-            .into()),
             AnyKind::Custom(fault) => {
                 let keys = [
                     ("shape", json!(shape)),

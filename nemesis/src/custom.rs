@@ -107,4 +107,8 @@ pub trait Injector: Send + Sync {
     async fn observe(&self, step: &Step<CustomFault>, targets: &[NodeName]) -> Result<Effect, FaultError>;
     /// Ends the fault.
     async fn heal(&self, step: &Step<CustomFault>, targets: &[NodeName]) -> Result<(), FaultError>;
+    /// Changes the settings with which a node starts from now on. Returns the change, for the timeline.
+    async fn reconfigure(&self, _node: &NodeName, _settings: &Options) -> Result<String, FaultError> {
+        Err("the settings of a node cannot be changed".into())
+    }
 }

@@ -18,6 +18,7 @@ pub(crate) mod members;
 pub(crate) mod network;
 pub(crate) mod process;
 pub(crate) mod promote;
+mod restart;
 mod role;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ use crate::{
     grudge::{CLIENTS, bridge, majority_connected},
     kind::Method,
     receipt::{Effect, Receipt},
+    roles::{Group, must_serve},
     schedule::{Schedule, Step},
     target::Target,
 };
@@ -89,6 +91,10 @@ pub struct Nemesis {
     cluster: Arc<dyn Cluster>,
     /// The nodes that make majorities.
     voters: Vec<NodeName>,
+    /// Empty if all nodes are alike.
+    roles: Vec<Group>,
+    /// Held during a restart that is rolling or changes settings.
+    restarting: Arc<tokio::sync::Mutex<()>>,
     timeline: Arc<dyn Timeline>,
     sink: Sink<AnyKind>,
     injector: Option<Arc<dyn Injector>>,
@@ -138,9 +144,23 @@ impl Nemesis {
         base: LinkShape,
         sink: Sink<AnyKind>,
     ) -> Self {
-        let (injector, recovering, calm, held, links, removed) = Default::default();
+        let (roles, restarting, injector, recovering, calm, held, links, removed) = Default::default();
         let voters = cluster.nodes().to_vec();
-        Nemesis { cluster, voters, timeline, sink, injector, recovering, base, calm, held, links, removed }
+        Nemesis {
+            cluster,
+            voters,
+            roles,
+            restarting,
+            timeline,
+            sink,
+            injector,
+            recovering,
+            base,
+            calm,
+            held,
+            links,
+            removed,
+        }
     }
 
     /// Runs user-defined faults through `injector`. Without one, their steps fail.
@@ -153,6 +173,14 @@ impl Nemesis {
     #[must_use]
     pub fn among(self, voters: &[NodeName]) -> Self {
         Nemesis { voters: voters.to_vec(), ..self }
+    }
+
+    /// Declares the nodes of one role, and whether a majority of them is enough to serve. With roles,
+    /// [`Receipt::majority`] says whether every role was left able to serve.
+    #[must_use]
+    pub fn with_role(mut self, nodes: Vec<NodeName>, quorum: bool) -> Self {
+        self.roles.push(Group { nodes, quorum });
+        self
     }
 
     /// Gives every link its base shape. Returns by how much that slowed packets down on average, in
@@ -307,6 +335,9 @@ impl Nemesis {
                 self.carry_out(step.with_fault((**fault).clone()), fault.fault.kind().method, origin, stop)
                     .await
             }
+            (AnyFault::Restart(restart), _) => {
+                self.restart(step.with_fault((*restart.fault).clone()), restart, origin, stop).await?
+            }
             (AnyFault::Custom(fault), Some(injector)) => {
                 self.carry_out(step.with_fault(fault.clone()), &custom::Custom(&**injector), origin, stop)
                     .await
@@ -432,7 +463,12 @@ impl Nemesis {
     async fn majority(&self) -> bool {
         let down: Set<NodeName> =
             self.lock_held().iter().filter(|(_, h)| h.down).map(|((node, _), _)| node.clone()).collect();
-        majority_connected(&self.voters, &self.cut_links().await, &down)
+        let cut = self.cut_links().await;
+        if self.roles.is_empty() {
+            majority_connected(&self.voters, &cut, &down)
+        } else {
+            must_serve(&self.roles, &cut, &down)
+        }
     }
 
     /// The links that are cut at the moment.

@@ -12,7 +12,7 @@ use crate::{
     any::{AnyFault, Planned},
     cluster::{Capability, Cluster, LinkShape, NodeName},
     custom::CustomFault,
-    fault::Fault,
+    fault::{Fault, FaultKind},
     grudge::CLIENTS,
     span::{Range, Span},
     target::Target,
@@ -35,6 +35,7 @@ use sorted::Set;
 /// ```
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default = "Plan::empty", deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(bound(deserialize = "F: Deserialize<'de> + Planned"))]
 pub struct Plan<F = Fault> {
     /// One line for `tribunal list`.
     pub doc: String,
@@ -69,7 +70,7 @@ pub struct Lane<F = Fault> {
 
 /// A fault at a fixed time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(try_from = "WrittenStep<F>", bound(deserialize = "F: Deserialize<'de> + Planned"))]
 pub struct Explicit<F = Fault> {
     /// Time since the load began.
     pub at: Span,
@@ -79,6 +80,30 @@ pub struct Explicit<F = Fault> {
     /// What is done.
     #[serde(rename = "do")]
     pub fault: F,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename = "Explicit", expecting = "struct Explicit")]
+struct WrittenStep<F> {
+    at: Span,
+    #[serde(rename = "for")]
+    lasts: Option<Span>,
+    #[serde(rename = "do")]
+    fault: F,
+}
+
+impl<F: Planned> TryFrom<WrittenStep<F>> for Explicit<F> {
+    type Error = &'static str;
+
+    fn try_from(WrittenStep { at, lasts, fault }: WrittenStep<F>) -> Result<Self, Self::Error> {
+        // A restart ends by itself.
+        let instant = fault.built_in().is_some_and(|fault| fault.fault == FaultKind::Restart);
+        Ok(Explicit {
+            at,
+            lasts: lasts.or(instant.then_some(Span::ms(0))).ok_or("missing field `for`")?,
+            fault,
+        })
+    }
 }
 
 /// A plan that cannot be carried out.
@@ -135,7 +160,7 @@ impl Plan<AnyFault> {
     pub fn custom(&self) -> impl Iterator<Item = &CustomFault> {
         self.faults().filter_map(|fault| match fault {
             AnyFault::Custom(fault) => Some(fault),
-            AnyFault::BuiltIn(_) => None,
+            AnyFault::BuiltIn(_) | AnyFault::Restart(_) => None,
         })
     }
 }
