@@ -24,7 +24,7 @@ use hosts::System;
 pub use hosts::{Claim, Node, Peer};
 pub use program::Program;
 use std::{process::Command, sync::Arc, time::Duration};
-use workloads::Client;
+use workloads::{Client, Config};
 
 /// A system under test, as the tester knows it.
 #[async_trait]
@@ -96,6 +96,38 @@ pub trait Adapter: Send + Sync {
         Err(format!("{} does not define how to promote {}", self.name(), node.name))
     }
 
+    /// The least time that [`Adapter::ready`] and [`Adapter::leader_claim`] must be given, if they are slow.
+    fn probe_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// The variables to add to the environment of a node that Compose starts. Its containers have no
+    /// addresses yet: use [`Node::host`] and the port numbers.
+    fn environment(&self, _node: &Node) -> Result<Vec<(String, String)>, String> {
+        Ok(vec![])
+    }
+
+    /// Whether [`Adapter::init`] is to be called.
+    fn initializes(&self) -> bool {
+        false
+    }
+
+    /// Whether a node accepts connections, even if it cannot serve before [`Adapter::init`].
+    async fn listens(&self, _node: &Node) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Runs once when all nodes listen, for at most `limit`: to form a cluster or create a schema.
+    async fn init(&self, _nodes: &[Node], _limit: Duration) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Changes the settings behind a node's [`Adapter::command`], just before a `restart` with `set`.
+    /// Returns the change in a few words, for the timeline.
+    async fn reconfigure(&self, node: &Node, _settings: &Config) -> Result<String, String> {
+        Err(format!("{} does not define how to reconfigure {}", self.name(), node.name))
+    }
+
     /// How many messages the nodes of this run have sent each other so far, where that is counted.
     fn messages(&self) -> Option<u64> {
         None
@@ -150,6 +182,12 @@ impl System for Nodes {
     }
     fn command(&self, node: &Node) -> Option<Command> {
         self.0.command(node)
+    }
+    fn environment(&self, node: &Node) -> Result<Vec<(String, String)>, String> {
+        self.0.environment(node)
+    }
+    fn probe_time(&self) -> Duration {
+        self.0.probe_time()
     }
     async fn ready(&self, node: &Node) -> Result<(), String> {
         self.0.ready(node).await

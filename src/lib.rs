@@ -47,7 +47,6 @@ mod runner;
 mod time;
 
 pub use adapter::{Adapter, Claim, Looker, Node, Session, Wanted};
-pub use idempotency::idempotency_key;
 pub use analysis::judge::Results;
 pub use async_trait::async_trait;
 pub use builder::{Error, Tribunal};
@@ -59,6 +58,8 @@ pub use checkers::{
 pub use compat::{agent, clean, cluster, machine, owner, store};
 pub use diagnostic::Diagnostic;
 pub use fault::{Fault, FaultContext, FaultError, FaultOptions, Observation};
+pub use hosts::Role;
+pub use idempotency::idempotency_key;
 pub use nemesis::{self, FaultKind, Span};
 pub use scenario::{
     Scenario,

@@ -23,6 +23,7 @@ mod matrix;
 mod objectives;
 pub mod plan;
 pub(crate) mod registry;
+mod roles;
 pub(crate) mod system;
 pub(crate) mod system_spec;
 mod unused;
@@ -190,9 +191,9 @@ pub enum NemesisSpec {
 impl NemesisSpec {
     /// A plan that is written out.
     pub(crate) fn of(plan: &Plan<AnyFault>) -> Self {
-        match plan.custom().next() {
-            None => NemesisSpec::Inline(Box::new(plan.built_in())),
-            Some(_) => NemesisSpec::Named(serde_json::json!(plan).to_string()),
+        match plan.faults().all(|fault| matches!(fault, AnyFault::BuiltIn(_))) {
+            true => NemesisSpec::Inline(Box::new(plan.built_in())),
+            false => NemesisSpec::Named(serde_json::json!(plan).to_string()),
         }
     }
 }
@@ -312,8 +313,13 @@ impl Scenario {
         if let Some(mistake) = self.objectives.mistake(self) {
             return Some(mistake);
         }
-        let nodes = self.node_names().len();
-        if let Some(mistake) = self.cluster.mistake(nodes).or_else(|| self.logs.mistake()) {
+        if let Some(mistake) =
+            self.system.definition().deployment_mistake(self).or_else(|| self.roles_mistake())
+        {
+            return Some(mistake);
+        }
+        let (nodes, has_roles) = (self.node_names().len(), !self.roles().is_empty());
+        if let Some(mistake) = self.cluster.mistake(nodes, has_roles).or_else(|| self.logs.mistake()) {
             return Some(mistake);
         }
         self.plan().err()
@@ -324,7 +330,8 @@ impl Scenario {
         if let Some(mistake) = self.system.mistake().or_else(|| self.try_workload().err()) {
             return Some(mistake);
         }
-        let has_image = self.cluster.compose.is_some() || self.cluster.image.is_some();
+        let has_image =
+            self.cluster.compose.is_some() || self.cluster.image.is_some() || !self.roles().is_empty();
         match self.cluster.on {
             _ if self.profile().embedded => {}
             On::Sim => return Some("`on: sim` simulates the bundled cluster only".to_owned()),
@@ -348,8 +355,12 @@ impl Scenario {
         self.full_plan().map(|plan| plan.built_in())
     }
 
-    /// `n1`, `n2`, …; learners are the last.
+    /// `n1`, `n2`, …; learners are the last. With roles, the names of their nodes.
     pub fn node_names(&self) -> Vec<String> {
+        let roles = self.roles();
+        if !roles.is_empty() {
+            return roles.iter().flat_map(hosts::Role::node_names).map(|name| name.to_string()).collect();
+        }
         (1..=self.cluster.nodes + self.system.learners).map(|i| format!("n{i}")).collect()
     }
 }

@@ -98,7 +98,8 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
     run::refuse_unspoken(plan, adapter)?;
     let (needs, name) = (plan.faults.needs(), adapter.name());
     let why = if adapter.ports().is_empty() && !needs.is_empty() {
-        let own = if plan.scenario.registry().faults.own().next().is_some() {
+        let own = if plan.scenario.faults(&RunContext::default()).is_ok_and(|all| all.own().next().is_some())
+        {
             " or only user-defined faults"
         } else {
             ""
@@ -127,10 +128,14 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
 /// The program that the nodes will run.
 fn program(s: &Scenario, options: &Options) -> Result<Option<Program>> {
     let c = &s.cluster;
-    let compose = c.compose.as_ref().map(|file| format!("{} of {}", c.services.join(", "), file.display()));
+    let services: Vec<String> =
+        s.roles().into_iter().map(|role| role.name).chain(c.services.clone()).collect();
+    let compose = c.compose.as_ref().map(|file| format!("{} of {}", services.join(", "), file.display()));
+    let image =
+        s.roles().into_iter().find(|role| role.clients).and_then(|role| role.image).or(c.image.clone());
     let hosts = (c.on == On::Ssh && !s.profile().embedded)
         .then(|| format!("{} on {}", s.system.name, c.hosts.join(", ")));
-    if let Some(path) = compose.or(c.image.as_ref().map(|image| format!("image {image}"))).or(hosts) {
+    if let Some(path) = compose.or(image.map(|image| format!("image {image}"))).or(hosts) {
         return Ok(Some(Program { path, version: None, crc32: None }));
     }
     let run = RunContext { program: options.program.clone(), ..RunContext::default() };
@@ -356,7 +361,7 @@ fn blueprint(
         plan.faults.needs(),
         options.program.clone(),
     )?;
-    Ok(Some(around))
+    Ok(Some(around.with_roles(plan.scenario.roles())))
 }
 
 /// The cluster on trial. Its nodes are not started yet.

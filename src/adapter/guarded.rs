@@ -16,8 +16,9 @@ use std::{
     process::Command,
     sync::Arc,
     task::Poll,
+    time::Duration,
 };
-use workloads::{Client, Outcome};
+use workloads::{Client, Config, Outcome};
 
 /// What a future comes to.
 ///
@@ -135,6 +136,33 @@ impl Adapter for Guarded {
     async fn promote(&self, node: &Node) -> Result<(), String> {
         let promoted = caught(async { self.adapter.promote(node).await }).await;
         promoted.unwrap_or_else(|panic| Err(self.panics.note("promote", &panic)))
+    }
+
+    fn probe_time(&self) -> Duration {
+        self.adapter.probe_time()
+    }
+
+    fn environment(&self, node: &Node) -> Result<Vec<(String, String)>, String> {
+        self.panics.catch("environment", || self.adapter.environment(node))?
+    }
+
+    fn initializes(&self) -> bool {
+        self.adapter.initializes()
+    }
+
+    async fn listens(&self, node: &Node) -> Result<(), String> {
+        let listens = caught(async { self.adapter.listens(node).await }).await;
+        listens.unwrap_or_else(|panic| Err(self.panics.note("listens", &panic)))
+    }
+
+    async fn init(&self, nodes: &[Node], limit: Duration) -> Result<(), String> {
+        let done = caught(async { self.adapter.init(nodes, limit).await }).await;
+        done.unwrap_or_else(|panic| Err(self.panics.note("init", &panic)))
+    }
+
+    async fn reconfigure(&self, node: &Node, settings: &Config) -> Result<String, String> {
+        let changed = caught(async { self.adapter.reconfigure(node, settings).await }).await;
+        changed.unwrap_or_else(|panic| Err(self.panics.note("reconfigure", &panic)))
     }
 
     fn messages(&self) -> Option<u64> {

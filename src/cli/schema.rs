@@ -71,7 +71,11 @@ pub(super) fn schema(registry: &Registry) -> Json {
 
 /// The definitions, with exactly the keys that each section's deserializer takes.
 pub(super) fn sections() -> Json {
-    let text = concat!(include_str!("schema/definitions.yaml"), include_str!("schema/workload.yaml"));
+    let text = concat!(
+        include_str!("schema/definitions.yaml"),
+        include_str!("schema/workload.yaml"),
+        include_str!("schema/roles.yaml")
+    );
     let mut all: Json = serde_yaml::from_str(text).expect("the definitions are YAML");
     for (section, alias, key) in ALIASES {
         let keys = &mut all[if section == "system" { "bundled" } else { section }]["properties"];
@@ -137,7 +141,7 @@ fn system_section(registry: &Registry) -> Json {
         json!({"if": {"not": has_any(&["name", "<<"])}, "then": unnamed}),
         json!({
             "if": {"required": ["name"], "not": named(&registry.systems.names())},
-            "then": {"allOf": [reference("declared"), has_any(&["start", "at", "<<"])]},
+            "then": {"allOf": [reference("declared"), has_any(&["start", "at", "roles", "client", "<<"].into_iter().chain(OPERATIONS).collect::<Vec<_>>())]},
         }),
     ];
     for system in registry.systems.iter() {

@@ -1,10 +1,13 @@
 //! Calls user-defined faults for the nemesis, and turns their panics and hangs into errors.
 
 use super::{Fault, FaultContext, FaultError, FaultOptions};
-use crate::adapter::guarded::{caught, said};
+use crate::adapter::{
+    Adapter,
+    guarded::{caught, said},
+};
 use async_trait::async_trait;
 use hosts::system::Node;
-use nemesis::{CustomFault, Effect, Injector, NodeName, Step};
+use nemesis::{CustomFault, Effect, Injector, NodeName, Step, custom::Options};
 use std::{
     collections::BTreeMap,
     panic::{AssertUnwindSafe, catch_unwind},
@@ -31,6 +34,7 @@ pub(crate) struct CustomFaults {
     by_name: BTreeMap<String, Entry>,
     nodes: Vec<Node>,
     addresses: Vec<String>,
+    adapter: Option<Arc<dyn Adapter>>,
 }
 
 impl CustomFaults {
@@ -45,7 +49,12 @@ impl CustomFaults {
                 Entry { takes_down: fault.takes_down(), timeout: fault.timeout(), fault },
             )
         };
-        CustomFaults { by_name: faults.map(entry).collect(), nodes, addresses }
+        CustomFaults { by_name: faults.map(entry).collect(), nodes, addresses, adapter: None }
+    }
+
+    /// Lets restarts change the settings of this adapter's nodes.
+    pub(crate) fn reconfiguring(self, adapter: Arc<dyn Adapter>) -> Self {
+        CustomFaults { adapter: Some(adapter), ..self }
     }
 
     /// Makes one call on a thread of its own. Code that blocks then stalls neither the clients nor
@@ -100,5 +109,11 @@ impl Injector for CustomFaults {
 
     async fn heal(&self, step: &Step<CustomFault>, targets: &[NodeName]) -> Result<(), FaultError> {
         self.call(step, targets, async |fault, context| fault.heal(&context).await).await
+    }
+
+    async fn reconfigure(&self, node: &NodeName, settings: &Options) -> Result<String, FaultError> {
+        let node = self.nodes.iter().find(|known| known.name == *node).ok_or("there is no such node")?;
+        let adapter = self.adapter.as_ref().ok_or("there is no adapter")?;
+        Ok(adapter.reconfigure(node, &settings.clone().into_iter().collect()).await?)
     }
 }

@@ -10,6 +10,7 @@
 
 mod aftermath;
 mod keys;
+mod start;
 mod warm_up;
 
 pub use crate::runner::record::{Leader, LinkDelay, Record};
@@ -30,6 +31,7 @@ use crate::{
     scenario::{
         On, claims,
         plan::{TestPlan, stream},
+        system::RunContext,
     },
     time,
 };
@@ -38,9 +40,10 @@ use anyhow::{Context, Result, anyhow};
 use checkers::{Budget, Event, Header, Kind, Meta, Online, Op, Process};
 use futures_util::future::join_all;
 use hosts::TestedCluster;
-use nemesis::{AnyKind, Nemesis, Notice};
+use nemesis::{AnyKind, Nemesis, Notice, Planned};
 use parking_lot::Mutex;
 use rand::RngExt;
+pub(crate) use start::start;
 use std::{
     path::PathBuf,
     sync::{
@@ -191,7 +194,10 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
         let live = matches!(scenario.cluster.on, On::Process | On::Netns);
         log_watch.spawn(log_times::watch(trial.logs.clone(), clock, live));
     }
-    let nodes: Vec<String> = trial.plan.nodes.iter().map(|n| n.to_string()).collect();
+    // The convergence checker expects samples from every node of the header.
+    let nodes =
+        if scenario.samples_replicas() { replicas(trial) } else { trial.defendant.members().to_vec() };
+    let nodes: Vec<String> = nodes.iter().map(|node| node.name.to_string()).collect();
     let header = Header::new(scenario.name.clone(), trial.plan.seed, trial.started.clone(), nodes);
     let (watched, see) = watched(trial);
     let (journal, writer) = Journal::open(&trial.book, &header, clock, see)?;
@@ -279,6 +285,14 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     record.messages = trial.adapter.messages().zip(messages).map(|(after, before)| after - before);
     let faults = faults.await.context("the nemesis ended early")?;
     faults.iter().for_each(|fault| record.add_fault(fault.clone()));
+    // Unlike a random fault, each of these was asked for.
+    for step in trial.plan.full_schedule.steps.iter().filter(|step| whole && step.fault.restart().is_some()) {
+        if !faults.iter().any(|fault| fault.step == step.id && fault.effect.seen) {
+            record
+                .troubles
+                .push(format!("`{}` was not completed before the load ended", step.fault.describe()));
+        }
+    }
 
     progress.phase("healing");
     let errors = nemesis.heal_everything().await;
@@ -360,9 +374,7 @@ async fn outgrown(trial: &Trial) -> String {
 
 /// Starts every node and waits until all can serve clients.
 async fn set_up(trial: &Trial) -> Result<()> {
-    trial.defendant.set_up().await?;
-    let within = trial.plan.scenario.bounds.set_up.0;
-    all_ready(&trial.defendant, &trial.adapter, within).await.map_err(anyhow::Error::msg)?;
+    start(&trial.plan.scenario, &trial.defendant, &trial.adapter).await?;
     // In a real deployment the kernel has long since written back what the first start created.
     trial.defendant.sync_disks().await;
     Ok(())
@@ -401,6 +413,13 @@ impl Pulse {
     }
 }
 
+/// The nodes that clients talk to, and then the learners.
+fn replicas(trial: &Trial) -> Vec<hosts::Node> {
+    let members = trial.defendant.members();
+    let positions = trial.plan.scenario.client_nodes().into_iter().chain(trial.plan.voters..members.len());
+    positions.map(|at| members[at].clone()).collect()
+}
+
 fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
     let load = &trial.plan.scenario.load;
     let seed = trial.plan.seed;
@@ -416,8 +435,8 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
     let start_up = if client_programs { trial.plan.scenario.bounds.set_up } else { load.op_timeout };
     Shared {
         adapter: trial.adapter.clone(),
-        members: trial.defendant.members().into(),
-        voters: trial.plan.voters,
+        members: replicas(trial).into(),
+        voters: trial.plan.scenario.client_nodes().len(),
         clock,
         journal: journal.clone(),
         op_timeout: load.op_timeout.0,
@@ -458,21 +477,30 @@ fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) 
         let op = Op::Custom { f: event_name(notice.kind.name()).into(), key: None, value };
         journal.record(Process::Nemesis, Kind::Info, op, None, Meta::default());
     };
-    Nemesis::new_any(
+    let nemesis = Nemesis::new_any(
         trial.defendant.clone().as_cluster(),
         Arc::new(clock),
         trial.plan.faults.links,
         Arc::new(sink),
     )
     .among(trial.plan.voters())
-    .with_injector(Arc::new(custom_faults(trial)))
+    .with_injector(Arc::new(custom_faults(trial)));
+    trial
+        .plan
+        .scenario
+        .roles()
+        .iter()
+        .fold(nemesis, |nemesis, role| nemesis.with_role(role.node_names(), role.quorum))
 }
 
 fn custom_faults(trial: &Trial) -> CustomFaults {
     let (test, nodes) = (&trial.plan.scenario, trial.defendant.uncut());
     let planned = trial.plan.full_plan.custom();
-    let faults = planned.filter_map(|planned| test.registry().faults.get(&planned.fault)?.part.custom());
-    CustomFaults::new(faults, nodes.to_vec(), test.system.addresses())
+    let (name, seed) = (trial.plan.run_name(), trial.plan.seed);
+    let known =
+        test.faults(&RunContext { name, seed, nodes: trial.plan.nodes.clone(), ..RunContext::default() });
+    let faults = planned.filter_map(|planned| known.as_ref().ok()?.get(&planned.fault)?.part.custom());
+    CustomFaults::new(faults, nodes.to_vec(), test.system.addresses()).reconfiguring(trial.adapter.clone())
 }
 
 /// Waits until every node can serve clients. The error names the first that cannot, why, and the
@@ -486,7 +514,8 @@ pub(crate) async fn all_ready(
     for node in defendant.members() {
         let mut why = "it does not respond".to_owned();
         loop {
-            let asked = time::timeout(Duration::from_secs(1), adapter.ready(node)).await;
+            let asked =
+                time::timeout(adapter.probe_time().max(Duration::from_secs(1)), adapter.ready(node)).await;
             match asked {
                 Some(Ok(())) => break,
                 Some(Err(error)) => why = error,

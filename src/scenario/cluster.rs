@@ -75,7 +75,7 @@ impl ClusterSpec {
     }
 
     /// What does not fit together, if anything. So many nodes there are, learners included.
-    pub(super) fn mistake(&self, nodes: usize) -> Option<String> {
+    pub(super) fn mistake(&self, nodes: usize, has_roles: bool) -> Option<String> {
         let on = self.on;
         let belongs = [
             ("image", self.image.is_some(), On::Docker),
@@ -102,7 +102,9 @@ impl ClusterSpec {
             ));
         }
         match (&self.compose, self.services.is_empty()) {
-            (Some(_), true) => Some("`compose` needs `services`: which of them are the nodes".to_owned()),
+            (Some(_), true) if !has_roles => {
+                Some("`compose` needs `services`: which of them are the nodes".to_owned())
+            }
             (None, false) => Some("`services` needs a `compose` file".to_owned()),
             _ => None,
         }

@@ -1,11 +1,15 @@
 //! From the `nemesis` of a test to its fault plan, adapted to the system under test.
 
 use super::{
-    Load, NemesisSpec, Scenario, limits,
+    Load, NemesisSpec, On, Scenario, limits,
+    registry::{FaultImpl, Parts},
+    system::RunContext,
     yaml::{self, Document},
 };
 use crate::{diagnostic, fault::injector};
-use nemesis::{AnyFault, CustomFault, FaultKind, Lane, LinkShape, Planned, Range, Shape, Span, Target};
+use nemesis::{
+    AnyFault, CustomFault, FaultKind, Lane, LinkShape, NodeName, Planned, Range, Shape, Span, Target,
+};
 use std::{path::Path, time::Duration};
 
 type Plan = nemesis::Plan<AnyFault>;
@@ -17,16 +21,17 @@ pub(crate) const LONG_SHARE: f64 = 0.4;
 /// The plan without the faults that the system does not claim to survive, and a warning for each
 /// kind that was removed.
 pub(crate) fn resolve(s: &Scenario) -> Result<(Plan, Vec<String>), String> {
-    let mut plan = match &s.nemesis {
-        NemesisSpec::Inline(plan) => plan.clone().into_any(),
-        NemesisSpec::Named(names) => literal(names).unwrap_or_else(|| named(names, s))?,
-    };
+    let (mut plan, known) = (written(s)?, s.faults(&RunContext::default())?);
+    s.name_nodes(&mut plan)?;
+    let names: Vec<NodeName> = s.node_names().into_iter().map(NodeName::from).collect();
+    let mut plan = plan.unrolled(&names).map_err(|e| e.to_string())?;
     for planned in plan.custom() {
-        if let Some(fault) = s.registry().faults.find(&planned.fault)?.part.custom() {
+        if let Some(fault) = known.find(&planned.fault)?.part.custom() {
             injector::validate(&*fault, planned)
                 .map_err(|why| format!("in the options of `{}`: {why}", planned.fault))?;
         }
     }
+    validate_restarts(s, &plan, &names)?;
     let system = s.system.definition();
     let mut removed = Vec::new();
     for kind in plan.built_in().kinds() {
@@ -43,10 +48,52 @@ pub(crate) fn resolve(s: &Scenario) -> Result<(Plan, Vec<String>), String> {
     limits::exceeded_by(&plan, s.load.time_limit).map_or(Ok((plan, removed)), Err)
 }
 
+/// The plan as the test states it.
+fn written(s: &Scenario) -> Result<Plan, String> {
+    match &s.nemesis {
+        NemesisSpec::Inline(plan) => Ok(plan.clone().into_any()),
+        NemesisSpec::Named(names) => literal(names).unwrap_or_else(|| named(names, s)),
+    }
+}
+
+/// Refuses settings that a restart could not apply to each of its possible targets.
+fn validate_restarts(s: &Scenario, plan: &Plan, nodes: &[NodeName]) -> Result<(), String> {
+    for restart in plan.restarts().filter(|restart| !restart.set.is_empty()) {
+        if s.cluster.on == On::Docker {
+            return Err("`set` cannot change a container: use `on: process`, `netns` or `ssh`".to_owned());
+        }
+        let targets = if let Target::Named(names) = &restart.fault.target { names } else { nodes };
+        for node in targets {
+            let valid =
+                s.system.definition().validate_restart(node, &restart.set.clone().into_iter().collect());
+            valid.map_err(|why| format!("{why}, in the `set` of a restart of {node}"))?;
+        }
+    }
+    Ok(())
+}
+
+impl Scenario {
+    /// The faults that its plan may name: the program's and its system's.
+    pub(crate) fn faults(&self, run: &RunContext) -> Result<Parts<FaultImpl>, String> {
+        let mut all = self.registry().faults.clone();
+        for fault in self.system.definition().faults(run) {
+            let added = all.add(fault.name(), fault.doc(), FaultImpl::Custom(fault.clone()));
+            added.map_err(|error| error.to_string())?;
+        }
+        Ok(all)
+    }
+
+    /// The nodes, roles and services that its plan names.
+    pub(crate) fn planned_names(&self) -> Vec<NodeName> {
+        written(self).map(|plan| plan.names().into_iter().collect()).unwrap_or_default()
+    }
+}
+
 /// A warning if the program has its own faults and the test has fallen back to a default plan.
 pub(super) fn not_injected(s: &Scenario) -> Option<String> {
     let default = matches!(&s.nemesis, NemesisSpec::Named(name) if name == "chaos" || name == "none");
-    let own: Vec<&str> = s.registry().faults.own().map(|fault| fault.name.as_str()).collect();
+    let known = s.faults(&RunContext::default()).ok()?;
+    let own: Vec<&str> = known.own().map(|fault| fault.name.as_str()).collect();
     (default && !s.system.extensions.names_nemesis && !own.is_empty()).then(|| {
         format!("registered faults are not injected unless the test names them: use `--nemesis {0}` or `nemesis: {0}`", own.join(","))
     })
@@ -86,7 +133,8 @@ fn one(name: &str, s: &Scenario) -> Result<Plan, String> {
     if let Some((_, text)) = nemesis::PLANS.iter().find(|plan| plan.0 == name) {
         return serde_yaml::from_str(text).map_err(|e| e.to_string());
     }
-    let own = || s.registry().faults.own();
+    let known = s.faults(&RunContext::default())?;
+    let own = || known.own();
     if let Some(fault) = own().find(|fault| fault.name == name) {
         return Ok(default_plan(name, &fault.doc, s.load.time_limit));
     }

@@ -269,6 +269,11 @@ impl TestFile {
             s.nemesis = NemesisSpec::Named("none".to_owned());
         }
         s.system.definition().apply_defaults(&mut s, &Given(self));
+        if let (total @ 1.., false) =
+            (s.roles().iter().map(|role| role.nodes).sum(), self.sets("cluster.nodes"))
+        {
+            s.cluster.nodes = total;
+        }
         if !self.sets("load.clients") && s.load.clients == self.scenario.load.clients {
             s.load.clients = s.load.clients.max(s.cluster.nodes);
         }
@@ -310,6 +315,14 @@ fn is_workload(name: &str, registry: &Registry) -> bool {
 
 /// Rewrites the paths of files that are next to the test file.
 fn locate_files(root: &mut Mapping, directory: &Path) {
+    let steps = root.get_mut("nemesis").and_then(|plan| plan.get_mut("steps")?.as_sequence_mut());
+    for bin in
+        steps.into_iter().flatten().filter_map(|step| step.get_mut("do")?.get_mut("set")?.get_mut("bin"))
+    {
+        if let Some(found) = bin.as_str().and_then(|path| beside(directory, path)) {
+            *bin = found.into();
+        }
+    }
     let keys: [&[&str]; 6] = [
         &["nemesis"],
         &["cluster", "compose"],

@@ -69,7 +69,8 @@ impl Objectives {
                 return Some("`stable` latency takes no `path`, `faults` or `from`".to_owned());
             }
         }
-        let known = |kind: &&String| test.registry().faults.get(kind).is_some();
+        let faults = test.faults(&super::system::RunContext::default()).ok()?;
+        let known = |kind: &&String| faults.get(kind).is_some();
         if let Some(kind) = self.availability.recover_after.keys().find(|kind| !known(kind)) {
             return Some(format!("`{kind}` in `recover-after` is not a kind of fault: see `tribunal list`"));
         }

@@ -46,7 +46,7 @@ pub struct TestPlan {
 /// One client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientPlan {
-    /// The node it first talks to, as an index.
+    /// The node it first talks to, as an index into those that clients talk to.
     pub home: usize,
     /// Whether it turns to another node when its own fails. Half of the clients do not: one that
     /// always finds a healthy node hides lost writes.
@@ -132,9 +132,9 @@ impl TestPlan {
         let nodes: Vec<NodeName> = scenario.node_names().into_iter().map(NodeName::from).collect();
         let mut schedule =
             nemesis::schedule_any(&faults, scenario.load.time_limit, &mut stream(seed, "nemesis"));
-        let voters = scenario.cluster.nodes as usize;
+        let voters = nodes.len() - scenario.system.learners as usize;
         cut_some_link(&mut schedule, &faults, &nodes[..voters]);
-        let clients = seat(scenario.load.clients as usize, voters);
+        let clients = seat(scenario.load.clients as usize, scenario.client_nodes().len());
         let scenario = Scenario { seed: Some(seed), nemesis: NemesisSpec::of(&faults), ..scenario.clone() };
         TestPlan {
             scenario,
@@ -232,15 +232,19 @@ impl TestPlan {
             "closed loop".to_owned()
         };
         line(format!("load      {} clients, {rate}, for {}", s.load.clients, s.load.time_limit));
+        let serving = s.client_nodes();
         for (i, c) in self.clients.iter().enumerate().take(10) {
             let how = if c.fails_over { "fails over" } else { "sticks" };
-            line(format!("client    {i} at {}, {how}", self.nodes[c.home]));
+            line(format!("client    {i} at {}, {how}", self.nodes[serving[c.home]]));
         }
         if self.clients.len() > 10 {
             line(format!("client    … and {} more, in the same pattern", self.clients.len() - 10));
         }
-        if self.clients.len() < self.voters {
-            line(format!("client    fewer than nodes: they move on until all {} have had load", self.voters));
+        if self.clients.len() < serving.len() {
+            line(format!(
+                "client    fewer than nodes: they move on until all {} have had load",
+                serving.len()
+            ));
         }
         if self.full_plan.links != nemesis::LinkShape::default() {
             let l = self.full_plan.links;

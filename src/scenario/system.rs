@@ -1,7 +1,11 @@
 //! [`System`]: the one interface behind every system under test.
 
 use super::Scenario;
-use crate::adapter::{Adapter, Program, hooks::RunHooks};
+use crate::{
+    adapter::{Adapter, Program, hooks::RunHooks},
+    fault::Fault,
+};
+use hosts::Role;
 use nemesis::{FaultKind, NodeName};
 use std::{any::Any, path::PathBuf, sync::Arc, time::Duration};
 use workloads::{Config, ConfigError, Generator};
@@ -75,6 +79,30 @@ pub trait System: Any + Send + Sync {
 
     /// Changes the defaults of a test. Keys that are `given` must be left alone.
     fn apply_defaults(&self, _test: &mut Scenario, _given: &Given<'_>) {}
+
+    /// Its roles, if its nodes run different programs. They decide the nodes' number, names and ports.
+    fn roles(&self) -> Vec<Role> {
+        Vec::new()
+    }
+
+    /// Faults of its own, which plans can name. It is also called to inspect them.
+    fn faults(&self, _run: &RunContext) -> Vec<Arc<dyn Fault>> {
+        Vec::new()
+    }
+
+    /// Checks the `set` of a restart before the run. [`Adapter::reconfigure`] applies it.
+    ///
+    /// # Errors
+    /// If the node cannot be restarted with these settings.
+    fn validate_restart(&self, _node: &NodeName, _settings: &Config) -> Result<(), ConfigError> {
+        Err(ConfigError::Unsupported(format!("the settings of {} cannot change during a run", self.name())))
+    }
+
+    /// What is wrong with its roles in this test. Asked before the fault plan, which depends on them.
+    #[doc(hidden)]
+    fn deployment_mistake(&self, _test: &Scenario) -> Option<String> {
+        None
+    }
 
     /// The consistency model that it guarantees with these settings, as `--claims` names it. `None`
     /// is the strictest model that the workload can check.

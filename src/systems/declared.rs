@@ -11,20 +11,29 @@
 
 mod adapter;
 mod caveats;
+mod commands;
 mod connection;
 mod executable;
+mod faults;
 mod http;
+mod init;
 pub(crate) mod mapping;
+mod probe;
+mod prober;
 mod program;
 mod ready;
+mod reconfigure;
 mod request;
 mod response;
+mod roles;
 mod scope;
+mod services;
 mod settings;
 mod start;
 mod system;
 pub(crate) mod template;
 mod validate;
+mod validate_commands;
 pub(crate) mod words;
 
 pub(crate) use self::{
@@ -33,7 +42,11 @@ pub(crate) use self::{
     start::quoted,
 };
 use self::{
+    faults::FaultSpec,
+    init::Init,
+    probe::Probe,
     request::Request,
+    roles::Roles,
     settings::Settings,
     start::Commands,
     template::{Expression, Template, known},
@@ -52,8 +65,12 @@ use serde_json::{Value as Json, json};
 use std::{collections::BTreeMap, path::PathBuf};
 
 /// What a file may say of such a system, beside its operations.
-const FIELDS: [&str; 20] = [
+const FIELDS: [&str; 24] = [
     "doc",
+    "roles",
+    "env",
+    "init",
+    "faults",
     "path",
     "claims",
     "user",
@@ -112,6 +129,24 @@ pub(crate) struct Declared {
     /// The command of a node, or several that run side by side.
     #[serde(skip_serializing_if = "Commands::is_empty")]
     start: Commands,
+    /// Added to the environment of every node.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    env: BTreeMap<String, Template>,
+    /// Groups of nodes that run different programs.
+    #[serde(skip_serializing_if = "Roles::is_empty")]
+    roles: Roles,
+    /// The role that this is the view of.
+    #[serde(skip)]
+    role: Option<String>,
+    /// The settings that restarts have changed in this view.
+    #[serde(skip)]
+    changed: Vec<String>,
+    /// What runs once when all nodes listen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    init: Option<Init>,
+    /// Faults that are commands, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    faults: BTreeMap<String, FaultSpec>,
     /// Files in the node's data folder, written while that is empty.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     files: BTreeMap<String, Template>,
@@ -123,13 +158,13 @@ pub(crate) struct Declared {
     at: Vec<String>,
     /// How a node says that it can serve clients; by default it accepts a connection.
     #[serde(skip_serializing_if = "Option::is_none")]
-    ready: Option<Request>,
+    ready: Option<Probe>,
     /// How a node says whether it leads.
     #[serde(skip_serializing_if = "Option::is_none")]
-    leader: Option<Request>,
+    leader: Option<Probe>,
     /// How a node is told to lead.
     #[serde(skip_serializing_if = "Option::is_none")]
-    promote: Option<Request>,
+    promote: Option<Probe>,
     /// Which answers mean that nothing happened, for all requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     fail: Option<Expression>,
@@ -167,6 +202,12 @@ impl Default for Declared {
             max_damaged_nodes: 1,
             ports: vec!["main".to_owned()],
             start: Commands::None,
+            env: BTreeMap::new(),
+            roles: Roles::default(),
+            role: None,
+            changed: vec![],
+            init: None,
+            faults: BTreeMap::new(),
             files: BTreeMap::new(),
             before: Commands::None,
             at: vec![],
@@ -207,6 +248,10 @@ impl Declared {
                 }
                 "ports" => it.ports = map.next_value()?,
                 "start" => it.start = map.next_value()?,
+                "env" => it.env = map.next_value()?,
+                "roles" => it.roles = map.next_value()?,
+                "init" => it.init = map.next_value()?,
+                "faults" => it.faults = map.next_value()?,
                 "files" => it.files = map.next_value()?,
                 "before" => it.before = map.next_value()?,
                 "at" => it.at = map.next_value()?,
@@ -226,6 +271,9 @@ impl Declared {
                     return Err(de::Error::unknown_field(&field, known.leak()));
                 }
             }
+        }
+        if it.at.is_empty() {
+            it.at = it.roles.addresses();
         }
         // Servers that already run need none of a built-in system's start-up.
         let inherited = |key: &str| !it.at.is_empty() && !given.iter().any(|field| field == key);
@@ -276,18 +324,21 @@ impl Declared {
             .collect()
     }
 
-    /// Whether each client is a process.
+    /// Whether each client is a process. Beside requests, the program only answers probes.
     pub(crate) fn has_client_program(&self) -> bool {
-        !self.client.is_empty()
+        !self.client.is_empty() && self.requests.is_empty()
     }
 
     pub(crate) fn has_port(&self, name: &str) -> bool {
-        self.ports.iter().any(|port| port == name)
+        let named = |part: &Declared, port: &String| {
+            port == name || part.role.as_ref().is_some_and(|role| name == format!("{role}.{port}"))
+        };
+        self.parts().iter().any(|part| part.ports.iter().any(|port| named(part, port)))
     }
 
     /// The operations that its clients support.
     pub(crate) fn speaks(&self) -> Vec<&str> {
-        match (self.client.is_empty(), self.operations.is_empty()) {
+        match (!self.has_client_program(), self.operations.is_empty()) {
             (true, _) if let Some(speaker) = self.speaker() => speaker.operations().to_vec(),
             (true, _) => self.requests.keys().map(String::as_str).collect(),
             (false, true) => vec!["read", "write", "cas"],
@@ -302,7 +353,7 @@ impl Declared {
         }
         // A request that asks for the mode heeds it; a program is told it.
         let read = self.requests.get("read");
-        !self.client.is_empty()
+        self.has_client_program()
             || read.is_some_and(|read| read.before().iter().any(|template| template.wants("mode")))
     }
 
@@ -315,20 +366,19 @@ impl Declared {
         }
     }
 
-    /// Replaces the words of commands that are file names by what `locate` finds for them.
-    pub(crate) fn locate_files(&mut self, locate: &dyn Fn(&str) -> Option<String>) {
+    /// Replaces the words of commands that are file names by what `locate` finds for them. Nodes see
+    /// those files only if they run `here`.
+    pub(crate) fn locate_files(&mut self, here: bool, locate: &dyn Fn(&str) -> Option<String>) {
         let locate = |word: &str| word.contains(['/', '.']).then(|| locate(word)).flatten();
-        let commands = [&mut self.start, &mut self.before].into_iter().flat_map(|commands| match commands {
-            Commands::None => &mut [],
-            Commands::One(words) => std::slice::from_mut(words),
-            Commands::Several(all) => &mut all[..],
-        });
-        for word in commands.chain([&mut self.client, &mut self.version]).flatten() {
+        let replace = |word: &mut Template| {
             if let Some(found) = locate(word.source()).and_then(|path| Template::text(&path).ok()) {
                 *word = found;
             }
-        }
-        if let Some(found) = self.settings.get("bin").and_then(Json::as_str).and_then(locate) {
+        };
+        self.local_words_mut().into_iter().for_each(replace);
+        self.node_words_mut().filter(|_| here).for_each(replace);
+        if let Some(found) = self.settings.get("bin").and_then(Json::as_str).filter(|_| here).and_then(locate)
+        {
             self.settings.insert("bin".to_owned(), found.into());
         }
     }

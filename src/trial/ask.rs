@@ -42,13 +42,13 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<V
     let around = blueprint(&plan, &adapter, &store, options)?;
     let defendant = defendant(scenario.cluster.on, around, adapter.clone(), &plan).await?;
     let asked = async {
-        defendant.set_up().await?;
-        run::all_ready(&defendant, &adapter, scenario.bounds.set_up.0).await.map_err(anyhow::Error::msg)?;
+        run::start(scenario, &defendant, &adapter).await?;
         let taken = || std::mem::take(&mut *trace.lock());
         let (mut all, mut kept) = (Vec::new(), BTreeMap::new());
         for (workload, op) in ops {
             // A follower may refuse what its leader serves.
-            let mut nodes = defendant.members().to_vec();
+            let mut nodes: Vec<_> =
+                scenario.client_nodes().into_iter().map(|at| defendant.members()[at].clone()).collect();
             for left in (0..nodes.len()).rev() {
                 let session = Session::first(&nodes, workload, scenario.load.op_timeout.0);
                 let mut client = match kept.remove(&(workload, left)) {

@@ -11,6 +11,7 @@ directed-link: {type: string, pattern: '.>.'}
 system-or-file: {anyOf: [{$ref: "#/definitions/system-name"}, {$ref: "#/definitions/file"}]}
 
 test:
+  allOf: [{$ref: "#/definitions/known-names"}]
   properties:
     name:
       description: "The test's name, and its directory in the store. Default: the file's name."
@@ -32,7 +33,7 @@ test:
       anyOf: [{$ref: "#/definitions/load"}, {type: "null"}]
     nemesis:
       description: "The fault plan: a name, a file, a list of those, or an inline plan."
-      anyOf: [{$ref: "#/definitions/plan-name"}, {type: array, items: {$ref: "#/definitions/plan-name"}}, {$ref: "#/definitions/plan"}]
+      anyOf: [{$ref: "#/definitions/plan-name"}, {type: string}, {type: array, items: {anyOf: [{$ref: "#/definitions/plan-name"}, {type: string}]}}, {$ref: "#/definitions/plan"}]
     objectives:
       description: Performance and availability objectives. A missed one gives exit code 3.
       anyOf: [{$ref: "#/definitions/objectives"}, {type: "null"}]
@@ -187,6 +188,21 @@ declared:
     start:
       description: The command of a node, or several that run side by side.
       anyOf: [{$ref: "#/definitions/command"}, {type: array, items: {$ref: "#/definitions/command"}}]
+    env:
+      description: Variables to add to the environment of every node.
+      type: [object, "null"]
+      additionalProperties: {$ref: "#/definitions/scalar"}
+    roles:
+      description: Groups of nodes that run different programs, by name.
+      type: object
+      additionalProperties: {anyOf: [{$ref: "#/definitions/role"}, {type: "null"}]}
+    init:
+      description: Commands that run once when all nodes listen, or `client`.
+      anyOf: [{$ref: "#/definitions/commands"}, {enum: [client, null]}]
+    faults:
+      description: Faults that are commands, by name.
+      type: [object, "null"]
+      additionalProperties: {$ref: "#/definitions/command-fault"}
     files:
       description: Files to create in a node's empty data directory, by name.
       type: [object, "null"]
@@ -200,13 +216,13 @@ declared:
       items: {type: string}
     ready:
       description: "The readiness probe. Default: the node accepts a connection."
-      anyOf: [{$ref: "#/definitions/request"}, {type: "null"}]
+      $ref: "#/definitions/probe"
     leader:
       description: The probe for whether a node is the leader.
-      anyOf: [{$ref: "#/definitions/request"}, {type: "null"}]
+      $ref: "#/definitions/probe"
     promote:
-      description: The request that promotes a node to leader.
-      anyOf: [{$ref: "#/definitions/request"}, {type: "null"}]
+      description: What promotes a node to leader.
+      $ref: "#/definitions/probe"
     fail:
       description: An expression that is true for responses to operations that had no effect.
     refuses:
@@ -495,13 +511,15 @@ lane:
       items: {$ref: "#/definitions/fault"}
 
 step:
-  required: [at, for, do]
+  required: [at, do]
+  if: {properties: {do: {properties: {fault: {const: restart}}}}}
+  else: {anyOf: [{required: [for]}, {required: ["<<"]}]}
   properties:
     at:
       description: The time since the start of the load.
       $ref: "#/definitions/duration"
     for:
-      description: The duration of the fault.
+      description: The duration of the fault. A restart needs none.
       $ref: "#/definitions/duration"
     do:
       description: The fault.
@@ -511,11 +529,11 @@ fault:
   required: [fault]
   properties:
     fault:
-      description: The kind of fault.
-      $ref: "#/definitions/fault-name"
+      description: The kind of fault, or one of the system's `faults`.
+      anyOf: [{$ref: "#/definitions/fault-name"}, {type: string}]
     target:
       description: "The affected nodes. Default: one."
-      anyOf: [{$ref: "#/definitions/target"}, {$ref: "#/definitions/node-names"}]
+      anyOf: [{$ref: "#/definitions/target"}, {type: string}]
     shape:
       description: The shape of a partition.
       anyOf: [{$ref: "#/definitions/shape"}, {type: "null"}]
@@ -535,7 +553,7 @@ fault:
       anyOf: [{$ref: "#/definitions/link"}, {type: "null"}]
     peers:
       description: Affect only the links between the target and these nodes.
-      anyOf: [{anyOf: [{$ref: "#/definitions/target"}, {type: "null"}]}, {$ref: "#/definitions/node-names"}]
+      anyOf: [{anyOf: [{$ref: "#/definitions/target"}, {type: "null"}]}, {type: string}]
     clock:
       description: The clock skew.
       anyOf: [{$ref: "#/definitions/clock"}, {type: "null"}]
@@ -549,6 +567,12 @@ fault:
       description: How often the fault is chosen, relative to the others in its lane.
       type: integer
       minimum: 0
+    rolling:
+      description: Restart the targets one after the other, this far apart.
+      $ref: "#/definitions/duration"
+    set:
+      description: The settings that restarted nodes have from then on.
+      type: object
     options:
       description: The options of a user-defined fault.
       type: [object, "null"]

@@ -33,7 +33,9 @@ fn all_known_tests_plans_and_systems_are_accepted() {
     while let Some(path) = pending.pop() {
         if path.is_dir() {
             pending.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
-        } else if path.extension().is_some_and(|extension| extension == "yaml") {
+        } else if path.extension().is_some_and(|extension| extension == "yaml")
+            && !path.ends_with("compose.yaml")
+        {
             assert_accepted(&std::fs::read_to_string(path).unwrap());
             files += 1;
         }
@@ -53,6 +55,9 @@ fn every_form_is_accepted() {
         "system: {name: paxos-kv, settings: {replicas: 3, timestamps: ordered}}",
         "system: {name: postgres, claims: Serializable, settings: {synchronous: true, tls: true}}",
         "system: {name: mine, start: [[a, 1], [b]], client: [c]}",
+        "{system: {name: mine, roles: {app: {clients: true, ready: client}, db: }, init: [a], client: [c], \
+          faults: {leave: {do: [a], seen: [b]}}, leader: {run: [a]}}, \
+          nemesis: {steps: [{at: 1, do: {fault: restart, target: app, rolling: 1}}, {at: 1, for: 1, do: {fault: leave}}]}}",
         "workload: {name: append, options: {max-txn-length: 2}, checkers: [stats]}",
         "objectives: {throughput: 5, latency: [{p99: 5ms}], availability: {recover-after: {kill: 1s}}}",
     ] {
@@ -85,6 +90,7 @@ fn schema_and_parser_reject_the_same_errors() {
         "fail-fast: 1",
         "nemesis: chaso",
         "nemesis: {lanes: [{every: 1s}]}",
+        "nemesis: {steps: [{at: 1, do: {fault: kill}}]}",
         "nemesis: {steps: [{at: 1, for: 1, do: {fault: kil}}]}",
         "nemesis: {steps: [{at: 1, for: 1, do: {fault: kill, target: boss}}]}",
         "objectives: {availability: {recover-after: {kil: 1s}}}",
@@ -106,6 +112,9 @@ fn each_section_has_the_keys_that_the_parser_lists() {
             "bundled" | "registered" => "system: {zzz: 1}".to_owned(),
             "declared" => "system: {name: etcd, zzz: 1}".to_owned(),
             "request" => "system: {name: etcd, read: {zzz: 1}}".to_owned(),
+            "role" => "system: {name: x, roles: {a: {zzz: 1}}}".to_owned(),
+            "command-probe" => "system: {name: x, start: [x], ready: {run: [x], zzz: 1}}".to_owned(),
+            "command-fault" => "system: {name: x, start: [x], faults: {a: {zzz: 1}}}".to_owned(),
             "availability" => "objectives: {availability: {zzz: 1}}".to_owned(),
             "latency" => "objectives: {latency: [{zzz: 1}]}".to_owned(),
             "plan" => "nemesis: {zzz: 1}".to_owned(),

@@ -62,7 +62,7 @@ pub(super) fn normalize(root: &mut Mapping) -> Result<(), String> {
             Value::String(_) => *section = Mapping::from_iter([("name".into(), section.clone())]).into(),
             Value::Mapping(map) if key == "system" => {
                 let name = map.shift_remove_entry("name");
-                let external = ["start", "at", "settings"].iter().any(|key| map.contains_key(key));
+                let external = ["start", "at", "roles", "settings"].iter().any(|key| map.contains_key(key));
                 if name.as_ref().map_or(external, |(_, name)| name.is_null() || name == "") {
                     return Err("`system` needs a `name`".to_owned());
                 }

@@ -1,7 +1,12 @@
 //! A declared system as an [`Adapter`].
 
 use super::{
-    Declared, OPERATIONS, http, kept, mapping, program, ready, sample_operation, start,
+    Declared, OPERATIONS, http, kept, mapping,
+    probe::Probe,
+    prober::Prober,
+    program, ready, sample_operation,
+    settings::reads,
+    start,
     template::{self, Template},
 };
 use crate::{
@@ -13,14 +18,17 @@ use crate::{
 };
 use async_trait::async_trait;
 use checkers::{Op, ReadMode, jsonl};
+use nemesis::NodeName;
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use std::{
+    collections::BTreeMap,
     path::PathBuf,
     process::Command,
     sync::{Arc, OnceLock},
+    time::Duration,
 };
-use workloads::Client;
+use workloads::{Client, Config};
 
 /// What was sent, what came back, and what it was taken for: for people who write such a file.
 pub(crate) type Trace = Arc<Mutex<Vec<String>>>;
@@ -42,6 +50,11 @@ pub(crate) struct DeclaredAdapter {
     pub(super) run: String,
     pub(super) trace: Option<Trace>,
     pub(crate) state: Arc<RunState>,
+    /// What starts and probes each node that has a role, or has been reconfigured.
+    pub(super) views: Mutex<BTreeMap<NodeName, Arc<Declared>>>,
+    pub(super) prober: Prober,
+    /// How many of the probes `ready` and `leader` start a process.
+    slow_probes: usize,
 }
 
 impl DeclaredAdapter {
@@ -54,6 +67,13 @@ impl DeclaredAdapter {
         }
         let speaks = kept(&spec.speaks());
         let ports = if spec.at.is_empty() { kept(&spec.ports) } else { vec![] };
+        let mut views = BTreeMap::new();
+        for (view, nodes) in spec.views() {
+            let view = Arc::new(view);
+            views.extend(nodes.into_iter().map(|node| (node, view.clone())));
+        }
+        let is_slow = |(name, probe): &(&str, &Probe)| *name != "promote" && probe.request().is_none();
+        let slow_probes = spec.parts().iter().map(|part| part.probes().filter(is_slow).count()).sum();
         DeclaredAdapter {
             access,
             ports,
@@ -62,6 +82,9 @@ impl DeclaredAdapter {
             run,
             trace,
             state: Arc::default(),
+            views: Mutex::new(views),
+            prober: Prober::default(),
+            slow_probes,
         }
     }
 
@@ -103,11 +126,28 @@ impl DeclaredAdapter {
         Ok(Reached { node, session, settings: &self.spec.settings, access: self.access()? })
     }
 
+    pub(super) fn view(&self, node: &Node) -> Arc<Declared> {
+        self.views.lock().get(&node.name).unwrap_or(&self.spec).clone()
+    }
+
+    pub(super) fn redact(&self, text: String) -> String {
+        match &self.access {
+            Ok(access) => access.redact(text),
+            Err(_) => text,
+        }
+    }
+
     /// Where clients reach a node.
     pub(super) fn address(&self, node: &Node) -> String {
         match self.spec.endpoints().get(node.id as usize - 1) {
             Some(address) => address.clone(),
-            None => self.ports.last().map(|port| node.port(port).to_string()).unwrap_or_default(),
+            None => self
+                .view(node)
+                .ports
+                .last()
+                .and_then(|port| node.ports.get(port.as_str()))
+                .map(ToString::to_string)
+                .unwrap_or_default(),
         }
     }
 }
@@ -144,17 +184,18 @@ impl Adapter for DeclaredAdapter {
     }
 
     fn command(&self, node: &Node) -> Option<Command> {
-        let scope = self.spec.scope(node, &self.run, json!({}));
+        let view = self.view(node);
+        let scope = view.scope(node, &self.run, json!({}));
         // The templates have been tried: what fails here fails in the node's log.
         let words = |words: &[Template]| template::command(words, &scope).unwrap_or_else(|e| vec![e]);
-        let start: Vec<Vec<String>> = self.spec.start.all().into_iter().map(words).collect();
-        let mut before: Vec<Vec<String>> = self.spec.before.all().into_iter().map(words).collect();
-        let files = self
-            .spec
-            .files
-            .iter()
-            .map(|(name, text)| (name.as_str(), text.render(&scope).unwrap_or_else(|e| e)));
+        let start: Vec<Vec<String>> = view.start.all().into_iter().map(words).collect();
+        let mut before: Vec<Vec<String>> = view.before.all().into_iter().map(words).collect();
+        let files =
+            view.files.iter().map(|(name, text)| (name.as_str(), text.render(&scope).unwrap_or_else(|e| e)));
         let mut files = files.collect::<Vec<_>>();
+        // Once a restart has changed settings, the files that depend on them are written at each start.
+        let mut changed = files.clone();
+        changed.retain(|(name, _)| view.changed.iter().any(|setting| reads(&view.files[*name], setting)));
         let access = self.access.as_ref().ok()?;
         let mut environment =
             self.spec.speaker().map(|speaker| speaker.environment(access)).unwrap_or_default();
@@ -171,9 +212,11 @@ impl Adapter for DeclaredAdapter {
             before.insert(0, ["sh", "-c", write_key, &path.to_string_lossy()].map(str::to_owned).to_vec());
             environment.push(("TRIBUNAL_TLS_KEY", Some(key)));
         }
-        let mut command = start::command(&start, &before, &files, &node.data, self.spec.user.as_deref())?;
-        command.envs(self.spec.path_variable());
+        let mut command =
+            start::command(&start, &before, &files, &changed, &node.data, view.user.as_deref())?;
+        command.envs(view.path_variable());
         command.envs(environment.into_iter().filter_map(|(name, value)| Some((name, value?))));
+        command.envs(Adapter::environment(self, node).ok()?);
         Some(command)
     }
 
@@ -186,24 +229,55 @@ impl Adapter for DeclaredAdapter {
             let rank = speaker.leads(&self.reached(node, None).ok()?).await?;
             return Some(Claim { rank: (rank, 0), node: node.name.clone() });
         }
-        let request = self.spec.leader.as_ref()?;
-        let response = http::Question::new(self, node).ok()?.ask(request, &json!({})).await.ok()?;
-        let claims = response.holds(request.claims.as_ref()?).ok()?;
-        let rank = request.rank.as_ref().and_then(|rank| response.value(rank).ok()?.to_string().parse().ok());
-        claims.then(|| Claim { rank: (rank.unwrap_or(0), 0), node: node.name.clone() })
+        self.ask("leader", self.view(node).leader.as_ref()?, node).await.ok()?.claim()
+    }
+
+    fn probe_time(&self) -> Duration {
+        self.prober.patience(self.slow_probes)
     }
 
     fn promotes(&self) -> bool {
-        self.spec.promote.is_some() || self.spec.speaker().is_some_and(Speaker::promotes)
+        self.spec.parts().iter().any(|part| part.promote.is_some())
+            || self.spec.speaker().is_some_and(Speaker::promotes)
     }
 
     async fn promote(&self, node: &Node) -> Result<(), String> {
         if let Some(speaker) = self.spec.speaker() {
             return speaker.promote(&self.reached(node, None)?).await;
         }
-        let request = self.spec.promote.as_ref().ok_or("the system does not define `promote`")?;
-        let said = http::Question::new(self, node)?.ask(request, &json!({})).await;
-        said.map(|_| ()).map_err(|why| why.to_string())
+        let view = self.view(node);
+        self.ask("promote", view.promote.as_ref().ok_or("the system does not define `promote`")?, node)
+            .await
+            .map(drop)
+    }
+
+    fn environment(&self, node: &Node) -> Result<Vec<(String, String)>, String> {
+        let view = self.view(node);
+        let scope = view.scope(node, &self.run, json!({}));
+        let variable = |(name, value): (&String, &Template)| match value.is_undefined_in(&scope) {
+            true => Err(format!(
+                "`{}` names a port whose number is unknown: set it in `cluster.ports`",
+                value.source()
+            )),
+            false => Ok((name.clone(), value.render(&scope)?)),
+        };
+        view.env.iter().map(variable).collect()
+    }
+
+    fn initializes(&self) -> bool {
+        self.spec.init.is_some()
+    }
+
+    async fn listens(&self, node: &Node) -> Result<(), String> {
+        ready::listens(self, node).await
+    }
+
+    async fn init(&self, nodes: &[Node], limit: Duration) -> Result<(), String> {
+        self.run_init(nodes, limit).await.map_err(|why| self.redact(why))
+    }
+
+    async fn reconfigure(&self, node: &Node, settings: &Config) -> Result<String, String> {
+        self.reconfigure_node(node, settings).await
     }
 
     fn messages(&self) -> Option<u64> {
@@ -214,7 +288,7 @@ impl Adapter for DeclaredAdapter {
         if let Some(speaker) = self.spec.speaker() {
             return speaker.connect(&self.reached(&session.home, Some(session))?).await;
         }
-        match self.spec.client.is_empty() {
+        match !self.spec.has_client_program() {
             true => http::connect(self, session).await,
             false => program::connect(self, session).await,
         }

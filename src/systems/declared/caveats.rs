@@ -7,13 +7,25 @@ impl Declared {
     /// Warnings for a run under this fault plan.
     pub(crate) fn caveats(&self, faults: &Plan<AnyFault>) -> Vec<String> {
         let disclaimer = self.speaker().and_then(|speaker| speaker.disclaimer(&self.settings));
-        let has_probe = self.leader.is_some() || self.speaker().is_some() && self.name != MAELSTROM.name;
+        let has_probe = self.has_leader_probe() || self.speaker().is_some() && self.name != MAELSTROM.name;
         let random = (!has_probe && faults.faults().any(Planned::needs_leader)).then(|| {
             format!(
                 "{} has no `leader` probe: faults aimed at the leader or a follower hit a random node",
                 self.name
             )
         });
-        disclaimer.map(str::to_owned).into_iter().chain(random).collect()
+        let unasked = self.lacks_leader_program().then(|| {
+            "`leader: client` has no effect, since there is no `client` program: leadership is not recorded".to_owned()
+        });
+        let unconfirmed = self.faults.iter().filter(|(name, fault)| {
+            fault.seen.is_empty() && faults.custom().any(|planned| planned.fault == **name)
+        });
+        let unconfirmed = unconfirmed
+            .map(|(name, _)| format!("the fault `{name}` has no `seen`, so its effect is not confirmed"));
+        disclaimer.map(str::to_owned).into_iter().chain(random).chain(unasked).chain(unconfirmed).collect()
+    }
+
+    pub(super) fn has_leader_probe(&self) -> bool {
+        self.parts().iter().any(|part| part.leader.is_some())
     }
 }

@@ -106,8 +106,7 @@ impl Declared {
             access.key_prefix = format!("tribunal:{:016x}:", rand::random::<u64>());
         }
         // A client program makes its own connections.
-        let connects =
-            self.client.is_empty() || self.ready.is_some() || self.leader.is_some() || self.promote.is_some();
+        let connects = !self.has_client_program() || self.has_request_probe();
         if self.wants_tls()? && connects {
             let (ca, certificate, key) =
                 (self.string("tls-ca")?, self.string("tls-cert")?, self.string("tls-key")?);

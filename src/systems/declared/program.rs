@@ -8,13 +8,13 @@
 //! One line each way, one operation at a time. No answer in time, a line that is no answer, and the
 //! end of the process leave the outcome unknown, so that an exception in a client does no harm.
 
-use super::{DeclaredAdapter, RunState, Trace, template, words};
+use super::{DeclaredAdapter, RunState, Trace, words};
 use crate::{
     adapter::{Session, exchange},
     systems::support::access::Access,
 };
 use async_trait::async_trait;
-use checkers::{Op, jsonl};
+use checkers::Op;
 use serde_json::{Value as Json, json};
 use std::{
     fs::File,
@@ -27,7 +27,7 @@ use tokio::{
 };
 use workloads::{Client, Outcome};
 
-struct ProgramClient {
+pub(super) struct ProgramClient {
     process: Child,
     into: ChildStdin,
     from: Lines<BufReader<ChildStdout>>,
@@ -36,49 +36,74 @@ struct ProgramClient {
     state: Arc<RunState>,
 }
 
+/// A client program that has not been started.
+pub(super) struct Launch {
+    command: Command,
+    hello: Json,
+    access: Arc<Access>,
+    trace: Option<Trace>,
+    state: Arc<RunState>,
+}
+
 /// Starts one and greets it.
 pub(super) async fn connect(adapter: &DeclaredAdapter, session: &Session) -> Result<Box<dyn Client>, String> {
-    let node = &session.home;
-    let scope = adapter.spec.scope(node, &adapter.run, json!({}));
-    let words = template::command(&adapter.spec.client, &scope)?;
-    let (program, arguments) = words.split_first().ok_or("`client` is empty")?;
-    let mut command = Command::new(program);
-    command.args(arguments).envs(adapter.spec.path_variable()).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let failed = |e: std::io::Error| format!("cannot run the client `{program}`: {e}");
-    if let Some(log) = adapter.state.client_log.get() {
-        command.stderr(File::options().create(true).append(true).open(log).map_err(failed)?);
+    Ok(Box::new(Launch::new(adapter, session)?.start().await?))
+}
+
+impl Launch {
+    pub(super) fn new(adapter: &DeclaredAdapter, session: &Session) -> Result<Launch, String> {
+        let node = &session.home;
+        let scope = adapter.spec.scope(node, &adapter.run, json!({}));
+        let others: Vec<String> = session.others.iter().map(|node| adapter.address(node)).collect();
+        let hello = json!({
+            "hello": 1,
+            "node": adapter.address(node),
+            "name": &*node.name,
+            "others": others,
+            "process": session.process,
+            "run": adapter.run,
+            "workload": session.workload,
+            "timeout_ms": session.op_timeout.as_millis() as u64,
+            "settings": *adapter.spec.settings,
+        });
+        Ok(Launch {
+            command: adapter.spec.local_command(&adapter.spec.client, &scope)?,
+            hello,
+            access: adapter.access()?.clone(),
+            trace: adapter.trace.clone(),
+            state: adapter.state.clone(),
+        })
     }
-    let mut process = hosts::spawner::spawn(command).await.map_err(failed)?;
-    let (into, from) =
-        (process.stdin.take().expect("it is piped"), process.stdout.take().expect("it is piped"));
-    let mut client = ProgramClient {
-        process,
-        into: ChildStdin::from_std(into).map_err(failed)?,
-        from: BufReader::new(ChildStdout::from_std(from).map_err(failed)?).lines(),
-        access: adapter.access()?.clone(),
-        trace: adapter.trace.clone(),
-        state: adapter.state.clone(),
-    };
-    let others: Vec<String> = session.others.iter().map(|node| adapter.address(node)).collect();
-    let hello = json!({
-        "hello": 1,
-        "node": adapter.address(node),
-        "others": others,
-        "process": session.process,
-        "run": adapter.run,
-        "workload": session.workload,
-        "timeout_ms": session.op_timeout.as_millis() as u64,
-        "settings": *adapter.spec.settings,
-    });
-    let said = client.exchange(&hello).await?;
-    if said["hello"] != 1 {
-        return Err(format!("the client `{program}` responded {said} to hello, not {{\"hello\":1}}"));
+
+    pub(super) async fn start(self) -> Result<ProgramClient, String> {
+        let Launch { mut command, hello, access, trace, state } = self;
+        let program = command.get_program().to_string_lossy().into_owned();
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let failed = |e: std::io::Error| format!("cannot run the client `{program}`: {e}");
+        if let Some(log) = state.client_log.get() {
+            command.stderr(File::options().create(true).append(true).open(log).map_err(failed)?);
+        }
+        let mut process = hosts::spawner::spawn(command).await.map_err(failed)?;
+        let (into, from) =
+            (process.stdin.take().expect("it is piped"), process.stdout.take().expect("it is piped"));
+        let mut client = ProgramClient {
+            process,
+            into: ChildStdin::from_std(into).map_err(failed)?,
+            from: BufReader::new(ChildStdout::from_std(from).map_err(failed)?).lines(),
+            access,
+            trace,
+            state,
+        };
+        let said = client.exchange(&hello).await?;
+        if said["hello"] != 1 {
+            return Err(format!("the client `{program}` responded {said} to hello, not {{\"hello\":1}}"));
+        }
+        Ok(client)
     }
-    Ok(Box::new(client))
 }
 
 impl ProgramClient {
-    async fn exchange(&mut self, line: &Json) -> Result<Json, String> {
+    pub(super) async fn exchange(&mut self, line: &Json) -> Result<Json, String> {
         let note = |line: String| {
             self.trace.iter().for_each(|t| t.lock().push(line.clone()));
         };
@@ -95,7 +120,7 @@ impl ProgramClient {
 #[async_trait]
 impl Client for ProgramClient {
     async fn invoke(&mut self, op: &Op) -> Outcome {
-        let said = match self.exchange(&Json::Object(jsonl::words(op))).await {
+        let said = match self.exchange(&words::asked(op)).await {
             Ok(said) => said,
             Err(why) => return Outcome::Info(why),
         };

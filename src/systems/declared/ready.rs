@@ -1,6 +1,6 @@
 //! Asks whether a node can serve clients, and recognises a wrong login or TLS setting early.
 
-use super::{DeclaredAdapter, http::Question, sample_operation, words};
+use super::{DeclaredAdapter, http::Question, probe::Probe, sample_operation, words};
 use crate::{
     adapter::{
         Node,
@@ -21,6 +21,7 @@ pub(super) async fn check(adapter: &DeclaredAdapter, node: &Node) -> Result<(), 
     if !is_permanent(&why)
         && access.tls.is_none()
         && !access.running.is_empty()
+        && !adapter.view(node).is_backend()
         && adapter.spec.name != "postgres"
         && timeout(DIAGNOSIS, tls::is_offered(&adapter.address(node))).await == Ok(true)
     {
@@ -28,6 +29,18 @@ pub(super) async fn check(adapter: &DeclaredAdapter, node: &Node) -> Result<(), 
     }
     tracing::debug!(node = %node.name, why, "not ready");
     Err(format!("{}: {why}", node.name))
+}
+
+/// Whether a node accepts connections on its last port. One without a known port always does.
+pub(super) async fn listens(adapter: &DeclaredAdapter, node: &Node) -> Result<(), String> {
+    let address = adapter.address(node);
+    if address.is_empty() {
+        return Ok(());
+    }
+    tokio::net::TcpStream::connect(&address)
+        .await
+        .map(drop)
+        .map_err(|error| format!("cannot connect to {address}: {error}"))
 }
 
 async fn probe(adapter: &DeclaredAdapter, node: &Node) -> Result<(), String> {
@@ -47,8 +60,13 @@ async fn probe(adapter: &DeclaredAdapter, node: &Node) -> Result<(), String> {
         Err(why) if logs_in && why.starts_with("401 ") => Err(access.rejected(&access.redact(why))),
         Err(why) => Err(access.redact(why)),
     };
-    if let Some(request) = &spec.ready {
+    let view = adapter.view(node);
+    if let Some(request) = view.ready.as_ref().and_then(Probe::request) {
         ask(request, json!({})).await?;
+    } else if let Some(probe) = &view.ready {
+        adapter.ask("ready", probe, node).await?;
+    } else if view.is_backend() {
+        listens(adapter, node).await?;
     } else {
         let mut stream = access.connect(&adapter.address(node)).await?;
         // In TLS 1.3 a server rejects a client certificate after the handshake.
@@ -58,7 +76,7 @@ async fn probe(adapter: &DeclaredAdapter, node: &Node) -> Result<(), String> {
             return Err(tls::explain(&error));
         }
     }
-    if let Some(read) = spec.requests.get("read").filter(|_| logs_in)
+    if let Some(read) = spec.requests.get("read").filter(|_| logs_in && !view.is_backend())
         && let Ok(Err(why)) = timeout(DIAGNOSIS, ask(read, words::scope(sample_operation("read")))).await
         && is_permanent(&why)
     {

@@ -1,6 +1,6 @@
 //! Changes the settings of a system, and refuses values that it would misread or ignore.
 
-use super::{Declared, Request, template::Template};
+use super::{Declared, template::Template};
 use serde::{Serialize, Serializer};
 use serde_json::Value as Json;
 use std::{
@@ -61,6 +61,14 @@ const CHOICES: [(&str, &str, &[&str]); 5] = [
     ("zookeeper", "reads", &["quorum", "local"]),
 ];
 
+/// Whether a template may read a setting.
+pub(super) fn reads(template: &Template, name: &str) -> bool {
+    template.paths().iter().any(|path| {
+        let mut parts = path.split('.');
+        parts.next() == Some("settings") && parts.next().is_none_or(|part| part == name)
+    })
+}
+
 impl Declared {
     /// Changes a setting, if the new value is one that takes effect.
     pub(crate) fn set(&mut self, name: &str, value: Json) -> Result<(), String> {
@@ -89,21 +97,13 @@ impl Declared {
             (Some(on), Some(words @ ["off", "on", ..])) => words[usize::from(on)].into(),
             _ => value,
         };
-        if self.connection_settings().contains(&name) {
+        if self.connection_settings().contains(&name) || self.has_setting(name) {
             return Ok(self.settings.insert(name.to_owned(), value).unwrap_or_default());
         }
-        let Some(setting) = self.settings.get_mut(name) else {
-            let mut known: Vec<&str> = self.settings.keys().map(String::as_str).collect();
-            known
-                .extend(self.connection_settings().iter().filter(|name| !self.settings.contains_key(**name)));
-            let hint = crate::diagnostic::did_you_mean(name, &known);
-            return Err(format!(
-                "{} has no setting `{name}`{hint} (available: {})",
-                self.name,
-                known.join(", ")
-            ));
-        };
-        Ok(std::mem::replace(setting, value))
+        let mut known: Vec<&str> = self.settings.keys().map(String::as_str).collect();
+        known.extend(self.connection_settings().iter().filter(|name| !self.settings.contains_key(**name)));
+        let hint = crate::diagnostic::did_you_mean(name, &known);
+        Err(format!("{} has no setting `{name}`{hint} (available: {})", self.name, known.join(", ")))
     }
 
     pub(crate) fn has_changed_settings(&self) -> bool {
@@ -135,7 +135,7 @@ impl Declared {
 
     /// Changes the program of a node, or the folder of its programs.
     pub(crate) fn run(&mut self, bin: &str) -> Result<(), String> {
-        if self.settings.contains_key("bin") {
+        if self.has_setting("bin") {
             return self.set("bin", bin.into());
         }
         self.path = Some(bin.into());
@@ -144,27 +144,24 @@ impl Declared {
 
     /// Whether a template may read a setting. A client program is given all of them.
     pub(super) fn uses(&self, name: &str) -> bool {
-        let reads = |template: &Template| {
-            template.paths().iter().any(|path| {
-                let mut parts = path.split('.');
-                parts.next() == Some("settings") && parts.next().is_none_or(|part| part == name)
-            })
-        };
-        let in_request = |request: &Request| request.before().into_iter().chain(request.after()).any(reads);
-        let commands = self.start.all().into_iter().chain(self.before.all()).flatten();
-        !self.client.is_empty()
-            || commands
-                .chain(self.files.values())
-                .chain(&self.claims)
-                .chain(self.fail.iter().map(|e| &e.0))
-                .any(reads)
-            || self
-                .requests
-                .values()
-                .chain(&self.ready)
-                .chain(&self.leader)
-                .chain(&self.promote)
-                .any(in_request)
+        !self.client.is_empty() || self.templates().iter().any(|template| reads(template, name))
+    }
+
+    fn templates(&self) -> Vec<Template> {
+        let in_requests =
+            self.requests.values().flat_map(|request| request.before().into_iter().chain(request.after()));
+        let others = in_requests.chain(&self.claims).chain(self.fail.iter().map(|e| &e.0));
+        others.cloned().chain(self.command_templates()).collect()
+    }
+
+    /// The settings that templates name. Those that the file does not define can be given by `--set`.
+    pub(super) fn mentioned_settings(&self) -> Vec<String> {
+        let paths = self.templates().into_iter().filter(|_| self.speaker().is_none()).flat_map(|t| t.paths());
+        paths.filter_map(|path| Some(path.strip_prefix("settings.")?.split('.').next()?.to_owned())).collect()
+    }
+
+    pub(super) fn has_setting(&self, name: &str) -> bool {
+        self.settings.contains_key(name) || self.mentioned_settings().iter().any(|known| known == name)
     }
 
     /// A changed setting of a built-in system that cannot take effect with so few nodes.

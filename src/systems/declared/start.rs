@@ -27,6 +27,15 @@ impl Commands {
         self.all().iter().all(|words| words.is_empty())
     }
 
+    pub(super) fn words_mut(&mut self) -> impl Iterator<Item = &mut Template> {
+        let commands = match self {
+            Commands::None => &mut [],
+            Commands::One(words) => std::slice::from_mut(words),
+            Commands::Several(all) => &mut all[..],
+        };
+        commands.iter_mut().flatten()
+    }
+
     pub(super) fn all(&self) -> Vec<&[Template]> {
         match self {
             Commands::None => vec![],
@@ -64,10 +73,12 @@ impl<'de> Deserialize<'de> for Commands {
 }
 
 /// The command that starts a node, by a shell if there is more to do than to run one program.
+/// `changed` are those of the `files` that a restart has given new contents.
 pub(super) fn command(
     start: &[Vec<String>],
     before: &[Vec<String>],
     files: &[(&str, String)],
+    changed: &[(&str, String)],
     data: &Path,
     user: Option<&str>,
 ) -> Option<Command> {
@@ -101,6 +112,7 @@ pub(super) fn command(
         // The copied files still name the first process's data directory.
         script.extend(files.iter().filter(|(_, text)| text.contains(twin)).map(write));
     }
+    script.extend(changed.iter().map(write));
     script += END_WITH_US;
     match start {
         [one] => script += &format!("exec {}\n", run(one)),
@@ -180,7 +192,7 @@ mod tests {
         let before = [words(&["sh", "-c", "echo before >> \"$0\"", &log])];
         for _ in 0..2 {
             let files = [("a/b.conf", "port 'x'\n".to_owned())];
-            assert!(command(&start, &before, &files, &data, None).unwrap().status().unwrap().success());
+            assert!(command(&start, &before, &files, &[], &data, None).unwrap().status().unwrap().success());
         }
         assert_eq!(std::fs::read_to_string(&log).unwrap(), "before\nport 'x'\nport 'x'\n");
     }
@@ -188,7 +200,7 @@ mod tests {
     /// Starts shell scripts side by side as one node, in `directory`.
     async fn side_by_side(scripts: [&str; 2], directory: &Path) -> Children {
         let start = scripts.map(|script| ["sh", "-c", script].map(str::to_owned).to_vec());
-        let mut command = command(&start, &[], &[], directory, None).unwrap();
+        let mut command = command(&start, &[], &[], &[], directory, None).unwrap();
         command.current_dir(directory);
         let place = Place { name: "n1".into(), log: directory.join("log"), prefix: vec![], detours: None };
         let node = Children::new("test", vec![place]);
@@ -226,7 +238,7 @@ mod tests {
     fn a_node_ends_with_the_tester() {
         let folder = tempfile::tempdir().unwrap();
         let sleep = || ["sleep", "1000"].map(str::to_owned).to_vec();
-        let mut command = command(&[sleep(), sleep()], &[], &[], folder.path(), None).unwrap();
+        let mut command = command(&[sleep(), sleep()], &[], &[], &[], folder.path(), None).unwrap();
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
         let mut node = command.stdin(std::process::Stdio::piped()).spawn().unwrap();
         // As the kernel does it when the tester is killed.

@@ -6,6 +6,7 @@ use crate::{
         Adapter, Program,
         hooks::{MappingCheck, RunHooks},
     },
+    fault::Fault,
     scenario::{
         On, Scenario,
         system::{Data, Given, Prepared, Profile, RunContext, System},
@@ -13,6 +14,8 @@ use crate::{
     systems::maelstrom::test as maelstrom,
 };
 use checkers::ReadMode;
+use hosts::Role;
+use nemesis::NodeName;
 use serde_json::Value as Json;
 use std::{
     path::PathBuf,
@@ -32,6 +35,7 @@ impl System for Declared {
 
     fn settings(&self) -> Config {
         let unset = self.connection_settings().iter().map(|name| ((*name).to_owned(), Json::Null));
+        let unset = unset.chain(self.mentioned_settings().into_iter().map(|name| (name, Json::Null)));
         unset.chain((*self.settings).clone()).collect()
     }
 
@@ -47,22 +51,49 @@ impl System for Declared {
 
     fn validate(&self, test: &Scenario) -> Result<(), ConfigError> {
         let mistake = self
-            .unknown_operation(test)
-            .or_else(|| self.mistake_with(test.cluster.nodes))
+            .wrong_in(test)
+            .or_else(|| self.unknown_operation(test))
+            .or_else(|| self.mistake_with(test.cluster.nodes, test.cluster.compose.is_some()))
             .or_else(|| maelstrom::mistake(test));
         mistake.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why)))
     }
 
     fn apply_defaults(&self, test: &mut Scenario, given: &Given<'_>) {
         test.system.edit_declared(|declared| declared.locate_certificates(&|path| given.0.locate(path)));
-        if let On::Process | On::Netns = test.cluster.on {
-            test.system.edit_declared(|declared| declared.locate_files(&|word| given.0.locate(word)));
+        // An error is reported by validation.
+        if let Ok(Some(system)) = self.with_services(test) {
+            let scaled =
+                test.cluster.services.len() == 1 && self.roles.is_empty() && given.contains("cluster.nodes");
+            test.system
+                .edit_declared(|declared| declared.adopt_roles(system, scaled.then_some(test.cluster.nodes)));
+            test.cluster.services.clear();
+            if self.roles.is_empty() {
+                test.cluster.nodes = test.roles().iter().map(|role| role.nodes).sum();
+            }
         }
+        let here = matches!(test.cluster.on, On::Process | On::Netns);
+        test.system.edit_declared(|declared| declared.locate_files(here, &|word| given.0.locate(word)));
         let running = self.addresses().len() as u32;
         if running > 0 && !given.contains("cluster.nodes") {
             test.cluster.nodes = running;
         }
         maelstrom::apply_defaults(test, given.0);
+    }
+
+    fn roles(&self) -> Vec<Role> {
+        self.layout()
+    }
+
+    fn faults(&self, run: &RunContext) -> Vec<Arc<dyn Fault>> {
+        self.command_faults(&run.name)
+    }
+
+    fn validate_restart(&self, node: &NodeName, settings: &Config) -> Result<(), ConfigError> {
+        self.view_of(node).reconfigured(settings).map(drop).map_err(ConfigError::Unsupported)
+    }
+
+    fn deployment_mistake(&self, test: &Scenario) -> Option<String> {
+        self.with_services(test).err().or_else(|| self.wrong_roles())
     }
 
     fn claims(&self) -> Option<String> {
@@ -87,7 +118,8 @@ impl System for Declared {
 
     fn profile(&self, test: &Scenario) -> Profile {
         Profile {
-            stretches_faults: !self.speaker().is_some_and(|speaker| speaker.is_for_learning()),
+            stretches_faults: !self.speaker().is_some_and(|speaker| speaker.is_for_learning())
+                && (self.roles.is_empty() || self.has_leader_probe()),
             needs_overlap: maelstrom::needs_overlap(test),
             data: match self.speaker() {
                 _ if !self.addresses().is_empty() => Data::Persistent,
@@ -102,7 +134,9 @@ impl System for Declared {
     }
 
     fn program(&self, _: &RunContext) -> Result<Option<Program>, ConfigError> {
-        Declared::program(self).map_err(ConfigError::Unsupported)
+        let parts = self.parts();
+        Declared::program(parts.iter().find(|part| !part.is_backend()).unwrap_or(self))
+            .map_err(ConfigError::Unsupported)
     }
 
     fn generator(&self, test: &Scenario) -> Box<dyn Generator> {

@@ -1,15 +1,13 @@
 //! Finds what is wrong with a declared system before any node starts.
 
-use super::{Declared, OPERATIONS, kept, sample_operation, words};
+use super::{Declared, OPERATIONS, Request, sample_operation, words};
 use crate::{
-    adapter::{Node, Peer},
     scenario::Scenario,
     systems::{BUNDLED, EVENTUAL, shipped::SYSTEMS},
 };
 use checkers::transactions::ConsistencyModel;
-use serde_json::{Value as Json, json};
-use sorted::Map;
-use std::{collections::BTreeSet, net::SocketAddr};
+use serde_json::Value as Json;
+use std::collections::BTreeSet;
 
 impl Declared {
     /// What does not fit together, if anything. Each template is tried with sample values.
@@ -17,10 +15,12 @@ impl Declared {
         if self.ports.is_empty() {
             return Some("`ports` must name at least one: clients use the last".to_owned());
         }
-        if let Some(mistake) = self.unused_key().or_else(|| self.wrong_address()) {
+        if let Some(mistake) =
+            self.wrong_roles().or_else(|| self.unused_key()).or_else(|| self.wrong_address())
+        {
             return Some(mistake);
         }
-        if !self.at.is_empty() && !self.start.is_empty() {
+        if !self.at.is_empty() && self.parts().iter().any(|part| !part.start.is_empty()) {
             return Some(
                 "`at` names nodes that run already, and `start` starts some: use only one of them".to_owned(),
             );
@@ -34,18 +34,17 @@ impl Declared {
                     self.name
                 ));
             }
-            (false, Some((name, _))) => {
+            (false, Some((name, _))) if !self.asks_client() => {
                 return Some(format!(
                     "`{name}` declares a request, but the `client` program sends all requests"
                 ));
             }
             _ => {}
         }
-        if self.start.is_empty() && self.at.is_empty() {
-            return Some("`start` is missing: the command of a node, or `at`: where nodes run".to_owned());
-        }
-        if let Some(mistake) =
-            self.wrong_setting().or_else(|| self.wrong_connection()).or_else(|| self.wrong_path())
+        if let Some(mistake) = self
+            .wrong_setting()
+            .or_else(|| self.wrong_connection())
+            .or_else(|| self.parts().iter().map(Declared::wrong_path).collect::<Option<Vec<_>>>()?.pop())
         {
             return Some(mistake);
         }
@@ -60,51 +59,47 @@ impl Declared {
                 Err(why) => return Some(why),
             }
         }
-        let sample = self.sample(3);
-        let node = self.scope(&sample, "run", json!({}));
-        let whole = self.start.all().concat();
-        let words = [&whole[..], &self.before.all().concat(), &self.client, &self.version].concat();
-        if let Some(mistake) = words.iter().chain(self.files.values()).find_map(|word| word.mistake(&node)) {
-            return Some(mistake);
-        }
-        let asked = |f: &str| self.scope(&sample, "run", words::scope(sample_operation(f)));
-        let answer = |f: &str| {
-            let mut all = words::scope(sample_operation(f));
-            all["status"] = 200.into();
-            all["body"] = Json::Null;
-            self.scope(&sample, "run", all)
+        let requests = || self.requests.iter().find_map(|(name, request)| self.wrong_request(name, request));
+        let fail = || {
+            let mistake = self.fail.as_ref()?.0.mistake(&self.sample_response("read"))?;
+            Some(format!("{mistake}, in `fail`"))
         };
-        let extra = [("ready", &self.ready), ("leader", &self.leader), ("promote", &self.promote)];
-        let extra = extra.into_iter().filter_map(|(name, request)| Some((name, request.as_ref()?)));
-        let requests = self.requests.iter().map(|(name, request)| (name.as_str(), request)).chain(extra);
-        for (name, request) in requests {
-            if request.line().is_none() {
-                return Some(format!("`{name}` needs a path: `get`, `post`, `put` or `delete`"));
-            }
-            if let Some(mistake) = request.conflict(name) {
-                return Some(format!("{mistake}, in `{name}`"));
-            }
-            let wants = match name {
-                "cas" if request.swapped.is_none() => Some("swapped"),
-                "leader" if request.claims.is_none() => Some("claims"),
-                "read" | "dequeue" | "drain" | "pop" | "generate" | "txn" | "contains" | "send" | "poll"
-                    if request.value.is_none() =>
-                {
-                    Some("value")
-                }
-                _ => None,
-            };
-            if let Some(field) = wants {
-                return Some(format!("`{name}` needs `{field}`: an expression over `status` and `body`"));
-            }
-            let before = request.before().into_iter().find_map(|template| template.mistake(&asked(name)));
-            let after = || request.after().into_iter().find_map(|template| template.mistake(&answer(name)));
-            if let Some(mistake) = before.or_else(after) {
-                return Some(format!("{mistake}, in `{name}`"));
-            }
+        self.wrong_command().or_else(requests).or_else(fail)
+    }
+
+    fn sample_response(&self, f: &str) -> minijinja::Value {
+        let mut all = words::scope(sample_operation(f));
+        all["status"] = 200.into();
+        all["body"] = Json::Null;
+        self.scope(&self.sample(3), "run", all)
+    }
+
+    /// What is wrong with the request of an operation or a probe.
+    pub(super) fn wrong_request(&self, name: &str, request: &Request) -> Option<String> {
+        let asked = |f: &str| self.scope(&self.sample(3), "run", words::scope(sample_operation(f)));
+        if request.line().is_none() {
+            return Some(format!("`{name}` needs a path: `get`, `post`, `put` or `delete`"));
         }
-        let fail = self.fail.as_ref();
-        fail.and_then(|fail| fail.0.mistake(&answer("read"))).map(|mistake| format!("{mistake}, in `fail`"))
+        if let Some(mistake) = request.conflict(name) {
+            return Some(format!("{mistake}, in `{name}`"));
+        }
+        let wants = match name {
+            "cas" if request.swapped.is_none() => Some("swapped"),
+            "leader" if request.claims.is_none() => Some("claims"),
+            "read" | "dequeue" | "drain" | "pop" | "generate" | "txn" | "contains" | "send" | "poll"
+                if request.value.is_none() =>
+            {
+                Some("value")
+            }
+            _ => None,
+        };
+        if let Some(field) = wants {
+            return Some(format!("`{name}` needs `{field}`: an expression over `status` and `body`"));
+        }
+        let before = request.before().into_iter().find_map(|template| template.mistake(&asked(name)));
+        let after =
+            || request.after().into_iter().find_map(|template| template.mistake(&self.sample_response(name)));
+        before.or_else(after).map(|mistake| format!("{mistake}, in `{name}`"))
     }
 
     /// A key that this kind of system would ignore.
@@ -134,16 +129,18 @@ impl Declared {
                 ));
             }
         }
-        if self.client.is_empty() && !self.operations.is_empty() {
+        if !self.has_client_program() && !self.operations.is_empty() {
             return Some("`operations` lists what a `client` supports, and there is none".to_owned());
         }
-        if self.fail.is_some() && !self.client.is_empty() && first(&probes).is_none() {
+        if self.fail.is_some() && self.has_client_program() && !self.has_request_probe() {
             return Some("`fail` classifies HTTP responses; a `client` reports failures itself".to_owned());
         }
+        let parts = self.parts();
         let of_start = [
-            ("files", !self.files.is_empty()),
-            ("before", !self.before.is_empty()),
-            ("user", self.user.is_some()),
+            ("files", parts.iter().any(|part| !part.files.is_empty())),
+            ("before", parts.iter().any(|part| !part.before.is_empty())),
+            ("env", parts.iter().any(|part| !part.env.is_empty())),
+            ("user", parts.iter().any(|part| part.user.is_some())),
             ("max-damaged-nodes", self.max_damaged_nodes != 1),
         ];
         let key = first(&of_start).filter(|_| !self.at.is_empty())?;
@@ -182,7 +179,7 @@ impl Declared {
     }
 
     /// What is wrong in a cluster of this size.
-    pub(crate) fn mistake_with(&self, nodes: u32) -> Option<String> {
+    pub(crate) fn mistake_with(&self, nodes: u32, compose: bool) -> Option<String> {
         if !self.at.is_empty() && self.at.len() != nodes as usize {
             return Some(format!(
                 "`nodes` is {nodes}, but `at` lists {}: one address for each node",
@@ -193,34 +190,6 @@ impl Declared {
         if let Ok(access) = self.access() {
             resolved.resolve_settings(&access);
         }
-        let scope = resolved.scope(&self.sample(nodes as u16), "run", json!({}));
-        let commands = self.start.all().into_iter().chain(self.before.all()).flatten();
-        let mut all = commands.chain(&self.client).chain(self.files.values());
-        if let Some(word) = all.find(|word| word.is_undefined_in(&scope)) {
-            return Some(format!(
-                "`{}` names a node, port or setting that does not exist with `nodes: {nodes}`; add `|default('')` if \
-                 it may be empty",
-                word.source()
-            ));
-        }
-        self.setting_needs_more(nodes)
-    }
-
-    /// The first of so many nodes, as it might be.
-    pub(super) fn sample(&self, nodes: u16) -> Node {
-        let names = kept(&self.ports);
-        let ports = |id: u16| -> Map<&'static str, SocketAddr> {
-            let address = |at: u16| SocketAddr::from(([127, 0, 0, 1], 7000 + 10 * id + at));
-            (0..).zip(&names).map(|(at, name)| (*name, address(at))).collect()
-        };
-        let peer = |id: u16| Peer {
-            name: format!("n{id}").as_str().into(),
-            host: None,
-            id: id.into(),
-            address: ([127, 0, 0, 1], 7000).into(),
-            ports: ports(id),
-        };
-        let peers = (2..=nodes).map(peer).collect();
-        Node { name: "n1".into(), host: None, id: 1, ports: ports(1), peers, data: "data/n1".into() }
+        resolved.undefined_template(nodes, compose).or_else(|| self.setting_needs_more(nodes))
     }
 }

@@ -1,0 +1,90 @@
+//! Brings a cluster up: backing roles first, then the nodes that clients talk to, then `init`.
+
+use super::all_ready;
+use crate::{
+    adapter::{Adapter, Node, readiness},
+    scenario::Scenario,
+    time,
+};
+use anyhow::{Result, anyhow};
+use hosts::TestedCluster;
+use std::{sync::Arc, time::Duration};
+
+const POLL: Duration = Duration::from_millis(20);
+/// How long nodes that listen get to become ready before the next stage, if they may need `init` for that.
+const GRACE: Duration = Duration::from_secs(2);
+
+/// Starts every node, and returns when all can serve clients.
+pub(crate) async fn start(
+    test: &Scenario,
+    cluster: &Arc<dyn TestedCluster>,
+    adapter: &Arc<dyn Adapter>,
+) -> Result<()> {
+    let (limit, nodes, serving) = (test.bounds.set_up.0, cluster.uncut(), test.client_nodes());
+    let starting = Starting { cluster: &**cluster, adapter: &**adapter };
+    if test.roles().is_empty() {
+        cluster.set_up().await?;
+    } else {
+        let of = |clients: bool| {
+            (0..nodes.len()).filter(|at| serving.contains(at) == clients).map(|at| &nodes[at]).collect()
+        };
+        let (backing, front): (Vec<&Node>, Vec<&Node>) = (of(false), of(true));
+        for node in &backing {
+            cluster.start(&node.name).await?;
+        }
+        // Many applications exit if their database is not there. The reverse dependency exists too,
+        // so this wait ends without an error; a node that is not ready is reported below.
+        if starting.listening(&backing, limit / 2).await.is_ok() {
+            starting.allow(&backing, if adapter.initializes() { GRACE } else { limit / 2 }).await;
+        }
+        for node in front {
+            cluster.start(&node.name).await?;
+        }
+    }
+    if adapter.initializes() {
+        let all = Vec::from_iter(nodes);
+        starting.listening(&all, limit).await.map_err(anyhow::Error::msg)?;
+        starting.allow(&all, GRACE).await;
+        let done = time::timeout(limit, adapter.init(nodes, limit)).await;
+        let done =
+            done.unwrap_or_else(|| Err(format!("it did not end within {limit:?}; see `bounds.set-up`")));
+        done.map_err(|why| anyhow!("`init` failed: {why}"))?;
+    }
+    all_ready(cluster, adapter, limit).await.map_err(anyhow::Error::msg)
+}
+
+struct Starting<'a> {
+    cluster: &'a dyn TestedCluster,
+    adapter: &'a dyn Adapter,
+}
+
+impl Starting<'_> {
+    async fn listening(&self, nodes: &[&Node], limit: Duration) -> Result<(), String> {
+        let deadline = time::now() + limit.as_nanos() as u64;
+        for node in nodes {
+            loop {
+                let asked = time::timeout(Duration::from_secs(1), self.adapter.listens(node)).await;
+                let Err(why) = asked.unwrap_or_else(|| Err("it does not respond".to_owned())) else { break };
+                let expired = (time::now() >= deadline).then_some(limit);
+                readiness::failure(self.cluster, node, &why, expired).await.map_or(Ok(()), Err)?;
+                time::sleep(POLL).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives nodes this long to become ready.
+    async fn allow(&self, nodes: &[&Node], limit: Duration) {
+        let ready = async {
+            for node in nodes {
+                while let Err(why) = self.adapter.ready(node).await {
+                    if readiness::failure(self.cluster, node, &why, None).await.is_some() {
+                        return;
+                    }
+                    time::sleep(POLL).await;
+                }
+            }
+        };
+        time::timeout(limit, ready).await;
+    }
+}

@@ -1,0 +1,91 @@
+//! All commands of a declared system: where they are, and how those that run beside the tester are made.
+
+use super::{Commands, Declared, Template, init::Init, probe::Probe, template};
+use minijinja::Value;
+use std::process::Command;
+
+impl Declared {
+    /// A command that runs on the tester's machine.
+    pub(super) fn local_command(&self, words: &[Template], scope: &Value) -> Result<Command, String> {
+        let words = template::command(words, scope)?;
+        let (program, arguments) = words.split_first().ok_or("the command is empty")?;
+        let mut command = Command::new(program);
+        command.args(arguments).envs(self.path_variable());
+        Ok(command)
+    }
+
+    /// The probes of this view, by name.
+    pub(super) fn probes(&self) -> impl Iterator<Item = (&'static str, &Probe)> {
+        let all = [("ready", &self.ready), ("leader", &self.leader), ("promote", &self.promote)];
+        all.into_iter().filter_map(|(name, probe)| Some((name, probe.as_ref()?)))
+    }
+
+    /// Whether any role has a probe that is a request.
+    pub(super) fn has_request_probe(&self) -> bool {
+        self.parts().iter().any(|part| part.probes().any(|(_, probe)| probe.request().is_some()))
+    }
+
+    /// The templates that start a node of this view.
+    pub(super) fn start_templates(&self) -> impl Iterator<Item = &Template> {
+        let commands = self.start.all().into_iter().chain(self.before.all()).flatten();
+        commands.chain(self.env.values()).chain(self.files.values())
+    }
+
+    pub(super) fn init_commands(&self) -> Vec<&[Template]> {
+        if let Some(Init::Run(commands)) = &self.init { commands.all() } else { vec![] }
+    }
+
+    /// Every template outside the requests of operations, in all roles.
+    pub(super) fn command_templates(&self) -> Vec<Template> {
+        let mut all: Vec<Template> = self.init_commands().concat();
+        all.extend(self.faults.values().flat_map(|fault| fault.templates()).chain(&self.client).cloned());
+        for part in self.parts() {
+            all.extend(part.start_templates().chain(&part.version).cloned());
+            for (_, probe) in part.probes() {
+                all.extend(
+                    probe
+                        .command()
+                        .into_iter()
+                        .flat_map(|run| run.run.iter().chain(run.expressions()))
+                        .cloned(),
+                );
+                all.extend(
+                    probe
+                        .request()
+                        .into_iter()
+                        .flat_map(|r| r.before().into_iter().chain(r.after()))
+                        .cloned(),
+                );
+            }
+        }
+        all
+    }
+
+    /// The words of the commands that nodes run.
+    pub(super) fn node_words_mut(&mut self) -> impl Iterator<Item = &mut Template> {
+        let of_roles = self.roles.0.iter_mut().flat_map(|(_, role)| [&mut role.start, &mut role.before]);
+        of_roles.chain([&mut self.start, &mut self.before]).flat_map(Commands::words_mut)
+    }
+
+    /// The words of the commands that run on the tester's machine.
+    pub(super) fn local_words_mut(&mut self) -> Vec<&mut Template> {
+        let mut probes = vec![&mut self.ready, &mut self.leader, &mut self.promote];
+        let mut all: Vec<&mut Template> = self.client.iter_mut().chain(&mut self.version).collect();
+        for (_, role) in &mut self.roles.0 {
+            probes.extend([&mut role.ready, &mut role.leader, &mut role.promote]);
+            all.extend(&mut role.version);
+        }
+        for probe in probes {
+            if let Some(Probe::Run(run)) = probe {
+                all.extend(&mut run.run);
+            }
+        }
+        if let Some(Init::Run(commands)) = &mut self.init {
+            all.extend(commands.words_mut());
+        }
+        for fault in self.faults.values_mut() {
+            all.extend(fault.inject.iter_mut().chain(&mut fault.undo).chain(&mut fault.seen));
+        }
+        all
+    }
+}

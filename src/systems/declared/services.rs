@@ -1,0 +1,79 @@
+//! Makes the services of a compose project into the roles of a declared system.
+
+use super::{Commands, Declared, roles::RoleSpec};
+use crate::{diagnostic::did_you_mean, scenario::Scenario};
+use hosts::docker::services;
+use nemesis::NodeName;
+
+impl Declared {
+    /// The system with a role for each service that the test declares, gives clients or names in its
+    /// plan; without declared roles, for every service that can be a node. `None` if the nodes stay
+    /// `n1`, `n2`, …: without Compose, and for a test that is complete without roles.
+    pub(super) fn with_services(&self, test: &Scenario) -> Result<Option<Declared>, String> {
+        let Some(file) = test.cluster.compose.as_ref().filter(|_| self.built_in().is_none()) else {
+            return Ok(None);
+        };
+        let (listed, declared) = (&test.cluster.services, !self.roles.is_empty());
+        let mut planned = test.planned_names();
+        planned.retain(|name| !is_numbered(name) && !listed.iter().any(|service| **name == **service));
+        if !declared && (listed.is_empty() || !self.start.is_empty() && planned.is_empty()) {
+            return Ok(None);
+        }
+        let all = services::list(file)?;
+        let mut system = self.clone();
+        let roles = &mut system.roles.0;
+        let is_planned = |service: &str| {
+            let number = |name: &NodeName| {
+                name.strip_prefix(service).map(|rest| rest.bytes().all(|b| b.is_ascii_digit()))
+            };
+            planned.iter().any(|name| number(name) == Some(true))
+        };
+        let others =
+            all.iter().filter(|service| service.can_be_node && !declared || is_planned(&service.name));
+        for name in listed.iter().chain(others.map(|service| &service.name)) {
+            if roles.iter().all(|(known, _)| known != name) {
+                roles.push((name.clone(), RoleSpec::default()));
+            }
+        }
+        let only = self.roles.0.first().filter(|_| self.roles.0.len() == 1 && listed.is_empty());
+        for (name, role) in roles {
+            let Some(service) = all.iter().find(|service| service.name == *name) else {
+                let names: Vec<&str> = all.iter().map(|service| service.name.as_str()).collect();
+                let hint = did_you_mean(name, &names);
+                return Err(format!(
+                    "`{name}` is not a service of {}{hint} (available: {})",
+                    file.display(),
+                    names.join(", ")
+                ));
+            };
+            if !service.can_be_node {
+                return Err(format!(
+                    "the service `{name}` cannot be a node: it must keep running, with its own address in exactly one network"
+                ));
+            }
+            role.nodes.get_or_insert(service.replicas);
+            if listed.contains(name) || only.is_some_and(|(only, _)| only == name) {
+                role.clients.get_or_insert(true);
+            }
+        }
+        Ok(Some(system))
+    }
+
+    /// Takes the roles of [`Declared::with_services`]. `scale` is the node count of the first.
+    pub(super) fn adopt_roles(&mut self, from: Declared, scale: Option<u32>) {
+        if self.roles.is_empty() {
+            // Compose starts the nodes.
+            (self.start, self.before) = (Commands::None, Commands::None);
+            self.files.clear();
+        }
+        self.roles = from.roles;
+        if let (Some((_, first)), Some(1..=50)) = (self.roles.0.first_mut(), scale) {
+            first.nodes = scale;
+        }
+    }
+}
+
+/// Whether a name means something in a cluster without roles.
+fn is_numbered(name: &NodeName) -> bool {
+    name.parse::<nemesis::Target>().is_ok() || &**name == nemesis::grudge::CLIENTS
+}
