@@ -312,6 +312,7 @@ async fn carry_out(
     let progress = Progress::new(options.quiet, &store.file("tribunal.log"));
     let (test, with) = (plan.scenario.clone(), options.clone());
     let program = tokio::task::spawn_blocking(move || program(&test, &with)).await??;
+    let scrubber = store.scrubber();
     let guarded = Arc::new(Guarded::new(adapter));
     let adapter: Arc<dyn Adapter> = guarded.clone();
     let around = blueprint(&plan, &adapter, &store, options)?;
@@ -337,6 +338,10 @@ async fn carry_out(
         let looked = tokio::task::spawn_blocking(looked).await?;
         let trouble = |error| format!("the nodes' logs could not be scanned: {error:#}");
         record.troubles.extend(looked.err().map(trouble));
+    }
+    tokio::task::spawn_blocking(|| drop(scrubber)).await?;
+    for text in record.troubles.iter_mut().chain(&mut record.warnings) {
+        *text = hosts::secrets::mask(text).into_owned();
     }
     conclude(plan, store, record, &progress).await
 }

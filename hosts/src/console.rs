@@ -69,10 +69,16 @@ macro_rules! outln {
     ($($text:tt)*) => { $crate::console::write(std::io::stdout().lock(), format_args!($($text)*), "\n") };
 }
 
-/// Like `eprintln!`.
+/// Like `eprintln!`, without secrets.
 #[macro_export]
 macro_rules! errln {
-    ($($text:tt)*) => { $crate::console::write(std::io::stderr().lock(), format_args!($($text)*), "\n") };
+    ($($text:tt)*) => {
+        $crate::console::write(
+            std::io::stderr().lock(),
+            format_args!("{}", $crate::secrets::mask(&format!($($text)*))),
+            "\n",
+        )
+    };
 }
 
 #[cfg(test)]

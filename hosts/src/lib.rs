@@ -41,6 +41,7 @@ pub mod processes;
 pub mod program;
 pub mod proxy;
 mod roles;
+pub mod secrets;
 pub mod spawner;
 pub mod ssh;
 pub mod store;
@@ -146,6 +147,7 @@ pub fn tail(path: &Path) -> String {
     const LINES: usize = 8;
     // A log may have any size.
     let text = end_of(path, 16 << 10).unwrap_or_default();
+    let text = secrets::mask(&text);
     // Stack frames would crowd out the message above them.
     let useful = |line: &&str| !line.trim().is_empty() && !line.starts_with("\tat ");
     let all: Vec<&str> = text.lines().filter(useful).collect();

@@ -88,12 +88,33 @@ impl Store {
         self.folder.join("data").join(node)
     }
 
+    /// Masks the secrets in what nodes and client programs have written, once the guard is dropped.
+    #[must_use]
+    pub fn scrubber(&self) -> Scrubber {
+        Scrubber(self.clone())
+    }
+
     /// Writes a file whole or not at all.
     pub fn write(&self, name: &str, content: impl AsRef<[u8]>) -> Result<()> {
         let path = self.file(name);
         let temporary = self.file(&format!(".{name}.part"));
         let written = fs::write(&temporary, content).and_then(|()| fs::rename(&temporary, &path));
         written.with_context(|| format!("cannot write {}", path.display()))
+    }
+}
+
+/// See [`Store::scrubber`].
+#[derive(Debug)]
+pub struct Scrubber(Store);
+
+impl Drop for Scrubber {
+    fn drop(&mut self) {
+        // These are masked as they are written. Overwriting could break their syntax, or change a verdict.
+        const MASKED: [&str; 3] = ["test.yaml", "history.jsonl", "responses.jsonl"];
+        let entries = fs::read_dir(self.0.folder()).into_iter().flatten().flatten();
+        for entry in entries.filter(|entry| MASKED.iter().all(|name| entry.file_name() != *name)) {
+            crate::secrets::scrub(&entry.path()).iter().for_each(|error| errln!("warning: {error}"));
+        }
     }
 }
 

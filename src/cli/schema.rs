@@ -46,6 +46,8 @@ pub(super) fn schema(registry: &Registry) -> Json {
             close(definition, EXTENSIBLE.contains(&name.as_str()));
         }
     }
+    // Any other key may be an operation of the workload.
+    all["declared"]["additionalProperties"] = reference("requests");
     for (name, definition) in names(registry).into_iter().chain(durations()) {
         all[name] = definition;
     }
@@ -83,8 +85,8 @@ pub(super) fn sections() -> Json {
     }
     for operation in OPERATIONS {
         let key = &mut all["declared"]["properties"][operation];
-        *key = reference("request");
-        key["description"] = format!("The HTTP request for the operation `{operation}`.").into();
+        *key = reference("requests");
+        key["description"] = format!("The request or requests for the operation `{operation}`.").into();
     }
     all
 }

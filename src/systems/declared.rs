@@ -12,15 +12,23 @@
 mod adapter;
 mod caveats;
 mod commands;
+mod check;
+mod client;
 mod connection;
+mod env;
 mod executable;
 mod faults;
+mod grpc;
 mod http;
 mod init;
 pub(crate) mod mapping;
 mod probe;
 mod prober;
+mod path;
 mod program;
+mod protobuf;
+mod protocols;
+mod question;
 mod ready;
 mod reconfigure;
 mod request;
@@ -45,7 +53,8 @@ use self::{
     faults::FaultSpec,
     init::Init,
     probe::Probe,
-    request::Request,
+    protocols::{GrpcSection, HttpSection},
+    request::{Request, Steps},
     roles::Roles,
     settings::Settings,
     start::Commands,
@@ -65,7 +74,7 @@ use serde_json::{Value as Json, json};
 use std::{collections::BTreeMap, path::PathBuf};
 
 /// What a file may say of such a system, beside its operations.
-const FIELDS: [&str; 24] = [
+const FIELDS: [&str; 26] = [
     "doc",
     "roles",
     "env",
@@ -82,6 +91,8 @@ const FIELDS: [&str; 24] = [
     "files",
     "before",
     "at",
+    "http",
+    "grpc",
     "ready",
     "leader",
     "promote",
@@ -156,6 +167,10 @@ pub(crate) struct Declared {
     /// Addresses of nodes that run already.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     at: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    http: Option<HttpSection>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    grpc: Option<GrpcSection>,
     /// How a node says that it can serve clients; by default it accepts a connection.
     #[serde(skip_serializing_if = "Option::is_none")]
     ready: Option<Probe>,
@@ -180,9 +195,9 @@ pub(crate) struct Declared {
     /// A command that prints the version of the program under test.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     version: Vec<Template>,
-    /// The requests for each operation, if clients speak HTTP.
+    /// The requests for each operation, if clients speak HTTP or gRPC.
     #[serde(flatten)]
-    requests: BTreeMap<String, Request>,
+    requests: BTreeMap<String, Steps>,
 }
 
 fn is_one(count: &usize) -> bool {
@@ -211,6 +226,8 @@ impl Default for Declared {
             files: BTreeMap::new(),
             before: Commands::None,
             at: vec![],
+            http: None,
+            grpc: None,
             ready: None,
             leader: None,
             promote: None,
@@ -255,6 +272,8 @@ impl Declared {
                 "files" => it.files = map.next_value()?,
                 "before" => it.before = map.next_value()?,
                 "at" => it.at = map.next_value()?,
+                "http" => it.http = map.next_value()?,
+                "grpc" => it.grpc = map.next_value()?,
                 "ready" => it.ready = map.next_value()?,
                 "leader" => it.leader = map.next_value()?,
                 "promote" => it.promote = map.next_value()?,
@@ -267,8 +286,12 @@ impl Declared {
                     drop(it.requests.insert(field, map.next_value()?))
                 }
                 _ => {
-                    let known: Vec<&str> = FIELDS.into_iter().chain(OPERATIONS).collect();
-                    return Err(de::Error::unknown_field(&field, known.leak()));
+                    // Whether the workload has such an operation is checked later.
+                    let Some(requests) = map.next_value().ok().filter(Steps::resembles) else {
+                        let known: Vec<&str> = FIELDS.into_iter().chain(OPERATIONS).collect();
+                        return Err(de::Error::unknown_field(&field, known.leak()));
+                    };
+                    it.requests.insert(field, de::Deserialize::deserialize(requests).map_err(de::Error::custom)?);
                 }
             }
         }
@@ -352,13 +375,22 @@ impl Declared {
             return mode == ReadMode::Stale && speaker.shows_replicas();
         }
         // A request that asks for the mode heeds it; a program is told it.
-        let read = self.requests.get("read");
-        self.has_client_program()
-            || read.is_some_and(|read| read.before().iter().any(|template| template.wants("mode")))
+        self.has_client_program() || self.request_wants("read", "mode") == Some(true)
+    }
+
+    /// Whether what is sent for an operation uses a variable; `None` if it has no requests.
+    pub(crate) fn request_wants(&self, f: &str, name: &str) -> Option<bool> {
+        Some(self.requests.get(f)?.all.iter().flat_map(|step| self.sent(step)).any(|sent| sent.wants(name)))
+    }
+
+    /// Whether an operation's requests give it a result; `None` if it has none.
+    pub(crate) fn request_has_result(&self, f: &str) -> Option<bool> {
+        Some(self.requests.get(f)?.all.iter().any(|step| step.result().is_some()))
     }
 
     /// Replaces the paths of certificates and keys by what `locate` finds for them.
     pub(crate) fn locate_certificates(&mut self, locate: &dyn Fn(&str) -> Option<String>) {
+        self.locate_protocol_files(locate);
         for name in connection::FILES {
             if let Some(found) = self.settings.get(name).and_then(Json::as_str).and_then(locate) {
                 self.settings.insert(name.to_owned(), found.into());

@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod authority;
 pub(crate) mod encoding;
+pub(crate) mod grpc;
 pub(crate) mod http;
 #[cfg(test)]
 pub(crate) mod mock;

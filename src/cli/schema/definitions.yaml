@@ -223,6 +223,12 @@ declared:
     promote:
       description: What promotes a node to leader.
       $ref: "#/definitions/probe"
+    http:
+      description: What all HTTP requests have in common.
+      anyOf: [{$ref: "#/definitions/http"}, {type: "null"}]
+    grpc:
+      description: What all gRPC calls have in common.
+      anyOf: [{$ref: "#/definitions/grpc"}, {type: "null"}]
     fail:
       description: An expression that is true for responses to operations that had no effect.
     refuses:
@@ -241,8 +247,62 @@ declared:
       type: [array, "null"]
       items: {$ref: "#/definitions/scalar"}
 
+http:
+  properties:
+    port:
+      description: "The name of the port. Default: the last of `ports`."
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    tls:
+      description: TLS, with true for the machine's CA certificates.
+      anyOf: [{$ref: "#/definitions/tls"}, {type: boolean}]
+    headers:
+      description: Headers of every request, as templates.
+      type: [object, "null"]
+      additionalProperties: {$ref: "#/definitions/scalar"}
+
+grpc:
+  required: [proto]
+  properties:
+    proto:
+      description: The .proto file of the services.
+      type: string
+    include:
+      description: Directories in which imports are looked up.
+      type: [array, "null"]
+      items: {type: string}
+    port:
+      description: "The name of the port. Default: the last of `ports`."
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    tls:
+      description: TLS, with true for the machine's CA certificates.
+      anyOf: [{$ref: "#/definitions/tls"}, {type: boolean}]
+    metadata:
+      description: Metadata of every call, as templates.
+      type: [object, "null"]
+      additionalProperties: {$ref: "#/definitions/scalar"}
+
+tls:
+  properties:
+    ca:
+      description: A PEM file with the CA certificates to trust.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    cert:
+      description: A PEM file with the client certificate.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    key:
+      description: A PEM file with its private key.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    server-name:
+      description: "The name that server certificates must have. Default: the node's host."
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+
+requests:
+  anyOf: [{$ref: "#/definitions/request"}, {type: array, minItems: 1, items: {$ref: "#/definitions/request"}}]
+
 request:
   properties:
+    if:
+      description: An expression for whether this step is sent.
     get:
       description: The path of a GET request, as a template.
       anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
@@ -255,6 +315,38 @@ request:
     delete:
       description: The path of a DELETE request, as a template.
       anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    patch:
+      description: The path of a PATCH request, as a template.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    head:
+      description: The path of a HEAD request, as a template.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    options:
+      description: The path of an OPTIONS request, as a template.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    method:
+      description: Any HTTP method, with `path`.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    path:
+      description: The path for `method`, as a template.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    call:
+      description: A unary gRPC method, as package.Service/Method.
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    message:
+      description: The gRPC request message, whose strings are templates.
+    metadata:
+      description: gRPC metadata, as templates.
+      type: [object, "null"]
+      additionalProperties: {$ref: "#/definitions/scalar"}
+    safe:
+      description: Whether this step changes nothing, if its method does not tell.
+      type: [boolean, "null"]
+    keep:
+      description: Expressions whose values later steps can use, by name.
+      type: [object, "null"]
+    done:
+      description: An expression for whether the operation ends with this step.
     headers:
       description: Request headers, as templates.
       type: [object, "null"]

@@ -58,6 +58,8 @@ fn every_form_is_accepted() {
         "{system: {name: mine, roles: {app: {clients: true, ready: client}, db: }, init: [a], client: [c], \
           faults: {leave: {do: [a], seen: [b]}}, leader: {run: [a]}}, \
           nemesis: {steps: [{at: 1, do: {fault: restart, target: app, rolling: 1}}, {at: 1, for: 1, do: {fault: leave}}]}}",
+        "system: {name: mine, start: [a], http: {tls: true}, grpc: {proto: a.proto, tls: {ca: a}}, \
+         own: [{head: /, keep: {a: b}}, {call: a/b, if: a}]}",
         "workload: {name: append, options: {max-txn-length: 2}, checkers: [stats]}",
         "objectives: {throughput: 5, latency: [{p99: 5ms}], availability: {recover-after: {kill: 1s}}}",
     ] {
@@ -112,6 +114,8 @@ fn each_section_has_the_keys_that_the_parser_lists() {
             "bundled" | "registered" => "system: {zzz: 1}".to_owned(),
             "declared" => "system: {name: etcd, zzz: 1}".to_owned(),
             "request" => "system: {name: etcd, read: {zzz: 1}}".to_owned(),
+            "http" | "grpc" => format!("system: {{name: x, {name}: {{zzz: 1}}}}"),
+            "tls" => "system: {name: x, start: [x], http: {tls: {zzz: 1}}}".to_owned(),
             "role" => "system: {name: x, roles: {a: {zzz: 1}}}".to_owned(),
             "command-probe" => "system: {name: x, start: [x], ready: {run: [x], zzz: 1}}".to_owned(),
             "command-fault" => "system: {name: x, start: [x], faults: {a: {zzz: 1}}}".to_owned(),

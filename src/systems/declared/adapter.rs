@@ -1,7 +1,7 @@
 //! A declared system as an [`Adapter`].
 
 use super::{
-    Declared, OPERATIONS, http, kept, mapping,
+    Declared, OPERATIONS, client, kept, mapping,
     probe::Probe,
     prober::Prober,
     program, ready, sample_operation,
@@ -39,6 +39,15 @@ pub(crate) struct RunState {
     pub(crate) mapping: mapping::Mapping,
     /// Where client programs write their standard error; the terminal if it is not set.
     pub(crate) client_log: OnceLock<PathBuf>,
+    /// The workload as the test file has it, if it declares operations.
+    pub(super) declared_workload: OnceLock<String>,
+}
+
+impl RunState {
+    /// Takes the secrets out of an operation's result.
+    pub(super) fn conceal(&self, result: &mut Json) {
+        super::env::conceal(result, self.declared_workload.get().map_or("", String::as_str));
+    }
 }
 
 /// Starts the nodes of a declared system, and connects clients to them.
@@ -289,7 +298,7 @@ impl Adapter for DeclaredAdapter {
             return speaker.connect(&self.reached(&session.home, Some(session))?).await;
         }
         match !self.spec.has_client_program() {
-            true => http::connect(self, session).await,
+            true => client::connect(self, session).await,
             false => program::connect(self, session).await,
         }
     }

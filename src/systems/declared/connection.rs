@@ -1,6 +1,6 @@
 //! The settings for logins and TLS, and the addresses of `at`.
 
-use super::Declared;
+use super::{Declared, env};
 use crate::systems::support::access::Access;
 use serde_json::Value as Json;
 
@@ -31,7 +31,7 @@ impl Declared {
         match self.settings.get(name) {
             None | Some(Json::Null) => Ok(None),
             Some(Json::String(text)) if !text.is_empty() && !text.contains(char::is_control) => {
-                Ok(Some(text.clone()))
+                env::expand(text).map(Some)
             }
             Some(Json::Number(number)) if name != "password" => Ok(Some(number.to_string())),
             Some(_) if self.interprets(name) => Ok(None),
@@ -61,7 +61,10 @@ impl Declared {
         let scheme = |scheme: &str| self.at.iter().any(|address| address.starts_with(scheme));
         let file =
             |name: &&str| self.settings.get(*name).is_some_and(Json::is_string) && !self.interprets(name);
-        let implied = scheme("https://") || FILES.iter().any(file);
+        if self.has_tls_section() && FILES.iter().any(file) {
+            return Err("`tls` is configured both in `settings` and in `http` or `grpc`: keep one".to_owned());
+        }
+        let implied = scheme("https://") || FILES.iter().any(file) || self.has_tls_section();
         let wanted = match self.settings.get("tls") {
             Some(Json::Bool(false)) if implied => {
                 return Err(
@@ -107,7 +110,7 @@ impl Declared {
         }
         // A client program makes its own connections.
         let connects = !self.has_client_program() || self.has_request_probe();
-        if self.wants_tls()? && connects {
+        if self.wants_tls()? && connects && !self.has_tls_section() {
             let (ca, certificate, key) =
                 (self.string("tls-ca")?, self.string("tls-cert")?, self.string("tls-key")?);
             if certificate.is_some() != key.is_some() {
@@ -115,11 +118,15 @@ impl Declared {
             }
             access.enable_tls(ca.as_deref(), certificate.as_deref().zip(key.as_deref()))?;
         }
+        self.secure(&mut access)?;
+        self.settings.values().try_for_each(|value| env::expand_all(&mut value.clone()))?;
         Ok(access)
     }
 
     /// Shows templates and client programs the values that `password` and `tls` have in effect.
     pub(super) fn resolve_settings(&mut self, access: &Access) {
+        // `access` has found the variables that are missing.
+        self.settings.values_mut().for_each(|value| drop(env::expand_all(value)));
         if let Some(password) = &access.password {
             self.settings.insert("password".to_owned(), password.as_str().into());
         }
@@ -142,7 +149,12 @@ impl Declared {
             return Some("the setting `user` needs `password` or `password-env`".to_owned());
         }
         let Some(built_in) = self.built_in() else {
-            let mut headers = self.requests.values().flat_map(|request| request.headers.keys());
+            let mut headers = self
+                .requests
+                .values()
+                .flat_map(|steps| &steps.all)
+                .flat_map(|request| self.headers(request))
+                .map(|(name, _)| name);
             let unused = access.password.is_some()
                 && !self.interprets("password")
                 && headers.any(|name| name.eq_ignore_ascii_case("authorization"));

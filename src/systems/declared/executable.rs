@@ -89,7 +89,8 @@ impl Declared {
             (None, None) => None,
         };
         let crc32 = std::fs::read(&path).ok().map(|bytes| format!("{:08x}", crc32fast::hash(&bytes)));
-        Ok(Some(Program { path: path.display().to_string(), version, crc32 }))
+        let mask = |text: String| hosts::secrets::mask(&text).into_owned();
+        Ok(Some(Program { path: mask(path.display().to_string()), version: version.map(mask), crc32 }))
     }
 
     /// The server of a built-in system, unless the test starts something else.

@@ -1,156 +1,163 @@
-//! The clients of a system `http`: one request an operation.
-//!
-//! ```text
-//! operation ─ templates ─▶ request ─▶ answer ─ ok? ─▶ value, swapped, found ─▶ Ok
-//!                                             ─ fail? ─▶ Fail          neither ─▶ Info
-//! ```
+//! Sends a declared HTTP request, and follows its redirects without taking credentials out of the cluster.
 
 use super::{
-    Declared, DeclaredAdapter, Request, RunState, Trace, response::Response, template::known, words,
+    Request,
+    question::{Purpose, Question, Unclear},
+    response::Response,
+    template::Template,
 };
 use crate::{
-    adapter::{Node, Session, exchange},
-    systems::support::{
-        access::Access,
-        http::{Answer, Http, Unanswered},
-    },
+    adapter::exchange,
+    systems::support::http::{Answer, Http},
 };
-use async_trait::async_trait;
-use base64::{Engine, engine::general_purpose::STANDARD};
-use checkers::{Op, jsonl};
-use http::{Request as HttpRequest, Uri as HttpUri};
-use minijinja::{Value, value::merge_maps};
+use http::{
+    HeaderMap, HeaderValue,
+    header::{ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE},
+};
+use minijinja::Value;
 use reqwest::Url;
-use serde_json::{Value as Json, json};
-use std::sync::Arc;
-use workloads::{Client, Outcome};
+use std::net::IpAddr;
 
 /// A request that is sent on more often goes in circles.
 const MOST_REDIRECTS: usize = 5;
 
-/// Asks one node.
-pub(super) struct Question {
-    http: Http,
-    spec: Arc<Declared>,
-    access: Arc<Access>,
-    /// The `Authorization` header, unless the templates pass the password themselves.
-    basic: Option<String>,
-    node: Node,
-    address: String,
-    /// What templates know of the nodes: the same for all requests.
-    nodes: Value,
-    trace: Option<Trace>,
-}
+/// The variables that come from the workload, and so hold no credentials.
+const ARGUMENTS: [&str; 7] = ["f", "key", "value", "expected", "new", "mode", "id"];
 
-/// Why there is nothing to compute with.
-pub(super) enum Unclear {
-    /// It did not happen.
-    Fail(String),
-    /// It may have happened.
-    Info(String),
+/// A request, rendered.
+struct Rendered<'a> {
+    method: &'a str,
+    url: String,
+    headers: HeaderMap,
+    body: String,
 }
 
 impl Question {
-    pub(super) fn new(adapter: &DeclaredAdapter, node: &Node) -> Result<Self, String> {
-        let access = adapter.access()?.clone();
-        let password = access.password.as_ref().filter(|_| !adapter.spec.interprets("password"));
-        let login =
-            password.map(|password| format!("{}:{password}", access.user.as_deref().unwrap_or_default()));
-        Ok(Question {
-            http: Http::new(access.tls.as_deref())?,
-            basic: login.map(|login| format!("Basic {}", STANDARD.encode(login))),
-            access,
-            spec: adapter.spec.clone(),
-            node: node.clone(),
-            address: adapter.address(node),
-            nodes: adapter.spec.scope(node, &adapter.run, json!({})),
-            trace: adapter.trace.clone(),
-        })
-    }
-
-    fn note(&self, line: impl FnOnce() -> String) {
-        if let Some(trace) = &self.trace {
-            trace.lock().push(self.access.redact(line()));
-        }
-    }
-
-    /// The response, if it is `ok`.
-    pub(super) async fn ask(&self, request: &Request, more: &Json) -> Result<Response, Unclear> {
-        let scope = merge_maps([known(more.clone()), self.nodes.clone()]);
-        let (method, path) = request.line().ok_or_else(|| Unclear::Fail("no path".to_owned()))?;
-        let mut url = format!(
-            "{}://{}{}",
-            self.access.scheme(),
-            self.address,
-            path.render(&scope).map_err(Unclear::Fail)?
-        );
+    pub(super) async fn request(
+        &self,
+        request: &Request,
+        scope: &Value,
+        purpose: Purpose,
+    ) -> Result<Response, Unclear> {
+        let mut rendered = self.render(request, scope, purpose)?;
         for _ in 0..MOST_REDIRECTS {
-            let answer = self.send(request, method, &url, &scope).await?;
-            self.note(|| {
-                format!("response {} {}", answer.status.as_u16(), String::from_utf8_lossy(&answer.body))
-            });
-            exchange::response(|| {
-                self.access.redact(format!(
-                    "{} {}",
-                    answer.status.as_u16(),
-                    String::from_utf8_lossy(&answer.body)
-                ))
-            });
-            if let Some(place) = &answer.elsewhere {
-                url = self.redirected(&url, place)?;
-                continue;
-            }
-            let response = Response::new(request, answer, scope.clone());
-            let ok = response.is_ok(request);
-            if ok == Ok(true) {
-                return Ok(response);
-            }
-            // If `ok` has no value for a 2xx response, the request may well have succeeded.
-            let doubtful = ok.is_err() && response.answer().status.is_success();
-            let mut fails = [&request.fail, &self.spec.fail].into_iter().flatten();
-            if !doubtful && fails.any(|fail| response.holds(fail) == Ok(true)) {
-                return Err(Unclear::Fail(response.summary()));
-            }
-            match &response.answer().moved {
-                // `ready` and `leader` are about this node: another one cannot respond for it.
-                Some(place) if method == "GET" && more.get("f").is_some() => {
-                    url = self.redirected(&url, place)?
+            let answer = self.transmit(&rendered).await?;
+            let location = match answer.elsewhere.clone() {
+                Some(location) => location,
+                None => {
+                    let follows = ["GET", "HEAD"].contains(&rendered.method) && purpose != Purpose::Probe;
+                    let moved = answer.moved.clone().filter(|_| follows);
+                    let response = Response::new(request, answer, scope.clone());
+                    match (self.classify(request, &response, purpose), moved) {
+                        (Err(Unclear::Info(_)), Some(location)) => location,
+                        (classified, _) => return classified.map(|()| response),
+                    }
                 }
-                _ => return Err(Unclear::Info(ok.err().unwrap_or_else(|| response.summary()))),
-            }
+            };
+            self.redirect(request, &mut rendered, &location)?;
         }
         Err(Unclear::Fail(format!("it was redirected more than {MOST_REDIRECTS} times")))
     }
 
-    fn redirected(&self, from: &str, location: &str) -> Result<String, Unclear> {
-        let scheme = self.access.scheme();
-        match resolve(from, location) {
-            Some(url) if url.scheme() == scheme => {
-                tracing::debug!(node = %self.node.name, host = url.host_str(), port = url.port(), "redirected");
-                let url = self.reachable(url);
-                exchange::served_by(&format!(
-                    "{}:{}",
-                    url.host_str().unwrap_or_default(),
-                    url.port_or_known_default().unwrap_or_default()
-                ));
-                Ok(url.into())
-            }
-            _ => Err(Unclear::Fail(format!(
-                "cannot follow the redirect to {location}: this system is reached by {scheme}:// only"
-            ))),
+    fn render<'a>(
+        &self,
+        request: &'a Request,
+        scope: &Value,
+        purpose: Purpose,
+    ) -> Result<Rendered<'a>, Unclear> {
+        let (method, path) = request.line().ok_or_else(|| Unclear::Fail("no path".to_owned()))?;
+        let path = path.render(scope).map_err(Unclear::Fail)?;
+        // Anything else would become part of the host.
+        if !path.is_empty() && !path.starts_with(['/', '?']) {
+            return Err(Unclear::Fail(format!("the path `{path}` does not begin with `/`")));
         }
+        let body = match (&request.json, &request.body) {
+            (Some(json), _) => json.json(scope).map_err(Unclear::Fail)?.to_string(),
+            (None, Some(text)) => text.render(scope).map_err(Unclear::Fail)?,
+            (None, None) => String::new(),
+        };
+        let mut headers = self.headers(request, scope, purpose)?;
+        let defaults = [
+            (ACCEPT_ENCODING, "identity", true),
+            (CONTENT_TYPE, "application/json", request.json.is_some()),
+            (CONTENT_LENGTH, "0", body.is_empty() && ["POST", "PUT", "PATCH"].contains(&method)),
+        ];
+        for (name, value, _) in defaults.into_iter().filter(|(.., wanted)| *wanted) {
+            headers.entry(name).or_insert(HeaderValue::from_static(value));
+        }
+        Ok(Rendered {
+            method,
+            url: format!("{}://{}{path}", self.access.scheme(), self.http_address),
+            headers,
+            body,
+        })
     }
 
-    /// Whether a URL is on the host of a node. Declared headers may hold credentials, and go nowhere else.
-    fn is_in_cluster(&self, url: &str) -> bool {
-        let host = |url: &str| {
-            let host = url.parse::<HttpUri>().ok()?.host()?.to_lowercase();
-            Some(if host == "localhost" { "127.0.0.1".to_owned() } else { host })
-        };
-        let peers = self.node.peers.iter().flat_map(|peer| peer.ports.values()).map(ToString::to_string);
-        let running = self.spec.addresses().into_iter().map(str::to_owned);
-        let wanted = host(url);
-        [self.address.clone()].into_iter().chain(peers).chain(running).any(|address| host(&address) == wanted)
+    async fn transmit(
+        &self,
+        Rendered { method, url, headers, body }: &Rendered<'_>,
+    ) -> Result<Answer, Unclear> {
+        self.note_request(|| format!("{method} {url} {body}"));
+        let made = http::Request::builder().method(*method).uri(url).body(body.clone());
+        let mut made = made.map_err(|e| Unclear::Fail(format!("{url}: {e}")))?;
+        *made.headers_mut() = headers.clone();
+        let http = self.http.get_or_init(|| Http::new(self.access.tls.as_deref()));
+        let answer = http.as_ref().map_err(|why| Unclear::Fail(why.clone()))?.ask(made).await?;
+        self.note_response(|| {
+            format!("{} {}", answer.status.as_u16(), String::from_utf8_lossy(&answer.body))
+        });
+        Ok(answer)
+    }
+
+    /// Points a request at a `Location`. Outside the cluster it loses the headers that may hold
+    /// credentials, and is not sent at all if they are elsewhere in it.
+    fn redirect(
+        &self,
+        request: &Request,
+        rendered: &mut Rendered<'_>,
+        location: &str,
+    ) -> Result<(), Unclear> {
+        let refuse = |why: &str| Unclear::Fail(format!("cannot follow the redirect to {location}: {why}"));
+        let scheme = self.access.scheme();
+        let url = resolve(&rendered.url, location).filter(|url| url.scheme() == scheme);
+        let url = self
+            .reachable(url.ok_or_else(|| refuse(&format!("this system is reached by {scheme}:// only")))?);
+        tracing::debug!(node = %self.node.name, host = url.host_str(), port = url.port(), "redirected");
+        if !self.is_in_cluster(&url) {
+            let is_secret = |text: &str| self.access.redact(text.to_owned()) != text;
+            // What an earlier step kept may be a session token.
+            let confidential = |template: &Template| {
+                let public = |name: &str| {
+                    ARGUMENTS.contains(&name) || self.nodes.get_attr(name).is_ok_and(|v| !v.is_undefined())
+                };
+                !template.names().iter().all(|name| public(name))
+            };
+            if request.content().any(confidential)
+                || [location, url.as_str(), &rendered.body].into_iter().any(is_secret)
+                || self.access.tls.as_ref().is_some_and(|tls| tls.client_auth_cert_resolver.has_certs())
+            {
+                return Err(refuse("it leaves the cluster, and the request carries credentials"));
+            }
+            rendered.headers.remove("authorization");
+            for (name, template) in self.spec.headers(request) {
+                let name = name.to_lowercase();
+                let value =
+                    rendered.headers.get(&name).map(|value| String::from_utf8_lossy(value.as_bytes()));
+                if value.is_some_and(|value| is_secret(&value)) || !is_harmless(&name, template) {
+                    rendered.headers.remove(&name);
+                }
+            }
+        }
+        let port = url.port_or_known_default().unwrap_or_default();
+        exchange::served_by(&self.access.redact(format!("{}:{port}", url.host_str().unwrap_or_default())));
+        rendered.url = url.into();
+        Ok(())
+    }
+
+    fn is_in_cluster(&self, url: &Url) -> bool {
+        let peers = self.node.peers.iter().flat_map(|peer| peer.ports.values().chain([&peer.address]));
+        let started = self.node.ports.values().chain(peers).map(ToString::to_string);
+        started.chain(self.access.running.iter().cloned()).any(|address| is_at(url, &address))
     }
 
     /// An address that a node has given, as clients reach it: nodes may know each other by the
@@ -165,93 +172,34 @@ impl Question {
         }
         url
     }
+}
 
-    async fn send(
-        &self,
-        request: &Request,
-        method: &str,
-        url: &str,
-        scope: &Value,
-    ) -> Result<Answer, Unclear> {
-        // What cannot be rendered is not sent.
-        let render = |template: &super::Template| template.render(scope).map_err(Unclear::Fail);
-        let body = match (&request.json, &request.body) {
-            (Some(json), _) => json.json(scope).map_err(Unclear::Fail)?.to_string(),
-            (None, Some(text)) => render(text)?,
-            (None, None) => String::new(),
-        };
-        self.note(|| format!("request  {method} {url} {body}"));
-        let mut made = HttpRequest::builder().method(method).uri(url);
-        let trusted = request.headers.is_empty() && self.basic.is_none() || self.is_in_cluster(url);
-        for (name, value) in &request.headers {
-            if trusted || ["content-type", "accept"].iter().any(|safe| name.eq_ignore_ascii_case(safe)) {
-                made = made.header(name, render(value)?);
-            }
-        }
-        let defaults = [
-            ("authorization", self.basic.as_deref().unwrap_or_default(), trusted && self.basic.is_some()),
-            ("accept-encoding", "identity", true),
-            ("content-type", "application/json", request.json.is_some()),
-            ("content-length", "0", body.is_empty() && ["POST", "PUT"].contains(&method)),
-        ];
-        for (name, value, wanted) in defaults {
-            if wanted && made.headers_ref().is_some_and(|headers| !headers.contains_key(name)) {
-                made = made.header(name, value);
-            }
-        }
-        let made = made.body(body).map_err(|e| Unclear::Fail(format!("{url}: {e}")))?;
-        self.http.ask(made).await.map_err(|why| match why {
-            Unanswered::Unsent(why) => Unclear::Fail(why),
-            Unanswered::Unclear(why) => Unclear::Info(why),
-        })
-    }
+/// Whether a header says what the operation is, as opposed to who asks for it.
+fn is_harmless(name: &str, value: &Template) -> bool {
+    let of_operation =
+        !value.names().is_empty() && value.names().iter().all(|name| ARGUMENTS.contains(&name.as_str()));
+    !value.wants("env")
+        && !["cookie", "proxy-authorization"].contains(&name)
+        && (of_operation
+            || name.starts_with("if-")
+            || ["content-type", "accept", "accept-encoding"].contains(&name))
+}
+
+/// Whether a URL is on the host of a node. Unrelated services share loopback, so there the port counts too.
+fn is_at(url: &Url, node: &str) -> bool {
+    let host = |url: &Url| {
+        url.host_str().map(|host| if host == "localhost" { "127.0.0.1" } else { host }.to_owned())
+    };
+    let Ok(node) = Url::parse(&format!("{}://{node}", url.scheme())) else { return false };
+    let address = host(url).and_then(|host| host.trim_matches(['[', ']']).parse::<IpAddr>().ok());
+    let shared =
+        address.is_some_and(|address| address.to_canonical().is_loopback() || address.is_unspecified());
+    host(url) == host(&node) && (!shared || url.port_or_known_default() == node.port_or_known_default())
 }
 
 /// The target of a `Location`, relative to the URL that was requested (RFC 3986, section 5).
 fn resolve(from: &str, location: &str) -> Option<Url> {
     Url::parse(from).ok()?.join(location).ok()
-}
-
-impl std::fmt::Display for Unclear {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (Unclear::Fail(why) | Unclear::Info(why)) = self;
-        f.write_str(why)
-    }
-}
-
-/// A client of one process.
-struct HttpClient(Question, Arc<RunState>);
-
-/// Connects one. HTTP connects with the first request; a client of a node that does not listen
-/// shall fail here instead.
-pub(super) async fn connect(adapter: &DeclaredAdapter, session: &Session) -> Result<Box<dyn Client>, String> {
-    let question = Question::new(adapter, &session.home)?;
-    let dialled = tokio::net::TcpStream::connect(&question.address).await;
-    dialled.map_err(|e| format!("cannot connect to {}: {e}", session.home.name))?;
-    Ok(Box::new(HttpClient(question, adapter.state.clone())))
-}
-
-#[async_trait]
-impl Client for HttpClient {
-    async fn invoke(&mut self, op: &Op) -> Outcome {
-        let Some(request) = self.0.spec.requests.get(op.f()) else {
-            return Outcome::Fail(format!("no request is declared for `{}`", op.f()));
-        };
-        let redact = |text| self.0.access.redact(text);
-        match self.0.ask(request, &words::scope(Json::Object(jsonl::words(op)))).await {
-            Ok(response) => match response.told(request).and_then(|told| words::answered(op, &told)) {
-                Ok(ret) => {
-                    self.1
-                        .mapping
-                        .observe(op, &ret, || (redact(response.summary()), response.lacks(request)));
-                    Outcome::ok(ret)
-                }
-                Err(why) => Outcome::Info(redact(why)),
-            },
-            Err(Unclear::Fail(why)) => Outcome::Fail(redact(why)),
-            Err(Unclear::Info(why)) => Outcome::Info(redact(why)),
-        }
-    }
 }
 
 #[cfg(test)]
@@ -268,6 +216,19 @@ mod tests {
             ("http://b:2/x", "http://b:2/x"),
         ] {
             assert_eq!(resolve("http://a:1/kv/1?x", location).unwrap().as_str(), expected);
+        }
+    }
+
+    #[test]
+    fn on_loopback_another_port_is_another_host() {
+        for (url, node, expected) in [
+            ("http://LOCALHOST:1/", "127.0.0.1:1", true),
+            ("http://127.0.0.1:2/", "127.0.0.1:1", false),
+            ("http://[::1]:2/", "[::1]:1", false),
+            ("https://db/", "DB:8443", true),
+            ("http://db:1@other:1/", "db:1", false),
+        ] {
+            assert_eq!(is_at(&url.parse().unwrap(), node), expected, "{url}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     Declared, DeclaredAdapter,
-    http::Question,
+    question::Question,
     probe::{Probe, Run},
     program::{Launch, ProgramClient},
     template::{self, known},

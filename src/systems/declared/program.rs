@@ -15,6 +15,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use checkers::Op;
+use hosts::secrets::mask;
 use serde_json::{Value as Json, json};
 use std::{
     fs::File,
@@ -105,7 +106,7 @@ impl Launch {
 impl ProgramClient {
     pub(super) async fn exchange(&mut self, line: &Json) -> Result<Json, String> {
         let note = |line: String| {
-            self.trace.iter().for_each(|t| t.lock().push(line.clone()));
+            self.trace.iter().for_each(|t| t.lock().push(mask(&line).into_owned()));
         };
         note(format!("request  {line}"));
         let gone = |e: std::io::Error| format!("the client ended: {e}");
@@ -120,12 +121,25 @@ impl ProgramClient {
 #[async_trait]
 impl Client for ProgramClient {
     async fn invoke(&mut self, op: &Op) -> Outcome {
-        let said = match self.exchange(&words::asked(op)).await {
+        match self.ask(op).await {
+            Outcome::Fail(why) => Outcome::Fail(mask(&why).into_owned()),
+            Outcome::Info(why) => Outcome::Info(mask(&why).into_owned()),
+            answered => answered,
+        }
+    }
+}
+
+impl ProgramClient {
+    async fn ask(&mut self, op: &Op) -> Outcome {
+        let mut said = match self.exchange(&words::asked(op)).await {
             Ok(said) => said,
             Err(why) => return Outcome::Info(why),
         };
+        for field in ["value", "found"] {
+            said.get_mut(field).into_iter().for_each(|value| self.state.conceal(value));
+        }
         if let Some(node) = said["node"].as_str() {
-            exchange::served_by(node);
+            exchange::served_by(&mask(node));
         }
         let why = || said["error"].as_str().unwrap_or("the client gave no reason").to_owned();
         match said["type"].as_str() {

@@ -1,6 +1,6 @@
 //! Asks whether a node can serve clients, and recognises a wrong login or TLS setting early.
 
-use super::{DeclaredAdapter, http::Question, probe::Probe, sample_operation, words};
+use super::{DeclaredAdapter, probe::Probe, question::Question, sample_operation, words};
 use crate::{
     adapter::{
         Node,
@@ -19,7 +19,7 @@ pub(super) async fn check(adapter: &DeclaredAdapter, node: &Node) -> Result<(), 
     let Err(mut why) = probe(adapter, node).await else { return Ok(()) };
     let access = adapter.access()?;
     if !is_permanent(&why)
-        && access.tls.is_none()
+        && access.any_tls().is_none()
         && !access.running.is_empty()
         && !adapter.view(node).is_backend()
         && adapter.spec.name != "postgres"
@@ -70,13 +70,14 @@ async fn probe(adapter: &DeclaredAdapter, node: &Node) -> Result<(), String> {
     } else {
         let mut stream = access.connect(&adapter.address(node)).await?;
         // In TLS 1.3 a server rejects a client certificate after the handshake.
-        if access.tls.is_some()
+        if access.any_tls().is_some()
             && let Ok(Err(error)) = timeout(DIAGNOSIS, stream.read(&mut [0])).await
         {
             return Err(tls::explain(&error));
         }
     }
-    if let Some(read) = spec.requests.get("read").filter(|_| logs_in && !view.is_backend())
+    if let Some(read) =
+        spec.requests.get("read").map(|steps| &steps.all[0]).filter(|_| logs_in && !view.is_backend())
         && let Ok(Err(why)) = timeout(DIAGNOSIS, ask(read, words::scope(sample_operation("read")))).await
         && is_permanent(&why)
     {

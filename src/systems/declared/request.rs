@@ -1,35 +1,79 @@
-//! A request that a test file declares, and what its answer means.
+//! The requests that a test file declares, and what their responses mean.
 
-use super::template::{Expression, Template, Tree};
-use serde::{Deserialize, Serialize};
+use super::{
+    path::Path,
+    template::{Expression, Template, Tree},
+};
+use serde::{
+    Deserialize, Deserializer, Serialize, Serializer,
+    de::{self, value},
+};
+use serde_json::Value as Json;
 use std::collections::BTreeMap;
 
-/// One request, and what its answer means.
+/// The keys of which a request has exactly one.
+pub(super) const TARGETS: [&str; 9] =
+    ["get", "post", "put", "patch", "delete", "head", "options", "path", "call"];
+
+/// Headers or metadata, by name.
+pub(super) type Headers = BTreeMap<String, Template>;
+
+/// One HTTP request or gRPC call, and what its response means.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Request {
+    /// Whether this step is sent.
+    #[serde(rename = "if", skip_serializing_if = "Option::is_none")]
+    pub(super) condition: Option<Expression>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) get: Option<Template>,
+    get: Option<Path>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) post: Option<Template>,
+    post: Option<Path>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) put: Option<Template>,
+    put: Option<Path>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) delete: Option<Template>,
+    patch: Option<Path>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delete: Option<Path>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    head: Option<Path>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    options: Option<Path>,
+    /// Any method, with `path`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    method: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    path: Option<Path>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) headers: BTreeMap<String, Template>,
+    pub(super) headers: Headers,
     /// The body as JSON, with templates in it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) json: Option<Tree>,
     /// The body as text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) body: Option<Template>,
+    /// A gRPC method: `package.Service/Method`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) call: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) message: Option<Tree>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) metadata: Headers,
+    /// Whether this step changes nothing, if its method does not tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) safe: Option<bool>,
     /// Which answers are answers; by default those of status 200, 201 and 204.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) ok: Option<Expression>,
     /// Which answers mean that nothing happened.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) fail: Option<Expression>,
+    /// Variables for the later steps.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) keep: BTreeMap<String, Expression>,
+    /// Whether the operation ends with this step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) done: Option<Expression>,
     /// What was read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) value: Option<Expression>,
@@ -48,47 +92,146 @@ pub(super) struct Request {
 }
 
 impl Request {
-    /// The method, and the path.
-    pub(super) fn line(&self) -> Option<(&'static str, &Template)> {
-        let lines = [("GET", &self.get), ("POST", &self.post), ("PUT", &self.put), ("DELETE", &self.delete)];
-        lines.into_iter().find_map(|(method, path)| Some((method, path.as_ref()?)))
+    fn lines(&self) -> impl Iterator<Item = (&str, &Path)> {
+        let lines = [
+            ("GET", &self.get),
+            ("POST", &self.post),
+            ("PUT", &self.put),
+            ("PATCH", &self.patch),
+            ("DELETE", &self.delete),
+            ("HEAD", &self.head),
+            ("OPTIONS", &self.options),
+            (self.method.as_deref().unwrap_or_default(), &self.path),
+        ];
+        lines.into_iter().filter_map(|(method, path)| Some((method, path.as_ref()?)))
+    }
+
+    /// The method and the path of an HTTP request.
+    pub(super) fn line(&self) -> Option<(&str, &Path)> {
+        self.lines().next()
+    }
+
+    /// The templates that make its path and body.
+    pub(super) fn content(&self) -> impl Iterator<Item = &Template> {
+        let trees = self.json.iter().chain(&self.message).flat_map(Tree::templates);
+        self.line().map(|(_, path)| &path.written).into_iter().chain(trees).chain(&self.body)
     }
 
     /// What is rendered before it is sent.
     pub(super) fn before(&self) -> Vec<&Template> {
-        let json = self.json.iter().flat_map(Tree::templates);
-        let path = self.line().map(|(_, path)| path);
-        path.into_iter().chain(self.headers.values()).chain(json).chain(&self.body).collect()
+        let condition = self.condition.iter().map(|expression| &expression.0);
+        self.content().chain(self.headers.values()).chain(self.metadata.values()).chain(condition).collect()
     }
 
     /// What is computed from its answer.
     pub(super) fn after(&self) -> Vec<&Template> {
-        let all = [&self.ok, &self.fail, &self.value, &self.swapped, &self.found, &self.claims, &self.rank];
-        all.into_iter().flatten().map(|expression| &expression.0).collect()
+        let all = [
+            &self.ok,
+            &self.fail,
+            &self.done,
+            &self.value,
+            &self.swapped,
+            &self.found,
+            &self.claims,
+            &self.rank,
+        ];
+        all.into_iter().flatten().chain(self.keep.values()).map(|expression| &expression.0).collect()
     }
 
-    /// A field that contradicts another one, or that the request of this name would ignore.
-    pub(super) fn conflict(&self, name: &str) -> Option<String> {
-        if [&self.get, &self.post, &self.put, &self.delete].into_iter().flatten().count() > 1 {
-            return Some("a request has only one of `get`, `post`, `put` and `delete`".to_owned());
+    /// The expression for the operation's result.
+    pub(super) fn result(&self) -> Option<&Template> {
+        self.value.as_ref().or(self.swapped.as_ref()).map(|expression| &expression.0)
+    }
+
+    /// A field that is missing, or contradicts another one.
+    pub(super) fn conflict(&self) -> Option<String> {
+        let (targets, grpc) = (self.lines().count() + usize::from(self.call.is_some()), self.call.is_some());
+        let foreign = [
+            ("json", grpc && self.json.is_some(), "a gRPC call, which has `message`"),
+            ("body", grpc && self.body.is_some(), "a gRPC call, which has `message`"),
+            ("headers", grpc && !self.headers.is_empty(), "a gRPC call, which has `metadata`"),
+            ("message", !grpc && self.message.is_some(), "an HTTP request, which has `json` or `body`"),
+            ("metadata", !grpc && !self.metadata.is_empty(), "an HTTP request, which has `headers`"),
+        ];
+        if self.method.is_some() != self.path.is_some() {
+            return Some("`method` and `path` must be given together".to_owned());
+        }
+        if targets > 1 {
+            return Some(format!("a request has only one of `{}`", TARGETS.join("`, `")));
+        }
+        if let Some((field, _, kind)) = foreign.into_iter().find(|(_, wrong, _)| *wrong) {
+            return Some(format!("`{field}` does not apply to {kind}"));
         }
         if self.json.is_some() && self.body.is_some() {
             return Some("a request has `json` or `body`, not both".to_owned());
         }
-        let path = self.line()?.1.source();
-        if !path.is_empty() && !path.starts_with(['/', '?', '{']) {
+        let (method, path) = self.line()?;
+        if method.parse::<http::Method>().is_err() || method.contains(char::is_lowercase) {
             return Some(format!(
-                "`{path}` must be a path that begins with `/`: requests go to the node's last port"
+                "`{method}` is not an HTTP method: write its name in capitals, as in PROPFIND"
             ));
         }
-        let fields = [
-            ("swapped", &self.swapped, name == "cas"),
-            ("found", &self.found, name == "cas"),
-            ("claims", &self.claims, name == "leader"),
-            ("rank", &self.rank, name == "leader"),
-            ("value", &self.value, !["cas", "ready", "leader", "promote"].contains(&name)),
-        ];
-        let (field, ..) = fields.into_iter().find(|(_, given, used)| given.is_some() && !used)?;
-        Some(format!("`{field}` would have no effect"))
+        let path = path.written.source();
+        (!path.is_empty() && !path.starts_with(['/', '?', '{'])).then(|| {
+            format!("`{path}` must be a path that begins with `/`: requests go to the node's last port")
+        })
+    }
+}
+
+/// The requests of one operation, in order.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Steps {
+    pub(super) all: Vec<Request>,
+    /// Whether they were written as a list.
+    pub(super) listed: bool,
+}
+
+impl Steps {
+    /// Whether the value of an unknown key was meant as requests, perhaps with a typing error.
+    pub(super) fn resembles(json: &Json) -> bool {
+        let first = json.get(0).unwrap_or(json);
+        let is_target = |key: &String| {
+            TARGETS
+                .iter()
+                .chain(&["method"])
+                .any(|target| strsim::damerau_levenshtein(&key.to_lowercase(), target) <= 1)
+        };
+        first.as_object().is_some_and(|fields| fields.keys().any(is_target))
+    }
+}
+
+impl Serialize for Steps {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match &self.all[..] {
+            [one] if !self.listed => one.serialize(serializer),
+            all => all.serialize(serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Steps {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Either;
+        impl<'de> de::Visitor<'de> for Either {
+            type Value = Steps;
+
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("a request, or a list of requests")
+            }
+
+            fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<Steps, A::Error> {
+                let one = Request::deserialize(value::MapAccessDeserializer::new(map))?;
+                Ok(Steps { all: vec![one], listed: false })
+            }
+
+            fn visit_seq<A: de::SeqAccess<'de>>(self, list: A) -> Result<Steps, A::Error> {
+                let all = Vec::deserialize(value::SeqAccessDeserializer::new(list))?;
+                if all.is_empty() {
+                    return Err(de::Error::invalid_length(0, &"at least one request"));
+                }
+                Ok(Steps { all, listed: true })
+            }
+        }
+        deserializer.deserialize_any(Either)
     }
 }

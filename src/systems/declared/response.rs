@@ -1,25 +1,34 @@
-//! Evaluates a request's expressions over an HTTP response. Pure.
+//! Evaluates a request's expressions over an HTTP or gRPC response. Pure.
 //!
 //! A missing field is nil, so a body that is truncated, compressed or an error page would read as nil
 //! and accuse the system. An expression that depends on such a body has no value.
 
 use super::{
     Request,
+    grpc::CODES,
     template::{Expression, known},
 };
-use crate::systems::support::http::Answer;
+use crate::systems::support::{grpc::Reply, http::Answer};
+use http::HeaderMap;
 use minijinja::{
-    Value,
-    value::{Object, ObjectRepr, merge_maps},
+    Value, context,
+    value::{Enumerator, Object, ObjectRepr, merge_maps},
 };
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Map, Value as Json};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering::Relaxed},
 };
+use tonic::Code;
+
+enum Raw {
+    Http(Answer),
+    /// With the message as JSON, or the error.
+    Grpc(Code, String),
+}
 
 pub(super) struct Response {
-    answer: Answer,
+    raw: Raw,
     scope: Value,
     is_json: bool,
     /// The status says that there is no value, whatever the body holds.
@@ -27,37 +36,71 @@ pub(super) struct Response {
 }
 
 impl Response {
-    pub(super) fn new(request: &Request, answer: Answer, scope: Value) -> Response {
+    pub(super) fn new(request: &Request, mut answer: Answer, scope: Value) -> Response {
         let status = answer.status.as_u16();
         let text = String::from_utf8_lossy(&answer.body);
         let parsed = serde_json::from_str::<Json>(text.trim_start_matches('\u{feff}')).ok();
         let is_json = parsed.is_some();
         let body = parsed.unwrap_or_else(|| text.into_owned().into());
-        let scope = merge_maps([known(json!({"status": status, "body": body})), scope]);
+        let headers = Value::from_object(Headers(std::mem::take(&mut answer.headers)));
+        let scope = merge_maps([context! { status, body => known(body), headers }, scope]);
         let absent = matches!(status, 404 | 410) || status == 204 && request.ok.is_some();
-        Response { answer, scope, is_json, absent }
+        Response { raw: Raw::Http(answer), scope, is_json, absent }
     }
 
-    pub(super) fn answer(&self) -> &Answer {
-        &self.answer
+    pub(super) fn of_call(reply: Reply, body: Json, scope: Value) -> Response {
+        let Reply { code, error, metadata, .. } = reply;
+        let (absent, headers) = (code != Code::Ok, Value::from_object(Headers(metadata)));
+        let text = if absent { error.clone() } else { body.to_string() };
+        let own = context! { status => CODES[code as usize], body => known(body), headers, error };
+        Response { raw: Raw::Grpc(code, text), scope: merge_maps([own, scope]), is_json: true, absent }
     }
 
-    /// The status and the beginning of the body.
-    pub(super) fn summary(&self) -> String {
-        let status = self.answer.status.as_u16();
-        match &self.answer.encoding {
-            Some(encoding) => format!("{status} ({encoding})"),
-            None => {
-                format!("{status} {}", String::from_utf8_lossy(&self.answer.body)).chars().take(400).collect()
+    /// Adds variables for its expressions.
+    pub(super) fn add(&mut self, variables: Value) {
+        self.scope = merge_maps([variables, self.scope.clone()]);
+    }
+
+    /// The status and the body.
+    pub(super) fn text(&self) -> String {
+        match &self.raw {
+            Raw::Http(Answer { status, encoding: Some(encoding), .. }) => {
+                format!("{} ({encoding})", status.as_u16())
             }
+            Raw::Http(Answer { status, body, .. }) => {
+                format!("{} {}", status.as_u16(), String::from_utf8_lossy(body))
+            }
+            Raw::Grpc(code, text) => format!("{} {text}", CODES[*code as usize]),
         }
     }
 
+    /// The status and the beginning of the body, which must not end in half a secret.
+    pub(super) fn summary(&self) -> String {
+        hosts::secrets::mask(&self.text()).chars().take(400).collect()
+    }
+
+    fn has_status(&self, http: impl Fn(u16) -> bool, grpc: &[Code]) -> bool {
+        match &self.raw {
+            Raw::Http(answer) => http(answer.status.as_u16()),
+            Raw::Grpc(code, _) => grpc.contains(code),
+        }
+    }
+
+    pub(super) fn is_success(&self) -> bool {
+        self.has_status(|status| status / 100 == 2, &[Code::Ok])
+    }
+
+    /// Whether the server has refused the request because of the state that it found.
+    pub(super) fn is_conflict(&self) -> bool {
+        self.has_status(
+            |status| matches!(status, 409 | 412),
+            &[Code::AlreadyExists, Code::FailedPrecondition],
+        )
+    }
+
     pub(super) fn is_ok(&self, request: &Request) -> Result<bool, String> {
-        request
-            .ok
-            .as_ref()
-            .map_or(Ok(matches!(self.answer.status.as_u16(), 200 | 201 | 204)), |ok| self.holds(ok))
+        let usual = || Ok(self.has_status(|status| matches!(status, 200 | 201 | 204), &[Code::Ok]));
+        request.ok.as_ref().map_or_else(usual, |ok| self.holds(ok))
     }
 
     pub(super) fn holds(&self, expression: &Expression) -> Result<bool, String> {
@@ -69,16 +112,17 @@ impl Response {
         if self.is_json || self.absent || !expression.wants("body") {
             return Ok(value);
         }
-        let empty = self.answer.body.trim_ascii().is_empty();
+        let Raw::Http(answer) = &self.raw else { return Ok(value) };
+        let empty = answer.body.trim_ascii().is_empty();
         let body = Arc::new(Unparsed { empty, indexed: AtomicBool::new(false) });
-        let watched = minijinja::context! { body => Value::from_dyn_object(body.clone()) };
+        let watched = context! { body => Value::from_dyn_object(body.clone()) };
         // Only whether it takes a field matters, not its result.
         let _ = expression.value(&merge_maps([self.scope.clone(), watched]));
-        let why = if self.answer.encoding.is_some() {
+        let why = if answer.encoding.is_some() {
             "the body is encoded although `Accept-Encoding: identity` was sent"
         } else if body.indexed.load(Relaxed) || value.is_undefined() && !empty {
             "the body is not JSON"
-        } else if empty && self.answer.unframed && self.answer.status.is_success() {
+        } else if empty && answer.unframed && answer.status.is_success() {
             "the connection closed before any body, and there is no Content-Length"
         } else {
             return Ok(value);
@@ -108,7 +152,9 @@ impl Response {
     /// The expression for the result, if the response has content but none of the fields it names.
     pub(super) fn lacks<'a>(&self, request: &'a Request) -> Option<&'a str> {
         let Expression(expression) = request.value.as_ref().or(request.swapped.as_ref())?;
-        let body = self.scope.get_attr("body").ok().filter(|body| body.is_true() && !self.absent)?;
+        let of_headers = expression.wants("headers") && !expression.wants("body");
+        let body =
+            self.scope.get_attr("body").ok().filter(|body| (body.is_true() || of_headers) && !self.absent)?;
         let paths = expression.paths();
         let mut fields = paths.iter().filter_map(|path| path.strip_prefix("body.")).peekable();
         let missing = |path: &str| {
@@ -119,6 +165,24 @@ impl Response {
         let lacking =
             value.is_undefined() || !value.is_true() && fields.peek().is_some() && fields.all(missing);
         lacking.then(|| expression.source())
+    }
+}
+
+/// The variable `headers`. Names are case-insensitive, and `_` matches `-`.
+#[derive(Debug)]
+struct Headers(HeaderMap);
+
+impl Object for Headers {
+    fn get_value(self: &Arc<Self>, name: &Value) -> Option<Value> {
+        let name = name.as_str()?;
+        let name =
+            [name.to_owned(), name.replace('_', "-")].into_iter().find(|name| self.0.contains_key(name))?;
+        let values = self.0.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
+        Some(values.collect::<Vec<_>>().join(", ").into())
+    }
+
+    fn enumerate(self: &Arc<Self>) -> Enumerator {
+        Enumerator::Values(self.0.keys().map(|name| name.as_str().into()).collect())
     }
 }
 
@@ -147,13 +211,21 @@ impl Object for Unparsed {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     /// What a read returns; `None` if its outcome is unknown.
     fn read(request: &str, status: u16, body: &'static str, change: fn(&mut Answer)) -> Option<Json> {
         let request: Request = serde_yaml::from_str(request).unwrap();
         let (status, body) = (status.try_into().unwrap(), body.into());
-        let mut answer =
-            Answer { status, body, elsewhere: None, moved: None, encoding: None, unframed: false };
+        let mut answer = Answer {
+            status,
+            headers: HeaderMap::new(),
+            body,
+            elsewhere: None,
+            moved: None,
+            encoding: None,
+            unframed: false,
+        };
         change(&mut answer);
         let response = Response::new(&request, answer, known(json!({})));
         response

@@ -19,7 +19,8 @@ pub(super) struct Settings(BTreeMap<String, Json>);
 impl Settings {
     fn redacted(&self) -> BTreeMap<String, Json> {
         let mut all = self.0.clone();
-        if all.get("password").is_some_and(|value| value.is_number() || value.is_string() && value != "") {
+        let literal = |text: &str| !text.is_empty() && super::env::template(text).is_none();
+        if all.get("password").is_some_and(|value| value.is_number() || value.as_str().is_some_and(literal)) {
             all.remove("password");
             all.entry("password-env".to_owned()).or_insert(PASSWORD_VARIABLE.into());
         }
@@ -148,8 +149,8 @@ impl Declared {
     }
 
     fn templates(&self) -> Vec<Template> {
-        let in_requests =
-            self.requests.values().flat_map(|request| request.before().into_iter().chain(request.after()));
+        let requests = self.all_requests();
+        let in_requests = requests.iter().flat_map(|request| self.sent(request).chain(request.after()));
         let others = in_requests.chain(&self.claims).chain(self.fail.iter().map(|e| &e.0));
         others.cloned().chain(self.command_templates()).collect()
     }

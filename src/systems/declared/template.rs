@@ -8,7 +8,8 @@
 //! What is missing in an answer is undefined, at any depth, and undefined means nil. A name that is
 //! not known in its place is a mistake, which [`Names::check`] finds.
 
-use base64::{Engine, engine::general_purpose::STANDARD};
+use super::{env, path};
+use crate::expression::plain;
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value, value::ValueKind};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value as Json;
@@ -20,39 +21,15 @@ use std::{
 };
 
 static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(|| {
-    let mut engine = Environment::new();
-    engine.set_undefined_behavior(UndefinedBehavior::Chainable);
-    engine.set_formatter(|out, _, value| Ok(out.write_str(&plain(value))?));
-    engine.add_filter("b64", |value: Value| STANDARD.encode(plain(&value)));
-    engine.add_filter("unb64", |value: Value| -> Result<Value, Error> {
-        let Some(text) = value.as_str() else { return Ok(Value::UNDEFINED) };
-        let wrong = |e: String| Error::new(ErrorKind::InvalidOperation, format!("invalid base64: {e}"));
-        let bytes = STANDARD.decode(text).map_err(|e| wrong(e.to_string()))?;
-        Ok(String::from_utf8(bytes).map_err(|e| wrong(e.to_string()))?.into())
-    });
-    // What is no number is nil: an empty text, what is not there.
-    engine.add_filter("int", |value: Value| match value.kind() {
-        ValueKind::Number => value,
-        _ => plain(&value).trim().trim_end_matches(".0").parse::<i64>().map_or(Value::UNDEFINED, Value::from),
-    });
-    engine.add_filter("host", |address: String| part(&address).0.to_owned());
-    engine.add_filter("port", |address: String| part(&address).1.to_owned());
-    engine.add_filter("json", |value: Value| serde_json::to_string(&value).unwrap_or_default());
+    let mut engine = crate::expression::engine();
+    engine.add_global("env", Value::from_object(env::Env));
+    path::add_filters(&mut engine);
     engine
 });
 
 /// JSON as templates know it.
 pub(crate) fn known(json: Json) -> Value {
     Value::from(minijinja::value::Serde(json))
-}
-
-/// A value as text; nothing, if there is none.
-fn plain(value: &Value) -> String {
-    match value.kind() {
-        ValueKind::Undefined | ValueKind::None => String::new(),
-        ValueKind::Bool => value.is_true().to_string(),
-        _ => value.to_string(),
-    }
 }
 
 /// The words of a command. A template whose value is a list gives one word for each element.
@@ -70,16 +47,12 @@ pub(super) fn command(templates: &[Template], scope: &Value) -> Result<Vec<Strin
     Ok(words)
 }
 
-/// Host and port of an address.
-fn part(address: &str) -> (&str, &str) {
-    address.rsplit_once(':').unwrap_or((address, ""))
-}
-
 /// A compiled text or expression.
 #[derive(Clone)]
 pub(crate) struct Template {
     source: Arc<str>,
     compiled: Arc<dyn Compiled>,
+    names: Arc<BTreeSet<String>>,
 }
 
 /// What the engine makes of a text, or of an expression.
@@ -108,6 +81,14 @@ impl Compiled for minijinja::Expression<'static, 'static> {
 }
 
 impl Template {
+    fn new(source: &str, compiled: Arc<dyn Compiled>) -> Self {
+        Template {
+            source: source.into(),
+            names: Arc::new(compiled.names(false).into_iter().collect()),
+            compiled,
+        }
+    }
+
     /// A text. One that is a single expression keeps the type of its value.
     pub(crate) fn text(source: &str) -> Result<Self, String> {
         let inner = source.trim().strip_prefix("{{").and_then(|rest| rest.strip_suffix("}}"));
@@ -117,13 +98,13 @@ impl Template {
         // Templates are as few as the test files that a program reads.
         let kept: &'static str = source.to_owned().leak();
         let compiled = ENGINE.template_from_str(kept).map_err(|e| wrong(source, &e))?;
-        Ok(Template { source: source.into(), compiled: Arc::new(compiled) })
+        Ok(Template::new(source, Arc::new(compiled)))
     }
 
     /// An expression.
     pub(crate) fn expression(source: &str) -> Result<Self, String> {
         let compiled = ENGINE.compile_expression_owned(source.to_owned()).map_err(|e| wrong(source, &e))?;
-        Ok(Template { source: source.into(), compiled: Arc::new(compiled) })
+        Ok(Template::new(source, Arc::new(compiled)))
     }
 
     /// Its value in a scope.
@@ -158,27 +139,50 @@ impl Template {
     pub(super) fn is_undefined_in(&self, scope: &Value) -> bool {
         let mut strict = ENGINE.clone();
         strict.set_undefined_behavior(UndefinedBehavior::SemiStrict);
-        !["default(", " or ", " if "].iter().any(|fallback| self.source.contains(fallback))
+        !self.has_fallback()
             && strict
                 .render_str(&self.source, scope.clone())
                 .is_err_and(|e| e.kind() == ErrorKind::UndefinedError)
     }
 
+    /// Whether it provides for a value that is missing.
+    pub(super) fn has_fallback(&self) -> bool {
+        ["default(", " or ", " if "].iter().any(|fallback| self.source.contains(fallback))
+    }
+
+    /// The variables that it uses.
+    pub(super) fn names(&self) -> &BTreeSet<String> {
+        &self.names
+    }
+
     /// Whether it uses a name of its scope.
     pub(crate) fn wants(&self, name: &str) -> bool {
-        self.compiled.names(false).contains(name)
+        self.names.contains(name)
     }
 
     /// What is wrong with it in a scope of sample values, if anything.
     pub(crate) fn mistake(&self, scope: &Value) -> Option<String> {
-        let known: BTreeSet<String> = scope.try_iter().into_iter().flatten().map(|k| k.to_string()).collect();
-        if let Some(name) = self.compiled.names(false).into_iter().find(|name| !known.contains(name)) {
+        self.unknown_name(scope).or_else(|| self.value(scope).err())
+    }
+
+    /// A variable, environment variable or filter that does not exist. The scope's values do not matter.
+    pub(crate) fn unknown_name(&self, scope: &Value) -> Option<String> {
+        let mut known: BTreeSet<String> =
+            scope.try_iter().into_iter().flatten().map(|k| k.to_string()).collect();
+        known.insert("env".to_owned());
+        if let Some(name) = self.names.difference(&known.clone()).next() {
             let known = known.into_iter().collect::<Vec<_>>();
             let hint =
-                crate::diagnostic::did_you_mean(&name, &known.iter().map(String::as_str).collect::<Vec<_>>());
+                crate::diagnostic::did_you_mean(name, &known.iter().map(String::as_str).collect::<Vec<_>>());
             return Some(format!("`{name}` is not known here{hint} (available: {})", known.join(", ")));
         }
-        self.value(scope).err()
+        if let Some(missing) = self.wants("env").then(|| env::missing(&self.source)).flatten() {
+            return Some(missing);
+        }
+        let error = self.compiled.value(scope.clone()).err()?;
+        use ErrorKind::{UnknownFilter, UnknownFunction, UnknownTest};
+        matches!(error.kind(), UnknownFilter | UnknownFunction | UnknownTest)
+            .then(|| wrong(&self.source, &error))
     }
 }
 
@@ -262,11 +266,16 @@ impl Tree {
 
     /// The JSON that it makes in a scope.
     pub(crate) fn json(&self, scope: &Value) -> Result<Json, String> {
+        self.map(&|template| template.json(scope))
+    }
+
+    /// The JSON with what `leaf` makes of each template.
+    pub(super) fn map(&self, leaf: &dyn Fn(&Template) -> Result<Json, String>) -> Result<Json, String> {
         Ok(match self {
-            Tree::Leaf(template) => template.json(scope)?,
-            Tree::List(list) => list.iter().map(|tree| tree.json(scope)).collect::<Result<_, _>>()?,
+            Tree::Leaf(template) => leaf(template)?,
+            Tree::List(list) => list.iter().map(|tree| tree.map(leaf)).collect::<Result<_, _>>()?,
             Tree::Map(map) => {
-                let fields = map.iter().map(|(name, tree)| Ok((name.clone(), tree.json(scope)?)));
+                let fields = map.iter().map(|(name, tree)| Ok((name.clone(), tree.map(leaf)?)));
                 Json::Object(fields.collect::<Result<_, String>>()?)
             }
             Tree::Plain(json) => json.clone(),

@@ -1,12 +1,11 @@
 //! Finds what is wrong with a declared system before any node starts.
 
-use super::{Declared, OPERATIONS, Request, sample_operation, words};
+use super::{Declared, OPERATIONS};
 use crate::{
     scenario::Scenario,
     systems::{BUNDLED, EVENTUAL, shipped::SYSTEMS},
 };
 use checkers::transactions::ConsistencyModel;
-use serde_json::Value as Json;
 use std::collections::BTreeSet;
 
 impl Declared {
@@ -48,6 +47,9 @@ impl Declared {
         {
             return Some(mistake);
         }
+        if self.claims.as_ref().is_some_and(|claims| claims.wants("env")) {
+            return Some("`claims` cannot use `env`, since a stored run is checked without it".to_owned());
+        }
         if let Some(claims) = self.claims() {
             match claims {
                 Ok(claims) if claims.parse::<ConsistencyModel>().is_ok() || claims == EVENTUAL => {}
@@ -59,47 +61,7 @@ impl Declared {
                 Err(why) => return Some(why),
             }
         }
-        let requests = || self.requests.iter().find_map(|(name, request)| self.wrong_request(name, request));
-        let fail = || {
-            let mistake = self.fail.as_ref()?.0.mistake(&self.sample_response("read"))?;
-            Some(format!("{mistake}, in `fail`"))
-        };
-        self.wrong_command().or_else(requests).or_else(fail)
-    }
-
-    fn sample_response(&self, f: &str) -> minijinja::Value {
-        let mut all = words::scope(sample_operation(f));
-        all["status"] = 200.into();
-        all["body"] = Json::Null;
-        self.scope(&self.sample(3), "run", all)
-    }
-
-    /// What is wrong with the request of an operation or a probe.
-    pub(super) fn wrong_request(&self, name: &str, request: &Request) -> Option<String> {
-        let asked = |f: &str| self.scope(&self.sample(3), "run", words::scope(sample_operation(f)));
-        if request.line().is_none() {
-            return Some(format!("`{name}` needs a path: `get`, `post`, `put` or `delete`"));
-        }
-        if let Some(mistake) = request.conflict(name) {
-            return Some(format!("{mistake}, in `{name}`"));
-        }
-        let wants = match name {
-            "cas" if request.swapped.is_none() => Some("swapped"),
-            "leader" if request.claims.is_none() => Some("claims"),
-            "read" | "dequeue" | "drain" | "pop" | "generate" | "txn" | "contains" | "send" | "poll"
-                if request.value.is_none() =>
-            {
-                Some("value")
-            }
-            _ => None,
-        };
-        if let Some(field) = wants {
-            return Some(format!("`{name}` needs `{field}`: an expression over `status` and `body`"));
-        }
-        let before = request.before().into_iter().find_map(|template| template.mistake(&asked(name)));
-        let after =
-            || request.after().into_iter().find_map(|template| template.mistake(&self.sample_response(name)));
-        before.or_else(after).map(|mistake| format!("{mistake}, in `{name}`"))
+        self.wrong_command().or_else(|| self.wrong_fail())
     }
 
     /// A key that this kind of system would ignore.
@@ -148,7 +110,7 @@ impl Declared {
         Some(format!("`{key}` would have no effect: the nodes of `at` already run{hint}"))
     }
 
-    /// An entry of `operations` that no built-in or registered workload uses.
+    /// An operation that no built-in or registered workload uses, or a mistake in the requests of one.
     pub(super) fn unknown_operation(&self, test: &Scenario) -> Option<String> {
         let mut known: BTreeSet<&str> = OPERATIONS.into_iter().chain(["echo"]).collect();
         for workload in test.registry().workloads.own() {
@@ -158,7 +120,10 @@ impl Declared {
                 known.extend(test.workload().operations(&test.workload));
             }
         }
-        let unknown = self.operations.iter().find(|f| !known.contains(f.as_str()))?;
+        known.extend(test.operations());
+        let Some(unknown) = self.operations.iter().find(|f| !known.contains(f.as_str())) else {
+            return self.wrong_operation(&known, &[]).or_else(|| self.wrong_section());
+        };
         Some(format!(
             "`{unknown}` is not an operation of any workload (available: {})",
             Vec::from_iter(known).join(", ")

@@ -7,6 +7,7 @@ use rustls::ClientConfig;
 use sha2::{Digest, Sha256};
 use std::{
     any::Any,
+    borrow::Cow,
     collections::HashMap,
     sync::{Arc, atomic::AtomicU64},
 };
@@ -28,6 +29,8 @@ pub(crate) struct Access {
     pub(crate) password: Option<String>,
     pub(crate) database: Option<String>,
     pub(crate) tls: Option<Arc<ClientConfig>>,
+    /// The same for declared gRPC calls.
+    pub(crate) grpc_tls: Option<Arc<ClientConfig>>,
     pub(crate) authority: Option<Authority>,
     /// A random password with which started servers log in to each other.
     pub(crate) cluster_secret: String,
@@ -59,7 +62,7 @@ impl Access {
         if ca.is_none() {
             trusted.extend(tls::SYSTEM_ROOTS.iter().cloned());
         }
-        self.tls = Some(tls::config(trusted, identity)?.into());
+        self.tls = Some(tls::config(trusted, identity, None)?.into());
         Ok(())
     }
 
@@ -72,8 +75,12 @@ impl Access {
         Some(Sha256::digest(self.password.as_ref()?).iter().map(|byte| format!("{byte:02x}")).collect())
     }
 
-    /// A server's text without the password, which it may have echoed.
+    /// A server's text without the password and other secrets, which it may have echoed.
     pub(crate) fn redact(&self, text: String) -> String {
+        let text = match hosts::secrets::mask(&text) {
+            Cow::Owned(masked) => masked,
+            Cow::Borrowed(_) => text,
+        };
         match &self.password {
             Some(password) => text.replace(password, "***"),
             None => text,
@@ -92,11 +99,23 @@ impl Access {
 
     /// Connects, and completes the TLS handshake if TLS is on.
     pub(crate) async fn connect(&self, address: &str) -> Result<Box<dyn Stream>, String> {
-        let stream = dial(address).await?;
-        let Some(config) = &self.tls else { return Ok(Box::new(stream)) };
-        let stream = tls::handshake(config, address, stream).await;
-        Ok(Box::new(stream.map_err(|e| format!("TLS handshake with {address}: {}", tls::explain(&e)))?))
+        connect(self.any_tls(), address).await
     }
+
+    /// The TLS of whichever protocol has it.
+    pub(crate) fn any_tls(&self) -> Option<&Arc<ClientConfig>> {
+        self.grpc_tls.as_ref().or(self.tls.as_ref())
+    }
+}
+
+pub(super) async fn connect(
+    config: Option<&Arc<ClientConfig>>,
+    address: &str,
+) -> Result<Box<dyn Stream>, String> {
+    let stream = dial(address).await?;
+    let Some(config) = config else { return Ok(Box::new(stream)) };
+    let stream = tls::handshake(config, address, stream).await;
+    Ok(Box::new(stream.map_err(|e| format!("TLS handshake with {address}: {}", tls::explain(&e)))?))
 }
 
 /// Opens a TCP connection.

@@ -8,7 +8,7 @@
 use super::tls::{NO_TRUST, explain};
 use bytes::Bytes;
 use http::{
-    Request, StatusCode,
+    HeaderMap, Request, StatusCode,
     header::{CONTENT_ENCODING, CONTENT_LENGTH, LOCATION, TRANSFER_ENCODING},
 };
 use reqwest::{Response, redirect, retry};
@@ -31,6 +31,7 @@ pub(crate) enum Unanswered {
 /// An answer.
 pub(crate) struct Answer {
     pub(crate) status: StatusCode,
+    pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
     /// Where the request is to be made again, as it is.
     pub(crate) elsewhere: Option<String>,
@@ -80,7 +81,7 @@ impl Http {
         let location = answer.headers().get(LOCATION).and_then(|place| place.to_str().ok());
         let elsewhere = location.filter(|_| same).map(str::to_owned);
         let moved = location.filter(|_| matches!(status.as_u16(), 301 | 302)).map(str::to_owned);
-        let headers = answer.headers();
+        let headers = std::mem::take(answer.headers_mut());
         let encoding =
             headers.get(CONTENT_ENCODING).map(|e| String::from_utf8_lossy(e.as_bytes()).to_lowercase());
         let encoding = encoding.filter(|encoding| !["", "identity", "utf-8"].contains(&encoding.as_str()));
@@ -96,7 +97,7 @@ impl Http {
             }
             body.extend_from_slice(&chunk);
         }
-        Ok(Answer { status, body: body.into(), elsewhere, moved, encoding, unframed })
+        Ok(Answer { status, headers, body: body.into(), elsewhere, moved, encoding, unframed })
     }
 }
 

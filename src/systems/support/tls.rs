@@ -50,14 +50,33 @@ pub(super) fn certificates(setting: &str, path: &str) -> Result<Certificates, St
     }
 }
 
-/// `identity` is the paths of a client certificate and its key.
-pub(super) fn config(trusted: Certificates, identity: Option<(&str, &str)>) -> Result<ClientConfig, String> {
+/// A configuration that trusts the certificates in the file `ca`, or else the machine's.
+pub(crate) fn from_files(
+    ca: Option<&str>,
+    identity: Option<(&str, &str)>,
+    name: Option<&str>,
+) -> Result<ClientConfig, String> {
+    config(ca.map_or_else(|| Ok(SYSTEM_ROOTS.clone()), |path| certificates("tls-ca", path))?, identity, name)
+}
+
+/// `identity` is the paths of a client certificate and its key. Server certificates must have `name`,
+/// if there is one, and otherwise their host's.
+pub(super) fn config(
+    trusted: Certificates,
+    identity: Option<(&str, &str)>,
+    name: Option<&str>,
+) -> Result<ClientConfig, String> {
+    let name = name.map(|name| ServerName::try_from(name.to_owned())).transpose();
+    let name = name.map_err(|_| "`server-name` must be a DNS name or an IP address")?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(trusted.iter().cloned());
     let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build();
     let standard = standard.map_err(|_| "there is no usable CA certificate: set `tls-ca` to a PEM file")?;
-    let builder =
-        builder().dangerous().with_custom_certificate_verifier(Arc::new(Verifier { standard, trusted }));
+    let builder = builder().dangerous().with_custom_certificate_verifier(Arc::new(Verifier {
+        standard,
+        trusted,
+        name,
+    }));
     let mut config = match identity {
         None => builder.with_no_client_auth(),
         Some((chain, key)) => {
@@ -98,10 +117,10 @@ pub(crate) fn explain(error: &(dyn Error + 'static)) -> String {
     let Some(error) = tls_error(error) else { return root_cause(error) };
     let advice = match error {
         rustls::Error::InvalidCertificate(_) => {
-            "the server's certificate must name its host and be issued by a CA in `tls-ca`"
+            "the server's certificate must name its host and be issued by a CA in `tls-ca` (or `tls.ca`)"
         }
         rustls::Error::AlertReceived(_) => {
-            "if the server requires a client certificate, check `tls-cert` and `tls-key`"
+            "if the server requires a client certificate, check `tls-cert` and `tls-key` (or `tls.cert` and `tls.key`)"
         }
         _ => "check that the server uses TLS on this port",
     };
@@ -122,6 +141,7 @@ fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> 
 struct Verifier {
     standard: Arc<WebPkiServerVerifier>,
     trusted: Certificates,
+    name: Option<ServerName<'static>>,
 }
 
 impl ServerCertVerifier for Verifier {
@@ -133,6 +153,7 @@ impl ServerCertVerifier for Verifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
+        let name = self.name.as_ref().unwrap_or(name);
         match self.standard.verify_server_cert(leaf, chain, name, ocsp, now) {
             // The validity period is checked before this error arises.
             Err(rustls::Error::InvalidCertificate(CertificateError::Other(why)))
@@ -186,7 +207,7 @@ mod tests {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates([trusted.clone(), expired.clone()]);
         let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build().unwrap();
-        let verifier = Verifier { standard, trusted: vec![trusted.clone(), expired.clone()] };
+        let verifier = Verifier { standard, trusted: vec![trusted.clone(), expired.clone()], name: None };
         let accepted = [(&trusted, "db"), (&trusted, "other"), (&expired, "db"), (&unknown, "db")].map(
             |(leaf, host)| {
                 verifier

@@ -1,0 +1,193 @@
+//! Sends one declared request to one node, by HTTP or gRPC, and classifies the response.
+//!
+//! ```text
+//! templates ─▶ request ─▶ response ─ ok? ─▶ Ok      ─ fail? ─▶ Fail      neither ─▶ Info
+//! ```
+
+use super::{
+    Declared, DeclaredAdapter, Request, Trace, path::encode_if, response::Response, template::known,
+};
+use crate::{
+    adapter::{Node, exchange},
+    systems::support::{
+        access::Access,
+        grpc::Grpc,
+        http::{Http, Unanswered},
+    },
+};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use http::{HeaderMap, HeaderName, HeaderValue, header::AUTHORIZATION};
+use minijinja::{Value, value::merge_maps};
+use serde_json::{Value as Json, json};
+use std::sync::{Arc, OnceLock};
+
+/// Asks one node. Each protocol connects with its first request.
+pub(super) struct Question {
+    pub(super) http: OnceLock<Result<Http, String>>,
+    pub(super) grpc: OnceLock<Result<Grpc, String>>,
+    pub(super) spec: Arc<Declared>,
+    pub(super) access: Arc<Access>,
+    /// The `Authorization` header, unless the templates pass the password themselves.
+    basic: Option<HeaderValue>,
+    pub(super) node: Node,
+    pub(super) http_address: String,
+    pub(super) grpc_address: String,
+    /// What templates know of the nodes: the same for all requests.
+    pub(super) nodes: Value,
+    trace: Option<Trace>,
+}
+
+/// Why there is nothing to compute with.
+pub(super) enum Unclear {
+    /// It did not happen.
+    Fail(String),
+    /// It may have happened.
+    Info(String),
+}
+
+/// Why a request is sent.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Purpose {
+    /// It is about this node: another one cannot respond for it.
+    Probe,
+    /// It is the one request of a built-in operation.
+    Single,
+    /// It is in a list, or belongs to an operation of the user's. A nil header is left out, and a
+    /// conflict is a result if the result depends on the status.
+    Step,
+}
+
+impl Question {
+    pub(super) fn new(adapter: &DeclaredAdapter, node: &Node) -> Result<Self, String> {
+        let (access, spec) = (adapter.access()?.clone(), adapter.spec.clone());
+        let password = access.password.as_ref().filter(|_| !spec.interprets("password"));
+        let login =
+            password.map(|password| format!("{}:{password}", access.user.as_deref().unwrap_or_default()));
+        let address = |port: Option<&String>| {
+            let own = port.and_then(|port| node.ports.get(port.as_str()));
+            own.map_or_else(|| adapter.address(node), ToString::to_string)
+        };
+        Ok(Question {
+            http: OnceLock::new(),
+            grpc: OnceLock::new(),
+            basic: login.and_then(|login| format!("Basic {}", STANDARD.encode(login)).parse().ok()),
+            http_address: address(spec.http.as_ref().and_then(|http| http.port.as_ref())),
+            grpc_address: address(spec.grpc.as_ref().and_then(|grpc| grpc.port.as_ref())),
+            node: node.clone(),
+            nodes: spec.scope(node, &adapter.run, json!({})),
+            trace: adapter.trace.clone(),
+            access,
+            spec,
+        })
+    }
+
+    /// Tells `tribunal try` what is sent.
+    pub(super) fn note_request(&self, line: impl FnOnce() -> String) {
+        if let Some(trace) = &self.trace {
+            trace.lock().push(self.access.redact(format!("request  {}", line())));
+        }
+    }
+
+    /// Keeps a response for `tribunal try` and for counterexamples.
+    pub(super) fn note_response(&self, text: impl Fn() -> String) {
+        if let Some(trace) = &self.trace {
+            trace.lock().push(self.access.redact(format!("response {}", text())));
+        }
+        exchange::response(|| self.access.redact(text()));
+    }
+
+    /// The response to a probe, if it is `ok`. `more` adds to the variables.
+    pub(super) async fn ask(&self, request: &Request, more: &Json) -> Result<Response, Unclear> {
+        let purpose = if more.get("f").is_some() { Purpose::Single } else { Purpose::Probe };
+        self.send(request, &merge_maps([known(more.clone()), self.nodes.clone()]), purpose).await
+    }
+
+    /// The response, if it is `ok`.
+    pub(super) async fn send(
+        &self,
+        request: &Request,
+        scope: &Value,
+        purpose: Purpose,
+    ) -> Result<Response, Unclear> {
+        let response = match &request.call {
+            Some(call) => self.call(call, request, scope, purpose).await,
+            None => self.request(request, scope, purpose).await,
+        };
+        response.map_err(|unclear| match unclear {
+            Unclear::Fail(why) => Unclear::Fail(self.access.redact(why)),
+            Unclear::Info(why) => Unclear::Info(self.access.redact(why)),
+        })
+    }
+
+    /// Whether a response is `ok`, and if not, what it means.
+    pub(super) fn classify(
+        &self,
+        request: &Request,
+        response: &Response,
+        purpose: Purpose,
+    ) -> Result<(), Unclear> {
+        let ok = response.is_ok(request);
+        if ok == Ok(true) {
+            return Ok(());
+        }
+        // If `ok` has no value for a successful response, the request may well have succeeded.
+        let doubtful = ok.is_err() && response.is_success();
+        let mut fails = [&request.fail, &self.spec.fail].into_iter().flatten();
+        if !doubtful && fails.any(|fail| response.holds(fail) == Ok(true)) {
+            return Err(Unclear::Fail(response.summary()));
+        }
+        let by_status = request.ok.is_none() && request.result().is_some_and(|result| result.wants("status"));
+        if purpose == Purpose::Step && by_status && response.is_conflict() {
+            return Ok(());
+        }
+        Err(Unclear::Info(ok.err().unwrap_or_else(|| response.summary())))
+    }
+
+    /// The headers or the metadata of a request. What cannot be rendered is not sent.
+    pub(super) fn headers(
+        &self,
+        request: &Request,
+        scope: &Value,
+        purpose: Purpose,
+    ) -> Result<HeaderMap, Unclear> {
+        let mut all = HeaderMap::new();
+        for (name, template) in self.spec.headers(request) {
+            let value = template.value(scope).map_err(Unclear::Fail)?;
+            if purpose == Purpose::Step && (value.is_undefined() || value.is_none()) {
+                continue;
+            }
+            let (text, grpc) = (crate::expression::plain(&value), request.call.is_some());
+            let escaped = encode_if(&text, |c| c.is_control() && c != '\t' || grpc && !c.is_ascii());
+            // A server that stored the escaped form would be blamed for returning it.
+            if escaped != text && ["value", "expected", "new"].iter().any(|name| template.wants(name)) {
+                return Err(Unclear::Fail(format!(
+                    "the header `{name}` cannot carry {text:?}: use `|urlencode` or `|b64`"
+                )));
+            }
+            let wrong =
+                |error: &dyn std::fmt::Display| Unclear::Fail(format!("the header `{name}`: {error}"));
+            let value = HeaderValue::try_from(escaped).map_err(|error| wrong(&error))?;
+            all.append(HeaderName::try_from(name).map_err(|error| wrong(&error))?, value);
+        }
+        if let Some(basic) = &self.basic {
+            all.entry(AUTHORIZATION).or_insert(basic.clone());
+        }
+        Ok(all)
+    }
+}
+
+impl From<Unanswered> for Unclear {
+    fn from(unanswered: Unanswered) -> Self {
+        match unanswered {
+            Unanswered::Unsent(why) => Unclear::Fail(why),
+            Unanswered::Unclear(why) => Unclear::Info(why),
+        }
+    }
+}
+
+impl std::fmt::Display for Unclear {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (Unclear::Fail(why) | Unclear::Info(why)) = self;
+        f.write_str(why)
+    }
+}
