@@ -1,4 +1,4 @@
-doc: Nodes leave the cluster and join again, while others are cut off, killed and paused. Needs a simulated cluster.
+doc: Nodes leave the cluster and join again, while others are cut off, killed and paused. For paxos-kv and etcd.
 start-after: 1s
 lanes:
   - every: 200ms..800ms

@@ -21,7 +21,7 @@ pub use crate::systems::{null, paxos_kv_grpc, paxos_kv_http};
 use async_trait::async_trait;
 use checkers::node_state::NodeState;
 use hosts::System;
-pub use hosts::{Claim, Node, Peer};
+pub use hosts::{Claim, Node, Peer, system::Membership};
 pub use program::Program;
 use std::{process::Command, sync::Arc, time::Duration};
 use workloads::{Client, Config};
@@ -128,6 +128,11 @@ pub trait Adapter: Send + Sync {
         Err(format!("{} does not define how to reconfigure {}", self.name(), node.name))
     }
 
+    /// How the members of the cluster are changed, which the fault `remove-member` does.
+    fn membership(&self) -> Option<&dyn Membership> {
+        None
+    }
+
     /// How many messages the nodes of this run have sent each other so far, where that is counted.
     fn messages(&self) -> Option<u64> {
         None
@@ -194,6 +199,9 @@ impl System for Nodes {
     }
     async fn leader_claim(&self, node: &Node) -> Option<Claim> {
         self.0.leader_claim(node).await
+    }
+    fn membership(&self) -> Option<&dyn Membership> {
+        self.0.membership()
     }
     fn promotes(&self) -> bool {
         self.0.promotes()

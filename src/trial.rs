@@ -116,13 +116,34 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
         "`matrix` is expanded by the command line; this function makes one run".to_owned()
     } else if needs.contains(&Capability::Promote) && !adapter.promotes() {
         format!("the plan has the fault `promote`, and {name} does not define how to promote a node")
-    } else if needs.contains(&Capability::Members) {
-        "the plan has the fault `remove-member`, which only the bundled cluster supports, with `--on sim`"
-            .to_owned()
+    } else if needs.contains(&Capability::Members)
+        && let Some(why) = fixed_members(plan, adapter)
+    {
+        format!("the plan has the fault `remove-member`, and {why}")
     } else {
         return Ok(());
     };
     Err(Refused(why).into())
+}
+
+/// Why the members of a real cluster cannot be changed, if so.
+fn fixed_members(plan: &TestPlan, adapter: &dyn Adapter) -> Option<String> {
+    let system = &plan.scenario.system;
+    match adapter.membership() {
+        None if system.is_bundled() => {
+            Some("paxos-kv changes its members only under multi-paxos, with one group".to_owned())
+        }
+        None => Some(format!(
+            "{} does not define how to change its members: declare a fault for that in `system.faults`",
+            system.name
+        )),
+        Some(_) if plan.voters < 2 => Some("the only member cannot be removed".to_owned()),
+        Some(members) if members.rejoins_empty() && plan.scenario.cluster.on == On::Docker => Some(format!(
+            "a node of {} rejoins with another command, which a container cannot: use process, netns or ssh",
+            system.name
+        )),
+        Some(_) => None,
+    }
 }
 
 /// The program that the nodes will run.

@@ -144,3 +144,57 @@ fn nodes_of_maelstrom_run_unchanged() {
         assert_eq!(code, expected, "{stdout}\n{stderr}");
     }
 }
+
+/// Asserts that the run in `folder` was valid, and that each of its faults was seen and healed.
+fn assert_members_changed(folder: &Path, (code, stdout, stderr): (i32, String, String)) {
+    assert_eq!(code, 0, "{stdout}\n{stderr}");
+    let faults = common::results(folder)["faults"].clone();
+    let seen = |fault: &serde_json::Value| fault["effect"]["seen"] == true && fault["healed"]["seen"] == true;
+    assert!(faults.as_array().is_some_and(|all| !all.is_empty() && all.iter().all(seen)), "{faults}");
+}
+
+#[test]
+fn a_leader_leaves_and_joins_again() {
+    for system in ["paxos-kv", "etcd"].into_iter().filter(|system| *system != "etcd" || can("etcd")) {
+        let folder = tempfile::tempdir().unwrap();
+        let test = format!(
+            "{{system: {system}, cluster: {{nodes: 3}}, load: {{rate: 50, time-limit: 12s}}, \
+             nemesis: {{steps: [{{at: 2s, for: 2s, do: {{fault: remove-member, target: leader}}}}]}}}}"
+        );
+        std::fs::write(folder.path().join("t.yaml"), test).unwrap();
+        assert_members_changed(
+            folder.path(),
+            run(tribunal(folder.path()).args(["run", "t.yaml", "--seed", "1"])),
+        );
+    }
+}
+
+#[test]
+fn fixed_members_are_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    for more in [["--system", "redis"], ["--protocol", "raft"]] {
+        let arguments = ["run", "register", "--nemesis", "members", "--dry-run"];
+        let (code, _, stderr) = run(tribunal(folder.path()).args(arguments).args(more));
+        assert!(code == 254 && stderr.contains("its members"), "{stderr}");
+    }
+}
+
+#[test]
+fn etcd_is_valid_through_declared_grpc_with_mutual_tls_while_members_change() {
+    if !["etcd", "etcdctl", "openssl", "flock"].into_iter().all(can) {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let (example, copy) =
+        (Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/etcd-grpc"), folder.path().join("etcd"));
+    std::fs::create_dir(&copy).unwrap();
+    for name in ["test.yaml", "etcd.proto", "certs.sh", "member.sh"] {
+        std::fs::copy(example.join(name), copy.join(name)).unwrap();
+    }
+    let (code, _, stderr) = run(std::process::Command::new("sh").arg(copy.join("certs.sh")));
+    assert_eq!(code, 0, "{stderr}");
+    assert_members_changed(
+        folder.path(),
+        run(tribunal(folder.path()).args(["run", "etcd/test.yaml", "--seed", "1"])),
+    );
+}

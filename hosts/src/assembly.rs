@@ -2,6 +2,8 @@
 //! wherever nodes live is here: names and indices, who answers, who leads, in which order parts are
 //! set up and torn down.
 
+mod members;
+
 use super::{
     Part, TestedCluster, clocks::Clocks, disks::Disks, network::Network, processes::Processes, tail,
 };
@@ -52,13 +54,19 @@ pub struct Assembly {
     names: Vec<NodeName>,
     /// The nodes as clients reach them, where that is not how they are.
     faces: Option<Vec<Node>>,
+    away: members::Away,
     p: Parts,
 }
 
 impl Assembly {
     /// Nothing is started yet.
     pub fn new(parts: Parts) -> Self {
-        Assembly { names: parts.members.iter().map(|m| m.name.clone()).collect(), faces: None, p: parts }
+        Assembly {
+            names: parts.members.iter().map(|m| m.name.clone()).collect(),
+            faces: None,
+            away: Default::default(),
+            p: parts,
+        }
     }
 
     /// Clients reach the nodes at other addresses than their own, so that they can be cut off.
@@ -81,13 +89,25 @@ impl Assembly {
         [&*self.p.processes, &*self.p.network, &self.p.disks, &self.p.clocks, &*self.p.ground]
     }
 
-    /// A node's command. Its environment says where clients connect from, for access lists.
     fn command(&self, node: &Node) -> Option<Command> {
+        self.p.adapter.command(node).map(|command| self.with_clients(command))
+    }
+
+    /// Tells a node where clients connect from, for access lists.
+    fn with_clients(&self, mut command: Command) -> Command {
         let clients: Vec<String> =
             self.p.network.client_addresses().iter().map(ToString::to_string).collect();
-        let mut command = self.p.adapter.command(node)?;
         command.env("TRIBUNAL_CLIENT_ADDRESSES", clients.join(" "));
-        Some(command)
+        command
+    }
+
+    async fn launch(&self, i: usize, command: Option<Command>) -> Result<(), String> {
+        self.p.processes.start(i, command.map(|command| self.with_clients(command))).await?;
+        self.p.network.started(i).await?;
+        if let Ok(pid) = self.pid(i).await {
+            self.p.clocks.started(i, pid);
+        }
+        Ok(())
     }
 
     async fn pid(&self, i: usize) -> Result<i32, String> {
@@ -122,6 +142,9 @@ impl Cluster for Assembly {
             let why = || format!("{} does not define how to promote a node", self.p.adapter.name());
             return self.p.adapter.promotes().then_some(()).ok_or_else(why);
         }
+        if capability == Capability::Members {
+            return self.membership().map(drop);
+        }
         let answers = self.parts().into_iter().find_map(|part| part.supports(capability));
         answers.unwrap_or_else(|| {
             Err(match capability {
@@ -134,13 +157,10 @@ impl Cluster for Assembly {
 
     async fn start(&self, node: &NodeName) -> Result<(), ClusterError> {
         let i = self.index("start", node)?;
-        let command = self.command(&self.p.members[i]);
-        on("start", node, self.p.processes.start(i, command).await)?;
-        on("start", node, self.p.network.started(i).await)?;
-        if let Ok(pid) = self.pid(i).await {
-            self.p.clocks.started(i, pid);
+        if self.is_retired(i) {
+            return Ok(());
         }
-        Ok(())
+        on("start", node, self.launch(i, self.p.adapter.command(&self.p.members[i])).await)
     }
 
     async fn kill(&self, node: &NodeName) -> Result<(), ClusterError> {
@@ -189,6 +209,11 @@ impl Cluster for Assembly {
         on("promote", node, self.p.adapter.promote(&self.faces()[i]).await)
     }
 
+    async fn set_members(&self, members: &[NodeName], patience: Duration) -> Result<(), ClusterError> {
+        let changed = self.change_members(members, patience).await;
+        changed.map_err(|why| ClusterError { what: "change the members to", node: members.join(" "), why })
+    }
+
     async fn twin(&self, node: &NodeName, theirs: &[NodeName]) -> Result<(), ClusterError> {
         const WHAT: &str = "run a copy of";
         let i = self.index(WHAT, node)?;
@@ -212,7 +237,7 @@ impl Cluster for Assembly {
 
     fn excuse(&self, node: &NodeName, excused: bool) {
         if let Ok(i) = self.index("excuse", node) {
-            self.p.processes.excuse(i, excused);
+            self.p.processes.excuse(i, excused || self.is_retired(i));
         }
     }
 

@@ -34,10 +34,38 @@ pub trait System: Send + Sync {
     async fn ready(&self, node: &Node) -> Result<(), String>;
     /// Whether this node claims to lead.
     async fn leader_claim(&self, node: &Node) -> Option<Claim>;
+    /// How the members of the cluster are changed, which the fault `remove-member` does.
+    fn membership(&self) -> Option<&dyn Membership> {
+        None
+    }
     /// Whether a node can be told to lead.
     fn promotes(&self) -> bool;
     /// Tells a node to lead.
     async fn promote(&self, node: &Node) -> Result<(), String>;
+}
+
+/// Removes nodes from a running cluster, and adds them again.
+#[async_trait]
+pub trait Membership: Send + Sync {
+    /// Asks the member `via` to make `node` a member, or to remove it. `Ok` means that the cluster has
+    /// committed this, now or earlier. A call that fails or is dropped is repeated, perhaps elsewhere.
+    async fn set_member(&self, via: &Node, node: &Node, member: bool) -> Result<(), String>;
+
+    /// Whether a node is a member when the run begins. Others, such as learners, are left alone.
+    fn is_initial_member(&self, _node: &Node) -> bool {
+        true
+    }
+
+    /// Whether a removed node is stopped, and joins again with an empty data directory. Otherwise it
+    /// keeps running.
+    fn rejoins_empty(&self) -> bool {
+        false
+    }
+
+    /// The command with which such a node joins. Its `peers` are the current members.
+    fn join_command(&self, _node: &Node) -> Option<Command> {
+        None
+    }
 }
 
 /// Whether a node says promptly that it can serve clients.

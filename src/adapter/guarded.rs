@@ -5,7 +5,7 @@
 //! connect, ready   ─▶ Err("the adapter panicked: …")          invoke ─▶ Info("the client panicked: …")
 //! ```
 
-use super::{Adapter, Claim, Looker, Node, Session};
+use super::{Adapter, Claim, Looker, Membership, Node, Session};
 use async_trait::async_trait;
 use checkers::Op;
 use parking_lot::Mutex;
@@ -165,6 +165,10 @@ impl Adapter for Guarded {
         changed.unwrap_or_else(|panic| Err(self.panics.note("reconfigure", &panic)))
     }
 
+    fn membership(&self) -> Option<&dyn Membership> {
+        self.adapter.membership().map(|_| self as &dyn Membership)
+    }
+
     fn messages(&self) -> Option<u64> {
         self.adapter.messages()
     }
@@ -177,6 +181,27 @@ impl Adapter for Guarded {
         let connected = caught(async { self.adapter.connect(session).await }).await;
         let client = connected.unwrap_or_else(|panic| Err(self.panics.note("connect", &panic)))?;
         Ok(Box::new(GuardedClient { client, panics: self.panics.clone() }))
+    }
+}
+
+#[async_trait]
+impl Membership for Guarded {
+    async fn set_member(&self, via: &Node, node: &Node, member: bool) -> Result<(), String> {
+        let system = self.adapter.membership().ok_or("it has no membership")?;
+        let changed = caught(async { system.set_member(via, node, member).await }).await;
+        changed.unwrap_or_else(|panic| Err(self.panics.note("set_member", &panic)))
+    }
+
+    fn is_initial_member(&self, node: &Node) -> bool {
+        self.adapter.membership().is_some_and(|system| system.is_initial_member(node))
+    }
+
+    fn rejoins_empty(&self) -> bool {
+        self.adapter.membership().is_some_and(Membership::rejoins_empty)
+    }
+
+    fn join_command(&self, node: &Node) -> Option<Command> {
+        self.panics.catch("join_command", || self.adapter.membership()?.join_command(node)).ok().flatten()
     }
 }
 

@@ -11,9 +11,9 @@
 
 mod adapter;
 mod caveats;
-mod commands;
 mod check;
 mod client;
+mod commands;
 mod connection;
 mod env;
 mod executable;
@@ -22,9 +22,10 @@ mod grpc;
 mod http;
 mod init;
 pub(crate) mod mapping;
+mod members;
+mod path;
 mod probe;
 mod prober;
-mod path;
 mod program;
 mod protobuf;
 mod protocols;
@@ -291,7 +292,8 @@ impl Declared {
                         let known: Vec<&str> = FIELDS.into_iter().chain(OPERATIONS).collect();
                         return Err(de::Error::unknown_field(&field, known.leak()));
                     };
-                    it.requests.insert(field, de::Deserialize::deserialize(requests).map_err(de::Error::custom)?);
+                    it.requests
+                        .insert(field, de::Deserialize::deserialize(requests).map_err(de::Error::custom)?);
                 }
             }
         }

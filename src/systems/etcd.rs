@@ -2,6 +2,7 @@
 //! 0 or empty is left out.
 
 mod auth;
+mod members;
 mod watch;
 
 use super::{
@@ -13,7 +14,10 @@ use super::{
         versioned::{self, Held, Store, Versioned},
     },
 };
-use crate::adapter::readiness::{MISCONFIGURED, TLS_FAILED};
+use crate::adapter::{
+    Node,
+    readiness::{MISCONFIGURED, TLS_FAILED},
+};
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use http::Request;
@@ -68,6 +72,19 @@ impl Speaker for Etcd {
 
     fn supports_access(&self) -> bool {
         true
+    }
+
+    fn environment(&self, _: &Access) -> Vec<(&'static str, Option<String>)> {
+        // Otherwise it refuses to change members until 5 s after any disconnection, and so under faults.
+        vec![("ETCD_STRICT_RECONFIG_CHECK", Some("false".to_owned()))]
+    }
+
+    fn join_flag(&self) -> Option<&'static str> {
+        Some("--initial-cluster-state=existing")
+    }
+
+    async fn set_member(&self, via: &Reached<'_>, node: &Node, member: bool) -> Result<(), String> {
+        Member::new(via)?.set_member(node, member).await
     }
 
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {

@@ -3,6 +3,7 @@
 pub mod grpc;
 pub mod http;
 mod look;
+mod members;
 mod rules;
 mod settings;
 pub(crate) mod signed;

@@ -85,6 +85,16 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
         Err(format!("{} cannot be promoted", at.node.name))
     }
 
+    /// What is added to the command of a node that joins a running cluster, if members can be changed.
+    fn join_flag(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// See [`Membership::set_member`](crate::adapter::Membership::set_member).
+    async fn set_member(&self, _via: &Reached<'_>, node: &Node, _member: bool) -> Result<(), String> {
+        Err(format!("{} cannot be added or removed", node.name))
+    }
+
     /// How many messages the nodes of a run have sent each other so far, where that is counted.
     fn messages(&self, _run: &str) -> Option<u64> {
         None

@@ -98,15 +98,13 @@ impl Here {
 
     fn answer(&self, on: On, capability: Capability) -> Answer {
         let limits = || Answer::No("CPU and memory limits need the Docker engine: use docker".to_owned());
-        if capability == Capability::Members && on != On::Sim {
-            return Answer::No("reconfiguration works in a simulated cluster only: use sim".to_owned());
-        }
         if capability == Capability::Twin && !matches!(on, On::Process | On::Sim) {
             return Answer::No(NO_TWINS.to_owned());
         }
         match on {
             On::Process => match capability {
-                Capability::Twin => trap::possible().into(),
+                // Members are stored with one address each, so all nodes must use the same.
+                Capability::Twin | Capability::Members => trap::possible().into(),
                 Capability::Loss | Capability::Scramble => Answer::No(
                     "the links of `process` are TCP proxies, which lose, duplicate, reorder and corrupt no packets: use \
                      netns, docker or ssh"

@@ -30,6 +30,9 @@ pub(crate) const REMOVE: Kind = Kind {
 const REMOVAL: Duration = Duration::from_secs(1);
 /// How long the return may take: the node has to catch up first.
 const RETURN: Duration = Duration::from_secs(10);
+/// On real hosts a change may have to wait for elections, and for a process to start.
+const REAL_REMOVAL: Duration = Duration::from_secs(15);
+const REAL_RETURN: Duration = Duration::from_secs(30);
 
 struct Membership;
 
@@ -39,13 +42,39 @@ impl Method for Membership {
         Resource::Membership
     }
 
+    fn choose(
+        &self,
+        nemesis: &Nemesis,
+        step: &Step,
+        _: Option<&NodeName>,
+        mut wanted: Vec<NodeName>,
+        run: &mut Running,
+    ) -> Result<(), String> {
+        if !nemesis.cluster.is_simulated() {
+            let leaves = |node: &NodeName| {
+                wanted.contains(node)
+                    || nemesis.lock_held().contains_key(&(node.clone(), Resource::Membership))
+            };
+            if nemesis.voters.iter().all(leaves) {
+                return Err("skipped: no member would be left".to_owned());
+            }
+            if let Some(learner) = wanted.iter().find(|node| !nemesis.voters.contains(node)) {
+                return Err(format!("skipped: {learner} is not a member"));
+            }
+            // A real node may exit when it is removed, and be started anew: no other fault may do either.
+            nemesis.take_hold(step.id, Resource::Node, true, wanted, run)?;
+            wanted = run.targets.clone();
+        }
+        nemesis.take_hold(step.id, Resource::Membership, true, wanted, run)
+    }
+
     async fn inject(&self, nemesis: &Nemesis, _: &Step, run: &mut Running) -> Result<(), ClusterError> {
         let mut guard = nemesis.removed.lock().await;
         let removed = guard.get_or_insert_default();
         // A removal that fails may still happen later: its nodes count as removed until they
         // return.
         removed.extend(run.targets.iter().cloned());
-        nemesis.agree(removed, REMOVAL).await?;
+        nemesis.agree(removed, if nemesis.cluster.is_simulated() { REMOVAL } else { REAL_REMOVAL }).await?;
         run.conclude(vec![format!("{} left", run.targets.join(" "))], vec![]);
         Ok(())
     }
@@ -54,10 +83,14 @@ impl Method for Membership {
         let mut guard = nemesis.removed.lock().await;
         let removed = guard.get_or_insert_default();
         removed.retain(|node| !run.targets.contains(node));
-        nemesis.agree(removed, RETURN).await
+        nemesis.agree(removed, nemesis.return_time()).await
     }
 
-    async fn healed(&self, _: &Nemesis, _: &Step, _: &mut Running) -> Result<Effect, String> {
+    async fn healed(&self, nemesis: &Nemesis, _: &Step, run: &mut Running) -> Result<Effect, String> {
+        if !nemesis.cluster.is_simulated() {
+            let effect = nemesis.answers_again(run).await?;
+            return Ok(Effect { what: format!("a member again; {}", effect.what), ..effect });
+        }
         // The cluster has said so.
         Ok(Effect::seen("a member again"))
     }
@@ -67,7 +100,11 @@ impl Nemesis {
     /// Makes all nodes members, if a fault has changed that.
     pub(super) async fn restore_members(&self) -> Result<(), ClusterError> {
         let mut guard = self.removed.lock().await;
-        if guard.take().is_some() { self.agree(&BTreeSet::new(), RETURN).await } else { Ok(()) }
+        if guard.take().is_some() { self.agree(&BTreeSet::new(), self.return_time()).await } else { Ok(()) }
+    }
+
+    fn return_time(&self) -> Duration {
+        if self.cluster.is_simulated() { RETURN } else { REAL_RETURN }
     }
 
     async fn agree(&self, removed: &BTreeSet<NodeName>, patience: Duration) -> Result<(), ClusterError> {

@@ -10,7 +10,7 @@ use super::{
     template::{self, Template},
 };
 use crate::{
-    adapter::{Adapter, Claim, Node, Session, readiness::MISCONFIGURED},
+    adapter::{Adapter, Claim, Membership, Node, Session, readiness::MISCONFIGURED},
     systems::{
         shipped::{Reached, Speaker},
         support::access::Access,
@@ -287,6 +287,10 @@ impl Adapter for DeclaredAdapter {
 
     async fn reconfigure(&self, node: &Node, settings: &Config) -> Result<String, String> {
         self.reconfigure_node(node, settings).await
+    }
+
+    fn membership(&self) -> Option<&dyn Membership> {
+        self.join_flag().map(|_| self as &dyn Membership)
     }
 
     fn messages(&self) -> Option<u64> {

@@ -2,9 +2,9 @@
 
 use super::{
     Declared, DeclaredAdapter,
-    question::Question,
     probe::{Probe, Run},
     program::{Launch, ProgramClient},
+    question::Question,
     template::{self, known},
 };
 use crate::{

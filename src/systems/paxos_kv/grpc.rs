@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     adapter::{
-        Adapter, Claim, Looker, Node, Session,
+        Adapter, Claim, Looker, Membership, Node, Session,
         attempts::{Attempt, Attempts, PAUSE},
     },
     systems::{Lie, Protocol, support::root_cause},
@@ -26,7 +26,12 @@ use paxos_kv::proto::{
     v1::{self as pb, kv_client::KvClient},
 };
 use sorted::Map;
-use std::{path::PathBuf, process::Command, time::Duration};
+use std::{
+    path::PathBuf,
+    process::Command,
+    sync::{Arc, atomic::AtomicU64},
+    time::Duration,
+};
 use tonic::transport::{Channel, Endpoint};
 use workloads::{Client, Outcome};
 
@@ -52,6 +57,8 @@ pub struct PaxosKv {
     /// Nodes have one log, which can be looked at.
     pub one_log: bool,
     names: Map<u32, nemesis::NodeName>,
+    /// The newest configuration of members that any node has shown.
+    pub(super) configuration: Arc<AtomicU64>,
 }
 
 impl PaxosKv {
@@ -70,6 +77,7 @@ impl PaxosKv {
             refuses: None,
             one_log: true,
             names,
+            configuration: Arc::default(),
         }
     }
 
@@ -156,6 +164,10 @@ impl Adapter for PaxosKv {
             rank: (ballot.round, u64::from(ballot.node)),
             node: self.names.get(&status.node)?.clone(),
         })
+    }
+
+    fn membership(&self) -> Option<&dyn Membership> {
+        (self.protocol.changes_members() && self.one_log).then_some(self)
     }
 
     fn looker(&self, node: &Node) -> Option<Box<dyn Looker>> {

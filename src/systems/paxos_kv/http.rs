@@ -8,7 +8,7 @@
 
 use super::grpc::{PaxosKv, client_id};
 use crate::{
-    adapter::{Adapter, Claim, Looker, Node, Session},
+    adapter::{Adapter, Claim, Looker, Membership, Node, Session},
     systems::support::{
         encoding::{from_bytes, to_bytes},
         http::{Http, Unanswered},
@@ -54,6 +54,9 @@ impl Adapter for PaxosKvHttp {
     }
     async fn leader_claim(&self, node: &Node) -> Option<Claim> {
         self.nodes.leader_claim(node).await
+    }
+    fn membership(&self) -> Option<&dyn Membership> {
+        self.nodes.membership()
     }
     fn looker(&self, node: &Node) -> Option<Box<dyn Looker>> {
         // What a node says of itself is the same by either face.
