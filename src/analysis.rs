@@ -1,9 +1,11 @@
 //! Turns a recorded run into a verdict: checkers, guards and objectives. Start with [`judge`].
 
 pub(crate) mod coverage;
+mod declared_guards;
 pub(crate) mod fault_warnings;
 pub(crate) mod finding;
 pub mod guards;
 pub mod judge;
 pub mod objectives;
+pub(crate) mod program;
 pub(crate) mod ways;

@@ -13,6 +13,7 @@ mod demo;
 mod doctor;
 mod heading;
 mod image;
+mod init;
 mod list;
 mod logging;
 mod maelstrom;
@@ -67,7 +68,10 @@ enum Command {
     /// seconds of faults
     #[command(visible_alias = "test")]
     Run(Box<run::Args>),
-    /// Invoke each operation of a system once, and show how the responses are interpreted
+    /// Write a commented test file to start from, for HTTP, gRPC, a client program or a Compose file
+    Init(init::Args),
+    /// Invoke each operation and declared fault of a system once, and show how the responses are
+    /// interpreted
     Try(try_system::Args),
     /// Check a stored history
     Check(check::Args),
@@ -179,6 +183,7 @@ fn run_command() -> u8 {
 fn carry_out(command: Command) -> Result<u8, Failure> {
     match command {
         Command::Run(args) => run::main(*args),
+        Command::Init(args) => init::main(args),
         Command::Try(args) => try_system::main(args),
         Command::Sim(args) => sim::main(args),
         Command::Check(args) => check::main(args),

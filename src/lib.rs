@@ -43,6 +43,7 @@ mod diagnostic;
 mod expression;
 mod fault;
 mod idempotency;
+mod operations;
 mod runner;
 mod time;
 

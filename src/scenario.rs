@@ -21,6 +21,7 @@ pub(crate) mod limits;
 pub(crate) mod logs;
 mod matrix;
 mod objectives;
+mod operations;
 pub mod plan;
 pub(crate) mod registry;
 mod roles;
@@ -342,7 +343,7 @@ impl Scenario {
             _ => {}
         }
         let refused = self.system.definition().validate(self).err();
-        refused.map(|why| why.to_string()).or_else(|| claims::mistake(self))
+        refused.map(|why| why.to_string()).or_else(|| claims::mistake(self)).or_else(|| self.run_mistake())
     }
 
     /// The fault plan, wherever it is written, without what the protocol does not claim to survive.

@@ -11,6 +11,7 @@
 mod calls;
 mod elements;
 mod elementwise;
+mod episodes;
 mod evidence;
 mod explain;
 mod flat;
@@ -118,6 +119,11 @@ pub(crate) const ENTRY: Entry = Entry::with(
 /// Why there is no verdict on a history of which no operation that is judged was answered.
 const NOTHING: &str = "there is no operation to check";
 
+/// The verdict if a step of the model could not be computed.
+fn model_failure(model: &AnyModel) -> Option<Verdict> {
+    model.error().map(|why| Verdict::unknown(NAME, format!("the model failed: {why}")))
+}
+
 /// The checker. A history is linearizable if every operation can be thought to take effect at one
 /// instant between its call and its return, so that the answers are those of a system with one
 /// thread (Herlihy and Wing, 1990). Keys are judged apart, since linearizability is local (ibid.,
@@ -149,7 +155,8 @@ impl Checker for Linearizable {
             Err(reason) => return Verdict::unknown(NAME, reason),
         };
         let verdicts = self.in_turns(&operations, &keys, budget);
-        self.summarise(&operations, &keys, verdicts, budget)
+        // Asked before shrinking, which tries states that the history does not reach.
+        model_failure(&self.model).unwrap_or_else(|| self.summarise(&operations, &keys, verdicts, budget))
     }
 }
 

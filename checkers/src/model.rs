@@ -63,6 +63,12 @@ pub trait Model: Clone + Send + Sync + 'static {
     /// the operation taking effect.
     fn step(&self, state: &Self::State, op: &Op, ret: Option<&Ret>) -> Option<Self::State>;
 
+    /// Why a step could not be computed, if one could not. The verdict is then unknown, whatever that
+    /// step returned.
+    fn error(&self) -> Option<String> {
+        None
+    }
+
     /// Looks at all operations of one key before they are judged; `None` stands for an unknown
     /// outcome. Returns the model to judge them by, which may be tuned to them.
     ///

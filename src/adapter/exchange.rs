@@ -14,6 +14,9 @@ pub(crate) struct Exchange {
     /// The name or address of the node that served the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) node: Option<String>,
+    /// The expression for the result, if the response has none of its fields. Only during warm-up.
+    #[serde(skip)]
+    pub(crate) lacking: Option<String>,
 }
 
 tokio::task_local! {
@@ -33,6 +36,16 @@ pub(crate) fn response(text: impl FnOnce() -> String) {
 /// Notes where the request went, if that need not be the client's own node.
 pub(crate) fn served_by(node: &str) {
     let _ = CURRENT.try_with(|current| current.borrow_mut().node = Some(bounded(node.to_owned())));
+}
+
+/// Notes [`Exchange::lacking`].
+pub(crate) fn lacks(expression: Option<&str>) {
+    let _ = CURRENT.try_with(|current| current.borrow_mut().lacking = expression.map(str::to_owned));
+}
+
+/// Notes what an inner [`capture`] has returned.
+pub(crate) fn restore(exchange: Exchange) {
+    let _ = CURRENT.try_with(|current| current.replace(exchange));
 }
 
 fn bounded(text: String) -> String {

@@ -132,7 +132,7 @@ pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<
 }
 
 fn row(o: &Operation, exchanges: &BTreeMap<Invocation, Exchange>) -> Row {
-    let Exchange { response, node } = exchanges.get(&(o.process, o.call)).cloned().unwrap_or_default();
+    let Exchange { response, node, .. } = exchanges.get(&(o.process, o.call)).cloned().unwrap_or_default();
     let home = o.meta.node.as_deref().map(str::to_owned);
     let node = node.map(|node| circumstances::printable(&node, 60)).or(home.clone());
     let via = home.filter(|home| Some(home) != node.as_ref());

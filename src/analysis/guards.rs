@@ -261,7 +261,9 @@ fn nothing_overlapped(e: &Evidence<'_>) -> Option<String> {
 
 /// Some read must have returned after a write to its key was asked for.
 fn nothing_seen(e: &Evidence<'_>) -> Option<String> {
-    if !e.kinds.contains(&"read") || e.kinds.len() < 2 {
+    // Declared operations have a guard of their own.
+    let declared = |o: &Operation| o.op.f() == "read" && matches!(o.op, Op::Custom { .. });
+    if !e.kinds.contains(&"read") || e.kinds.len() < 2 || e.operations.iter().any(declared) {
         return None;
     }
     let mut written: BTreeMap<_, u64> = BTreeMap::new();

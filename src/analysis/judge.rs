@@ -6,12 +6,15 @@
 use crate::{
     analysis::{
         coverage::Coverage,
-        finding,
+        declared_guards, finding,
         guards::{Evidence, guards, leader_never_replaced},
-        objectives, ways,
+        objectives,
+        program::Program,
+        ways,
     },
     exit,
     fault::event_name,
+    operations::anchor::Anchored,
     runner::{journal::Book, record::Record},
     scenario::{
         Bounds,
@@ -232,7 +235,13 @@ pub fn checker(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
 fn build(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
     let own_model = plan.scenario.model().filter(|model| !model.built_in);
     let entry = plan.scenario.registry().checkers.find(name);
-    entry.and_then(|entry| entry.part.build(&settings(plan), own_model)).map_err(anyhow::Error::msg)
+    let checker = entry
+        .and_then(|entry| entry.part.build(&settings(plan), own_model.as_ref()))
+        .map_err(anyhow::Error::msg)?;
+    Ok(match plan.scenario.declared().filter(|_| name == claims::LINEARIZABLE) {
+        Some(declared) => Box::new(Anchored { declared: declared.clone(), checker }),
+        None => checker,
+    })
 }
 
 /// All checkers of a run's operations: the workload's, and those that the test or the program adds.
@@ -273,8 +282,8 @@ pub(crate) fn convergence_so_far(plan: &TestPlan, book: &Book) -> Option<Validit
 
 /// Judges a run from what is in its folder.
 pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path) -> Result<Results> {
-    let directory = history.parent();
-    let history = read_history(history)?;
+    let (file, directory) = (history, history.parent());
+    let history = read_history(file)?;
     let operations = history.operations().context("the recorded history is malformed")?;
     let mut checkers: Map<String, Verdict> =
         record.inside.take().into_iter().map(|verdict| (verdict.checker.clone(), verdict)).collect();
@@ -295,6 +304,14 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
             note_what_still_holds(&mut verdict, &history, Value::Nil);
         }
         checkers.insert(verdict.checker.clone(), verdict);
+    }
+    if let Some(command) = plan.scenario.check_command() {
+        let verdict =
+            Program { command, history: file, limit: bounds.check.0 }.check(&history, &Budget::unlimited());
+        checkers.insert(verdict.checker.clone(), verdict);
+    }
+    if let Some(declared) = plan.scenario.declared() {
+        record.troubles.extend(declared_guards::untested(declared, &operations));
     }
     if logs_were_looked_through(&history) {
         let verdict = bounded(&properties::log_patterns(), &history, bounds);

@@ -10,9 +10,9 @@ mod stored;
 
 use self::{input::Input, select::Request};
 use super::{Failure, OrArguments, heading};
-use crate::{exit, report};
+use crate::{analysis::program::NAME as CHECK, exit, report};
 use anyhow::{Context, Result, anyhow};
-use checkers::Verdict;
+use checkers::{Validity, Verdict};
 use nemesis::Span;
 use serde::Serialize;
 use std::{
@@ -47,6 +47,9 @@ pub(super) struct Args {
     /// For linearizable: check event by event in bounded memory, without a minimal counterexample
     #[arg(long, help_heading = heading::CHECKING)]
     online: bool,
+    /// Run the program that a stored run names in `workload.check`. Use it only on runs that you trust
+    #[arg(long, help_heading = heading::CHECKING)]
+    run_programs: bool,
 }
 
 /// What `--json` prints for one history.
@@ -62,6 +65,9 @@ struct Output<'a> {
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let request = args.checker.parse().or_arguments()?;
+    if args.online && args.run_programs {
+        return Err(Failure::Arguments(anyhow!("--online cannot be combined with --run-programs")));
+    }
     if args.files.len() > 1 && args.html.is_some() {
         return Err(Failure::Arguments(anyhow!("--html takes one history at a time")));
     }
@@ -86,7 +92,27 @@ fn check(args: &Args, request: &Request, path: &Path) -> Result<u8> {
         true => online::check(args, request, &input).map(|(verdict, run)| (vec![verdict], run))?,
         false => offline::check(args, request, &input)?,
     };
-    for mut stored in run.iter().flat_map(stored::StoredRun::objections) {
+    if args.run_programs && run.as_ref().is_none_or(|run| run.plan.scenario.check_command().is_none()) {
+        errln!("note: --run-programs: {input} belongs to no run with `workload.check`");
+    }
+    let mut objections: Vec<Verdict> = run.iter().flat_map(stored::StoredRun::objections).collect();
+    if let Some(command) = run.as_ref().and_then(|run| run.plan.scenario.check_command()) {
+        let why = format!(
+            "the run's `{}` was not run again; pass --run-programs if you trust it",
+            command.join(" ").escape_debug()
+        );
+        // A violation that the program found then still stands.
+        objections.retain(|stored| {
+            stored.checker != CHECK || !args.run_programs && stored.validity == Validity::Invalid
+        });
+        let stands = input.whole_run && objections.iter().any(|stored| stored.checker == CHECK);
+        match (args.run_programs, stands || request.entry.is_some()) {
+            (true, _) => {}
+            (false, true) => errln!("note: {why}"),
+            (false, false) => verdicts.push(Verdict::unknown(CHECK, why)),
+        }
+    }
+    for mut stored in objections {
         let reason = stored.reason.take().unwrap_or_default();
         if input.whole_run && request.entry.is_none() {
             verdicts

@@ -166,6 +166,11 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         let why = "`matrix` is for `tribunal run`, also with `--on sim`; here flags choose one of its cells";
         return Err(Failure::Arguments(anyhow!(why)));
     }
+    if scenario.check_command().is_some() {
+        return Err(Failure::Arguments(anyhow!(
+            "`check` needs a stored history: use `run --on sim --seeds`"
+        )));
+    }
     if !scenario.objectives.is_none() {
         errln!("note: objectives are checked by `tribunal run --on sim`, not here");
     }

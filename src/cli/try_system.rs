@@ -7,19 +7,19 @@
 //!   ok
 //! ```
 
+mod render;
+
 use super::{Failure, OrArguments, batch::quoted, heading, runtime, settings::Settings};
 use crate::{
     diagnostic::Diagnostic,
     exit,
-    scenario::{NemesisSpec, On, Scenario, TestFile},
-    trial::{
-        Options,
-        ask::{Asked, ask_once},
-    },
+    scenario::{NemesisSpec, On, Scenario, TestFile, system::RunContext},
+    trial::{Options, ask::ask_once},
 };
-use checkers::{Op, Ret, Value};
+use render::render;
+use serde_json::json;
 use std::path::PathBuf;
-use workloads::{Outcome, WorkloadSpec};
+use workloads::WorkloadSpec;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -50,11 +50,11 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     if scenario.cluster.on == On::Netns {
         hosts::machine::become_root().map_err(|why| anyhow::anyhow!("`--on netns`: {why}")).or_arguments()?;
     }
-    let asked = runtime()?.block_on(async {
+    let tried = runtime()?.block_on(async {
         let options = Options { quiet: true, ..Options::new(&args.store)? };
         ask_once(&scenario, &options).await
     })?;
-    let (text, understood) = render(&asked);
+    let (text, understood) = render(&tried, scenario.declared());
     out!("{text}");
     if understood {
         outln!("{}", next_step(&scenario, &declared.speaks(), &quoted(&args.system)));
@@ -65,10 +65,14 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
 fn resolve(args: &Args) -> Result<Scenario, Diagnostic> {
     let mut test = TestFile::of_system(&args.system)?;
     test.scenario.name = "try".to_owned();
-    test.set("nemesis", Some(NemesisSpec::Named("none".to_owned())), |s| &mut s.nemesis);
     test.set("cluster.on", args.on, |s| &mut s.cluster.on);
     test.set("cluster.nodes", args.nodes, |s| &mut s.cluster.nodes);
     args.settings.apply(&mut test)?;
+    let faults = each_declared_fault(&test.with_defaults());
+    test.set("load.time-limit", faults.is_some().then_some(nemesis::Span::ms(60_000)), |s| {
+        &mut s.load.time_limit
+    });
+    test.set("nemesis", Some(NemesisSpec::Named(faults.unwrap_or("none".to_owned()))), |s| &mut s.nemesis);
     let mut single = test.clone();
     if !test.sets("cluster.nodes") {
         single.scenario.cluster.nodes = 1;
@@ -76,8 +80,30 @@ fn resolve(args: &Args) -> Result<Scenario, Diagnostic> {
     single.finish().or_else(|_| test.finish())
 }
 
+/// A plan with one short step for each of `system.faults`, aimed as the test's plan aims it, or else
+/// at the first node with clients.
+fn each_declared_fault(test: &Scenario) -> Option<String> {
+    let (declared, plan) = (test.system.definition().faults(&RunContext::default()), test.full_plan().ok());
+    let node = test.client_nodes().first().and_then(|at| test.node_names().into_iter().nth(*at));
+    let steps = declared.iter().map(|fault| {
+        let planned =
+            plan.as_ref().and_then(|plan| plan.custom().find(|planned| planned.fault == fault.name()));
+        let fault = match planned {
+            Some(planned) => {
+                json!({"fault": planned.fault, "target": planned.target, "options": planned.options})
+            }
+            None => json!({"fault": fault.name(), "target": node}),
+        };
+        json!({"at": "1ms", "for": "2s", "do": fault})
+    });
+    (!declared.is_empty()).then(|| json!({"steps": steps.collect::<Vec<_>>()}).to_string())
+}
+
 /// Names a workload whose operations the system supports: that of its file, if possible.
 fn next_step(scenario: &Scenario, speaks: &[&str], system: &str) -> String {
+    if scenario.declared().is_some() || scenario.check_command().is_some() {
+        return format!("Next: {} run {system}", super::program());
+    }
     let others = scenario.registry().workloads.iter().map(|workload| {
         let spec = WorkloadSpec { name: workload.name.clone(), ..WorkloadSpec::default() };
         (&workload.name, workload.part.operations(&spec))
@@ -90,64 +116,15 @@ fn next_step(scenario: &Scenario, speaks: &[&str], system: &str) -> String {
     }
 }
 
-/// What happened, and whether all of it was understood.
-fn render(asked: &[Asked]) -> (String, bool) {
-    let mut out = String::new();
-    let mut to_mend = Vec::new();
-    let mut written: Vec<&Op> = Vec::new();
-    for Asked { op, trace, outcome } in asked {
-        out += &format!("{op}\n");
-        trace.iter().for_each(|line| out += &format!("  {line}\n"));
-        let (how, mend) = match outcome {
-            Outcome::Ok(Ret::Done, _) => ("ok".to_owned(), None),
-            Outcome::Ok(ret, _) => {
-                let wrong = match (op, ret, written.iter().find(|write| write.key() == op.key())) {
-                    (Op::Read { .. }, Ret::Value(read), Some(Op::Add { value, .. })) => {
-                        // The key may be a set or a counter.
-                        let seen = matches!(read, Value::List(all) if all.contains(value))
-                            || matches!(read, Value::Int(1..));
-                        (!seen).then(|| {
-                            format!("{op}: {value} was added and {read} was read: is `value` right?")
-                        })
-                    }
-                    (Op::Read { .. }, Ret::Value(read), Some(Op::Write { value: written, .. }))
-                        if written != read =>
-                    {
-                        Some(format!("{op}: {written} was written and {read} was read: is `value` right?"))
-                    }
-                    _ => None,
-                };
-                (format!("ok: {ret}"), wrong)
-            }
-            Outcome::Fail(why) => (format!("fail, it did not happen: {why}"), None),
-            Outcome::Info(why) => (
-                format!("unknown, it may have happened: {why}"),
-                Some(format!(
-                    "{op}: classify this response with `ok` if it succeeded, or with `fail` if it had no effect"
-                )),
-            ),
-        };
-        if let (Op::Write { .. } | Op::Add { .. }, Outcome::Ok(..)) = (op, outcome) {
-            written.push(op);
-        }
-        out += &format!("  {how}\n\n");
-        to_mend.extend(mend);
-    }
-    if to_mend.is_empty() && !asked.iter().any(|asked| matches!(asked.outcome, Outcome::Ok(..))) {
-        to_mend.push("no operation succeeded".to_owned());
-    }
-    if to_mend.is_empty() {
-        out += "Each operation was understood.\n";
-    } else {
-        out += "To fix:\n";
-        to_mend.iter().for_each(|mend| out += &format!("  {mend}\n"));
-    }
-    (out, to_mend.is_empty())
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::trial::ask::{Asked, Tried};
+    use checkers::{Op, Ret, Value};
+    use workloads::Outcome;
+
+    fn render(asked: Vec<Asked>) -> (String, bool) {
+        super::render(&Tried { asked, ..Tried::default() }, None)
+    }
 
     #[test]
     fn what_was_not_understood_is_named() {
@@ -159,14 +136,15 @@ mod tests {
             op: op.clone(),
             trace: vec!["request  GET http://127.0.0.1:7001/kv/1".to_owned(), format!("response {answer}")],
             outcome,
+            lacking: None,
         };
-        let (text, understood) = render(&[
+        let (text, understood) = render(vec![
             asked(&write, "200 {}", Outcome::ok(Ret::Done)),
             asked(&read, "200 {\"value\":1}", Outcome::ok(Ret::Value(Value::Nil))),
             asked(&read, "503 busy", Outcome::Info("503 busy".to_owned())),
         ]);
         assert!(!understood);
         insta::assert_snapshot!(text);
-        assert!(render(&[asked(&write, "200 {}", Outcome::ok(Ret::Done))]).1);
+        assert!(render(vec![asked(&write, "200 {}", Outcome::ok(Ret::Done))]).1);
     }
 }

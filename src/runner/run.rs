@@ -18,6 +18,7 @@ use crate::{
     adapter::{Adapter, guarded::caught, hooks::RunHooks},
     exit::Refused,
     fault::{event_name, injector::CustomFaults},
+    operations::rehearsal::Rehearsal,
     runner::{
         clock::Clock,
         journal::{Book, Journal, Watch},
@@ -26,7 +27,7 @@ use crate::{
         progress::Progress,
         record::Stint,
         responses::{self, Responses},
-        worker::{self, Arrivals, Shared},
+        worker::{self, Arrivals, Shared, declared::Sender},
     },
     scenario::{
         On, claims,
@@ -165,8 +166,14 @@ pub fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
         ))
         .into());
     }
-    match plan.scenario.operations().into_iter().find(|op| !speaks.contains(op)) {
+    match plan.scenario.all_operations().into_iter().find(|op| !speaks.contains(op)) {
         None => Ok(()),
+        Some(op) if plan.scenario.declared().is_some() => Err(Refused(format!(
+            "`{op}` is declared in `operations`, but `{}` supports only {}",
+            adapter.name(),
+            speaks.join(", ")
+        ))
+        .into()),
         Some(op) => Err(Refused(format!(
             "the workload `{}` needs `{op}`, which the adapter `{}` does not support; it supports {} (a weight of 0 in `mix` leaves an operation out)",
             workload.name,
@@ -433,7 +440,10 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
     );
     let client_programs = trial.plan.scenario.profile().client_programs;
     let start_up = if client_programs { trial.plan.scenario.bounds.set_up } else { load.op_timeout };
+    let (declared, is_mapped) = (trial.plan.scenario.declared(), trial.hooks.mapping().is_some());
     Shared {
+        sender: declared.map(|declared| Sender::new(declared.clone(), trial.adapter.clone(), is_mapped)),
+        rehearsal: declared.filter(|_| is_mapped).cloned().map(Rehearsal::new),
         adapter: trial.adapter.clone(),
         members: replicas(trial).into(),
         voters: trial.plan.scenario.client_nodes().len(),
@@ -464,7 +474,7 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
     }
 }
 
-fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) -> Nemesis {
+pub(crate) fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) -> Nemesis {
     let (journal, faults) = (journal.clone(), progress.faults());
     let hooks = trial.hooks.clone();
     let sink = move |notice: Notice<AnyKind>| {

@@ -10,9 +10,11 @@
 //! client that cannot connect takes no arrivals: the others do.
 
 mod arrivals;
+pub(crate) mod declared;
 
 use crate::{
     adapter::{Adapter, Node, Session, exchange, retry},
+    operations::rehearsal::Rehearsal,
     runner::{clock::Clock, journal::Journal, record::Stint, responses::Responses},
     scenario::plan::ClientPlan,
     time::{sleep, timeout},
@@ -42,6 +44,8 @@ pub(crate) const SAMPLE_EVERY: Duration = Duration::from_millis(100);
 
 /// The phase of samples of replicas during the load.
 pub const SAMPLE: &str = "sample";
+/// The phase before the load.
+pub(crate) const WARM_UP: &str = "warm-up";
 /// The phase of what is read at the end.
 pub const FINAL: &str = "final";
 
@@ -135,6 +139,10 @@ pub struct Shared {
     /// Whether clients retry by themselves.
     pub(crate) deduplicates: bool,
     pub(crate) responses: Option<Responses>,
+    /// What sends the operations, if the test declares them.
+    pub(crate) sender: Option<Arc<declared::Sender>>,
+    /// What checks their results during warm-up, if the test maps them too.
+    pub(crate) rehearsal: Option<Rehearsal>,
     pub(crate) connect_timeout: Duration,
     /// An open connection, and the index of its node, for [`each_kind`] to go on with.
     pub(crate) spare: Mutex<Option<(usize, Connection)>>,
@@ -191,10 +199,13 @@ impl Shared {
         let who = Process::Client(process);
         let (node, phase) = (invoke.node.clone(), invoke.phase.clone());
         let call = self.journal.record(who, Kind::Invoke, op.clone(), None, invoke);
-        let (answer, exchange) = exchange::capture(timeout(self.op_timeout, client.invoke(&op))).await;
-        let outcome =
-            answer.unwrap_or_else(|| Outcome::Info(format!("timed out after {:?}", self.op_timeout)));
-        let outcome = bounded(outcome);
+        let limit =
+            self.sender.as_ref().map_or(self.op_timeout, |sender| sender.deadline(&op, self.op_timeout));
+        let (answer, exchange) = exchange::capture(timeout(limit, client.invoke(&op))).await;
+        let outcome = bounded(answer.unwrap_or_else(|| Outcome::Info(format!("timed out after {limit:?}"))));
+        if let Some(rehearsal) = self.rehearsal.as_ref().filter(|_| phase.as_deref() == Some(WARM_UP)) {
+            rehearsal.observe(&op, &outcome, &exchange);
+        }
         let sample = phase.as_deref() == Some(SAMPLE);
         let mut meta = Meta { node, phase, ..Meta::default() };
         match &outcome {
@@ -234,6 +245,10 @@ impl Shared {
             connected.unwrap_or_else(|| Err(format!("no client of {node} was ready within {limit:?}")));
         let connected =
             connected.map(|client| if self.deduplicates { client } else { retry::wrap(client, session) });
+        let connected = match &self.sender {
+            Some(sender) => connected.map(|client| sender.wrap(client, session)),
+            None => connected,
+        };
         connected.inspect_err(|why| {
             drop(self.errors.lock().insert(CONNECT.to_owned(), (self.clock.now(), why.clone())))
         })

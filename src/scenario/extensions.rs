@@ -7,6 +7,7 @@ use super::{
     system::Profile,
     system_spec::SystemSpec,
 };
+use crate::operations::Declared;
 use checkers::DynModel;
 use std::{
     fmt,
@@ -25,6 +26,8 @@ pub(crate) struct Extensions {
     /// Whether the user chose its `nemesis`.
     pub(crate) names_nemesis: bool,
     pub(crate) workload: Extras,
+    /// `workload.operations`, compiled.
+    pub(super) declared: Option<Result<Declared, String>>,
 }
 
 // A registry is not modified once it is shared.
@@ -64,10 +67,13 @@ impl Scenario {
 
     /// The workload with its options applied.
     pub(crate) fn try_workload(&self) -> Result<SharedWorkload, String> {
-        let (workload, options) =
-            (&self.registry().workloads.find(&self.workload.name)?.part, &self.extras().options);
+        let workload: SharedWorkload = match &self.system.extensions.declared {
+            Some(declared) => Arc::new(declared.clone()?),
+            None => self.registry().workloads.find(&self.workload.name)?.part.clone(),
+        };
+        let options = &self.extras().options;
         if options.is_empty() {
-            return Ok(workload.clone());
+            return Ok(workload);
         }
         let configured = workload.options().overridden(options).and_then(|all| workload.with_options(&all));
         configured.map_err(|error| format!("in the options of the workload {}: {error}", workload.name()))
@@ -79,7 +85,8 @@ impl Scenario {
     }
 
     pub(crate) fn has_built_in_workload(&self) -> bool {
-        self.registry().workloads.get(&self.workload.name).is_some_and(|entry| entry.built_in)
+        self.declared().is_none()
+            && self.registry().workloads.get(&self.workload.name).is_some_and(|entry| entry.built_in)
     }
 
     /// The operations that the workload sends.
@@ -106,18 +113,28 @@ impl Scenario {
     }
 
     /// The model that linearizability is checked against.
-    pub(crate) fn model(&self) -> Option<&Entry<DynModel>> {
-        self.registry().models.get(&self.model_name()?)
+    pub(crate) fn model(&self) -> Option<Entry<DynModel>> {
+        let Some(declared) = self.declared() else {
+            return self.registry().models.get(&self.model_name()?).cloned();
+        };
+        Some(Entry {
+            name: "declared".to_owned(),
+            doc: String::new(),
+            built_in: false,
+            part: declared.checked_by(),
+        })
     }
 
     /// What is wrong with the workload, its model or its checkers.
     pub(crate) fn workload_mistake(&self) -> Option<String> {
         let check = || -> Result<(), String> {
             let (workload, extra) = (self.try_workload()?, self.extra_checkers());
-            self.workload.mistake_for(&*workload).map_or(Ok(()), Err)?;
+            self.declaration_mistake()
+                .or_else(|| self.workload.mistake_for(&*workload))
+                .map_or(Ok(()), Err)?;
             let checkers: Vec<&str> =
                 workload.checkers().iter().copied().chain(extra.iter().map(String::as_str)).collect();
-            if checkers.is_empty() {
+            if checkers.is_empty() && self.check_command().is_none() {
                 return Err(format!(
                     "the workload `{}` names no checker, so nothing would be checked",
                     workload.name()

@@ -108,6 +108,8 @@ impl TestFile {
             locate_files(&mut document.root, directory);
         }
         let mut file = TestFile { directory, ..TestFile::of_user(document, registry)? };
+        let beside_file = |word: &str| beside(path?.parent()?, word).filter(|path| Path::new(path).is_file());
+        file.scenario.locate_check(&beside_file);
         if file.scenario.name.is_empty() {
             let stem = path.and_then(Path::file_stem).map(|stem| stem.to_string_lossy().into_owned());
             file.scenario.name = stem.unwrap_or_else(|| "test".to_owned());
@@ -129,6 +131,7 @@ impl TestFile {
         if let Some(name) = registry.default_workload()
             && let Value::Mapping(section) =
                 document.root.entry("workload".into()).or_insert(Mapping::new().into())
+            && !section.contains_key("operations")
         {
             section.entry("name".into()).or_insert(name.into());
         }
@@ -182,6 +185,14 @@ impl TestFile {
             return Ok(self);
         }
         let registry = self.scenario.registry().clone();
+        // Its paths are relative to its own file.
+        let same_workload = system.scenario.workload.name == self.scenario.workload.name;
+        let check = self.scenario.extras().check.clone().or(system
+            .scenario
+            .extras()
+            .check
+            .clone()
+            .filter(|_| same_workload));
         let Scenario { name, doc, workload, .. } = self.scenario;
         let (mine, theirs) = (&mut self.document.root, &mut system.document.root);
         mine.remove("system");
@@ -209,6 +220,7 @@ impl TestFile {
         system.document.root = first;
         system.scenario = Scenario { name, doc, ..deserialize(&system.document, &registry)? };
         system.scenario.workload.name = workload.name;
+        system.scenario.system.extensions.workload.check = check;
         Ok(system)
     }
 
@@ -254,6 +266,9 @@ impl TestFile {
         if !self.from_user && name != self.scenario.workload.name {
             self.scenario.workload = WorkloadSpec::default();
         }
+        if name != self.scenario.workload.name {
+            self.scenario.forget_operations();
+        }
         self.scenario.workload.name = name;
     }
 
@@ -267,6 +282,9 @@ impl TestFile {
         // Nodes that are not started here are not the tester's to break.
         if !self.sets("nemesis") && s.system.inspect().ports().is_empty() {
             s.nemesis = NemesisSpec::Named("none".to_owned());
+        }
+        if let Some(names) = s.declared().map(|_| s.all_operations()) {
+            s.system.edit_declared(|system| system.assume_operations(&names));
         }
         s.system.definition().apply_defaults(&mut s, &Given(self));
         if let (total @ 1.., false) =
@@ -323,7 +341,8 @@ fn locate_files(root: &mut Mapping, directory: &Path) {
             *bin = found.into();
         }
     }
-    let keys: [&[&str]; 6] = [
+    let keys: [&[&str]; 7] = [
+        &["system", "grpc", "include"],
         &["nemesis"],
         &["cluster", "compose"],
         &["cluster", "ssh-key"],

@@ -8,7 +8,8 @@ use checkers::ReadMode;
 pub(super) fn key(s: &Scenario, set: &dyn Fn(&str) -> bool) -> Option<String> {
     let usual = Scenario::default();
     let (w, on, load) = (&s.workload, s.cluster.on, &s.load);
-    let is = |names: &[&str]| names.contains(&w.name.as_str());
+    let declared = s.declared().is_some();
+    let is = |names: &[&str]| !declared && names.contains(&w.name.as_str());
     let one_key = is(&["broadcast", "g-set", "pn-counter", "g-counter", "unique-ids", "echo"]);
     let keeps_keys = one_key || is(&["bank", "long-fork", "convergence"]);
     let fixed_mix = is(&["queue", "lock", "unique-ids", "long-fork", "echo"]);
@@ -27,13 +28,18 @@ pub(super) fn key(s: &Scenario, set: &dyn Fn(&str) -> bool) -> Option<String> {
     let closed_loop = "a `rate` of 0 is a closed loop, without scheduled arrivals";
     let by_compose = "the compose file starts the nodes";
     let keys = [
+        (
+            "workload.mix",
+            declared && w.mix != usual.workload.mix,
+            "each of `operations` has its own `weight`",
+        ),
         ("workload.keys", one_key && ![1, usual.workload.keys].contains(&w.keys), workload),
         ("workload.ops-per-key", keeps_keys && w.ops_per_key != usual.workload.ops_per_key, workload),
         ("workload.mix.read", fixed_mix && w.mix.read != usual.workload.mix.read, workload),
         ("workload.mix.write", fixed_mix && w.mix.write != usual.workload.mix.write, workload),
         ("workload.mix.cas", !registers && ![0, usual.workload.mix.cas].contains(&w.mix.cas), workload),
         ("workload.mix.delete", !registers && w.mix.delete > 0, workload),
-        ("workload.read-mode", mode && !reads, workload),
+        ("workload.read-mode", mode && (!reads || declared), workload),
         (
             "bounds.stand-still",
             !s.samples_replicas() && s.bounds.stand_still != usual.bounds.stand_still,

@@ -48,6 +48,7 @@ impl From<Written> for Scenario {
             bounds,
         } = written;
         let (workload, extras) = workload.split();
+        system.extensions.declared = super::operations::compile(&workload.name, &extras);
         system.extensions.workload = extras;
         Scenario {
             workload,

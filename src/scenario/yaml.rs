@@ -165,7 +165,23 @@ pub(crate) fn ambiguous_duration(key: &Value, value: &Value, short: bool) -> Opt
     let short = short || SHORT.contains(&name) || name.ends_with("latency");
     match value {
         // The keys below these are the user's own.
-        _ if ["settings", "options", "json", "headers", "files", "ports"].contains(&name) => None,
+        _ if [
+            "settings",
+            "options",
+            "json",
+            "headers",
+            "files",
+            "ports",
+            "operations",
+            "initial",
+            "message",
+            "metadata",
+            "keep",
+        ]
+        .contains(&name) =>
+        {
+            None
+        }
         Value::Mapping(map) => map.iter().find_map(|(key, value)| ambiguous_duration(key, value, short)),
         Value::Sequence(list) => list.iter().find_map(|value| ambiguous_duration(key, value, short)),
         Value::Number(n) if short && n.as_f64() >= Some(10.0) => {

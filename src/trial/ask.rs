@@ -1,15 +1,26 @@
-//! Starts a declared system and sends it single operations, for `tribunal try`.
+//! `tribunal try`: starts a declared system, and uses each of its operations, its faults and the
+//! checker program once.
 
-use super::{Options, Refused, blueprint, defendant, doctor, open_store};
+use super::{Options, Refused, blueprint, defendant, doctor, open_store, trial};
 use crate::{
-    adapter::{Adapter, Session},
-    runner::{progress::Progress, run},
-    scenario::{Scenario, plan::TestPlan},
+    adapter::{Adapter, Node, Session, exchange},
+    analysis::{judge::read_history, program::Program},
+    runner::{
+        clock::Clock,
+        journal::Journal,
+        progress::Progress,
+        run::{self, Trial},
+        worker::declared::Sender,
+    },
+    scenario::{Scenario, plan::TestPlan, system::Data},
     systems::declared::{DeclaredAdapter, Trace},
 };
 use anyhow::{Context, Result};
-use checkers::Op;
+use checkers::{Budget, Checker, Header, Kind, Meta, Op, Process, Verdict};
+use nemesis::{AnyKind, Planned, Receipt, Schedule};
 use std::{collections::BTreeMap, sync::Arc};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 use workloads::Outcome;
 
 /// What came of one operation that was asked by itself.
@@ -20,63 +31,155 @@ pub(crate) struct Asked {
     pub trace: Vec<String>,
     /// How that was understood.
     pub outcome: Outcome,
+    /// The expression for its result, if the response has none of its fields.
+    pub lacking: Option<String>,
 }
 
-/// Starts the nodes of a declared system and asks each operation that it speaks once.
+/// All that was tried.
+#[derive(Default)]
+pub(crate) struct Tried {
+    /// Whether `init` ran.
+    pub initialized: bool,
+    pub asked: Vec<Asked>,
+    pub faults: Vec<Receipt<AnyKind>>,
+    /// What went wrong after the faults.
+    pub troubles: Vec<String>,
+    pub check: Option<Verdict>,
+}
+
+/// Tries a test whose plan has each fault to try once.
 ///
 /// # Errors
 /// If a node does not serve in time, or no client can be connected.
-pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<Vec<Asked>> {
+pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<Tried> {
     let plan = TestPlan::new(scenario, 0)?;
-    let declared =
-        plan.scenario.system.declared().cloned().context("the system is not declared in a file")?;
+    let system = scenario.system.declared().context("the system is not declared in a file")?;
     let trace = Trace::default();
-    let adapter = DeclaredAdapter::new(declared, format!("try-{}", std::process::id()), Some(trace.clone()));
-    let ops = adapter.samples();
+    let adapter = DeclaredAdapter::new(system.clone(), plan.run_name(), Some(trace.clone()));
+    let ops = match scenario.declared() {
+        None => adapter.samples(),
+        Some(declared) => {
+            // Data may outlive this command, and runs begin with key 0.
+            let outlives = scenario.cluster.compose.is_some() || scenario.profile().data == Data::Persistent;
+            let key = if outlives { rand::random_range(1_000_000..2_000_000_000) } else { 0 };
+            let workload = scenario.workload().name();
+            adapter.state.mapping.start(workload);
+            declared.script(key).into_iter().map(|op| (workload, op)).collect()
+        }
+    };
     let adapter: Arc<dyn Adapter> = Arc::new(adapter);
+    if scenario.declared().is_some() {
+        run::refuse_unspoken(&plan, &*adapter)?;
+    }
     if let Some(why) = doctor::refusal(&scenario.cluster, &plan.faults.needs()) {
         return Err(Refused(why).into());
     }
-    let (store, _) = open_store(&plan, options)?;
+    let sender = scenario
+        .declared()
+        .map(|declared| Sender::new(declared.clone(), adapter.clone(), system.speaker().is_none()));
+    let (store, started) = open_store(&plan, options)?;
+    let _scrubber = store.scrubber();
     let progress = Progress::new(options.quiet, &store.file("tribunal.log"));
     let around = blueprint(&plan, &adapter, &store, options)?;
     let defendant = defendant(scenario.cluster.on, around, adapter.clone(), &plan).await?;
-    let asked = async {
-        run::start(scenario, &defendant, &adapter).await?;
-        let taken = || std::mem::take(&mut *trace.lock());
-        let (mut all, mut kept) = (Vec::new(), BTreeMap::new());
-        for (workload, op) in ops {
-            // A follower may refuse what its leader serves.
-            let mut nodes: Vec<_> =
-                scenario.client_nodes().into_iter().map(|at| defendant.members()[at].clone()).collect();
-            for left in (0..nodes.len()).rev() {
-                let session = Session::first(&nodes, workload, scenario.load.op_timeout.0);
-                let mut client = match kept.remove(&(workload, left)) {
-                    Some(client) => client,
-                    None => tokio::time::timeout(scenario.bounds.set_up.0, adapter.connect(&session))
-                        .await
-                        .with_context(|| format!("no client was ready within {}", scenario.bounds.set_up))?
-                        .map_err(anyhow::Error::msg)?,
-                };
-                drop(taken());
-                let answer = tokio::time::timeout(session.op_timeout, client.invoke(&op)).await;
-                let outcome = answer.unwrap_or_else(|_| Outcome::Info("no response in time".to_owned()));
-                if !matches!(outcome, Outcome::Info(_)) {
-                    kept.insert((workload, left), client);
-                }
-                if left == 0 || !matches!(outcome, Outcome::Fail(_)) {
-                    all.push(Asked { op, trace: taken(), outcome });
-                    break;
-                }
-                nodes.rotate_left(1);
-            }
-        }
-        anyhow::Ok(all)
+    let trial = trial(plan, adapter, defendant, &store, started, options);
+    let tried = async {
+        run::start(scenario, &trial.defendant, &trial.adapter).await?;
+        let (clock, nodes) = (Clock::start(), trial.plan.nodes.iter().map(ToString::to_string).collect());
+        let header = Header::new(scenario.name.clone(), 0, trial.started.clone(), nodes);
+        let (journal, writer) = Journal::open(&trial.book, &header, clock, None)?;
+        let asked = ask(&trial, ops, sender.as_ref(), &trace, &journal).await?;
+        let mut tried = Tried { initialized: trial.adapter.initializes(), asked, ..Tried::default() };
+        inject(&trial, &journal, clock, &progress, &mut tried).await;
+        writer.close()?;
+        anyhow::Ok(tried)
     };
-    let asked = asked.await;
+    let tried = tried.await;
     progress.done();
-    for left in defendant.tear_down().await {
+    for left in trial.defendant.tear_down().await {
         errln!("warning: {left}");
     }
-    asked
+    let mut tried = tried?;
+    if let Some(command) = scenario.check_command() {
+        let file = store.file("history.jsonl");
+        let program = Program { command, history: &file, limit: scenario.bounds.check.0 };
+        tried.check = Some(program.check(&read_history(&file)?, &Budget::unlimited()));
+    }
+    Ok(tried)
+}
+
+async fn ask(
+    trial: &Trial,
+    ops: Vec<(&'static str, Op)>,
+    sender: Option<&Arc<Sender>>,
+    trace: &Trace,
+    journal: &Journal,
+) -> Result<Vec<Asked>> {
+    let scenario = &trial.plan.scenario;
+    let (op_timeout, set_up) = (scenario.load.op_timeout.0, scenario.bounds.set_up);
+    let members = trial.defendant.members();
+    let taken = || std::mem::take(&mut *trace.lock());
+    let (mut all, mut kept, mut processes) = (Vec::new(), BTreeMap::new(), 0..);
+    for (workload, op) in ops {
+        // A follower may refuse what its leader serves.
+        let mut nodes: Vec<Node> =
+            scenario.client_nodes().into_iter().map(|at| members[at].clone()).collect();
+        for left in (0..nodes.len()).rev() {
+            let session = Session::first(&nodes, workload, op_timeout);
+            let mut client = match kept.remove(&(workload, left)) {
+                Some(client) => client,
+                None => {
+                    let client = timeout(set_up.0, trial.adapter.connect(&session))
+                        .await
+                        .with_context(|| format!("no client was ready within {set_up}"))?
+                        .map_err(anyhow::Error::msg)?;
+                    match sender {
+                        Some(sender) => sender.wrap(client, &session),
+                        None => client,
+                    }
+                }
+            };
+            drop(taken());
+            let process = Process::Client(processes.next().unwrap_or_default());
+            let meta = Meta { node: Some(session.home.name.clone()), ..Meta::default() };
+            journal.record(process, Kind::Invoke, op.clone(), None, meta.clone());
+            let limit = sender.map_or(op_timeout, |sender| sender.deadline(&op, op_timeout));
+            let (answer, exchange) = exchange::capture(timeout(limit, client.invoke(&op))).await;
+            let outcome = answer.unwrap_or_else(|_| Outcome::Info("no response in time".to_owned()));
+            let (kind, ret) = match &outcome {
+                Outcome::Ok(ret, _) => (Kind::Ok, Some(ret.clone())),
+                Outcome::Fail(_) => (Kind::Fail, None),
+                Outcome::Info(_) => (Kind::Info, None),
+            };
+            journal.record(process, kind, op.clone(), ret, meta);
+            if kind != Kind::Info {
+                kept.insert((workload, left), client);
+            }
+            if left == 0 || kind != Kind::Fail {
+                all.push(Asked { op, trace: taken(), outcome, lacking: exchange.lacking });
+                break;
+            }
+            nodes.rotate_left(1);
+        }
+    }
+    Ok(all)
+}
+
+/// Injects and heals the faults one after the other. The nodes must be ready again after each.
+async fn inject(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress, tried: &mut Tried) {
+    let nemesis = run::nemesis(trial, journal, clock, progress);
+    for step in &trial.plan.full_schedule.steps {
+        let schedule = Schedule { steps: vec![step.clone()], one_at_a_time: true };
+        tried.faults.extend(nemesis.run_any(&schedule, clock.now(), CancellationToken::new()).await);
+        let ready = run::all_ready(&trial.defendant, &trial.adapter, trial.plan.scenario.bounds.heal.0).await;
+        if let Err(why) = ready {
+            tried.troubles.push(format!("after the fault `{}`: {why}", step.fault.kind()));
+            break;
+        }
+    }
+    if !tried.faults.is_empty() {
+        tried
+            .troubles
+            .extend(nemesis.heal_everything().await.iter().map(|error| format!("healing: {error}")));
+    }
 }

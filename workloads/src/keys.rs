@@ -12,7 +12,7 @@ use rand::{Rng, RngExt};
 
 /// The keys of a run, and its values.
 #[derive(Debug)]
-pub(crate) struct Keys {
+pub struct Keys {
     ops_per_key: u32,
     /// Keys in use, with the operations asked of each so far.
     active: Vec<(i64, u32)>,
@@ -21,14 +21,15 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    pub(crate) fn new(spec: &WorkloadSpec) -> Self {
+    /// The first `spec.keys` keys.
+    pub fn new(spec: &WorkloadSpec) -> Self {
         let keys = i64::from(spec.keys);
         let active = (0..keys).map(|key| (key, 0)).collect();
         Keys { ops_per_key: spec.ops_per_key, active, next_key: keys, next_value: 1 }
     }
 
     /// A key for one more operation.
-    pub(crate) fn pick(&mut self, rng: &mut dyn Rng) -> i64 {
+    pub fn pick(&mut self, rng: &mut dyn Rng) -> i64 {
         let at = rng.random_range(0..self.active.len());
         let (key, used) = &mut self.active[at];
         let picked = *key;
@@ -52,12 +53,12 @@ impl Keys {
     }
 
     /// Whether a key may be picked again.
-    pub(crate) fn is_in_use(&self, key: i64) -> bool {
+    pub fn is_in_use(&self, key: i64) -> bool {
         self.active.iter().any(|(active, _)| *active == key)
     }
 
     /// Every key that was ever in use.
-    pub(crate) fn all(&self) -> impl Iterator<Item = Key> {
+    pub fn all(&self) -> impl Iterator<Item = Key> {
         (0..self.next_key).map(Key::Int)
     }
 

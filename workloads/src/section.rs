@@ -1,9 +1,11 @@
 //! The section `workload` of a test file. [`WorkloadSpec`] is exhaustive and cannot gain fields, so
 //! further keys are in [`Extras`].
 
-use crate::{Config, Mix, WorkloadSpec};
+use crate::{CheckCommand, Config, Mix, OperationSpec, WorkloadSpec};
 use checkers::ReadMode;
 use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use std::collections::BTreeMap;
 
 /// The keys that [`WorkloadSpec`] lacks.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -15,13 +17,20 @@ pub struct Extras {
     pub model: Option<String>,
     /// Checkers to run in addition to the workload's.
     pub checkers: Vec<String>,
+    /// The test's own operations, in place of a named workload's.
+    pub operations: Option<BTreeMap<String, OperationSpec>>,
+    /// The first state of each key in their model.
+    pub initial: Json,
+    /// A program that checks the history.
+    pub check: Option<CheckCommand>,
 }
 
 /// The whole section, as it is written.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a workload")]
 pub struct Section {
-    name: String,
+    #[serde(default)]
+    name: Option<String>,
     keys: u32,
     ops_per_key: u32,
     mix: Mix,
@@ -33,19 +42,56 @@ pub struct Section {
     model: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     checkers: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    operations: Option<BTreeMap<String, OperationSpec>>,
+    #[serde(skip_serializing_if = "Json::is_null")]
+    initial: Json,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    check: Option<CheckCommand>,
 }
 
 impl Section {
     /// Joins the two parts.
-    pub fn new(spec: WorkloadSpec, Extras { options, model, checkers }: Extras) -> Self {
+    pub fn new(spec: WorkloadSpec, extras: Extras) -> Self {
         let WorkloadSpec { name, keys, ops_per_key, mix, read_mode } = spec;
-        Section { name, keys, ops_per_key, mix, read_mode, options, model, checkers }
+        let Extras { options, model, checkers, operations, initial, check } = extras;
+        let name = Some(name);
+        Section {
+            name,
+            keys,
+            ops_per_key,
+            mix,
+            read_mode,
+            options,
+            model,
+            checkers,
+            operations,
+            initial,
+            check,
+        }
     }
 
     /// Separates them.
     pub fn split(self) -> (WorkloadSpec, Extras) {
-        let Section { name, keys, ops_per_key, mix, read_mode, options, model, checkers } = self;
-        (WorkloadSpec { name, keys, ops_per_key, mix, read_mode }, Extras { options, model, checkers })
+        let Section {
+            name,
+            keys,
+            ops_per_key,
+            mix,
+            read_mode,
+            options,
+            model,
+            checkers,
+            operations,
+            initial,
+            check,
+        } = self;
+        let usual =
+            || if operations.is_some() { "declared".to_owned() } else { WorkloadSpec::default().name };
+        (
+            WorkloadSpec { name: name.unwrap_or_else(usual), keys, ops_per_key, mix, read_mode },
+            Extras { options, model, checkers, operations, initial, check },
+        )
     }
 }
 

@@ -54,6 +54,7 @@ pub fn write_header<W: Write>(mut w: W, header: &Header) -> io::Result<()> {
 /// | `value` | as below | the argument; of an ok read or dequeue what was read |
 /// | `swapped` `found` | ok cas | [`Ret::Swapped`] |
 /// | `ret` | other ok operations that answer | [`Ret::Value`], of a custom operation [`Ret::Custom`] |
+/// | `custom` | a custom operation with a built-in name | `true` |
 /// | `mode` | read | [`ReadMode`], absent for the default |
 /// | `node` `path` `error` `intended` `commit_ns` `slot` `ballot` `rounds` `forwarded` `phase` | where known | see [`Meta`] |
 ///
@@ -63,7 +64,7 @@ pub fn write_header<W: Write>(mut w: W, header: &Header) -> io::Result<()> {
 /// # Errors
 /// What `w` reports; and [`io::ErrorKind::InvalidInput`] for an event that has no form on disk: an
 /// answer on something else than ok or of a shape that its operation cannot get, or a custom
-/// operation that takes a built-in name. Nothing is written then.
+/// operation that takes a built-in name and has no key. Nothing is written then.
 pub fn write_event<W: Write>(mut w: W, event: &Event) -> io::Result<()> {
     let mut line = Vec::with_capacity(256);
     encode(&mut line, event)?;
@@ -79,7 +80,7 @@ pub fn words(op: &Op) -> serde_json::Map<String, serde_json::Value> {
     // Only answers may have a form that cannot be written.
     let written = encode(&mut line, &event).ok().and_then(|()| serde_json::from_slice(&line).ok());
     let mut words: serde_json::Map<_, _> = written.unwrap_or_default();
-    for field in ["index", "time", "process", "type"] {
+    for field in ["index", "time", "process", "type", "custom"] {
         words.remove(field);
     }
     words

@@ -210,7 +210,7 @@ pub enum Op {
     },
     /// A stranger's own operation, and whatever the nemesis and the observer have to tell.
     Custom {
-        /// Its name. Must not be one of the names above.
+        /// Its name. It may be one of the names above only if there is a key.
         f: Arc<str>,
         /// The key, where there is one.
         key: Option<Key>,
@@ -219,7 +219,7 @@ pub enum Op {
     },
 }
 
-/// The names that [`Op::Custom`] may not take.
+/// The names of all operations but [`Op::Custom`].
 pub(crate) const BUILT_IN: [&str; 18] = [
     "read", "write", "cas", "append", "delete", "add", "remove", "contains", "enqueue", "dequeue", "drain",
     "push", "pop", "acquire", "release", "generate", "transfer", "txn",

@@ -14,7 +14,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::json;
 
 use self::key::{Ended, Live};
-use super::{NAME, NOTHING, explain};
+use super::{NAME, NOTHING, explain, model_failure};
 use crate::{
     Anomaly, Budget, Event, Key, Kind, Op, OpOutcome, Operation, Process, Ret, Validity, Value, Verdict,
     history::pairing::same_request,
@@ -312,7 +312,7 @@ impl Online {
 
     /// The first violation, if there was one so far.
     pub fn violation(&self) -> Option<&Anomaly> {
-        self.anomalies.first()
+        self.anomalies.first().filter(|_| self.model.error().is_none())
     }
 
     /// The end: what is open stays open. The verdict on all that was seen.
@@ -342,6 +342,9 @@ impl Online {
             for key in keys {
                 self.with(&key, |live, budget| live.advance(u64::MAX, budget));
             }
+        }
+        if let Some(verdict) = model_failure(&self.model) {
+            return verdict;
         }
         let counts = &self.counts;
         let mut verdict = Verdict::valid(NAME);

@@ -8,10 +8,11 @@
 //! The small part proves that the whole history is invalid. [`shrink`] says why. The effort is
 //! bounded: the search may end early with a larger part, never with a wrong one.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
     calls::{Call, Calls, Classes, Entry, Step, intern, items},
+    episodes::episodes,
     frontier::Sweep,
     outcome::{Allowance, Outcome},
     prune::{Item, removable},
@@ -59,8 +60,8 @@ pub(super) fn prefix<'a, M: Model>(model: &M, calls: &[Call<'a>], last: usize) -
 ///
 /// This is delta debugging (Zeller and Hildebrandt, 2002) over whole operations, with two
 /// restrictions:
-/// * Only what the lemma of [`prune`](super::prune) allows is left out, so that the small history
-///   being invalid proves the large one to be. Without this restriction every history shrinks to a
+/// * Only what the lemma of [`prune`](super::prune) or of [`episodes`] allows is left out, so that
+///   the small history being invalid proves the large one to be. Without this restriction every history shrinks to a
 ///   read whose write was left out.
 /// * Every operation that looks at a value keeps a witness: the last operation that may have left
 ///   the value there. So the small history speaks for itself.
@@ -136,7 +137,7 @@ pub(super) fn shrink<'a, M: Model>(
                 Trial::EffortSpent => break 'shrinking,
             }
         }
-        if chunk == 1 && !smaller {
+        if chunk == 1 && !smaller && !shrinker.drop_episodes(&mut kept, last) {
             break;
         }
         chunk = chunk.div_ceil(2).min(kept.len()).max(1);
@@ -175,7 +176,7 @@ enum Trial {
 impl<'s, 'a: 's, M: Model> Shrinker<'s, 'a, M> {
     /// Leaves out what is wished of those that were kept so far.
     fn without(&mut self, kept: &[u32], wish: &[bool]) -> Trial {
-        if self.runs >= MAX_RUNS || self.effort >= MAX_EFFORT || self.budget.is_cancelled() {
+        if self.is_spent() {
             return Trial::EffortSpent;
         }
         self.effort += kept.len() as u64;
@@ -188,7 +189,39 @@ impl<'s, 'a: 's, M: Model> Shrinker<'s, 'a, M> {
         if !removed.contains(&true) {
             return Trial::No;
         }
-        let stays = kept.iter().zip(&removed).filter(|(_, removed)| !**removed);
+        self.trial(kept, &removed)
+    }
+
+    fn is_spent(&self) -> bool {
+        self.runs >= MAX_RUNS || self.effort >= MAX_EFFORT || self.budget.is_cancelled()
+    }
+
+    /// Leaves out as many [`episodes`] as it can. Returns whether there was one.
+    fn drop_episodes(&mut self, kept: &mut Vec<u32>, last: usize) -> bool {
+        let items: Vec<Item<u32>> = kept.iter().map(|at| self.entries[*at as usize].item).collect();
+        let (initial, call) = (self.model.init(), |at: usize| self.calls[kept[at] as usize]);
+        let changes =
+            |at| self.model.step(&initial, call(at).op, call(at).ret).is_some_and(|next| next != initial);
+        let mut groups = episodes(&items, changes);
+        groups.retain(|group| group.iter().all(|at| call(*at).id != last));
+        let groups: Vec<Vec<u32>> =
+            groups.iter().map(|group| group.iter().map(|at| kept[*at]).collect()).collect();
+        let (before, mut left) = (kept.len(), vec![&groups[..]]);
+        while let Some(part) = left.pop().filter(|part| !part.is_empty() && !self.is_spent()) {
+            let unwanted: FxHashSet<u32> = part.iter().flatten().copied().collect();
+            let removed: Vec<bool> = kept.iter().map(|at| unwanted.contains(at)).collect();
+            match self.trial(kept, &removed) {
+                Trial::Smaller(rest) => *kept = rest,
+                _ if part.len() > 1 => left.extend(part.chunks(part.len().div_ceil(2))),
+                _ => {}
+            }
+        }
+        kept.len() < before
+    }
+
+    /// Whether the history is still invalid without what is `removed`.
+    fn trial(&mut self, kept: &[u32], removed: &[bool]) -> Trial {
+        let stays = kept.iter().zip(removed).filter(|(_, removed)| !**removed);
         let rest: Vec<u32> = stays.map(|(at, _)| *at).collect();
         let entries: Vec<Entry<u32>> = rest.iter().map(|at| self.entries[*at as usize]).collect();
         self.runs += 1;

@@ -84,6 +84,7 @@ trait Behaviour: Send + Sync {
     fn effect<'a>(&self, op: &'a Op, ret: Option<&'a Ret>) -> Effect<&'a Value>;
     fn special(&self) -> Option<Special<'_>>;
     fn is_local(&self) -> bool;
+    fn error(&self) -> Option<String>;
     fn has_owners(&self) -> bool;
     fn describe(&self, state: &AnyState) -> String;
     fn situation(&self, state: &AnyState) -> String;
@@ -109,6 +110,9 @@ impl<M: Model> Behaviour for M {
     }
     fn special(&self) -> Option<Special<'_>> {
         Model::special(self)
+    }
+    fn error(&self) -> Option<String> {
+        Model::error(self)
     }
     fn is_local(&self) -> bool {
         Model::is_local(self)
@@ -150,6 +154,9 @@ impl Model for AnyModel {
     }
     fn special(&self) -> Option<Special<'_>> {
         self.0.special()
+    }
+    fn error(&self) -> Option<String> {
+        self.0.error()
     }
     fn is_local(&self) -> bool {
         self.0.is_local()

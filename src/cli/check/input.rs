@@ -82,6 +82,11 @@ impl Input {
         bail!("{} has no history ({}, or one of these with .gz){hint}", path.display(), NAMES.join(", "))
     }
 
+    /// The file, if another program can read it as it is.
+    pub(super) fn plain_file(&self) -> Option<&Path> {
+        Some(&*self.path).filter(|path| path.extension().is_some_and(|extension| extension == "jsonl"))
+    }
+
     /// The text of the history, and a bar that shows how much of it was read.
     pub(super) fn open(&self) -> Result<(ProgressBar, impl BufRead + use<>)> {
         let bytes = self.files.iter().filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum();

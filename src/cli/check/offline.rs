@@ -8,13 +8,14 @@ use super::{
     stored::StoredRun,
 };
 use crate::{
-    analysis::{finding, judge},
+    analysis::{finding, judge, program::Program},
     runner::progress,
     scenario::Bounds,
 };
-use anyhow::{Result, anyhow};
+use anyhow::{Context, Result, anyhow};
 use checkers::{
-    History, ModelName, OpOutcome, Operations, Ret, Setting, Validity, Value, Verdict, detect,
+    Budget, Checker, History, ModelName, OpOutcome, Operations, Ret, Setting, Validity, Value, Verdict,
+    detect,
     formats::{Format, NilReads, Options},
     properties,
 };
@@ -75,6 +76,15 @@ pub(super) fn check(
             }
         }
         name_allowed_anomalies(&mut verdict);
+        finding::note(&mut verdict, operations, context.as_ref());
+        verdicts.push(verdict);
+    }
+    if let Some(command) =
+        run.as_ref().and_then(|run| run.plan.scenario.check_command()).filter(|_| args.run_programs)
+    {
+        let file = input.plain_file().context("--run-programs needs history.jsonl uncompressed")?;
+        let mut verdict =
+            Program { command, history: file, limit: args.time_limit.0 }.check(history, &Budget::unlimited());
         finding::note(&mut verdict, operations, context.as_ref());
         verdicts.push(verdict);
     }

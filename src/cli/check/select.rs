@@ -218,8 +218,8 @@ impl Request {
         };
         let of_run =
             run.plan.scenario.model().filter(|model| !model.built_in && self.settings.model.is_none());
-        let own_model =
-            self.own_model.or(of_run.and_then(|model| Registry::installed().models.get(&model.name)));
+        // A declared model is in no registry.
+        let own_model = self.own_model.or(of_run.map(|model| &*Box::leak(Box::new(model))));
         let mut choices = self.over(&entries, &judge::settings(&run.plan))?;
         choices.iter_mut().for_each(|choice| choice.own_model = own_model);
         if self.given().next().is_none() && self.bank == BankOptions::default() {
@@ -227,7 +227,9 @@ impl Request {
                 choice.of_run = built.iter().find(|checker| checker.name() == choice.entry.name).cloned();
             }
         }
-        self.announce(&choices, &format!("the run's workload, {}", run.plan.scenario.workload.name));
+        if run.plan.scenario.declared().is_none() {
+            self.announce(&choices, &format!("the run's workload, {}", run.plan.scenario.workload.name));
+        }
         Ok(choices)
     }
 

@@ -111,6 +111,7 @@ fn each_section_has_the_keys_that_the_parser_lists() {
         let text = match name.as_str() {
             "test" => "zzz: 1".to_owned(),
             "mix" => "workload: {mix: {zzz: 1}}".to_owned(),
+            "operation" => "workload: {operations: {a: {zzz: 1}}}".to_owned(),
             "bundled" | "registered" => "system: {zzz: 1}".to_owned(),
             "declared" => "system: {name: etcd, zzz: 1}".to_owned(),
             "request" => "system: {name: etcd, read: {zzz: 1}}".to_owned(),

@@ -1,10 +1,12 @@
 # The definitions of the section `workload`; see definitions.yaml.
 
 workload:
+  if: {required: [operations]}
+  else: {properties: {name: {$ref: "#/definitions/workload-name"}}}
   properties:
     name:
-      description: The workload.
-      $ref: "#/definitions/workload-name"
+      description: The workload, or any label if it declares `operations`.
+      type: [string, "null"]
     keys:
       description: The number of keys in use at any time.
       type: integer
@@ -29,6 +31,33 @@ workload:
       description: Checkers to run in addition to the workload's.
       type: [array, "null"]
       items: {$ref: "#/definitions/checker-name"}
+    operations:
+      description: Your own operations by name, with a model for each key.
+      type: [object, "null"]
+      additionalProperties: {anyOf: [{$ref: "#/definitions/operation"}, {type: "null"}]}
+    initial:
+      description: The first state of each key in the model of `operations`.
+    check:
+      description: A program that checks the history, which is its last argument and its standard input.
+      type: [array, "null"]
+      minItems: 1
+      items: {type: [string, number, boolean]}
+
+operation:
+  properties:
+    weight:
+      description: How often it is sent, relative to the others.
+      type: integer
+      minimum: 0
+    value:
+      description: "Its argument: `unique`, `earlier`, a range such as `1..5`, `{one-of: […]}`, a constant, or a list or map of these."
+    returns:
+      description: An expression over `state`, `key` and `value` for its result. Unchecked if absent.
+    next:
+      description: An expression for the next state. Unchanged if absent.
+    idempotent:
+      description: Resend it with the same idempotency key, `id`. It must take effect once.
+      type: boolean
 
 mix:
   properties:

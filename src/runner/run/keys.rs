@@ -5,11 +5,16 @@
 
 use super::Trial;
 use crate::{
-    adapter::hooks::is_read, exit::Refused, runner::worker::Shared, scenario::system::Data, time::timeout,
+    adapter::hooks::is_read,
+    exit::Refused,
+    operations::normalized,
+    runner::worker::Shared,
+    scenario::{Scenario, system::Data},
+    time::timeout,
 };
 use checkers::{Key, Mop, Op, Ret, Value};
 use rand::{Rng, RngExt};
-use workloads::{Asker, Generator, Outcome, Workload, WorkloadSpec};
+use workloads::{Asker, Generator, Outcome, WorkloadSpec};
 
 /// How many keys are read.
 const PROBED: u32 = 8;
@@ -35,18 +40,20 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
         let warning = "data that an earlier run left in the system would be reported as a violation";
         return Ok(outlives.then(|| warning.to_owned()));
     }
-    if !outlives && data == Data::Fresh || ["unique-ids", "echo"].contains(&shared.workload) {
+    if !outlives && data == Data::Fresh
+        || scenario.declared().is_none() && ["unique-ids", "echo"].contains(&shared.workload)
+    {
         return Ok(None);
     }
     let spec = &scenario.workload;
-    let mut found = match probe(shared, &*workload, spec, 0).await {
+    let mut found = match probe(shared, scenario, 0).await {
         Found::Data(read) => Some(read),
         Found::Unknown if outlives => None,
         _ => return Ok(None),
     };
     for _ in 0..3 {
         let first = rand::rng().random_range(100..200_000) * STRIDE;
-        if let Found::Data(read) = probe(shared, &*workload, spec, first).await {
+        if let Found::Data(read) = probe(shared, scenario, first).await {
             found = Some(read);
             continue;
         }
@@ -57,18 +64,21 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
     }
     let why = format!(
         "keys are not empty before any write ({}): clear the system's data, or check that the mapping passes the key \
-         and reads a missing key as nil",
-        found.unwrap_or_default()
+         and reads a missing key as {}",
+        found.unwrap_or_default(),
+        if scenario.declared().is_some() { "the model does in its `initial` state" } else { "nil" }
     );
     // A Rust adapter's caller expects results, and its system may really invent values.
     if trial.hooks.mapping().is_some() || outlives { Err(Refused(why)) } else { Ok(Some(why)) }
 }
 
 /// Reads the keys from `first` on, through the first node that serves them.
-async fn probe(shared: &Shared, workload: &dyn Workload, spec: &WorkloadSpec, first: i64) -> Found {
+async fn probe(shared: &Shared, scenario: &Scenario, first: i64) -> Found {
+    let (workload, spec, declared) = (scenario.workload(), &scenario.workload, scenario.declared());
     let few = WorkloadSpec { keys: spec.keys.min(PROBED), ..spec.clone() };
-    let reads = Shifted { inner: workload.generator(&few), first }.final_ops();
-    if reads.is_empty() || !reads.iter().all(is_read) {
+    let mut reads = Shifted { inner: workload.generator(&few), first }.final_ops();
+    reads.retain(|op| declared.is_none_or(|declared| declared.is_read(op.f())));
+    if reads.is_empty() || declared.is_none() && !reads.iter().all(is_read) {
         return Found::Unknown;
     }
     let counts = workloads::counter::is_counter(&spec.name) || spec.name == "bank";
@@ -86,7 +96,9 @@ async fn probe(shared: &Shared, workload: &dyn Workload, spec: &WorkloadSpec, fi
             let Some(Outcome::Ok(ret, _)) = timeout(shared.op_timeout, client.invoke(op)).await else {
                 continue 'nodes;
             };
-            if matches!(&ret, Ret::Value(value) if used(value))
+            let expected = declared.and_then(|declared| declared.returns(declared.initial(), op).ok()?);
+            if matches!((&ret, expected), (Ret::Custom(result), Some(expected)) if normalized(result) != expected)
+                || matches!(&ret, Ret::Value(value) if used(value))
                 || matches!(&ret, Ret::Txn(all) if all.iter().any(used))
             {
                 return Found::Data(format!("{op} returned {ret}").chars().take(200).collect());

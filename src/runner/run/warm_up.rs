@@ -4,7 +4,7 @@ use super::{NoProgress, Trial, keys};
 use crate::{
     adapter::hooks::{MappingCheck, is_read},
     exit::Refused,
-    runner::worker::{self, HOLD_BACK, Shared},
+    runner::worker::{self, HOLD_BACK, Shared, WARM_UP},
     time::sleep,
 };
 use anyhow::Result;
@@ -12,7 +12,6 @@ use checkers::Meta;
 use std::sync::Arc;
 use workloads::Outcome;
 
-const PHASE: &str = "warm-up";
 /// How many more operations may be sent to see a result of each kind.
 const OPERATIONS: usize = 60;
 /// How long a suspicion must last, in nanoseconds: a replica may only be behind.
@@ -22,12 +21,13 @@ const PATIENCE: u64 = 3_000_000_000;
 pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Option<String>> {
     let scenario = &trial.plan.scenario;
     let warning = keys::choose(trial, shared).await?;
-    // The check knows the values of built-in workloads only.
-    let mapping = trial.hooks.mapping().filter(|_| scenario.has_built_in_workload());
+    // What a result should be is known of built-in and declared workloads only.
+    let rehearsal = shared.rehearsal.as_ref().map(|rehearsal| rehearsal as &dyn MappingCheck);
+    let mapping = trial.hooks.mapping().filter(|_| scenario.has_built_in_workload() || rehearsal.is_some());
     mapping.inspect(|mapping| mapping.start(shared.workload));
     let within = scenario.bounds.set_up;
     let cold =
-        worker::each_kind(shared.clone(), PHASE, &scenario.operations(), shared.clock.now() + within.ns())
+        worker::each_kind(shared.clone(), WARM_UP, &scenario.operations(), shared.clock.now() + within.ns())
             .await;
     if let Some(first) = cold.first() {
         let (cold, error) = (cold.join(", no "), shared.last_error(first));
@@ -39,8 +39,9 @@ pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Optio
         return Err(NoProgress(why).into());
     }
     if let Some(mapping) = mapping {
-        confirm(shared, mapping, &scenario.operations()).await;
-        if let Some(why) = mapping.finish() {
+        confirm(shared, rehearsal.unwrap_or(mapping), &scenario.operations()).await;
+        let suspicion = mapping.finish();
+        if let Some(why) = rehearsal.map_or(suspicion, MappingCheck::finish) {
             return Err(Refused(format!(
                 "warm-up shows a likely mapping error, so the system was not tested: {why}"
             ))
@@ -54,7 +55,7 @@ pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Optio
 async fn confirm(shared: &Shared, mapping: &dyn MappingCheck, kinds: &[&str]) {
     // A load without reads still ends with them.
     let mut reads = shared.arrivals.final_ops();
-    reads.retain(|op| is_read(op) && !kinds.contains(&op.f()));
+    reads.retain(|op| (is_read(op) || shared.rehearsal.is_some()) && !kinds.contains(&op.f()));
     reads.truncate(OPERATIONS / 4);
     let goes_on = |sent: usize| {
         sent < 2 * reads.len()
@@ -82,8 +83,11 @@ async fn confirm(shared: &Shared, mapping: &dyn MappingCheck, kinds: &[&str]) {
             if sent > OPERATIONS {
                 sleep(HOLD_BACK).await;
             }
-            let meta =
-                Meta { node: Some(session.home.name.clone()), phase: Some(PHASE.into()), ..Meta::default() };
+            let meta = Meta {
+                node: Some(session.home.name.clone()),
+                phase: Some(WARM_UP.into()),
+                ..Meta::default()
+            };
             if !matches!(shared.ask(&mut *client, process, op, meta).await, Outcome::Ok(..)) {
                 break;
             }

@@ -3,6 +3,8 @@
 //! Workloads write integers. If a key that was written only ever reads back as another type, or from
 //! a field that no response has, the likely cause is the mapping, and a checker would blame the system.
 
+use super::Declared;
+use crate::{adapter::exchange, operations};
 use checkers::{Key, Op, Ret, Value};
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -42,6 +44,7 @@ impl Mapping {
     ) {
         if let Some(seen) = &mut *self.0.lock() {
             let (text, lacking) = response();
+            exchange::lacks(lacking);
             seen.observe(op, ret, &text, lacking);
         }
     }
@@ -119,6 +122,41 @@ impl Seen {
         {
             self.written.extend(op.key().cloned());
         }
+    }
+}
+
+impl Declared {
+    /// A client program that lists no operations supports those that the test declares.
+    pub(crate) fn assume_operations(&mut self, declared: &[&str]) {
+        if self.has_client_program() && self.operations.is_empty() {
+            self.operations = declared.iter().map(|name| (*name).to_owned()).collect();
+        }
+    }
+
+    /// A declared operation whose requests are missing, or cannot do what its declaration says.
+    pub(crate) fn unmapped(&self, declared: &operations::Declared) -> Option<String> {
+        let wants_id = |name: &str| self.request_wants(name, "id") == Some(true);
+        // A header of all requests may carry the key of some.
+        let shared = declared.rules().iter().all(|rule| wants_id(rule.name))
+            && declared.rules().iter().any(|rule| rule.idempotent);
+        declared.rules().iter().find_map(|rule| {
+            let name = rule.name;
+            let sends = |variable| self.request_wants(name, variable);
+            let has_key = sends("id") != Some(false) || rule.has_unique_value() && sends("value") == Some(true);
+            Some(if self.speaker().is_none() && !self.has_client_program() && sends("id").is_none() {
+                format!("`{name}` has no request: add one of that name to `system`")
+            } else if rule.is_checked() && self.request_has_result(name) == Some(false) {
+                format!("`{name}` has `returns`, so its request needs `value`: an expression over `status` and `body`")
+            } else if rule.idempotent && !has_key {
+                format!(
+                    "`{name}` is idempotent, but its request does not send the key; add `headers: {{Idempotency-Key: \"{{{{ id }}}}\"}}` or the like"
+                )
+            } else if !rule.idempotent && wants_id(name) && !shared {
+                format!("`{name}` sends `id`, which it has only with `idempotent: true`")
+            } else {
+                return None;
+            })
+        })
     }
 }
 

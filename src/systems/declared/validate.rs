@@ -120,9 +120,10 @@ impl Declared {
                 known.extend(test.workload().operations(&test.workload));
             }
         }
-        known.extend(test.operations());
+        known.extend(test.all_operations());
         let Some(unknown) = self.operations.iter().find(|f| !known.contains(f.as_str())) else {
-            return self.wrong_operation(&known, &[]).or_else(|| self.wrong_section());
+            let declared = test.declared().map(|_| test.all_operations()).unwrap_or_default();
+            return self.wrong_operation(&known, &declared).or_else(|| self.wrong_section());
         };
         Some(format!(
             "`{unknown}` is not an operation of any workload (available: {})",

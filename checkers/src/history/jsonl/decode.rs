@@ -84,6 +84,8 @@ struct Line<'a> {
     key: Option<Value>,
     #[serde(borrow, default, deserialize_with = "present")]
     value: Option<&'a RawValue>,
+    #[serde(borrow, default)]
+    custom: Option<&'a RawValue>,
     #[serde(default)]
     swapped: Option<bool>,
     #[serde(default, deserialize_with = "present")]
@@ -134,7 +136,8 @@ pub(super) fn decode(text: &[u8], names: &mut Names) -> Result<Event, Broken> {
     };
     // What the reads of a transaction found.
     let mut found = Vec::new();
-    let op = match &*line.f {
+    let is_custom = line.custom.is_some_and(|raw| raw.get() == "true");
+    let op = match if is_custom { "" } else { &*line.f } {
         "read" => {
             let mode = line.mode.as_deref().map_or(Ok(ReadMode::Default), str::parse).map_err(says)?;
             Op::Read { key, mode }
@@ -182,8 +185,8 @@ pub(super) fn decode(text: &[u8], names: &mut Names) -> Result<Event, Broken> {
             }
             Op::Txn { mops: mops.into() }
         }
-        f => Op::Custom {
-            f: names.share(Some(f.into())).unwrap_or_default(),
+        _ => Op::Custom {
+            f: names.share(Some(line.f.clone())).unwrap_or_default(),
             key: line.key.clone(),
             value: line.value.map_or(Ok(serde_json::Value::Null), |raw| parse(text, raw))?,
         },

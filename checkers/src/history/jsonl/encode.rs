@@ -76,8 +76,9 @@ fn encode_argument(line: &mut Vec<u8>, event: &Event) -> io::Result<()> {
             push_value_field(line, b",\"amount\":", &Value::Int(*amount));
             line.push(b'}');
         }
-        (Op::Custom { f, value, .. }, ..) => {
-            if BUILT_IN.contains(&&**f) {
+        (Op::Custom { f, key, value }, ..) => {
+            let is_ambiguous = BUILT_IN.contains(&&**f);
+            if is_ambiguous && key.is_none() {
                 return Err(refuse(
                     event,
                     "a custom operation takes a built-in name; use the operation of that name",
@@ -85,6 +86,9 @@ fn encode_argument(line: &mut Vec<u8>, event: &Event) -> io::Result<()> {
             }
             line.extend_from_slice(b",\"value\":");
             serde_json::to_writer(&mut *line, value)?;
+            if is_ambiguous {
+                push_bool_field(line, b",\"custom\":", true);
+            }
         }
         // The others have no argument.
         _ => {}

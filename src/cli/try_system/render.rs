@@ -1,0 +1,142 @@
+//! What `tribunal try` prints.
+
+use crate::{
+    analysis::program::NO_VERDICT,
+    operations::{Declared, normalized, rehearsal::misreading},
+    trial::ask::{Asked, Tried},
+};
+use checkers::{Op, Ret, Value};
+use nemesis::{AnyKind, Receipt};
+use serde_json::Value as Json;
+use workloads::Outcome;
+
+/// What happened, and whether all of it was understood.
+pub(super) fn render(tried: &Tried, declared: Option<&Declared>) -> (String, bool) {
+    let asked = &tried.asked;
+    let mut out = String::from(if tried.initialized { "init\n  ok\n\n" } else { "" });
+    let mut to_mend = Vec::new();
+    // Unknown after an operation that may or may not have changed it.
+    let mut state = declared.map(|declared| declared.initial().clone());
+    let mut written: Vec<&Op> = Vec::new();
+    for one @ Asked { op, trace, outcome, .. } in asked {
+        out += &format!("{op}\n");
+        trace.iter().for_each(|line| out += &format!("  {line}\n"));
+        let (how, mend) = match outcome {
+            Outcome::Ok(Ret::Done, _) => ("ok".to_owned(), None),
+            Outcome::Ok(ret, _) => {
+                let wrong = match (op, ret, written.iter().find(|write| write.key() == op.key())) {
+                    (Op::Read { .. }, Ret::Value(read), Some(Op::Add { value, .. })) => {
+                        // The key may be a set or a counter.
+                        let seen = matches!(read, Value::List(all) if all.contains(value))
+                            || matches!(read, Value::Int(1..));
+                        (!seen).then(|| {
+                            format!("{op}: {value} was added and {read} was read: is `value` right?")
+                        })
+                    }
+                    (Op::Read { .. }, Ret::Value(read), Some(Op::Write { value: written, .. }))
+                        if written != read =>
+                    {
+                        Some(format!("{op}: {written} was written and {read} was read: is `value` right?"))
+                    }
+                    _ => None,
+                };
+                (format!("ok: {ret}"), wrong)
+            }
+            Outcome::Fail(why) => (format!("fail, it did not happen: {why}"), None),
+            Outcome::Info(why) => (
+                format!("unknown, it may have happened: {why}"),
+                Some(format!(
+                    "{op}: classify this response with `ok` if it succeeded, or with `fail` if it had no effect"
+                )),
+            ),
+        };
+        if let (Op::Write { .. } | Op::Add { .. }, Outcome::Ok(..)) = (op, outcome) {
+            written.push(op);
+        }
+        out += &format!("  {how}\n\n");
+        to_mend.extend(mend.or(declared.and_then(|declared| against_model(declared, &mut state, one))));
+    }
+    for rule in declared.into_iter().flat_map(Declared::rules) {
+        let mut outcomes =
+            asked.iter().filter(|asked| asked.op.f() == rule.name).map(|asked| &asked.outcome).peekable();
+        if outcomes.peek().is_some() && outcomes.all(|outcome| matches!(outcome, Outcome::Fail(_))) {
+            to_mend.push(format!("no {} succeeded", rule.name));
+        }
+    }
+    for receipt in &tried.faults {
+        out += &format!("fault {} on {}\n", receipt.kind, receipt.on);
+        out += &format!("  after do    {}\n  after undo  {}\n\n", receipt.effect.what, receipt.healed.what);
+        to_mend.extend(fault_problem(receipt).map(|why| format!("the fault `{}` {why}", receipt.kind)));
+    }
+    to_mend.extend(tried.troubles.iter().cloned());
+    if let Some(verdict) = &tried.check {
+        let reason = verdict.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+        out += &format!("check\n  {}{reason}\n\n", verdict.validity);
+        to_mend.extend(
+            verdict
+                .anomalies
+                .first()
+                .map(|anomaly| format!("`check` rejects these operations: {}", anomaly.message)),
+        );
+        to_mend.extend(
+            verdict
+                .stats
+                .contains_key(NO_VERDICT)
+                .then(|| "`check` must print a verdict and exit with 0".to_owned()),
+        );
+    }
+    if to_mend.is_empty() && !asked.iter().any(|asked| matches!(asked.outcome, Outcome::Ok(..))) {
+        to_mend.push("no operation succeeded".to_owned());
+    }
+    if to_mend.is_empty() {
+        out += "Each operation was understood.\n";
+    } else {
+        out += "To fix:\n";
+        to_mend.iter().for_each(|mend| out += &format!("  {mend}\n"));
+    }
+    (out, to_mend.is_empty())
+}
+
+/// Advances the model by one operation. Returns how its result differs from the model's.
+fn against_model(declared: &Declared, state: &mut Option<Json>, asked: &Asked) -> Option<String> {
+    let (op, before) = (&asked.op, state.clone()?);
+    let expected = declared.returns(&before, op).ok().flatten();
+    let ret = match &asked.outcome {
+        Outcome::Ok(ret, _) => ret,
+        Outcome::Fail(_) => {
+            let refuses = declared.rule(op.f())?.writes()
+                && declared.next(&before, op).is_ok_and(|next| next == before);
+            return expected.filter(|_| refuses).map(|expected| {
+                format!("{op}: the model expects the result {expected}; a refusal belongs under `ok`, since `fail` is not checked")
+            });
+        }
+        Outcome::Info(_) => {
+            state.take_if(|_| declared.rule(op.f()).is_some_and(|rule| rule.writes()));
+            return None;
+        }
+    };
+    *state = declared.next(&before, op).ok();
+    let (Some(expected), Ret::Custom(result)) = (expected, ret) else { return None };
+    if expected == normalized(result) {
+        return None;
+    }
+    let resends = declared.rules().iter().any(|rule| rule.idempotent);
+    let usual = if resends {
+        "is `value` right, is the model, and did a resend take effect once?"
+    } else {
+        "is `value` right, and is the model?"
+    };
+    let hint = misreading(&expected, result, asked.lacking.as_deref()).unwrap_or(usual.to_owned());
+    Some(format!("{op} returned {result}, and the model expects {expected}: {hint}"))
+}
+
+fn fault_problem(receipt: &Receipt<AnyKind>) -> Option<String> {
+    match &receipt.error {
+        Some(error) => Some(format!("failed: {error}")),
+        None if !receipt.effect.seen => Some("had no effect: `seen` must exit with 0 after `do`".to_owned()),
+        None if receipt.unhealed || !receipt.healed.seen => {
+            Some("stayed in effect: `seen` must fail after `undo`".to_owned())
+        }
+        None => None,
+    }
+}

@@ -1,0 +1,156 @@
+//! An expression of a declared model, over `state`, `key` and `value`.
+
+use super::uniform;
+use crate::{diagnostic::did_you_mean, expression};
+use checkers::Op;
+use minijinja::{
+    Environment, Error, ErrorKind, Expression, Value,
+    value::{Object, Serde},
+};
+use serde_json::Value as Json;
+use std::sync::{Arc, LazyLock};
+
+const NAMES: [&str; 3] = ["state", "key", "value"];
+
+static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(|| {
+    let mut engine = expression::engine();
+    // A missing field is nil, as in responses.
+    engine.add_test("none", |value: Value| value.is_none() || value.is_undefined());
+    engine.add_global("nil", Value::from(()));
+    engine.add_global("null", Value::from(()));
+    engine.add_filter("with", with);
+    engine.add_filter("without", without);
+    engine
+});
+
+pub(super) struct Formula {
+    /// As it is written, if it is one string.
+    source: String,
+    compiled: Expression<'static, 'static>,
+    /// See [`uniform::operands`].
+    operands: Option<Vec<Expression<'static, 'static>>>,
+}
+
+impl Formula {
+    pub(super) fn new(written: &Json) -> Result<Formula, String> {
+        let source = source(written);
+        if source.trim_start().starts_with("{{") {
+            return Err(format!("`{source}` is an expression already: remove the double braces"));
+        }
+        let compile = |source: &str| ENGINE.compile_expression_owned(source.to_owned());
+        let compiled = compile(&source).map_err(|error| format!("`{source}`: {}", detail(&error)))?;
+        let is_known =
+            |name: &String| NAMES.contains(&name.as_str()) || ENGINE.globals().any(|g| g.0 == name);
+        if let Some(name) = compiled.undeclared_variables(false).into_iter().filter(|n| !is_known(n)).min() {
+            let hint = match did_you_mean(&name, &NAMES) {
+                none if none.is_empty() => "; put a string in quotes".to_owned(),
+                hint => hint,
+            };
+            return Err(format!(
+                "`{source}`: `{name}` is not known here{hint} (available: {})",
+                NAMES.join(", ")
+            ));
+        }
+        let operands =
+            uniform::operands(&source).and_then(|all| all.into_iter().map(|s| compile(s).ok()).collect());
+        Ok(Formula { source, compiled, operands })
+    }
+
+    pub(super) fn source(&self) -> &str {
+        &self.source
+    }
+
+    pub(super) fn uses_value(&self) -> bool {
+        self.compiled.undeclared_variables(false).contains("value")
+    }
+
+    pub(super) fn evaluate(&self, state: &Json, op: &Op) -> Result<Json, String> {
+        evaluate(&self.compiled, state, op)
+    }
+
+    /// The states that it tells apart from all others, if it does nothing else with the state.
+    /// `compared` is what its own value is compared with.
+    pub(super) fn distinguished(&self, op: &Op, compared: &Json) -> Option<Vec<Json>> {
+        self.operands.as_ref()?.iter().map(|operand| evaluate(operand, compared, op).ok()).collect()
+    }
+}
+
+/// YAML lists and maps are lists and maps of expressions.
+fn source(written: &Json) -> String {
+    let join = |parts: Vec<String>| parts.join(", ");
+    match written {
+        Json::String(source) => source.clone(),
+        Json::Null => "none".to_owned(),
+        Json::Array(items) => format!("[{}]", join(items.iter().map(source).collect())),
+        Json::Object(fields) => {
+            let field =
+                |(name, field): (&String, &Json)| format!("{}: {}", Json::from(name.as_str()), source(field));
+            format!("{{{}}}", join(fields.iter().map(field).collect()))
+        }
+        other => other.to_string(),
+    }
+}
+
+#[derive(Debug)]
+struct Scope([Value; 3]);
+
+impl Object for Scope {
+    fn get_value(self: &Arc<Self>, name: &Value) -> Option<Value> {
+        let name = name.as_str()?;
+        NAMES.iter().position(|known| *known == name).map(|at| self.0[at].clone())
+    }
+}
+
+fn evaluate(expression: &Expression<'_, '_>, state: &Json, op: &Op) -> Result<Json, String> {
+    let Op::Custom { key, value, .. } = op else { return Err("the operation is not declared".to_owned()) };
+    let scope = Scope([Serde(state).into(), Serde(key).into(), Serde(value).into()]);
+    let result = expression.eval(Value::from_object(scope)).map_err(|error| detail(&error))?;
+    serde_json::to_value(result).map(|json| normalized(&json)).map_err(|error| error.to_string())
+}
+
+fn detail(error: &Error) -> String {
+    error.detail().map_or_else(|| error.kind().to_string(), str::to_owned)
+}
+
+/// The JSON with `1` in place of `1.0`, so that equal numbers compare equal.
+pub(crate) fn normalized(json: &Json) -> Json {
+    match json {
+        Json::Array(items) => items.iter().map(normalized).collect(),
+        Json::Object(fields) => fields.iter().map(|(name, field)| (name, normalized(field))).collect(),
+        _ => match json.as_f64() {
+            Some(x) if json.is_f64() && x.fract() == 0.0 && x.abs() < 2_f64.powi(53) => (x as i64).into(),
+            _ => json.clone(),
+        },
+    }
+}
+
+fn json(value: &Value) -> Result<Json, Error> {
+    serde_json::to_value(value).map_err(|error| Error::new(ErrorKind::InvalidOperation, error.to_string()))
+}
+
+/// A copy of a map or a list with one entry set. Nil is the empty map.
+fn with(collection: Value, place: Value, entry: Value) -> Result<Value, Error> {
+    let mut copy = json(&collection)?;
+    match (&mut copy, place.as_str(), place.as_usize()) {
+        (Json::Null | Json::Object(_), Some(name), _) => copy[name] = json(&entry)?,
+        (Json::Array(items), None, Some(at)) if at < items.len() => items[at] = json(&entry)?,
+        _ => {
+            let why =
+                format!("`with` sets a field of a map or an element of a list, not {place:?} of {copy}");
+            return Err(Error::new(ErrorKind::InvalidOperation, why));
+        }
+    }
+    Ok(Serde(copy).into())
+}
+
+/// A copy of a map without a field, or of a list without the elements equal to a value.
+fn without(collection: Value, unwanted: Value) -> Result<Value, Error> {
+    let (mut copy, unwanted) = (json(&collection)?, json(&unwanted)?);
+    match &mut copy {
+        Json::Null => {}
+        Json::Object(fields) => fields.retain(|name, _| unwanted != **name),
+        Json::Array(items) => items.retain(|item| *item != unwanted),
+        _ => return Err(Error::new(ErrorKind::InvalidOperation, format!("{copy} is not a map or a list"))),
+    }
+    Ok(Serde(copy).into())
+}

@@ -1,0 +1,49 @@
+//! A short sequence of operations on one key that shows each kind of result, for `tribunal try`.
+
+use super::{Declared, rehearsal::kind};
+use checkers::{Key, Op, Ret};
+use rand::SeedableRng;
+use std::collections::BTreeSet;
+use workloads::{Asker, Workload, WorkloadSpec};
+
+/// How many operations are drawn in one state, in search of a new kind of result.
+const DRAWS: usize = 40;
+/// How many operations may be sent only to reach another state.
+const DETOURS: usize = 3;
+
+impl Declared {
+    /// The reads come first, and after every change of the state.
+    pub(crate) fn script(&self, key: i64) -> Vec<Op> {
+        let spec = WorkloadSpec { keys: 1, ops_per_key: u32::MAX, ..WorkloadSpec::default() };
+        let (mut calls, mut state) = (self.generator(&spec), self.initial.clone());
+        let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(0);
+        let on_key = |op: Op| match op {
+            Op::Custom { f, value, .. } => Op::Custom { f, key: Some(Key::Int(key)), value },
+            op => op,
+        };
+        let mut script: Vec<Op> = calls.final_ops().into_iter().map(on_key).collect();
+        let (mut shown, mut idle, mut detours, mut needed) = (BTreeSet::new(), 0, 0, script.len());
+        while idle < 2 * DRAWS {
+            idle += 1;
+            let drawn = calls.next(&Asker { process: 0, node: "", due_ns: 0 }, &mut rng);
+            let op = on_key(drawn.clone());
+            let (Ok(result), Ok(next)) = (self.returns(&state, &op), self.next(&state, &op)) else { break };
+            let is_read = self.rule(op.f()).is_some_and(|rule| rule.is_final_read());
+            let changes = next != state;
+            let is_new = !is_read && shown.insert((op.f().to_owned(), result.as_ref().map(kind), changes));
+            if !(is_new || changes && idle > DRAWS && detours < DETOURS) {
+                continue;
+            }
+            calls.completed(0, &drawn, &result.map_or(Ret::Done, Ret::Custom));
+            script.push(op);
+            script.extend(calls.final_ops().into_iter().filter(|_| changes || !self.has_model()).map(on_key));
+            (state, idle) = (next, 0);
+            match is_new {
+                true => needed = script.len(),
+                false => detours += 1,
+            }
+        }
+        script.truncate(needed);
+        script
+    }
+}

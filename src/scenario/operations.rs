@@ -1,0 +1,126 @@
+//! `workload.operations` and `workload.check` in their test.
+
+use super::{Scenario, claims};
+use crate::operations::Declared;
+use std::path::Path;
+use workloads::Extras;
+
+/// Extensions by which an argument of `check` is taken for a script.
+const SCRIPTS: [&str; 9] = ["py", "sh", "js", "mjs", "ts", "rb", "pl", "jar", "go"];
+
+/// The operations of a `workload` section, if it declares any.
+pub(super) fn compile(name: &str, extras: &Extras) -> Option<Result<Declared, String>> {
+    Some(Declared::new(name, extras.operations.as_ref()?, &extras.initial))
+}
+
+impl Scenario {
+    /// The operations that the test declares.
+    pub(crate) fn declared(&self) -> Option<&Declared> {
+        self.system.extensions.declared.as_ref()?.as_ref().ok()
+    }
+
+    /// The operations of the load, and those that are only sent as final reads.
+    pub(crate) fn all_operations(&self) -> Vec<&'static str> {
+        self.declared()
+            .map_or_else(|| self.operations(), |all| all.rules().iter().map(|rule| rule.name).collect())
+    }
+
+    /// The command of `workload.check`.
+    pub(crate) fn check_command(&self) -> Option<&[String]> {
+        self.extras().check.as_ref().map(|command| &command.0[..])
+    }
+
+    /// Drops the declaration, when a flag chooses another workload.
+    pub(super) fn forget_operations(&mut self) {
+        let extensions = &mut self.system.extensions;
+        (extensions.declared, extensions.workload.operations) = (None, None);
+        extensions.workload.initial = serde_json::Value::Null;
+    }
+
+    /// Makes the files that `check` names absolute, so that a stored run finds them from anywhere.
+    pub(super) fn locate_check(&mut self, locate: &dyn Fn(&str) -> Option<String>) {
+        let words = self.system.extensions.workload.check.iter_mut().flat_map(|command| &mut command.0);
+        for word in words.filter(|word| word.contains(['/', '.'])) {
+            let here = || {
+                std::path::absolute(&*word).ok().filter(|path| path.is_file())?.to_str().map(str::to_owned)
+            };
+            if let Some(found) = locate(word).or_else(here) {
+                *word = found;
+            }
+        }
+    }
+
+    /// A key that contradicts the declaration, or that needs one.
+    pub(super) fn declaration_mistake(&self) -> Option<String> {
+        let (extras, modelled) = (self.extras(), self.declared().is_some_and(Declared::has_model));
+        if !extras.initial.is_null() && self.declared().is_none() {
+            return Some(
+                "`initial` is the first state of the model in `operations`, and there is none".to_owned(),
+            );
+        }
+        let declared = self.declared()?;
+        if extras.model.is_some() {
+            return Some("`model` would replace the model that `operations` declares; remove one".to_owned());
+        }
+        if !modelled && extras.check.is_none() && self.extra_checkers().is_empty() {
+            return Some(
+                "`operations` has no `returns` and there is no `check`, so nothing would be checked"
+                    .to_owned(),
+            );
+        }
+        if let Some(claim) = self.system.claims().filter(|_| modelled && !claims::is_checked_online(self)) {
+            return Some(format!(
+                "the claim `{claim}` does not apply: a declared model is checked for linearizability"
+            ));
+        }
+        let unseen =
+            |rule: &&crate::operations::Rule| rule.idempotent && !rule.writes() && extras.check.is_none();
+        if let Some(rule) = declared.rules().iter().find(unseen) {
+            return Some(format!(
+                "`idempotent` would test nothing: `{}` has no `next` that could apply twice",
+                rule.name
+            ));
+        }
+        let rule = declared.rules().iter().find(|rule| rule.idempotent && !rule.has_weight())?;
+        Some(format!("`idempotent` would test nothing: `{}` has the weight 0", rule.name))
+    }
+
+    /// What would go wrong in a run, and does not keep a stored one from being checked.
+    pub(super) fn run_mistake(&self) -> Option<String> {
+        let built_in = self.registry().systems.get(&self.system.name).is_some_and(|system| system.built_in);
+        let mut rules = self.declared().into_iter().flat_map(Declared::rules);
+        if built_in && rules.any(|rule| rule.idempotent) {
+            return Some(format!(
+                "`idempotent` needs a request that carries the key; {} has none",
+                self.system.name
+            ));
+        }
+        if let Some(mistake) =
+            self.system.declared().zip(self.declared()).and_then(|(system, all)| system.unmapped(all))
+        {
+            return Some(mistake);
+        }
+        self.declared()
+            .and_then(Declared::failing_expression)
+            .or_else(|| missing_program(self.check_command()?))
+    }
+}
+
+fn missing_program(command: &[String]) -> Option<String> {
+    let (program, arguments) = command.split_first()?;
+    let is_script = |word: &&String| {
+        !word.contains([' ', '='])
+            && Path::new(word).extension().is_some_and(|e| SCRIPTS.iter().any(|s| e == *s))
+    };
+    let found = if program.contains('/') { Some(program.into()) } else { hosts::program::find(program) };
+    let Some(found) = found.filter(|path| path.is_file()) else {
+        return Some(format!("`{program}` of `check` is neither beside the test file nor on the PATH"));
+    };
+    if found.metadata().is_ok_and(|file| std::os::unix::fs::MetadataExt::mode(&file) & 0o111 == 0) {
+        return Some(format!(
+            "`check` cannot run {program}: make it executable, or name its interpreter first"
+        ));
+    }
+    let script = arguments.first().filter(is_script).filter(|script| !Path::new(script).exists())?;
+    Some(format!("`{script}` of `check` does not exist; a relative path starts at the test file"))
+}
