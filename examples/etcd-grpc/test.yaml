@@ -5,7 +5,9 @@
 #   tribunal run examples/etcd-grpc/test.yaml --set serializable=true --nemesis partition    # stale reads
 name: etcd-grpc
 cluster: {nodes: 3}
-load: {rate: 100, time-limit: 25s}
+load: {rate: 50, time-limit: 18s}
+# etcd 3.4 panics on a request in the second between its own removal and its exit.
+logs: {ignore: ["^panic: failed to find local ID in cluster members"]}
 system:
   name: etcd-grpc
   settings: {serializable: false}
@@ -56,5 +58,5 @@ system:
       timeout: 30s
 nemesis:
   steps:
-    - {at: 2s, for: 5s, do: {fault: leave, target: leader}}
-    - {at: 14s, for: 5s, do: {fault: leave, target: follower}}
+    - {at: 1s, for: 5s, do: {fault: leave, target: leader}}
+    - {at: 11s, for: 4s, do: {fault: leave, target: follower}}

@@ -62,8 +62,8 @@ pub trait Membership: Send + Sync {
         false
     }
 
-    /// The command with which such a node joins. Its `peers` are the current members.
-    fn join_command(&self, _node: &Node) -> Option<Command> {
+    /// The command with which such a node joins. It is one of `members`.
+    fn join_command(&self, _node: &Node, _members: &[NodeName]) -> Option<Command> {
         None
     }
 }

@@ -8,6 +8,7 @@
 use super::{Adapter, Claim, Looker, Membership, Node, Session};
 use async_trait::async_trait;
 use checkers::Op;
+use nemesis::NodeName;
 use parking_lot::Mutex;
 use std::{
     any::Any,
@@ -200,8 +201,11 @@ impl Membership for Guarded {
         self.adapter.membership().is_some_and(Membership::rejoins_empty)
     }
 
-    fn join_command(&self, node: &Node) -> Option<Command> {
-        self.panics.catch("join_command", || self.adapter.membership()?.join_command(node)).ok().flatten()
+    fn join_command(&self, node: &Node, members: &[NodeName]) -> Option<Command> {
+        self.panics
+            .catch("join_command", || self.adapter.membership()?.join_command(node, members))
+            .ok()
+            .flatten()
     }
 }
 

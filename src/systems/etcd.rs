@@ -21,6 +21,7 @@ use crate::adapter::{
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use http::Request;
+use nemesis::NodeName;
 use serde_json::{Value as Json, json};
 use std::sync::Arc;
 use workloads::{Client, Outcome};
@@ -79,8 +80,21 @@ impl Speaker for Etcd {
         vec![("ETCD_STRICT_RECONFIG_CHECK", Some("false".to_owned()))]
     }
 
-    fn join_flag(&self) -> Option<&'static str> {
-        Some("--initial-cluster-state=existing")
+    fn changes_members(&self) -> bool {
+        true
+    }
+
+    fn removal_noise(&self) -> Option<&'static str> {
+        // 3.4 panics on a request in the second between its own removal and its exit.
+        Some("^panic: failed to find local ID in cluster members")
+    }
+
+    fn join_flags(&self, at: &Reached<'_>, members: &[NodeName]) -> Vec<String> {
+        let peers = at.node.peers.iter().filter(|peer| members.contains(&peer.name));
+        let all = peers.map(|peer| (&peer.name, peer.ports["peer"])).chain([(&at.node.name, at.own("peer"))]);
+        let all: Vec<String> =
+            all.map(|(name, address)| format!("{name}={}://{address}", at.access.scheme())).collect();
+        vec!["--initial-cluster-state=existing".to_owned(), format!("--initial-cluster={}", all.join(","))]
     }
 
     async fn set_member(&self, via: &Reached<'_>, node: &Node, member: bool) -> Result<(), String> {

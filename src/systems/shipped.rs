@@ -7,6 +7,7 @@ use super::{
 };
 use crate::adapter::{Node, Session};
 use async_trait::async_trait;
+use nemesis::NodeName;
 use serde_json::Value as Json;
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 use workloads::Client;
@@ -85,9 +86,19 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
         Err(format!("{} cannot be promoted", at.node.name))
     }
 
-    /// What is added to the command of a node that joins a running cluster, if members can be changed.
-    fn join_flag(&self) -> Option<&'static str> {
+    /// Whether members can be removed and added.
+    fn changes_members(&self) -> bool {
+        false
+    }
+
+    /// The pattern of a log line that a node may write when it is removed, and that is no finding.
+    fn removal_noise(&self) -> Option<&'static str> {
         None
+    }
+
+    /// What is added to the command of a node that joins a running cluster, as one of `members`.
+    fn join_flags(&self, _at: &Reached<'_>, _members: &[NodeName]) -> Vec<String> {
+        vec![]
     }
 
     /// See [`Membership::set_member`](crate::adapter::Membership::set_member).

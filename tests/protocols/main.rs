@@ -109,7 +109,7 @@ fn mistakes_are_refused_with_their_line() {
         ("grpc: {proto: etcd.proto}".to_owned(), "no effect"),
         ("grpc: {proto: bad.proto}\n  read: {call: a/b, value: body}".to_owned(), "bad.proto:2:"),
         (call("value: body").replace("Range", "Rnage"), "did you mean `etcdserverpb.KV/Range`"),
-        (call("message: {kye: ''}, value: body"), "did you mean `key`"),
+        (call("message: {keys: ''}, value: body"), "did you mean `key`"),
         (call("message: {key: '{{ key }}'}, value: body"), "base64"),
         (call("value: 'body.kvs[0].valeu'"), "did you mean `value`"),
         (call("ok: \"status in ['OK', 'NotFound']\", value: body"), "did you mean `NOT_FOUND`"),

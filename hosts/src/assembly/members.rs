@@ -10,7 +10,7 @@ use super::Assembly;
 use crate::{
     children::prefixed,
     processes::NO_COMMAND,
-    system::{Membership, Node, answers},
+    system::{Membership, answers},
 };
 use nemesis::{NodeName, NodeState};
 use parking_lot::Mutex;
@@ -138,13 +138,15 @@ impl Assembly {
     }
 
     async fn join(&self, system: &dyn Membership, i: usize, wipe: bool) -> Result<(), String> {
-        let mut node: Node = self.p.members[i].clone();
-        node.peers.retain(|peer| self.stage(peer.id as usize - 1) != Some(Stage::Out));
-        let mut command = system.join_command(&node).ok_or(NO_COMMAND)?;
+        let node = &self.p.members[i];
+        let members = (0..self.names.len()).filter(|other| self.stage(*other) != Some(Stage::Out));
+        let members: Vec<NodeName> = members.map(|member| self.names[member].clone()).collect();
+        let mut command = system.join_command(node, &members).ok_or(NO_COMMAND)?;
         if wipe {
             // As part of the command, since the directory may be on another host.
             let script = r#"find "$0" -mindepth 1 -delete && exec "$@""#;
-            command = prefixed(command, &["/bin/sh".into(), "-c".into(), script.into(), node.data.into()]);
+            command =
+                prefixed(command, &["/bin/sh".into(), "-c".into(), script.into(), node.data.clone().into()]);
         }
         self.launch(i, Some(command)).await
     }

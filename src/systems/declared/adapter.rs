@@ -146,6 +146,43 @@ impl DeclaredAdapter {
         }
     }
 
+    /// The command that starts a node as `view` declares it.
+    pub(super) fn command_of(&self, view: &Declared, node: &Node) -> Option<Command> {
+        let scope = view.scope(node, &self.run, json!({}));
+        // The templates have been tried: what fails here fails in the node's log.
+        let words = |words: &[Template]| template::command(words, &scope).unwrap_or_else(|e| vec![e]);
+        let start: Vec<Vec<String>> = view.start.all().into_iter().map(words).collect();
+        let mut before: Vec<Vec<String>> = view.before.all().into_iter().map(words).collect();
+        let files =
+            view.files.iter().map(|(name, text)| (name.as_str(), text.render(&scope).unwrap_or_else(|e| e)));
+        let mut files = files.collect::<Vec<_>>();
+        // Once a restart has changed settings, the files that depend on them are written at each start.
+        let mut changed = files.clone();
+        changed.retain(|(name, _)| view.changed.iter().any(|setting| reads(&view.files[*name], setting)));
+        let access = self.access.as_ref().ok()?;
+        let mut environment =
+            self.spec.speaker().map(|speaker| speaker.environment(access)).unwrap_or_default();
+        if let Some(authority) = &access.authority {
+            let (certificate, key) = authority.issue(node).ok()?;
+            files.extend([
+                ("tls/ca.pem", authority.bundle.clone()),
+                ("tls/cert.pem", certificate),
+                ("tls/key.pem", String::new()),
+            ]);
+            // Files are part of the command line, which other users can read.
+            let write_key = r#"chmod 600 "$0" && printf %s "$TRIBUNAL_TLS_KEY" > "$0""#;
+            let path = node.data.join("tls/key.pem");
+            before.insert(0, ["sh", "-c", write_key, &path.to_string_lossy()].map(str::to_owned).to_vec());
+            environment.push(("TRIBUNAL_TLS_KEY", Some(key)));
+        }
+        let mut command =
+            start::command(&start, &before, &files, &changed, &node.data, view.user.as_deref())?;
+        command.envs(view.path_variable());
+        command.envs(environment.into_iter().filter_map(|(name, value)| Some((name, value?))));
+        command.envs(Adapter::environment(self, node).ok()?);
+        Some(command)
+    }
+
     /// Where clients reach a node.
     pub(super) fn address(&self, node: &Node) -> String {
         match self.spec.endpoints().get(node.id as usize - 1) {
@@ -193,40 +230,7 @@ impl Adapter for DeclaredAdapter {
     }
 
     fn command(&self, node: &Node) -> Option<Command> {
-        let view = self.view(node);
-        let scope = view.scope(node, &self.run, json!({}));
-        // The templates have been tried: what fails here fails in the node's log.
-        let words = |words: &[Template]| template::command(words, &scope).unwrap_or_else(|e| vec![e]);
-        let start: Vec<Vec<String>> = view.start.all().into_iter().map(words).collect();
-        let mut before: Vec<Vec<String>> = view.before.all().into_iter().map(words).collect();
-        let files =
-            view.files.iter().map(|(name, text)| (name.as_str(), text.render(&scope).unwrap_or_else(|e| e)));
-        let mut files = files.collect::<Vec<_>>();
-        // Once a restart has changed settings, the files that depend on them are written at each start.
-        let mut changed = files.clone();
-        changed.retain(|(name, _)| view.changed.iter().any(|setting| reads(&view.files[*name], setting)));
-        let access = self.access.as_ref().ok()?;
-        let mut environment =
-            self.spec.speaker().map(|speaker| speaker.environment(access)).unwrap_or_default();
-        if let Some(authority) = &access.authority {
-            let (certificate, key) = authority.issue(node).ok()?;
-            files.extend([
-                ("tls/ca.pem", authority.bundle.clone()),
-                ("tls/cert.pem", certificate),
-                ("tls/key.pem", String::new()),
-            ]);
-            // Files are part of the command line, which other users can read.
-            let write_key = r#"chmod 600 "$0" && printf %s "$TRIBUNAL_TLS_KEY" > "$0""#;
-            let path = node.data.join("tls/key.pem");
-            before.insert(0, ["sh", "-c", write_key, &path.to_string_lossy()].map(str::to_owned).to_vec());
-            environment.push(("TRIBUNAL_TLS_KEY", Some(key)));
-        }
-        let mut command =
-            start::command(&start, &before, &files, &changed, &node.data, view.user.as_deref())?;
-        command.envs(view.path_variable());
-        command.envs(environment.into_iter().filter_map(|(name, value)| Some((name, value?))));
-        command.envs(Adapter::environment(self, node).ok()?);
-        Some(command)
+        self.command_of(&self.view(node), node)
     }
 
     async fn ready(&self, node: &Node) -> Result<(), String> {
@@ -290,7 +294,7 @@ impl Adapter for DeclaredAdapter {
     }
 
     fn membership(&self) -> Option<&dyn Membership> {
-        self.join_flag().map(|_| self as &dyn Membership)
+        self.changes_members().then_some(self)
     }
 
     fn messages(&self) -> Option<u64> {

@@ -1,14 +1,31 @@
 //! Changes the members of a built-in system.
 
 use super::{Commands, Declared, DeclaredAdapter, Template};
-use crate::adapter::{Adapter, Membership, Node};
+use crate::{
+    adapter::{Membership, Node},
+    scenario::Scenario,
+};
 use async_trait::async_trait;
-use std::{process::Command, sync::Arc};
+use nemesis::{Capability, NodeName};
+use std::process::Command;
+
+impl Declared {
+    /// Under membership changes, ignores what the system is known to log when a node is removed.
+    pub(super) fn ignore_removal_noise(&self, test: &mut Scenario) {
+        if let Some(noise) = self.speaker().and_then(|speaker| speaker.removal_noise())
+            && test.full_plan().is_ok_and(|plan| plan.needs().contains(&Capability::Members))
+            && !test.logs.ignore.iter().any(|known| known == noise)
+        {
+            test.logs.ignore.push(noise.to_owned());
+        }
+    }
+}
 
 impl DeclaredAdapter {
-    /// Only the built-in start command is known to take the flag.
-    pub(super) fn join_flag(&self) -> Option<&'static str> {
-        self.spec.speaker()?.join_flag().filter(|_| self.access().is_ok_and(|access| access.managed))
+    /// Only the built-in start command is known to take the flags for joining.
+    pub(super) fn changes_members(&self) -> bool {
+        self.spec.speaker().is_some_and(|speaker| speaker.changes_members())
+            && self.access().is_ok_and(|access| access.managed)
     }
 }
 
@@ -23,14 +40,11 @@ impl Membership for DeclaredAdapter {
         true
     }
 
-    fn join_command(&self, node: &Node) -> Option<Command> {
-        let (mut view, flag) = (Declared::clone(&self.view(node)), Template::text(self.join_flag()?).ok()?);
-        if let Commands::One(words) = &mut view.start
-            && !words.contains(&flag)
-        {
-            words.push(flag);
-        }
-        self.views.lock().insert(node.name.clone(), Arc::new(view));
-        self.command(node)
+    fn join_command(&self, node: &Node, members: &[NodeName]) -> Option<Command> {
+        let flags = self.spec.speaker()?.join_flags(&self.reached(node, None).ok()?, members);
+        let mut view = Declared::clone(&self.view(node));
+        let Commands::One(words) = &mut view.start else { return None };
+        words.extend(flags.iter().filter_map(|flag| Template::text(flag).ok()));
+        self.command_of(&view, node)
     }
 }

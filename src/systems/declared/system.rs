@@ -77,6 +77,7 @@ impl System for Declared {
         if running > 0 && !given.contains("cluster.nodes") {
             test.cluster.nodes = running;
         }
+        self.ignore_removal_noise(test);
         maelstrom::apply_defaults(test, given.0);
     }
 
