@@ -39,7 +39,7 @@ use hosts::{
 };
 use nemesis::{Capability, Planned};
 use rand::RngExt;
-use std::{path::PathBuf, sync::Arc, time::SystemTime};
+use std::{borrow::Cow, path::PathBuf, sync::Arc, time::SystemTime};
 use tokio::sync::watch;
 
 /// How a trial is carried out, as opposed to what it is.
@@ -204,7 +204,15 @@ pub async fn run_test(scenario: &Scenario, options: &Options) -> Result<Results>
     refuse_the_impossible(&plan, &*prepared.adapter).await?;
     let (store, started) = open_store(&plan, options)?;
     tracing::debug!(run = run.name, directory = %store.folder().display(), "starting");
-    carry_out(plan, prepared, store, started, options).await
+    carry_out(plan, prepared, store, started, options).await.map_err(without_secrets)
+}
+
+fn without_secrets(error: anyhow::Error) -> anyhow::Error {
+    match hosts::secrets::mask(&format!("{error:#}")) {
+        Cow::Borrowed(_) => error,
+        Cow::Owned(masked) if error.is::<Refused>() => Refused(masked).into(),
+        Cow::Owned(masked) => anyhow::Error::msg(masked),
+    }
 }
 
 /// Puts a system on trial that is reached through an adapter. If the adapter starts nodes, they are

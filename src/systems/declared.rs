@@ -72,7 +72,7 @@ use serde::{
     de::{self, MapAccess},
 };
 use serde_json::{Value as Json, json};
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 /// What a file may say of such a system, beside its operations.
 const FIELDS: [&str; 26] = [
@@ -196,6 +196,9 @@ pub(crate) struct Declared {
     /// A command that prints the version of the program under test.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     version: Vec<Template>,
+    /// The test's `workload.operations` and `initial` as text, if it has them.
+    #[serde(skip)]
+    declaration: Option<Arc<str>>,
     /// The requests for each operation, if clients speak HTTP or gRPC.
     #[serde(flatten)]
     requests: BTreeMap<String, Steps>,
@@ -237,6 +240,7 @@ impl Default for Declared {
             client: vec![],
             operations: vec![],
             version: vec![],
+            declaration: None,
             requests: BTreeMap::new(),
         }
     }

@@ -39,15 +39,8 @@ pub(crate) struct RunState {
     pub(crate) mapping: mapping::Mapping,
     /// Where client programs write their standard error; the terminal if it is not set.
     pub(crate) client_log: OnceLock<PathBuf>,
-    /// The workload as the test file has it, if it declares operations.
-    pub(super) declared_workload: OnceLock<String>,
-}
-
-impl RunState {
-    /// Takes the secrets out of an operation's result.
-    pub(super) fn conceal(&self, result: &mut Json) {
-        super::env::conceal(result, self.declared_workload.get().map_or("", String::as_str));
-    }
+    /// See [`Declared::declaration`].
+    pub(super) declaration: Option<Arc<str>>,
 }
 
 /// Starts the nodes of a declared system, and connects clients to them.
@@ -83,6 +76,7 @@ impl DeclaredAdapter {
         }
         let is_slow = |(name, probe): &(&str, &Probe)| *name != "promote" && probe.request().is_none();
         let slow_probes = spec.parts().iter().map(|part| part.probes().filter(is_slow).count()).sum();
+        let state = Arc::new(RunState { declaration: spec.declaration.clone(), ..RunState::default() });
         DeclaredAdapter {
             access,
             ports,
@@ -90,7 +84,7 @@ impl DeclaredAdapter {
             spec: Arc::new(spec),
             run,
             trace,
-            state: Arc::default(),
+            state,
             views: Mutex::new(views),
             prober: Prober::default(),
             slow_probes,

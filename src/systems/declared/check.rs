@@ -4,7 +4,7 @@ use super::{
     Declared, FIELDS, OPERATIONS, Request,
     grpc::CODES,
     protobuf,
-    request::TARGETS,
+    request::{ARGUMENTS, TARGETS},
     sample_operation,
     template::{Template, known},
     words,
@@ -115,7 +115,10 @@ impl Declared {
         let wrong = |template: &Template| {
             if is_opaque(template) { template.unknown_name(scope) } else { template.mistake(scope) }
         };
-        if let Some(mistake) = self.sent(request).find_map(wrong) {
+        // Common headers may use the arguments of operations, which a probe lacks.
+        let wide = merge_maps([scope.clone(), known(with_nulls(json!({}), ARGUMENTS))]);
+        let common = self.headers(request).find_map(|(_, value)| value.unknown_name(&wide));
+        if let Some(mistake) = request.before().into_iter().find_map(wrong).or(common) {
             return Some(mistake);
         }
         if let Some((name, _)) =

@@ -3,7 +3,7 @@
 //! An operation is `fail` only if none of its steps can have taken effect.
 
 use super::{
-    DeclaredAdapter, OPERATIONS, Request, RunState,
+    DeclaredAdapter, OPERATIONS, Request, RunState, env,
     question::{Purpose, Question, Unclear},
     request::Steps,
     response::Response,
@@ -45,7 +45,7 @@ struct Progress<'a> {
 impl RequestClient {
     async fn run<'a>(&self, op: &Op, steps: &'a Steps, progress: &mut Progress<'a>) -> Result<(), Unclear> {
         let own = matches!(op, Op::Custom { .. })
-            && (self.state.declared_workload.get().is_some() || !OPERATIONS.contains(&op.f()));
+            && (self.state.declaration.is_some() || !OPERATIONS.contains(&op.f()));
         let purpose = if steps.listed || own { Purpose::Step } else { Purpose::Single };
         let arguments = known(words::scope(checkers::jsonl::words(op).into()));
         let mut scope = merge_maps([arguments.clone(), self.question.nodes.clone()]);
@@ -119,7 +119,10 @@ impl RequestClient {
     fn result(&self, op: &Op, step: Option<(&Request, Response)>) -> Result<Ret, String> {
         let mut told =
             step.as_ref().map_or(Ok(serde_json::json!({})), |(step, response)| response.told(step))?;
-        told.as_object_mut().into_iter().flatten().for_each(|(_, value)| self.state.conceal(value));
+        told.as_object_mut()
+            .into_iter()
+            .flatten()
+            .for_each(|(_, value)| env::conceal(value, self.state.declaration.as_deref()));
         let ret = words::answered(op, &told)?;
         self.state.mapping.observe(op, &ret, || match &step {
             Some((step, response)) => (self.question.access.redact(response.summary()), response.lacks(step)),

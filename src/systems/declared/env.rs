@@ -99,10 +99,11 @@ pub(super) fn expand_all(json: &mut Json) -> Result<(), String> {
 /// Replaces the secrets in a result, each by a placeholder of its own, so that equal results stay equal
 /// and different ones different. What may be one of the workload's own values stays: a number, and
 /// what occurs in `public`, the text of the workload.
-pub(super) fn conceal(result: &mut Json, public: &str) {
+pub(super) fn conceal(result: &mut Json, public: Option<&str>) {
     let text = |text: &str| {
         let hide = |secret: &str, number| {
-            (text.parse::<f64>().is_err() && !public.contains(secret)).then(|| format!("***{number}*"))
+            (text.parse::<f64>().is_err() && !public.is_some_and(|public| public.contains(secret)))
+                .then(|| format!("***{number}*"))
         };
         match secrets::replace(text, hide) {
             Cow::Owned(changed) => Some(changed),
@@ -196,7 +197,7 @@ mod tests {
             .for_each(secrets::add);
         let mut result =
             json!(["alpha-secret", {"gamma-secret": "alpha-secret"}, 987654, "1987654", "window-seat"]);
-        conceal(&mut result, "choice: [window-seat]");
+        conceal(&mut result, Some("choice: [window-seat]"));
         let (name, value) = result[1].as_object().unwrap().iter().next().unwrap();
         assert!(*value == result[0] && value != name && !result.to_string().contains("secret"), "{result}");
         assert_eq!(result.as_array().unwrap()[2..], [json!(987654), json!("1987654"), json!("window-seat")]);

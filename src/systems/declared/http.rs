@@ -3,6 +3,7 @@
 use super::{
     Request,
     question::{Purpose, Question, Unclear},
+    request::ARGUMENTS,
     response::Response,
     template::Template,
 };
@@ -20,9 +21,6 @@ use std::net::IpAddr;
 
 /// A request that is sent on more often goes in circles.
 const MOST_REDIRECTS: usize = 5;
-
-/// The variables that come from the workload, and so hold no credentials.
-const ARGUMENTS: [&str; 7] = ["f", "key", "value", "expected", "new", "mode", "id"];
 
 /// A request, rendered.
 struct Rendered<'a> {

@@ -136,7 +136,9 @@ impl ProgramClient {
             Err(why) => return Outcome::Info(why),
         };
         for field in ["value", "found"] {
-            said.get_mut(field).into_iter().for_each(|value| self.state.conceal(value));
+            said.get_mut(field)
+                .into_iter()
+                .for_each(|value| super::env::conceal(value, self.state.declaration.as_deref()));
         }
         if let Some(node) = said["node"].as_str() {
             exchange::served_by(&mask(node));

@@ -153,7 +153,8 @@ impl Question {
         let mut all = HeaderMap::new();
         for (name, template) in self.spec.headers(request) {
             let value = template.value(scope).map_err(Unclear::Fail)?;
-            if purpose == Purpose::Step && (value.is_undefined() || value.is_none()) {
+            let common = !request.headers.contains_key(name) && !request.metadata.contains_key(name);
+            if (purpose == Purpose::Step || common) && (value.is_undefined() || value.is_none()) {
                 continue;
             }
             let (text, grpc) = (crate::expression::plain(&value), request.call.is_some());

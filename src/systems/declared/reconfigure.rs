@@ -37,7 +37,9 @@ impl DeclaredAdapter {
     /// Returns the new settings, and the versions before and after if they differ.
     pub(super) async fn reconfigure_node(&self, node: &Node, settings: &Config) -> Result<String, String> {
         let old = self.view(node);
-        let new = Arc::new(old.reconfigured(settings)?);
+        let mut new = old.reconfigured(settings)?;
+        new.settings.values_mut().try_for_each(super::env::expand_all)?;
+        let new = Arc::new(new);
         let view = new.clone();
         let programs =
             tokio::task::spawn_blocking(move || Ok::<_, String>((old.program()?, view.program()?)));

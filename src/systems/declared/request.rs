@@ -15,6 +15,9 @@ use std::collections::BTreeMap;
 pub(super) const TARGETS: [&str; 9] =
     ["get", "post", "put", "patch", "delete", "head", "options", "path", "call"];
 
+/// The variables that come from the workload.
+pub(super) const ARGUMENTS: [&str; 7] = ["f", "key", "value", "expected", "new", "mode", "id"];
+
 /// Headers or metadata, by name.
 pub(super) type Headers = BTreeMap<String, Template>;
 

@@ -77,6 +77,10 @@ impl System for Declared {
         if running > 0 && !given.contains("cluster.nodes") {
             test.cluster.nodes = running;
         }
+        let extras = test.extras();
+        let declaration =
+            extras.operations.as_ref().map(|all| serde_json::json!([all, extras.initial]).to_string().into());
+        test.system.edit_declared(|declared| declared.declaration = declaration);
         self.ignore_removal_noise(test);
         maelstrom::apply_defaults(test, given.0);
     }
