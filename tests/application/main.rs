@@ -15,6 +15,11 @@ use tempfile::TempDir;
 
 const LIMIT: Duration = Duration::from_secs(120);
 
+/// The `PATH` with the system's Python first, which has the packages of `.ci/setup`.
+fn path() -> String {
+    format!("/usr/bin:{}", std::env::var("PATH").unwrap())
+}
+
 /// A directory with the shop and its test file, to whose `system` section `more` is added.
 fn shop(more: &str) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
@@ -26,6 +31,7 @@ fn shop(more: &str) -> TempDir {
 fn command(shop: &TempDir, steps: &str, flags: &[&str]) -> Command {
     let mut command = tribunal(shop.path());
     command.args(["run", "shop.yaml", "--nemesis", &format!("{{steps: [{steps}]}}")]).args(flags);
+    command.env("PATH", path());
     command
 }
 
@@ -56,7 +62,7 @@ fn an_app_is_cut_off_from_its_database(on: &str) {
     assert!(read(&shop, "store/latest/nodes/app2.log").contains("hello from app2"));
     assert!(read(&shop, "store/latest/nodes/db.log").contains("Ready to accept"));
     let history = read(&shop, "store/latest/history.jsonl");
-    let served = |node: &str| history.contains(&format!(r#""node":"{node}""#));
+    let served = |node: &str| history.lines().any(|line| line.contains("invoke") && line.contains(&format!(r#""node":"{node}""#)));
     assert_eq!(["app1", "app2", "db", "worker"].map(served), [true, true, false, false]);
     for arguments in [&["check", "store/latest"][..], &["run", "store/latest/test.yaml", "--dry-run"]] {
         let (code, stdout, stderr) = run(tribunal(shop.path()).args(arguments));

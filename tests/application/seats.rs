@@ -1,1 +1,87 @@
-//! The seat-booking example.
+//! `examples/seats`: each bug is found and the correct service is valid, without root and under Compose.
+
+use crate::common::{can, joined, results, run};
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt,
+    process::Command,
+};
+use tempfile::TempDir;
+
+/// A copy of the example and of the tester that any user can run.
+fn example() -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    for file in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/examples/seats")).unwrap().flatten() {
+        if file.path().is_file() {
+            fs::copy(file.path(), directory.path().join(file.file_name())).unwrap();
+        }
+    }
+    fs::copy(env!("CARGO_BIN_EXE_tribunal"), directory.path().join("tribunal")).unwrap();
+    fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o777)).unwrap();
+    directory
+}
+
+fn without_root(example: &TempDir) -> Command {
+    let mut command = Command::new("setpriv");
+    if rustix::process::geteuid().is_root() {
+        command.args(["--reuid=nobody", "--regid=nogroup", "--clear-groups"]);
+    }
+    command.args(["./tribunal", "run", "seats.yaml"]).current_dir(example.path()).env("PATH", crate::path());
+    command
+}
+
+fn is_valid(command: &mut Command) {
+    let (code, stdout, stderr) = run(command.args(["--seed", "1"]));
+    assert_eq!(code, 0, "{stdout}\n{stderr}");
+    assert!(joined(&stdout).contains("4 of 4 faults took effect"), "{stdout}");
+}
+
+/// Which operations overlap is up to the machine, so a bug gets three seeds.
+fn finds(bug: &str, example: &TempDir, command: impl Fn() -> Command) {
+    let found = ["1", "2", "3"].into_iter().any(|seed| {
+        let (code, stdout, stderr) = run(command().args(["--set", &format!("bug={bug}"), "--seed", seed, "--fail-fast"]));
+        assert!(code <= 2, "{stdout}\n{stderr}");
+        code == 1
+    });
+    assert!(found, "{bug}");
+    assert_eq!(results(example.path())["checkers"]["linearizable"]["valid"], false, "{bug}");
+}
+
+#[test]
+fn as_processes_without_root() {
+    let example = example();
+    is_valid(&mut without_root(&example));
+    for bug in ["check-then-act", "stale-cache", "double-charge"] {
+        finds(bug, &example, || without_root(&example));
+    }
+}
+
+/// Removes an image.
+struct Image(String);
+
+impl Drop for Image {
+    fn drop(&mut self) {
+        let _ = Command::new("docker").args(["image", "rm", "--force", &self.0]).output();
+    }
+}
+
+#[test]
+fn under_compose() {
+    if !can("docker", hosts::machine::docker()) {
+        return;
+    }
+    let (example, image) = (example(), Image(format!("tribunal-test-seats:{}", std::process::id())));
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/application/image.sh");
+    let (code, _, stderr) = run(Command::new(script).arg(&image.0));
+    assert_eq!(code, 0, "{stderr}");
+    let command = || {
+        let mut command = crate::common::tribunal(example.path());
+        command.args(["run", "seats.yaml", "--compose", "compose.yaml"]).env("SEATS_IMAGE", &image.0);
+        command.env("PATH", crate::path());
+        command
+    };
+    is_valid(&mut command());
+    let log = |node: &str| fs::read_to_string(example.path().join(format!("store/latest/nodes/{node}.log"))).unwrap();
+    assert!(log("db").contains("ready to accept connections") && log("app2").contains("serving on"));
+    finds("stale-cache", &example, command);
+}
