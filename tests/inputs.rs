@@ -81,7 +81,7 @@ const TABLE: &str = "
                           | load.retries             | 2                 | bemhpa
                           | load.sessions            | false             | bemhpa
                           | load.max-wait            | 1s                | bemhpa
---nemesis members         | nemesis                  | members           |
+--nemesis members         | nemesis                  | members           | be
                           | nemesis.links.delay      | 5ms               | bemhp
                           | objectives.converge-within | 5s              |
                           | objectives.answers-per-second | 5.0          | bemhpa
@@ -121,6 +121,13 @@ const TABLE: &str = "
                           | system.user              | nobody            | emhp
                           | system.files.a           | text              | emhp
                           | system.before            | [cat]             | emhp
+                          | system.env.A             | text              | emhp
+                          | system.init              | [cat]             | emhpa
+                          | system.faults.mine.do    | [cat]             | emhpa
+                          | system.roles.app.nodes   | 2                 |
+                          | system.ready.run         | [cat]             | hpa
+                          | system.leader            | client            | pa
+                          | system.promote           | client            | p
                           | system.ready.get         | /up               | hpa
                           | system.ready.get         | http://a/up       |
                           | system.fail              | status == 503     | ha
