@@ -37,5 +37,5 @@ nemesis:
   steps:
     - {at: 2s, for: 3s, do: {fault: partition, groups: [[app1], [db]]}}
     - {at: 7s, for: 3s, do: {fault: partition, groups: [[app2], [db]]}}
-    - {at: 12s, for: 500ms, do: {fault: kill, target: app1}}
-    - {at: 15s, for: 500ms, do: {fault: kill, target: db}}
+    - {at: 11s, for: 500ms, do: {fault: kill, target: db}}
+    - {at: 17s, for: 500ms, do: {fault: kill, target: app1}}

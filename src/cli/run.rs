@@ -55,9 +55,9 @@ pub(super) struct Args {
     #[arg(long, help_heading = heading::SYSTEM)]
     on: Option<On>,
     /// Test the services of this Compose file
-    #[arg(long, value_name = "FILE", requires = "service", help_heading = heading::SYSTEM)]
+    #[arg(long, value_name = "FILE", help_heading = heading::SYSTEM)]
     compose: Option<PathBuf>,
-    /// The Compose services that are the nodes; a scaled service counts as several
+    /// The Compose services that clients talk to, unless the system has roles; a scaled service counts as several nodes
     #[arg(long, value_name = "NAME,…", requires = "compose", value_delimiter = ',', help_heading = heading::SYSTEM)]
     service: Vec<String>,
     /// Number of nodes

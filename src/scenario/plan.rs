@@ -102,7 +102,10 @@ impl TestPlan {
         if scenario.system.has_own_claim() {
             caveats.extend(claims::unverified(scenario));
         }
-        if scenario.cluster.compose.is_some() && scenario.system.has_changed_settings() {
+        if scenario.cluster.compose.is_some()
+            && scenario.system.has_changed_settings()
+            && !scenario.system.declared().is_some_and(|system| system.configures_nodes_by_env())
+        {
             caveats.push(
                 "the compose file starts the nodes, so the system's settings apply to its clients only"
                     .to_owned(),

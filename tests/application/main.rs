@@ -62,7 +62,9 @@ fn an_app_is_cut_off_from_its_database(on: &str) {
     assert!(read(&shop, "store/latest/nodes/app2.log").contains("hello from app2"));
     assert!(read(&shop, "store/latest/nodes/db.log").contains("Ready to accept"));
     let history = read(&shop, "store/latest/history.jsonl");
-    let served = |node: &str| history.lines().any(|line| line.contains("invoke") && line.contains(&format!(r#""node":"{node}""#)));
+    let served = |node: &str| {
+        history.lines().any(|line| line.contains("invoke") && line.contains(&format!(r#""node":"{node}""#)))
+    };
     assert_eq!(["app1", "app2", "db", "worker"].map(served), [true, true, false, false]);
     for arguments in [&["check", "store/latest"][..], &["run", "store/latest/test.yaml", "--dry-run"]] {
         let (code, stdout, stderr) = run(tribunal(shop.path()).args(arguments));
@@ -153,6 +155,29 @@ fn a_command_that_fails_or_hangs_is_undone_and_no_pass() {
         assert!(report.contains(why), "{report}");
         assert!(!shop.path().join("marker").exists());
     }
+}
+
+#[test]
+fn a_fault_of_commands_works_on_nodes_that_already_run() {
+    let shop = shop("");
+    // A listener is ready, and the client program stands in for the service behind it.
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    std::thread::spawn(move || listener.incoming().for_each(drop));
+    let text = format!(
+        "workload: unique-ids
+load: {{clients: 2, rate: 100, time-limit: 4s, op-timeout: 10s}}
+system:
+  name: ids
+  at: ['{address}']
+  client: [python3, shop.py, ids]
+  operations: [generate]
+  faults: {{mark: {{do: [touch, '{{{{ node.main }}}}'], undo: [rm, '{{{{ node.main }}}}'], seen: [ls, '{address}']}}}}"
+    );
+    fs::write(shop.path().join("shop.yaml"), text).unwrap();
+    let (_, faults) = test(&shop, "{at: 1s, for: 1s, do: {fault: mark}}", &[], 0);
+    assert_eq!(faults[0]["effect"]["what"], format!("`seen`: exit code 0: {address}"));
+    assert!(!shop.path().join(address.to_string()).exists());
 }
 
 #[test]

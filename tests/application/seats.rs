@@ -1,11 +1,7 @@
 //! `examples/seats`: each bug is found and the correct service is valid, without root and under Compose.
 
 use crate::common::{can, joined, results, run};
-use std::{
-    fs,
-    os::unix::fs::PermissionsExt,
-    process::Command,
-};
+use std::{fs, os::unix::fs::PermissionsExt, process::Command};
 use tempfile::TempDir;
 
 /// A copy of the example and of the tester that any user can run.
@@ -39,7 +35,8 @@ fn is_valid(command: &mut Command) {
 /// Which operations overlap is up to the machine, so a bug gets three seeds.
 fn finds(bug: &str, example: &TempDir, command: impl Fn() -> Command) {
     let found = ["1", "2", "3"].into_iter().any(|seed| {
-        let (code, stdout, stderr) = run(command().args(["--set", &format!("bug={bug}"), "--seed", seed, "--fail-fast"]));
+        let (code, stdout, stderr) =
+            run(command().args(["--set", &format!("bug={bug}"), "--seed", seed, "--fail-fast"]));
         assert!(code <= 2, "{stdout}\n{stderr}");
         code == 1
     });
@@ -81,7 +78,24 @@ fn under_compose() {
         command
     };
     is_valid(&mut command());
-    let log = |node: &str| fs::read_to_string(example.path().join(format!("store/latest/nodes/{node}.log"))).unwrap();
+    let log = |node: &str| {
+        fs::read_to_string(example.path().join(format!("store/latest/nodes/{node}.log"))).unwrap()
+    };
     assert!(log("db").contains("ready to accept connections") && log("app2").contains("serving on"));
     finds("stale-cache", &example, command);
+
+    // Without `roles` and `start`, every service is a role, with the replicas of the compose file.
+    let read = |file: &str| fs::read_to_string(example.path().join(file)).unwrap();
+    let mut test: serde_yaml::Value = serde_yaml::from_str(&read("seats.yaml")).unwrap();
+    test["system"].as_mapping_mut().unwrap().retain(|key, _| key != "roles" && key != "settings");
+    test["nemesis"] =
+        serde_yaml::from_str("steps: [{at: 1s, for: 1s, do: {fault: kill, target: app}}]").unwrap();
+    fs::write(example.path().join("seats.yaml"), serde_yaml::to_string(&test).unwrap()).unwrap();
+    let project = read("compose.yaml")
+        + "    scale: 2\n  once: {image: *image, network_mode: none, command: [sh, -c, echo done]}\n";
+    fs::write(example.path().join("compose.yaml"), project).unwrap();
+    let (code, stdout, stderr) = run(command().args(["--service", "app", "--time-limit", "20s"]));
+    assert_eq!(code, 0, "{stdout}\n{stderr}");
+    assert_eq!(results(example.path())["faults"][0]["on"], "app1 app2");
+    assert!(log("db").contains("ready to accept connections") && log("once-1") == "done\n");
 }

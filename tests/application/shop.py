@@ -63,6 +63,11 @@ match sys.argv[1:]:
         urllib.request.urlopen(f"http://{address}/mode/{mode}")
     case ["is", address, mode]:
         sys.exit(json.load(urllib.request.urlopen(f"http://{address}/mode"))["value"] != mode)
+    case ["ids"]:
+        input()
+        print('{"hello":1}', flush=True)
+        for _ in sys.stdin:
+            print(json.dumps({"type": "ok", "value": os.urandom(16).hex()}), flush=True)
     case ["client"]:
         hello = json.loads(input())
         print('{"hello":1}', flush=True)

@@ -73,7 +73,8 @@ pub(in crate::cli) fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagno
         let c = &mut test.scenario.cluster;
         (c.compose, c.services) = (Some(file.clone()), args.service.clone());
         test.set("cluster.on", Some(On::Docker), |s| &mut s.cluster.on);
-        test.set("cluster.nodes", Some(args.service.len() as u32).filter(|n| *n > 1), |s| {
+        let alike = test.scenario.roles().is_empty();
+        test.set("cluster.nodes", Some(args.service.len() as u32).filter(|n| alike && *n > 1), |s| {
             &mut s.cluster.nodes
         });
     }

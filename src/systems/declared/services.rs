@@ -1,6 +1,6 @@
 //! Makes the services of a compose project into the roles of a declared system.
 
-use super::{Commands, Declared, roles::RoleSpec};
+use super::{Commands, Declared, Template, roles::RoleSpec};
 use crate::{diagnostic::did_you_mean, scenario::Scenario};
 use hosts::docker::services;
 use nemesis::NodeName;
@@ -57,6 +57,16 @@ impl Declared {
             }
         }
         Ok(Some(system))
+    }
+
+    /// Whether settings reach its nodes through `env` alone, which Compose passes on.
+    pub(crate) fn configures_nodes_by_env(&self) -> bool {
+        let by_env = |part: &Declared| {
+            let uses = |template: &&Template| template.wants("settings");
+            part.start_templates().filter(uses).count() == part.env.values().filter(uses).count()
+        };
+        let parts = self.parts();
+        parts.iter().any(|part| !part.env.is_empty()) && parts.iter().all(by_env)
     }
 
     /// Takes the roles of [`Declared::with_services`]. `scale` is the node count of the first.
