@@ -55,8 +55,9 @@ system:
         certs/ca.pem, certs/client.pem, certs/client.key]
       undo: [./member.sh, add, *name, *url, *data, *others, certs/ca.pem, certs/client.pem, certs/client.key]
       seen: [./member.sh, gone, *name, *url, *data, *others, certs/ca.pem, certs/client.pem, certs/client.key]
-      timeout: 30s
+      timeout: 1m
 nemesis:
+  one-at-a-time: true
   steps:
     - {at: 1s, for: 5s, do: {fault: leave, target: leader}}
     - {at: 11s, for: 4s, do: {fault: leave, target: follower}}

@@ -420,7 +420,11 @@ impl Nemesis {
         if let (Some(role), None) = (role, &leader) {
             run.receipt.fault = role::describe_as_random(&step.fault, role);
         }
-        let wanted = step.fault.target().resolve(nodes, leader.as_ref(), &mut rng);
+        let wanted = step.fault.target().resolve(
+            &self.candidates(step.fault.target(), nodes),
+            leader.as_ref(),
+            &mut rng,
+        );
         method.choose(self, step, leader.as_ref(), wanted, &mut run)?;
         run.receipt.targets = run.targets.iter().map(|x| x.to_string()).collect();
         run.receipt.links = run.links.iter().map(Link::to_string).collect();

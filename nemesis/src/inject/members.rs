@@ -10,6 +10,7 @@ use crate::{
     cluster::{Capability, ClusterError, NodeName},
     kind::{Kind, Method},
     schedule::Step,
+    target::Target,
 };
 use async_trait::async_trait;
 use std::collections::BTreeSet;
@@ -97,6 +98,16 @@ impl Method for Membership {
 }
 
 impl Nemesis {
+    /// The nodes among which a target is drawn. On real hosts a node can be away for seconds, and too
+    /// many faults would be skipped for hitting it.
+    pub(super) fn candidates(&self, target: &Target, nodes: &[NodeName]) -> Vec<NodeName> {
+        let drawn = !matches!(target, Target::Named(_)) && !self.cluster.is_simulated();
+        let held = self.lock_held();
+        let away = |node: &NodeName| drawn && held.contains_key(&(node.clone(), Resource::Membership));
+        let present: Vec<NodeName> = nodes.iter().filter(|node| !away(node)).cloned().collect();
+        if present.is_empty() { nodes.to_vec() } else { present }
+    }
+
     /// Makes all nodes members, if a fault has changed that.
     pub(super) async fn restore_members(&self) -> Result<(), ClusterError> {
         let mut guard = self.removed.lock().await;

@@ -6,7 +6,7 @@ use crate::{
         Node,
         readiness::{TLS_FAILED, is_permanent},
     },
-    systems::support::tls,
+    systems::support::{access::Access, tls},
 };
 use serde_json::json;
 use std::time::Duration;
@@ -27,6 +27,20 @@ pub(super) async fn check(adapter: &DeclaredAdapter, node: &Node) -> Result<(), 
     {
         why = format!("{TLS_FAILED}: the server requires TLS; set `tls: true`");
     }
+    // A gRPC client writes at once, and sees a broken pipe in place of the server's TLS alert.
+    if access.grpc_tls.is_some()
+        && adapter
+            .view(node)
+            .ready
+            .as_ref()
+            .and_then(Probe::request)
+            .is_some_and(|ready| ready.call.is_some())
+        && let Ok(Err(cause)) =
+            timeout(DIAGNOSIS, connect(access, &Question::new(adapter, node)?.grpc_address)).await
+        && is_permanent(&cause)
+    {
+        why = cause;
+    }
     tracing::debug!(node = %node.name, why, "not ready");
     Err(format!("{}: {why}", node.name))
 }
@@ -41,6 +55,17 @@ pub(super) async fn listens(adapter: &DeclaredAdapter, node: &Node) -> Result<()
         .await
         .map(drop)
         .map_err(|error| format!("cannot connect to {address}: {error}"))
+}
+
+async fn connect(access: &Access, address: &str) -> Result<(), String> {
+    let mut stream = access.connect(address).await?;
+    // In TLS 1.3 a server rejects a client certificate after the handshake.
+    if access.any_tls().is_some()
+        && let Ok(Err(error)) = timeout(DIAGNOSIS, stream.read(&mut [0])).await
+    {
+        return Err(tls::explain(&error));
+    }
+    Ok(())
 }
 
 async fn probe(adapter: &DeclaredAdapter, node: &Node) -> Result<(), String> {
@@ -68,13 +93,7 @@ async fn probe(adapter: &DeclaredAdapter, node: &Node) -> Result<(), String> {
     } else if view.is_backend() {
         listens(adapter, node).await?;
     } else {
-        let mut stream = access.connect(&adapter.address(node)).await?;
-        // In TLS 1.3 a server rejects a client certificate after the handshake.
-        if access.any_tls().is_some()
-            && let Ok(Err(error)) = timeout(DIAGNOSIS, stream.read(&mut [0])).await
-        {
-            return Err(tls::explain(&error));
-        }
+        connect(access, &adapter.address(node)).await?;
     }
     if let Some(read) =
         spec.requests.get("read").map(|steps| &steps.all[0]).filter(|_| logs_in && !view.is_backend())
