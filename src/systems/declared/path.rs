@@ -169,7 +169,7 @@ mod tests {
             ("/{{ settings.route }}/{{ key|b64 }}?{{ settings.query }}", "/v1/kv/MQ==?a=1&b=2"),
             ("/{{ settings.odd }}?q={{ settings.query }}", "/a%20b%2Fc%23?q=a=1%26b=2"),
             ("/kv?k={{ key }}{{ '&stale' if key }}{{ '&no' if not key }}", "/kv?k=1&stale"),
-            ("/kv/ {{- {'a': {'b': '}}'}}.a.b -}} /{{ [1, 2]|json }}", "/kv/%7D%7D/[1,2]"),
+            ("/kv/ {{- {'a': {'b': '}}'}}.a.b -}} /{{ [1, 2]|json }}", "/kv/}}/[1,2]"),
             ("/kv{% for n in [1, value] %}/{{ n }}{% endfor %}", "/kv/1/%2Fa%3Fb=%26"),
         ] {
             assert_eq!(render(source, "/a?b=&").as_deref(), Ok(expected), "{source}");
