@@ -57,6 +57,11 @@ fn code(text: &str) -> &str {
     text.split("#[cfg(test)]").next().unwrap_or(text)
 }
 
+/// Whether a whole file is unit tests.
+fn is_tests(path: &str) -> bool {
+    path.ends_with("/tests.rs")
+}
+
 fn dependencies(manifest: &str) -> String {
     let text = fs::read_to_string(root().join(manifest)).unwrap();
     let start = text.find("[dependencies]").expect("a manifest has dependencies");
@@ -234,7 +239,7 @@ fn modules_of_the_controller_do_not_import_in_circles() {
     );
     let module = |path: &str| path.split(['/', '.']).nth(1).unwrap_or_default().to_owned();
     let mut left: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for (name, text) in sources("src").into_iter().filter(|(name, _)| name != "src/lib.rs") {
+    for (name, text) in sources("src").into_iter().filter(|(name, _)| name != "src/lib.rs" && !is_tests(name)) {
         left.entry(module(&name)).or_default().extend(imports(code(&text)));
     }
     assert!(left["trial"].contains("runner"), "the imports were not found");
@@ -302,7 +307,7 @@ fn one_clock_makes_events() {
 
 #[test]
 fn only_the_journal_makes_numbered_events() {
-    for (name, text) in sources("src") {
+    for (name, text) in sources("src").into_iter().filter(|(name, _)| !is_tests(name)) {
         let makes = code(&text).contains("Event {");
         assert!(!makes || name == "src/runner/journal.rs", "{name} makes events");
     }

@@ -1,10 +1,10 @@
 # With `w: 1`, a primary that is cut off acknowledges writes that are later rolled back.
 workload: {name: set, keys: 2, ops-per-key: 5000}
 cluster: {nodes: 3}
-load: {clients: 4, rate: 30, time-limit: 20s, op-timeout: 20s}
+load: {clients: 4, rate: 30, time-limit: 30s, op-timeout: 20s}
 nemesis:
   steps:
-    - {at: 3s, for: 8s, do: {fault: partition, shape: isolate-leader}}
+    - {at: 5s, for: 8s, do: {fault: partition, shape: isolate-leader}}
 bounds: {set-up: 60s}
 system:
   name: mongodb

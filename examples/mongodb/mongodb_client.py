@@ -15,7 +15,7 @@ def probe(node: Any, question: str) -> Message:
         config = {
             "_id": "rs",
             "members": [{"_id": number, "host": host} for number, host in enumerate(members)],
-            "settings": {"electionTimeoutMillis": 2000, "heartbeatIntervalMillis": 500},
+            "settings": {"electionTimeoutMillis": 2000, "heartbeatIntervalMillis": 500, "chainingAllowed": False},
         }
         node.admin.command("replSetInitiate", config)
         return {"type": "ok"}
@@ -46,7 +46,7 @@ def connect(hello: Message) -> Any:
         readConcernLevel=hello["settings"]["read"],
         retryWrites=False,
         retryReads=False,
-        socketTimeoutMS=1000,
+        socketTimeoutMS=3000,
         serverSelectionTimeoutMS=1000,
         heartbeatFrequencyMS=500,
     )

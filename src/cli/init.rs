@@ -57,7 +57,8 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         Kind::Compose => {
             let system =
                 compose::sections(args.compose.as_deref(), &args.service, &args.output).or_arguments()?;
-            ([WORKLOAD, &system, REQUESTS].concat(), &[][..])
+            // Containers take longer to start again.
+            ([&WORKLOAD.replace("time-limit: 8s", "time-limit: 20s"), &*system, REQUESTS].concat(), &[][..])
         }
     };
     let name = args.output.to_string_lossy();

@@ -110,6 +110,7 @@ fn property(verdict: &Verdict) -> String {
         (name @ ("sequential" | "causal"), _) => format!("{name} consistency"),
         ("convergence", _) => "eventual convergence".to_owned(),
         ("set" | "set-full" | "total-queue", _) => "lost and unexpected elements".to_owned(),
+        ("check", _) => "the invariants of `check`".to_owned(),
         (name, _) => format!("the property {name}"),
     }
 }
