@@ -239,7 +239,8 @@ fn modules_of_the_controller_do_not_import_in_circles() {
     );
     let module = |path: &str| path.split(['/', '.']).nth(1).unwrap_or_default().to_owned();
     let mut left: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for (name, text) in sources("src").into_iter().filter(|(name, _)| name != "src/lib.rs" && !is_tests(name)) {
+    for (name, text) in sources("src").into_iter().filter(|(name, _)| name != "src/lib.rs" && !is_tests(name))
+    {
         left.entry(module(&name)).or_default().extend(imports(code(&text)));
     }
     assert!(left["trial"].contains("runner"), "the imports were not found");

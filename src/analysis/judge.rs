@@ -238,7 +238,7 @@ fn build(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
     let checker = entry
         .and_then(|entry| entry.part.build(&settings(plan), own_model.as_ref()))
         .map_err(anyhow::Error::msg)?;
-    Ok(match plan.scenario.declared().filter(|_| name == claims::LINEARIZABLE) {
+    Ok(match plan.scenario.own_operations().filter(|_| name == claims::LINEARIZABLE) {
         Some(declared) => Box::new(Anchored { declared: declared.clone(), checker }),
         None => checker,
     })
@@ -310,7 +310,7 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
             Program { command, history: file, limit: bounds.check.0 }.check(&history, &Budget::unlimited());
         checkers.insert(verdict.checker.clone(), verdict);
     }
-    if let Some(declared) = plan.scenario.declared() {
+    if let Some(declared) = plan.scenario.own_operations() {
         record.troubles.extend(declared_guards::untested(declared, &operations));
     }
     if logs_were_looked_through(&history) {

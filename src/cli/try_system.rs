@@ -54,7 +54,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         let options = Options { quiet: true, ..Options::new(&args.store)? };
         ask_once(&scenario, &options).await
     })?;
-    let (text, understood) = render(&tried, scenario.declared());
+    let (text, understood) = render(&tried, scenario.own_operations());
     out!("{text}");
     if understood {
         outln!("{}", next_step(&scenario, &declared.speaks(), &quoted(&args.system)));
@@ -101,7 +101,7 @@ fn each_declared_fault(test: &Scenario) -> Option<String> {
 
 /// Names a workload whose operations the system supports: that of its file, if possible.
 fn next_step(scenario: &Scenario, speaks: &[&str], system: &str) -> String {
-    if scenario.declared().is_some() || scenario.check_command().is_some() {
+    if scenario.own_operations().is_some() || scenario.check_command().is_some() {
         return format!("Next: {} run {system}", super::program());
     }
     let others = scenario.registry().workloads.iter().map(|workload| {

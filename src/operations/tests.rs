@@ -23,7 +23,7 @@ fn declare(operations: &str) -> Declared {
     let text = format!("workload:\n  operations:{operations}");
     let test = TestFile::parse("test", &text).unwrap_or_else(|error| panic!("{error}")).scenario;
     test.try_workload().map(drop).unwrap();
-    test.declared().unwrap().clone()
+    test.own_operations().unwrap().clone()
 }
 
 /// Four clients on one key of a system that follows the model, but forgets one write in `forgets`.
@@ -214,7 +214,7 @@ workload:
         state|with(value.from, state[value.from] - value.amount)|with(value.to, state[value.to] + value.amount)
         if value.from != value.to and state[value.from] >= value.amount else state";
     let test = TestFile::parse("test", text).unwrap().scenario;
-    let declared = test.declared().unwrap();
+    let declared = test.own_operations().unwrap();
     let op = Op::Custom {
         f: "transfer".into(),
         key: Some(1.into()),

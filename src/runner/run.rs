@@ -168,7 +168,7 @@ pub fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
     }
     match plan.scenario.all_operations().into_iter().find(|op| !speaks.contains(op)) {
         None => Ok(()),
-        Some(op) if plan.scenario.declared().is_some() => Err(Refused(format!(
+        Some(op) if plan.scenario.own_operations().is_some() => Err(Refused(format!(
             "`{op}` is declared in `operations`, but `{}` supports only {}",
             adapter.name(),
             speaks.join(", ")
@@ -440,7 +440,7 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
     );
     let client_programs = trial.plan.scenario.profile().client_programs;
     let start_up = if client_programs { trial.plan.scenario.bounds.set_up } else { load.op_timeout };
-    let (declared, is_mapped) = (trial.plan.scenario.declared(), trial.hooks.mapping().is_some());
+    let (declared, is_mapped) = (trial.plan.scenario.own_operations(), trial.hooks.mapping().is_some());
     Shared {
         sender: declared.map(|declared| Sender::new(declared.clone(), trial.adapter.clone(), is_mapped)),
         rehearsal: declared.filter(|_| is_mapped).cloned().map(Rehearsal::new),

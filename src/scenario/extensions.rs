@@ -85,7 +85,7 @@ impl Scenario {
     }
 
     pub(crate) fn has_built_in_workload(&self) -> bool {
-        self.declared().is_none()
+        self.own_operations().is_none()
             && self.registry().workloads.get(&self.workload.name).is_some_and(|entry| entry.built_in)
     }
 
@@ -114,7 +114,7 @@ impl Scenario {
 
     /// The model that linearizability is checked against.
     pub(crate) fn model(&self) -> Option<Entry<DynModel>> {
-        let Some(declared) = self.declared() else {
+        let Some(declared) = self.own_operations() else {
             return self.registry().models.get(&self.model_name()?).cloned();
         };
         Some(Entry {

@@ -283,7 +283,7 @@ impl TestFile {
         if !self.sets("nemesis") && s.system.inspect().ports().is_empty() {
             s.nemesis = NemesisSpec::Named("none".to_owned());
         }
-        if let Some(names) = s.declared().map(|_| s.all_operations()) {
+        if let Some(names) = s.own_operations().map(|_| s.all_operations()) {
             s.system.edit_declared(|system| system.assume_operations(&names));
         }
         s.system.definition().apply_defaults(&mut s, &Given(self));

@@ -15,13 +15,13 @@ pub(super) fn compile(name: &str, extras: &Extras) -> Option<Result<Declared, St
 
 impl Scenario {
     /// The operations that the test declares.
-    pub(crate) fn declared(&self) -> Option<&Declared> {
+    pub(crate) fn own_operations(&self) -> Option<&Declared> {
         self.system.extensions.declared.as_ref()?.as_ref().ok()
     }
 
     /// The operations of the load, and those that are only sent as final reads.
     pub(crate) fn all_operations(&self) -> Vec<&'static str> {
-        self.declared()
+        self.own_operations()
             .map_or_else(|| self.operations(), |all| all.rules().iter().map(|rule| rule.name).collect())
     }
 
@@ -52,13 +52,13 @@ impl Scenario {
 
     /// A key that contradicts the declaration, or that needs one.
     pub(super) fn declaration_mistake(&self) -> Option<String> {
-        let (extras, modelled) = (self.extras(), self.declared().is_some_and(Declared::has_model));
-        if !extras.initial.is_null() && self.declared().is_none() {
+        let (extras, modelled) = (self.extras(), self.own_operations().is_some_and(Declared::has_model));
+        if !extras.initial.is_null() && self.own_operations().is_none() {
             return Some(
                 "`initial` is the first state of the model in `operations`, and there is none".to_owned(),
             );
         }
-        let declared = self.declared()?;
+        let declared = self.own_operations()?;
         if extras.model.is_some() {
             return Some("`model` would replace the model that `operations` declares; remove one".to_owned());
         }
@@ -88,7 +88,7 @@ impl Scenario {
     /// What would go wrong in a run, and does not keep a stored one from being checked.
     pub(super) fn run_mistake(&self) -> Option<String> {
         let built_in = self.registry().systems.get(&self.system.name).is_some_and(|system| system.built_in);
-        let mut rules = self.declared().into_iter().flat_map(Declared::rules);
+        let mut rules = self.own_operations().into_iter().flat_map(Declared::rules);
         if built_in && rules.any(|rule| rule.idempotent) {
             return Some(format!(
                 "`idempotent` needs a request that carries the key; {} has none",
@@ -96,11 +96,11 @@ impl Scenario {
             ));
         }
         if let Some(mistake) =
-            self.system.declared().zip(self.declared()).and_then(|(system, all)| system.unmapped(all))
+            self.system.declared().zip(self.own_operations()).and_then(|(system, all)| system.unmapped(all))
         {
             return Some(mistake);
         }
-        self.declared()
+        self.own_operations()
             .and_then(Declared::failing_expression)
             .or_else(|| missing_program(self.check_command()?))
     }

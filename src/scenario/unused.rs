@@ -8,7 +8,7 @@ use checkers::ReadMode;
 pub(super) fn key(s: &Scenario, set: &dyn Fn(&str) -> bool) -> Option<String> {
     let usual = Scenario::default();
     let (w, on, load) = (&s.workload, s.cluster.on, &s.load);
-    let declared = s.declared().is_some();
+    let declared = s.own_operations().is_some();
     let is = |names: &[&str]| !declared && names.contains(&w.name.as_str());
     let one_key = is(&["broadcast", "g-set", "pn-counter", "g-counter", "unique-ids", "echo"]);
     let keeps_keys = one_key || is(&["bank", "long-fork", "convergence"]);

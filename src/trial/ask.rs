@@ -56,7 +56,7 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<T
     let system = scenario.system.declared().context("the system is not declared in a file")?;
     let trace = Trace::default();
     let adapter = DeclaredAdapter::new(system.clone(), plan.run_name(), Some(trace.clone()));
-    let ops = match scenario.declared() {
+    let ops = match scenario.own_operations() {
         None => adapter.samples(),
         Some(declared) => {
             // Data may outlive this command, and runs begin with key 0.
@@ -68,14 +68,14 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<T
         }
     };
     let adapter: Arc<dyn Adapter> = Arc::new(adapter);
-    if scenario.declared().is_some() {
+    if scenario.own_operations().is_some() {
         run::refuse_unspoken(&plan, &*adapter)?;
     }
     if let Some(why) = doctor::refusal(&scenario.cluster, &plan.faults.needs()) {
         return Err(Refused(why).into());
     }
     let sender = scenario
-        .declared()
+        .own_operations()
         .map(|declared| Sender::new(declared.clone(), adapter.clone(), system.speaker().is_none()));
     let (store, started) = open_store(&plan, options)?;
     let _scrubber = store.scrubber();

@@ -36,7 +36,10 @@ pub(super) fn check(args: &Args, request: &Request, input: &Input) -> Result<(Ve
         }
         (model, own_model) = (choice.settings.model, choice.own_model);
     }
-    if run.as_ref().and_then(|run| run.plan.scenario.declared()).is_some_and(|declared| !declared.has_model())
+    if run
+        .as_ref()
+        .and_then(|run| run.plan.scenario.own_operations())
+        .is_some_and(|declared| !declared.has_model())
     {
         bail!("--online works only with the checker linearizable, and this run declares no model");
     }

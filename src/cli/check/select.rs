@@ -227,7 +227,7 @@ impl Request {
                 choice.of_run = built.iter().find(|checker| checker.name() == choice.entry.name).cloned();
             }
         }
-        if run.plan.scenario.declared().is_none() {
+        if run.plan.scenario.own_operations().is_none() {
             self.announce(&choices, &format!("the run's workload, {}", run.plan.scenario.workload.name));
         }
         Ok(choices)

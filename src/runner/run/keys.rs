@@ -18,6 +18,8 @@ use workloads::{Asker, Generator, Outcome, WorkloadSpec};
 
 /// How many keys are read.
 const PROBED: u32 = 8;
+/// The same for a declared model, in which a key that was used may be in its initial state again.
+const PROBED_DECLARED: u32 = 64;
 /// After this many nanoseconds no further node is tried.
 const PATIENCE: u64 = 5_000_000_000;
 /// First keys are multiples of this below 2^31, so that they fit a 32-bit column.
@@ -41,7 +43,7 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
         return Ok(outlives.then(|| warning.to_owned()));
     }
     if !outlives && data == Data::Fresh
-        || scenario.declared().is_none() && ["unique-ids", "echo"].contains(&shared.workload)
+        || scenario.own_operations().is_none() && ["unique-ids", "echo"].contains(&shared.workload)
     {
         return Ok(None);
     }
@@ -66,7 +68,7 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
         "keys are not empty before any write ({}): clear the system's data, or check that the mapping passes the key \
          and reads a missing key as {}",
         found.unwrap_or_default(),
-        if scenario.declared().is_some() { "the model does in its `initial` state" } else { "nil" }
+        if scenario.own_operations().is_some() { "the model does in its `initial` state" } else { "nil" }
     );
     // A Rust adapter's caller expects results, and its system may really invent values.
     if trial.hooks.mapping().is_some() || outlives { Err(Refused(why)) } else { Ok(Some(why)) }
@@ -74,8 +76,13 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
 
 /// Reads the keys from `first` on, through the first node that serves them.
 async fn probe(shared: &Shared, scenario: &Scenario, first: i64) -> Found {
-    let (workload, spec, declared) = (scenario.workload(), &scenario.workload, scenario.declared());
-    let few = WorkloadSpec { keys: spec.keys.min(PROBED), ..spec.clone() };
+    let (workload, spec, declared) = (scenario.workload(), &scenario.workload, scenario.own_operations());
+    // Keys that the run cannot reach need not exist.
+    let load = &scenario.load;
+    let operations = if load.rate > 0.0 { load.rate } else { 10_000.0 } * load.time_limit.0.as_secs_f64();
+    let reached = spec.keys.saturating_add((operations / f64::from(spec.ops_per_key)) as u32);
+    let keys = if declared.is_some() { reached.min(PROBED_DECLARED) } else { spec.keys.min(PROBED) };
+    let few = WorkloadSpec { keys, ..spec.clone() };
     let mut reads = Shifted { inner: workload.generator(&few), first }.final_ops();
     reads.retain(|op| declared.is_none_or(|declared| declared.is_read(op.f())));
     if reads.is_empty() || declared.is_none() && !reads.iter().all(is_read) {

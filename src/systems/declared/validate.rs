@@ -122,7 +122,7 @@ impl Declared {
         }
         known.extend(test.all_operations());
         let Some(unknown) = self.operations.iter().find(|f| !known.contains(f.as_str())) else {
-            let declared = test.declared().map_or(vec![], |_| test.all_operations());
+            let declared = test.own_operations().map_or(vec![], |_| test.all_operations());
             return self.wrong_operation(&known, &declared).or_else(|| self.wrong_section());
         };
         Some(format!(
