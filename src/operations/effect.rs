@@ -41,11 +41,20 @@ fn derive(declared: &Declared, op: &Op, result: Option<&Json>) -> Option<Effect<
     }
     let changes: Vec<_> = possible.iter().filter(|(state, next)| *state != next).collect();
     let everywhere = possible.len() == states.len();
+    // A state that only compares equal takes the same branch, and may change where the other does not.
+    let mut twins = Vec::new();
+    for twin in states.iter().map(twin).filter(|twin| !states.contains(twin)) {
+        twins.extend(declared.step(&twin, op, result).ok()?.map(|next| (twin, next)));
+    }
     match (&possible[..], &changes[..]) {
+        (_, []) if twins.iter().any(|(twin, next)| twin != next) => None,
         ([(state, _)], []) if **state != OTHER => Some(Effect::Observe(identity(state))),
         (_, []) => Some(Effect::Observe(None)),
         ([(_, to), rest @ ..], _)
-            if everywhere && *to != OTHER && rest.iter().all(|(_, next)| next == to) =>
+            if everywhere
+                && *to != OTHER
+                && rest.iter().all(|(_, next)| next == to)
+                && twins.iter().all(|(_, next)| next == to) =>
         {
             Some(Effect::Set { to: identity(to)? })
         }
@@ -54,6 +63,17 @@ fn derive(declared: &Declared, op: &Op, result: Option<&Json>) -> Option<Effect<
             Some(Effect::Swap { from: identity(from)?, to: identity(to)? })
         }
         _ => None,
+    }
+}
+
+/// The state with `true` and 1 exchanged, and `false` and 0, which expressions take for equal.
+fn twin(state: &Json) -> Json {
+    match state {
+        Json::Bool(truth) => u8::from(*truth).into(),
+        Json::Array(items) => items.iter().map(twin).collect(),
+        Json::Object(fields) => fields.iter().map(|(name, field)| (name, twin(field))).collect(),
+        _ if *state == 0 || *state == 1 => (*state == 1).into(),
+        _ => state.clone(),
     }
 }
 

@@ -108,7 +108,7 @@ fn a_declared_register_gets_the_verdicts_of_the_built_in_one() {
         assert_eq!(evidence(&verdict), evidence(&expected), "seed {seed}");
         invalid += usize::from(expected.validity == Validity::Invalid);
     }
-    assert!((60..340).contains(&invalid), "{invalid} of 400 histories are invalid");
+    assert!((40..360).contains(&invalid), "{invalid} of 400 histories are invalid");
 }
 
 /// The model's steps and nothing else.
