@@ -52,12 +52,15 @@ impl Method for Membership {
         run: &mut Running,
     ) -> Result<(), String> {
         if !nemesis.cluster.is_simulated() {
-            let leaves = |node: &NodeName| {
-                wanted.contains(node)
-                    || nemesis.lock_held().contains_key(&(node.clone(), Resource::Membership))
-            };
-            if nemesis.voters.iter().all(leaves) {
+            let is_away =
+                |node: &&NodeName| nemesis.lock_held().contains_key(&((*node).clone(), Resource::Membership));
+            let (all, away) = (nemesis.voters.len(), nemesis.voters.iter().filter(is_away).count());
+            if away == 0 && wanted.len() >= all {
                 return Err("skipped: no member would be left".to_owned());
+            }
+            // Otherwise removals pile up behind a slow return, until hardly any node serves.
+            if away > 0 && 2 * (away + wanted.len()) >= all {
+                return Err(format!("skipped: {away} of {all} members are away already"));
             }
             if let Some(learner) = wanted.iter().find(|node| !nemesis.voters.contains(node)) {
                 return Err(format!("skipped: {learner} is not a member"));
