@@ -100,7 +100,7 @@ pub(super) fn encode_if(text: &str, wanted: impl Fn(char) -> bool) -> String {
         if wanted(c) {
             c.encode_utf8(&mut [0; 4])
                 .bytes()
-                .for_each(|byte| out.extend(percent_encoding::percent_encode_byte(byte).chars()));
+                .for_each(|byte| out.push_str(percent_encoding::percent_encode_byte(byte)));
         } else {
             out.push(c);
         }
