@@ -81,7 +81,10 @@ const TABLE: &str = "
                           | load.retries             | 2                 | bemhpa
                           | load.sessions            | false             | bemhpa
                           | load.max-wait            | 1s                | bemhpa
---nemesis members         | nemesis                  | members           | be
+                          | nemesis.steps            | [{at: 1s, for: 1s, do: {fault: remove-member, target: one}}] | be
+                          | workload.check           | [cat]             | bemhpa
+                          | workload.initial         | 1                 |
+                          | system.http.headers.A    | text              | ha
                           | nemesis.links.delay      | 5ms               | bemhp
                           | objectives.converge-within | 5s              |
                           | objectives.answers-per-second | 5.0          | bemhpa
