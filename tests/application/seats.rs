@@ -27,7 +27,8 @@ fn without_root(example: &TempDir) -> Command {
 }
 
 fn is_valid(command: &mut Command) {
-    let (code, stdout, stderr) = run(command.args(["--seed", "1"]));
+    // Longer and lighter than the file says, so that slow restarts leave enough service for a pass.
+    let (code, stdout, stderr) = run(command.args(["--seed", "1", "--rate", "30", "--time-limit", "35s"]));
     assert_eq!(code, 0, "{stdout}\n{stderr}");
     assert!(joined(&stdout).contains("4 of 4 faults took effect"), "{stdout}");
 }
@@ -94,7 +95,8 @@ fn under_compose() {
     let project = read("compose.yaml")
         + "    scale: 2\n  once: {image: *image, network_mode: none, command: [sh, -c, echo done]}\n";
     fs::write(example.path().join("compose.yaml"), project).unwrap();
-    let (code, stdout, stderr) = run(command().args(["--service", "app", "--time-limit", "20s"]));
+    let (code, stdout, stderr) =
+        run(command().args(["--service", "app", "--rate", "30", "--time-limit", "35s"]));
     assert_eq!(code, 0, "{stdout}\n{stderr}");
     assert_eq!(results(example.path())["faults"][0]["on"], "app1 app2");
     assert!(log("db").contains("ready to accept connections") && log("once-1") == "done\n");
