@@ -143,7 +143,7 @@ fn each_checker_refuses_the_flags_that_it_does_not_use() {
         ("--online", "linearizable"),
         ("--keyed true", ""),
     ];
-    let general = "--json --html page.html --time-limit 1m --memory 100";
+    let general = "--json --html page.html --time-limit 1m --memory 100 --run-programs";
     for name in checkers::CHECKERS.iter().map(|entry| entry.name) {
         for (flag, users) in specific {
             let (code, output) = scratch.run(&format!("check h.jsonl --checker {name} {flag}"));
