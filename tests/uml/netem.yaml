@@ -1,6 +1,7 @@
 name: netem
 doc: Each of netem's faults on one pair of links, one after the other, for a machine with one slow processor (tests/uml/netem.sh).
-cluster: {on: netns, nodes: 3}
+# With a third node as the leader, n1 and n2 would not talk, and no fault would take effect.
+cluster: {on: netns, nodes: 2}
 system: {heartbeat: 200ms, lease: 3s, election: 1s..2s}
 load: {clients: 2, rate: 5, time-limit: 100s, op-timeout: 5s, attempt-timeout: 5s}
 nemesis:
