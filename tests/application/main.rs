@@ -90,7 +90,7 @@ fn the_leader_is_found_by_a_command_or_by_the_client_program() {
         "  leader: {run: [echo, '{{ node.id }}'], claims: body > 0, rank: body}",
         "  leader: client\n  ready: client\n  client: [python3, shop.py, client]",
     ] {
-        let steps = "{at: 3s, for: 700ms, do: {fault: pause, target: leader}}";
+        let steps = "{at: 3s, for: 300ms, do: {fault: pause, target: leader}}";
         let (_, faults) = test(&shop(probes), steps, &[], 0);
         assert_eq!(
             (&faults[0]["fault"], &faults[0]["on"]),
