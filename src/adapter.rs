@@ -96,6 +96,11 @@ pub trait Adapter: Send + Sync {
         Err(format!("{} does not define how to promote {}", self.name(), node.name))
     }
 
+    /// Whether [`Adapter::ready`] only opens a connection to this node, which succeeds even while it is paused.
+    fn only_connects(&self, _node: &Node) -> bool {
+        false
+    }
+
     /// The least time that [`Adapter::ready`] and [`Adapter::leader_claim`] must be given, if they are slow.
     fn probe_time(&self) -> Duration {
         Duration::ZERO
@@ -193,6 +198,9 @@ impl System for Nodes {
     }
     fn probe_time(&self) -> Duration {
         self.0.probe_time()
+    }
+    fn only_connects(&self, node: &Node) -> bool {
+        self.0.only_connects(node)
     }
     async fn ready(&self, node: &Node) -> Result<(), String> {
         self.0.ready(node).await

@@ -200,6 +200,10 @@ impl Cluster for Assembly {
         crate::system::answers(&*self.p.adapter, &self.faces()[i]).await
     }
 
+    fn only_connects(&self, node: &NodeName) -> bool {
+        self.index("ask", node).is_ok_and(|i| self.p.adapter.only_connects(&self.p.members[i]))
+    }
+
     async fn leader(&self) -> Option<NodeName> {
         crate::system::leader(&self.p.adapter, &self.p.members).await
     }

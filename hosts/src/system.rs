@@ -30,6 +30,10 @@ pub trait System: Send + Sync {
     fn probe_time(&self) -> Duration {
         Duration::ZERO
     }
+    /// Whether `ready` only opens a connection to this node.
+    fn only_connects(&self, _node: &Node) -> bool {
+        false
+    }
     /// Whether a node can serve clients, and if not, why.
     async fn ready(&self, node: &Node) -> Result<(), String>;
     /// Whether this node claims to lead.

@@ -428,6 +428,10 @@ pub trait Cluster: Send + Sync {
     async fn link_stats(&self, link: &Link) -> LinkStats;
     /// Whether the node answers a client within a short time (at most about a second).
     async fn answers(&self, node: &NodeName) -> bool;
+    /// Whether [`Cluster::answers`] only opens a connection, which the kernel accepts even for a paused node.
+    fn only_connects(&self, _node: &NodeName) -> bool {
+        false
+    }
     /// Who leads, by the nodes' own claims (the highest rank wins), if anyone claims to.
     async fn leader(&self) -> Option<NodeName>;
 

@@ -139,6 +139,10 @@ impl Adapter for Guarded {
         promoted.unwrap_or_else(|panic| Err(self.panics.note("promote", &panic)))
     }
 
+    fn only_connects(&self, node: &Node) -> bool {
+        self.adapter.only_connects(node)
+    }
+
     fn probe_time(&self) -> Duration {
         self.adapter.probe_time()
     }

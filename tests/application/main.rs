@@ -101,6 +101,13 @@ fn the_leader_is_found_by_a_command_or_by_the_client_program() {
 }
 
 #[test]
+fn a_pause_is_seen_on_nodes_without_a_readiness_probe() {
+    let steps = "{at: 1s, for: 2s, do: {fault: pause, target: 'app1,worker'}}";
+    let (_, faults) = test(&shop(""), steps, &[], 0);
+    assert_eq!(faults[0]["effect"]["what"], "app1 is stopped, worker is stopped");
+}
+
+#[test]
 fn a_failed_init_shows_its_output() {
     let shop = shop("");
     fs::write(shop.path().join("shop.yaml"), read(&shop, "shop.yaml").replace(">> init.log", "; exit 9"))

@@ -95,7 +95,8 @@ impl Method for Processes {
                 }
                 (FaultKind::Restart, NodeState::Running) | (FaultKind::Stop, NodeState::Dead(_)) => {}
                 (FaultKind::Pause, NodeState::Paused) => {
-                    let probe = until.saturating_sub(nemesis.timeline.now()) >= PROBE_FROM;
+                    let probe = until.saturating_sub(nemesis.timeline.now()) >= PROBE_FROM
+                        && !nemesis.cluster.only_connects(node);
                     if probe && nemesis.cluster.answers(node).await {
                         missing.push(format!("{node} is stopped, yet it answers"));
                     } else {

@@ -239,6 +239,10 @@ impl Adapter for DeclaredAdapter {
         self.ask("leader", self.view(node).leader.as_ref()?, node).await.ok()?.claim()
     }
 
+    fn only_connects(&self, node: &Node) -> bool {
+        self.spec.speaker().is_none() && self.view(node).ready.is_none()
+    }
+
     fn probe_time(&self) -> Duration {
         self.prober.patience(self.slow_probes)
     }
