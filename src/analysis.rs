@@ -8,4 +8,5 @@ pub mod guards;
 pub mod judge;
 pub mod objectives;
 pub(crate) mod program;
+mod triggers;
 pub(crate) mod ways;

@@ -9,4 +9,5 @@ pub mod progress;
 pub(crate) mod record;
 pub(crate) mod responses;
 pub mod run;
+pub(crate) mod triggers;
 pub mod worker;

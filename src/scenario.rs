@@ -27,6 +27,7 @@ pub(crate) mod registry;
 mod roles;
 pub(crate) mod system;
 pub(crate) mod system_spec;
+pub(crate) mod triggers;
 mod unused;
 mod written;
 mod yaml;

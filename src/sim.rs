@@ -119,6 +119,9 @@ pub fn refusal(plan: &TestPlan) -> Option<String> {
             custom.fault
         ));
     }
+    if let Some(why) = plan.unsupported_trigger(crate::scenario::On::Sim) {
+        return Some(why);
+    }
     let workload = &plan.scenario.workload;
     if let Some(op) = plan.scenario.operations().into_iter().find(|op| !OPERATIONS.contains(op)) {
         return Some(format!(
@@ -187,6 +190,7 @@ pub fn carry_out(plan: &TestPlan, means: Means<'_>) -> Run {
         plan: plan.clone(),
         adapter: world.clone(),
         hooks: Arc::new(()),
+        tripwire: None,
         check_convergence: judge::convergence_so_far,
         defendant: world.clone(),
         book: Book::Memory(kept.clone()),

@@ -37,7 +37,7 @@ use hosts::{
     Blueprint, TestedCluster, clean, docker, external::External, netns, owner::fresh_run, process, ssh,
     store::Store,
 };
-use nemesis::{Capability, Planned};
+use nemesis::{AnyFault, Capability, Planned, Trigger, Tripwire};
 use rand::RngExt;
 use std::{borrow::Cow, path::PathBuf, sync::Arc, time::SystemTime};
 use tokio::sync::watch;
@@ -112,6 +112,10 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
             "`on: {}` would have no effect: the tester does not start the nodes of {name}",
             plan.scenario.cluster.on
         )
+    } else if adapter.ports().is_empty() && plan.full_plan.triggers().any(|when| *when != Trigger::LeaderChange) {
+        format!("`when: {{log: …}}` needs the nodes' logs, but the tester does not start the nodes of {name}")
+    } else if let Some(why) = plan.unsupported_trigger(plan.scenario.cluster.on) {
+        why
     } else if !plan.scenario.matrix.is_empty() {
         "`matrix` is expanded by the command line; this function makes one run".to_owned()
     } else if needs.contains(&Capability::Promote) && !adapter.promotes() {
@@ -170,8 +174,14 @@ async fn refuse_the_impossible(plan: &TestPlan, adapter: &dyn Adapter) -> Result
         return Ok(());
     }
     let (cluster, needs) = (plan.scenario.cluster.clone(), plan.faults.needs());
+    let traps = plan.full_plan.traps_files();
+    let untrapped = move |on| {
+        let why = traps.then(|| doctor::traps_files(on))?.err()?;
+        Some(format!("the plan has a fault that is triggered by file system calls, and {why}"))
+    };
     // Trying takes its time, on a thread that serves no tasks.
-    match tokio::task::spawn_blocking(move || doctor::refusal(&cluster, &needs)).await? {
+    let refusal = move || doctor::refusal(&cluster, &needs).or_else(|| untrapped(cluster.on));
+    match tokio::task::spawn_blocking(refusal).await? {
         Some(why) => Err(Refused(why).into()),
         None => Ok(()),
     }
@@ -283,6 +293,7 @@ fn trial(
         plan,
         adapter,
         hooks: Arc::new(()),
+        tripwire: None,
         check_convergence: judge::convergence_so_far,
         defendant,
         book: Book::File(store.file("history.jsonl")),
@@ -344,14 +355,16 @@ async fn carry_out(
     let scrubber = store.scrubber();
     let guarded = Arc::new(Guarded::new(adapter));
     let adapter: Arc<dyn Adapter> = guarded.clone();
-    let around = blueprint(&plan, &adapter, &store, options)?;
+    let fired = plan.scenario.system.extensions.fired_points.clone().unwrap_or_default();
+    let tripwire = plan.full_plan.traps_files().then(|| Arc::new(Tripwire::new(fired)));
+    let around = blueprint(&plan, &adapter, &store, options)?.map(|around| around.with_tripwire(tripwire.clone()));
     let on = plan.scenario.cluster.on;
     if let Some(around) = &around {
         // Whatever is made from here on carries this name.
         progress.phase(&format!("preparing run {} on {on}", around.run));
     }
     let defendant = defendant(on, around, adapter.clone(), &plan).await?;
-    let mut trial = Trial { hooks, ..trial(plan, adapter, defendant, &store, started, options) };
+    let mut trial = Trial { hooks, tripwire, ..trial(plan, adapter, defendant, &store, started, options) };
     if let Some(log) = trial.hooks.client_log() {
         trial.logs.push(log.get_or_init(|| store.file("clients.log")).clone());
     }
@@ -407,7 +420,8 @@ async fn defendant(
 ) -> Result<Arc<dyn TestedCluster>> {
     let Some(around) = around else {
         let external = External::new(Arc::new(Nodes(adapter)), plan.nodes.clone());
-        return Ok(Arc::new(external.probing_leader(plan.full_plan.faults().any(Planned::needs_leader))));
+        let asks = |fault: &AnyFault| fault.needs_leader() || fault.trigger() == Some(&Trigger::LeaderChange);
+        return Ok(Arc::new(external.probing_leader(plan.full_plan.faults().any(asks))));
     };
     if matches!(on, On::Netns | On::Docker) {
         clean::sweep().await;

@@ -9,13 +9,14 @@ use super::{
 use crate::{
     HostSpec, Role,
     agent::Request,
+    file_watch::FileWatch,
     machine,
     owner::Record,
     store::Store,
     system::{Node, Peer, System},
 };
 use anyhow::{Context, Result, bail};
-use nemesis::{Capability, NodeName};
+use nemesis::{Capability, NodeName, Tripwire};
 use sorted::{Map, Set};
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -49,6 +50,7 @@ pub struct Blueprint {
     /// Says that the run exists.
     pub record: Option<Record>,
     roles: Vec<Role>,
+    tripwire: Option<Arc<Tripwire>>,
     local: OnceCell<Arc<Agent>>,
 }
 
@@ -67,7 +69,8 @@ impl Blueprint {
     ) -> Result<Self> {
         let record = Some(Record::write(&run)?);
         let local = OnceCell::new();
-        Ok(Blueprint { adapter, names, store, seed, run, spec, needs, program, record, roles: vec![], local })
+        let (roles, tripwire) = Default::default();
+        Ok(Blueprint { adapter, names, store, seed, run, spec, needs, program, record, roles, tripwire, local })
     }
 
     /// Gives the nodes roles. `names` must be those of the roles' nodes. With Compose, each role is a service.
@@ -77,6 +80,22 @@ impl Blueprint {
             self.spec.services = roles.iter().map(|role| role.name.clone()).collect();
         }
         Blueprint { roles, ..self }
+    }
+
+    /// Reports the nodes' file system calls to `tripwire`. Only `process` and `netns` do that.
+    #[must_use]
+    pub fn with_tripwire(self, tripwire: Option<Arc<Tripwire>>) -> Self {
+        Blueprint { tripwire, ..self }
+    }
+
+    /// One for each node, or none without a tripwire.
+    pub(crate) fn file_watches(&self, nodes: &[Node]) -> Result<Vec<FileWatch>> {
+        let Some(tripwire) = &self.tripwire else { return Ok(vec![]) };
+        let watch = |node: &Node| {
+            FileWatch::new(node.name.clone(), &node.data, tripwire.clone())
+                .with_context(|| format!("cannot resolve {}", node.data.display()))
+        };
+        nodes.iter().map(watch).collect()
     }
 
     pub(crate) fn roles(&self) -> &[Role] {

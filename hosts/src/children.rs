@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     deaths::Deaths,
+    file_watch::FileWatch,
     process_tree::{self, ProcessTree},
     program::ended,
     proxy::Detours,
@@ -62,6 +63,8 @@ pub struct Children {
     deaths: Deaths,
     /// What a second process of a node needs, if there may be one.
     twins: Option<Twins>,
+    /// One for each node, or none if file system calls are not trapped.
+    watches: Vec<FileWatch>,
 }
 
 #[derive(Debug)]
@@ -81,6 +84,7 @@ impl Children {
             asked: places.iter().map(|_| AtomicBool::new(false)).collect(),
             deaths: Deaths::default(),
             twins: None,
+            watches: vec![],
             places,
         }
     }
@@ -89,6 +93,11 @@ impl Children {
     #[must_use]
     pub fn with_twins(mut self, twins: Option<Twins>) -> Self {
         self.twins = twins;
+        self
+    }
+
+    pub(crate) fn with_watches(mut self, watches: Vec<FileWatch>) -> Self {
+        self.watches = watches;
         self
     }
 
@@ -181,9 +190,10 @@ impl Processes for Children {
         let program = command.get_program().to_string_lossy().into_owned();
         let mut command = prefixed(command, &self.places[i].prefix);
         let log = process_tree::prepare(&mut command, &self.run, &self.places[i].log)?;
-        let child = match &self.places[i].detours {
-            Some(detours) => trap::spawn(command, detours).await,
-            None => spawner::spawn(command).await,
+        let child = match (&self.places[i].detours, self.watches.get(i)) {
+            (detours, Some(watch)) => trap::spawn_watched(command, detours.clone(), watch.clone()).await,
+            (Some(detours), None) => trap::spawn(command, detours).await,
+            (None, None) => spawner::spawn(command).await,
         };
         let child = child.map_err(|e| format!("cannot run `{program}`: {e}"))?;
         let mut slot = self.slot(i);

@@ -28,6 +28,7 @@ mod descriptors;
 pub mod disks;
 pub mod docker;
 pub mod external;
+mod file_watch;
 pub mod firewall;
 pub mod machine;
 pub mod netns;

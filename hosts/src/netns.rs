@@ -53,11 +53,13 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
         prefix: vec!["nsenter".into(), entry(&namespace(&around.run, name)), "--".into()],
         detours: None,
     };
+    let children = Children::new(&around.run, around.names.iter().map(place).collect());
+    let children = children.with_watches(around.file_watches(&members)?);
     Ok(Assembly::new(Parts {
         adapter: around.adapter.clone(),
         logs: around.names.iter().map(|n| around.store.node_log(n)).collect(),
         members,
-        processes: Box::new(Children::new(&around.run, around.names.iter().map(place).collect())),
+        processes: Box::new(children),
         network: Box::new(network),
         disks,
         clocks,

@@ -129,11 +129,13 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
         face
     };
     let faces = members.iter().zip(&doors).map(face).collect::<Vec<_>>();
+    let children = Children::new(&around.run, names.iter().map(place).collect());
+    let children = children.with_twins(twins).with_watches(around.file_watches(&members)?);
     let assembly = Assembly::new(Parts {
         adapter: adapter.clone(),
         members,
         logs: names.iter().map(|n| store.node_log(n)).collect(),
-        processes: Box::new(Children::new(&around.run, names.iter().map(place).collect()).with_twins(twins)),
+        processes: Box::new(children),
         network: Box::new(net),
         disks,
         clocks,

@@ -6,9 +6,17 @@
 //! So a system is configured as its manual says, with one address a node, and every directed link
 //! can be cut. All that a node starts inherits the filter, see seccomp_unotify(2). Only `connect`,
 //! `getpeername` and `bind` are looked at (see [`twins`](crate::twins)); data never comes here.
+//!
+//! A process can have only one such filter, so the same one traps the calls that change files, if
+//! a plan has a trigger for those.
 
+mod files;
 mod redirect;
+mod rules;
 mod sockaddr;
+mod watched;
+
+pub(crate) use watched::spawn_watched;
 
 use crate::{proxy::Detours, spawner};
 use rustix::{
@@ -39,9 +47,9 @@ use tokio::{
 /// # Errors
 /// If it cannot be started, or its connections cannot be trapped.
 pub async fn spawn(mut command: Command, detours: &Arc<Detours>) -> io::Result<Child> {
-    let trap = Trap::set(&mut command)?;
+    let trap = Trap::set(&mut command, rules::program(true, false))?;
     let mut child = spawner::spawn(command).await?;
-    let served = trap.filter().and_then(|filter| filter.serve(detours.clone()));
+    let served = trap.filter(RecvFlags::DONTWAIT).and_then(|filter| filter.serve(detours.clone()));
     if let Err(error) = served {
         let _ = child.kill();
         let _ = child.wait();
@@ -57,15 +65,15 @@ struct Trap {
 }
 
 impl Trap {
-    /// Sets a trap for all connections of a command and of what it starts.
+    /// Sets a trap for the calls that `rules` select, of a command and of what it starts.
     #[allow(unsafe_code)]
-    fn set(command: &mut Command) -> io::Result<Trap> {
-        let (ours, theirs) = socketpair(AddressFamily::UNIX, SocketType::DGRAM, SocketFlags::CLOEXEC, None)?;
+    fn set(command: &mut Command, mut rules: Vec<libc::sock_filter>) -> io::Result<Trap> {
+        let (ours, theirs) = socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
         // SAFETY: the closure runs in the child between fork and exec. It makes system calls only,
         // and allocates nothing.
         unsafe {
             command.pre_exec(move || {
-                let filter = filter()?;
+                let filter = filter(&mut rules)?;
                 let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
                 let mut with = SendAncillaryBuffer::new(&mut space);
                 let fds = [filter.as_fd()];
@@ -77,13 +85,13 @@ impl Trap {
         Ok(Trap { ours })
     }
 
-    /// The filter of the process, which has been started.
-    fn filter(self) -> io::Result<Filter> {
+    /// The filter of the process. Without `DONTWAIT`, waits until that is started or its command dropped.
+    fn filter(self, flags: RecvFlags) -> io::Result<Filter> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut with = RecvAncillaryBuffer::new(&mut space);
         let mut byte = [0];
-        let flags = RecvFlags::DONTWAIT | RecvFlags::CMSG_CLOEXEC;
-        recvmsg(&self.ours, &mut [IoSliceMut::new(&mut byte)], &mut with, flags)?;
+        let flags = flags | RecvFlags::CMSG_CLOEXEC;
+        retry_on_intr(|| recvmsg(&self.ours, &mut [IoSliceMut::new(&mut byte)], &mut with, flags))?;
         let sent = with.drain().find_map(|message| match message {
             RecvAncillaryMessage::ScmRights(mut fds) => fds.next(),
             _ => None,
@@ -92,29 +100,11 @@ impl Trap {
     }
 }
 
-/// Loads the filter that stops each `connect`, `bind` and `getpeername` of this process, for good.
+/// Loads a filter for this process, for good.
 #[allow(unsafe_code)]
-fn filter() -> io::Result<OwnedFd> {
+fn filter(rules: &mut [libc::sock_filter]) -> io::Result<OwnedFd> {
     // Without this only root may load a filter.
     rustix::thread::set_no_new_privs(true)?;
-    let rule = |code, jt, jf, k| libc::sock_filter { code, jt, jf, k };
-    let (load, equals, answer) = (
-        libc::BPF_LD | libc::BPF_W | libc::BPF_ABS,
-        libc::BPF_JMP | libc::BPF_JEQ,
-        libc::BPF_RET | libc::BPF_K,
-    );
-    let refused = libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32;
-    let mut rules = [
-        rule(load as u16, 0, 0, 0),
-        rule(equals as u16, 2, 0, libc::SYS_getpeername as u32),
-        rule(equals as u16, 1, 0, libc::SYS_connect as u32),
-        rule(equals as u16, 0, 1, libc::SYS_bind as u32),
-        rule(answer as u16, 0, 0, libc::SECCOMP_RET_USER_NOTIF),
-        // What connects by io_uring is not seen: programs do without it if the kernel has none.
-        rule(equals as u16, 0, 1, libc::SYS_io_uring_setup as u32),
-        rule(answer as u16, 0, 0, refused),
-        rule(answer as u16, 0, 0, libc::SECCOMP_RET_ALLOW),
-    ];
     let program = libc::sock_fprog { len: rules.len() as u16, filter: rules.as_mut_ptr() };
     let load = |flags: libc::c_ulong| {
         // SAFETY: `program` and what it points to live through the call, which returns a file
@@ -157,7 +147,7 @@ impl Filter {
         tokio::spawn(async move {
             loop {
                 let Ok(mut ready) = filter.readable().await else { return };
-                match filter.get_ref().next() {
+                match filter.get_ref().next(Some(&Timespec { tv_sec: 0, tv_nsec: 0 })) {
                     Ok(Some(call)) => {
                         let filter = filter.get_ref();
                         filter.answer(&call, redirect::handle(&call, filter, &detours));
@@ -170,15 +160,15 @@ impl Filter {
         Ok(())
     }
 
-    /// The next call that waits, if there is one.
+    /// The next call, if one comes within `timeout`.
     ///
     /// # Errors
     /// If the process is gone, with all that it started.
     #[allow(unsafe_code)]
-    fn next(&self) -> io::Result<Option<Call>> {
+    fn next(&self, timeout: Option<&Timespec>) -> io::Result<Option<Call>> {
         loop {
             let mut polled = [PollFd::new(&self.0, PollFlags::IN)];
-            retry_on_intr(|| poll(&mut polled, Some(&Timespec { tv_sec: 0, tv_nsec: 0 })))?;
+            retry_on_intr(|| poll(&mut polled, timeout))?;
             let events = polled[0].revents();
             if !events.contains(PollFlags::IN) {
                 let gone = events.intersects(PollFlags::HUP | PollFlags::ERR | PollFlags::NVAL);
@@ -232,7 +222,6 @@ struct Call {
     thread: u32,
     /// The system call number.
     number: libc::c_long,
-    /// Socket, place and length of the address.
     arguments: [u64; 6],
 }
 
@@ -266,11 +255,23 @@ fn listens(address: impl Into<SocketAddr>) -> bool {
 /// # Errors
 /// Why not, in words.
 pub fn possible() -> Result<(), String> {
+    attempt("connections")
+}
+
+/// The same for file system calls.
+///
+/// # Errors
+/// Why not, in words.
+pub fn possible_for_files() -> Result<(), String> {
+    attempt("file system calls")
+}
+
+fn attempt(what: &str) -> Result<(), String> {
     let mut command = Command::new("cat");
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
-    let tried = Trap::set(&mut command).and_then(|trap| {
+    let tried = Trap::set(&mut command, rules::program(true, false)).and_then(|trap| {
         let mut child = command.spawn()?;
-        let looked = trap.filter().and_then(|_filter| looked_into(&mut child));
+        let looked = trap.filter(RecvFlags::DONTWAIT).and_then(|_filter| looked_into(&mut child));
         let _ = child.kill();
         let _ = child.wait();
         looked
@@ -281,7 +282,7 @@ pub fn possible() -> Result<(), String> {
             Some(libc::EPERM | libc::EACCES) => "it is not allowed; see kernel.yama.ptrace_scope",
             _ => "it needs Linux 5.5",
         };
-        format!("the nodes' connections cannot be trapped with seccomp: {error} ({why})")
+        format!("the nodes' {what} cannot be trapped with seccomp: {error} ({why})")
     })
 }
 

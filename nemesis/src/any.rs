@@ -16,7 +16,7 @@
 
 use crate::{
     ClockChange, CustomFault, DiskTrouble, Fault, FaultKind, Limits, Link, LinkShape, NodeName, Restart,
-    Shape, Span, Target, custom::Options,
+    Shape, Span, Target, Trigger, Triggered, custom::Options,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -41,6 +41,11 @@ pub trait Planned: Clone + Send + Sync {
     /// In words: `kill leader`.
     fn describe(&self) -> String {
         self.built_in().map_or_else(|| format!("{} {}", self.kind().into(), self.target()), Fault::describe)
+    }
+
+    /// Whether it has a trigger, so that its time and perhaps its target are not known in advance.
+    fn is_triggered(&self) -> bool {
+        false
     }
 
     /// Whether its target depends on which node leads.
@@ -136,6 +141,8 @@ pub enum AnyFault {
     Custom(CustomFault),
     /// A restart that is rolling or changes settings.
     Restart(Restart),
+    /// A fault that waits for an event.
+    Triggered(Triggered),
 }
 
 impl AnyFault {
@@ -159,6 +166,7 @@ impl Planned for AnyFault {
             AnyFault::BuiltIn(fault) => fault.kind().into(),
             AnyFault::Custom(fault) => fault.kind(),
             AnyFault::Restart(restart) => restart.fault.kind().into(),
+            AnyFault::Triggered(triggered) => triggered.fault.kind(),
         }
     }
     fn target(&self) -> &Target {
@@ -166,6 +174,7 @@ impl Planned for AnyFault {
             AnyFault::BuiltIn(fault) => fault.target(),
             AnyFault::Custom(fault) => fault.target(),
             AnyFault::Restart(restart) => restart.fault.target(),
+            AnyFault::Triggered(triggered) => triggered.fault.target(),
         }
     }
     fn weight(&self) -> u32 {
@@ -173,6 +182,7 @@ impl Planned for AnyFault {
             AnyFault::BuiltIn(fault) => fault.weight(),
             AnyFault::Custom(fault) => fault.weight(),
             AnyFault::Restart(restart) => restart.fault.weight(),
+            AnyFault::Triggered(triggered) => triggered.fault.weight(),
         }
     }
     fn built_in(&self) -> Option<&Fault> {
@@ -180,6 +190,7 @@ impl Planned for AnyFault {
             AnyFault::BuiltIn(fault) => fault.built_in(),
             AnyFault::Custom(fault) => fault.built_in(),
             AnyFault::Restart(restart) => restart.fault.built_in(),
+            AnyFault::Triggered(triggered) => triggered.fault.built_in(),
         }
     }
     fn mistake(&self) -> Option<String> {
@@ -187,13 +198,18 @@ impl Planned for AnyFault {
             AnyFault::BuiltIn(fault) => fault.mistake(),
             AnyFault::Custom(fault) => fault.mistake(),
             AnyFault::Restart(restart) => restart.fault.mistake(),
+            AnyFault::Triggered(triggered) => triggered.mistake(),
         }
+    }
+    fn is_triggered(&self) -> bool {
+        self.trigger().is_some()
     }
     fn describe(&self) -> String {
         match self {
             AnyFault::BuiltIn(fault) => fault.describe(),
             AnyFault::Custom(fault) => fault.describe(),
             AnyFault::Restart(restart) => restart.describe(),
+            AnyFault::Triggered(Triggered { fault, when }) => format!("{} {when}", fault.describe()),
         }
     }
 }
@@ -244,12 +260,17 @@ struct Written {
     rolling: Option<Span>,
     #[serde(default)]
     set: Options,
+    #[serde(default, deserialize_with = "crate::trigger::present")]
+    when: Option<Trigger>,
 }
 
 impl TryFrom<Written> for AnyFault {
     type Error = String;
 
-    fn try_from(written: Written) -> Result<Self, String> {
+    fn try_from(mut written: Written) -> Result<Self, String> {
+        if let Some(when) = written.when.take() {
+            return AnyFault::try_from(written).map(|fault| fault.when(when));
+        }
         let Written {
             fault,
             target: AnyTarget(target),
@@ -266,6 +287,7 @@ impl TryFrom<Written> for AnyFault {
             options,
             rolling,
             set,
+            when: _,
         } = written;
         let (peers, special) = (peers.map(|peers| peers.0), rolling.is_some() || !set.is_empty());
         if special && fault != FaultKind::Restart {

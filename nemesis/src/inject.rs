@@ -12,6 +12,7 @@ pub(crate) mod clock;
 mod custom;
 pub(crate) mod damage;
 pub(crate) mod disk;
+mod exits;
 mod healing;
 pub(crate) mod limits;
 pub(crate) mod members;
@@ -22,7 +23,10 @@ mod restart;
 mod role;
 #[cfg(test)]
 mod tests;
+mod triggered;
 pub(crate) mod twin;
+
+pub use triggered::{Firing, LogFollower, Logs};
 
 use crate::{
     any::{AnyFault, AnyKind, Planned},
@@ -47,6 +51,7 @@ use std::{
 };
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
+use triggered::{Cue, Triggers};
 
 /// The run's clock as the nemesis sees it.
 #[async_trait]
@@ -100,6 +105,9 @@ pub struct Nemesis {
     injector: Option<Arc<dyn Injector>>,
     /// Nodes that a fault took down, and that have not answered since it was healed.
     recovering: Arc<Mutex<BTreeSet<NodeName>>>,
+    /// Nodes that were killed or lost power.
+    crashed: Arc<Mutex<BTreeSet<NodeName>>>,
+    triggers: Triggers,
     base: LinkShape,
     /// Probes of links that nothing was done to yet.
     calm: Arc<Mutex<BTreeMap<Link, Probe>>>,
@@ -155,6 +163,8 @@ impl Nemesis {
             sink,
             injector,
             recovering,
+            crashed: Arc::default(),
+            triggers: Triggers::default(),
             base,
             calm,
             held,
@@ -238,13 +248,14 @@ impl Nemesis {
             let calm = self.probe_all(links.iter().collect()).await;
             *self.calm.lock() = calm;
         }
+        let _listening = self.listen(&schedule.steps, &stop);
         if schedule.one_at_a_time {
             return self.one_after_the_other(schedule, origin, stop).await;
         }
         let mut tasks = JoinSet::new();
-        for step in schedule.steps.clone() {
+        for queue in triggered::queues(&schedule.steps) {
             let (me, stop) = (self.clone(), stop.clone());
-            tasks.spawn(async move { me.step(step, origin, stop).await });
+            tasks.spawn(async move { me.steps(queue, origin, stop).await });
         }
         let mut receipts: Vec<_> = tasks.join_all().await.into_iter().flatten().collect();
         receipts.sort_by_key(|r| r.step);
@@ -263,7 +274,7 @@ impl Nemesis {
                 break;
             }
             step.delay(Duration::from_nanos(self.timeline.now().saturating_sub(origin + step.at.ns())));
-            receipts.extend(self.step(step, origin, stop.clone()).await);
+            receipts.extend(self.steps(vec![step], origin, stop.clone()).await);
         }
         receipts
     }
@@ -321,27 +332,39 @@ impl Nemesis {
         errors
     }
 
-    async fn step(
+    /// Carries out one step without a trigger, or a queue of steps with one.
+    async fn steps(&self, queue: Vec<Step<AnyFault>>, origin: u64, stop: CancellationToken) -> Vec<Receipt<AnyKind>> {
+        match &queue[..] {
+            [step] if !step.fault.is_triggered() => {
+                if !self.wait(origin + step.at.ns(), &stop).await {
+                    return vec![];
+                }
+                Vec::from_iter(self.dispatch(step.clone(), origin, stop, Cue::default()).await)
+            }
+            _ => self.run_queue(queue, origin, stop).await,
+        }
+    }
+
+    async fn dispatch(
         &self,
         step: Step<AnyFault>,
         origin: u64,
         stop: CancellationToken,
+        cue: Cue,
     ) -> Option<Receipt<AnyKind>> {
-        if !self.wait(origin + step.at.ns(), &stop).await {
-            return None;
-        }
-        Some(match (&step.fault, &self.injector) {
+        Some(match (step.fault.untriggered(), &self.injector) {
             (AnyFault::BuiltIn(fault), _) => {
-                self.carry_out(step.with_fault((**fault).clone()), fault.fault.kind().method, origin, stop)
+                self.carry_out(step.with_fault((**fault).clone()), fault.fault.kind().method, origin, stop, cue)
                     .await
             }
             (AnyFault::Restart(restart), _) => {
                 self.restart(step.with_fault((*restart.fault).clone()), restart, origin, stop).await?
             }
             (AnyFault::Custom(fault), Some(injector)) => {
-                self.carry_out(step.with_fault(fault.clone()), &custom::Custom(&**injector), origin, stop)
+                self.carry_out(step.with_fault(fault.clone()), &custom::Custom(&**injector), origin, stop, cue)
                     .await
             }
+            (AnyFault::Triggered(_), _) => self.skipped(&step, "the fault has two triggers".to_owned()),
             (AnyFault::Custom(_), None) => {
                 let why = "this nemesis has no injector for user-defined faults".to_owned();
                 Receipt { error: Some(why.clone()), ..self.skipped(&step, why) }
@@ -360,13 +383,16 @@ impl Nemesis {
         method: &dyn Method<F>,
         origin: u64,
         stop: CancellationToken,
+        mut cue: Cue,
     ) -> Receipt<AnyKind> {
         let mut run = match self.choose(&step, method).await {
             Ok(run) => run,
             Err(why) => return self.skipped(&step, why),
         };
+        cue.begin(self, &mut run);
         self.tell(&run, "start", None);
-        let injected = method.inject(self, &step, &mut run).await;
+        let pauses = run.receipt.kind == FaultKind::Pause;
+        let injected = cue.inject(self, pauses, method.inject(self, &step, &mut run)).await;
         run.receipt.start_ns = self.timeline.now();
         if let Err(e) = &injected {
             run.receipt.error = Some(e.to_string());
@@ -383,6 +409,7 @@ impl Nemesis {
         }
         // Another fault may have taken the majority away meanwhile.
         run.receipt.majority &= self.majority().await;
+        cue.end().await;
         self.tell(&run, "stop", Some(run.receipt.effect.what.clone()));
         run.receipt.end_ns = self.timeline.now();
         let healed = method.heal(self, &step, &mut run).await;

@@ -7,7 +7,7 @@
 //! Reading order: [`fault`], [`target`], [`mod@grudge`], [`plan`], [`mod@schedule`], [`cluster`]
 //! (the trait that the controller implements), [`receipt`], [`inject`] (a module for each family of
 //! faults). This crate knows nodes and links, never operations: it cannot tell a read from a write.
-//! [`custom`] and [`any`] add user-defined faults.
+//! [`custom`] and [`any`] add user-defined faults, and [`trigger`] faults that wait for an event.
 
 pub mod any;
 pub mod cluster;
@@ -17,12 +17,15 @@ pub mod grudge;
 pub mod inject;
 mod kind;
 pub mod plan;
+mod point;
 pub mod receipt;
 mod restart;
 mod roles;
 pub mod schedule;
 pub mod span;
 pub mod target;
+pub mod trigger;
+mod tripwire;
 
 pub use any::{AnyFault, AnyKind, Planned};
 pub use cluster::{
@@ -32,13 +35,16 @@ pub use cluster::{
 pub use custom::{CustomFault, FaultError, Injector};
 pub use fault::{Fault, FaultKind};
 pub use grudge::{Shape, grudge};
-pub use inject::{Nemesis, Notice, Timeline};
+pub use inject::{Firing, LogFollower, Logs, Nemesis, Notice, Timeline};
 pub use plan::{Lane, Plan, PlanError};
+pub use point::{After, Call};
 pub use receipt::{Effect, Receipt};
 pub use restart::Restart;
 pub use schedule::{Schedule, Step, schedule, schedule_any};
 pub use span::{Range, Span};
 pub use target::Target;
+pub use trigger::{CallPattern, Trigger, Triggered};
+pub use tripwire::{FiredPoints, HeldCall, PointCount, Tripwire};
 
 /// The fault plans that ship with the crate: name and YAML text, in the order in which
 /// `tribunal list` shows them.
@@ -76,3 +82,11 @@ pub const PLANS: &[(&str, &str)] = &[
     ("promise-power", include_str!("../promise-power.yaml")),
     ("storm", include_str!("../storm.yaml")),
 ];
+
+/// The plans that have triggers. Unlike [`PLANS`], they can only be read as a `Plan<AnyFault>`.
+const TRIGGERED_PLANS: &[(&str, &str)] = &[("crash-points", include_str!("../crash-points.yaml"))];
+
+/// [`PLANS`], and the shipped plans that have triggers. Each can be read as a `Plan<AnyFault>`.
+pub fn all_plans() -> impl Iterator<Item = &'static (&'static str, &'static str)> {
+    PLANS.iter().chain(TRIGGERED_PLANS)
+}

@@ -158,9 +158,9 @@ impl Plan<AnyFault> {
 
     /// Its user-defined faults.
     pub fn custom(&self) -> impl Iterator<Item = &CustomFault> {
-        self.faults().filter_map(|fault| match fault {
+        self.faults().filter_map(|fault| match fault.untriggered() {
             AnyFault::Custom(fault) => Some(fault),
-            AnyFault::BuiltIn(_) | AnyFault::Restart(_) => None,
+            _ => None,
         })
     }
 }

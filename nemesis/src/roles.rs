@@ -62,6 +62,7 @@ impl Plan<AnyFault> {
         };
         let in_lanes = self.lanes.iter_mut().flat_map(|lane| &mut lane.faults);
         for fault in in_lanes.chain(self.steps.iter_mut().map(|step| &mut step.fault)) {
+            let fault = if let AnyFault::Triggered(triggered) = fault { &mut *triggered.fault } else { fault };
             let fault = match fault {
                 AnyFault::BuiltIn(fault) => fault,
                 AnyFault::Restart(restart) => &mut restart.fault,
@@ -69,6 +70,7 @@ impl Plan<AnyFault> {
                     target(&mut custom.target);
                     continue;
                 }
+                AnyFault::Triggered(_) => continue,
             };
             target(&mut fault.target);
             fault.peers.iter_mut().for_each(target);

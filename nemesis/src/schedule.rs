@@ -171,7 +171,7 @@ impl<F: Planned> Step<F> {
             Some(shape) if !shape.of_clients() => shape.needs_leader(),
             _ => matches!(self.fault.target(), Target::Leader | Target::Follower | Target::Bridge),
         };
-        if leader_matters {
+        if leader_matters || self.fault.is_triggered() {
             return format!("{} (chosen when it fires)", self.fault.describe());
         }
         match self.fault.built_in().map(|fault| fault.fault) {

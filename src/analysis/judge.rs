@@ -10,7 +10,7 @@ use crate::{
         guards::{Evidence, guards, leader_never_replaced},
         objectives,
         program::Program,
-        ways,
+        triggers, ways,
     },
     exit,
     fault::event_name,
@@ -313,6 +313,7 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
     if let Some(declared) = plan.scenario.own_operations() {
         record.troubles.extend(declared_guards::untested(declared, &operations));
     }
+    record.troubles.extend(triggers::unfired(plan, &record));
     if logs_were_looked_through(&history) {
         let verdict = bounded(&properties::log_patterns(), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);

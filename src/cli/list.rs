@@ -12,7 +12,7 @@ use crate::{
     },
     sim::bugs,
 };
-use nemesis::{PLANS, Plan, Shape};
+use nemesis::{AnyFault, Plan, Shape};
 
 /// Fault plans that bugs need, and users too.
 const FOR_ALL: [&str; 7] = ["chaos", "none", "kill", "kill-all", "partition", "wipe", "storm"];
@@ -69,9 +69,9 @@ pub(super) fn tests(hunting: bool) -> impl Iterator<Item = (&'static str, String
 }
 
 pub(super) fn plans(hunting: bool) -> impl Iterator<Item = (&'static str, String)> {
-    let plans = PLANS.iter().filter(move |(name, _)| hunts(name) == hunting);
+    let plans = nemesis::all_plans().filter(move |(name, _)| hunts(name) == hunting);
     plans.map(|(name, text)| {
-        (*name, serde_yaml::from_str::<Plan>(text).map(|plan| plan.doc).unwrap_or_default())
+        (*name, serde_yaml::from_str::<Plan<AnyFault>>(text).map(|plan| plan.doc).unwrap_or_default())
     })
 }
 

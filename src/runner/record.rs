@@ -1,7 +1,7 @@
 //! What a run leaves behind beside its history: times, faults, leaders, troubles, and how the
 //! clients fared.
 
-use crate::adapter::Program;
+use crate::{adapter::Program, runner::triggers::Triggers};
 use checkers::Verdict;
 use nemesis::{AnyKind, Receipt};
 use serde::{Serialize, Serializer, ser::Error};
@@ -15,6 +15,9 @@ pub struct Record {
     /// The same for user-defined faults. `results.json` has both in `faults`.
     #[serde(skip)]
     pub custom_faults: Vec<Receipt<AnyKind>>,
+    /// The crash points that were reached, and the triggers that fired.
+    #[serde(skip_serializing_if = "Triggers::is_empty")]
+    pub triggers: Triggers,
     /// When the load began and ended, in nanoseconds of the run's clock.
     pub load_start_ns: u64,
     /// See `load_start_ns`.

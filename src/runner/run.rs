@@ -27,6 +27,7 @@ use crate::{
         progress::Progress,
         record::Stint,
         responses::{self, Responses},
+        triggers::{self, Triggers},
         worker::{self, Arrivals, Shared, declared::Sender},
     },
     scenario::{
@@ -71,6 +72,8 @@ pub struct Trial {
     pub(crate) hooks: Arc<dyn RunHooks>,
     /// Checks the history so far for convergence.
     pub(crate) check_convergence: fn(&TestPlan, &Book) -> Option<checkers::Validity>,
+    /// Receives the nodes' file system calls, if the plan has a trigger for those.
+    pub(crate) tripwire: Option<Arc<nemesis::Tripwire>>,
     /// The system.
     pub defendant: Arc<dyn TestedCluster>,
     /// Where the history is kept.
@@ -292,6 +295,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     record.messages = trial.adapter.messages().zip(messages).map(|(after, before)| after - before);
     let faults = faults.await.context("the nemesis ended early")?;
     faults.iter().for_each(|fault| record.add_fault(fault.clone()));
+    record.triggers = Triggers::of(trial, &nemesis);
     // Unlike a random fault, each of these was asked for.
     for step in trial.plan.full_schedule.steps.iter().filter(|step| whole && step.fault.restart().is_some()) {
         if !faults.iter().any(|fault| fault.step == step.id && fault.effect.seen) {
@@ -495,6 +499,7 @@ pub(crate) fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: 
     )
     .among(trial.plan.voters())
     .with_injector(Arc::new(custom_faults(trial)));
+    let nemesis = triggers::connect(nemesis, trial);
     trial
         .plan
         .scenario

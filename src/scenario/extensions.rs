@@ -25,6 +25,9 @@ pub(crate) struct Extensions {
     pub(crate) names_system: bool,
     /// Whether the user chose its `nemesis`.
     pub(crate) names_nemesis: bool,
+    /// How often each crash point has fired in the runs that share this handle. Without one, a run
+    /// counts by itself.
+    pub(crate) fired_points: Option<nemesis::FiredPoints>,
     pub(crate) workload: Extras,
     /// `workload.operations`, compiled.
     pub(super) declared: Option<Result<Declared, String>>,

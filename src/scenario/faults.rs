@@ -4,6 +4,7 @@ use super::{
     Load, NemesisSpec, On, Scenario, limits,
     registry::{FaultImpl, Parts},
     system::RunContext,
+    triggers,
     yaml::{self, Document},
 };
 use crate::{diagnostic, fault::injector};
@@ -32,6 +33,7 @@ pub(crate) fn resolve(s: &Scenario) -> Result<(Plan, Vec<String>), String> {
         }
     }
     validate_restarts(s, &plan, &names)?;
+    triggers::mistake(&plan).map_or(Ok(()), Err)?;
     let system = s.system.definition();
     let mut removed = Vec::new();
     for kind in plan.built_in().kinds() {
@@ -130,7 +132,7 @@ fn named(names: &str, s: &Scenario) -> Result<Plan, String> {
 }
 
 fn one(name: &str, s: &Scenario) -> Result<Plan, String> {
-    if let Some((_, text)) = nemesis::PLANS.iter().find(|plan| plan.0 == name) {
+    if let Some((_, text)) = nemesis::all_plans().find(|plan| plan.0 == name) {
         return serde_yaml::from_str(text).map_err(|e| e.to_string());
     }
     let known = s.faults(&RunContext::default())?;
@@ -140,7 +142,7 @@ fn one(name: &str, s: &Scenario) -> Result<Plan, String> {
     }
     if !yaml::is_path(name) {
         let names: Vec<&str> =
-            nemesis::PLANS.iter().map(|p| p.0).chain(own().map(|fault| &*fault.name)).collect();
+            nemesis::all_plans().map(|p| p.0).chain(own().map(|fault| &*fault.name)).collect();
         let hint = diagnostic::did_you_mean(name, &names);
         return Err(format!(
             "there is no fault plan `{name}`{hint} (available: {}, or give the path of a file)",

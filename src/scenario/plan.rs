@@ -8,7 +8,7 @@
 
 mod stretch;
 
-use crate::scenario::{NemesisSpec, Scenario, claims, faults};
+use crate::scenario::{NemesisSpec, On, Scenario, claims, faults, triggers};
 use anyhow::Result;
 use nemesis::{AnyFault, FaultKind, NodeName, Plan, Planned, Schedule, Span, Step};
 use rand::SeedableRng;
@@ -162,6 +162,14 @@ impl TestPlan {
     /// The nodes that decide and serve clients: faults are drawn among them.
     pub fn voters(&self) -> &[NodeName] {
         &self.nodes[..self.voters]
+    }
+
+    /// Why no machine can serve the plan's triggers for this kind of cluster, if so.
+    pub(crate) fn unsupported_trigger(&self, on: On) -> Option<String> {
+        self.full_plan.faults().find_map(|fault| {
+            let why = triggers::unsupported(fault.trigger()?, on)?;
+            Some(format!("the plan has `{}`, and {why}", fault.describe()))
+        })
     }
 
     /// The share of the load that the stretched faults take.

@@ -207,7 +207,7 @@ impl Registry {
             all.faults.add(kind.name(), kind.doc(), FaultImpl::BuiltIn)?;
         }
         // `--nemesis` takes both plans and user-defined faults.
-        all.faults.reserved.extend(nemesis::PLANS.iter().map(|(name, _)| *name));
+        all.faults.reserved.extend(nemesis::all_plans().map(|(name, _)| *name));
         [
             all.faults.sealed,
             all.systems.sealed,

@@ -8,11 +8,11 @@
 //! The same answers, in the same words, refuse a plan that asks for more.
 
 use crate::{
-    scenario::{ClusterSpec, On},
+    scenario::{ClusterSpec, On, triggers},
     sim,
 };
 use hosts::{docker::compose::DATA_IS_ITS_OWN, machine, processes::NO_TWINS, trap};
-use nemesis::Capability;
+use nemesis::{Capability, Trigger};
 use sorted::Set;
 use std::{cell::RefCell, collections::BTreeMap, fmt::Write};
 
@@ -59,6 +59,11 @@ pub(crate) fn abilities(on: On) -> Set<Capability> {
     let here = Here::default();
     let can = |capability: &Capability| !matches!(here.answer(on, *capability), Answer::No(_));
     Capability::ALL.iter().map(|(capability, _)| *capability).filter(can).collect()
+}
+
+/// Whether faults can be triggered by file system calls here, and if not, why.
+pub(crate) fn traps_files(on: On) -> Result<(), String> {
+    triggers::unsupported(&Trigger::CrashPoint, on).map_or_else(trap::possible_for_files, |why| Err(why.to_owned()))
 }
 
 /// Why this machine cannot carry out a test, if that is known before anything is made.

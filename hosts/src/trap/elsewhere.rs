@@ -1,6 +1,6 @@
 //! Where there is no seccomp, connections are not led anywhere.
 
-use crate::proxy::Detours;
+use crate::{file_watch::FileWatch, proxy::Detours};
 use std::{
     io,
     process::{Child, Command},
@@ -21,4 +21,18 @@ pub async fn spawn(command: Command, _: &Arc<Detours>) -> io::Result<Child> {
 /// They cannot.
 pub fn possible() -> Result<(), String> {
     Err("the nodes' connections can be trapped on Linux only".to_owned())
+}
+
+const NO_FILES: &str = "the nodes' file system calls can be trapped on Linux only";
+
+/// Whether file system calls can be trapped here.
+///
+/// # Errors
+/// They cannot.
+pub fn possible_for_files() -> Result<(), String> {
+    Err(NO_FILES.to_owned())
+}
+
+pub(crate) async fn spawn_watched(_: Command, _: Option<Arc<Detours>>, _: FileWatch) -> io::Result<Child> {
+    Err(io::Error::other(NO_FILES))
 }

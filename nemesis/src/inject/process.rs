@@ -3,7 +3,7 @@
 //! A kill is not a power failure: what a killed process has written, the kernel keeps. Only a power
 //! failure loses what was not synced, and it has an effect only if there was something to lose.
 
-use super::{MS, Nemesis, Running, all_of};
+use super::{Effect, MS, Nemesis, Running, all_of};
 use crate::{
     cluster::{Capability, ClusterError, NodeState},
     fault::FaultKind,
@@ -53,6 +53,9 @@ struct Processes;
 impl Method for Processes {
     async fn inject(&self, nemesis: &Nemesis, step: &Step, run: &mut Running) -> Result<(), ClusterError> {
         let c = &nemesis.cluster;
+        if matches!(step.fault.fault, FaultKind::Kill | FaultKind::PowerFailure) {
+            nemesis.crashed.lock().extend(run.targets.iter().cloned());
+        }
         match step.fault.fault {
             FaultKind::Pause => all_of(run.targets.iter().map(|x| c.pause(x)).collect()).await,
             FaultKind::Restart | FaultKind::Stop => {
@@ -121,5 +124,16 @@ impl Method for Processes {
             FaultKind::Restart => Ok(()),
             _ => all_of(run.targets.iter().map(|x| c.start(x)).collect()).await,
         }
+    }
+
+    async fn healed(&self, nemesis: &Nemesis, _: &Step, run: &mut Running) -> Result<Effect, String> {
+        let answers = nemesis.answers_again(run).await;
+        // A node that has exited will not answer, however long it is waited for.
+        for node in run.targets.iter().filter(|_| answers.is_err() && !nemesis.cluster.is_simulated()) {
+            if let Some(how) = nemesis.exit_of(node).await {
+                return Ok(Effect::missing(format!("{node} exited ({how})")));
+            }
+        }
+        answers
     }
 }

@@ -1,6 +1,6 @@
 //! Carries out restarts that are rolling or change settings.
 
-use super::{MS, Nemesis, Resource, Running, process::RESTART};
+use super::{Cue, MS, Nemesis, Resource, Running, process::RESTART};
 use crate::{AnyKind, ClusterError, Receipt, Restart, Step, Target, kind::Method};
 use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
@@ -28,7 +28,7 @@ impl Nemesis {
                 return None;
             }
         }
-        Some(self.carry_out(step, &Reconfigure(restart), origin, stop).await)
+        Some(self.carry_out(step, &Reconfigure(restart), origin, stop, Cue::default()).await)
     }
 }
 

@@ -22,7 +22,7 @@ fn assert_accepted(text: &str) {
 #[test]
 fn all_known_tests_plans_and_systems_are_accepted() {
     TESTS.iter().chain(workloads::files::ZOO).for_each(|(_, text)| assert_accepted(text));
-    for (_, plan) in nemesis::PLANS {
+    for (_, plan) in nemesis::all_plans() {
         assert_accepted(&json!({"nemesis": serde_yaml::from_str::<Json>(plan).unwrap()}).to_string());
     }
     for name in Registry::built_in().systems.names() {

@@ -1,0 +1,291 @@
+//! Decides at which file system call a triggered fault begins.
+//!
+//! ```text
+//! node: write(log.1) ─ trapped by its host ─▶ Tripwire::call ─┬─ no armed step wants it ─▶ the call goes on
+//!                                                             └─ held ─▶ the step ─▶ kill
+//! ```
+//! It has no clock and does no I/O: hosts report the calls, and the steps keep the time.
+
+use crate::{
+    NodeName,
+    point::{After, Call, Point},
+    trigger::CallPattern,
+};
+use parking_lot::Mutex;
+use serde::Serialize;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use tokio::sync::oneshot;
+
+/// Bounds the memory that a node with endless new file names can take.
+const MOST_FILES: usize = 1 << 16;
+const MOST_POINTS: usize = 2_000;
+
+/// A system call that waits. Dropping this lets it go on.
+pub type HeldCall = Box<dyn Send + Sync>;
+
+/// How often each crash point has fired. Clones share the counts, so that the runs of a campaign
+/// prefer the points that have fired least in all of them.
+#[derive(Clone, Debug, Default)]
+pub struct FiredPoints(Arc<Mutex<BTreeMap<Point, u64>>>);
+
+/// What one run saw of a crash point.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct PointCount {
+    /// Such as `write log.# after create`.
+    pub name: String,
+    /// How often a node reached it during the load.
+    pub seen: u64,
+    /// How often a fault began there.
+    pub fired: u64,
+}
+
+/// Receives the file system calls of one run's nodes.
+#[derive(Default)]
+pub struct Tripwire {
+    state: Mutex<State>,
+    overall: FiredPoints,
+}
+
+#[derive(Default)]
+struct State {
+    /// Points count only during the load: most calls of a first start never come again.
+    counting: bool,
+    /// For each node that has made a call, the last call on each file since the node started.
+    last: BTreeMap<NodeName, BTreeMap<String, Call>>,
+    points: BTreeMap<Point, Counts>,
+    /// By step.
+    armed: BTreeMap<usize, Armed>,
+}
+
+#[derive(Default)]
+struct Counts {
+    seen: u64,
+    fired: u64,
+}
+
+struct Armed {
+    nodes: Vec<NodeName>,
+    aim: Aim,
+    caught: oneshot::Sender<Caught>,
+}
+
+enum Aim {
+    /// Any point whose fired count is among the `slack + 1` lowest distinct counts.
+    LeastFired { slack: usize },
+    /// With how often each matching point was reached.
+    Pattern(CallPattern, BTreeMap<Point, u32>),
+}
+
+/// The call that an armed step was waiting for.
+pub(crate) struct Caught {
+    pub(crate) node: NodeName,
+    pub(crate) point: Point,
+    /// Which call at this point it was, since the step was armed. 1 for a point chosen automatically.
+    pub(crate) nth: u32,
+    pub(crate) held: HeldCall,
+}
+
+impl Tripwire {
+    /// A tripwire that adds its firings to `overall`, and goes by those counts.
+    pub fn new(overall: FiredPoints) -> Self {
+        Tripwire { state: Mutex::default(), overall }
+    }
+
+    /// A node is about to be started.
+    pub fn starting(&self, node: &NodeName) {
+        self.state.lock().last.get_mut(node).map(BTreeMap::clear);
+    }
+
+    /// A node is about to make a call on `path`, relative to its data directory. `source` is the old
+    /// path of a file that is renamed. The call is held for as long as `held` is kept.
+    pub fn call(&self, node: &NodeName, call: Call, path: &str, source: Option<&str>, held: HeldCall) {
+        let mut state = self.state.lock();
+        let after = state.advance(node, call, path, source);
+        if !state.counting {
+            return;
+        }
+        let point = Point::new(call, path, after);
+        let State { points, armed, .. } = &mut *state;
+        if points.len() < MOST_POINTS || points.contains_key(&point) {
+            points.entry(point.clone()).or_default().seen += 1;
+        }
+        let mut watching = armed.iter_mut().filter(|(_, armed)| armed.nodes.contains(node));
+        let wanted = watching.find_map(|(step, armed)| match &mut armed.aim {
+            Aim::LeastFired { slack } => (self.rank(&point, points) <= *slack).then_some((*step, 1)),
+            Aim::Pattern(pattern, reached) if pattern.selects(&point, path) => {
+                *reached.entry(point.clone()).or_default() += 1;
+                (reached.values().sum::<u32>() >= pattern.nth).then(|| (*step, reached[&point]))
+            }
+            Aim::Pattern(..) => None,
+        });
+        if let Some((step, nth)) = wanted
+            && let Some(armed) = armed.remove(&step)
+        {
+            // If the step has ended meanwhile, the call goes on.
+            let _ = armed.caught.send(Caught { node: node.clone(), point, nth, held });
+        }
+    }
+
+    /// How many distinct fired counts of this run's points are lower than that of `point`.
+    fn rank(&self, point: &Point, points: &BTreeMap<Point, Counts>) -> usize {
+        let overall = self.overall.0.lock();
+        let fired = |point| overall.get(point).copied().unwrap_or(0);
+        let own = fired(point);
+        points.keys().map(fired).filter(|count| *count < own).collect::<BTreeSet<_>>().len()
+    }
+
+    /// The points that were reached, in the order of their files.
+    pub fn points(&self) -> Vec<PointCount> {
+        let count = |(point, counts): (&Point, &Counts)| PointCount {
+            name: point.to_string(),
+            seen: counts.seen,
+            fired: counts.fired,
+        };
+        self.state.lock().points.iter().map(count).collect()
+    }
+
+    pub(crate) fn set_counting(&self, counting: bool) {
+        self.state.lock().counting = counting;
+    }
+
+    /// Whether a node has ever changed its data directory.
+    pub(crate) fn has_calls(&self, node: &NodeName) -> bool {
+        self.state.lock().last.contains_key(node)
+    }
+
+    /// Catches the first call of these nodes that the pattern selects, or without one the first at a
+    /// point that has fired least.
+    pub(crate) fn arm(
+        &self,
+        step: usize,
+        nodes: Vec<NodeName>,
+        pattern: Option<CallPattern>,
+    ) -> oneshot::Receiver<Caught> {
+        let aim = pattern.map_or(Aim::LeastFired { slack: 0 }, |pattern| Aim::Pattern(pattern, BTreeMap::new()));
+        let (caught, receiver) = oneshot::channel();
+        self.state.lock().armed.insert(step, Armed { nodes, aim, caught });
+        receiver
+    }
+
+    /// Lets a step also fire at the points with the next higher count, and moves it to `nodes`.
+    pub(crate) fn relax(&self, step: usize, nodes: Vec<NodeName>) {
+        if let Some(Armed { nodes: watched, aim: Aim::LeastFired { slack }, .. }) =
+            self.state.lock().armed.get_mut(&step)
+        {
+            (*watched, *slack) = (nodes, *slack + 1);
+        }
+    }
+
+    pub(crate) fn disarm(&self, step: usize) {
+        self.state.lock().armed.remove(&step);
+    }
+
+    /// Counts a fault that began at a point.
+    pub(crate) fn fired(&self, point: &Point) {
+        self.state.lock().points.entry(point.clone()).or_insert(Counts { seen: 1, fired: 0 }).fired += 1;
+        *self.overall.0.lock().entry(point.clone()).or_default() += 1;
+    }
+}
+
+impl State {
+    /// Records a call, and returns the previous one on its file. A file keeps that when it is renamed.
+    fn advance(&mut self, node: &NodeName, call: Call, path: &str, source: Option<&str>) -> After {
+        let files = self.last.entry(node.clone()).or_default();
+        let previous = files.remove(source.unwrap_or(path));
+        if files.len() >= MOST_FILES {
+            files.clear();
+        }
+        if call != Call::Unlink {
+            files.insert(path.to_owned(), call);
+        }
+        After(previous)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Trigger;
+
+    const SAVE: [(Call, &str, Option<&str>); 4] = [
+        (Call::Create, "7.tmp", None),
+        (Call::Write, "7.tmp", None),
+        (Call::Sync, "7.tmp", None),
+        (Call::Rename, "data", Some("7.tmp")),
+    ];
+
+    fn counting(overall: &FiredPoints) -> Tripwire {
+        let tripwire = Tripwire::new(overall.clone());
+        tripwire.set_counting(true);
+        tripwire
+    }
+
+    fn save(tripwire: &Tripwire, node: &str) {
+        for (call, path, source) in SAVE {
+            tripwire.call(&node.into(), call, path, source, Box::new(()));
+        }
+    }
+
+    fn fire(tripwire: &Tripwire) -> String {
+        let mut caught = tripwire.arm(0, vec!["n1".into()], None);
+        save(tripwire, "n1");
+        let point = caught.try_recv().unwrap().point;
+        tripwire.fired(&point);
+        point.to_string()
+    }
+
+    #[test]
+    fn every_point_fires_once_before_any_fires_twice_also_over_several_runs() {
+        let overall = FiredPoints::default();
+        let (first, second) = (counting(&overall), counting(&overall));
+        save(&second, "n1");
+        assert_eq!(
+            [&first, &first, &second, &second, &second].map(fire),
+            [
+                "create #.tmp after start",
+                "write #.tmp after create",
+                "sync #.tmp after write",
+                "rename data after sync",
+                "create #.tmp after start"
+            ]
+        );
+        let counts: Vec<_> = first.points().iter().map(|point| (point.seen, point.fired)).collect();
+        assert_eq!(counts, [(2, 1), (2, 1), (2, 0), (2, 0)]);
+    }
+
+    #[test]
+    fn a_point_that_does_not_come_again_is_waited_for_until_the_step_is_relaxed() {
+        let tripwire = counting(&FiredPoints::default());
+        tripwire.call(&"n1".into(), Call::Unlink, "rare", None, Box::new(()));
+        SAVE.iter().for_each(|_| drop(fire(&tripwire)));
+        let mut caught = tripwire.arm(0, vec!["n1".into()], None);
+        save(&tripwire, "n1");
+        assert!(caught.try_recv().is_err());
+        tripwire.relax(0, vec!["n1".into()]);
+        save(&tripwire, "n1");
+        assert!(caught.try_recv().is_ok());
+    }
+
+    #[test]
+    fn only_the_nth_matching_call_of_a_watched_node_is_held() {
+        let tripwire = counting(&FiredPoints::default());
+        let Ok(Trigger::Call(pattern)) = serde_yaml::from_str("{call: write, file: 'log.*', nth: 3}") else {
+            panic!("the pattern is valid")
+        };
+        let mut caught = tripwire.arm(0, vec!["n1".into()], Some(pattern));
+        let waiting = Arc::new(());
+        let held = [("n1", "log.1"), ("n2", "log.1"), ("n1", "other"), ("n1", "log.1"), ("n1", "log.1")].map(
+            |(node, path)| {
+                tripwire.call(&node.into(), Call::Write, path, None, Box::new(waiting.clone()));
+                Arc::strong_count(&waiting) > 1
+            },
+        );
+        assert_eq!(held, [false, false, false, false, true]);
+        let Caught { point, nth, .. } = caught.try_recv().unwrap();
+        assert_eq!((point.to_string().as_str(), nth), ("write log.# after write", 2));
+    }
+}

@@ -1,0 +1,28 @@
+//! What a test's triggers ask of its cluster.
+
+use super::{On, logs::LogsSpec};
+use nemesis::{AnyFault, Plan, Trigger};
+
+/// The first log pattern of a plan that is not a regular expression.
+pub(super) fn mistake(plan: &Plan<AnyFault>) -> Option<String> {
+    let patterns = plan.triggers().filter_map(|trigger| match trigger {
+        Trigger::Log { log } => Some(log.clone()),
+        _ => None,
+    });
+    LogsSpec { patterns: patterns.collect(), ignore: vec![] }.mistake().map(|why| format!("in `when`: {why}"))
+}
+
+/// Why no machine can serve a trigger for this kind of cluster, if so.
+pub(crate) fn unsupported(trigger: &Trigger, on: On) -> Option<&'static str> {
+    match (on, trigger) {
+        (On::Process | On::Netns, _) | (On::Docker | On::Ssh, Trigger::LeaderChange) => None,
+        (On::Sim, _) => Some("triggers cannot be simulated: use `run --on process`"),
+        (_, Trigger::Log { .. }) => {
+            Some("the logs of containers and ssh hosts are not read during a run: use `--on process` or `netns`")
+        }
+        _ => Some(
+            "file system calls are trapped only for processes that the tester starts on its own machine: use \
+             `--on process` or `netns`",
+        ),
+    }
+}
