@@ -8,5 +8,6 @@ pub mod guards;
 pub mod judge;
 pub mod objectives;
 pub(crate) mod program;
+pub(crate) mod restarts;
 mod triggers;
 pub(crate) mod ways;

@@ -19,6 +19,7 @@ pub mod junit;
 mod layout;
 mod messages;
 mod overview;
+mod points;
 mod replicas;
 pub mod text;
 mod timeline;

@@ -8,6 +8,7 @@ pub mod node_watch;
 pub mod progress;
 pub(crate) mod record;
 pub(crate) mod responses;
+pub(crate) mod restarts;
 pub mod run;
 pub(crate) mod triggers;
 pub mod worker;

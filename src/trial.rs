@@ -112,7 +112,9 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
             "`on: {}` would have no effect: the tester does not start the nodes of {name}",
             plan.scenario.cluster.on
         )
-    } else if adapter.ports().is_empty() && plan.full_plan.triggers().any(|when| *when != Trigger::LeaderChange) {
+    } else if adapter.ports().is_empty()
+        && plan.full_plan.triggers().any(|when| *when != Trigger::LeaderChange)
+    {
         format!("`when: {{log: …}}` needs the nodes' logs, but the tester does not start the nodes of {name}")
     } else if let Some(why) = plan.unsupported_trigger(plan.scenario.cluster.on) {
         why
@@ -357,7 +359,8 @@ async fn carry_out(
     let adapter: Arc<dyn Adapter> = guarded.clone();
     let fired = plan.scenario.system.extensions.fired_points.clone().unwrap_or_default();
     let tripwire = plan.full_plan.traps_files().then(|| Arc::new(Tripwire::new(fired)));
-    let around = blueprint(&plan, &adapter, &store, options)?.map(|around| around.with_tripwire(tripwire.clone()));
+    let around =
+        blueprint(&plan, &adapter, &store, options)?.map(|around| around.with_tripwire(tripwire.clone()));
     let on = plan.scenario.cluster.on;
     if let Some(around) = &around {
         // Whatever is made from here on carries this name.

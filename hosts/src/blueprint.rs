@@ -70,7 +70,20 @@ impl Blueprint {
         let record = Some(Record::write(&run)?);
         let local = OnceCell::new();
         let (roles, tripwire) = Default::default();
-        Ok(Blueprint { adapter, names, store, seed, run, spec, needs, program, record, roles, tripwire, local })
+        Ok(Blueprint {
+            adapter,
+            names,
+            store,
+            seed,
+            run,
+            spec,
+            needs,
+            program,
+            record,
+            roles,
+            tripwire,
+            local,
+        })
     }
 
     /// Gives the nodes roles. `names` must be those of the roles' nodes. With Compose, each role is a service.

@@ -19,7 +19,11 @@ pub(crate) struct FileWatch {
 
 impl FileWatch {
     pub(crate) fn new(node: NodeName, data: &Path, tripwire: Arc<Tripwire>) -> io::Result<Self> {
-        Ok(FileWatch { node, tripwire, roots: [data.canonicalize()?, normalized(&std::path::absolute(data)?)] })
+        Ok(FileWatch {
+            node,
+            tripwire,
+            roots: [data.canonicalize()?, normalized(&std::path::absolute(data)?)],
+        })
     }
 
     /// The name of a file below the data directory, which is itself `.`. `None` for any other file.

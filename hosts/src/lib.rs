@@ -145,9 +145,14 @@ fn end_of(path: &Path, most: u64) -> std::io::Result<String> {
 
 /// The last lines of a file, for error messages.
 pub fn tail(path: &Path) -> String {
+    tail_within(path, u64::MAX)
+}
+
+/// [`tail`], of no more than the last `bytes` of the file.
+pub fn tail_within(path: &Path, bytes: u64) -> String {
     const LINES: usize = 8;
     // A log may have any size.
-    let text = end_of(path, 16 << 10).unwrap_or_default();
+    let text = end_of(path, bytes.min(16 << 10)).unwrap_or_default();
     let text = secrets::mask(&text);
     // Stack frames would crowd out the message above them.
     let useful = |line: &&str| !line.trim().is_empty() && !line.starts_with("\tat ");

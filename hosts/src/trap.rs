@@ -68,7 +68,8 @@ impl Trap {
     /// Sets a trap for the calls that `rules` select, of a command and of what it starts.
     #[allow(unsafe_code)]
     fn set(command: &mut Command, mut rules: Vec<libc::sock_filter>) -> io::Result<Trap> {
-        let (ours, theirs) = socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
+        let (ours, theirs) =
+            socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
         // SAFETY: the closure runs in the child between fork and exec. It makes system calls only,
         // and allocates nothing.
         unsafe {

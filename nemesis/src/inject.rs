@@ -333,7 +333,12 @@ impl Nemesis {
     }
 
     /// Carries out one step without a trigger, or a queue of steps with one.
-    async fn steps(&self, queue: Vec<Step<AnyFault>>, origin: u64, stop: CancellationToken) -> Vec<Receipt<AnyKind>> {
+    async fn steps(
+        &self,
+        queue: Vec<Step<AnyFault>>,
+        origin: u64,
+        stop: CancellationToken,
+    ) -> Vec<Receipt<AnyKind>> {
         match &queue[..] {
             [step] if !step.fault.is_triggered() => {
                 if !self.wait(origin + step.at.ns(), &stop).await {
@@ -354,15 +359,27 @@ impl Nemesis {
     ) -> Option<Receipt<AnyKind>> {
         Some(match (step.fault.untriggered(), &self.injector) {
             (AnyFault::BuiltIn(fault), _) => {
-                self.carry_out(step.with_fault((**fault).clone()), fault.fault.kind().method, origin, stop, cue)
-                    .await
+                self.carry_out(
+                    step.with_fault((**fault).clone()),
+                    fault.fault.kind().method,
+                    origin,
+                    stop,
+                    cue,
+                )
+                .await
             }
             (AnyFault::Restart(restart), _) => {
                 self.restart(step.with_fault((*restart.fault).clone()), restart, origin, stop).await?
             }
             (AnyFault::Custom(fault), Some(injector)) => {
-                self.carry_out(step.with_fault(fault.clone()), &custom::Custom(&**injector), origin, stop, cue)
-                    .await
+                self.carry_out(
+                    step.with_fault(fault.clone()),
+                    &custom::Custom(&**injector),
+                    origin,
+                    stop,
+                    cue,
+                )
+                .await
             }
             (AnyFault::Triggered(_), _) => self.skipped(&step, "the fault has two triggers".to_owned()),
             (AnyFault::Custom(_), None) => {

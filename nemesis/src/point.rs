@@ -29,7 +29,8 @@ pub enum Call {
 }
 
 impl Call {
-    const ALL: [Call; 6] = [Call::Create, Call::Write, Call::Sync, Call::Truncate, Call::Rename, Call::Unlink];
+    const ALL: [Call; 6] =
+        [Call::Create, Call::Write, Call::Sync, Call::Truncate, Call::Rename, Call::Unlink];
 
     /// Its name in plans and reports.
     pub const fn name(self) -> &'static str {

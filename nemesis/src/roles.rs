@@ -62,7 +62,8 @@ impl Plan<AnyFault> {
         };
         let in_lanes = self.lanes.iter_mut().flat_map(|lane| &mut lane.faults);
         for fault in in_lanes.chain(self.steps.iter_mut().map(|step| &mut step.fault)) {
-            let fault = if let AnyFault::Triggered(triggered) = fault { &mut *triggered.fault } else { fault };
+            let fault =
+                if let AnyFault::Triggered(triggered) = fault { &mut *triggered.fault } else { fault };
             let fault = match fault {
                 AnyFault::BuiltIn(fault) => fault,
                 AnyFault::Restart(restart) => &mut restart.fault,

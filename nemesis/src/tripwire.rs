@@ -50,6 +50,10 @@ pub struct Tripwire {
     overall: FiredPoints,
 }
 
+// No panic leaves the counts half changed, and the public types that hold one have these traits.
+impl std::panic::UnwindSafe for Tripwire {}
+impl std::panic::RefUnwindSafe for Tripwire {}
+
 #[derive(Default)]
 struct State {
     /// Points count only during the load: most calls of a first start never come again.
@@ -165,7 +169,8 @@ impl Tripwire {
         nodes: Vec<NodeName>,
         pattern: Option<CallPattern>,
     ) -> oneshot::Receiver<Caught> {
-        let aim = pattern.map_or(Aim::LeastFired { slack: 0 }, |pattern| Aim::Pattern(pattern, BTreeMap::new()));
+        let aim =
+            pattern.map_or(Aim::LeastFired { slack: 0 }, |pattern| Aim::Pattern(pattern, BTreeMap::new()));
         let (caught, receiver) = oneshot::channel();
         self.state.lock().armed.insert(step, Armed { nodes, aim, caught });
         receiver

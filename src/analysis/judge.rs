@@ -10,7 +10,7 @@ use crate::{
         guards::{Evidence, guards, leader_never_replaced},
         objectives,
         program::Program,
-        triggers, ways,
+        restarts, triggers, ways,
     },
     exit,
     fault::event_name,
@@ -314,6 +314,8 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
         record.troubles.extend(declared_guards::untested(declared, &operations));
     }
     record.troubles.extend(triggers::unfired(plan, &record));
+    checkers
+        .extend(restarts::verdict(&record.failed_restarts).map(|verdict| (verdict.checker.clone(), verdict)));
     if logs_were_looked_through(&history) {
         let verdict = bounded(&properties::log_patterns(), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);

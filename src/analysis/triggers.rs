@@ -13,11 +13,13 @@ pub(super) fn unfired(plan: &TestPlan, record: &Record) -> Vec<String> {
         }
     }
     let reason = |fault: &AnyFault| {
-        let is_its = |step: usize| plan.full_schedule.steps.get(step).is_some_and(|step| step.fault == *fault);
+        let is_its =
+            |step: usize| plan.full_schedule.steps.get(step).is_some_and(|step| step.fault == *fault);
         let fired = record.triggers.fired.iter().filter(|firing| is_its(firing.step)).count();
         let wanted = plan.full_plan.steps.iter().filter(|step| step.fault == *fault).count();
         let no_calls = fault.trigger()?.traps_files() && record.triggers.points.is_empty();
-        let hint = if no_calls { ": no node changed a file in its data directory during the load" } else { "" };
+        let hint =
+            if no_calls { ": no node changed a file in its data directory during the load" } else { "" };
         match fired {
             0 => Some(format!("the trigger of `{}` never fired{hint}", fault.describe())),
             _ if fired < wanted => {

@@ -7,10 +7,11 @@
 //! sections     evidence, latency, replicas, operations, faults, checkers
 //! ```
 
-use super::{columns::Table, count, ms, replicas, seconds, words};
+use super::{columns::Table, count, ms, points, replicas, seconds, words};
 use crate::analysis::{
     finding::{Finding, ranked},
     judge::{Results, Tallies},
+    restarts,
 };
 use checkers::{
     Validity, Verdict,
@@ -36,6 +37,7 @@ pub(super) enum About {
     Replicas,
     Operations,
     Faults,
+    Points,
     Checkers,
 }
 
@@ -47,6 +49,7 @@ impl About {
             About::Replicas => "Replicas",
             About::Operations => "Operations",
             About::Faults => "Faults",
+            About::Points => "Crash points",
             About::Checkers => "Checkers",
         }
     }
@@ -77,6 +80,7 @@ pub(super) fn of(r: &Results) -> Content<'_> {
         (About::Replicas, replicas(r)),
         (About::Operations, operations(r)),
         (About::Faults, faults(r)),
+        (About::Points, points::section(&r.record.triggers)),
         (About::Checkers, vec![Part::Table(checkers(r))]),
     ];
     let told = sections.into_iter().filter(|(_, parts)| !parts.is_empty());
@@ -99,7 +103,7 @@ pub(super) fn with_anomalies(r: &Results) -> Vec<&Verdict> {
 fn is_about_operations(verdict: &Verdict) -> bool {
     let others =
         ["guards", "availability", "latency", "objectives", "log-patterns", "node-invariants", "invariants"];
-    !others.contains(&verdict.checker.as_str())
+    !others.contains(&verdict.checker.as_str()) && verdict.checker != restarts::NAME
 }
 
 /// The property that a verdict is about.
@@ -181,6 +185,7 @@ fn reasons(r: &Results) -> Vec<String> {
     if !faults.is_empty() {
         tried.push(format!("{bit} of {} took effect", some(faults.len(), "fault")));
     }
+    tried.extend(points::summary(&r.record.triggers));
     if !r.record.leaders.is_empty() {
         let changes = r.record.leaders.len() - 1;
         tried.push(format!(

@@ -1,7 +1,10 @@
 //! What a run leaves behind beside its history: times, faults, leaders, troubles, and how the
 //! clients fared.
 
-use crate::{adapter::Program, runner::triggers::Triggers};
+use crate::{
+    adapter::Program,
+    runner::{restarts::FailedRestart, triggers::Triggers},
+};
 use checkers::Verdict;
 use nemesis::{AnyKind, Receipt};
 use serde::{Serialize, Serializer, ser::Error};
@@ -71,6 +74,9 @@ pub struct Record {
     pub deadline_ns: Option<u64>,
     /// Whether the cluster did not serve again although everything was healed.
     pub lost_progress: bool,
+    /// The nodes that could not be started after a crash.
+    #[serde(skip)]
+    pub failed_restarts: Vec<FailedRestart>,
     /// The run was interrupted (Ctrl-C).
     pub interrupted: bool,
     /// The run was ended at the first violation, as was asked.

@@ -27,6 +27,7 @@ use crate::{
         progress::Progress,
         record::Stint,
         responses::{self, Responses},
+        restarts,
         triggers::{self, Triggers},
         worker::{self, Arrivals, Shared, declared::Sender},
     },
@@ -147,6 +148,11 @@ pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     let mut deaths = trial.defendant.deaths().await;
     deaths.retain(|death| !record.troubles.iter().any(|trouble| trouble.contains(death)));
     record.troubles.extend(deaths);
+    // The finding already quotes the log of such a node.
+    for failed in &record.failed_restarts {
+        let death = format!("{} exited unexpectedly", failed.node);
+        record.troubles.retain(|trouble| !trouble.trim_start_matches("after healing: ").starts_with(&death));
+    }
     record.troubles.extend(left);
     Ok(record)
 }
@@ -278,12 +284,18 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
         () = first_violation(trial, watched.as_ref()) => End::Violation,
         () = interrupted(&mut interrupt) => End::Interrupt,
         why = outgrown(trial) => End::Outgrown(why),
+        node = restarts::exit_after_crash(trial, &nemesis) => End::Exited(node),
     };
     record.stopped_early = matches!(end, End::Violation);
     record.interrupted = matches!(end, End::Interrupt);
     let whole = matches!(end, End::Planned);
-    if let End::Outgrown(why) = end {
-        record.troubles.push(why);
+    let recovers = whole || matches!(end, End::Exited(_));
+    match end {
+        End::Outgrown(why) => record.troubles.push(why),
+        End::Exited(node) => {
+            record.troubles.push(format!("the load was ended early: {node} exited after a crash"))
+        }
+        End::Planned | End::Violation | End::Interrupt => {}
     }
     record.load_end_ns = clock.now();
     pulse.beat(record.load_end_ns);
@@ -314,14 +326,23 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
         journal.record(Process::Observer, Kind::Info, op, None, Meta::default());
     }
     record.troubles.extend(errors.iter().map(|e| format!("healing: {e}")));
-    if whole {
+    if recovers {
         let last_fault = faults.iter().map(|fault| fault.end_ns).max().unwrap_or(0);
         let watched = (!samples.is_empty()).then_some((&phase, last_fault));
+        let recovery = async {
+            aftermath(trial, progress, &shared, watched, &mut record.troubles, &mut record.lost_progress)
+                .await;
+            if record.lost_progress && errors.is_empty() {
+                restarts::examine(trial, clock, record).await;
+            }
+        };
         tokio::select! {
             biased;
-            () = aftermath(trial, progress, &shared, watched, &mut record.troubles, &mut record.lost_progress) => {}
+            () = recovery => {}
             () = interrupted(&mut interrupt) => record.interrupted = true,
         }
+    }
+    if whole {
         record.planned = shared.arrivals.planned();
         record.closed_loop = scenario.load.rate == 0.0;
         record.refuses_by_design = trial.adapter.refuses_by_design().map(str::to_owned);
@@ -329,7 +350,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     let _ = phase.send(None);
     samplers.join_all().await;
     if let Some(nodes) = nodes {
-        nodes.close(whole && !record.interrupted).await;
+        nodes.close(whole && !record.interrupted && record.failed_restarts.is_empty()).await;
     }
     watching.shutdown().await;
     record.leaders = std::mem::take(&mut *leaders.lock());
@@ -360,6 +381,8 @@ enum End {
     Interrupt,
     /// Its history and logs had outgrown their bound, which this names.
     Outgrown(String),
+    /// This node exited after a crash.
+    Exited(nemesis::NodeName),
 }
 
 /// Returns when the history and the nodes' logs take more than `bounds.store-mb` on the disk.

@@ -50,7 +50,8 @@ impl Logs for LogFiles {
         let pattern = logs::set(&[pattern.to_owned()]).map_err(|error| error.to_string())?;
         let path = self.0.get(node).ok_or_else(|| format!("{node} has no log"))?;
         let at_end = File::open(path).and_then(|mut file| file.seek(SeekFrom::End(0)).map(|_| file));
-        let mut log = BufReader::new(at_end.map_err(|error| format!("cannot read {}: {error}", path.display()))?);
+        let mut log =
+            BufReader::new(at_end.map_err(|error| format!("cannot read {}: {error}", path.display()))?);
         let mut line = Vec::new();
         Ok(Box::new(move || {
             for _ in 0..LINES_AT_ONCE {

@@ -63,7 +63,8 @@ pub(crate) fn abilities(on: On) -> Set<Capability> {
 
 /// Whether faults can be triggered by file system calls here, and if not, why.
 pub(crate) fn traps_files(on: On) -> Result<(), String> {
-    triggers::unsupported(&Trigger::CrashPoint, on).map_or_else(trap::possible_for_files, |why| Err(why.to_owned()))
+    triggers::unsupported(&Trigger::CrashPoint, on)
+        .map_or_else(trap::possible_for_files, |why| Err(why.to_owned()))
 }
 
 /// Why this machine cannot carry out a test, if that is known before anything is made.

@@ -72,7 +72,8 @@ pub(super) struct Triggers {
 pub(super) fn queues(steps: &[Step<AnyFault>]) -> Vec<Vec<Step<AnyFault>>> {
     let mut queues: Vec<Vec<Step<AnyFault>>> = Vec::new();
     for step in steps {
-        let together = |first: &Step<_>| first.fault == step.fault || is_automatic(first) && is_automatic(step);
+        let together =
+            |first: &Step<_>| first.fault == step.fault || is_automatic(first) && is_automatic(step);
         let queue = step.fault.trigger().and_then(|_| queues.iter_mut().find(|queue| together(&queue[0])));
         match queue {
             Some(queue) => queue.push(step.clone()),
@@ -129,7 +130,8 @@ impl Nemesis {
         loop {
             if let Some(leader) = self.cluster.leader().await {
                 // Finding the first leader is no change.
-                let changed = |last: &mut Option<_>| last.replace(leader.clone()).is_some_and(|old| old != leader);
+                let changed =
+                    |last: &mut Option<_>| last.replace(leader.clone()).is_some_and(|old| old != leader);
                 self.triggers.leader.send_if_modified(changed);
             }
             if !self.wait(self.timeline.now() + LEADER_POLL, stop).await {

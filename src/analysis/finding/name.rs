@@ -38,6 +38,7 @@ pub(super) fn of(verdict: &Verdict, anomaly: &Anomaly, shown: &[Operation], rela
         _ if verdict.checker == "node-invariants" => format!("Node invariant violated ({name})"),
         (_, "not-linearizable") => "Linearizability violation".to_owned(),
         (_, "lost" | "unexpected" | "duplicated") => capitalised(&format!("{name} element")),
+        (_, "does-not-restart") => "Unrecoverable crash".to_owned(),
         (_, "log-finding") => "Error in a node's log".to_owned(),
         _ if name == verdict.checker && !name.ends_with("fork") => format!("Violation of {name}"),
         _ => capitalised(&name.replace('-', " ")),

@@ -145,7 +145,10 @@ impl Nemesis {
         for waits in 1.. {
             self.timeline.sleep_until(self.timeline.now() + PATIENCE).await;
             let any = waits >= WAITS_FOR_ONE_NODE && *step.fault.target() == Target::One;
-            tripwire.relax(step.id, if any { self.candidates(&Target::One, &self.voters) } else { nodes.to_vec() });
+            tripwire.relax(
+                step.id,
+                if any { self.candidates(&Target::One, &self.voters) } else { nodes.to_vec() },
+            );
         }
     }
 }

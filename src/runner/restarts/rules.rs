@@ -1,0 +1,183 @@
+//! When a node's exit at start is held against it. Pure.
+
+use nemesis::{AnyFault, AnyKind, FaultKind, Planned, Receipt, Schedule};
+use regex::bytes::{Regex, RegexBuilder};
+use std::sync::LazyLock;
+
+/// For which nodes a fault may be the reason that they refuse to start.
+#[derive(PartialEq)]
+enum Excuses {
+    Nobody,
+    Targets,
+    Everybody,
+}
+
+fn excuses(fault: &AnyFault) -> Excuses {
+    use FaultKind::*;
+    match fault.built_in().map(|fault| fault.fault) {
+        _ if fault.restart().is_some_and(|restart| !restart.set.is_empty()) => Excuses::Everybody,
+        Some(Kill | PowerFailure | Pause | Restart | Stop | SlowDisk | CpuLimit) => Excuses::Nobody,
+        Some(Partition | Slow | Loss | Duplicate | Reorder | Corrupt) => Excuses::Nobody,
+        Some(TornWrite | DiskFull | DiskError | MemoryLimit) => Excuses::Targets,
+        // Replication can carry the effects of these to any node.
+        Some(BitFlip | Truncate | Wipe | ClockBump | ClockStrobe | ClockDrift) => Excuses::Everybody,
+        Some(RemoveMember | Promote | Twin) | None => Excuses::Everybody,
+    }
+}
+
+/// Whether no step of a schedule could excuse a node.
+pub(super) fn excuses_nobody(schedule: &Schedule<AnyFault>) -> bool {
+    schedule.steps.iter().all(|step| excuses(&step.fault) == Excuses::Nobody)
+}
+
+/// The crash from which a node has not recovered, unless another fault excuses it. `has_fired` says
+/// whether a step's trigger fired. If a node `only_connects`, its answers prove no recovery.
+pub(super) fn fatal_crash<'a>(
+    node: &str,
+    only_connects: bool,
+    schedule: &Schedule<AnyFault>,
+    faults: &'a [Receipt<AnyKind>],
+    has_fired: impl Fn(usize) -> bool,
+) -> Option<&'a Receipt<AnyKind>> {
+    let hit = |fault: &Receipt<AnyKind>| fault.targets.iter().any(|target| target == node);
+    let excused =
+        |fault: &Receipt<AnyKind>| match schedule.steps.get(fault.step).map(|step| excuses(&step.fault)) {
+            _ if fault.unhealed => true,
+            Some(Excuses::Nobody) => false,
+            Some(Excuses::Targets) => hit(fault),
+            Some(Excuses::Everybody) | None => !fault.targets.is_empty(),
+        };
+    if faults.iter().any(excused) {
+        return None;
+    }
+    let is_crash = |fault: &&Receipt<AnyKind>| {
+        matches!(fault.kind.built_in(), Some(FaultKind::Kill | FaultKind::PowerFailure)) && hit(fault)
+    };
+    let mut crashes: Vec<_> = faults.iter().filter(is_crash).collect();
+    crashes.sort_by_key(|crash| crash.start_ns);
+    let since = &crashes[crashes.iter().rposition(|crash| crash.healed.seen).map_or(0, |at| at + 1)..];
+    // A timer may have killed a node that was dead already; a trigger needs one that runs.
+    let fatal = since.iter().rfind(|crash| has_fired(crash.step)).or(since.first());
+    fatal.or(crashes.last().filter(|_| only_connects)).copied()
+}
+
+/// What a failed start may be due to, other than the node's data. `how` is how it exited, and
+/// `output` the last lines that it logged.
+pub(super) fn other_cause(how: &str, output: &str) -> Option<&'static str> {
+    const CAUSES: [(&str, &str); 3] = [
+        ("a port may be in use", r"already in use|addr(ess)? ?in ?use|BindException|(not|to) bind"),
+        (
+            "it may have found a stale lock or pid file",
+            r"\b(lock|locked|lockfile|pid ?file)\b|\.pid\b|already running|another (instance|process|server)",
+        ),
+        (
+            "the machine may be short of resources",
+            r"no space left|too many open files|cannot allocate|out of ?memory|temporarily unavailable",
+        ),
+    ];
+    static PATTERNS: LazyLock<[Regex; 3]> = LazyLock::new(|| {
+        let build = |pattern| RegexBuilder::new(pattern).unicode(false).case_insensitive(true).build();
+        CAUSES.map(|(_, pattern)| build(pattern).expect("the pattern is valid"))
+    });
+    match how.split(|c: char| !c.is_ascii_digit()).find(|number| !number.is_empty()) {
+        Some("9" | "15") if how.contains("signal") => return Some("something else killed it"),
+        Some("137" | "143") => return Some("something else killed it"),
+        Some("126" | "127") => return Some("its program could not be run"),
+        _ => {}
+    }
+    CAUSES
+        .iter()
+        .zip(&*PATTERNS)
+        .find(|(_, pattern)| pattern.is_match(output.as_bytes()))
+        .map(|(cause, _)| cause.0)
+}
+
+/// Whether a node that exits cannot be waiting for others. Of the `peers` that it may need, `serving`
+/// serve. Among `equals`, a majority that serves is enough.
+pub(super) fn has_its_peers(peers: usize, serving: usize, equals: bool) -> bool {
+    serving == peers || equals && 2 * serving > peers + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nemesis::{Effect, Span, Step};
+
+    /// The step that is blamed for n1. Each fault has one target, and says whether that answered again.
+    fn blamed(faults: &[(&str, &str, bool)], only_connects: bool) -> Option<usize> {
+        let step = |(id, (fault, ..)): (usize, &(&str, &str, bool))| {
+            let fault: AnyFault = serde_yaml::from_str(&format!("{{fault: {fault}}}")).unwrap();
+            Step { id, at: Span::ms(0), until: Span::ms(0), fault, choice: 0 }
+        };
+        let schedule =
+            Schedule { steps: faults.iter().enumerate().map(step).collect(), one_at_a_time: false };
+        let receipt = |(step, (_, target, seen)): (&Step<AnyFault>, &(&str, &str, bool))| Receipt {
+            step: step.id,
+            kind: step.fault.kind(),
+            fault: step.fault.describe(),
+            targets: vec![(*target).to_owned()],
+            links: vec![],
+            on: (*target).to_owned(),
+            start_ns: step.id as u64,
+            end_ns: step.id as u64 + 1,
+            effect: Effect::seen(""),
+            healed: Effect { seen: *seen, what: String::new() },
+            majority: true,
+            error: None,
+            unhealed: false,
+        };
+        let receipts: Vec<_> = schedule.steps.iter().zip(faults).map(receipt).collect();
+        let has_fired = |step: usize| schedule.steps[step].fault.is_triggered();
+        fatal_crash("n1", only_connects, &schedule, &receipts, has_fired).map(|crash| crash.step)
+    }
+
+    #[test]
+    fn the_crash_is_blamed_that_the_node_did_not_recover_from() {
+        let (kill, point) = (("kill", "n1", false), ("kill, when: crash-point", "n1", false));
+        let recovered = ("power-failure", "n1", true);
+        assert_eq!(blamed(&[recovered, kill, kill], false), Some(1));
+        assert_eq!(blamed(&[recovered, point, point, kill], false), Some(2));
+        assert_eq!(blamed(&[kill, recovered], false), None);
+        assert_eq!(blamed(&[kill, recovered], true), Some(1));
+        assert_eq!(blamed(&[("stop", "n1", false), ("kill", "n2", false)], true), None);
+    }
+
+    #[test]
+    fn deliberate_damage_excuses_a_node() {
+        for (fault, target, excused) in [
+            ("pause", "n1", false),
+            ("torn-write", "n1", true),
+            ("disk-error", "n1", true),
+            ("disk-full", "n2", false),
+            ("wipe", "n2", true),
+            ("clock-bump", "n2", true),
+            ("restart, set: {bin: v2}", "n1", true),
+            ("my-own", "n2", true),
+        ] {
+            let blamed = blamed(&[(fault, target, true), ("kill", "n1", false)], false);
+            assert_eq!(blamed.is_none(), excused, "{fault} on {target}");
+        }
+    }
+
+    #[test]
+    fn an_exit_that_its_surroundings_may_explain_does_not_count() {
+        for (how, output, counts) in [
+            ("exit code 1", "Unable to load database on disk\njava.io.EOFException", true),
+            ("killed by signal 6", "invalid block at offset 9, pid=127", true),
+            ("exit code 1", "OSError: [Errno 98] Address already in use", false),
+            ("exit code 1", "Error: Os { code: 98, kind: AddrInUse }", false),
+            ("exit code 1", "FATAL:  lock file \"postmaster.pid\" already exists", false),
+            ("exit code 1", "write: No space left on device", false),
+            ("killed by signal 9", "", false),
+            ("exit code 127", "", false),
+        ] {
+            assert_eq!(other_cause(how, output).is_none(), counts, "{how}: {output}");
+        }
+    }
+
+    #[test]
+    fn a_node_may_exit_for_want_of_its_peers() {
+        assert!(has_its_peers(0, 0, true) && has_its_peers(2, 2, false) && has_its_peers(4, 3, true));
+        assert!(!has_its_peers(2, 1, true) && !has_its_peers(3, 2, true) && !has_its_peers(4, 3, false));
+    }
+}
