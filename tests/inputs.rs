@@ -82,6 +82,7 @@ const TABLE: &str = "
                           | load.sessions            | false             | bemhpa
                           | load.max-wait            | 1s                | bemhpa
                           | nemesis.steps            | [{at: 1s, for: 1s, do: {fault: remove-member, target: one}}] | be
+                          | nemesis.steps            | [{at: 1s, for: 1s, do: {fault: kill, target: one, when: crash-point}}] | bemhp
                           | workload.check           | [cat]             | bemhpa
                           | workload.initial         | 1                 |
                           | system.http.headers.A    | text              | ha

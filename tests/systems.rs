@@ -6,6 +6,8 @@
 //! ```
 
 mod common;
+#[path = "systems/triggers.rs"]
+mod triggers;
 
 use common::{run, tribunal};
 use std::{fs::Permissions, os::unix::fs::PermissionsExt, path::Path};

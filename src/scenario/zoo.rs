@@ -31,8 +31,10 @@ macro_rules! zoo {
 zoo! {
     "etcd-stale-reads", ["--set", "serializable=false"];
     "etcd-watch-goes-back", ["--set", "snapshot-count=100000"], fixed in [3, 4, 25], [3, 5, 8];
+    "etcd-single-node-loss", ["--nodes", "3"], fixed in [3, 4, 21], [3, 5, 5];
     "redis-lost-writes", ["--set", "wait=1"];
     "redis-min-replicas", ["--set", "wait=1"];
+    "redis-power-failure", ["--set", "appendfsync=always"];
     "postgres-write-skew", ["--set", "isolation=serializable"];
     "postgres-read-skew", ["--set", "isolation=repeatable read"];
     "postgres-lost-writes", ["--set", "synchronous=on"];
@@ -40,7 +42,9 @@ zoo! {
     "nats-isolated-leader", ["--claims", "sequential"];
     "nats-direct-reads", ["--set", "reads=leader"];
     "nats-double-cas", ["--set", "replicas=1"], fixed in [2, 9, 21];
+    "nats-power-failure", ["--nemesis", "kill-all"];
     "zookeeper-stale-reads", ["--set", "reads=quorum"];
+    "zookeeper-empty-log", ["--nemesis", "kill"], fixed in [3, 9, 3];
 }
 
 impl Exhibit {

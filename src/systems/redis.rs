@@ -27,7 +27,7 @@ pub(super) const REDIS: Shipped = Shipped {
     name: "redis",
     spec: r#"
 doc: "Redis with Sentinel; with `settings: {wait: 1}` clients wait until a replica has each write"
-settings: {wait: 0, min-replicas: 0}
+settings: {wait: 0, min-replicas: 0, appendfsync: everysec}
 ports: [main, sentinel]
 failover: 15s
 files:
@@ -36,6 +36,7 @@ files:
     bind {{ node.main|host }}
     protected-mode no
     appendonly yes
+    appendfsync {{ settings.appendfsync }}
     repl-diskless-sync-delay 0
     min-replicas-to-write {{ settings['min-replicas'] }}
     min-replicas-max-lag 1

@@ -40,8 +40,10 @@ pub const TESTS: &[(&str, &str)] = &[
 pub const ZOO: &[(&str, &str)] = &[
     ("zoo/etcd-stale-reads", include_str!("../zoo/etcd-stale-reads.yaml")),
     ("zoo/etcd-watch-goes-back", include_str!("../zoo/etcd-watch-goes-back.yaml")),
+    ("zoo/etcd-single-node-loss", include_str!("../zoo/etcd-single-node-loss.yaml")),
     ("zoo/redis-lost-writes", include_str!("../zoo/redis-lost-writes.yaml")),
     ("zoo/redis-min-replicas", include_str!("../zoo/redis-min-replicas.yaml")),
+    ("zoo/redis-power-failure", include_str!("../zoo/redis-power-failure.yaml")),
     ("zoo/postgres-write-skew", include_str!("../zoo/postgres-write-skew.yaml")),
     ("zoo/postgres-read-skew", include_str!("../zoo/postgres-read-skew.yaml")),
     ("zoo/postgres-lost-writes", include_str!("../zoo/postgres-lost-writes.yaml")),
@@ -49,5 +51,7 @@ pub const ZOO: &[(&str, &str)] = &[
     ("zoo/nats-isolated-leader", include_str!("../zoo/nats-isolated-leader.yaml")),
     ("zoo/nats-direct-reads", include_str!("../zoo/nats-direct-reads.yaml")),
     ("zoo/nats-double-cas", include_str!("../zoo/nats-double-cas.yaml")),
+    ("zoo/nats-power-failure", include_str!("../zoo/nats-power-failure.yaml")),
     ("zoo/zookeeper-stale-reads", include_str!("../zoo/zookeeper-stale-reads.yaml")),
+    ("zoo/zookeeper-empty-log", include_str!("../zoo/zookeeper-empty-log.yaml")),
 ];

@@ -10,8 +10,6 @@
 mod armed;
 mod cue;
 mod pace;
-#[cfg(test)]
-mod tests;
 
 pub(super) use cue::Cue;
 

@@ -668,6 +668,36 @@ fault:
     options:
       description: The options of a user-defined fault.
       type: [object, "null"]
+    when:
+      description: The event at which the fault begins, once its time has come.
+      anyOf:
+        - {const: crash-point, description: The file system call at which the fewest faults have begun.}
+        - {const: leader-change, description: Another node claims to lead.}
+        - {$ref: "#/definitions/when"}
+
+when:
+  anyOf: [{required: [call]}, {required: [log]}]
+  dependencies: {log: {maxProperties: 1}}
+  properties:
+    call:
+      description: The class of a system call in the node's data directory.
+      enum: [create, write, sync, truncate, rename, unlink]
+    file:
+      description: "The path below the data directory; `*` matches any text, and `#` a number. Default: any."
+      type: string
+    after:
+      description: The previous call on that file, or `start` for none.
+      enum: [start, create, write, sync, truncate, rename, unlink]
+    nth:
+      description: "Which matching call fires. Default: 1."
+      type: integer
+      minimum: 1
+    hold:
+      description: "How long the call is held before the fault. Default: 50ms."
+      $ref: "#/definitions/duration"
+    log:
+      description: A regular expression for a line in a node's log.
+      type: string
 
 link:
   properties:

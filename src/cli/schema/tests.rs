@@ -60,6 +60,8 @@ fn every_form_is_accepted() {
           nemesis: {steps: [{at: 1, do: {fault: restart, target: app, rolling: 1}}, {at: 1, for: 1, do: {fault: leave}}]}}",
         "system: {name: mine, start: [a], http: {tls: true}, grpc: {proto: a.proto, tls: {ca: a}}, \
          own: [{head: /, keep: {a: b}}, {call: a/b, if: a}]}",
+        "nemesis: {lanes: [{every: 1, for: 1, faults: [{fault: pause, when: {log: a}}, {fault: kill, when: leader-change}, \
+         {fault: kill, when: {call: write, file: '*/log.#', after: start, nth: 2, hold: 1}}]}]}",
         "workload: {name: append, options: {max-txn-length: 2}, checkers: [stats]}",
         "objectives: {throughput: 5, latency: [{p99: 5ms}], availability: {recover-after: {kill: 1s}}}",
     ] {
@@ -95,6 +97,9 @@ fn schema_and_parser_reject_the_same_errors() {
         "nemesis: {steps: [{at: 1, do: {fault: kill}}]}",
         "nemesis: {steps: [{at: 1, for: 1, do: {fault: kil}}]}",
         "nemesis: {steps: [{at: 1, for: 1, do: {fault: kill, target: boss}}]}",
+        "nemesis: {steps: [{at: 1, for: 1, do: {fault: kill, when: soon}}]}",
+        "nemesis: {steps: [{at: 1, for: 1, do: {fault: kill, when: {call: write, log: a}}}]}",
+        "nemesis: {steps: [{at: 1, for: 1, do: {fault: kill, when: {file: a}}}]}",
         "objectives: {availability: {recover-after: {kil: 1s}}}",
     ] {
         assert!(!errors(text).is_empty(), "the schema accepts {text}");
@@ -125,7 +130,7 @@ fn each_section_has_the_keys_that_the_parser_lists() {
             "plan" => "nemesis: {zzz: 1}".to_owned(),
             "lane" | "step" => format!("nemesis: {{{name}s: [{{zzz: 1}}]}}"),
             "fault" => in_fault("zzz: 1"),
-            "link" | "clock" | "disk" | "limit" => in_fault(&format!("{name}: {{zzz: 1}}")),
+            "link" | "clock" | "disk" | "limit" | "when" => in_fault(&format!("{name}: {{zzz: 1}}")),
             _ => format!("{name}: {{zzz: 1}}"),
         };
         assert!(!errors(&text).is_empty(), "{text}");

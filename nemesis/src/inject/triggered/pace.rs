@@ -64,3 +64,37 @@ impl Pace {
         self.burst.take().map_or(0, |burst| burst.began_ns + (burst.down_ns as f64 / OUTAGE) as u64)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Span, Trigger};
+
+    fn step(target: &str) -> Step<AnyFault> {
+        let fault = serde_yaml::from_str(&format!("{{fault: kill, target: {target}, when: crash-point}}"));
+        Step { id: 0, at: Span::ms(0), until: Span::ms(0), fault: fault.unwrap(), choice: 0 }
+    }
+
+    /// The crashes of a burst in a load of 30 s, and the time of the next, if each recovery takes so long.
+    fn burst(step: &Step<AnyFault>, recovery_ms: u64, majority: bool) -> (u64, u64) {
+        let (mut pace, mut crashes) = (Pace::new(30_000 * MS), 0);
+        while crashes == 0 || pace.continues(step, crashes * recovery_ms * MS).as_deref() == Some("n2") {
+            let at_ns = crashes * recovery_ms * MS;
+            pace.crashed(
+                step,
+                &Firing { step: 0, node: "n2".into(), armed_ns: 0, at_ns, when: Trigger::CrashPoint },
+            );
+            pace.was_down(if majority { 0 } else { recovery_ms * MS });
+            crashes += 1;
+        }
+        (crashes, pace.end_burst() / MS)
+    }
+
+    #[test]
+    fn a_burst_stays_with_its_node_and_the_rest_makes_up_for_an_outage() {
+        assert_eq!(burst(&step("one"), 1_000, false), (4, 10_000));
+        assert_eq!(burst(&step("one"), 1_000, true), (4, 0));
+        assert_eq!(burst(&step("one"), 4_000, false), (2, 20_000));
+        assert_eq!(burst(&step("leader"), 1_000, true), (1, 0));
+    }
+}

@@ -1,1 +1,0 @@
-//! Triggered steps, carried out against a cluster whose file system calls are scripted.

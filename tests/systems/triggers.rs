@@ -1,0 +1,198 @@
+//! Triggered faults, and nodes that do not restart.
+
+use super::{
+    can,
+    common::{joined, results, run, tribunal},
+};
+use serde_json::{Value as Json, json};
+
+const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/crash-window");
+
+fn is_possible() -> bool {
+    can("python3") && super::common::can("trapping file system calls", hosts::trap::possible_for_files())
+}
+
+struct Run {
+    code: i32,
+    report: String,
+    results: Json,
+    page: String,
+}
+
+fn run_test(test: &Json) -> Run {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("test.yaml"), test.to_string()).unwrap();
+    let (code, stdout, stderr) = run(tribunal(directory.path()).args(["run", "test.yaml", "--seed", "1"]));
+    assert!(code <= 2, "{stdout}\n{stderr}");
+    let results = results(directory.path());
+    let schema = serde_json::from_str(include_str!("../../docs/results.schema.json")).unwrap();
+    jsonschema::validate(&schema, &results).unwrap();
+    let page = std::fs::read_to_string(directory.path().join("store/latest/report.html")).unwrap();
+    Run { code, report: joined(&stdout), results, page }
+}
+
+/// The example at a low rate.
+fn example(fixed: bool, time_limit: &str) -> Json {
+    let text = std::fs::read_to_string(format!("{EXAMPLE}/test.yaml")).unwrap();
+    let mut test: Json =
+        serde_yaml::from_str(&text.replace("service.py", &format!("{EXAMPLE}/service.py"))).unwrap();
+    test["system"]["settings"]["fixed"] = fixed.into();
+    test["load"] =
+        json!({"clients": 4, "rate": 40, "time-limit": time_limit, "op-timeout": "5s", "max-wait": "30s"});
+    test
+}
+
+/// The fixed example, with a shell script that runs in the data directory before every start.
+fn example_after(script: &str, time_limit: &str, steps: Json) -> Json {
+    let mut test = example(true, time_limit);
+    let script = format!("cd \"$1\"\n{script}\nexec python3 {EXAMPLE}/service.py \"$0\" \"$1\" true");
+    test["system"]["start"] = json!(["sh", "-c", script, "{{ node.main }}", "{{ node.data }}"]);
+    test["nemesis"] = json!({"steps": steps});
+    test
+}
+
+fn fired(run: &Run) -> &[Json] {
+    run.results["triggers"]["fired"].as_array().map_or(&[], Vec::as_slice)
+}
+
+#[test]
+fn crash_points_find_the_window_and_its_trigger_finds_it_again() {
+    if !is_possible() {
+        return;
+    }
+    // The load ends when the node has exited.
+    let found = run_test(&example(false, "5m"));
+    let anomaly = &found.results["checkers"]["restarts"]["anomalies"][0];
+    assert_eq!((found.code, &anomaly["name"]), (1, &json!("does-not-restart")), "{}", found.report);
+    for text in [&found.report, &found.page] {
+        for part in ["write checkpoint.json after create", "JSONDecodeError", "crash points seen"] {
+            assert!(text.contains(part), "no `{part}` in {text}");
+        }
+    }
+    let when = &fired(&found).last().unwrap()["when"];
+    assert_eq!(*when, json!({"call": "write", "file": "checkpoint.json", "after": "create", "hold": "50ms"}));
+    assert_eq!(anomaly["details"]["when"], *when);
+
+    let mut again = example(false, "5m");
+    again["nemesis"] =
+        json!({"steps": [{"at": "100ms", "for": "100ms", "do": {"fault": "kill", "when": when}}]});
+    let again = run_test(&again);
+    assert_eq!((again.code, fired(&again).len()), (1, 1), "{}", again.report);
+}
+
+#[test]
+fn the_fix_passes_and_is_also_crashed_during_recovery() {
+    if !is_possible() {
+        return;
+    }
+    let run = run_test(&example(true, "12s"));
+    assert_eq!(run.code, 0, "{}", run.report);
+    let (first, second) = (&run.results["faults"][0], &fired(&run)[1]);
+    assert!(second["armed_ns"].as_u64() <= first["end_ns"].as_u64(), "armed after the start: {}", run.report);
+    assert_eq!(second["when"], json!({"call": "create", "file": "log", "after": "start", "hold": "50ms"}));
+}
+
+#[test]
+fn a_log_line_and_each_class_of_call_are_seen_and_a_trigger_that_never_fires_is_no_pass() {
+    if !is_possible() {
+        return;
+    }
+    let script = "mkdir dir7; echo x > dir7/a; truncate -s 0 dir7/../dir7/a; mv dir7/a b; rmdir dir7; rm b; echo x > /dev/null\n\
+                  (while sleep 0.2; do echo tick 42; done) &";
+    let steps = json!([
+        {"at": "100ms", "for": "100ms", "do": {"fault": "kill", "when": {"log": r"^tick \d+$"}}},
+        {"at": "100ms", "for": "300ms", "do": {"fault": "pause", "when": {"call": "unlink", "file": "b", "hold": "0s"}}},
+        {"at": "100ms", "for": "100ms", "do": {"fault": "kill", "when": {"call": "write", "file": "*.wal"}}},
+    ]);
+    let run = run_test(&example_after(script, "6s", steps));
+    let faults = run.results["faults"].as_array().unwrap();
+    let took_effect =
+        |text: &str| faults.iter().any(|fault| fault["fault"] == text && fault["effect"]["seen"] == true);
+    assert!(took_effect(r"kill one at the log line /^tick \d+$/"), "{}", run.report);
+    assert!(took_effect("pause one at unlink b after rename"), "{}", run.report);
+    let points = run.results["triggers"]["points"].as_array().unwrap();
+    for name in [
+        "create dir# after start",
+        "write dir#/a after create",
+        "truncate dir#/a after create",
+        "rename b after truncate",
+    ] {
+        assert!(points.iter().any(|point| point["name"] == name), "no `{name}` in {points:?}");
+    }
+    assert!(points.iter().all(|point| !point["name"].to_string().contains("null")), "{points:?}");
+    assert_eq!(run.code, 2, "{}", run.report);
+    assert!(run.report.contains("the trigger of `kill one at write *.wal` never fired"), "{}", run.report);
+}
+
+#[test]
+fn the_bundled_cluster_is_crashed_at_a_call_and_partitioned_at_the_leader_change() {
+    if !is_possible() {
+        return;
+    }
+    let steps = json!([
+        {"at": "1s", "for": "4s", "do": {"fault": "kill", "target": "leader", "when": {"call": "sync", "nth": 2}}},
+        {"at": "1s", "for": "500ms", "do": {"fault": "partition", "shape": "isolate-leader", "when": "leader-change"}},
+    ]);
+    let load = json!({"rate": 30, "time-limit": "8s", "op-timeout": "3s"});
+    let run = run_test(&json!({"cluster": {"nodes": 3}, "load": load, "nemesis": {"steps": steps}}));
+    // On a starved machine the guards may find that too little was tested.
+    assert!(run.code != 1 && fired(&run).len() == 2, "{}", run.report);
+    for firing in fired(&run) {
+        let receipt = &run.results["faults"][firing["step"].as_u64().unwrap() as usize];
+        assert!(receipt["start_ns"].as_u64() >= firing["at_ns"].as_u64(), "{receipt} {firing}");
+        assert!(
+            receipt["on"].as_str().unwrap().contains(firing["node"].as_str().unwrap()),
+            "{receipt} {firing}"
+        );
+    }
+    assert!(fired(&run).iter().any(|firing| firing["when"] == "leader-change"));
+}
+
+#[test]
+fn a_node_that_refuses_to_start_for_a_while_or_for_a_pid_file_is_not_accused() {
+    if !can("python3") {
+        return;
+    }
+    for (script, failover, said) in [
+        // Repairs its data and asks for another start.
+        ("echo >> starts; [ $(wc -l < starts) != 2 ] || exit 1", "1s", "exited after a crash"),
+        // Waits for something of its previous process to expire.
+        (
+            "echo >> starts; n=$(wc -l < starts); [ $n = 1 ] || [ $n -gt 5 ] || exit 1",
+            "10m",
+            "exited after a crash",
+        ),
+        (
+            "[ ! -e app.pid ] || { echo app.pid exists; exit 1; }; touch app.pid",
+            "1s",
+            "stale lock or pid file",
+        ),
+    ] {
+        let mut test =
+            example_after(script, "5m", json!([{"at": "300ms", "for": "100ms", "do": {"fault": "kill"}}]));
+        test["system"]["failover"] = failover.into();
+        let run = run_test(&test);
+        assert!(run.code == 2 && run.report.contains(said), "{script}: {}", run.report);
+    }
+}
+
+#[test]
+fn triggers_that_cannot_be_served_are_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let plan = |when: &str| format!("{{steps: [{{at: 1s, for: 1s, do: {{fault: kill, when: {when}}}}}]}}");
+    for (cluster, nemesis, why) in [
+        ("{on: docker}", "crash-points".to_owned(), "use `--on process` or `netns`"),
+        ("{on: ssh, nodes: 1, hosts: [localhost]}", plan("{log: x}"), "not read during a run"),
+        ("{on: sim}", plan("leader-change"), "cannot be simulated"),
+        ("{on: process}", plan("{log: '('}"), "not a regular expression"),
+        ("{on: process}", plan("{call: open}"), "unknown variant `open`"),
+    ] {
+        std::fs::write(
+            directory.path().join("t.yaml"),
+            format!("{{cluster: {cluster}, nemesis: {nemesis}}}"),
+        )
+        .unwrap();
+        let (code, _, stderr) = run(tribunal(directory.path()).args(["run", "t.yaml", "--dry-run"]));
+        assert!(code == 254 && joined(&stderr).contains(why), "{cluster} {nemesis}: {stderr}");
+    }
+}
