@@ -22,7 +22,7 @@ class Store:
         self.lock = threading.Lock()
         self.values: dict[str, object] = {}
         self.writes = 0
-        self.log = open(directory / "log", "a+b")
+        self.log = (directory / "log").open("a+b")
         self.recover()
 
     def recover(self) -> None:

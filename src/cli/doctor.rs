@@ -1,7 +1,7 @@
 //! `tribunal doctor`: what this machine can do.
 
 use super::Failure;
-use crate::{exit, trial::doctor};
+use crate::{exit, scenario::On, trial::doctor};
 
 pub(super) fn main() -> Result<u8, Failure> {
     out!("{}", doctor::table(&doctor::examine()));
@@ -9,6 +9,11 @@ pub(super) fn main() -> Result<u8, Failure> {
     match hosts::trap::possible() {
         Ok(()) => outln!("{systems}: yes"),
         Err(why) => outln!("{systems}: no, {why}"),
+    }
+    let triggers = "on process and netns, crash points";
+    match doctor::traps_files(On::Process) {
+        Ok(()) => outln!("{triggers}: yes"),
+        Err(why) => outln!("{triggers}: no, {why}"),
     }
     Ok(exit::VALID)
 }

@@ -88,7 +88,8 @@ impl Drop for Waiting {
 pub(super) fn handle(call: Call, syscall: &Syscall, filter: &Arc<Filter>, watch: &FileWatch) {
     let waiting = Waiting { filter: filter.clone(), call };
     let name = |operand| watch.name(&locate(&waiting.call, operand)?);
-    let Some(file) = name(syscall.file) else { return };
+    // Start scripts make sure that the data directory exists, which it does.
+    let Some(file) = name(syscall.file).filter(|file| file != "." || syscall.class != Create) else { return };
     let source = syscall.source.and_then(name);
     // A call of a process that has been killed meanwhile must not trigger a fault on its successor.
     if filter.waits(&waiting.call) {
