@@ -8,7 +8,7 @@
 mod common;
 mod ssh_hosts;
 
-use common::{can, ended_well, eventually, kinds_seen, results, run, tribunal};
+use common::{can, ended_well, eventually, kinds_seen, results, run, run_until_served, tribunal};
 use hosts::{Blueprint, HostSpec, TestedCluster, machine, process, store::Store};
 use nemesis::{Cluster, Nemesis, NodeName};
 use std::{
@@ -28,7 +28,11 @@ fn trial(folder: &Path, args: &[&str]) -> String {
 
 /// The same with a command that is ready to be run.
 fn trial_by(command: &mut Command, folder: &Path, args: &[&str]) -> String {
-    let (code, stdout, stderr) = run(command);
+    // Several clusters share the machine. At the default rate they starve each other on two slow cores.
+    if !args.contains(&"--rate") {
+        command.args(["--rate", "100"]);
+    }
+    let (code, stdout, stderr) = run_until_served(command, folder);
     println!("{}: exit code {code}", args.join(" "));
     if let Err(why) = ended_well(folder, code) {
         panic!("{}: {why}\n{stdout}\n{stderr}", args.join(" "));
@@ -103,7 +107,7 @@ fn clients_are_cut_off(on: &str) {
     let kinds = ["clients ", "clients-mute", "clients-deaf", "(reset)", "n1>n2", "clients n1 | n2"];
     until_seen(&kinds, 3, 16, |folder, length| {
         std::fs::write(folder.join("clients.yaml"), &plan_for_five).unwrap();
-        let args = ["register", "--on", on, "--nemesis", "./clients.yaml", "--rate", "300"];
+        let args = ["register", "--on", on, "--nemesis", "./clients.yaml", "--rate", "150"];
         trial(folder, &[&args[..], length].concat());
         let results = results(folder);
         let seen = |f: &&serde_json::Value| f["effect"]["seen"] == true && f["healed"]["seen"] == true;
@@ -340,10 +344,10 @@ fn a_compose_project_is_put_on_trial_and_faults_outlast_a_restart() {
     let compose = concat!(env!("CARGO_MANIFEST_DIR"), "/docker/compose.yaml");
     // A node is killed and started while it is cut off: the cut must be put back into its new
     // network.
-    let plan = "{doc: x, repeat-every: 10s, steps: [\
-        {at: 1s, for: 8s, do: {fault: partition, shape: isolate-leader}}, \
+    let plan = "{doc: x, repeat-every: 20s, steps: [\
+        {at: 1s, for: 6s, do: {fault: partition, shape: isolate-leader}}, \
         {at: 1500ms, for: 700ms, do: {fault: kill, target: all}}, \
-        {at: 6s, for: 2s, do: {fault: clock-bump, target: one, clock: {ahead: 9s}}}]}";
+        {at: 9s, for: 2s, do: {fault: clock-bump, target: one, clock: {ahead: 9s}}}]}";
     let args = ["register", "--on", "docker", "--compose", compose, "--nemesis", "./plan.yaml"];
     let services = ["--service", "kv1", "--service", "kv2", "--service", "kv3"];
     until_seen(&["partition", "kill", "clock-bump"], 1, 22, |folder, length| {

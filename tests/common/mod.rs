@@ -23,6 +23,31 @@ pub(crate) fn run(command: &mut Command) -> (i32, String, String) {
     (status.code().unwrap_or(-1), text(stdout), text(stderr))
 }
 
+/// [`run`], up to three times while the only objection is that too little of the load was served:
+/// that verdict is correct on an overloaded machine, and says nothing about what a test asserts.
+pub(crate) fn run_until_served(command: &mut Command, folder: &Path) -> (i32, String, String) {
+    let starved = || {
+        let results = results(folder);
+        let mut checkers = results["checkers"].as_object().into_iter().flatten();
+        let reasons = results["checkers"]["guards"]["stats"]["other"].as_array().cloned().unwrap_or_default();
+        let about_load = |reason: &serde_json::Value| {
+            let signs = ["a pass needs", "a pass allows", "hardly ever served", "tester itself stalled"];
+            signs.iter().any(|sign| reason.as_str().is_some_and(|reason| reason.contains(sign)))
+        };
+        checkers.all(|(name, verdict)| name == "guards" || verdict["valid"] == true)
+            && !reasons.is_empty()
+            && reasons.iter().all(about_load)
+    };
+    for _ in 0..2 {
+        let ended = run(command);
+        if ended.0 != 2 || !starved() {
+            return ended;
+        }
+        println!("too little was served; running it again");
+    }
+    run(command)
+}
+
 /// A report with its broken lines joined.
 pub(crate) fn joined(report: &str) -> String {
     report.split_whitespace().collect::<Vec<_>>().join(" ")
