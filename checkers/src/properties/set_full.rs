@@ -147,6 +147,7 @@ pub fn set_full(linearizable: bool) -> impl Checker {
             }
         }
         let (mut stable, mut stale, mut lost, mut never) = (0_u64, 0_u64, 0_u64, 0_u64);
+        let mut unacknowledged = 0_u64;
         let mut latencies: Vec<u64> = Vec::new();
         // Our own runs begin with a warm-up, and end with final reads unless they are cut short.
         let plans_final_reads =
@@ -199,7 +200,12 @@ pub fn set_full(linearizable: bool) -> impl Checker {
                             "{value} was in key {key} since operation {by}, {} ms before operation {read} was invoked, which did not read it, nor did any later one",
                             (call - known) / 1_000_000
                         );
-                        findings.guilty("lost", evidence, message, details());
+                        let mut details = details();
+                        if element.acknowledged.is_none() {
+                            unacknowledged += 1;
+                            details["acknowledged"] = false.into();
+                        }
+                        findings.guilty("lost", evidence, message, details);
                     }
                     (None, _) => never += 1,
                     (Some(_), None) => {
@@ -224,6 +230,9 @@ pub fn set_full(linearizable: bool) -> impl Checker {
         latencies.sort_unstable();
         for (name, count) in [("stable", stable), ("stale", stale), ("lost", lost), ("never_read", never)] {
             findings.stat(name, count);
+        }
+        if unacknowledged > 0 {
+            findings.stat("lost_unacknowledged", unacknowledged);
         }
         if let Some(worst) = latencies.last() {
             let at = |permille: usize| latencies[(latencies.len() - 1) * permille / 1000];
@@ -281,6 +290,15 @@ mod tests {
         assert_eq!(strict, (Invalid, vec!["stale".to_owned()]));
         // Whether it was added is unknown.
         assert_eq!(judge(&[add(0, 1, true), add(0, 2, false), read(10, &[1])]).0, Valid);
+    }
+
+    #[test]
+    fn a_lost_element_that_was_only_read_is_told_from_an_acknowledged_one() {
+        let lost = history(&[add(0, 1, true), add(0, 2, false), read(10, &[1, 2]), read(20, &[])]);
+        let verdict = crate::Checker::check(&set_full(false), &lost, &crate::Budget::unlimited());
+        let only_read = verdict.anomalies.iter().filter(|anomaly| anomaly.details["acknowledged"] == false);
+        assert_eq!(only_read.map(|anomaly| &anomaly.details["value"]).collect::<Vec<_>>(), [2]);
+        assert_eq!([&verdict.stats["lost"], &verdict.stats["lost_unacknowledged"]], [2, 1]);
     }
 
     #[test]

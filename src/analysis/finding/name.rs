@@ -21,6 +21,7 @@ pub(super) fn of(verdict: &Verdict, anomaly: &Anomaly, shown: &[Operation], rela
         "not-linearizable" if matches!(model, Some("register" | "cas-register" | "kv")) => {
             of_register(anomaly, shown, related)
         }
+        "lost" if anomaly.details["acknowledged"] == false => Some("Lost unacknowledged write"),
         "lost" if shown.iter().any(is_acknowledged_write) => Some(LOST_WRITE),
         "stale" => Some(STALE_READ),
         "lost-update" => Some(LOST_UPDATE),
