@@ -124,6 +124,13 @@ pub trait System: Any + Send + Sync {
         Ok(())
     }
 
+    /// The names of the faults that `explore` draws from. `None` is kills, pauses, restarts, power
+    /// failures, partitions, slow links, promotions and its own faults. Kinds that it does not
+    /// [tolerate](System::tolerates) are left out either way.
+    fn explored_faults(&self, _test: &Scenario) -> Option<Vec<String>> {
+        None
+    }
+
     /// How many nodes may lose synced data in one run.
     fn max_damaged_nodes(&self, _test: &Scenario) -> usize {
         1
@@ -229,6 +236,8 @@ pub struct Profile {
     pub data: Data,
     /// Whether its nodes are part of the tester's program, which can simulate and deploy them.
     pub(crate) embedded: bool,
+    /// Whether its clients support every built-in workload whose operations they list.
+    pub(crate) any_workload: bool,
     /// Whether each client is a process.
     pub(crate) client_programs: bool,
     /// The fraction of operations that must succeed.
@@ -261,6 +270,7 @@ impl Profile {
             reports_weaker_models: false,
             data: Data::Unknown,
             embedded: false,
+            any_workload: false,
             client_programs: false,
             availability: None,
         }

@@ -75,7 +75,7 @@ use serde_json::{Value as Json, json};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 /// What a file may say of such a system, beside its operations.
-const FIELDS: [&str; 26] = [
+const FIELDS: [&str; 27] = [
     "doc",
     "roles",
     "env",
@@ -85,6 +85,7 @@ const FIELDS: [&str; 26] = [
     "claims",
     "user",
     "failover",
+    "tolerates",
     "max-damaged-nodes",
     "settings",
     "ports",
@@ -131,6 +132,9 @@ pub(crate) struct Declared {
     /// How long it may need, when it is healthy, until it serves again without one of its nodes.
     pub(crate) failover: Span,
     /// How many nodes may lose or corrupt their data in one run.
+    /// The faults under which its claims hold, if it lists them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tolerates: Option<Vec<String>>,
     #[serde(rename = "max-damaged-nodes", skip_serializing_if = "is_one")]
     max_damaged_nodes: usize,
     /// Names of the author's own, for templates.
@@ -218,6 +222,7 @@ impl Default for Declared {
             user: None,
             failover: Span::ms(10_000),
             settings: Settings::default(),
+            tolerates: None,
             max_damaged_nodes: 1,
             ports: vec!["main".to_owned()],
             start: Commands::None,
@@ -260,6 +265,7 @@ impl Declared {
                 "claims" => it.claims = map.next_value()?,
                 "user" => it.user = map.next_value()?,
                 "failover" => it.failover = map.next_value()?,
+                "tolerates" => it.tolerates = Some(map.next_value()?),
                 "max-damaged-nodes" => it.max_damaged_nodes = map.next_value()?,
                 "path" => it.path = map.next_value()?,
                 "settings" if open => *it.settings = map.next_value()?,

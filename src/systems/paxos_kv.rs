@@ -111,6 +111,17 @@ impl System for Bundled {
         why.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why.to_owned())))
     }
 
+    fn explored_faults(&self, _: &Scenario) -> Option<Vec<String>> {
+        use FaultKind::{ClockBump, Kill, Partition, Pause, PowerFailure, Restart, Slow};
+        let kinds = [Kill, Pause, Restart, PowerFailure, Partition, Slow, ClockBump].into_iter();
+        Some(
+            kinds
+                .filter(|kind| *kind != PowerFailure || self.0.fsync != Fsync::None)
+                .map(|kind| kind.to_string())
+                .collect(),
+        )
+    }
+
     fn deduplicates(&self) -> bool {
         self.0.interface == Interface::Grpc
     }
@@ -132,6 +143,7 @@ impl System for Bundled {
             reports_weaker_models: !self.0.protocol.decides(),
             data: Data::Fresh,
             embedded: true,
+            any_workload: true,
             ..Profile::new(BUNDLED)
         }
     }

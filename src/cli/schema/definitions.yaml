@@ -174,6 +174,10 @@ declared:
     failover:
       description: The longest time that a healthy system needs to replace its leader.
       $ref: "#/definitions/duration"
+    tolerates:
+      description: The kinds of faults under which its claims hold. Others are not injected.
+      type: array
+      items: {type: string}
     max-damaged-nodes:
       description: How many nodes may lose or corrupt their data in one run.
       type: integer

@@ -15,7 +15,7 @@ use crate::{
 };
 use checkers::ReadMode;
 use hosts::Role;
-use nemesis::NodeName;
+use nemesis::{FaultKind, NodeName};
 use serde_json::Value as Json;
 use std::{
     path::PathBuf,
@@ -109,6 +109,17 @@ impl System for Declared {
         self.failover.0
     }
 
+    fn tolerates(&self, fault: FaultKind, _: &Scenario) -> Result<(), ConfigError> {
+        match self.tolerates.as_ref().is_none_or(|all| all.iter().any(|name| name == fault.name())) {
+            true => Ok(()),
+            false => Err(ConfigError::Unsupported("it is not among those in `tolerates`".to_owned())),
+        }
+    }
+
+    fn explored_faults(&self, _: &Scenario) -> Option<Vec<String>> {
+        self.tolerates.clone()
+    }
+
     fn max_damaged_nodes(&self, _: &Scenario) -> usize {
         self.max_damaged_nodes
     }
@@ -132,6 +143,7 @@ impl System for Declared {
                 // A user's nodes may keep data outside their data directories.
                 None => Data::Unknown,
             },
+            any_workload: self.speaker().is_some_and(|speaker| !speaker.is_for_learning()),
             client_programs: self.has_client_program(),
             availability: maelstrom::settings(test).and_then(|settings| settings.required_availability()),
             ..Profile::new(&self.name)

@@ -61,7 +61,17 @@ impl Declared {
                 Err(why) => return Some(why),
             }
         }
-        self.wrong_command().or_else(|| self.wrong_fail())
+        self.wrong_command().or_else(|| self.wrong_fail()).or_else(|| self.unknown_fault())
+    }
+
+    fn unknown_fault(&self) -> Option<String> {
+        let built_in = nemesis::FaultKind::ALL.iter().map(|kind| kind.name());
+        let known: Vec<&str> = built_in.chain(self.faults.keys().map(String::as_str)).collect();
+        let name = self.tolerates.iter().flatten().find(|name| !known.contains(&name.as_str()))?;
+        Some(format!(
+            "`{name}` in `tolerates` is not a fault{}",
+            crate::diagnostic::did_you_mean(name, &known)
+        ))
     }
 
     /// A key that this kind of system would ignore.
