@@ -44,6 +44,7 @@ mod expression;
 mod fault;
 mod idempotency;
 mod operations;
+mod reduce;
 mod runner;
 mod time;
 

@@ -1,6 +1,7 @@
 //! Executes a plan: drives the clients and the nemesis, and records the history. Start with [`run`].
 
 pub mod clock;
+pub(crate) mod executed;
 pub mod journal;
 pub(crate) mod log_times;
 pub mod logs;

@@ -15,7 +15,7 @@ use crate::{
     exit,
     fault::event_name,
     operations::anchor::Anchored,
-    runner::{journal::Book, record::Record},
+    runner::{executed, journal::Book, record::Record},
     scenario::{
         Bounds,
         claims::{self, EVENTUAL},
@@ -353,6 +353,7 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
     {
         finding::note(verdict, history.paired()?, Some(&run));
     }
+    record.executed = executed::of(plan, &record);
     let (all, by_operation) = tallies(&operations);
     // Warming up and final reads are no load.
     let load: Vec<Operation> = operations.into_iter().filter(|o| o.meta.phase.is_none()).collect();

@@ -3,7 +3,7 @@
 
 use crate::{
     adapter::Program,
-    runner::{restarts::FailedRestart, triggers::Triggers},
+    runner::{executed::Executed, restarts::FailedRestart, triggers::Triggers},
 };
 use checkers::Verdict;
 use nemesis::{AnyKind, Receipt};
@@ -21,6 +21,8 @@ pub struct Record {
     /// The crash points that were reached, and the triggers that fired.
     #[serde(skip_serializing_if = "Triggers::is_empty")]
     pub triggers: Triggers,
+    /// The same faults as steps of a plan.
+    pub executed: Vec<Executed>,
     /// When the load began and ended, in nanoseconds of the run's clock.
     pub load_start_ns: u64,
     /// See `load_start_ns`.

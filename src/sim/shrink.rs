@@ -9,9 +9,16 @@
 //! same failure shrinks to the same plan everywhere.
 
 use super::{Judged, Run, judge, simulate};
-use crate::scenario::{ANY, NemesisSpec, Scenario, plan::TestPlan};
+use crate::{
+    reduce::reduce,
+    runner::{
+        executed::{self, Executed},
+        record::Record,
+    },
+    scenario::{ANY, NemesisSpec, Scenario, plan::TestPlan},
+};
 use anyhow::{Context, Result};
-use nemesis::{Fault, FaultKind, LinkShape, Plan, Receipt, Span, Step, Target, plan::Explicit};
+use nemesis::{LinkShape, Plan, Planned, Span, plan::Explicit};
 use serde::Serialize;
 use std::{sync::Arc, time::Duration};
 
@@ -86,7 +93,7 @@ pub fn shrink(case: &Case, wrong: &str, most: u32) -> Result<Shrunk> {
     };
     let before = of(case, plan.schedule.steps.len(), &all);
     let mut shrinking = Shrinking { wrong, trials: 0, most: most / 2, others: 0, best: case.clone() };
-    let explicit = as_carried_out(&plan, &first.record.faults);
+    let explicit = as_carried_out(&plan, &first.record);
     // With the arrivals that there were: where fewer faults hold clients up there would be more.
     shrinking.attempt(Case { only: Some(all.clone()), ..with_plan(case, explicit) });
     shrinking.rounds()?;
@@ -208,27 +215,6 @@ impl Shrinking<'_> {
     }
 }
 
-/// Leaves out as much as possible: halves first, then ever smaller parts. `holds` says whether what
-/// is left will do.
-///
-/// (Delta debugging; Zeller and Hildebrandt, 2002.)
-fn reduce<T: Clone>(mut items: Vec<T>, mut holds: impl FnMut(&[T]) -> bool) -> Vec<T> {
-    let mut part = items.len().div_ceil(2);
-    while part > 0 && !items.is_empty() {
-        let mut at = 0;
-        while at < items.len() {
-            let left: Vec<T> = items.iter().take(at).chain(items.iter().skip(at + part)).cloned().collect();
-            if holds(&left) {
-                items = left;
-            } else {
-                at += part;
-            }
-        }
-        part = if part == 1 { 0 } else { part.div_ceil(2) };
-    }
-    items
-}
-
 fn plan_of(scenario: &Scenario) -> Plan {
     // It was carried out, so that it can be read.
     scenario.plan().unwrap_or_default()
@@ -258,27 +244,12 @@ fn within(case: &Case, limit: Span) -> Case {
 }
 
 /// The plan that says what was really done: fixed times, and the nodes and links that were hit.
-fn as_carried_out(plan: &TestPlan, receipts: &[Receipt]) -> Plan {
-    let explicit = |step: &Step| {
-        let receipt = receipts.iter().find(|receipt| receipt.step == step.id)?;
-        let target = match receipt.targets.as_slice() {
-            [] => Target::default(),
-            names => Target::Named(names.iter().map(|name| name.as_str().into()).collect()),
-        };
-        let mut fault = Fault { target, weight: 1, ..step.fault.clone() };
-        if fault.fault == FaultKind::Partition {
-            (fault.shape, fault.groups, fault.target) = (None, vec![], Target::default());
-            fault.cut = receipt.links.iter().filter_map(|link| link.parse().ok()).collect();
-        }
-        let hit = !receipt.targets.is_empty() || !fault.cut.is_empty();
-        let lasts = Span(step.until.0.saturating_sub(step.at.0));
-        hit.then_some(Explicit { at: step.at, lasts, fault })
+fn as_carried_out(plan: &TestPlan, record: &Record) -> Plan {
+    let explicit = |step: Executed| {
+        Some(Explicit { at: step.at, lasts: step.lasts, fault: step.done.built_in()?.clone() })
     };
-    Plan {
-        links: plan.faults.links,
-        steps: plan.schedule.steps.iter().filter_map(explicit).collect(),
-        ..Plan::default()
-    }
+    let steps = executed::of(plan, record).into_iter().filter_map(explicit).collect();
+    Plan { links: plan.faults.links, steps, ..Plan::default() }
 }
 
 /// A plan as a file, without what is left at its default.
@@ -301,14 +272,6 @@ pub fn yaml(plan: &Plan) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn what_does_not_matter_is_left_out() {
-        let needs = |left: &[u32]| left.contains(&3) && left.contains(&40);
-        assert_eq!(reduce((0..100).collect::<Vec<u32>>(), needs), [3, 40]);
-        assert!(reduce((0..5).collect::<Vec<u32>>(), |_| true).is_empty());
-        assert_eq!(reduce(vec![7], |left: &[u32]| !left.is_empty()), [7]);
-    }
 
     /// Where faults that held clients up are left out, more operations arrive; and one that is left
     /// out may move the failure away.
@@ -363,7 +326,7 @@ mod tests {
         for seed in 1..6 {
             let plan = TestPlan::new(&scenario, seed).unwrap();
             let first = simulate(&plan, None);
-            let explicit = as_carried_out(&plan, &first.record.faults);
+            let explicit = as_carried_out(&plan, &first.record);
             let text = yaml(&explicit).unwrap();
             let read: Plan = serde_yaml::from_str(&text).unwrap();
             let case = Case { scenario: scenario.clone(), seed, only: None };
