@@ -21,6 +21,7 @@ mod run;
 mod schema;
 mod serve;
 mod settings;
+mod shrink;
 mod sim;
 mod try_system;
 
@@ -68,6 +69,8 @@ enum Command {
     /// seconds of faults
     #[command(visible_alias = "test")]
     Run(Box<run::Args>),
+    /// Reduce a failed run to the fewest faults and nodes that show the same anomaly
+    Shrink(shrink::Args),
     /// Write a commented test file to start from, for HTTP, gRPC, a client program or a Compose file
     Init(init::Args),
     /// Invoke each operation and declared fault of a system once, and show how the responses are
@@ -183,6 +186,7 @@ fn run_command() -> u8 {
 fn carry_out(command: Command) -> Result<u8, Failure> {
     match command {
         Command::Run(args) => run::main(*args),
+        Command::Shrink(args) => shrink::main(args),
         Command::Init(args) => init::main(args),
         Command::Try(args) => try_system::main(args),
         Command::Sim(args) => sim::main(args),
@@ -208,6 +212,12 @@ fn carry_out(command: Command) -> Result<u8, Failure> {
 fn jobs(text: &str) -> Result<NonZeroUsize, String> {
     let jobs = text.parse().ok().filter(|jobs: &NonZeroUsize| jobs.get() <= limits::JOBS);
     jobs.ok_or_else(|| format!("it must be 1 to {}", limits::JOBS))
+}
+
+/// Parses `--budget`.
+fn budget(text: &str) -> Result<nemesis::Span, String> {
+    let budget: nemesis::Span = text.parse()?;
+    if budget.is_zero() { Err("nothing can be run in no time".to_owned()) } else { Ok(budget) }
 }
 
 /// A runtime for commands that run tests.

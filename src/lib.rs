@@ -43,9 +43,11 @@ mod diagnostic;
 mod expression;
 mod fault;
 mod idempotency;
+mod lab;
 mod operations;
 mod reduce;
 mod runner;
+mod shrink;
 mod time;
 
 pub use adapter::{Adapter, Claim, Looker, Node, Session, Wanted};

@@ -11,6 +11,7 @@
 //! Unknown fields are refused, with their place in the file; see `diagnostic`.
 
 pub(crate) mod aliases;
+mod brief;
 pub(crate) mod claims;
 mod cluster;
 mod extensions;
@@ -29,6 +30,7 @@ pub(crate) mod system;
 pub(crate) mod system_spec;
 pub(crate) mod triggers;
 mod unused;
+mod variants;
 mod written;
 mod yaml;
 pub(crate) mod zoo;

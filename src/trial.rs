@@ -308,8 +308,13 @@ fn trial(
 }
 
 /// Says what is known to stand in the way of a pass.
-fn warn(plan: &TestPlan) {
-    for warning in plan.warnings() {
+fn warn(plan: &TestPlan, options: &Options) {
+    static SHOWN: parking_lot::Mutex<std::collections::BTreeSet<String>> =
+        parking_lot::Mutex::new(std::collections::BTreeSet::new());
+    // Without progress output, nothing tells to which of many runs a repeated warning belongs.
+    for warning in
+        plan.warnings().into_iter().filter(|warning| !options.quiet || SHOWN.lock().insert(warning.clone()))
+    {
         errln!("warning: {warning}");
     }
 }
@@ -319,7 +324,7 @@ async fn simulate(plan: TestPlan, options: &Options) -> Result<Results> {
     if let Some(why) = sim::refusal(&plan) {
         return Err(Refused(why).into());
     }
-    warn(&plan);
+    warn(&plan, options);
     let (store, _) = open_store(&plan, options)?;
     let progress = Progress::new(options.quiet, &store.file("tribunal.log"));
     let program = program(&plan.scenario, options)?;
@@ -350,7 +355,7 @@ async fn carry_out(
     started: String,
     options: &Options,
 ) -> Result<Results> {
-    warn(&plan);
+    warn(&plan, options);
     let progress = Progress::new(options.quiet, &store.file("tribunal.log"));
     let (test, with) = (plan.scenario.clone(), options.clone());
     let program = tokio::task::spawn_blocking(move || program(&test, &with)).await??;

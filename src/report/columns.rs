@@ -10,10 +10,10 @@
 pub(crate) const WIDTH: usize = 80;
 
 /// Columns of words, and behind them columns of figures.
-pub(super) struct Table {
-    pub(super) header: Vec<&'static str>,
-    pub(super) rows: Vec<Vec<String>>,
-    pub(super) numbers: usize,
+pub(crate) struct Table {
+    pub(crate) header: Vec<&'static str>,
+    pub(crate) rows: Vec<Vec<String>>,
+    pub(crate) numbers: usize,
 }
 
 fn length(text: &str) -> usize {

@@ -123,6 +123,15 @@ impl Declared {
         role.ports.clone().unwrap_or_else(inherited)
     }
 
+    /// Gives each role this many nodes.
+    pub(crate) fn resize_roles(&mut self, sizes: &[usize]) {
+        for ((_, role), size) in self.roles.0.iter_mut().zip(sizes) {
+            if role.count() as usize != *size {
+                role.nodes = Some(*size as u32);
+            }
+        }
+    }
+
     /// The roles as the runner and the hosts know them.
     pub(super) fn layout(&self) -> Vec<Role> {
         let role = |(name, spec): &(String, RoleSpec)| {

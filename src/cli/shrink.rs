@@ -1,0 +1,174 @@
+//! `tribunal shrink RUN`: the smallest test that fails as a stored run did.
+
+use super::{Failure, OrArguments, batch::quoted, budget, interrupts, runtime};
+use crate::{
+    exit,
+    lab::{Lab, Observed, Outcome, RealLab, Sighting},
+    report::columns::{WIDTH, fitted, paragraph},
+    scenario::{On, Scenario},
+    shrink::{Limits, Original, Shrunk, shrink},
+    trial::{Options, fresh_seed},
+};
+use anyhow::{Context, Result, anyhow, bail};
+use nemesis::Span;
+use std::{
+    fs,
+    num::NonZeroUsize,
+    path::{Path, PathBuf},
+};
+
+/// How often a run without an executed plan is repeated to get one.
+const REPEATS: usize = 5;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// The directory of an invalid run, such as store/latest
+    #[arg(value_name = "RUN")]
+    run: PathBuf,
+    /// How long to search and confirm
+    #[arg(long, default_value = "10m", value_name = "TIME", value_parser = budget)]
+    budget: Span,
+    /// The anomaly or checker to preserve, if the run has several [default: the first in its report]
+    #[arg(long, value_name = "NAME")]
+    anomaly: Option<String>,
+    /// Where to write the test file [default: RUN/shrunk.yaml]
+    #[arg(short, long, value_name = "FILE")]
+    output: Option<PathBuf>,
+    /// Number of runs that measure the reproduction rate
+    #[arg(long, default_value_t = 10, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    confirm: u32,
+    /// Number of runs in parallel
+    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs)]
+    jobs: NonZeroUsize,
+    /// The first seed of the new runs [default: random]
+    #[arg(long)]
+    seed: Option<u64>,
+    /// The directory in which the new runs are stored [default: RUN/shrink]
+    #[arg(long, value_name = "DIR")]
+    store: Option<PathBuf>,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) fn main(args: Args) -> Result<u8, Failure> {
+    let (folder, mut test, mut run) = read(&args.run).or_arguments()?;
+    let mut sighting = choose(&run, args.anomaly.as_deref()).or_arguments()?;
+    let output = args.output.clone().unwrap_or_else(|| folder.join("shrunk.yaml"));
+    check_output(&output, &folder).or_arguments()?;
+    if let Some(why) = test.shares_nodes().filter(|_| args.jobs.get() > 1) {
+        return Err(anyhow!("`--jobs` must be 1: {why}")).or_arguments();
+    }
+    if test.cluster.on == On::Netns {
+        hosts::machine::become_root().map_err(|why| anyhow!("`on: netns`: {why}")).or_arguments()?;
+    }
+    let runtime = runtime()?;
+    let store = args.store.clone().unwrap_or_else(|| folder.join("shrink"));
+    let options = Options { interrupt: runtime.block_on(async { interrupts() }), ..Options::new(store)? };
+    let lab = RealLab::open(runtime.handle().clone(), options, args.budget.0);
+    lab.say(&format!("shrinking {}: {}", sighting.symptom, sighting.headline));
+    for _ in 0..REPEATS {
+        if run.executed.is_some() || !lab.fits(&test, args.budget.0) {
+            break;
+        }
+        let again = lab.run(&test, "repeating the run, which was stored without its executed plan");
+        if let Some(seen) = again.sighting(&sighting.symptom).cloned() {
+            (run, sighting) = (again, seen);
+        }
+    }
+    if run.executed.is_none() {
+        errln!("the anomaly was not reproduced, so nothing was shrunk");
+        return Ok(exit::UNKNOWN);
+    }
+    if !test.name.ends_with("-shrunk") {
+        test.name += "-shrunk";
+    }
+    let original = Original::new(&test, &run, &sighting).map_err(anyhow::Error::msg).or_arguments()?;
+    let seed = args.seed.unwrap_or_else(fresh_seed);
+    let limits = Limits { deadline: args.budget.0, confirmations: args.confirm, jobs: args.jobs.get(), seed };
+    let shrunk = shrink(&lab, &original, &limits);
+    let interrupted = lab.is_interrupted();
+    drop(lab);
+
+    let text = shrunk.file()?;
+    let written = fs::write(&output, &text).with_context(|| format!("cannot write {}", output.display()));
+    if args.json {
+        let mut json = serde_json::to_value(&shrunk)?;
+        (json["test_file"], json["test"]) = (output.to_string_lossy().into(), text.into());
+        json["run"] = serde_json::json!(shrunk.run.as_ref().and_then(|run| run.folder.as_ref()));
+        outln!("{json}");
+    } else {
+        out!("{}\n{text}\n", summary(&shrunk));
+        outln!("{} run {}", super::program(), quoted(&output.to_string_lossy()));
+    }
+    written?;
+    Ok(if shrunk.last.is_some() && !interrupted { exit::VALID } else { exit::UNKNOWN })
+}
+
+/// The directory, the test and the results of a run.
+fn read(path: &Path) -> Result<(PathBuf, Scenario, Observed)> {
+    let found = path.canonicalize().with_context(|| format!("there is no run at {}", path.display()))?;
+    let folder = found.parent().filter(|_| found.is_file()).unwrap_or(&found).to_owned();
+    let file = folder.join("results.json");
+    if !file.is_file() {
+        bail!("{} has no results.json: give the directory of one run that has ended", folder.display());
+    }
+    let results = fs::read(&file).map_err(anyhow::Error::from).and_then(|bytes| {
+        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+        Ok(Observed::read(&serde_json::from_slice(bytes)?, folder.clone())?)
+    });
+    let run = results.with_context(|| format!("cannot read {}", file.display()))?;
+    if run.outcome != Outcome::Invalid {
+        bail!("the run in {} found no violation, so there is nothing to shrink", folder.display());
+    }
+    Ok((folder.clone(), Scenario::load(&folder.join("test.yaml").to_string_lossy())?, run))
+}
+
+fn choose(run: &Observed, name: Option<&str>) -> Result<Sighting> {
+    let chosen = run.sightings.iter().find(|seen| name.is_none_or(|name| seen.symptom.is_called(name)));
+    chosen.cloned().ok_or_else(|| {
+        let all: Vec<&str> = run.sightings.iter().map(|seen| seen.symptom.anomaly.as_str()).collect();
+        anyhow!("the run has no anomaly `{}` (it has: {})", name.unwrap_or_default(), all.join(", "))
+    })
+}
+
+/// Refuses a file that cannot be written or belongs to the run, before any time is spent.
+fn check_output(output: &Path, run: &Path) -> Result<()> {
+    let of_run = ["test.yaml", "results.json", "history.jsonl"].map(|name| run.join(name));
+    if output.canonicalize().is_ok_and(|file| of_run.contains(&file)) {
+        bail!("`--output` would overwrite {}, which is part of the run", output.display());
+    }
+    let existed = output.exists();
+    let opened = fs::OpenOptions::new().append(true).create(true).open(output);
+    opened
+        .with_context(|| format!("cannot write {}: choose another file with --output", output.display()))?;
+    Ok(if existed { () } else { fs::remove_file(output)? })
+}
+
+fn summary(shrunk: &Shrunk) -> String {
+    let Shrunk { before, after, original, .. } = shrunk;
+    let Some(last) = &shrunk.last else {
+        let text = format!(
+            "NOT REPRODUCED: {} did not appear again in {} runs. The file is the original test, with its seed.",
+            original.symptom,
+            shrunk.search_runs + shrunk.reproduced.runs
+        );
+        return paragraph(&text, "", "");
+    };
+    let row = |name: &str, before: &dyn ToString, after: &dyn ToString| {
+        vec![name.to_owned(), before.to_string(), after.to_string()]
+    };
+    let rows = [
+        row("faults", &before.faults, &after.faults),
+        row("nodes", &before.nodes, &after.nodes),
+        row("load", &before.time_limit, &after.time_limit),
+        row("anomaly", &original.symptom, &last.symptom),
+        row("evidence", &original.headline, &last.headline),
+    ];
+    let mut out = format!("SHRUNK in {} runs; reproduced in {}\n\n", shrunk.search_runs, shrunk.reproduced);
+    out += &fitted(&["", "original", "shrunk"], &rows, 0, WIDTH);
+    for caveat in shrunk.caveats() {
+        out += &format!("\n{}", paragraph(caveat, "  ", "  "));
+    }
+    out
+}

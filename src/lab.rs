@@ -1,0 +1,54 @@
+//! Runs many tests within a time budget, for `shrink` and `explore`. Both see only the trait
+//! [`Lab`], so that their search can be tested without a cluster.
+
+mod observed;
+mod real;
+#[cfg(test)]
+pub(crate) mod scripted;
+
+use crate::scenario::Scenario;
+pub(crate) use observed::{Moment, Observed, Outcome, Sighting, Symptom};
+pub(crate) use real::RealLab;
+use std::time::Duration;
+
+/// Where tests are run. Calls block, and may come from several threads.
+pub(crate) trait Lab: Sync {
+    /// Runs a test. `label` says in the progress output what it is for. Only an invalid run keeps
+    /// its nodes' data.
+    fn run(&self, test: &Scenario, label: &str) -> Observed;
+    /// Deletes the nodes' data of a run.
+    fn delete_data(&self, run: &Observed);
+    /// The time since it was opened.
+    fn elapsed(&self) -> Duration;
+    /// What a run takes apart from its load: set-up, final reads and checking.
+    fn overhead(&self) -> Duration;
+    /// Whether the user has interrupted it.
+    fn is_interrupted(&self) -> bool;
+    /// Reports progress.
+    fn say(&self, text: &str);
+
+    /// How long a test is expected to take.
+    fn estimate(&self, test: &Scenario) -> Duration {
+        test.load.time_limit.0 + self.overhead()
+    }
+
+    /// Whether a test that starts now is expected to end by `deadline`.
+    fn fits(&self, test: &Scenario, deadline: Duration) -> bool {
+        !self.is_interrupted() && self.elapsed() + self.estimate(test) <= deadline
+    }
+}
+
+/// Calls `work` with each of `0..count`, each on its own thread.
+pub(crate) fn in_parallel<T: Send>(count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
+    std::thread::scope(|scope| {
+        let work = &work;
+        let threads: Vec<_> = (0..count).map(|i| scope.spawn(move || work(i))).collect();
+        let joined = threads.into_iter().map(|thread| thread.join());
+        joined.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
+    })
+}
+
+/// `12:05`.
+pub(crate) fn minutes(time: Duration) -> String {
+    format!("{}:{:02}", time.as_secs() / 60, time.as_secs() % 60)
+}

@@ -1,0 +1,249 @@
+//! What a search needs to know of a run, read from its `results.json`.
+
+use crate::{
+    analysis::finding::{Finding, ranked},
+    runner::executed::Executed,
+    scenario::faults::removes_leader,
+};
+use checkers::{Anomaly, Validity, Verdict};
+use nemesis::{AnyKind, NodeName, Receipt, Span};
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use std::{collections::BTreeMap, fmt, path::PathBuf};
+
+const LOST: &str = "lost";
+/// The loss of a value that was read, but whose write was never acknowledged.
+const LOST_UNACKNOWLEDGED: &str = "lost-unacknowledged";
+
+/// What makes two failures the same.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(crate) struct Symptom {
+    pub(crate) checker: String,
+    pub(crate) anomaly: String,
+}
+
+impl Symptom {
+    /// Whether this is the name of its checker or of its anomaly.
+    pub(crate) fn is_called(&self, name: &str) -> bool {
+        self.checker == name || self.anomaly == name
+    }
+}
+
+impl fmt::Display for Symptom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.checker, self.anomaly)
+    }
+}
+
+/// When an anomaly happened, since the load began.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Moment {
+    /// The lost write, or else the offending operation.
+    pub(crate) at: Span,
+    /// The end of its last operation. No later fault can have caused it.
+    pub(crate) until: Span,
+}
+
+/// A symptom in one run.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Sighting {
+    #[serde(flatten)]
+    pub(crate) symptom: Symptom,
+    pub(crate) title: String,
+    pub(crate) headline: String,
+    #[serde(skip)]
+    pub(crate) moments: Vec<Moment>,
+}
+
+/// How a run ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Outcome {
+    /// Valid, except perhaps that some kinds of its faults had no effect.
+    Valid,
+    Invalid,
+    /// None of its faults took effect.
+    NoEffect,
+    #[default]
+    Unknown,
+    /// Ended by Ctrl-C or by the budget.
+    CutShort,
+    /// It cannot be run here.
+    Refused,
+    /// The tester failed, for example to set up the cluster.
+    Failed,
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Outcome::Valid => "valid",
+            Outcome::Invalid => "INVALID",
+            Outcome::NoEffect => "no effect",
+            Outcome::Unknown => "unknown",
+            Outcome::CutShort => "cut short",
+            Outcome::Refused => "refused",
+            Outcome::Failed => "failed",
+        })
+    }
+}
+
+/// A run that has ended.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Observed {
+    pub(crate) outcome: Outcome,
+    /// Why it is not valid.
+    pub(crate) reason: String,
+    pub(crate) folder: Option<PathBuf>,
+    pub(crate) seed: u64,
+    /// The clearest first.
+    pub(crate) sightings: Vec<Sighting>,
+    /// The checkers that passed it, if nothing went wrong around the cluster.
+    pub(crate) passed: Vec<String>,
+    /// `None` if it had faults and was stored without them in structured form.
+    pub(crate) executed: Option<Vec<Executed>>,
+    /// The kind of each fault, and whether it took effect.
+    pub(crate) effects: Vec<(AnyKind, bool)>,
+    /// Since when each leader was seen.
+    pub(crate) leaders: Vec<(Span, NodeName)>,
+    /// Operations that were answered per second of the load.
+    pub(crate) throughput: f64,
+    /// Whether a guard found that too little of the load was served.
+    pub(crate) starved: bool,
+    /// Crash points, each with the number of times that it fired.
+    pub(crate) points: BTreeMap<String, u64>,
+    pub(crate) warnings: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct Stored {
+    valid: Validity,
+    seed: u64,
+    checkers: BTreeMap<String, Verdict>,
+    faults: Vec<Receipt<AnyKind>>,
+    load_start_ns: u64,
+    load_end_ns: u64,
+    #[serde(flatten)]
+    rest: Json,
+}
+
+impl Observed {
+    /// Reads the results of a run.
+    pub(crate) fn read(results: &Json, folder: PathBuf) -> serde_json::Result<Observed> {
+        let Stored { valid, seed, checkers, faults, load_start_ns, load_end_ns, rest } =
+            Stored::deserialize(results)?;
+        let since_load = |ns: u64| Span::ms(ns.saturating_sub(load_start_ns) / 1_000_000);
+        let list = |value: &Json| Vec::<String>::deserialize(value).unwrap_or_default();
+        let missed = list(&rest["missed_objectives"]);
+        let verdicts = || checkers.values().filter(|verdict| !missed.contains(&verdict.checker));
+        let with = |validity| verdicts().filter(move |verdict| verdict.validity == validity);
+        let mut sightings: Vec<Sighting> =
+            with(Validity::Invalid).flat_map(|verdict| sightings(verdict, &since_load)).collect();
+        // What clients saw comes before what the tester saw inside the nodes.
+        sightings.sort_by_key(|seen| ["node-invariants", "log-patterns"].contains(&&*seen.symptom.checker));
+
+        let objections = checkers.get("guards").and_then(|guards| guards.stats.get("other")).map(list);
+        let only_unseen = objections.as_ref().is_some_and(Vec::is_empty)
+            && with(Validity::Unknown).all(|verdict| verdict.checker == "guards");
+        let outcome = match valid {
+            Validity::Invalid => Outcome::Invalid,
+            Validity::Valid => Outcome::Valid,
+            _ if rest["interrupted"] == true => Outcome::CutShort,
+            _ if only_unseen && faults.iter().any(|fault| fault.effect.seen) => Outcome::Valid,
+            _ if only_unseen => Outcome::NoEffect,
+            _ => Outcome::Unknown,
+        };
+        let doubts = with(Validity::Unknown).filter_map(|verdict| verdict.reason.clone());
+        let reason = match sightings.first() {
+            Some(first) => first.headline.clone(),
+            None => doubts.filter(|_| outcome != Outcome::Valid).collect::<Vec<_>>().join("; "),
+        };
+        let untroubled = list(&rest["troubles"]).is_empty() && outcome != Outcome::CutShort;
+        let each = |key: &str| rest[key].as_array().cloned().unwrap_or_default().into_iter();
+        let leader = |of: Json| Some((since_load(of["since_ns"].as_u64()?), of["node"].as_str()?.into()));
+        let point = |of: &Json| Some((of["name"].as_str()?.to_owned(), of["fired"].as_u64()?));
+        let answered = ["ok", "refused"].map(|key| rest["coverage"]["all"][key].as_f64().unwrap_or(0.0));
+        Ok(Observed {
+            outcome,
+            folder: Some(folder),
+            seed,
+            sightings,
+            passed: with(Validity::Valid).filter(|_| untroubled).map(|v| v.checker.clone()).collect(),
+            executed: match rest.get("executed") {
+                Some(executed) => Some(Vec::deserialize(executed)?),
+                None => faults.is_empty().then(Vec::new),
+            },
+            effects: faults.into_iter().map(|fault| (fault.kind, fault.effect.seen)).collect(),
+            leaders: each("leaders").filter_map(leader).collect(),
+            throughput: answered.iter().sum::<f64>() * 1e9
+                / load_end_ns.saturating_sub(load_start_ns).max(1) as f64,
+            starved: objections
+                .iter()
+                .flatten()
+                .any(|why| why.contains("a pass needs") || why.contains("a pass allows")),
+            points: rest["triggers"]["points"].as_array().into_iter().flatten().filter_map(point).collect(),
+            warnings: list(&rest["warnings"]),
+            reason,
+        })
+    }
+
+    pub(crate) fn sighting(&self, symptom: &Symptom) -> Option<&Sighting> {
+        self.sightings.iter().find(|seen| seen.symptom == *symptom)
+    }
+
+    /// The longest time that it took to replace a leader while a fault kept that one away.
+    pub(crate) fn election(&self) -> Option<Span> {
+        let replaced = |fault: &Executed| {
+            let next = self.leaders.iter().find(|(since, _)| (fault.start()..fault.end()).contains(since));
+            next.map(|(since, _)| Span(since.0 - fault.start().0))
+        };
+        self.executed
+            .iter()
+            .flatten()
+            .filter(|fault| removes_leader(&fault.planned))
+            .filter_map(replaced)
+            .max()
+    }
+}
+
+fn sightings(verdict: &Verdict, since_load: &dyn Fn(u64) -> Span) -> Vec<Sighting> {
+    let symptom = |anomaly: &str| Symptom { checker: verdict.checker.clone(), anomaly: anomaly.to_owned() };
+    let unexplained = |anomaly: &str| Sighting {
+        symptom: symptom(anomaly),
+        title: format!("Violation of {}", verdict.checker),
+        headline: verdict.reason.clone().unwrap_or_default(),
+        moments: vec![],
+    };
+    let mut all: Vec<Sighting> = Vec::new();
+    for anomaly in ranked(verdict) {
+        let unacknowledged = anomaly.name == LOST && anomaly.details["acknowledged"] == false;
+        let symptom = symptom(if unacknowledged { LOST_UNACKNOWLEDGED } else { &anomaly.name });
+        let finding = Finding::of(anomaly);
+        let moment = finding.as_ref().and_then(|finding| moment(anomaly, finding, since_load));
+        if let Some(known) = all.iter_mut().find(|known| known.symptom == symptom) {
+            known.moments.extend(moment);
+            continue;
+        }
+        let (title, headline) = finding
+            .map_or_else(|| (anomaly.name.clone(), anomaly.message.clone()), |f| (f.title, f.headline));
+        all.push(Sighting { symptom, title, headline, moments: moment.into_iter().collect() });
+    }
+    // A checker lists only its first anomalies, but counts all.
+    let count = |name: &str| verdict.stats.get(name).and_then(Json::as_u64);
+    let acknowledged = count("lost_unacknowledged").is_some_and(|others| count(LOST) > Some(others));
+    if acknowledged && all.iter().all(|seen| seen.symptom.anomaly != LOST) {
+        all.insert(0, Sighting { title: "Lost write".to_owned(), ..unexplained(LOST) });
+    }
+    if all.is_empty() {
+        all.push(unexplained(&verdict.checker));
+    }
+    all
+}
+
+fn moment(anomaly: &Anomaly, finding: &Finding, since_load: &dyn Fn(u64) -> Span) -> Option<Moment> {
+    let rows = &finding.operations;
+    // A loss is noticed by the final reads, long after its cause.
+    let row = if anomaly.name == LOST { rows.first() } else { rows.iter().find(|row| row.offending) }?;
+    let until = rows.iter().map(|row| row.ret.unwrap_or(row.call)).max()?;
+    Some(Moment { at: since_load(row.ret.unwrap_or(row.call)), until: since_load(until) })
+}

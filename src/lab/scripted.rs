@@ -1,0 +1,115 @@
+//! A [`Lab`] for tests: a function decides which runs fail, and time passes without waiting.
+
+use super::{Lab, Moment, Observed, Outcome, Sighting, Symptom};
+use crate::{
+    runner::{executed, record::Record},
+    scenario::{
+        Scenario,
+        plan::{TestPlan, stream},
+    },
+};
+use nemesis::{AnyFault, Effect, FaultKind, NodeName, Planned, Receipt, Span, Step};
+use parking_lot::Mutex;
+use rand::RngExt;
+use std::time::Duration;
+
+/// What a scripted system is asked about.
+pub(crate) struct Attempt<'a> {
+    pub(crate) test: &'a Scenario,
+    /// The leader is always n1.
+    pub(crate) faults: &'a [executed::Executed],
+    /// From 0 to 1, by the run's seed.
+    pub(crate) luck: f64,
+}
+
+/// The anomaly that a run shows, and when.
+type Script = dyn Fn(&Attempt<'_>) -> Option<(&'static str, Span)> + Sync;
+
+pub(crate) struct Scripted {
+    script: Box<Script>,
+    /// How runs end that show no anomaly.
+    pub(crate) otherwise: Outcome,
+    pub(crate) interrupted_at: Duration,
+    pub(crate) tests: Mutex<Vec<Scenario>>,
+}
+
+impl Scripted {
+    pub(crate) fn new(
+        script: impl Fn(&Attempt<'_>) -> Option<(&'static str, Span)> + Sync + 'static,
+    ) -> Self {
+        Scripted {
+            script: Box::new(script),
+            otherwise: Outcome::Valid,
+            interrupted_at: Duration::MAX,
+            tests: Mutex::default(),
+        }
+    }
+}
+
+impl Lab for Scripted {
+    fn run(&self, test: &Scenario, _: &str) -> Observed {
+        assert_eq!(test.mistake().or_else(|| test.bundled_mistake()), None);
+        let plan = TestPlan::new(test, test.seed.unwrap()).unwrap();
+        assert_eq!(plan.left_out(), Vec::<String>::new());
+        self.tests.lock().push(test.clone());
+        let (leader, mut record) = (NodeName::from("n1"), Record::default());
+        let receipt = |step: &Step<AnyFault>| Receipt {
+            step: step.id,
+            kind: step.fault.kind(),
+            fault: step.fault.describe(),
+            targets: match step.fault.kind() == FaultKind::Partition {
+                true => vec![],
+                false => {
+                    let hit = step.fault.target().resolve(&plan.nodes, Some(&leader), &mut step.rng());
+                    hit.iter().map(ToString::to_string).collect()
+                }
+            },
+            links: step.cut(&plan.nodes, Some(&leader)).iter().map(ToString::to_string).collect(),
+            on: String::new(),
+            start_ns: step.at.ns(),
+            end_ns: step.until.ns(),
+            effect: Effect::seen(""),
+            healed: Effect::seen(""),
+            majority: true,
+            error: None,
+            unhealed: false,
+        };
+        plan.full_schedule.steps.iter().for_each(|step| record.add_fault(receipt(step)));
+        let faults = executed::of(&plan, &record);
+        let shown =
+            (self.script)(&Attempt { test, faults: &faults, luck: stream(plan.seed, "luck").random() });
+        let sighting = |(anomaly, at): (&str, Span)| Sighting {
+            symptom: Symptom { checker: "linearizable".to_owned(), anomaly: anomaly.to_owned() },
+            title: anomaly.to_owned(),
+            headline: format!("<{anomaly}> at {at}"),
+            moments: vec![Moment { at, until: test.load.time_limit }],
+        };
+        Observed {
+            outcome: if shown.is_some() { Outcome::Invalid } else { self.otherwise },
+            seed: plan.seed,
+            sightings: shown.map(sighting).into_iter().collect(),
+            passed: Vec::from_iter((self.otherwise == Outcome::Valid).then(|| "linearizable".to_owned())),
+            effects: faults.iter().map(|fault| (fault.planned.kind(), true)).collect(),
+            executed: Some(faults),
+            leaders: vec![(Span::ms(0), leader)],
+            throughput: test.load.rate,
+            ..Observed::default()
+        }
+    }
+
+    fn delete_data(&self, _: &Observed) {}
+
+    fn elapsed(&self) -> Duration {
+        self.tests.lock().iter().map(|test| self.estimate(test)).sum()
+    }
+
+    fn overhead(&self) -> Duration {
+        Duration::from_secs(1)
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.elapsed() >= self.interrupted_at
+    }
+
+    fn say(&self, _: &str) {}
+}

@@ -1,0 +1,69 @@
+//! The changes that `shrink` and `explore` make to a test.
+
+use super::{Scenario, operations, unused};
+use workloads::Mix;
+
+impl Scenario {
+    /// The test with this many nodes in each role, or in all. `None` if its nodes are given by
+    /// address, host or service.
+    pub(crate) fn with_nodes(&self, sizes: &[usize]) -> Option<Scenario> {
+        let (mut test, has_roles) = (self.clone(), !self.roles().is_empty());
+        let listed = self.cluster.compose.is_some() && !has_roles || !self.cluster.hosts.is_empty();
+        if listed || !self.system.addresses().is_empty() || self.system.learners > 0 {
+            return None;
+        }
+        if has_roles {
+            test.system.edit_declared(|system| system.resize_roles(sizes))?;
+        }
+        test.cluster.nodes = sizes.iter().sum::<usize>() as u32;
+        Some(test)
+    }
+
+    /// The test without one kind of operation, if others are left.
+    pub(crate) fn without_operation(&self, name: &str) -> Option<Scenario> {
+        let before = self.operations();
+        let is_without = |test: &Scenario| {
+            test.is_runnable() && test.operations().iter().eq(before.iter().filter(|other| **other != name))
+        };
+        let mut test = self.clone();
+        let extensions = &mut test.system.extensions;
+        if let Some(declared) = &mut extensions.workload.operations {
+            declared.get_mut(name)?.weight = 0;
+            extensions.declared = operations::compile(&test.workload.name, &extensions.workload);
+        } else {
+            let mix = &mut test.workload.mix;
+            *match name {
+                "read" => &mut mix.read,
+                "cas" => &mut mix.cas,
+                "delete" => &mut mix.delete,
+                _ => &mut mix.write,
+            } = 0;
+        }
+        Some(test).filter(is_without)
+    }
+
+    /// Gives its operations these weights, without adding one that it does not have.
+    pub(crate) fn remix(&mut self, weights: Mix) {
+        let (has_cas, mix) = (self.operations().contains(&"cas"), &mut self.workload.mix);
+        let kept = |old: u32, new: u32| if old == 0 { 0 } else { new };
+        (mix.read, mix.write) = (kept(mix.read, weights.read), kept(mix.write, weights.write));
+        mix.cas = if has_cas { weights.cas } else { mix.cas };
+    }
+
+    /// Why two of its runs at the same time would disturb each other, if they would.
+    pub(crate) fn shares_nodes(&self) -> Option<&'static str> {
+        if self.cluster.base_port.is_some() {
+            Some("`base-port` gives all runs the same ports")
+        } else if !self.cluster.hosts.is_empty() || !self.system.addresses().is_empty() {
+            Some("all runs use the same servers")
+        } else {
+            None
+        }
+    }
+
+    /// Whether it is valid, and none of its keys is without effect.
+    pub(crate) fn is_runnable(&self) -> bool {
+        let of_load = |key: &str| key.starts_with("workload.") || key.starts_with("load.");
+        self.mistake().or_else(|| self.bundled_mistake()).or_else(|| unused::key(self, &of_load)).is_none()
+    }
+}
