@@ -11,6 +11,7 @@ mod convert;
 mod copies;
 mod demo;
 mod doctor;
+mod explore;
 mod heading;
 mod image;
 mod init;
@@ -69,6 +70,8 @@ enum Command {
     /// seconds of faults
     #[command(visible_alias = "test")]
     Run(Box<run::Args>),
+    /// Search for violations without a hand-written plan, and shrink each to a small test file
+    Explore(Box<explore::Args>),
     /// Reduce a failed run to the fewest faults and nodes that show the same anomaly
     Shrink(shrink::Args),
     /// Write a commented test file to start from, for HTTP, gRPC, a client program or a Compose file
@@ -186,6 +189,7 @@ fn run_command() -> u8 {
 fn carry_out(command: Command) -> Result<u8, Failure> {
     match command {
         Command::Run(args) => run::main(*args),
+        Command::Explore(args) => explore::main(*args),
         Command::Shrink(args) => shrink::main(args),
         Command::Init(args) => init::main(args),
         Command::Try(args) => try_system::main(args),

@@ -40,6 +40,7 @@ mod analysis;
 mod builder;
 mod compat;
 mod diagnostic;
+mod explore;
 mod expression;
 mod fault;
 mod idempotency;

@@ -6,6 +6,8 @@
 //! ```
 
 mod common;
+#[path = "systems/explore.rs"]
+mod explore;
 #[path = "systems/triggers.rs"]
 mod triggers;
 

@@ -1,6 +1,7 @@
 //! `tribunal run [FILE|NAME]`: the main job.
 
 mod resolve;
+mod selection;
 
 use super::{
     Failure, OrArguments,
@@ -23,6 +24,7 @@ use anyhow::Result;
 use nemesis::Span;
 pub(super) use resolve::resolve;
 use resolve::{Clients, default};
+pub(super) use selection::Selection;
 use std::{
     num::NonZeroUsize,
     ops::RangeInclusive,
@@ -132,9 +134,9 @@ pub(super) struct Args {
 
 /// A share of all runs.
 #[derive(Clone, Copy, Debug)]
-struct Shard {
-    number: usize,
-    of: usize,
+pub(super) struct Shard {
+    pub(super) number: usize,
+    pub(super) of: usize,
 }
 
 impl FromStr for Shard {

@@ -160,8 +160,13 @@ fn runs(store: &Path) -> Vec<Run> {
     };
     let mut all = Vec::new();
     for test in folders(store) {
-        for run in folders(&test.path()).into_iter().filter(|run| run.path().join("test.yaml").is_file()) {
-            let text = std::fs::read(run.path().join("results.json")).unwrap_or_default();
+        for run in folders(&test.path()) {
+            let campaign = std::fs::read(run.path().join("explore.json"));
+            if campaign.is_err() && !run.path().join("test.yaml").is_file() {
+                continue;
+            }
+            let text =
+                campaign.or_else(|_| std::fs::read(run.path().join("results.json"))).unwrap_or_default();
             let mut known: Run = serde_json::from_slice(&text).unwrap_or_default();
             let [test, time] = [&test, &run].map(|entry| entry.file_name().to_string_lossy().into_owned());
             known.path = format!("{test}/{time}");

@@ -177,7 +177,7 @@ fn parts(section: &Section<'_>) -> Markup {
 }
 
 /// A table that becomes a list of its rows where the page is narrow.
-fn table(Table { header, rows, numbers }: &Table) -> Markup {
+pub(crate) fn table(Table { header, rows, numbers }: &Table) -> Markup {
     let words = header.len() - numbers;
     html! {
         table.rows {

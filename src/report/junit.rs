@@ -60,7 +60,7 @@ fn outcome(verdict: &Verdict, word: &str) -> TestCaseStatus {
 }
 
 /// Without the characters that XML 1.0 (§2.2) has no way to write.
-fn text(text: &str) -> String {
+pub(crate) fn text(text: &str) -> String {
     let may_stand = |c: char| matches!(c, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..);
     text.chars().filter(|c| may_stand(*c)).collect()
 }

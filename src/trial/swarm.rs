@@ -39,7 +39,38 @@ const PROTOCOLS: [Protocol; 10] = [
     Protocol::Bft,
 ];
 
-fn one_of<T: Clone>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
+/// Balanced, mostly reads, mostly compare-and-sets.
+pub(crate) const MIXES: [Mix; 3] = [
+    Mix { read: 4, write: 3, cas: 3, delete: 0 },
+    Mix { read: 18, write: 1, cas: 1, delete: 0 },
+    Mix { read: 3, write: 2, cas: 5, delete: 0 },
+];
+
+/// The faults of all plans that ship with the program.
+pub(crate) fn shipped_faults() -> impl Iterator<Item = &'static Fault> {
+    PLANS.iter().flat_map(Plan::faults)
+}
+
+/// Makes clients repeat unanswered operations, early and often.
+pub(crate) fn retry(load: &mut Load) {
+    (load.op_timeout, load.attempt_timeout, load.retries) = (Span::ms(3_000), Span::ms(200), 12);
+}
+
+/// One to three lanes, each with one to three faults of `pool`. `times` draws `every` and `for`.
+pub(crate) fn lanes<F: Clone>(
+    rng: &mut ChaCha8Rng,
+    pool: &[F],
+    mut times: impl FnMut(&mut ChaCha8Rng) -> (Range, Range),
+) -> Vec<Lane<F>> {
+    let count = rng.random_range(1..=3);
+    let lane = |_| {
+        let (every, lasts) = times(rng);
+        Lane { every, lasts, faults: (0..rng.random_range(1..=3)).map(|_| one_of(rng, pool)).collect() }
+    };
+    (0..count).map(lane).collect()
+}
+
+pub(crate) fn one_of<T: Clone>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
     choices.choose(rng).cloned().expect("there is a choice")
 }
 
@@ -64,27 +95,27 @@ pub(crate) fn draw(seed: u64, on: On) -> Scenario {
     };
     let (snapshot_every, keep) = one_of(rng, &[(40, 5), (40, 5), (system.snapshot_every, system.keep)]);
     let modes = [ReadMode::Default, ReadMode::Default, ReadMode::ReadIndex, ReadMode::Quorum];
-    let [balanced, reads, swaps] =
-        [(4, 3, 3), (18, 1, 1), (3, 2, 5)].map(|(read, write, cas)| Mix { read, write, cas, delete: 0 });
     let workload = WorkloadSpec {
         keys: rng.random_range(3..=6),
         // Each key is read at each node in the end, and five proposers that meet are slow.
         ops_per_key: one_of(rng, if basic { &[50, 120][..] } else { &[4, 50, 120, 200] }),
-        mix: one_of(rng, &[balanced, reads, swaps]),
+        mix: one_of(rng, &MIXES),
         read_mode: one_of(rng, &modes),
         ..WorkloadSpec::default()
     };
     // Five proposers that meet on slow links answer none of those who ask again each second.
     let repeats = !basic && rng.random_ratio(1, 3);
-    let load = Load {
+    let mut load = Load {
         clients: one_of(rng, &[6, 10, 20]),
         rate: if basic { 16.0 } else { one_of(rng, &[60.0, 200.0, 300.0, 500.0]) },
         time_limit: Span::ms(12_000),
         op_timeout: if basic || repeats { Span::ms(3_000) } else { one_of(rng, &[700, 1_000].map(Span::ms)) },
         attempt_timeout: Span::ms(200),
-        retries: if repeats { 12 } else { 0 },
         ..Load::default()
     };
+    if repeats {
+        retry(&mut load);
+    }
     // On slow links thousands of final reads take minutes if each needs a slot of the log.
     let logs_reads = basic || matches!(protocol, Protocol::FastPaxos | Protocol::Bft);
     let mut scenario = Scenario {
@@ -117,10 +148,10 @@ fn faults(rng: &mut ChaCha8Rng, can: &dyn Fn(&Plan) -> bool) -> Plan {
     if rng.random_ratio(1, 2) {
         return one_of(rng, &possible).clone();
     }
-    let lanes = possible.iter().flat_map(|plan| &plan.lanes);
+    let shipped = possible.iter().flat_map(|plan| &plan.lanes);
     // One disk at most may be damaged in a run, and no lane says when.
-    let all: Vec<&Fault> =
-        lanes.flat_map(|lane| &lane.faults).filter(|fault| !fault.fault.damages()).collect();
+    let all: Vec<Fault> =
+        shipped.flat_map(|lane| &lane.faults).filter(|fault| !fault.fault.damages()).cloned().collect();
     if all.is_empty() {
         // Nothing can be broken here.
         return Plan::default();
@@ -129,12 +160,9 @@ fn faults(rng: &mut ChaCha8Rng, can: &dyn Fn(&Plan) -> bool) -> Plan {
         let min = one_of(rng, shortest);
         Range { min: Span::ms(min), max: Span::ms(rng.random_range(min..=longest)) }
     };
-    let lanes = (0..rng.random_range(1..=3)).map(|_| Lane {
-        every: range(rng, &[200, 500, 1_000], 2_000),
-        lasts: range(rng, &[50, 300, 1_000, 2_500], 3_500),
-        faults: (0..rng.random_range(1..=3)).map(|_| one_of(rng, &all).clone()).collect(),
+    let lanes = lanes(rng, &all, |rng| {
+        (range(rng, &[200, 500, 1_000], 2_000), range(rng, &[50, 300, 1_000, 2_500], 3_500))
     });
-    let lanes = lanes.collect();
     let quiet = LinkShape::default();
     let links =
         possible.iter().map(|plan| plan.links).chain([quiet, quiet, quiet, quiet]).collect::<Vec<_>>();

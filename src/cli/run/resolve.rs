@@ -66,8 +66,8 @@ pub(super) fn load(args: &Args, any: impl FnOnce() -> Scenario) -> Result<TestFi
     Ok(test)
 }
 
-/// The test of a seed with the flags laid over it.
-pub(in crate::cli) fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagnostic> {
+/// The test of a seed with the flags laid over it, not yet validated.
+pub(super) fn configure(args: &Args, seed: u64) -> Result<TestFile, Diagnostic> {
     let mut test = load(args, || swarm::draw(seed, args.on.unwrap_or_default()))?;
     if let Some(file) = &args.compose {
         let c = &mut test.scenario.cluster;
@@ -97,6 +97,12 @@ pub(in crate::cli) fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagno
     test.set("online", args.online.then_some(true), |s| &mut s.online);
     test.set("seed", args.seed.map(Some), |s| &mut s.seed);
     args.maelstrom.apply(&mut test)?;
+    Ok(test)
+}
+
+/// The test of a seed with the flags laid over it.
+pub(in crate::cli) fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagnostic> {
+    let test = configure(args, seed)?;
     let scenario = test.finish()?;
     if args.stand_ins {
         notice(format!("`--stand-ins`: {STAND_INS}"));

@@ -1,0 +1,76 @@
+//! The flags of `run` that choose and configure a system, for commands that make their own plans.
+
+use super::{Args, resolve};
+use crate::{
+    cli::{heading, settings::Settings},
+    diagnostic::Diagnostic,
+    scenario::{ANY, On, TestFile},
+    systems::Protocol,
+};
+use clap::{Args as _, FromArgMatches};
+use std::path::PathBuf;
+
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct Selection {
+    /// A test file or a built-in test [default: the bundled cluster]
+    #[arg(value_name = "FILE|NAME")]
+    pub(in crate::cli) test: Option<String>,
+    /// The system under test: a name (see `tribunal list`), or a file that declares one
+    #[arg(long, value_name = "FILE|NAME", help_heading = heading::SYSTEM)]
+    system: Option<String>,
+    #[command(flatten)]
+    settings: Settings,
+    /// Where the nodes run
+    #[arg(long, help_heading = heading::SYSTEM)]
+    on: Option<On>,
+    /// Test the services of this Compose file
+    #[arg(long, value_name = "FILE", help_heading = heading::SYSTEM)]
+    compose: Option<PathBuf>,
+    /// The Compose services that clients talk to, unless the system has roles
+    #[arg(long, value_name = "NAME,…", requires = "compose", value_delimiter = ',', help_heading = heading::SYSTEM)]
+    service: Vec<String>,
+    /// Number of nodes [default: the test's, or mostly 3]
+    #[arg(long, value_parser = crate::cli::maelstrom::node_count, help_heading = heading::SYSTEM)]
+    nodes: Option<u32>,
+    /// The consistency model to check, in place of the system's default
+    #[arg(long, value_name = "MODEL", value_delimiter = ',', help_heading = heading::CHECKING)]
+    claims: Vec<String>,
+    /// Operations per second [default: the test's, or adapted to the system]
+    #[arg(long, help_heading = heading::LOAD)]
+    rate: Option<f64>,
+    /// The replication protocol
+    #[arg(long, help_heading = heading::BUNDLED)]
+    protocol: Option<Protocol>,
+    /// Inject a bug (see `tribunal list bugs`); the search gets no hint of what reveals it
+    #[arg(long, value_name = "NAME", help_heading = heading::BUNDLED)]
+    bug: Option<String>,
+}
+
+impl Selection {
+    /// The test with the flags applied, for its own workload or for another.
+    pub(in crate::cli) fn load(&self, workload: Option<&str>) -> Result<TestFile, Diagnostic> {
+        if self.test.as_deref() == Some(ANY) {
+            return Err(Diagnostic::plain(
+                "the test `any` draws a system's settings; name a system or a test file",
+            ));
+        }
+        let no_flags = Args::augment_args(clap::Command::new("run")).get_matches_from(["run"]);
+        let mut args = Args {
+            test: self.test.clone(),
+            system: self.system.clone(),
+            workload: workload.map(str::to_owned),
+            settings: self.settings.clone(),
+            on: self.on,
+            compose: self.compose.clone(),
+            service: self.service.clone(),
+            nodes: self.nodes,
+            claims: self.claims.clone(),
+            rate: self.rate,
+            protocol: self.protocol,
+            ..Args::from_arg_matches(&no_flags).map_err(|error| Diagnostic::plain(error.to_string()))?
+        };
+        // As a setting, since `run --bug` would also choose the test that reveals it.
+        args.settings.set.extend(self.bug.iter().map(|bug| ("bug".to_owned(), bug.as_str().into())));
+        resolve::configure(&args, 0)
+    }
+}

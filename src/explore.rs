@@ -1,0 +1,335 @@
+//! Searches a system for violations without a hand-written plan, and shrinks what it finds.
+//!
+//! ```text
+//! baseline: each workload without faults ─▶ probes: one kind of fault each ─▶ swarm: drawn plans and loads
+//!         └────────────── a failed run that no finding explains ─▶ shrink ─▶ finding
+//! ```
+//! Reading order: `subject` and `repertoire` (what is explored), `agenda` (what runs next), `probes`,
+//! `swarm` and `patterns` (the experiments), `findings`, `summary`, `report`.
+
+mod agenda;
+mod findings;
+mod patterns;
+mod probes;
+mod repertoire;
+pub(crate) mod report;
+mod subject;
+pub(crate) mod summary;
+mod swarm;
+mod terrain;
+#[cfg(test)]
+mod tests;
+
+use crate::{
+    exit::Refused,
+    lab::{Lab, Observed, Outcome, Sighting, in_parallel},
+    scenario::{Scenario, claims},
+    shrink::{Limits, Original, faults_in_words, shrink},
+};
+use agenda::{Agenda, Health, MAIN};
+use anyhow::{Result, anyhow};
+use checkers::Validity;
+use findings::{Exposure, Finding, Stage};
+use nemesis::Span;
+use parking_lot::Mutex;
+use std::{
+    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    time::Duration,
+};
+pub(crate) use subject::Subject;
+use summary::{Phase, Reported, Skipped, Summary};
+use terrain::Experiment;
+
+/// The load of a run without faults.
+const BASELINE: Span = Span::ms(5_000);
+/// The runs that measure the reproduction rate of a finding.
+const CONFIRMATIONS: u32 = 5;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    pub(crate) budget: Duration,
+    pub(crate) seed: u64,
+    pub(crate) jobs: usize,
+    /// This shard, from 0, and the number of shards.
+    pub(crate) shard: (usize, usize),
+    /// The checkers and anomalies that are no findings.
+    pub(crate) ignore: Vec<String>,
+    /// Ends it once a finding has been shrunk.
+    pub(crate) fail_fast: bool,
+}
+
+/// Explores until the budget is spent or the lab is interrupted. `publish` gets the results so far
+/// after every run.
+///
+/// # Errors
+/// If the first run cannot be made.
+pub(crate) fn explore(
+    lab: &dyn Lab,
+    subject: &Subject,
+    settings: &Settings,
+    publish: &(dyn Fn(&Summary) + Sync),
+) -> Result<Summary> {
+    let agenda = Mutex::new(Agenda::new(subject, settings));
+    let campaign = Campaign { lab, subject, settings, publish, agenda, found: AtomicUsize::new(0) };
+    if let Some(Observed { outcome, reason, .. }) = campaign.baseline(0) {
+        match outcome {
+            Outcome::Refused => return Err(Refused(reason).into()),
+            Outcome::Failed if !lab.is_interrupted() => return Err(anyhow!(reason)),
+            _ => {}
+        }
+    }
+    let next = AtomicUsize::new(1);
+    in_parallel(settings.jobs, |_| {
+        // Workloads that were not asked for must leave most of the time to faults.
+        let is_due =
+            |at: &usize| *at < MAIN.max(subject.demanded.0.len()) || lab.elapsed() < settings.budget / 5;
+        let is_decided = || settings.fail_fast && !campaign.agenda.lock().findings.0.is_empty();
+        let due = std::iter::repeat_with(|| next.fetch_add(1, Relaxed))
+            .take_while(|at| *at < subject.workloads.len() && is_due(at) && !is_decided());
+        due.for_each(|at| drop(campaign.baseline(at)));
+    });
+    campaign.agenda.lock().pace.starts_within(lab.overhead());
+    campaign.agenda.lock().plan_probes();
+    in_parallel(settings.jobs, |_| while campaign.investigate(false) {});
+    in_parallel(settings.jobs, |_| campaign.search());
+    Ok(campaign.summary(&campaign.agenda.lock(), true))
+}
+
+struct Campaign<'a> {
+    lab: &'a dyn Lab,
+    subject: &'a Subject,
+    settings: &'a Settings,
+    publish: &'a (dyn Fn(&Summary) + Sync),
+    agenda: Mutex<Agenda<'a>>,
+    found: AtomicUsize,
+}
+
+impl Campaign<'_> {
+    fn is_over(&self) -> bool {
+        let has_finding = || self.agenda.lock().findings.0.iter().any(|finding| finding.stage == Stage::Done);
+        self.lab.is_interrupted() || self.settings.fail_fast && has_finding()
+    }
+
+    fn left(&self) -> Duration {
+        self.settings.budget.saturating_sub(self.lab.elapsed())
+    }
+
+    /// The anomalies of a run that are not ignored.
+    fn heeded<'r>(&self, run: &'r Observed) -> Vec<&'r Sighting> {
+        let is_ignored =
+            |seen: &Sighting| self.settings.ignore.iter().any(|name| seen.symptom.is_called(name));
+        run.sightings.iter().filter(|seen| !is_ignored(seen)).collect()
+    }
+
+    /// Runs a test without faults, at a lower rate if the system cannot keep up.
+    fn calibrate(&self, test: &mut Scenario, deferred: bool) -> Option<(Observed, Health)> {
+        let mut last = None;
+        for attempt in 0..3 {
+            let mut short =
+                self.agenda.lock().seeded(test.clone(), &format!("{} {attempt}", test.workload.name));
+            short.load.time_limit = BASELINE;
+            if self.is_over() || !self.lab.fits(&short, self.settings.budget) {
+                break;
+            }
+            let name = format!("{} ({})", test.workload.name, test.operations().join(", "));
+            let run = self.run(Phase::Baseline, Experiment { name, test: short }, deferred);
+            let (rate, lower) = (test.load.rate, (run.throughput / 2.0).ceil());
+            if run.throughput > 0.0 && run.throughput < 0.75 * rate {
+                self.subject.vary(test, &["load.rate"], |test| test.load.rate = lower);
+            }
+            let health = match run.outcome {
+                Outcome::Invalid if !self.heeded(&run).is_empty() => Health::Fails,
+                Outcome::Valid | Outcome::Invalid => Health::Passes,
+                _ => Health::Inconclusive,
+            };
+            let again = run.outcome == Outcome::Unknown && (attempt == 0 || test.load.rate < rate);
+            last = Some((run, health));
+            if !again {
+                break;
+            }
+        }
+        last
+    }
+
+    fn baseline(&self, at: usize) -> Option<Observed> {
+        let mut test = self.subject.workloads[at].clone();
+        let main_rate = self.agenda.lock().workloads[0].0.load.rate;
+        self.subject.vary(&mut test, &["load.rate"], |test| test.load.rate = test.load.rate.min(main_rate));
+        let (run, health) = self.calibrate(&mut test, at >= MAIN && !self.settings.fail_fast)?;
+        self.agenda.lock().workloads[at] = (test, health);
+        Some(run)
+    }
+
+    /// Leaves operations out of a workload that fails without faults until it passes, since that
+    /// failure would hide all others.
+    fn unmask(&self, name: &str) {
+        let mut agenda = self.agenda.lock();
+        let Some(at) = agenda.workloads.iter().position(|(test, _)| test.workload.name == name) else {
+            return;
+        };
+        agenda.workloads[at].1 = Health::Fails;
+        let mut tests = vec![agenda.workloads[at].0.clone()];
+        drop(agenda);
+        for _ in (0..2).filter(|_| at < MAIN.max(self.subject.demanded.0.len())) {
+            // Conditional writes first, and plain writes last: without them little is tested.
+            let fewer = |test: &Scenario| {
+                let mut operations = test.operations();
+                operations
+                    .sort_by_key(|op| ["cas", "read"].iter().position(|first| first == op).unwrap_or(2));
+                let of_mix =
+                    |op: &&str| test.own_operations().is_some() || ["cas", "read", "delete"].contains(op);
+                operations
+                    .into_iter()
+                    .filter(of_mix)
+                    .filter_map(|op| test.without_operation(op))
+                    .collect::<Vec<_>>()
+            };
+            tests = tests.first().map(fewer).unwrap_or_default();
+            for mut test in tests.clone() {
+                if let Some((_, Health::Passes)) = self.calibrate(&mut test, true) {
+                    let all = self.subject.workloads[at].operations();
+                    let gone: Vec<&str> =
+                        all.into_iter().filter(|op| !test.operations().contains(op)).collect();
+                    let what = format!("{} under faults, in the workload {name}", gone.join(", "));
+                    let mut agenda = self.agenda.lock();
+                    agenda.skipped.push(Skipped::new(what, "that fails without faults"));
+                    agenda.workloads[at] = (test, Health::Passes);
+                    return;
+                }
+            }
+        }
+    }
+
+    fn search(&self) {
+        while !self.is_over() {
+            let deferred_too = !self.agenda.lock().has_probes();
+            if self.investigate(deferred_too) {
+                continue;
+            }
+            let fits = |test: &Scenario| self.lab.fits(test, self.settings.budget);
+            let next = self.agenda.lock().next(self.left().as_millis() as u64, &fits);
+            match next {
+                Some((phase, experiment)) => drop(self.run(phase, experiment, false)),
+                None if self.investigate(true) => {}
+                None => return,
+            }
+        }
+    }
+
+    /// Runs an experiment, and files its failure if no finding explains it.
+    fn run(&self, phase: Phase, Experiment { name, test }: Experiment, deferred: bool) -> Observed {
+        let workload = &test.workload.name;
+        let label = match phase {
+            Phase::Baseline => format!("baseline: {name}"),
+            _ => format!("{}: {name} [{workload}]", phase.name()),
+        };
+        // An early end would hide other anomalies behind one that is known or ignored.
+        let is_known = self
+            .agenda
+            .lock()
+            .workloads
+            .iter()
+            .any(|(known, health)| known.workload.name == *workload && *health == Health::Fails);
+        let is_ignored = self.settings.ignore.iter().any(|name| name.ends_with(claims::LINEARIZABLE));
+        let fail_fast = phase != Phase::Baseline && !is_known && !is_ignored;
+        let run = self.lab.run(&Scenario { fail_fast, ..test.clone() }, &label);
+        let (heeded, exposure) = (self.heeded(&run), Exposure::of(&test, Some(&run)));
+        let mut agenda = self.agenda.lock();
+        agenda.pace.learn(&run);
+        agenda.log.note(phase, &name, workload, &run);
+        for name in &self.settings.ignore {
+            *agenda.log.ignored.entry(name.clone()).or_default() +=
+                u32::from(run.sightings.iter().any(|seen| seen.symptom.is_called(name)));
+        }
+        if let Some(sighting) = agenda.findings.attribute(&heeded, &exposure) {
+            let comment = format!("{} ({}). Seen once, with this seed.", sighting.title, sighting.symptom);
+            agenda.findings.0.push(Finding {
+                id: self.found.fetch_add(1, Relaxed) + 1,
+                stage: if deferred { Stage::Deferred } else { Stage::Waiting },
+                sighting: sighting.clone(),
+                symptoms: heeded.iter().map(|seen| seen.symptom.clone()).collect(),
+                exposure,
+                file: test.brief(&comment).unwrap_or_else(|error| format!("# {error}\n")),
+                test,
+                run: run.clone(),
+                found_after: self.lab.elapsed(),
+                shrunk: None,
+                occurrences: 1,
+            });
+        } else {
+            self.lab.delete_data(&run);
+        }
+        (self.publish)(&self.summary(&agenda, false));
+        run
+    }
+
+    /// Shrinks the next finding that waits for it. Returns whether there was one.
+    fn investigate(&self, deferred_too: bool) -> bool {
+        let is_over = self.is_over();
+        let next = (!is_over).then(|| self.agenda.lock().findings.take(deferred_too)).flatten();
+        let Some(mut finding) = next else { return false };
+        self.lab.say(&format!("shrinking finding {}: {}", finding.id, finding.sighting.headline));
+        // Half of what is left, so that one rare failure does not end the search.
+        let time = if self.settings.fail_fast {
+            self.left()
+        } else {
+            (self.left() / 2).max(self.left().min(Duration::from_secs(120)))
+        };
+        let seed = self.settings.seed.wrapping_add(finding.id as u64 * 10_000);
+        let limits =
+            Limits { deadline: self.lab.elapsed() + time, confirmations: CONFIRMATIONS, jobs: 1, seed };
+        if let Ok(original) = Original::new(&finding.test, &finding.run, &finding.sighting) {
+            let mut shrunk = shrink(self.lab, &original, &limits);
+            if let Some(run) = &shrunk.run {
+                finding.exposure = Exposure::of(&shrunk.test, Some(run));
+                finding.symptoms = shrunk.symptoms.clone();
+                shrunk.test.name = format!("{}-{}", self.subject.name, finding.id);
+                finding.file = shrunk.file().unwrap_or(finding.file);
+                let faults =
+                    Some(faults_in_words(&shrunk.test).join(", ")).filter(|faults| !faults.is_empty());
+                let faults = faults.unwrap_or_else(|| "no faults".to_owned());
+                self.lab
+                    .say(&format!("finding {}: {faults}; reproduced in {}", finding.id, shrunk.reproduced));
+            }
+            finding.shrunk = Some(shrunk);
+        }
+        let masked = finding.exposure.is_fault_free().then(|| finding.test.workload.name.clone());
+        let mut agenda = self.agenda.lock();
+        agenda.findings.settle(finding).iter().for_each(|merged| self.lab.delete_data(&merged.run));
+        (self.publish)(&self.summary(&agenda, false));
+        drop(agenda);
+        masked.inspect(|workload| self.unmask(workload));
+        true
+    }
+
+    fn summary(&self, agenda: &Agenda<'_>, finished: bool) -> Summary {
+        let (subject, interrupted) = (self.subject, self.lab.is_interrupted());
+        let reason = match () {
+            () if !agenda.findings.0.is_empty() => None,
+            () if interrupted => Some("it was interrupted".to_owned()),
+            () if !finished => Some("it has not finished".to_owned()),
+            () => agenda.log.doubt(!subject.repertoire.kinds.is_empty(), &subject.demanded),
+        };
+        Summary {
+            valid: match (&agenda.findings.0[..], &reason) {
+                ([], None) => Validity::Valid,
+                ([], Some(_)) => Validity::Unknown,
+                _ => Validity::Invalid,
+            },
+            schema: 1,
+            reason,
+            name: subject.name.clone(),
+            system: subject.test().profile().title,
+            seed: self.settings.seed,
+            budget: Span(self.settings.budget),
+            seconds: self.lab.elapsed().as_secs(),
+            finished,
+            interrupted,
+            findings: agenda.findings.0.iter().map(Reported::of).collect(),
+            log: agenda.log.clone(),
+            tried: agenda.log.tried(),
+            not_tried: agenda
+                .not_tried(finished, interrupted || self.settings.fail_fast && !agenda.findings.0.is_empty()),
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! The faults that a campaign may inject: those that the system claims to tolerate, and that can be
+//! injected here.
+
+use super::summary::Skipped;
+use crate::{
+    diagnostic::did_you_mean,
+    scenario::{Scenario, system::RunContext},
+    trial::{doctor, swarm::shipped_faults},
+};
+use nemesis::{AnyFault, AnyKind, Capability, FaultKind, LinkShape, Plan, Span};
+use sorted::Set;
+use std::collections::BTreeSet;
+
+/// What a system is held to that does not say which faults it tolerates, apart from its own faults.
+const USUAL: [FaultKind; 7] = [
+    FaultKind::Kill,
+    FaultKind::Pause,
+    FaultKind::Restart,
+    FaultKind::PowerFailure,
+    FaultKind::Partition,
+    FaultKind::Slow,
+    FaultKind::Promote,
+];
+
+#[derive(Clone, Debug)]
+pub(super) struct Repertoire {
+    pub(super) kinds: BTreeSet<AnyKind>,
+    /// Whether faults can be triggered at crash points.
+    pub(super) crash_points: bool,
+    able: Set<Capability>,
+}
+
+impl Repertoire {
+    /// The repertoire, and what is left out of it. A kind that is `asked` for must be possible.
+    pub(super) fn new(test: &Scenario, asked: &[String]) -> Result<(Repertoire, Vec<Skipped>), String> {
+        let (system, own) = (test.system.definition(), test.faults(&RunContext::default())?);
+        let own: Vec<&str> = own.own().map(|fault| &*fault.name).collect();
+        let known: Vec<&str> =
+            FaultKind::ALL.iter().map(|kind| kind.name()).chain(own.iter().copied()).collect();
+        let usual =
+            || USUAL.iter().map(|kind| kind.name()).chain(own.iter().copied()).map(str::to_owned).collect();
+        let wanted = if asked.is_empty() {
+            system.explored_faults(test).unwrap_or_else(usual)
+        } else {
+            asked.to_vec()
+        };
+        if let Some(name) = wanted.iter().find(|name| !known.contains(&name.as_str())) {
+            return Err(format!(
+                "there is no fault `{name}`{} (see `tribunal list`)",
+                did_you_mean(name, &known)
+            ));
+        }
+        let (mut kinds, mut skipped) = (BTreeSet::new(), Vec::new());
+        for kind in wanted.iter().cloned().map(AnyKind::from) {
+            match kind.built_in().and_then(|kind| obstacle(kind, test)) {
+                None => drop(kinds.insert(kind)),
+                Some(why) if asked.is_empty() => skipped.push(Skipped::new(kind, why)),
+                Some(why) => return Err(format!("`{kind}` cannot be explored: {why}")),
+            }
+        }
+        let others: Vec<&str> =
+            known.into_iter().filter(|name| !wanted.iter().any(|other| other == name)).collect();
+        let why = match asked.is_empty() {
+            true => "the system does not claim to tolerate them; see `tolerates` and --faults",
+            false => "not among --faults",
+        };
+        skipped.extend((!others.is_empty()).then(|| Skipped::new(others.join(", "), why)));
+        let crashes =
+            [FaultKind::Kill, FaultKind::PowerFailure].into_iter().any(|kind| kinds.contains(&kind.into()));
+        let traps = doctor::traps_files(test.cluster.on);
+        skipped.extend(traps.as_ref().err().filter(|_| crashes).map(|why| Skipped::new("crash points", why)));
+        let able = doctor::abilities(test.cluster.on);
+        Ok((Repertoire { kinds, crash_points: crashes && traps.is_ok(), able }, skipped))
+    }
+
+    pub(super) fn has(&self, kind: FaultKind) -> bool {
+        self.kinds.contains(&kind.into())
+    }
+
+    pub(super) fn permits(&self, plan: &Plan<AnyFault>) -> bool {
+        plan.kinds().iter().all(|kind| self.kinds.contains(kind))
+            && plan.needs().iter().all(|need| self.able.contains(need) || *need == Capability::Promote)
+            && (self.crash_points || !plan.traps_files())
+            && (self.has(FaultKind::Slow) || plan.links == LinkShape::default())
+    }
+}
+
+/// Why a kind of fault cannot be used in a test.
+fn obstacle(kind: FaultKind, test: &Scenario) -> Option<String> {
+    let adapter = test.system.inspect();
+    let alone = test.node_names().len() == 1;
+    let why = match kind {
+        _ if adapter.ports().is_empty() => "the tester does not start the nodes",
+        FaultKind::Promote if !adapter.promotes() => "the system does not define how to promote a node",
+        FaultKind::RemoveMember if adapter.membership().is_none() => {
+            "the system does not define how to change its members"
+        }
+        FaultKind::Promote | FaultKind::RemoveMember | FaultKind::Twin if alone => "there is only one node",
+        _ if alone && kind.keys().contains(&"link") => "there is only one node",
+        _ => {
+            let example = shipped_faults().find(|fault| fault.fault == kind);
+            let needs = match kind {
+                FaultKind::Slow => LinkShape { delay: Span::ms(1), ..LinkShape::default() }.needs(),
+                FaultKind::Promote => Set::new(),
+                _ => example.map(nemesis::Fault::needs).unwrap_or_default(),
+            };
+            let unclaimed = test.system.definition().tolerates(kind, test).err().map(|why| why.to_string());
+            return unclaimed.or_else(|| doctor::refusal(&test.cluster, &needs));
+        }
+    };
+    Some(why.to_owned())
+}

@@ -1,0 +1,215 @@
+//! A campaign's [`Summary`] as text, as one HTML page and as JUnit XML.
+
+use super::summary::{Reported, Summary};
+use crate::{
+    lab::{Outcome, minutes},
+    report::{
+        columns::{Table, WIDTH, fitted, paragraph},
+        html::{shell, table},
+        junit::text as xml_text,
+        text::word,
+    },
+};
+use checkers::Validity;
+use maud::{Markup, html};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use std::{path::Path, time::Duration};
+
+fn count(n: usize, what: &str) -> String {
+    format!("{n} {what}{}", if n == 1 { "" } else { "s" })
+}
+
+fn headline(s: &Summary) -> String {
+    let found =
+        if s.findings.is_empty() { "No finding".to_owned() } else { count(s.findings.len(), "finding") };
+    let state = match (s.interrupted, s.finished) {
+        (true, _) => ", interrupted",
+        (false, false) => ", still running",
+        (false, true) => "",
+    };
+    let (runs, time) = (count(s.log.runs.len(), "run"), minutes(Duration::from_secs(s.seconds)));
+    let reason = s.reason.as_ref().map(|why| format!(" No verdict: {why}.")).unwrap_or_default();
+    format!(
+        "{found} in {runs} against {} ({time} of a budget of {}, seed {}{state}).{reason}",
+        s.system, s.budget, s.seed
+    )
+}
+
+/// What a finding needs, and how reliable that is.
+fn facts(f: &Reported) -> Vec<String> {
+    let faults = if f.faults.is_empty() { "no faults".to_owned() } else { f.faults.join("; ") };
+    let also: Vec<String> = f.also.iter().map(ToString::to_string).collect();
+    let mut facts = vec![format!(
+        "{} with the workload {} on {}: {faults}.",
+        f.sighting.symptom,
+        f.workload,
+        count(f.nodes, "node")
+    )];
+    let rate = (f.reproduced.runs > 0).then(|| format!(" Its test file reproduced it in {}.", f.reproduced));
+    facts.push(format!(
+        "First seen after {}, and in {} of the search.{}",
+        minutes(Duration::from_secs(f.found_after_seconds)),
+        count(f.occurrences as usize, "run"),
+        rate.unwrap_or_default()
+    ));
+    facts.extend((!also.is_empty()).then(|| format!("Also seen: {}.", also.join(", "))));
+    facts.extend(f.caveats.iter().map(ToString::to_string));
+    facts
+}
+
+fn tables(s: &Summary) -> Vec<(&'static str, Table)> {
+    let tried = s.tried.iter().map(|row| {
+        let counts = [row.valid, row.invalid, row.inconclusive].map(|n| n.to_string());
+        [row.what.clone(), row.phase.name().to_owned()].into_iter().chain(counts).collect()
+    });
+    let faults = s
+        .log
+        .faults
+        .iter()
+        .map(|(kind, n)| vec![kind.clone(), n.injected.to_string(), n.took_effect.to_string()]);
+    let mut skipped: Vec<Vec<String>> = Vec::new();
+    for row in &s.not_tried {
+        match skipped.iter_mut().find(|known| known[1] == row.why) {
+            Some(known) => known[0] += &format!("; {}", row.what),
+            None => skipped.push(vec![row.what.clone(), row.why.clone()]),
+        }
+    }
+    let all = [
+        (
+            "Tried",
+            Table {
+                header: vec!["what", "phase", "valid", "invalid", "no verdict"],
+                rows: tried.collect(),
+                numbers: 3,
+            },
+        ),
+        (
+            "Faults",
+            Table { header: vec!["kind", "injected", "took effect"], rows: faults.collect(), numbers: 2 },
+        ),
+        ("Not tried", Table { header: vec!["what", "why"], rows: skipped, numbers: 0 }),
+    ];
+    all.into_iter().filter(|(_, table)| !table.rows.is_empty()).collect()
+}
+
+fn notes(s: &Summary) -> Vec<String> {
+    let points = &s.log.crash_points;
+    let fired = points.values().filter(|fired| **fired > 0).count();
+    let points = (!points.is_empty()).then(|| format!("Crash points: {} seen, {fired} fired.", points.len()));
+    let ignored = s
+        .log
+        .ignored
+        .iter()
+        .map(|(name, runs)| format!("Ignored: {name}, in {}.", count(*runs as usize, "run")));
+    points
+        .into_iter()
+        .chain(ignored)
+        .chain(s.log.warnings.iter().map(|warning| format!("Warning: {warning}.")))
+        .collect()
+}
+
+/// For the terminal. `command` gives the command that runs a finding's test file.
+pub(crate) fn text(s: &Summary, folder: &Path, command: &dyn Fn(&Path) -> String) -> String {
+    let mut out = format!("{} {}\n\n{}", word(s.valid), s.name, paragraph(&headline(s), "  ", "  "));
+    notes(s).iter().for_each(|note| out += &format!("\n{}", paragraph(note, "  ", "  ")));
+    for (title, Table { header, rows, numbers }) in tables(s) {
+        out += &format!("\n{title}\n\n{}", fitted(&header, &rows, numbers, WIDTH));
+    }
+    for f in &s.findings {
+        out += &format!("\nFinding {}: {}\n\n", f.id, f.sighting.title);
+        for fact in [f.sighting.headline.clone()].into_iter().chain(facts(f)) {
+            out += &paragraph(&fact, "  ", "  ");
+        }
+        out += &format!("  {}\n", command(&folder.join(&f.test_file)));
+    }
+    out + &format!("\n{} {}: {}\n", word(s.valid), s.name, folder.join("report.html").display())
+}
+
+/// The link from the campaign's directory to the report of a run in the same store.
+fn link(run: Option<&Path>) -> Option<String> {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+    let name = |path: &Path| Some(utf8_percent_encode(path.file_name()?.to_str()?, ESCAPED).to_string());
+    Some(format!("runs/{}/{}/report.html", name(run?.parent()?)?, name(run?)?))
+}
+
+pub(crate) fn page(s: &Summary) -> String {
+    let header = html! { p.summary { (headline(s)) } @for note in notes(s) { p { (note) } } };
+    let main = html! {
+        @for f in &s.findings { (finding(f)) }
+        @for (title, rows) in tables(s) { section { h2 { (title) } (table(&rows)) } }
+        details {
+            summary { "All runs of the search" }
+            table.rows {
+                thead { tr { @for title in ["what", "workload", "outcome", "reason"] { th { (title) } } } }
+                tbody {
+                    @for run in &s.log.runs {
+                        tr {
+                            td { a href=[link(run.folder.as_deref())] { (run.phase.name()) ": " (run.what) } }
+                            td data-title="workload" { (run.workload) }
+                            td data-title="outcome" style="white-space: nowrap" { span class=(run.outcome.to_string().to_lowercase()) { (run.outcome) } }
+                            td data-title="reason" { (run.reason) }
+                        }
+                    }
+                }
+            }
+        }
+    };
+    shell(word(s.valid), &s.name, &header, &main).into_string()
+}
+
+fn finding(f: &Reported) -> Markup {
+    html! {
+        section {
+            h2 { "Finding " (f.id) ": " (f.sighting.title) }
+            p { (f.sighting.headline) }
+            @for fact in facts(f) { p.quiet { (fact) } }
+            pre { (f.test) }
+            p {
+                a href=(f.test_file) { (f.test_file) }
+                @if let Some(run) = link(f.run.as_deref()) { " · " a href=(run) { "report of a failed run" } }
+                @if let Some(first) = link(f.first_run.as_deref()).filter(|_| f.first_run != f.run) {
+                    " · " a href=(first) { "the run that found it" }
+                }
+            }
+        }
+    }
+}
+
+/// A failure for each finding, a case for each thing that was tried without one, and a skipped case
+/// for the rest.
+pub(crate) fn junit(s: &Summary) -> String {
+    let mut suite = TestSuite::new(xml_text(&format!("explore {}", s.name)));
+    suite.set_time(Duration::from_secs(s.seconds));
+    let mut add = |name: String, mut status: TestCaseStatus, message: &str, description: &str| {
+        status.set_message(xml_text(message));
+        if !description.is_empty() {
+            status.set_description(xml_text(description));
+        }
+        let mut case = TestCase::new(xml_text(&name), status);
+        case.set_classname(xml_text(&s.name));
+        suite.add_test_case(case);
+    };
+    for f in &s.findings {
+        let description = format!("{}\n\n{}:\n{}", facts(f).join("\n"), f.test_file, f.test);
+        let failure = TestCaseStatus::non_success(NonSuccessKind::Failure);
+        add(format!("finding {}: {}", f.id, f.sighting.title), failure, &f.sighting.headline, &description);
+    }
+    if s.valid == Validity::Unknown {
+        add("the campaign".to_owned(), TestCaseStatus::non_success(NonSuccessKind::Error), &headline(s), "");
+    }
+    for row in s.tried.iter().filter(|row| row.invalid == 0) {
+        let doubtful = s.log.runs.iter().find(|run| run.what == row.what && run.outcome != Outcome::Valid);
+        let status = if row.valid > 0 { TestCaseStatus::success() } else { TestCaseStatus::skipped() };
+        add(
+            format!("{}: {}", row.phase.name(), row.what),
+            status,
+            doubtful.map_or("", |run| &run.reason),
+            "",
+        );
+    }
+    s.not_tried.iter().for_each(|row| add(row.what.clone(), TestCaseStatus::skipped(), &row.why, ""));
+    let mut report = Report::new("tribunal");
+    report.add_test_suite(suite);
+    report.to_string().expect("writing to memory does not fail")
+}

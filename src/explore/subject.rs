@@ -1,0 +1,141 @@
+//! What a campaign explores: a system's workloads and faults, and the settings that the user fixed.
+
+use super::{repertoire::Repertoire, summary::Skipped};
+use crate::{
+    diagnostic::{Diagnostic, notice},
+    scenario::{NemesisSpec, Objectives, Scenario, TestFile, claims, plan::TestPlan},
+    trial::refuse_anywhere,
+};
+use anyhow::{Result, bail};
+use nemesis::FiredPoints;
+
+/// The workloads of a system whose clients support them all, the most revealing first.
+const WORKLOADS: [&str; 10] =
+    ["register", "set", "append", "watch", "bank", "queue", "counter", "lock", "unique-ids", "long-fork"];
+/// These check that nothing is lost or duplicated, which every consistency model implies.
+const DURABILITY: [&str; 3] = ["set", "queue", "unique-ids"];
+/// The keys that are varied unless the user sets them.
+const VARIED: [&str; 9] = [
+    "cluster.nodes",
+    "workload.keys",
+    "workload.ops-per-key",
+    "workload.mix",
+    "load.clients",
+    "load.rate",
+    "load.op-timeout",
+    "load.attempt-timeout",
+    "load.retries",
+];
+
+pub(crate) struct Subject {
+    /// The test's name, or the system's.
+    pub(crate) name: String,
+    /// A test without faults for each workload. The first is the main one.
+    pub(super) workloads: Vec<Scenario>,
+    /// The test as the user wrote it, if it has a fault plan.
+    pub(super) as_written: Option<Scenario>,
+    pub(super) repertoire: Repertoire,
+    pub(super) skipped: Vec<Skipped>,
+    /// The workloads and kinds of faults that flags ask for. A pass needs each to have been tested.
+    pub(super) demanded: (Vec<String>, Vec<String>),
+    fixed: Vec<&'static str>,
+}
+
+impl Subject {
+    /// `load` gives the test with all flags applied, for its own workload or another. `named` says
+    /// whether a test was named, as opposed to only a system.
+    pub(crate) fn new(
+        load: &dyn Fn(Option<&str>) -> Result<TestFile, Diagnostic>,
+        named: bool,
+        workloads: &[String],
+        faults: &[String],
+    ) -> Result<Subject> {
+        let file = load(workloads.first().map(String::as_str))?;
+        if !file.scenario.matrix.is_empty() {
+            bail!("`matrix` is for `run`: explore one system at a time");
+        }
+        let name =
+            if file.is_users() || named { &file.scenario.name } else { &file.scenario.system.name }.clone();
+        let mut tests = vec![without_faults(&file)?];
+        for workload in workloads.iter().skip(1) {
+            tests.push(without_faults(&load(Some(workload))?)?);
+        }
+        let mut skipped = Vec::new();
+        let chosen = !workloads.is_empty() || file.sets("workload") || named && !file.is_users();
+        for workload in WORKLOADS.into_iter().filter(|_| !chosen && file.scenario.profile().any_workload) {
+            let test = load(Some(workload)).map_err(Into::into).and_then(|file| without_faults(&file)).ok();
+            let Some(test) = test.filter(|test| test.workload.name != tests[0].workload.name) else {
+                continue;
+            };
+            match claims::unverified(&test).filter(|_| !DURABILITY.contains(&workload)) {
+                Some(_) => skipped.push(Skipped::new(
+                    format!("workload {workload}"),
+                    "the system's claim does not apply to it",
+                )),
+                None => tests.push(test),
+            }
+        }
+        let as_written = match file.user_sets("nemesis") {
+            true => Some(file.finish()?)
+                .filter(|test| test.full_plan().is_ok_and(|plan| plan.faults().next().is_some())),
+            false => None,
+        };
+        if !file.scenario.objectives.is_none() {
+            notice(
+                "`objectives` are not checked: they would not hold under faults that are drawn".to_owned(),
+            );
+        }
+        let (repertoire, unusable) = Repertoire::new(&tests[0], faults).map_err(anyhow::Error::msg)?;
+        skipped.extend(unusable);
+        let points = FiredPoints::default();
+        let explored = |mut test: Scenario| {
+            test.system.extensions.fired_points = Some(points.clone());
+            Scenario {
+                name: format!("{name}-explored"),
+                objectives: Objectives::default(),
+                fail_fast: false,
+                ..test
+            }
+        };
+        let tested = tests.iter().take(workloads.len()).map(|test| test.workload.name.clone()).collect();
+        Ok(Subject {
+            workloads: tests.into_iter().map(explored).collect(),
+            // With --faults, the file's plan may have kinds that were not asked for.
+            as_written: as_written.filter(|_| faults.is_empty()).map(explored),
+            repertoire,
+            skipped,
+            demanded: (tested, faults.to_vec()),
+            fixed: VARIED.into_iter().filter(|key| file.sets(key)).collect(),
+            name,
+        })
+    }
+
+    /// The main test.
+    pub(crate) fn test(&self) -> &Scenario {
+        &self.workloads[0]
+    }
+
+    /// Makes a change to these keys, unless the user has set one or the test would not be valid.
+    pub(super) fn vary(&self, test: &mut Scenario, keys: &[&str], change: impl FnOnce(&mut Scenario)) {
+        if keys.iter().any(|key| self.fixed.contains(key)) {
+            return;
+        }
+        let mut changed = test.clone();
+        change(&mut changed);
+        if changed.is_runnable() {
+            *test = changed;
+        }
+    }
+}
+
+/// The test without faults, on three nodes unless it says otherwise or cannot run on so few.
+fn without_faults(file: &TestFile) -> Result<Scenario> {
+    let mut file = file.clone();
+    file.set("nemesis", Some(NemesisSpec::Named("none".to_owned())), |test| &mut test.nemesis);
+    let test = file.finish()?;
+    let may_shrink = !file.sets("cluster.nodes") && test.roles().is_empty() && test.cluster.nodes > 3;
+    let test =
+        may_shrink.then(|| test.with_nodes(&[3])).flatten().filter(Scenario::is_runnable).unwrap_or(test);
+    refuse_anywhere(&TestPlan::new(&test, 0)?)?;
+    Ok(test)
+}

@@ -1,0 +1,254 @@
+//! The results of a campaign, as `explore.json` has them.
+
+use super::findings::Finding;
+use crate::{
+    lab::{Observed, Outcome, Sighting, Symptom},
+    shrink::{Rate, Shrunk, faults_in_words},
+};
+use checkers::Validity;
+use nemesis::Span;
+use serde::Serialize;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Display,
+    path::PathBuf,
+};
+
+/// The directory of the findings' test files, within the campaign's.
+pub(crate) const FINDINGS: &str = "findings";
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Summary {
+    pub(crate) valid: Validity,
+    pub(crate) schema: u32,
+    /// Why there is no verdict.
+    pub(crate) reason: Option<String>,
+    pub(crate) name: String,
+    pub(crate) system: String,
+    pub(crate) seed: u64,
+    pub(crate) budget: Span,
+    pub(crate) seconds: u64,
+    pub(crate) finished: bool,
+    pub(crate) interrupted: bool,
+    pub(crate) findings: Vec<Reported>,
+    #[serde(flatten)]
+    pub(crate) log: Log,
+    pub(crate) tried: Vec<Tried>,
+    pub(crate) not_tried: Vec<Skipped>,
+}
+
+/// What the runs of the search did. Those that shrink a finding are not among them.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct Log {
+    pub(crate) faults: BTreeMap<String, Injected>,
+    /// How often each crash point that was seen has fired.
+    pub(crate) crash_points: BTreeMap<String, u64>,
+    /// In how many runs each name of `--ignore` hid an anomaly.
+    pub(crate) ignored: BTreeMap<String, u32>,
+    /// Those of the runs without faults.
+    pub(crate) warnings: BTreeSet<String>,
+    pub(crate) runs: Vec<Run>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(crate) struct Injected {
+    pub(crate) injected: u32,
+    pub(crate) took_effect: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Phase {
+    Baseline,
+    Probe,
+    Swarm,
+}
+
+impl Phase {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Phase::Baseline => "baseline",
+            Phase::Probe => "probe",
+            Phase::Swarm => "swarm",
+        }
+    }
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Run {
+    pub(crate) phase: Phase,
+    pub(crate) what: String,
+    pub(crate) workload: String,
+    pub(crate) seed: u64,
+    pub(crate) outcome: Outcome,
+    pub(crate) reason: String,
+    pub(crate) folder: Option<PathBuf>,
+}
+
+impl Run {
+    fn is_conclusive(&self) -> bool {
+        matches!(self.outcome, Outcome::Valid | Outcome::Invalid)
+    }
+}
+
+/// The runs of one workload's baseline, one probe or one pattern.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Tried {
+    pub(crate) phase: Phase,
+    pub(crate) what: String,
+    pub(crate) valid: u32,
+    pub(crate) invalid: u32,
+    pub(crate) inconclusive: u32,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Skipped {
+    pub(crate) what: String,
+    pub(crate) why: String,
+}
+
+impl Skipped {
+    pub(super) fn new(what: impl Display, why: impl Display) -> Self {
+        Skipped { what: what.to_string(), why: why.to_string() }
+    }
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Reported {
+    /// As in the progress output. Those of findings that were merged are missing.
+    pub(crate) id: usize,
+    /// As the smallest test showed it.
+    #[serde(flatten)]
+    pub(crate) sighting: Sighting,
+    /// Other anomalies of the same runs.
+    pub(crate) also: Vec<Symptom>,
+    pub(crate) workload: String,
+    pub(crate) faults: Vec<String>,
+    pub(crate) nodes: usize,
+    /// Whether it appeared again in a later run.
+    pub(crate) confirmed: bool,
+    pub(crate) reproduced: Rate,
+    pub(crate) caveats: Vec<&'static str>,
+    pub(crate) occurrences: u32,
+    pub(crate) found_after_seconds: u64,
+    /// Relative to the campaign's directory.
+    pub(crate) test_file: String,
+    pub(crate) test: String,
+    pub(crate) first_run: Option<PathBuf>,
+    /// The latest failed run of `test_file`.
+    pub(crate) run: Option<PathBuf>,
+    pub(crate) shrink: Option<Shrunk>,
+}
+
+impl Reported {
+    pub(super) fn of(finding: &Finding) -> Reported {
+        let shrunk = finding.shrunk.as_ref();
+        let test = shrunk.map_or(&finding.test, |shrunk| &shrunk.test);
+        let sighting = shrunk.and_then(|shrunk| shrunk.last.clone()).unwrap_or(finding.sighting.clone());
+        let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
+        let slug: String = sighting.symptom.anomaly.chars().take(60).map(plain).collect();
+        Reported {
+            id: finding.id,
+            also: finding.symptoms.iter().filter(|other| **other != sighting.symptom).cloned().collect(),
+            workload: test.workload.name.clone(),
+            faults: faults_in_words(test),
+            nodes: test.node_names().len(),
+            confirmed: shrunk.is_some_and(|shrunk| shrunk.last.is_some()),
+            reproduced: shrunk.map(|shrunk| shrunk.reproduced).unwrap_or_default(),
+            caveats: match shrunk.filter(|shrunk| shrunk.search_runs + shrunk.reproduced.runs > 0) {
+                Some(shrunk) => shrunk.caveats(),
+                None => vec!["It has not been shrunk. `tribunal shrink` does that, given its run."],
+            },
+            occurrences: finding.occurrences,
+            found_after_seconds: finding.found_after.as_secs(),
+            test_file: format!("{FINDINGS}/{}-{slug}.yaml", finding.id),
+            test: finding.file.clone(),
+            first_run: finding.run.folder.clone(),
+            run: shrunk.and_then(|shrunk| shrunk.run.as_ref()).unwrap_or(&finding.run).folder.clone(),
+            shrink: shrunk.cloned(),
+            sighting,
+        }
+    }
+}
+
+impl Log {
+    pub(super) fn note(&mut self, phase: Phase, what: &str, workload: &str, run: &Observed) {
+        for (kind, took_effect) in &run.effects {
+            let count = self.faults.entry(kind.to_string()).or_default();
+            count.injected += 1;
+            count.took_effect += u32::from(*took_effect);
+        }
+        self.warnings.extend(run.warnings.iter().filter(|_| phase == Phase::Baseline).cloned());
+        for (point, fired) in &run.points {
+            *self.crash_points.entry(point.clone()).or_default() += fired;
+        }
+        let (what, workload, reason) = (what.to_owned(), workload.to_owned(), run.reason.clone());
+        self.runs.push(Run {
+            phase,
+            what,
+            workload,
+            seed: run.seed,
+            outcome: run.outcome,
+            reason,
+            folder: run.folder.clone(),
+        });
+    }
+
+    pub(super) fn tried(&self) -> Vec<Tried> {
+        let mut all: Vec<Tried> = Vec::new();
+        for run in &self.runs {
+            let at = all
+                .iter()
+                .position(|row| row.phase == run.phase && row.what == run.what)
+                .unwrap_or_else(|| {
+                    all.push(Tried {
+                        phase: run.phase,
+                        what: run.what.clone(),
+                        valid: 0,
+                        invalid: 0,
+                        inconclusive: 0,
+                    });
+                    all.len() - 1
+                });
+            *match run.outcome {
+                Outcome::Valid => &mut all[at].valid,
+                Outcome::Invalid => &mut all[at].invalid,
+                _ => &mut all[at].inconclusive,
+            } += 1;
+        }
+        all
+    }
+
+    /// Why these runs are no pass, although none of them has a finding.
+    pub(super) fn doubt(
+        &self,
+        has_faults: bool,
+        (workloads, faults): &(Vec<String>, Vec<String>),
+    ) -> Option<String> {
+        let conclusive = || self.runs.iter().filter(|run| run.is_conclusive());
+        let unknown: Vec<&Run> = self
+            .runs
+            .iter()
+            .filter(|run| matches!(run.outcome, Outcome::Unknown | Outcome::Failed))
+            .collect();
+        let took_effect = |kind: &String| self.faults.get(kind).is_some_and(|count| count.took_effect > 0);
+        if let Some(last) = unknown.last().filter(|_| unknown.len() > conclusive().count()) {
+            Some(format!(
+                "{} of {} runs had no verdict; the last: {}",
+                unknown.len(),
+                self.runs.len(),
+                last.reason
+            ))
+        } else if conclusive().next().is_none() {
+            Some("no run ended within the budget".to_owned())
+        } else if has_faults && conclusive().all(|run| run.phase == Phase::Baseline) {
+            Some("no run under faults had a verdict within the budget".to_owned())
+        } else if let Some(workload) =
+            workloads.iter().find(|name| conclusive().all(|run| run.workload != **name))
+        {
+            Some(format!("no run of the workload {workload} had a verdict"))
+        } else {
+            faults.iter().find(|kind| !took_effect(kind)).map(|kind| format!("no `{kind}` took effect"))
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! What the first runs have shown about a system, and the faults that suit its nodes. Pure.
+
+use super::subject::Subject;
+use crate::{
+    lab::Observed,
+    scenario::{NemesisSpec, Scenario, plan::TestPlan},
+    trial::swarm::shipped_faults,
+};
+use nemesis::{AnyFault, AnyKind, FaultKind, Plan, Span, Target};
+use serde_json::{Value as Json, json};
+use std::time::Duration;
+
+/// The load before the first fault, in milliseconds.
+pub(super) const LEAD: u64 = 2_000;
+
+/// How fast a system is. Times are in milliseconds.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pace {
+    /// What it is given to recover between two faults.
+    pub(super) quiet: u64,
+    /// The longest change of leader that was seen.
+    pub(super) election: Option<u64>,
+    pub(super) failover: u64,
+    pub(super) has_leader: bool,
+}
+
+impl Pace {
+    pub(super) fn new(test: &Scenario) -> Pace {
+        Pace {
+            quiet: 1_500,
+            election: None,
+            failover: test.system.failover_ns() / 1_000_000,
+            has_leader: false,
+        }
+    }
+
+    /// A system that is slow to start is slow to restart.
+    pub(super) fn starts_within(&mut self, time: Duration) {
+        self.quiet = self.quiet.max((time.as_millis() as u64).min(self.failover / 2));
+    }
+
+    pub(super) fn learn(&mut self, run: &Observed) {
+        self.has_leader |= !run.leaders.is_empty();
+        self.election = self.election.max(run.election().map(|time| time.ns() / 1_000_000));
+        if run.starved && !run.effects.is_empty() {
+            self.quiet = (self.quiet * 5 / 4).min(self.failover.max(4_000));
+        }
+    }
+
+    /// A time within which a leader is usually replaced.
+    pub(super) fn time_to_elect(&self) -> u64 {
+        self.election.unwrap_or(4_000).clamp(300, self.failover.max(300))
+    }
+
+    /// A time that outlasts the slowest failover.
+    pub(super) fn long(&self) -> u64 {
+        self.failover + (self.failover / 4).max(2_000)
+    }
+}
+
+/// A test to run, and what it is for.
+pub(super) struct Experiment {
+    pub(super) name: String,
+    pub(super) test: Scenario,
+}
+
+/// Nodes that a fault can single out. Successive faults take the targets in turn.
+pub(super) struct Victim {
+    pub(super) name: String,
+    pub(super) targets: Vec<String>,
+}
+
+/// A test without faults, to which some are to be added.
+pub(super) struct Terrain<'a> {
+    pub(super) subject: &'a Subject,
+    pub(super) test: Scenario,
+    pub(super) pace: Pace,
+}
+
+impl Terrain<'_> {
+    pub(super) fn is_cluster(&self) -> bool {
+        self.test.node_names().len() > 1
+    }
+
+    pub(super) fn has_leader(&self) -> bool {
+        self.pace.has_leader && self.is_cluster()
+    }
+
+    /// The leader if it is known, and each role; otherwise each node.
+    pub(super) fn victims(&self) -> Vec<Victim> {
+        let leader = self
+            .has_leader()
+            .then(|| Victim { name: "the leader".to_owned(), targets: vec!["leader".to_owned()] });
+        let roles = self.test.roles().into_iter().map(|role| Victim {
+            targets: role.node_names().iter().map(ToString::to_string).collect(),
+            name: role.name,
+        });
+        let all: Vec<Victim> = leader.into_iter().chain(roles).collect();
+        if all.is_empty() {
+            vec![Victim { name: "one node".to_owned(), targets: self.test.node_names() }]
+        } else {
+            all
+        }
+    }
+
+    /// Cuts a node, or `leader` or `follower`, off from the other nodes.
+    pub(super) fn isolate(&self, target: &str) -> Json {
+        let others: Vec<String> = self.test.node_names().into_iter().filter(|node| node != target).collect();
+        match target {
+            "leader" | "follower" => json!({"fault": "partition", "shape": format!("isolate-{target}")}),
+            node => json!({"fault": "partition", "groups": [[node], others]}),
+        }
+    }
+
+    /// Faults of a kind with the parameters that the shipped plans give it.
+    pub(super) fn examples(&self, kind: &AnyKind) -> Vec<Json> {
+        let suits = |fault: &&nemesis::Fault| {
+            let named = fault.named_ends().next().is_some()
+                || matches!(fault.target, Target::Named(_) | Target::Bridge);
+            let between_nodes = fault.shape.is_some_and(|shape| !shape.of_clients());
+            *kind == fault.fault
+                && !named
+                && (self.has_leader() || !fault.needs_leader())
+                && (self.is_cluster() || !between_nodes)
+        };
+        let mut all: Vec<Json> = Vec::new();
+        for fault in
+            shipped_faults().filter(suits).map(|fault| json!(nemesis::Fault { weight: 1, ..fault.clone() }))
+        {
+            if !all.contains(&fault) {
+                all.push(fault);
+            }
+        }
+        match kind.built_in() {
+            Some(FaultKind::Promote) => vec![json!({"fault": kind, "target": "follower"})],
+            _ if all.is_empty() => vec![json!({"fault": kind})],
+            _ => all,
+        }
+    }
+
+    /// The test under a plan, if the system and this machine allow it.
+    pub(super) fn with_plan(&self, plan: &Json, limit: u64) -> Option<Scenario> {
+        let plan: Plan<AnyFault> = serde_json::from_value(plan.clone()).ok()?;
+        let mut test = Scenario { nemesis: NemesisSpec::of(&plan), ..self.test.clone() };
+        test.load.time_limit = Span::ms(limit.div_ceil(1_000) * 1_000);
+        let planned = TestPlan::new(&test, 0)
+            .ok()
+            .filter(|_| self.subject.repertoire.permits(&plan) && test.is_runnable())?;
+        (planned.full_plan.kinds() == plan.kinds() && planned.left_out().is_empty()).then_some(test)
+    }
+}
+
+/// A step of a plan. Times are in milliseconds.
+pub(super) fn step(at: u64, lasts: u64, fault: &Json) -> Json {
+    json!({"at": Span::ms(at), "for": Span::ms(lasts), "do": fault})
+}
+
+pub(super) fn fault(kind: FaultKind, target: &str) -> Json {
+    json!({"fault": kind, "target": target})
+}

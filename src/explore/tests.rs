@@ -1,0 +1,162 @@
+//! Campaigns against scripted systems whose bugs are known.
+
+use super::*;
+use crate::{
+    lab::scripted::{Attempt, Scripted},
+    scenario::TestFile,
+};
+use nemesis::{FaultKind, Planned, Target};
+use std::collections::BTreeSet;
+
+const SERVICE: &str = "name: kv, start: [kv], failover: 2s, read: {get: '/{{ key }}', value: body}, \
+    write: {put: '/{{ key }}', json: '{{ value }}'}, \
+    cas: {post: '/{{ key }}', json: ['{{ expected }}', '{{ new }}'], swapped: body}";
+const REGISTER: &str = "{workload: register}";
+
+fn subject(test: &str, faults: &[&str]) -> Result<Subject> {
+    let load = |workload: Option<&str>| {
+        let mut file = TestFile::parse_with(test, crate::scenario::registry::Registry::installed())?;
+        file.scenario.name = "t".to_owned();
+        workload.inspect(|name| file.set_workload(name));
+        Ok(file)
+    };
+    Subject::new(&load, true, &[], &faults.iter().map(ToString::to_string).collect::<Vec<_>>())
+}
+
+fn settings(minutes: u64) -> Settings {
+    Settings {
+        budget: Duration::from_secs(60 * minutes),
+        seed: 1,
+        jobs: 1,
+        shard: (0, 1),
+        ignore: vec![],
+        fail_fast: false,
+    }
+}
+
+/// With faults that every machine can inject, so that a seed draws the same everywhere.
+fn campaign(lab: &Scripted, test: &str, settings: &Settings) -> Summary {
+    let faults: &[&str] = if test.contains("tolerates") { &[] } else { &["kill", "pause", "partition"] };
+    let mut subject = subject(test, faults).unwrap();
+    subject.repertoire.crash_points = false;
+    let summary = explore(lab, &subject, settings, &|_| {}).unwrap();
+    assert!(lab.elapsed() <= settings.budget);
+    summary
+}
+
+#[test]
+fn a_correct_system_gets_baselines_then_probes_then_every_pattern() {
+    let summary = campaign(&Scripted::new(|_| None), "{system: {protocol: raft}}", &settings(15));
+    assert_eq!(summary.valid, Validity::Valid);
+    let mut phases: Vec<Phase> = summary.log.runs.iter().map(|run| run.phase).collect();
+    phases.dedup();
+    assert_eq!(phases, [Phase::Baseline, Phase::Probe, Phase::Swarm]);
+    for (name, _) in patterns::PATTERNS {
+        assert!(summary.tried.iter().any(|row| row.what == name), "{name}: {:?}", summary.not_tried);
+    }
+    assert!(summary.tried.iter().filter(|row| row.phase == Phase::Baseline).count() > 5);
+}
+
+#[test]
+fn only_tolerated_faults_are_drawn_and_settings_are_kept() {
+    let test = format!("{{load: {{rate: 70}}, system: {{{SERVICE}, tolerates: [pause, partition]}}}}");
+    let lab = Scripted::new(|_| None);
+    let summary = campaign(&lab, &test, &settings(6));
+    assert_eq!(summary.log.faults.keys().collect::<Vec<_>>(), ["partition", "pause"]);
+    assert!(summary.not_tried.iter().any(|row| row.what.starts_with("kill, ")));
+    let tests = lab.tests.lock();
+    let is_kept = |test: &Scenario| {
+        test.load.rate == 70.0 && test.system == tests[0].system && test.workload.name == "register"
+    };
+    assert!(
+        tests.iter().all(|test| is_kept(test) && test.plan().unwrap().links == nemesis::LinkShape::default())
+    );
+    for (fault, why) in [("kill", "`tolerates`"), ("kil", "did you mean `kill`")] {
+        let error = subject(&test, &[fault]).err().unwrap().to_string();
+        assert!(error.contains(why), "{error}");
+    }
+}
+
+fn restart_of_all_during_partition(attempt: &Attempt<'_>) -> Option<(&'static str, Span)> {
+    let of = |kind: FaultKind| attempt.faults.iter().filter(move |fault| fault.planned.kind() == kind);
+    let within = |at: Span| of(FaultKind::Partition).any(|cut| (cut.at..cut.end()).contains(&at));
+    let kill = of(FaultKind::Kill).find(|kill| *kill.planned.target() == Target::All && within(kill.at))?;
+    Some(("lost", kill.at))
+}
+
+#[test]
+fn a_bug_that_needs_overlapping_faults_is_found_once() {
+    let summary = campaign(&Scripted::new(restart_of_all_during_partition), REGISTER, &settings(20));
+    let [finding] = &summary.findings[..] else { panic!("{:#?}", summary.findings) };
+    assert!(
+        finding.faults[0].starts_with("partition") && finding.faults[1].starts_with("kill all"),
+        "{finding:?}"
+    );
+    assert_eq!((finding.faults.len(), finding.reproduced.failures, summary.valid), (2, 5, Validity::Invalid));
+    let file = Scenario::parse("file", &finding.test).unwrap();
+    assert_eq!(file.full_plan().unwrap().steps.len(), 2);
+
+    let (page, junit) = (report::page(&summary), report::junit(&summary));
+    assert!(page.contains("&lt;lost&gt;") && !page.contains("<lost>") && page.contains("fault: kill"));
+    assert!(junit.contains("failures=\"1\"") && junit.contains("fault: kill"), "{junit}");
+}
+
+#[test]
+fn a_failure_without_faults_does_not_hide_one_with_the_same_anomaly() {
+    let lab = Scripted::new(|attempt| {
+        let pause = attempt
+            .faults
+            .iter()
+            .find(|fault| fault.planned.kind() == FaultKind::Pause)
+            .map(|pause| pause.at);
+        let at = attempt.test.operations().contains(&"cas").then_some(Span::ms(0)).or(pause)?;
+        Some(("not-linearizable", at))
+    });
+    let summary = campaign(&lab, REGISTER, &settings(10));
+    let faults: Vec<usize> = summary.findings.iter().map(|finding| finding.faults.len()).collect();
+    assert_eq!(faults, [0, 1], "{:#?}", summary.findings);
+    assert!(summary.findings[1].test.contains("cas: 0"));
+    assert!(summary.not_tried.iter().any(|row| row.what.starts_with("cas under faults")));
+}
+
+#[test]
+fn what_was_not_tested_is_no_pass() {
+    let mut lab = Scripted::new(|_| None);
+    lab.otherwise = Outcome::Unknown;
+    assert!(campaign(&lab, REGISTER, &settings(5)).reason.unwrap().contains("had no verdict"));
+    let short = Settings { budget: Duration::from_secs(7), ..settings(0) };
+    assert!(
+        campaign(&Scripted::new(|_| None), REGISTER, &short).reason.unwrap().contains("no run under faults")
+    );
+    let mut lab = Scripted::new(|_| None);
+    lab.interrupted_at = Duration::from_secs(30);
+    let summary = campaign(&lab, REGISTER, &settings(5));
+    assert!(
+        summary.valid == Validity::Unknown
+            && summary.not_tried.iter().any(|row| row.what.starts_with("probe"))
+    );
+}
+
+#[test]
+fn an_ignored_anomaly_is_counted_and_is_no_finding() {
+    let ignoring = Settings { ignore: vec!["stale".to_owned()], ..settings(3) };
+    let summary = campaign(&Scripted::new(|_| Some(("stale", Span::ms(0)))), REGISTER, &ignoring);
+    assert_eq!(
+        (summary.valid, summary.log.ignored["stale"] as usize),
+        (Validity::Valid, summary.log.runs.len())
+    );
+}
+
+#[test]
+fn shards_share_only_the_baseline_and_a_seed_repeats_a_campaign() {
+    let seeds = |shard| {
+        let runs = campaign(&Scripted::new(|_| None), REGISTER, &Settings { shard, ..settings(4) }).log.runs;
+        runs.into_iter()
+            .filter(|run| run.phase != Phase::Baseline)
+            .map(|run| run.seed)
+            .collect::<BTreeSet<u64>>()
+    };
+    let (first, second) = (seeds((0, 2)), seeds((1, 2)));
+    assert!(first.len() > 5 && first.is_disjoint(&second));
+    assert_eq!(first, seeds((0, 2)));
+}
