@@ -34,6 +34,7 @@ zoo! {
     "etcd-single-node-loss", ["--nodes", "3"], fixed in [3, 4, 21], [3, 5, 5];
     "redis-lost-writes", ["--set", "wait=1"];
     "redis-min-replicas", ["--set", "wait=1"];
+    "redis-wait", ["--set", "wait=2", "--time-limit", "60s"];
     "redis-power-failure", ["--set", "appendfsync=always"];
     "postgres-write-skew", ["--set", "isolation=serializable"];
     "postgres-read-skew", ["--set", "isolation=repeatable read"];

@@ -43,6 +43,7 @@ pub const ZOO: &[(&str, &str)] = &[
     ("zoo/etcd-single-node-loss", include_str!("../zoo/etcd-single-node-loss.yaml")),
     ("zoo/redis-lost-writes", include_str!("../zoo/redis-lost-writes.yaml")),
     ("zoo/redis-min-replicas", include_str!("../zoo/redis-min-replicas.yaml")),
+    ("zoo/redis-wait", include_str!("../zoo/redis-wait.yaml")),
     ("zoo/redis-power-failure", include_str!("../zoo/redis-power-failure.yaml")),
     ("zoo/postgres-write-skew", include_str!("../zoo/postgres-write-skew.yaml")),
     ("zoo/postgres-read-skew", include_str!("../zoo/postgres-read-skew.yaml")),
