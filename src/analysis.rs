@@ -9,5 +9,5 @@ pub mod judge;
 pub mod objectives;
 pub(crate) mod program;
 pub(crate) mod restarts;
-mod triggers;
+pub(crate) mod triggers;
 pub(crate) mod ways;

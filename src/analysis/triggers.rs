@@ -3,6 +3,9 @@
 use crate::{runner::record::Record, scenario::plan::TestPlan};
 use nemesis::{AnyFault, Planned};
 
+/// How these reasons begin.
+pub(crate) const UNFIRED: &str = "the trigger of";
+
 /// A reason for each triggered fault of the plan that fired less often than it has explicit steps, or
 /// never. Another fault of the same kind does not make up for it.
 pub(super) fn unfired(plan: &TestPlan, record: &Record) -> Vec<String> {
@@ -21,9 +24,9 @@ pub(super) fn unfired(plan: &TestPlan, record: &Record) -> Vec<String> {
         let hint =
             if no_calls { ": no node changed a file in its data directory during the load" } else { "" };
         match fired {
-            0 => Some(format!("the trigger of `{}` never fired{hint}", fault.describe())),
+            0 => Some(format!("{UNFIRED} `{}` never fired{hint}", fault.describe())),
             _ if fired < wanted => {
-                Some(format!("the trigger of `{}` fired in {fired} of its {wanted} steps", fault.describe()))
+                Some(format!("{UNFIRED} `{}` fired in {fired} of its {wanted} steps", fault.describe()))
             }
             _ => None,
         }

@@ -15,7 +15,8 @@ const WORKLOADS: [&str; 10] =
 /// These check that nothing is lost or duplicated, which every consistency model implies.
 const DURABILITY: [&str; 3] = ["set", "queue", "unique-ids"];
 /// The keys that are varied unless the user sets them.
-const VARIED: [&str; 9] = [
+const VARIED: [&str; 10] = [
+    "bounds.set-up",
     "cluster.nodes",
     "workload.keys",
     "workload.ops-per-key",

@@ -6,7 +6,7 @@ use crate::{
     scenario::{NemesisSpec, Scenario, plan::TestPlan},
     trial::swarm::shipped_faults,
 };
-use nemesis::{AnyFault, AnyKind, FaultKind, Plan, Span, Target};
+use nemesis::{AnyFault, AnyKind, Capability, FaultKind, Plan, Span, Target};
 use serde_json::{Value as Json, json};
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ impl Pace {
         self.has_leader |= !run.leaders.is_empty();
         self.election = self.election.max(run.election().map(|time| time.ns() / 1_000_000));
         if run.starved && !run.effects.is_empty() {
-            self.quiet = (self.quiet * 5 / 4).min(self.failover.max(4_000));
+            self.quiet = (self.quiet * 3 / 2).min(self.failover.max(4_000));
         }
     }
 
@@ -142,6 +142,10 @@ impl Terrain<'_> {
     pub(super) fn with_plan(&self, plan: &Json, limit: u64) -> Option<Scenario> {
         let plan: Plan<AnyFault> = serde_json::from_value(plan.clone()).ok()?;
         let mut test = Scenario { nemesis: NemesisSpec::of(&plan), ..self.test.clone() };
+        // A system that writes many files at its first start is much slower on a trapped or simulated disk.
+        if plan.traps_files() || plan.needs().contains(&Capability::PowerFailure) {
+            self.subject.vary(&mut test, &["bounds.set-up"], |test| test.bounds.set_up = Span::ms(120_000));
+        }
         test.load.time_limit = Span::ms(limit.div_ceil(1_000) * 1_000);
         let planned = TestPlan::new(&test, 0)
             .ok()

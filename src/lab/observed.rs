@@ -1,7 +1,10 @@
 //! What a search needs to know of a run, read from its `results.json`.
 
 use crate::{
-    analysis::finding::{Finding, ranked},
+    analysis::{
+        finding::{Finding, ranked},
+        triggers::UNFIRED,
+    },
     runner::executed::Executed,
     scenario::faults::removes_leader,
 };
@@ -143,8 +146,9 @@ impl Observed {
         sightings.sort_by_key(|seen| ["node-invariants", "log-patterns"].contains(&&*seen.symptom.checker));
 
         let objections = checkers.get("guards").and_then(|guards| guards.stats.get("other")).map(list);
-        let only_unseen = objections.as_ref().is_some_and(Vec::is_empty)
-            && with(Validity::Unknown).all(|verdict| verdict.checker == "guards");
+        let only_unseen =
+            objections.as_ref().is_some_and(|all| all.iter().all(|why| why.starts_with(UNFIRED)))
+                && with(Validity::Unknown).all(|verdict| verdict.checker == "guards");
         let outcome = match valid {
             Validity::Invalid => Outcome::Invalid,
             Validity::Valid => Outcome::Valid,
