@@ -155,10 +155,13 @@ impl Original {
         }
         let (full, failover) =
             (self.test.load.time_limit.0, Duration::from_nanos(self.test.system.failover_ns()));
-        let seen = self.sighting.moments.iter().map(|moment| moment.at.0 + LEAD).find(|at| *at > over);
+        // The first anomaly that these faults may have caused.
+        let first = c.steps.first().map_or(Duration::ZERO, |step| self.steps[*step].at.0);
+        let seen =
+            self.sighting.moments.iter().map(|moment| moment.at.0 + LEAD).filter(|at| *at > first).min();
         let tail = match c.settles {
             true => failover.max(TAIL),
-            false => seen.map_or(TAIL, |seen| (seen - over).min(failover).max(TAIL)),
+            false => seen.map_or(TAIL, |seen| seen.saturating_sub(over).min(failover).max(TAIL)),
         };
         // The guards want most of the load served, so that the test passes once the bug is fixed.
         let short =
