@@ -142,6 +142,7 @@ const TABLE: &str = "
                           | system.at                | ['http://[::1]:1'] | ea
                           | system.at                | ['u:p@[::1]:1']   |
                           | system.max-damaged-nodes | 2                 | emhp
+                          | system.tolerates         | [kill, pause]     | emhpa
 --set password-env=PATH   | system.settings.password-env | PATH              | ehpa
 --set password-env=UNSET_ | system.settings.password-env | UNSET_            |
 --set tls=maybe           | system.settings.tls      | maybe             | p

@@ -142,7 +142,10 @@ fn check_output(output: &Path, run: &Path) -> Result<()> {
     let opened = fs::OpenOptions::new().append(true).create(true).open(output);
     opened
         .with_context(|| format!("cannot write {}: choose another file with --output", output.display()))?;
-    Ok(if existed { () } else { fs::remove_file(output)? })
+    if !existed {
+        fs::remove_file(output)?;
+    }
+    Ok(())
 }
 
 fn summary(shrunk: &Shrunk) -> String {
