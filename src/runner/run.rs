@@ -10,18 +10,19 @@
 
 mod aftermath;
 mod keys;
+mod refusal;
 mod start;
 mod warm_up;
+mod watchers;
 
 pub use crate::runner::record::{Leader, LinkDelay, Record};
 use crate::{
     adapter::{Adapter, guarded::caught, hooks::RunHooks},
-    exit::Refused,
     fault::{event_name, injector::CustomFaults},
     operations::rehearsal::Rehearsal,
     runner::{
         clock::Clock,
-        journal::{Book, Journal, Watch},
+        journal::{Book, Journal},
         log_times,
         node_watch::NodeWatch,
         progress::Progress,
@@ -32,7 +33,7 @@ use crate::{
         worker::{self, Arrivals, Shared, declared::Sender},
     },
     scenario::{
-        On, claims,
+        On,
         plan::{TestPlan, stream},
         system::RunContext,
     },
@@ -40,12 +41,14 @@ use crate::{
 };
 use aftermath::aftermath;
 use anyhow::{Context, Result, anyhow};
-use checkers::{Budget, Event, Header, Kind, Meta, Online, Op, Process};
+use checkers::{Header, Kind, Meta, Op, Process};
 use futures_util::future::join_all;
 use hosts::TestedCluster;
 use nemesis::{AnyKind, Nemesis, Notice, Planned};
 use parking_lot::Mutex;
 use rand::RngExt;
+use refusal::refuse_the_impossible;
+pub use refusal::refuse_unspoken;
 pub(crate) use start::start;
 use std::{
     path::PathBuf,
@@ -57,6 +60,7 @@ use std::{
 };
 use tokio::{sync::watch, task::JoinSet};
 use tokio_util::sync::CancellationToken;
+use watchers::{Pulse, first_violation, interrupted, outgrown, watch_leaders, watched};
 
 /// A cluster that does not serve, though nothing has been done to it yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -94,37 +98,6 @@ pub struct Trial {
     pub only: Option<Arc<[u64]>>,
 }
 
-/// The judge that watches a run, and whether it has seen a violation.
-struct Watched {
-    judge: Arc<Mutex<Online>>,
-    violated: watch::Receiver<bool>,
-}
-
-/// A judge to watch the run if one is needed, and what shows it the events. Workloads that are not
-/// judged for linearizability have none.
-fn watched(trial: &Trial) -> (Option<Watched>, Option<Watch>) {
-    let scenario = &trial.plan.scenario;
-    let wanted = trial.fail_fast || scenario.fail_fast || trial.online || scenario.online;
-    let judged = claims::is_checked_online(scenario);
-    let (true, true, Some(model)) = (wanted, judged, scenario.model()) else {
-        return (None, None);
-    };
-    let budget = Budget::new(Arc::default(), scenario.bounds.check_memory_mb << 20);
-    let judge = Arc::new(Mutex::new(model.part.online(budget)));
-    let (violation, violated) = watch::channel(false);
-    let shown = judge.clone();
-    let see = move |event: &Event| {
-        let mut judge = shown.lock();
-        judge.see(event);
-        violation.send_if_modified(|known| {
-            let news = !*known && judge.violation().is_some();
-            *known |= news;
-            news
-        });
-    };
-    (Some(Watched { judge, violated }), Some(Box::new(see)))
-}
-
 /// Runs a trial up to the teardown. Once the load has begun there is something to judge: then
 /// whatever ends the run early is a trouble in the record.
 ///
@@ -155,42 +128,6 @@ pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     }
     record.troubles.extend(left);
     Ok(record)
-}
-
-fn refuse_the_impossible(trial: &Trial) -> Result<()> {
-    // What only the cluster itself knows: its hosts' kernels, its compose file.
-    let supported = trial.plan.faults.supported_by(&*trial.defendant.clone().as_cluster());
-    supported.map_err(|e| Refused(e.to_string()))?;
-    refuse_unspoken(&trial.plan, &*trial.adapter)
-}
-
-/// Refuses a workload that asks for operations which an adapter does not speak.
-pub fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
-    let (speaks, workload) = (adapter.operations(), &plan.scenario.workload);
-    if plan.scenario.samples_replicas() && !adapter.shows_replicas() {
-        return Err(Refused(format!(
-            "the workload `{}` samples replicas, which `{}` does not support: a read would need the mode `stale`",
-            workload.name,
-            adapter.name()
-        ))
-        .into());
-    }
-    match plan.scenario.all_operations().into_iter().find(|op| !speaks.contains(op)) {
-        None => Ok(()),
-        Some(op) if plan.scenario.own_operations().is_some() => Err(Refused(format!(
-            "`{op}` is declared in `operations`, but `{}` supports only {}",
-            adapter.name(),
-            speaks.join(", ")
-        ))
-        .into()),
-        Some(op) => Err(Refused(format!(
-            "the workload `{}` needs `{op}`, which the adapter `{}` does not support; it supports {} (a weight of 0 in `mix` leaves an operation out)",
-            workload.name,
-            adapter.name(),
-            speaks.join(", ")
-        ))
-        .into()),
-    }
 }
 
 async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Result<()> {
@@ -385,27 +322,6 @@ enum End {
     Exited(nemesis::NodeName),
 }
 
-/// Returns when the history and the nodes' logs take more than `bounds.store-mb` on the disk.
-async fn outgrown(trial: &Trial) -> String {
-    let bound = trial.plan.scenario.bounds.store_mb;
-    let mut files = trial.logs.clone();
-    match &trial.book {
-        Book::File(path) => files.extend([path.clone(), path.with_file_name(responses::FILE)]),
-        Book::Memory(_) => std::future::pending().await,
-    }
-    let size = |file: &PathBuf| std::fs::metadata(file).map_or(0, |known| known.len());
-    loop {
-        time::sleep(Duration::from_millis(500)).await;
-        if files.iter().map(size).sum::<u64>() > bound << 20 {
-            let largest = files.iter().max_by_key(|file| size(file)).map(|file| file.display().to_string());
-            let largest = largest.unwrap_or_default();
-            return format!(
-                "the history and the nodes' logs have outgrown `store-mb`, {bound} MB; most is in {largest}"
-            );
-        }
-    }
-}
-
 /// Starts every node and waits until all can serve clients.
 async fn set_up(trial: &Trial) -> Result<()> {
     start(&trial.plan.scenario, &trial.defendant, &trial.adapter).await?;
@@ -422,29 +338,6 @@ async fn ended(workers: &mut JoinSet<(usize, Stint)>, record: &mut Record) -> bo
         None => return true,
     }
     false
-}
-
-/// Adds up for how long the tester itself stood still: stopped, starved or suspended. Pauses below
-/// a second are a busy machine's.
-struct Pulse {
-    last: AtomicU64,
-    still: AtomicU64,
-}
-
-impl Pulse {
-    fn beat(&self, now: u64) {
-        let gap = now.saturating_sub(self.last.swap(now, Relaxed));
-        if gap > 1_000_000_000 {
-            self.still.fetch_add(gap, Relaxed);
-        }
-    }
-
-    async fn watch(self: Arc<Self>, clock: Clock) {
-        loop {
-            self.beat(clock.now());
-            time::sleep(Duration::from_millis(100)).await;
-        }
-    }
 }
 
 /// The nodes that clients talk to, and then the learners.
@@ -583,40 +476,6 @@ async fn link_delay(trial: &Trial, probed: Option<u64>) -> Option<LinkDelay> {
     }
     (asked > 0)
         .then(|| LinkDelay { asked_ns: asked, measured_ns: ns.checked_div(chunks).or(probed).unwrap_or(0) })
-}
-
-/// Returns when the run is interrupted; never, if the sender is gone.
-async fn interrupted(interrupt: &mut watch::Receiver<bool>) {
-    if interrupt.wait_for(|i| *i).await.is_err() {
-        std::future::pending().await
-    }
-}
-
-/// Returns when the history so far is not linearizable any more, if the run shall stop at that;
-/// otherwise never. What is wrong with the beginning of a history cannot be mended by its end, so
-/// looking early is sound.
-async fn first_violation(trial: &Trial, watched: Option<&Watched>) {
-    if let (true, Some(watched)) = (trial.fail_fast || trial.plan.scenario.fail_fast, watched)
-        && watched.violated.clone().wait_for(|violated| *violated).await.is_ok()
-    {
-        return;
-    }
-    std::future::pending().await
-}
-
-async fn watch_leaders(defendant: Arc<dyn TestedCluster>, journal: Journal, seen: Arc<Mutex<Vec<Leader>>>) {
-    let mut last = None;
-    loop {
-        let now = defendant.leader().await;
-        if now.is_some() && now != last {
-            let node = now.as_deref().unwrap_or_default().to_owned();
-            let op = Op::Custom { f: "leader".into(), key: None, value: node.clone().into() };
-            let since_ns = journal.record(Process::Observer, Kind::Info, op, None, Meta::default());
-            seen.lock().push(Leader { since_ns, node });
-            last = now;
-        }
-        time::sleep(Duration::from_millis(150)).await;
-    }
 }
 
 fn completed(journal: &Journal) -> u64 {

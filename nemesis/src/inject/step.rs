@@ -1,0 +1,145 @@
+//! Carries out one step: choose, inject, observe, heal.
+
+use super::{Cue, Nemesis, Running, custom, role};
+use crate::{
+    any::{AnyFault, AnyKind, Planned},
+    cluster::Link,
+    fault::FaultKind,
+    grudge::bridge,
+    kind::Method,
+    receipt::{Effect, Receipt},
+    schedule::Step,
+    target::Target,
+};
+use tokio_util::sync::CancellationToken;
+
+impl Nemesis {
+    pub(super) async fn dispatch(
+        &self,
+        step: Step<AnyFault>,
+        origin: u64,
+        stop: CancellationToken,
+        cue: Cue,
+    ) -> Option<Receipt<AnyKind>> {
+        Some(match (step.fault.untriggered(), &self.injector) {
+            (AnyFault::BuiltIn(fault), _) => {
+                self.carry_out(
+                    step.with_fault((**fault).clone()),
+                    fault.fault.kind().method,
+                    origin,
+                    stop,
+                    cue,
+                )
+                .await
+            }
+            (AnyFault::Restart(restart), _) => {
+                self.restart(step.with_fault((*restart.fault).clone()), restart, origin, stop).await?
+            }
+            (AnyFault::Custom(fault), Some(injector)) => {
+                self.carry_out(
+                    step.with_fault(fault.clone()),
+                    &custom::Custom(&**injector),
+                    origin,
+                    stop,
+                    cue,
+                )
+                .await
+            }
+            (AnyFault::Triggered(_), _) => self.skipped(&step, "the fault has two triggers".to_owned()),
+            (AnyFault::Custom(_), None) => {
+                let why = "this nemesis has no injector for user-defined faults".to_owned();
+                Receipt { error: Some(why.clone()), ..self.skipped(&step, why) }
+            }
+        })
+    }
+
+    pub(super) fn skipped(&self, step: &Step<impl Planned>, why: String) -> Receipt<AnyKind> {
+        let now = self.timeline.now();
+        Receipt { effect: Effect::missing(why), start_ns: now, end_ns: now, ..Running::nothing(step).receipt }
+    }
+
+    pub(super) async fn carry_out<F: Planned>(
+        &self,
+        step: Step<F>,
+        method: &dyn Method<F>,
+        origin: u64,
+        stop: CancellationToken,
+        mut cue: Cue,
+    ) -> Receipt<AnyKind> {
+        let mut run = match self.choose(&step, method).await {
+            Ok(run) => run,
+            Err(why) => return self.skipped(&step, why),
+        };
+        cue.begin(self, &mut run);
+        self.tell(&run, "start", None);
+        let pauses = run.receipt.kind == FaultKind::Pause;
+        let injected = cue.inject(self, pauses, method.inject(self, &step, &mut run)).await;
+        run.receipt.start_ns = self.timeline.now();
+        if let Err(e) = &injected {
+            run.receipt.error = Some(e.to_string());
+        }
+        self.tell(&run, "started", injected.err().map(|e| e.to_string()));
+        run.receipt.majority = self.majority().await;
+        let until = origin + step.until.ns();
+        method.observe_early(self, &step, &mut run, until).await;
+        method.last(self, &step, &mut run, until, &stop).await;
+        method.observe_late(self, &step, &mut run).await;
+        if let (Some(error), true) = (&run.receipt.error, run.receipt.effect.seen) {
+            // A part of it was done at most.
+            run.receipt.effect = Effect::missing(format!("{}, but {error}", run.receipt.effect.what));
+        }
+        // Another fault may have taken the majority away meanwhile.
+        run.receipt.majority &= self.majority().await;
+        cue.end().await;
+        self.tell(&run, "stop", Some(run.receipt.effect.what.clone()));
+        run.receipt.end_ns = self.timeline.now();
+        let healed = method.heal(self, &step, &mut run).await;
+        run.receipt.healed = match healed {
+            // What it holds it goes on holding, until everything is healed in the end.
+            Err(e) => {
+                run.receipt.unhealed = true;
+                Effect::missing(e.to_string())
+            }
+            Ok(()) => {
+                if method.takes_down(&step.fault) {
+                    self.recovering.lock().extend(run.targets.iter().cloned());
+                }
+                self.release(step.id);
+                self.observe_healed(&step, method, &mut run, &stop).await
+            }
+        };
+        self.tell(&run, "stopped", Some(run.receipt.healed.what.clone()));
+        run.receipt
+    }
+
+    /// Resolves the target and takes hold of it.
+    pub(super) async fn choose<F: Planned>(
+        &self,
+        step: &Step<F>,
+        method: &dyn Method<F>,
+    ) -> Result<Running, String> {
+        let nodes = match step.fault.target() {
+            Target::Named(_) => self.cluster.nodes(),
+            _ => &self.voters,
+        };
+        let mut rng = step.rng();
+        let mut run = Running::nothing(step);
+        let (role, leader) = match step.fault.target() {
+            Target::Bridge => (Some("bridge"), bridge(nodes, &self.cut_links().await)),
+            _ if step.fault.needs_leader() => (Some("leader"), self.cluster.leader().await),
+            _ => (None, None),
+        };
+        if let (Some(role), None) = (role, &leader) {
+            run.receipt.fault = role::describe_as_random(&step.fault, role);
+        }
+        let wanted = step.fault.target().resolve(
+            &self.candidates(step.fault.target(), nodes),
+            leader.as_ref(),
+            &mut rng,
+        );
+        method.choose(self, step, leader.as_ref(), wanted, &mut run)?;
+        run.receipt.targets = run.targets.iter().map(|x| x.to_string()).collect();
+        run.receipt.links = run.links.iter().map(Link::to_string).collect();
+        Ok(run)
+    }
+}

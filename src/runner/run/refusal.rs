@@ -1,0 +1,41 @@
+//! What a cluster or an adapter cannot do is refused before the run.
+
+use super::Trial;
+use crate::{adapter::Adapter, exit::Refused, scenario::plan::TestPlan};
+use anyhow::Result;
+
+pub(super) fn refuse_the_impossible(trial: &Trial) -> Result<()> {
+    // What only the cluster itself knows: its hosts' kernels, its compose file.
+    let supported = trial.plan.faults.supported_by(&*trial.defendant.clone().as_cluster());
+    supported.map_err(|e| Refused(e.to_string()))?;
+    refuse_unspoken(&trial.plan, &*trial.adapter)
+}
+
+/// Refuses a workload that asks for operations which an adapter does not speak.
+pub fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
+    let (speaks, workload) = (adapter.operations(), &plan.scenario.workload);
+    if plan.scenario.samples_replicas() && !adapter.shows_replicas() {
+        return Err(Refused(format!(
+            "the workload `{}` samples replicas, which `{}` does not support: a read would need the mode `stale`",
+            workload.name,
+            adapter.name()
+        ))
+        .into());
+    }
+    match plan.scenario.all_operations().into_iter().find(|op| !speaks.contains(op)) {
+        None => Ok(()),
+        Some(op) if plan.scenario.own_operations().is_some() => Err(Refused(format!(
+            "`{op}` is declared in `operations`, but `{}` supports only {}",
+            adapter.name(),
+            speaks.join(", ")
+        ))
+        .into()),
+        Some(op) => Err(Refused(format!(
+            "the workload `{}` needs `{op}`, which the adapter `{}` does not support; it supports {} (a weight of 0 in `mix` leaves an operation out)",
+            workload.name,
+            adapter.name(),
+            speaks.join(", ")
+        ))
+        .into()),
+    }
+}
