@@ -138,9 +138,10 @@ impl Disks {
     /// A disk that is slow for a moment before the power goes is nothing that a node may complain
     /// of. Returns whether a sync is held.
     pub async fn hold_syncs(&self, i: usize) -> Result<bool, String> {
-        let before = self.ask_stats(i).await?.syncs;
         let slow = DiskTrouble { sync_delay: nemesis::Span(BROWNOUT * 4), ..DiskTrouble::default() };
         self.trouble(i, slow).await?;
+        // Only a sync that begins from now on is held.
+        let before = self.ask_stats(i).await?.syncs;
         let mut held = false;
         for _ in 0..BROWNOUT.as_millis() / 5 {
             held = self.ask_stats(i).await.is_ok_and(|s| s.syncs > before);
