@@ -25,6 +25,9 @@ pub const LONG_ENOUGH: u64 = 2_000_000_000;
 /// answers too fast for that.
 const MANY: usize = 100;
 
+/// In the guards' stats: those of the reasons in `other` that say that too little of the load was served.
+pub(crate) const UNDERSERVED: &str = "underserved";
+
 /// What the guards look at.
 pub struct Evidence<'a> {
     /// All operations of the history.
@@ -106,8 +109,9 @@ pub fn guards(evidence: &Evidence<'_>) -> Verdict {
         reasons.push(format!("`{}` ({}) could not be healed: {}", f.fault, f.on, f.healed.what));
     }
     reasons.extend(custom_faults_that_failed(evidence.record));
-    reasons.extend(evidence.coverage.into_iter().flat_map(Coverage::too_little));
-    reasons.extend(the_tester_stood_still(evidence.record));
+    let mut underserved: Vec<String> = evidence.coverage.into_iter().flat_map(Coverage::too_little).collect();
+    underserved.extend(the_tester_stood_still(evidence.record));
+    reasons.extend(underserved.iter().cloned());
     reasons.extend(nothing_succeeded(evidence));
     reasons.extend(nothing_overlapped(evidence).filter(|_| evidence.needs_overlap));
     reasons.extend(nothing_seen(evidence));
@@ -118,7 +122,9 @@ pub fn guards(evidence: &Evidence<'_>) -> Verdict {
     if unseen.is_empty() && !evidence.drawn {
         reasons.extend(evidence.left_out.iter().cloned());
     }
-    verdict(reasons, unseen)
+    let mut verdict = verdict(reasons, unseen);
+    verdict.stats.extend((!underserved.is_empty()).then(|| (UNDERSERVED.to_owned(), json!(underserved))));
+    verdict
 }
 
 /// The first error of each user-defined fault. After one, it is unknown what the fault did.
@@ -479,6 +485,8 @@ mod tests {
             |still| Record { load_end_ns: 100 * UNIT, stood_still_ns: still * UNIT, ..Record::default() };
         assert_eq!(judge(&busy(), &record(10), &[]), "");
         assert_eq!(judge(&busy(), &record(20), &[]), "the tester itself stalled for 2.0 s of 10.0 s");
+        let stats = verdict_on(&busy(), &record(20), &[]).stats;
+        assert_eq!(stats[UNDERSERVED], stats["other"]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use crate::{
     analysis::{
         finding::{Finding, ranked},
+        guards::UNDERSERVED,
         triggers::UNFIRED,
     },
     runner::executed::Executed,
@@ -181,10 +182,7 @@ impl Observed {
             leaders: each("leaders").filter_map(leader).collect(),
             throughput: answered.iter().sum::<f64>() * 1e9
                 / load_end_ns.saturating_sub(load_start_ns).max(1) as f64,
-            starved: objections
-                .iter()
-                .flatten()
-                .any(|why| why.contains("a pass needs") || why.contains("a pass allows")),
+            starved: checkers.get("guards").is_some_and(|guards| guards.stats.contains_key(UNDERSERVED)),
             points: rest["triggers"]["points"].as_array().into_iter().flatten().filter_map(point).collect(),
             warnings: list(&rest["warnings"]),
             reason,

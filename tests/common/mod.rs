@@ -29,14 +29,9 @@ pub(crate) fn run_until_served(command: &mut Command, folder: &Path) -> (i32, St
     let starved = || {
         let results = results(folder);
         let mut checkers = results["checkers"].as_object().into_iter().flatten();
-        let reasons = results["checkers"]["guards"]["stats"]["other"].as_array().cloned().unwrap_or_default();
-        let about_load = |reason: &serde_json::Value| {
-            let signs = ["a pass needs", "a pass allows", "hardly ever served", "tester itself stalled"];
-            signs.iter().any(|sign| reason.as_str().is_some_and(|reason| reason.contains(sign)))
-        };
+        let stats = &results["checkers"]["guards"]["stats"];
         checkers.all(|(name, verdict)| name == "guards" || verdict["valid"] == true)
-            && !reasons.is_empty()
-            && reasons.iter().all(about_load)
+            && stats["underserved"] == stats["other"]
     };
     for _ in 0..2 {
         let ended = run(command);
