@@ -170,7 +170,8 @@ impl Campaign<'_> {
         agenda.workloads[at].1 = Health::Fails;
         let mut tests = vec![agenda.workloads[at].0.clone()];
         drop(agenda);
-        for _ in (0..2).filter(|_| at < MAIN.max(self.subject.demanded.0.len())) {
+        let is_main = at < MAIN.max(self.subject.demanded.0.len());
+        for _ in (0..2).filter(|_| is_main && !self.subject.is_fixed("workload.mix")) {
             // Conditional writes first, and plain writes last: without them little is tested.
             let fewer = |test: &Scenario| {
                 let mut operations = test.operations();

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     diagnostic::notice,
-    exit,
+    exit::{self, Refused},
     explore::{
         Settings, Subject, explore, report,
         summary::{FINDINGS, Summary},
@@ -96,7 +96,11 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             notice(format!("{error:#}"));
         }
     };
-    let summary = explore(&lab, &subject, &settings, &publish)?;
+    let summary = explore(&lab, &subject, &settings, &publish).inspect_err(|error| {
+        if error.is::<Refused>() {
+            discard(&store, &args.store);
+        }
+    })?;
     drop(lab);
     publish(&summary);
     if args.json {
@@ -111,6 +115,13 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         );
     }
     Ok(exit::of(summary.valid))
+}
+
+/// Removes the directory of a campaign that ran nothing.
+fn discard(store: &Store, root: &Path) {
+    let _ = fs::remove_dir_all(store.folder());
+    let _ = fs::remove_file(root.join("latest"));
+    let _ = store.folder().parent().map(fs::remove_dir);
 }
 
 fn write(summary: &Summary, store: &Store, root: &Path) -> Result<()> {

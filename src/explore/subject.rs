@@ -7,7 +7,7 @@ use crate::{
     trial::refuse_anywhere,
 };
 use anyhow::{Result, bail};
-use nemesis::FiredPoints;
+use nemesis::{FiredPoints, Plan};
 
 /// The workloads of a system whose clients support them all, the most revealing first.
 const WORKLOADS: [&str; 10] =
@@ -64,9 +64,17 @@ impl Subject {
         let mut skipped = Vec::new();
         let chosen = !workloads.is_empty() || file.sets("workload") || named && !file.is_users();
         for workload in WORKLOADS.into_iter().filter(|_| !chosen && file.scenario.profile().any_workload) {
-            let test = load(Some(workload)).map_err(Into::into).and_then(|file| without_faults(&file)).ok();
-            let Some(test) = test.filter(|test| test.workload.name != tests[0].workload.name) else {
-                continue;
+            let test = match load(Some(workload)).map_err(Into::into).and_then(|file| without_faults(&file)) {
+                Ok(test) if test.workload.name == tests[0].workload.name => continue,
+                Ok(test) => test,
+                Err(why) => {
+                    let why = why.to_string();
+                    skipped.push(Skipped::new(
+                        format!("workload {workload}"),
+                        why.split(['\n', ';']).next().unwrap_or_default(),
+                    ));
+                    continue;
+                }
             };
             match claims::unverified(&test).filter(|_| !DURABILITY.contains(&workload)) {
                 Some(_) => skipped.push(Skipped::new(
@@ -76,11 +84,9 @@ impl Subject {
                 None => tests.push(test),
             }
         }
-        let as_written = match file.user_sets("nemesis") {
-            true => Some(file.finish()?)
-                .filter(|test| test.full_plan().is_ok_and(|plan| plan.faults().next().is_some())),
-            false => None,
-        };
+        let mut as_written = file.user_sets("nemesis").then(|| file.finish()).transpose()?;
+        let own_plan = as_written.as_ref().and_then(|test| test.full_plan().ok());
+        as_written.take_if(|_| own_plan.as_ref().is_none_or(|plan| *plan == Plan::empty()));
         if !file.scenario.objectives.is_none() {
             notice(
                 "`objectives` are not checked: they would not hold under faults that are drawn".to_owned(),
@@ -88,6 +94,10 @@ impl Subject {
         }
         let (repertoire, unusable) = Repertoire::new(&tests[0], faults).map_err(anyhow::Error::msg)?;
         skipped.extend(unusable);
+        let is_unwanted = !faults.is_empty() && own_plan.is_some_and(|plan| !repertoire.permits(&plan));
+        if as_written.take_if(|_| is_unwanted).is_some() {
+            skipped.push(Skipped::new("the test's own plan", "it has faults that are not among --faults"));
+        }
         let points = FiredPoints::default();
         let explored = |mut test: Scenario| {
             test.system.extensions.fired_points = Some(points.clone());
@@ -101,8 +111,7 @@ impl Subject {
         let tested = tests.iter().take(workloads.len()).map(|test| test.workload.name.clone()).collect();
         Ok(Subject {
             workloads: tests.into_iter().map(explored).collect(),
-            // With --faults, the file's plan may have kinds that were not asked for.
-            as_written: as_written.filter(|_| faults.is_empty()).map(explored),
+            as_written: as_written.map(explored),
             repertoire,
             skipped,
             demanded: (tested, faults.to_vec()),
@@ -116,9 +125,14 @@ impl Subject {
         &self.workloads[0]
     }
 
+    /// Whether the user has set this key.
+    pub(super) fn is_fixed(&self, key: &str) -> bool {
+        self.fixed.contains(&key)
+    }
+
     /// Makes a change to these keys, unless the user has set one or the test would not be valid.
     pub(super) fn vary(&self, test: &mut Scenario, keys: &[&str], change: impl FnOnce(&mut Scenario)) {
-        if keys.iter().any(|key| self.fixed.contains(key)) {
+        if keys.iter().any(|key| self.is_fixed(key)) {
             return;
         }
         let mut changed = test.clone();

@@ -160,3 +160,29 @@ fn shards_share_only_the_baseline_and_a_seed_repeats_a_campaign() {
     assert!(first.len() > 5 && first.is_disjoint(&second));
     assert_eq!(first, seeds((0, 2)));
 }
+
+#[test]
+fn the_plan_of_a_file_is_run_or_listed_as_not_tried() {
+    let own = |plan: &str, faults: &[&str]| {
+        let subject = subject(&format!("{{workload: register, nemesis: {plan}}}"), faults).unwrap();
+        (subject.as_written.is_some(), subject.skipped.iter().any(|row| row.what == "the test's own plan"))
+    };
+    assert_eq!(own("none", &["kill"]), (false, false));
+    assert_eq!(own("kill", &["kill", "pause"]), (true, false));
+    assert_eq!(own("pause", &["kill"]), (false, true));
+    assert_eq!(own("{links: {delay: 5ms}}", &[]), (true, false));
+}
+
+#[test]
+fn a_workload_that_the_system_does_not_support_is_listed_as_not_tried() {
+    let subject = subject("{system: {name: redis}}", &["kill"]).unwrap();
+    let row = subject.skipped.iter().find(|row| row.what == "workload watch").unwrap();
+    assert!(row.why.contains("does not support"), "{row:?}");
+}
+
+#[test]
+fn a_mix_that_the_user_sets_is_kept_after_a_failure_without_faults() {
+    let lab = Scripted::new(|_| Some(("lost", Span::ms(1_000))));
+    campaign(&lab, "{workload: {name: register, mix: {read: 1, write: 1, cas: 1}}}", &settings(4));
+    assert!(lab.tests.lock().iter().all(|test| test.operations().len() == 3));
+}
