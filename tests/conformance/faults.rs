@@ -84,6 +84,9 @@ fn inapplicable(system: &str, kind: FaultKind) -> Option<&'static str> {
         ("etcd", FaultKind::Wipe | FaultKind::Twin) => {
             Some("a member that lost log entries must be added anew")
         }
+        ("redis", FaultKind::TornWrite) => {
+            Some("it refuses an append-only file with a hole until redis-check-aof has repaired it")
+        }
         _ => None,
     }
 }
