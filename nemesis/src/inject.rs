@@ -36,12 +36,10 @@ use crate::{
     cluster::{Cluster, ClusterError, Cut, Link, LinkShape, LinkStats, NodeName, NodeState, Probe},
     custom::Injector,
     fault::FaultKind,
-    grudge::{CLIENTS, bridge, majority_connected},
-    kind::Method,
+    grudge::{CLIENTS, majority_connected},
     receipt::{Effect, Receipt},
     roles::{Group, must_serve},
     schedule::{Schedule, Step},
-    target::Target,
 };
 use async_trait::async_trait;
 use futures_util::future::join_all;
