@@ -2,6 +2,7 @@
 
 pub(crate) mod coverage;
 mod declared_guards;
+mod digest;
 pub(crate) mod fault_warnings;
 pub(crate) mod finding;
 pub mod guards;
@@ -9,5 +10,6 @@ pub mod judge;
 pub mod objectives;
 pub(crate) mod program;
 pub(crate) mod restarts;
+pub(crate) mod stream;
 pub(crate) mod triggers;
 pub(crate) mod ways;

@@ -312,9 +312,11 @@ fn warn(plan: &TestPlan, options: &Options) {
     static SHOWN: parking_lot::Mutex<std::collections::BTreeSet<String>> =
         parking_lot::Mutex::new(std::collections::BTreeSet::new());
     // Without progress output, nothing tells to which of many runs a repeated warning belongs.
-    for warning in
-        plan.warnings().into_iter().filter(|warning| !options.quiet || SHOWN.lock().insert(warning.clone()))
-    {
+    let unbounded = judge::needs_whole_history(plan).filter(|_| plan.scenario.online || options.online);
+    let unbounded = unbounded
+        .map(|what| format!("`online` does not bound memory after the load: {what} the whole history"));
+    let all = plan.warnings().into_iter().chain(unbounded);
+    for warning in all.filter(|warning| !options.quiet || SHOWN.lock().insert(warning.clone())) {
         errln!("warning: {warning}");
     }
 }

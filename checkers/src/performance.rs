@@ -13,7 +13,7 @@ mod latency;
 mod over_time;
 
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use self::{latency::Recorder, over_time::Seconds};
 pub use self::{
@@ -87,34 +87,74 @@ pub struct AtNode {
 /// own clock. Histograms keep three digits. All operations are measured: the caller chooses those
 /// that belong to the load.
 pub fn analyse(operations: &[Operation]) -> Performance {
-    let mut total = Collector::with_seconds();
-    let mut by_f: BTreeMap<&str, Collector> = BTreeMap::new();
-    let mut by_path: BTreeMap<&str, Collector> = BTreeMap::new();
-    let mut by_f_path: BTreeMap<(&str, Option<&str>), Collector> = BTreeMap::new();
-    let (mut first, mut last) = (u64::MAX, 0);
-    for operation in operations {
-        let (f, path) = (operation.op.f(), operation.meta.path.as_deref());
-        first = first.min(arrival(operation));
-        last = last.max(operation.ret.unwrap_or(operation.call));
-        total.add(operation);
-        let of_f = by_f.entry(f).or_insert_with(Collector::with_seconds);
-        of_f.add(operation);
-        of_f.add_to_node(operation);
-        by_f_path.entry((f, path)).or_default().add(operation);
+    let mut analyser = Analyser::default();
+    operations.iter().for_each(|operation| analyser.add(operation));
+    analyser.finish()
+}
+
+/// [`analyse`] for operations that come one at a time.
+pub struct Analyser {
+    total: Collector,
+    by_f: BTreeMap<String, Function>,
+    by_path: BTreeMap<Arc<str>, Collector>,
+    first: u64,
+    last: u64,
+}
+
+/// The operations of one function: all of them, and by path.
+struct Function {
+    all: Collector,
+    by_path: BTreeMap<Option<Arc<str>>, Collector>,
+}
+
+impl Default for Analyser {
+    fn default() -> Self {
+        let (by_f, by_path) = Default::default();
+        Analyser { total: Collector::with_seconds(), by_f, by_path, first: u64::MAX, last: 0 }
+    }
+}
+
+impl Analyser {
+    /// Measures one more operation.
+    pub fn add(&mut self, operation: &Operation) {
+        let (f, path) = (operation.op.f(), &operation.meta.path);
+        self.first = self.first.min(arrival(operation));
+        self.last = self.last.max(operation.ret.unwrap_or(operation.call));
+        self.total.add(operation);
+        let function = match self.by_f.get_mut(f) {
+            Some(function) => function,
+            None => {
+                let new = Function { all: Collector::with_seconds(), by_path: BTreeMap::new() };
+                self.by_f.entry(f.to_owned()).or_insert(new)
+            }
+        };
+        function.all.add(operation);
+        function.all.add_to_node(operation);
+        function.by_path.entry(path.clone()).or_default().add(operation);
         if let Some(path) = path {
-            by_path.entry(path).or_default().add(operation);
+            self.by_path.entry(path.clone()).or_default().add(operation);
         }
     }
-    let span_ns = last.saturating_sub(first);
-    Performance {
-        span_ns,
-        total: total.finish(None, None, span_ns),
-        by_f: by_f.into_iter().map(|(f, series)| series.finish(Some(f), None, span_ns)).collect(),
-        by_path: by_path.into_iter().map(|(path, series)| series.finish(None, Some(path), span_ns)).collect(),
-        by_f_path: by_f_path
-            .into_iter()
-            .map(|((f, path), series)| series.finish(Some(f), path, span_ns))
-            .collect(),
+
+    /// Frees the memory of the seconds before this time, in ns. An operation that is due in one of
+    /// them and added later is counted there, but does not change that second's percentiles.
+    pub fn close_before(&mut self, ns: u64) {
+        let all = self.by_f.values_mut().map(|function| &mut function.all).chain([&mut self.total]);
+        all.flat_map(|collector| &mut collector.seconds).for_each(|seconds| seconds.close_before(ns));
+    }
+
+    /// What was measured.
+    pub fn finish(self) -> Performance {
+        let span_ns = self.last.saturating_sub(self.first);
+        let (mut by_f, mut by_f_path) = (Vec::new(), Vec::new());
+        for (f, Function { all, by_path }) in self.by_f {
+            by_f.push(all.finish(Some(&f), None, span_ns));
+            let paths = by_path.into_iter();
+            by_f_path.extend(paths.map(|(path, series)| series.finish(Some(&f), path.as_deref(), span_ns)));
+        }
+        let paths = self.by_path.into_iter();
+        let by_path = paths.map(|(path, series)| series.finish(None, Some(&path), span_ns)).collect();
+        Performance { span_ns, total: self.total.finish(None, None, span_ns), by_f, by_path, by_f_path }
     }
 }
 
@@ -126,18 +166,18 @@ fn arrival(operation: &Operation) -> u64 {
 }
 
 #[derive(Default)]
-struct Collector<'a> {
+struct Collector {
     ok: u64,
     fail: u64,
     info: u64,
     response: Recorder,
     service: Recorder,
     commit: Recorder,
-    nodes: BTreeMap<&'a str, Recorder>,
+    nodes: BTreeMap<Arc<str>, Recorder>,
     seconds: Option<Seconds>,
 }
 
-impl<'a> Collector<'a> {
+impl Collector {
     fn with_seconds() -> Self {
         Collector { seconds: Some(Seconds::default()), ..Collector::default() }
     }
@@ -169,11 +209,11 @@ impl<'a> Collector<'a> {
         }
     }
 
-    fn add_to_node(&mut self, operation: &'a Operation) {
+    fn add_to_node(&mut self, operation: &Operation) {
         if let (OpOutcome::Ok(_), Some(ret), Some(node)) =
             (&operation.outcome, operation.ret, &operation.meta.node)
         {
-            self.nodes.entry(node).or_default().record(ret.saturating_sub(arrival(operation)));
+            self.nodes.entry(node.clone()).or_default().record(ret.saturating_sub(arrival(operation)));
         }
     }
 
@@ -188,7 +228,7 @@ impl<'a> Collector<'a> {
             response: self.response.finish(),
             service: self.service.finish(),
             commit: self.commit.finish_if_any(),
-            by_node: self.nodes.into_iter().map(|(node, recorder)| AtNode::of(node, recorder)).collect(),
+            by_node: self.nodes.into_iter().map(|(node, recorder)| AtNode::of(&node, recorder)).collect(),
             over_time: self.seconds.map_or_else(Vec::new, Seconds::finish),
         }
     }

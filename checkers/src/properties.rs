@@ -40,7 +40,7 @@ use serde_json::{Map, Value as Json};
 
 pub(crate) use self::sessions::holds as session_holds;
 pub use self::{
-    availability::{AvailabilityOptions, availability},
+    availability::{AvailabilityOptions, availability, availability_of},
     bank::{BankOptions, bank},
     causal_reverse::causal_reverse,
     counter::counter,
@@ -53,7 +53,7 @@ pub use self::{
     logs::{LOG_FINDING, LOG_SCAN, log_patterns},
     long_fork::long_fork,
     monotonic::monotonic,
-    nodes::node_invariants,
+    nodes::{NodeInvariants, node_invariants},
     offsets::log,
     queue::queue,
     sessions::{Guarantee, SessionOptions, session},

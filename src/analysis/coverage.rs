@@ -65,23 +65,77 @@ pub struct Coverage {
     pub(crate) stretched: f64,
 }
 
-/// Computes [`Coverage::outage`]. Counting operations is not enough: a fast system answers seconds
-/// of backlog in the moment after a heal.
-fn outage(record: &Record, load: &[&Operation], planned: u64) -> f64 {
-    let (start, end) = (record.load_start_ns, record.deadline_ns.unwrap_or(record.load_end_ns));
-    let ok = load.iter().filter(|o| matches!(o.outcome, OpOutcome::Ok(_)));
-    let (mut times, mut latencies): (Vec<u64>, Vec<u64>) =
-        ok.filter_map(|o| Some((o.ret?.min(end), o.ret? - o.call))).unzip();
-    times.extend([start, end]);
-    times.sort_unstable();
-    latencies.sort_unstable();
-    // A low rate or a slow system explains gaps up to this length.
-    let (length, latency) = (end.saturating_sub(start), latencies.get(latencies.len() / 10).unwrap_or(&0));
-    let usual = (5 * length / planned.max(1)).max(3 * latency).max(1_000_000_000).min(length / 2);
-    let faults = record.all_faults();
-    let faulty = |gap: &&[u64]| faults.iter().any(|f| f.start_ns < gap[1] && gap[0] < f.end_ns);
-    let gaps = times.windows(2).filter(|gap| gap[1] - gap[0] > usual).filter(faulty);
-    share(gaps.map(|gap| gap[1] - gap[0]).sum::<u64>() as f64, length as f64)
+/// What became of the operations of a load, which are added one at a time.
+pub(crate) struct Served {
+    start: u64,
+    end: u64,
+    deadline: u64,
+    /// By kind: how many were asked, succeeded and were refused.
+    counts: BTreeMap<String, [u64; 3]>,
+    /// From when to when successes followed each other too closely for an outage.
+    busy: BTreeMap<u64, u64>,
+    /// Those of the first successes.
+    latencies: Vec<u64>,
+}
+
+impl Served {
+    const LATENCIES: usize = 10_000;
+    /// Shorter gaps are no outage, unless the load is shorter than twice this.
+    const GAP: u64 = 1_000_000_000;
+
+    pub(crate) fn new(record: &Record) -> Served {
+        let (start, end) = (record.load_start_ns, record.deadline_ns.unwrap_or(record.load_end_ns));
+        let (deadline, (counts, busy, latencies)) =
+            (record.deadline_ns.unwrap_or(u64::MAX), Default::default());
+        let mut served = Served { start, end, deadline, counts, busy, latencies };
+        served.note_success(start);
+        served.note_success(end);
+        served
+    }
+
+    pub(crate) fn add(&mut self, operation: &Operation) {
+        // A backlog that is worked off after the load has ended met no faults.
+        if operation.meta.phase.is_some() || operation.call >= self.deadline {
+            return;
+        }
+        let [asked, ok, refused] = match self.counts.get_mut(operation.op.f()) {
+            Some(counts) => counts,
+            None => self.counts.entry(operation.op.f().to_owned()).or_default(),
+        };
+        *asked += 1;
+        *refused += u64::from(operation.outcome == OpOutcome::Fail);
+        if let (OpOutcome::Ok(_), Some(ret)) = (&operation.outcome, operation.ret) {
+            *ok += 1;
+            self.latencies.extend((self.latencies.len() < Self::LATENCIES).then(|| ret - operation.call));
+            self.note_success(ret.min(self.end));
+        }
+    }
+
+    fn note_success(&mut self, at: u64) {
+        let gap = Self::GAP.min(self.end.saturating_sub(self.start) / 2);
+        let next = self.busy.range(at..).next().map(|(from, _)| *from).filter(|from| from - at <= gap);
+        let to = next.and_then(|from| self.busy.remove(&from)).unwrap_or(at);
+        match self.busy.range_mut(..at).next_back().filter(|(_, until)| at.saturating_sub(**until) <= gap) {
+            Some((_, until)) => *until = to.max(*until),
+            None => drop(self.busy.insert(at, to)),
+        }
+    }
+
+    /// Computes [`Coverage::outage`]. Counting operations is not enough: a fast system answers seconds
+    /// of backlog in the moment after a heal.
+    fn outage(mut self, record: &Record, planned: u64) -> f64 {
+        self.latencies.sort_unstable();
+        // A low rate or a slow system explains gaps up to this length.
+        let latency = self.latencies.get(self.latencies.len() / 10).unwrap_or(&0);
+        let length = self.end.saturating_sub(self.start);
+        let usual = (5 * length / planned.max(1)).max(3 * latency).max(Self::GAP).min(length / 2);
+        let faults = record.all_faults();
+        let faulty =
+            |(from, to): &(&u64, &u64)| faults.iter().any(|f| f.start_ns < **to && **from < f.end_ns);
+        let gaps =
+            self.busy.values().zip(self.busy.keys().skip(1)).filter(faulty).map(|(from, to)| to - from);
+        share(gaps.filter(|gap| *gap > usual).sum::<u64>() as f64, length as f64)
+    }
 }
 
 fn share(part: f64, whole: f64) -> f64 {
@@ -92,6 +146,12 @@ impl Coverage {
     /// The coverage of a run by its record and its operations; `None` of a run that kept no account
     /// of what was planned.
     pub fn of(record: &Record, operations: &[Operation]) -> Option<Coverage> {
+        let mut load = Served::new(record);
+        operations.iter().for_each(|operation| load.add(operation));
+        Coverage::of_load(record, load)
+    }
+
+    pub(crate) fn of_load(record: &Record, load: Served) -> Option<Coverage> {
         if record.planned.is_empty() {
             return None;
         }
@@ -113,19 +173,9 @@ impl Coverage {
                 if record.closed_loop && mean > 0.0 { (*planned as f64 / mean) as u64 } else { *planned };
             by_operation.insert(kind.clone(), Part { planned, ..Part::default() });
         }
-        let mut asked: BTreeMap<&str, u64> = BTreeMap::new();
-        // A backlog that is worked off after the load has ended met no faults.
-        let deadline = record.deadline_ns.unwrap_or(u64::MAX);
-        let load: Vec<&Operation> =
-            operations.iter().filter(|o| o.meta.phase.is_none() && o.call < deadline).collect();
-        for operation in &load {
-            *asked.entry(operation.op.f()).or_default() += 1;
-            let part = by_operation.entry(operation.op.f().to_owned()).or_default();
-            match operation.outcome {
-                OpOutcome::Ok(_) => part.ok += 1,
-                OpOutcome::Fail => part.refused += 1,
-                OpOutcome::Info => {}
-            }
+        for (kind, [_, ok, refused]) in &load.counts {
+            let part = by_operation.entry(kind.clone()).or_default();
+            (part.ok, part.refused) = (*ok, *refused);
         }
         let mut all = Part::default();
         let answered = |part: &Part| {
@@ -133,7 +183,7 @@ impl Coverage {
             share(part.ok as f64, part.possible.saturating_sub(refused) as f64)
         };
         for (kind, part) in &mut by_operation {
-            let asked = asked.get(kind.as_str()).copied().unwrap_or(0) as f64;
+            let asked = load.counts.get(kind).map_or(0, |[asked, ..]| *asked) as f64;
             let possible = if mean > 0.0 && asked > 0.0 { (asked / mean) as u64 } else { part.planned };
             // Waiting is measured, not planned: a little less is all.
             part.possible = if possible * 10 < part.planned * 9 { possible } else { part.planned };
@@ -145,7 +195,7 @@ impl Coverage {
         }
         all.answered = answered(&all);
         let refuses_by_design = record.refuses_by_design.clone();
-        let outage = outage(record, &load, all.planned);
+        let outage = load.outage(record, all.planned);
         Some(Coverage { all, by_operation, clients, refuses_by_design, outage, stretched: 0.0 })
     }
 

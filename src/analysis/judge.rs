@@ -6,14 +6,15 @@
 use crate::{
     analysis::{
         coverage::Coverage,
-        declared_guards, finding,
+        declared_guards,
+        digest::Contents,
+        finding,
         guards::{Evidence, guards, leader_never_replaced},
         objectives,
         program::Program,
         restarts, triggers, ways,
     },
     exit,
-    fault::event_name,
     operations::anchor::Anchored,
     runner::{executed, journal::Book, record::Record},
     scenario::{
@@ -24,8 +25,8 @@ use crate::{
 };
 use anyhow::{Context, Result};
 use checkers::{
-    Budget, Checker, History, OpOutcome, Operation, Settings, Validity, Value, Verdict, jsonl, node_state,
-    performance::{self, Performance},
+    Budget, Checker, History, OpOutcome, Settings, Validity, Value, Verdict, jsonl,
+    performance::Performance,
     properties::{self, DOUBTS},
     still_holds,
 };
@@ -145,7 +146,7 @@ pub struct Tallies {
 }
 
 impl Tallies {
-    fn add(&mut self, outcome: &OpOutcome) {
+    pub(super) fn add(&mut self, outcome: &OpOutcome) {
         self.asked += 1;
         match outcome {
             OpOutcome::Ok(_) => self.ok += 1,
@@ -280,13 +281,38 @@ pub(crate) fn convergence_so_far(plan: &TestPlan, book: &Book) -> Option<Validit
     Some(verdict.validity)
 }
 
+/// What in a test needs all operations at once, even if linearizability is checked online.
+pub(crate) fn needs_whole_history(plan: &TestPlan) -> Option<&'static str> {
+    let test = &plan.scenario;
+    let others = checkers(plan).is_ok_and(|all| all.iter().any(|one| one.name() != claims::LINEARIZABLE));
+    let all = [
+        (others || test.profile().reports_weaker_models, "its other checkers need"),
+        (test.check_command().is_some(), "`check` needs"),
+        (!test.objectives.latency.0.is_empty(), "its latency objectives need"),
+        (test.own_operations().is_some(), "the guards of declared operations need"),
+    ];
+    all.into_iter().find_map(|(applies, what)| applies.then_some(what))
+}
+
 /// Judges a run from what is in its folder.
 pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path) -> Result<Results> {
     let (file, directory) = (history, history.parent());
-    let history = read_history(file)?;
-    let operations = history.operations().context("the recorded history is malformed")?;
-    let mut checkers: Map<String, Verdict> =
-        record.inside.take().into_iter().map(|verdict| (verdict.checker.clone(), verdict)).collect();
+    let passed_online = record.online.as_ref().is_some_and(|seen| seen.validity == Validity::Valid);
+    let digest = (passed_online && needs_whole_history(plan).is_none())
+        .then(|| Contents::digest(file, plan, &record))
+        .transpose()?
+        // The evidence of an anomaly is drawn from the whole history.
+        .filter(|digest| digest.verdicts.iter().all(|verdict| verdict.anomalies.is_empty()));
+    record.sample = digest.as_ref().map(|digest| digest.operations.clone());
+    let Contents { history, operations, figures, verdicts } =
+        digest.map_or_else(|| Contents::whole(file, plan, &record), Ok)?;
+    let mut checkers: Map<String, Verdict> = record
+        .inside
+        .take()
+        .into_iter()
+        .chain(verdicts)
+        .map(|verdict| (verdict.checker.clone(), verdict))
+        .collect();
     let bounds = &plan.scenario.bounds;
     let profile = plan.scenario.profile();
     for checker in self::checkers(plan)? {
@@ -320,24 +346,15 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
         let verdict = bounded(&properties::log_patterns(), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);
     }
-    if node_state::were_looked_at(&history) {
-        let verdict = bounded(&properties::node_invariants(), &history, bounds);
-        checkers.insert(verdict.checker.clone(), verdict);
-    }
     let wanted = &plan.scenario.objectives;
-    let mut availability = wanted.availability.clone();
-    availability.recover_after =
-        availability.recover_after.iter().map(|(fault, limit)| (event_name(fault), *limit)).collect();
-    let verdict = bounded(&properties::availability(availability), &history, bounds);
-    checkers.insert(verdict.checker.clone(), verdict);
     if !wanted.latency.0.is_empty() {
         let verdict = bounded(&properties::latency(wanted.latency.clone()), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);
     }
     record.warnings.extend(crate::analysis::fault_warnings::of(&record.all_faults()));
     record.warnings.extend(plan.caveats.iter().cloned().chain(leader_never_replaced(plan, &record)));
-    let coverage =
-        Coverage::of(&record, &operations).map(|all| Coverage { stretched: plan.stretched_share(), ..all });
+    let coverage = Coverage::of_load(&record, figures.served)
+        .map(|all| Coverage { stretched: plan.stretched_share(), ..all });
     let guarded = guards(&Evidence::of(plan, &operations, &record, coverage.as_ref()));
     checkers.insert(guarded.checker.clone(), guarded);
     let objectives = objectives::of_test(&plan.scenario, &checkers, &record);
@@ -354,9 +371,6 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
         finding::note(verdict, history.paired()?, Some(&run));
     }
     record.executed = executed::of(plan, &record);
-    let (all, by_operation) = tallies(&operations);
-    // Warming up and final reads are no load.
-    let load: Vec<Operation> = operations.into_iter().filter(|o| o.meta.phase.is_none()).collect();
     let missed =
         |v: &&Verdict| v.validity == Validity::Invalid && OF_OBJECTIVES.contains(&v.checker.as_str());
     let missed_objectives: Vec<String> =
@@ -378,11 +392,11 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
         clients: plan.scenario.load.clients,
         missed_objectives,
         checkers,
-        operations: all,
-        by_operation,
+        operations: figures.all,
+        by_operation: figures.by_operation,
         record,
         coverage,
-        performance: performance::analyse(&load),
+        performance: figures.performance.finish(),
     })
 }
 
@@ -414,16 +428,6 @@ fn logs_were_looked_through(history: &History) -> bool {
     // They are looked through when all else is over.
     let last = history.events.len().checked_sub(1).map(|at| history.events.get(at));
     last.is_some_and(|event| event.op.f() == properties::LOG_SCAN)
-}
-
-fn tallies(operations: &[Operation]) -> (Tallies, Map<String, Tallies>) {
-    let mut all = Tallies::default();
-    let mut by: Map<String, Tallies> = Map::new();
-    for op in operations {
-        all.add(&op.outcome);
-        by.entry(op.op.f().to_owned()).or_default().add(&op.outcome);
-    }
-    (all, by)
 }
 
 #[cfg(test)]

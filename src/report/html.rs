@@ -37,6 +37,9 @@ const SHOWN: usize = 5;
 
 /// The page. Reads the operations back from the run's history, for the charts.
 pub fn render(results: &Results, plan: &TestPlan, store: &Store) -> Result<String> {
+    if let Some(sample) = &results.record.sample {
+        return Ok(page(results, plan, store, sample).into_string());
+    }
     let operations = judge::read_history(&store.file("history.jsonl"))?.operations()?;
     Ok(page(results, plan, store, &operations).into_string())
 }

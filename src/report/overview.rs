@@ -135,7 +135,9 @@ pub(super) fn draw(
             script type="application/json" { (PreEscaped(esc(&data(&drawn, &scale)))) }
             figcaption.quiet {
                 "Seconds since the nodes were ready; the load began at " (seconds(r.record.load_start_ns)) ". "
-                @if drawn.len() < points.len() {
+                @if r.record.sample.is_some() {
+                    "The first operations are drawn, and then the slowest of each period. "
+                } @else if drawn.len() < points.len() {
                     (count(drawn.len() as u64)) " of " (count(points.len() as u64)) " operations are drawn, the slowest among them. "
                 }
                 span.scripted hidden { "Drag to zoom, double-click for the whole run. " button.whole hidden { "whole run" } }
@@ -298,10 +300,20 @@ fn panel(name: &str, class: &str, scale: &Scale, unit: &str, behind: Markup, cur
 /// Completions a second, by outcome.
 fn rate(r: &Results, load: &[&Operation], to: f64) -> Markup {
     const WIDTHS: [f64; 11] = [0.01, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 60.0, 600.0];
-    let width = WIDTHS.into_iter().find(|width| to / width <= 150.0).unwrap_or(3600.0);
+    // A sample cannot be counted; the totals of each second stand in for it.
+    let is_sample = r.record.sample.is_some();
+    let fits = |width: &f64| to / width <= 150.0 && (*width >= 1.0 || !is_sample);
+    let width = WIDTHS.into_iter().find(fits).unwrap_or(3600.0);
     let buckets = (to / width) as usize + 1;
     let mut counts = [vec![0_u32; buckets], vec![0; buckets], vec![0; buckets]];
-    for o in load {
+    for second in r.performance.total.over_time.iter().filter(|_| is_sample) {
+        for (counts, count) in counts.iter_mut().zip([second.ok, second.fail, second.info]) {
+            if let Some(sum) = counts.get_mut((second.second as f64 / width) as usize) {
+                *sum = sum.saturating_add(count as u32);
+            }
+        }
+    }
+    for o in load.iter().filter(|_| !is_sample) {
         let outcome = match o.outcome {
             OpOutcome::Ok(_) => 0,
             OpOutcome::Fail => 1,

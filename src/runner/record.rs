@@ -5,7 +5,7 @@ use crate::{
     adapter::Program,
     runner::{executed::Executed, restarts::FailedRestart, triggers::Triggers},
 };
-use checkers::Verdict;
+use checkers::{Operation, Verdict};
 use nemesis::{AnyKind, Receipt};
 use serde::{Serialize, Serializer, ser::Error};
 use sorted::Map;
@@ -89,6 +89,9 @@ pub struct Record {
     /// What a simulated cluster says of the invariants of its nodes.
     #[serde(skip)]
     pub inside: Option<Verdict>,
+    /// The operations that reports draw, if the history was not read into memory.
+    #[serde(skip)]
+    pub sample: Option<Vec<Operation>>,
 }
 
 impl Record {

@@ -48,11 +48,21 @@ struct Open {
 }
 
 #[derive(Default)]
-pub(super) struct Seconds(BTreeMap<u64, Open>);
+pub(super) struct Seconds {
+    open: BTreeMap<u64, Open>,
+    closed: BTreeMap<u64, Second>,
+}
 
 impl Seconds {
     pub(super) fn add(&mut self, arrival: u64, outcome: &OpOutcome, response: Option<u64>) {
-        let second = self.0.entry(arrival / NS).or_default();
+        if let Some(second) = self.closed.get_mut(&(arrival / NS)) {
+            return *match (outcome, response) {
+                (_, Some(_)) => &mut second.ok,
+                (OpOutcome::Fail, None) => &mut second.fail,
+                _ => &mut second.info,
+            } += 1;
+        }
+        let second = self.open.entry(arrival / NS).or_default();
         match (outcome, response) {
             (_, Some(response)) => second.responses.push(response),
             (OpOutcome::Fail, None) => second.fail += 1,
@@ -60,16 +70,25 @@ impl Seconds {
         }
     }
 
-    pub(super) fn finish(mut self) -> Vec<Second> {
-        let last = self.0.keys().next_back().copied();
+    pub(super) fn close_before(&mut self, ns: u64) {
+        while let Some(first) = self.open.first_entry().filter(|first| *first.key() < ns / NS) {
+            let (second, open) = first.remove_entry();
+            self.closed.insert(second, open.close(second));
+        }
+    }
+
+    pub(super) fn finish(self) -> Vec<Second> {
+        let Seconds { open, mut closed } = self;
+        closed.extend(open.into_iter().map(|(second, open)| (second, open.close(second))));
+        let last = closed.keys().next_back().copied();
         if let Some(last) = last
             && last < MAX_DENSE
         {
             (0..last).for_each(|second| {
-                self.0.entry(second).or_default();
+                closed.entry(second).or_insert_with(|| Open::default().close(second));
             });
         }
-        self.0.into_iter().map(|(second, open)| open.close(second)).collect()
+        closed.into_values().collect()
     }
 }
 

@@ -19,7 +19,7 @@ use super::{
     Findings, Span, checker_of_history,
     notices::{Notice, notices},
 };
-use crate::{Checker, History, OpOutcome, Operation, Operations, registry::Entry};
+use crate::{Checker, History, OpOutcome, Operation, Verdict, registry::Entry};
 
 const NAME: &str = "availability";
 
@@ -64,9 +64,40 @@ impl AvailabilityOptions {
 /// began, unless another fault begins first.
 pub fn availability(options: AvailabilityOptions) -> impl Checker {
     checker_of_history(NAME, move |history, operations, findings| {
-        gaps(operations, options.max_gap, findings);
-        recoveries(history, operations, &options, findings);
+        measure(history, operations.iter(), false, &options, findings);
     })
+}
+
+/// [`availability`] in bounded memory, for operations that come in the order of their call times.
+/// Of `history` only the events of the nemesis are read. Anomalies have no pictures.
+pub fn availability_of(
+    options: &AvailabilityOptions,
+    history: &History,
+    operations: impl Iterator<Item = Operation>,
+) -> Verdict {
+    let mut findings = Findings::default();
+    measure(history, operations, true, options, &mut findings);
+    findings.verdict(NAME)
+}
+
+fn measure(
+    history: &History,
+    operations: impl Iterator<Item = Operation>,
+    is_sorted: bool,
+    options: &AvailabilityOptions,
+    findings: &mut Findings,
+) {
+    const BATCH: usize = 4096;
+    let (mut timeline, mut healing) = (Timeline::new(), Healing::new(history));
+    for (count, operation) in operations.enumerate() {
+        if is_sorted && count.is_multiple_of(BATCH) {
+            timeline.replay(Some(operation.call));
+        }
+        timeline.add(&operation);
+        healing.add(&operation);
+    }
+    gaps(timeline, options.max_gap, findings);
+    recoveries(healing, options, findings);
 }
 
 /// A time without a success.
@@ -124,17 +155,26 @@ impl Watch {
     }
 }
 
-fn gaps(operations: Operations<'_>, max_gap: Option<Span>, findings: &mut Findings) {
-    let mut names: [FxHashMap<String, u32>; 2] = Default::default();
-    let mut watches = vec![Watch::default()];
-    // Time; call, failure or success; the operation; its kind and its node. Calls first, so that
-    // what touches overlaps.
-    let mut moments: Vec<(u64, u8, u32, u32, u32)> = Vec::new();
-    let mut end = 0;
-    for operation in operations.iter() {
+/// The calls and returns of the load, as seen overall, by kind and by node.
+struct Timeline {
+    names: [FxHashMap<String, u32>; 2],
+    watches: Vec<Watch>,
+    /// Time; call, failure or success; the operation; its kind and its node. Calls first, so that
+    /// what touches overlaps.
+    moments: Vec<(u64, u8, u32, u32, u32)>,
+    end: u64,
+}
+
+impl Timeline {
+    fn new() -> Self {
+        Timeline { names: Default::default(), watches: vec![Watch::default()], moments: Vec::new(), end: 0 }
+    }
+
+    fn add(&mut self, operation: &Operation) {
         if operation.meta.phase.is_some() {
-            continue;
+            return;
         }
+        let Timeline { names, watches, moments, end } = self;
         let mut watch = |names: &mut FxHashMap<String, u32>, name: &str| match names.get(name) {
             Some(at) => *at,
             None => {
@@ -148,23 +188,33 @@ fn gaps(operations: Operations<'_>, max_gap: Option<Span>, findings: &mut Findin
         let id = operation.id as u32;
         let ends = u8::from(operation.ret.is_some());
         moments.push((operation.call, ends, id, of_kind, of_node));
-        end = end.max(operation.ret.unwrap_or(operation.call));
+        *end = (*end).max(operation.ret.unwrap_or(operation.call));
         if let Some(ret) = operation.ret {
             let ok = matches!(operation.outcome, OpOutcome::Ok(_));
             moments.push((ret, 2 + u8::from(ok), id, of_kind, of_node));
         }
     }
-    moments.sort_unstable();
-    for (time, what, id, of_kind, of_node) in moments {
-        let all = [Some(0), Some(of_kind), (of_node > 0).then_some(of_node)];
-        for at in all.into_iter().flatten() {
-            let watch = &mut watches[at as usize];
-            match what {
-                0 | 1 => watch.call(time, id as usize, what == 1),
-                _ => watch.end(time, id as usize, what == 3),
+
+    /// Shows the watches the moments before a time, or all.
+    fn replay(&mut self, before: Option<u64>) {
+        self.moments.sort_unstable();
+        let due = self.moments.partition_point(|moment| before.is_none_or(|before| moment.0 < before));
+        for (time, what, id, of_kind, of_node) in self.moments.drain(..due) {
+            let all = [Some(0), Some(of_kind), (of_node > 0).then_some(of_node)];
+            for at in all.into_iter().flatten() {
+                let watch = &mut self.watches[at as usize];
+                match what {
+                    0 | 1 => watch.call(time, id as usize, what == 1),
+                    _ => watch.end(time, id as usize, what == 3),
+                }
             }
         }
     }
+}
+
+fn gaps(mut timeline: Timeline, max_gap: Option<Span>, findings: &mut Findings) {
+    timeline.replay(None);
+    let Timeline { names, mut watches, end, .. } = timeline;
     watches.iter_mut().for_each(|watch| watch.close(end, None));
     if watches[0].ok == 0 {
         findings.doubt("nothing succeeded");
@@ -229,26 +279,32 @@ struct After {
     served: Option<(u64, usize)>,
 }
 
-fn recoveries(
-    history: &History,
-    operations: Operations<'_>,
-    options: &AvailabilityOptions,
-    findings: &mut Findings,
-) {
-    let (heals, covered) = heals(history);
-    let mut after: Vec<BTreeMap<String, After>> = heals.iter().map(|_| BTreeMap::new()).collect();
-    let mut end = 0;
-    for operation in operations.iter() {
-        end = end.max(operation.ret.unwrap_or(operation.call));
-        // The last heal before the call.
-        let Some(at) = heals.partition_point(|heal| heal.at <= operation.call).checked_sub(1) else {
-            continue;
-        };
-        if operation.call >= heals[at].until {
-            continue;
-        }
-        note(after[at].entry(operation.op.f().to_owned()).or_default(), &operation);
+/// The heals, and what came of each kind of operation after each.
+struct Healing {
+    heals: Vec<Heal>,
+    covered: u64,
+    after: Vec<BTreeMap<String, After>>,
+    end: u64,
+}
+
+impl Healing {
+    fn new(history: &History) -> Self {
+        let (heals, covered) = heals(history);
+        Healing { after: heals.iter().map(|_| BTreeMap::new()).collect(), heals, covered, end: 0 }
     }
+
+    fn add(&mut self, operation: &Operation) {
+        self.end = self.end.max(operation.ret.unwrap_or(operation.call));
+        // The last heal before the call.
+        let last = self.heals.partition_point(|heal| heal.at <= operation.call).checked_sub(1);
+        if let Some(at) = last.filter(|at| operation.call < self.heals[*at].until) {
+            note(self.after[at].entry(operation.op.f().to_owned()).or_default(), operation);
+        }
+    }
+}
+
+fn recoveries(healing: Healing, options: &AvailabilityOptions, findings: &mut Findings) {
+    let Healing { heals, covered, after, end } = healing;
     let mut told = Vec::new();
     let mut unseen: BTreeSet<Option<&str>> =
         options.recover_after.keys().map(|kind| Some(kind.as_str())).collect();

@@ -15,12 +15,13 @@ mod order;
 mod prefix;
 mod slots;
 
+use rustc_hash::FxHashMap;
 use serde_json::json;
 use std::collections::BTreeMap;
 
 use super::{Findings, checker_of_history};
 use crate::{
-    Checker, Event, Op, Process,
+    Checker, Event, Op, Process, Verdict,
     node_state::{NODE_STATE, NODE_WATCH, NodeState},
     registry::Entry,
 };
@@ -83,6 +84,46 @@ pub fn node_invariants() -> impl Checker {
         }
         judge.conclude(findings);
     })
+}
+
+/// [`node_invariants`] in bounded memory, for events that come one at a time. Log entries are
+/// compared only among the newest slots; older ones are still compared by their prefix hashes.
+#[derive(Default)]
+pub struct NodeInvariants {
+    judge: Judge,
+    findings: Findings,
+}
+
+impl NodeInvariants {
+    /// The least number of slots that are remembered.
+    pub const SLOTS: usize = 4096;
+
+    /// The next event.
+    pub fn see(&mut self, event: &Event) {
+        if matches!(event.process, Process::Observer | Process::Nemesis) {
+            self.judge.see(event, &mut self.findings);
+            self.judge.slots.keep_newest(Self::SLOTS);
+            self.judge.prefixes.keep_newest(Self::SLOTS);
+        }
+    }
+
+    /// The verdict on all that was seen.
+    pub fn finish(mut self) -> Verdict {
+        self.judge.conclude(&mut self.findings);
+        self.findings.verdict(NAME)
+    }
+}
+
+/// Once a map has twice `count` entries, removes all but those of the `count` highest slots.
+/// Returns how many it removed.
+fn keep_newest<K, V>(map: &mut FxHashMap<K, V>, count: usize, slot: fn(&K) -> u64) -> u64 {
+    let before = map.len();
+    if before >= 2 * count {
+        let mut slots: Vec<u64> = map.keys().map(slot).collect();
+        let oldest = *slots.select_nth_unstable(before - count).1;
+        map.retain(|key, _| slot(key) >= oldest);
+    }
+    (before - map.len()) as u64
 }
 
 /// What is known so far.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::{Findings, Look, at};
+use super::{Findings, Look, at, keep_newest};
 use crate::node_state::Prefix;
 
 /// Who was the first to be seen at a slot.
@@ -23,6 +23,7 @@ struct First {
 pub(super) struct Prefixes {
     seen: FxHashMap<u64, First>,
     compared: u64,
+    forgotten: u64,
     /// Kinds of differences and pairs of nodes that were told.
     told: BTreeSet<(&'static str, String, String)>,
     /// How many were not.
@@ -44,6 +45,10 @@ impl Prefixes {
             };
             self.one(&here, look, findings);
         }
+    }
+
+    pub(super) fn keep_newest(&mut self, count: usize) {
+        self.forgotten += keep_newest(&mut self.seen, count, |slot| *slot);
     }
 
     fn one(&mut self, prefix: &Prefix, look: &Look<'_>, findings: &mut Findings) {
@@ -101,7 +106,7 @@ impl Prefixes {
     }
 
     pub(super) fn count(&self) -> u64 {
-        self.seen.len() as u64
+        self.seen.len() as u64 + self.forgotten
     }
 
     /// Slots at which more than one node was seen.

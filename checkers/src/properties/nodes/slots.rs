@@ -3,7 +3,7 @@
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::{Findings, Look, at};
+use super::{Findings, Look, at, keep_newest};
 
 /// Who said first that a slot has a value.
 struct First {
@@ -22,6 +22,7 @@ pub(super) struct Slots {
     chosen: FxHashMap<u64, First>,
     voted: FxHashMap<(u64, (u64, u64)), First>,
     compared: u64,
+    forgotten: u64,
 }
 
 impl Slots {
@@ -71,6 +72,11 @@ impl Slots {
         }
     }
 
+    pub(super) fn keep_newest(&mut self, count: usize) {
+        self.forgotten += keep_newest(&mut self.chosen, count, |slot| *slot);
+        keep_newest(&mut self.voted, count, |(slot, _)| *slot);
+    }
+
     /// The value of a slot, if a node said that it is chosen.
     pub(super) fn chosen(&self, slot: u64) -> Option<&str> {
         self.chosen.get(&slot).map(|first| &*first.hash)
@@ -88,7 +94,7 @@ impl Slots {
     }
 
     pub(super) fn count(&self) -> u64 {
-        self.chosen.len() as u64
+        self.chosen.len() as u64 + self.forgotten
     }
 
     /// Slots that more than one node had a word on.
