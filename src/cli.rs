@@ -22,6 +22,7 @@ mod run;
 mod schema;
 mod serve;
 mod settings;
+mod shape;
 mod shrink;
 mod sim;
 mod try_system;

@@ -1,5 +1,6 @@
 //! The expression language of test files: Jinja, with a few filters for addresses and encodings.
 
+use crate::adapter::padding;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value, value::ValueKind};
 
@@ -18,6 +19,8 @@ pub(crate) fn engine() -> Environment<'static> {
     // What is no number is nil: an empty text, what is not there.
     engine.add_filter("int", |value: Value| match value.kind() {
         ValueKind::Number => value,
+        // It stands for a number, and as nil it would accuse the system.
+        ValueKind::String if value.as_str().and_then(padding::header).is_some() => value,
         _ => plain(&value).trim().trim_end_matches(".0").parse::<i64>().map_or(Value::UNDEFINED, Value::from),
     });
     engine.add_filter("host", |address: String| part(&address).0.to_owned());

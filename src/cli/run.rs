@@ -71,9 +71,8 @@ pub(super) struct Args {
     /// Number of concurrent clients; `2n` is two per node
     #[arg(long, visible_alias = "concurrency", help_heading = heading::LOAD)]
     clients: Option<Clients>,
-    /// Number of keys in use at any moment
-    #[arg(long, visible_alias = "key-count", value_name = "N", help_heading = heading::LOAD)]
-    keys: Option<u32>,
+    #[command(flatten)]
+    shape: super::shape::Shape,
     /// Operations per second over all clients, open loop; 0 for a closed loop
     #[arg(long, help_heading = heading::LOAD)]
     rate: Option<f64>,

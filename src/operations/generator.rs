@@ -113,6 +113,10 @@ fn call(
 }
 
 impl Generator for Calls {
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn next(&mut self, _: &Asker<'_>, rng: &mut dyn Rng) -> Op {
         let (key, rules) = (self.keys.pick(rng), &self.declared.rules);
         let mut draw = rng.random_range(0..rules.iter().map(|rule| u64::from(rule.weight)).sum::<u64>());

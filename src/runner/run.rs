@@ -352,7 +352,7 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
     let seed = trial.plan.seed;
     let system = trial.plan.scenario.system.definition();
     let arrivals = Arrivals::new(
-        system.generator(&trial.plan.scenario),
+        trial.plan.scenario.generator(),
         (stream(seed, "operations"), stream(seed, "arrivals")),
         (load.pace, load.rate),
         load.max_wait.ns(),
@@ -387,6 +387,7 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
             Book::Memory(_) => None,
         },
         deduplicates: system.deduplicates(),
+        value_size: trial.plan.scenario.extras().value_size,
         connect_timeout: start_up.max(load.op_timeout).0,
         spare: Mutex::default(),
         errors: Mutex::default(),

@@ -13,7 +13,7 @@ mod arrivals;
 pub(crate) mod declared;
 
 use crate::{
-    adapter::{Adapter, Node, Session, exchange, retry},
+    adapter::{Adapter, Node, Session, exchange, padding, retry},
     operations::rehearsal::Rehearsal,
     runner::{clock::Clock, journal::Journal, record::Stint, responses::Responses},
     scenario::plan::ClientPlan,
@@ -33,7 +33,7 @@ use std::{
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use workloads::{Client, Outcome};
+use workloads::{Client, Outcome, ValueSize};
 
 /// After a refusal or a failed connection a client holds back a little, so that one sick node does
 /// not eat the arrivals.
@@ -138,6 +138,7 @@ pub struct Shared {
     pub(crate) client_programs: bool,
     /// Whether clients retry by themselves.
     pub(crate) deduplicates: bool,
+    pub(crate) value_size: Option<ValueSize>,
     pub(crate) responses: Option<Responses>,
     /// What sends the operations, if the test declares them.
     pub(crate) sender: Option<Arc<declared::Sender>>,
@@ -245,6 +246,7 @@ impl Shared {
             connected.unwrap_or_else(|| Err(format!("no client of {node} was ready within {limit:?}")));
         let connected =
             connected.map(|client| if self.deduplicates { client } else { retry::wrap(client, session) });
+        let connected = connected.map(|client| padding::wrap(client, self.value_size));
         let connected = match &self.sender {
             Some(sender) => connected.map(|client| sender.wrap(client, session)),
             None => connected,

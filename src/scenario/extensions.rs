@@ -7,14 +7,14 @@ use super::{
     system::Profile,
     system_spec::SystemSpec,
 };
-use crate::operations::Declared;
+use crate::{adapter::padding, operations::Declared};
 use checkers::DynModel;
 use std::{
     fmt,
     panic::{RefUnwindSafe, UnwindSafe},
     sync::Arc,
 };
-use workloads::{Extras, SharedWorkload};
+use workloads::{Extras, Generator, SharedWorkload};
 
 /// What a test has beyond the public fields of [`Scenario`].
 #[derive(Clone, Default)]
@@ -28,6 +28,8 @@ pub(crate) struct Extensions {
     /// How often each crash point has fired in the runs that share this handle. Without one, a run
     /// counts by itself.
     pub(crate) fired_points: Option<nemesis::FiredPoints>,
+    /// Whether every client fails over, instead of half of them.
+    pub(crate) all_fail_over: bool,
     pub(crate) workload: Extras,
     /// `workload.operations`, compiled.
     pub(super) declared: Option<Result<Declared, String>>,
@@ -87,6 +89,30 @@ impl Scenario {
         self.try_workload().expect("the workload was validated")
     }
 
+    /// The source of its operations.
+    pub(crate) fn generator(&self) -> Box<dyn Generator> {
+        let mut generator = self.system.definition().generator(self);
+        generator.keys().into_iter().for_each(|keys| keys.distribute(self.extras().distribution));
+        generator
+    }
+
+    /// Why the workload cannot have its key distribution or its value size.
+    fn shape_mistake(&self) -> Option<String> {
+        let (Extras { distribution, value_size, .. }, name) = (self.extras(), &self.workload.name);
+        if !distribution.is_uniform() && (self.workload.keys == 1 || self.generator().keys().is_none()) {
+            return Some(format!(
+                "`distribution` would have no effect: the workload `{name}` has no keys to choose from"
+            ));
+        }
+        let is_padded = self.has_built_in_workload() && padding::WORKLOADS.contains(&name.as_str());
+        (value_size.is_some() && !is_padded).then(|| {
+            format!(
+                "`value-size` applies to the workloads {}, not to `{name}`",
+                padding::WORKLOADS.join(", ")
+            )
+        })
+    }
+
     pub(crate) fn has_built_in_workload(&self) -> bool {
         self.own_operations().is_none()
             && self.registry().workloads.get(&self.workload.name).is_some_and(|entry| entry.built_in)
@@ -134,6 +160,7 @@ impl Scenario {
             let (workload, extra) = (self.try_workload()?, self.extra_checkers());
             self.declaration_mistake()
                 .or_else(|| self.workload.mistake_for(&*workload))
+                .or_else(|| self.shape_mistake())
                 .map_or(Ok(()), Err)?;
             let checkers: Vec<&str> =
                 workload.checkers().iter().copied().chain(extra.iter().map(String::as_str)).collect();

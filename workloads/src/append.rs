@@ -74,6 +74,10 @@ impl Transactions {
 }
 
 impl Generator for Transactions {
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn next(&mut self, _: &Asker<'_>, rng: &mut dyn Rng) -> Op {
         let [read, write] = self.shares;
         let parts = (0..rng.random_range(1..=self.max_length)).map(|_| {

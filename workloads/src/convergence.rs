@@ -55,6 +55,10 @@ impl Workload for Convergence {
 struct Sampled(Operations);
 
 impl Generator for Sampled {
+    fn keys(&mut self) -> Option<&mut crate::Keys> {
+        self.0.keys()
+    }
+
     fn next(&mut self, asker: &Asker<'_>, rng: &mut dyn Rng) -> Op {
         self.0.next(asker, rng)
     }

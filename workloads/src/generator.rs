@@ -2,6 +2,7 @@
 //!
 //! Not a scheduler: when an operation is due is the business of [`crate::pace`].
 
+use crate::Keys;
 use checkers::{Op, Ret};
 use rand::Rng;
 
@@ -38,5 +39,9 @@ pub trait Generator: Send {
     /// and again, through the run and, instead of [`Generator::final_ops`], after it.
     fn samples(&self) -> Vec<Op> {
         vec![]
+    }
+    /// The keys that it picks from. A test can give them a `distribution` only if it has any.
+    fn keys(&mut self) -> Option<&mut Keys> {
+        None
     }
 }

@@ -6,9 +6,10 @@
 //! A key that was used often is retired and a fresh one takes its place, so that judging stays
 //! cheap.
 
-use crate::WorkloadSpec;
+use crate::{Distribution, WorkloadSpec};
 use checkers::{Key, Value};
 use rand::{Rng, RngExt};
+use std::collections::BTreeMap;
 
 /// The keys of a run, and its values.
 #[derive(Debug)]
@@ -16,6 +17,10 @@ pub struct Keys {
     ops_per_key: u32,
     /// Keys in use, with the operations asked of each so far.
     active: Vec<(i64, u32)>,
+    /// The place of each in `active`.
+    places: BTreeMap<i64, usize>,
+    /// The cumulative weights of the places; empty if all are equal.
+    weights: Vec<f64>,
     next_key: i64,
     next_value: i64,
 }
@@ -25,12 +30,31 @@ impl Keys {
     pub fn new(spec: &WorkloadSpec) -> Self {
         let keys = i64::from(spec.keys);
         let active = (0..keys).map(|key| (key, 0)).collect();
-        Keys { ops_per_key: spec.ops_per_key, active, next_key: keys, next_value: 1 }
+        let (places, weights) = ((0..keys).zip(0..).collect(), Vec::new());
+        Keys { ops_per_key: spec.ops_per_key, active, places, weights, next_key: keys, next_value: 1 }
+    }
+
+    /// Picks keys by this distribution from now on. A fresh key takes the rank of the one it replaces.
+    pub fn distribute(&mut self, distribution: Distribution) {
+        self.weights.clear();
+        if let Distribution::Zipfian(exponent) = distribution {
+            let mut sum = 0.0;
+            self.weights.extend((1..=self.active.len()).map(|rank| {
+                sum += (rank as f64).powf(-exponent);
+                sum
+            }));
+        }
     }
 
     /// A key for one more operation.
     pub fn pick(&mut self, rng: &mut dyn Rng) -> i64 {
-        let at = rng.random_range(0..self.active.len());
+        let at = match self.weights.last() {
+            None => rng.random_range(0..self.active.len()),
+            Some(sum) => {
+                let drawn = rng.random::<f64>() * sum;
+                self.weights.partition_point(|weight| *weight < drawn)
+            }
+        };
         let (key, used) = &mut self.active[at];
         let picked = *key;
         *used += 1;
@@ -41,20 +65,22 @@ impl Keys {
     }
 
     fn replace(&mut self, at: usize) {
+        self.places.remove(&self.active[at].0);
+        self.places.insert(self.next_key, at);
         self.active[at] = (self.next_key, 0);
         self.next_key += 1;
     }
 
     /// Puts a fresh key in the place of one that is of no more use.
     pub(crate) fn retire(&mut self, key: i64) {
-        if let Some(at) = self.active.iter().position(|(active, _)| *active == key) {
+        if let Some(&at) = self.places.get(&key) {
             self.replace(at);
         }
     }
 
     /// Whether a key may be picked again.
     pub fn is_in_use(&self, key: i64) -> bool {
-        self.active.iter().any(|(active, _)| *active == key)
+        self.places.contains_key(&key)
     }
 
     /// Every key that was ever in use.

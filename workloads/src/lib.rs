@@ -31,6 +31,7 @@ pub mod queue;
 pub mod register;
 mod section;
 pub mod set;
+mod shape;
 pub mod unique_ids;
 pub mod wr;
 
@@ -44,6 +45,7 @@ pub use keys::Keys;
 pub use pace::Pace;
 pub use register::Register;
 pub use section::{Extras, Section};
+pub use shape::{Distribution, ValueSize};
 
 use checkers::{ReadMode, Settings};
 use serde::{Deserialize, Serialize};

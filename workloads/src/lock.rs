@@ -53,6 +53,10 @@ fn acquire(key: Key) -> Op {
 }
 
 impl Generator for Locks {
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn next(&mut self, asker: &Asker<'_>, rng: &mut dyn Rng) -> Op {
         if let Some(release) = self.parting(asker.process) {
             return release;

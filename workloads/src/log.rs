@@ -74,6 +74,10 @@ fn poll(key: Key, from: i64) -> Op {
 }
 
 impl Generator for Logs {
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn next(&mut self, asker: &Asker<'_>, rng: &mut dyn Rng) -> Op {
         let [read, write] = self.shares;
         let key = Key::Int(self.keys.pick(rng));

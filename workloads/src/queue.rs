@@ -43,6 +43,10 @@ struct Elements {
 }
 
 impl Generator for Elements {
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn next(&mut self, _: &Asker<'_>, rng: &mut dyn Rng) -> Op {
         let key = Key::Int(self.keys.pick(rng));
         if rng.random_bool(0.5) {

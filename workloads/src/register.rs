@@ -60,6 +60,10 @@ impl Operations {
 }
 
 impl Generator for Operations {
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn next(&mut self, _: &Asker<'_>, rng: &mut dyn Rng) -> Op {
         let id = self.keys.pick(rng);
         if !self.keys.is_in_use(id) {

@@ -1,7 +1,7 @@
 //! The section `workload` of a test file. [`WorkloadSpec`] is exhaustive and cannot gain fields, so
 //! further keys are in [`Extras`].
 
-use crate::{CheckCommand, Config, Mix, OperationSpec, WorkloadSpec};
+use crate::{CheckCommand, Config, Distribution, Mix, OperationSpec, ValueSize, WorkloadSpec};
 use checkers::ReadMode;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -23,6 +23,10 @@ pub struct Extras {
     pub initial: Json,
     /// A program that checks the history.
     pub check: Option<CheckCommand>,
+    /// How operations are spread over the keys.
+    pub distribution: Distribution,
+    /// The size to which written values are padded.
+    pub value_size: Option<ValueSize>,
 }
 
 /// The whole section, as it is written.
@@ -48,13 +52,18 @@ pub struct Section {
     initial: Json,
     #[serde(skip_serializing_if = "Option::is_none")]
     check: Option<CheckCommand>,
+    #[serde(skip_serializing_if = "Distribution::is_uniform")]
+    distribution: Distribution,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_size: Option<ValueSize>,
 }
 
 impl Section {
     /// Joins the two parts.
     pub fn new(spec: WorkloadSpec, extras: Extras) -> Self {
         let WorkloadSpec { name, keys, ops_per_key, mix, read_mode } = spec;
-        let Extras { options, model, checkers, operations, initial, check } = extras;
+        let Extras { options, model, checkers, operations, initial, check, distribution, value_size } =
+            extras;
         let name = Some(name);
         Section {
             name,
@@ -68,6 +77,8 @@ impl Section {
             operations,
             initial,
             check,
+            distribution,
+            value_size,
         }
     }
 
@@ -85,12 +96,14 @@ impl Section {
             operations,
             initial,
             check,
+            distribution,
+            value_size,
         } = self;
         let usual =
             || if operations.is_some() { "declared".to_owned() } else { WorkloadSpec::default().name };
         (
             WorkloadSpec { name: name.unwrap_or_else(usual), keys, ops_per_key, mix, read_mode },
-            Extras { options, model, checkers, operations, initial, check },
+            Extras { options, model, checkers, operations, initial, check, distribution, value_size },
         )
     }
 }

@@ -45,6 +45,10 @@ struct Sets {
 }
 
 impl Generator for Sets {
+    fn keys(&mut self) -> Option<&mut Keys> {
+        self.additions.keys()
+    }
+
     fn next(&mut self, asker: &Asker<'_>, rng: &mut dyn Rng) -> Op {
         self.additions.next(asker, rng)
     }
@@ -86,6 +90,10 @@ impl Additions {
 }
 
 impl Generator for Additions {
+    fn keys(&mut self) -> Option<&mut Keys> {
+        Some(&mut self.keys)
+    }
+
     fn next(&mut self, _: &Asker<'_>, rng: &mut dyn Rng) -> Op {
         let [read, add] = self.shares;
         let key = Key::Int(self.keys.pick(rng));

@@ -92,7 +92,7 @@ pub(super) fn configure(args: &Args, seed: u64) -> Result<TestFile, Diagnostic> 
     test.set("load.clients", clients, |s| &mut s.load.clients);
     test.set("load.rate", args.rate, |s| &mut s.load.rate);
     test.set("load.time-limit", args.time_limit, |s| &mut s.load.time_limit);
-    test.set("workload.keys", args.keys, |s| &mut s.workload.keys);
+    args.shape.apply(&mut test);
     test.set("nemesis", args.nemesis.clone().map(NemesisSpec::Named), |s| &mut s.nemesis);
     test.set("online", args.online.then_some(true), |s| &mut s.online);
     test.set("seed", args.seed.map(Some), |s| &mut s.seed);

@@ -18,6 +18,13 @@ workload:
     mix:
       description: Relative weights of the operations.
       anyOf: [{$ref: "#/definitions/mix"}, {type: "null"}]
+    distribution:
+      description: How operations are spread over the keys.
+      type: string
+      pattern: "^(uniform|zipf(ian)?(:.+)?)$"
+    value-size:
+      description: Written values are strings of this many bytes, such as 256, 1kB or 4KiB.
+      type: [integer, string, "null"]
     read-mode:
       description: The mode that reads request.
       $ref: "#/definitions/read-mode"

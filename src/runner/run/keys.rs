@@ -47,7 +47,6 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
     {
         return Ok(None);
     }
-    let spec = &scenario.workload;
     let mut found = match probe(shared, scenario, 0).await {
         Found::Data(read) => Some(read),
         Found::Unknown if outlives => None,
@@ -59,7 +58,7 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
             found = Some(read);
             continue;
         }
-        shared.arrivals.use_generator(Box::new(Shifted { inner: workload.generator(spec), first }));
+        shared.arrivals.use_generator(Box::new(Shifted { inner: scenario.generator(), first }));
         return Ok(found.map(|read| {
             format!("the system held earlier data ({read}), so this run's keys start at {first}")
         }));
@@ -125,6 +124,10 @@ struct Shifted {
 
 #[deny(clippy::missing_trait_methods)]
 impl Generator for Shifted {
+    fn keys(&mut self) -> Option<&mut workloads::Keys> {
+        self.inner.keys()
+    }
+
     fn next(&mut self, asker: &Asker<'_>, rng: &mut dyn Rng) -> Op {
         shift(self.inner.next(asker, rng), self.first)
     }

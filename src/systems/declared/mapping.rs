@@ -4,7 +4,10 @@
 //! a field that no response has, the likely cause is the mapping, and a checker would blame the system.
 
 use super::Declared;
-use crate::{adapter::exchange, operations};
+use crate::{
+    adapter::{exchange, padding},
+    operations,
+};
 use checkers::{Key, Op, Ret, Value};
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -168,6 +171,7 @@ fn is_empty(value: &Value) -> bool {
 fn only_integers(value: &Value) -> bool {
     match value {
         Value::List(list) => list.iter().all(only_integers),
+        Value::Text(text) => padding::unpad(text).is_some(),
         _ => matches!(value, Value::Int(_)),
     }
 }
