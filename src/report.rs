@@ -21,6 +21,7 @@ mod messages;
 mod overview;
 mod points;
 mod replicas;
+pub(crate) mod scale;
 pub mod text;
 mod timeline;
 mod words;
@@ -29,6 +30,7 @@ use crate::{analysis::judge::Results, exit, scenario::plan::TestPlan};
 use anyhow::Result;
 use content::Content;
 use hosts::store::Store;
+pub(crate) use overview::colour;
 
 /// Why the verdict is what it is, in a line.
 pub(crate) fn summary(results: &Results) -> String {
@@ -60,13 +62,16 @@ fn histograms(results: &Results, store: &Store) -> Result<()> {
     for series in p.by_f.iter().chain(&p.by_path) {
         let name = series.path.as_ref().or(series.f.as_ref());
         let Some(name) = name.filter(|_| series.ok > 0) else { continue };
-        let plain: String =
-            name.chars().map(|c| if c.is_alphanumeric() || c == '-' { c } else { '_' }).collect();
         let mut text = Vec::new();
         series.response.write_hgrm(&mut text)?;
-        store.write(&format!("latency-{plain}.hgrm"), text)?;
+        store.write(&format!("latency-{}.hgrm", file_name(name)), text)?;
     }
     Ok(())
+}
+
+/// A name as part of a file's name.
+pub(crate) fn file_name(name: &str) -> String {
+    name.chars().map(|c| if c.is_alphanumeric() || c == '-' { c } else { '_' }).collect()
 }
 
 /// Data as text that may stand in a script of a page, whatever it contains.
@@ -75,7 +80,7 @@ fn esc(data: &serde_json::Value) -> String {
 }
 
 /// A number with its thousands apart: `12,345`.
-fn count(number: u64) -> String {
+pub(crate) fn count(number: u64) -> String {
     let digits = number.to_string();
     let mut out = String::new();
     for (i, digit) in digits.chars().enumerate() {

@@ -8,6 +8,7 @@ pub mod logs;
 pub mod node_watch;
 pub mod progress;
 pub(crate) mod record;
+pub(crate) mod resources;
 pub(crate) mod responses;
 pub(crate) mod restarts;
 pub mod run;

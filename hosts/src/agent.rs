@@ -220,6 +220,29 @@ pub enum Request {
     },
 }
 
+/// Requests of later releases: [`Request`] is exhaustive and cannot gain variants.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(tag = "do", rename_all = "kebab-case")]
+pub(crate) enum Extension {
+    /// The CPU time and memory of a process and its descendants.
+    Footprint { pid: i32 },
+}
+
+/// A request of either kind, with its number.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Numbered<R> {
+    pub(crate) id: u64,
+    #[serde(flatten)]
+    pub(crate) request: R,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum AnyRequest {
+    Released(Request),
+    Extension(Extension),
+}
+
 /// Only keeps a container, and so its network, alive.
 pub fn hold() -> ! {
     loop {
@@ -274,11 +297,14 @@ pub fn serve(run: &str, folder: Option<&std::path::Path>) -> std::io::Result<()>
     for line in std::io::stdin().lock().lines() {
         let Ok(line) = line else { break };
         at_work.retain(|thread| !thread.is_finished());
-        match serde_json::from_str::<Call>(&line) {
-            Ok(Call { id, request }) => {
+        match serde_json::from_str::<Numbered<AnyRequest>>(&line) {
+            Ok(Numbered { id, request }) => {
                 let (agent, answers) = (agent.clone(), answers.clone());
                 at_work.push(std::thread::spawn(move || {
-                    let result = agent.carry_out(request);
+                    let result = match request {
+                        AnyRequest::Released(request) => agent.carry_out(request),
+                        AnyRequest::Extension(request) => agent.carry_out_extension(request),
+                    };
                     let _ = answers.send(Answer { id, result });
                 }));
             }
@@ -314,6 +340,12 @@ fn value<T: Serialize>(result: Result<T, String>) -> Result<Value, String> {
 }
 
 impl Agent {
+    fn carry_out_extension(&self, request: Extension) -> Result<Value, String> {
+        match request {
+            Extension::Footprint { pid } => value(Ok(crate::footprint::of_each(&[Some(pid)])[0])),
+        }
+    }
+
     fn carry_out(&self, request: Request) -> Result<Value, String> {
         match request {
             Request::Hello => value(Ok(serde_json::json!({

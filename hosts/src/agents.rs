@@ -7,10 +7,10 @@
 //! When the controller ends, however that happens, the agent's standard input ends, and the agent
 //! undoes what it did.
 
-use crate::agent::{Answer, Call, Request};
+use crate::agent::{Answer, Numbered, Request};
 use anyhow::{Context, Result, bail};
 use parking_lot::Mutex;
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 use std::{
     collections::BTreeMap,
@@ -91,6 +91,11 @@ impl Agent {
 
     /// Asks for something and waits for the answer.
     pub async fn ask<T: DeserializeOwned>(&self, request: Request) -> Result<T, String> {
+        self.send(request).await
+    }
+
+    /// [`Agent::ask`] for any kind of request.
+    pub(crate) async fn send<T: DeserializeOwned>(&self, request: impl Serialize) -> Result<T, String> {
         let id = self.next.fetch_add(1, Relaxed);
         let (reply, answer) = oneshot::channel();
         let gone = || format!("{} is gone", self.what);
@@ -98,7 +103,7 @@ impl Agent {
             Some(waiting) => waiting.insert(id, reply),
             None => return Err(gone()),
         };
-        let mut line = serde_json::to_vec(&Call { id, request }).map_err(|e| e.to_string())?;
+        let mut line = serde_json::to_vec(&Numbered { id, request }).map_err(|e| e.to_string())?;
         line.push(b'\n');
         let mut stdin = self.stdin.lock().await;
         let written = match &mut *stdin {

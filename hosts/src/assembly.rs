@@ -364,6 +364,10 @@ impl TestedCluster for Assembly {
         self.p.processes.deaths().await
     }
 
+    async fn footprints(&self) -> Vec<Option<crate::footprint::Footprint>> {
+        self.p.processes.footprints(self.names.len()).await
+    }
+
     async fn fetch_log(&self, node: &Node) {
         if let Ok(i) = self.index("log", &node.name) {
             self.p.processes.fetch_log(i).await;

@@ -30,6 +30,7 @@ pub mod docker;
 pub mod external;
 mod file_watch;
 pub mod firewall;
+pub mod footprint;
 pub mod machine;
 pub mod netns;
 pub mod network;
@@ -106,6 +107,10 @@ pub trait TestedCluster: Cluster {
     async fn tear_down(&self) -> Vec<String>;
     /// Nodes that ended by themselves, in words.
     async fn deaths(&self) -> Vec<String>;
+    /// What each node uses, where that can be measured.
+    async fn footprints(&self) -> Vec<Option<footprint::Footprint>> {
+        vec![None; self.members().len()]
+    }
     /// Brings the local copy of a node's log up to date, if the node logs elsewhere.
     async fn fetch_log(&self, _node: &Node) {}
     /// The last lines of a node's log, if it has one.

@@ -12,6 +12,8 @@ pub(crate) struct Entry {
     pub(crate) state: char,
     /// Start time in clock ticks since boot. Tells apart two processes that had the same pid.
     pub(crate) started: u64,
+    /// The CPU time of the process and of the children that it has reaped, in clock ticks.
+    pub(crate) ticks: u64,
 }
 
 /// Reads one process. `None` once it has exited.
@@ -31,6 +33,7 @@ pub(crate) fn entry(pid: i32) -> Option<Entry> {
         group: group.parse().ok()?,
         state: state.chars().next()?,
         started: started.parse().ok()?,
+        ticks: fields.get(11..15)?.iter().flat_map(|ticks| ticks.parse::<u64>()).sum(),
     })
 }
 

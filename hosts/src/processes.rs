@@ -1,7 +1,11 @@
 //! The nodes' processes, wherever they run: what can be done to them is the same everywhere.
 
-use crate::Part;
+use crate::{
+    Part,
+    footprint::{self, Footprint},
+};
 use async_trait::async_trait;
+use futures_util::future::join_all;
 use nemesis::{Limits, NodeState, Usage};
 use std::process::Command;
 
@@ -55,6 +59,12 @@ pub trait Processes: Part {
     /// Limits what it may use.
     async fn limit(&self, _i: usize, _limits: Limits) -> Result<(), String> {
         Err("this kind of cluster cannot limit what its nodes use".to_owned())
+    }
+    /// The CPU time and memory of the first `nodes` nodes. By default their processes are local.
+    async fn footprints(&self, nodes: usize) -> Vec<Option<Footprint>> {
+        let pids = join_all((0..nodes).map(|i| self.pid(i))).await;
+        let measured = tokio::task::spawn_blocking(move || footprint::of_each(&pids)).await;
+        measured.unwrap_or_else(|_| vec![None; nodes])
     }
     /// What it uses.
     async fn usage(&self, _i: usize) -> Usage {

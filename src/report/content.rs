@@ -13,6 +13,7 @@ use crate::analysis::{
     judge::{Results, Tallies},
     restarts,
 };
+use crate::runner::resources::{Resources, Usage};
 use checkers::{
     Validity, Verdict,
     performance::{Latency, Series},
@@ -36,6 +37,7 @@ pub(super) enum About {
     Latency,
     Replicas,
     Operations,
+    Resources,
     Faults,
     Points,
     Checkers,
@@ -48,6 +50,7 @@ impl About {
             About::Latency => "Latency",
             About::Replicas => "Replicas",
             About::Operations => "Operations",
+            About::Resources => "Resources",
             About::Faults => "Faults",
             About::Points => "Crash points",
             About::Checkers => "Checkers",
@@ -79,6 +82,7 @@ pub(super) fn of(r: &Results) -> Content<'_> {
         (About::Latency, latency(r)),
         (About::Replicas, replicas(r)),
         (About::Operations, operations(r)),
+        (About::Resources, resources(&r.record.resources)),
         (About::Faults, faults(r)),
         (About::Points, points::section(&r.record.triggers)),
         (About::Checkers, vec![Part::Table(checkers(r))]),
@@ -321,6 +325,19 @@ fn operations(r: &Results) -> Vec<Part<'static>> {
         say(format!("One-way link delay: {asked} ms configured, {measured} ms measured."));
     }
     parts
+}
+
+fn resources(all: &Resources) -> Vec<Part<'static>> {
+    let percent = |cores: Option<f64>| cores.map(|cores| format!("{:.0}", cores * 100.0)).unwrap_or_default();
+    let row = |usage: &Usage| {
+        let (mean, peak) =
+            (all.mean(&usage.cpu, (0, u64::MAX)), usage.cpu.iter().flatten().copied().reduce(f64::max));
+        let memory = usage.memory.iter().flatten().max().map_or(0, |bytes| bytes / 1_000_000);
+        vec![usage.name.clone(), percent(mean), percent(peak), count(memory)]
+    };
+    let header = vec!["process", "mean CPU, % of a core", "peak", "peak memory, MB"];
+    let table = Table { header, rows: all.processes.iter().map(row).collect(), numbers: 3 };
+    Vec::from_iter((!all.is_empty()).then_some(Part::Table(table)))
 }
 
 fn faults(r: &Results) -> Vec<Part<'static>> {

@@ -9,8 +9,14 @@
 //! ```
 //! Places are shares of the time that is shown: `overview.js` zooms by changing two numbers.
 
-use super::{count, esc, ms, seconds};
-use crate::{analysis::judge::Results, runner::worker::SAMPLE};
+use super::{count, esc, ms, scale::Scale, seconds};
+use crate::{
+    analysis::judge::Results,
+    runner::{
+        resources::{Resources, Usage},
+        worker::SAMPLE,
+    },
+};
 use checkers::{OpOutcome, Operation, timeline::label};
 use maud::{Markup, PreEscaped, html};
 use serde_json::json;
@@ -50,8 +56,13 @@ impl Palette {
     /// The class of what has this name: one of nine.
     pub(super) fn class(&self, name: &str) -> String {
         let known = self.0.iter().position(|known| known == name);
-        known.map_or_else(|| name.to_owned(), |at| format!("s{}", at % 9 + 1))
+        known.map_or_else(|| name.to_owned(), colour)
     }
+}
+
+/// The class of the n-th of several series: one of nine colours.
+pub(crate) fn colour(at: usize) -> String {
+    format!("s{}", at % 9 + 1)
 }
 
 /// A drawn operation: when it was due and how long it took, both in ns.
@@ -61,37 +72,9 @@ struct Point<'a> {
     operation: &'a Operation,
 }
 
-/// The values of an axis, from the lowest to the highest.
-struct Scale {
-    low: f64,
-    high: f64,
-    log: bool,
-}
-
 impl Scale {
-    /// From 0 at the bottom to 1 at the top.
-    fn place(&self, value: f64) -> f64 {
-        let at = match self.log {
-            true => (value.max(self.low) / self.low).ln() / (self.high / self.low).ln(),
-            false => (value - self.low) / (self.high - self.low),
-        };
-        at.clamp(0.0, 1.0)
-    }
-
     fn y(&self, value: f64) -> i64 {
         (HIGH * (1.0 - self.place(value))).round() as i64
-    }
-
-    fn marks(&self) -> Vec<f64> {
-        if self.log {
-            let decades = self.low.log10().ceil() as i32..=self.high.log10().floor() as i32;
-            return decades.map(|decade| 10f64.powi(decade)).collect();
-        }
-        let rough = self.high / 3.0;
-        let decade = 10f64.powf(rough.log10().floor());
-        let step = [1.0, 2.0, 5.0, 10.0].into_iter().map(|n| n * decade).find(|step| *step >= rough);
-        let step = step.unwrap_or(rough).max(1.0);
-        (0..=(self.high / step) as usize).map(|i| i as f64 * step).collect()
     }
 }
 
@@ -130,7 +113,15 @@ pub(super) fn draw(
             (rate(r, &load, to))
             @if let Some(keys) = keys { (divergent(r, keys, to)) }
             @if !drawn.is_empty() { (latency(r, &drawn, &scale, to, palette)) }
+            (resources(r, to))
             div.lane.times { span.name {} div.plot { (times(to)) } }
+            @if !r.record.resources.is_empty() {
+                p.legend {
+                    @for (at, usage) in r.record.resources.processes.iter().enumerate() {
+                        span class=(format!("key {}", colour(at))) { (usage.name) }
+                    }
+                }
+            }
             div.tip hidden {}
             script type="application/json" { (PreEscaped(esc(&data(&drawn, &scale)))) }
             figcaption.quiet {
@@ -367,6 +358,36 @@ fn latency(r: &Results, drawn: &[&Point<'_>], scale: &Scale, to: f64, palette: &
         @for name in names(drawn) { path class=(format!("dots {}", palette.class(name))) d=(dots(name)) {} }
     };
     panel("latency", "latency", scale, " ms", shades(r), curve)
+}
+
+/// The CPU and memory use of each process.
+fn resources(r: &Results, to: f64) -> Markup {
+    let Resources { times_ns, processes, .. } = &r.record.resources;
+    let draw = |name: &str, unit: &str, values: &dyn Fn(&Usage) -> Vec<Option<f64>>| {
+        let most = processes.iter().flat_map(values).flatten().fold(3.0, f64::max);
+        let scale = Scale { low: 0.0, high: most * 1.25, log: false };
+        let line = |usage: &Usage| {
+            let (mut path, mut pen) = (String::new(), 'M');
+            for (value, ends) in values(usage).into_iter().zip(times_ns.windows(2)) {
+                let [from, until] = [ends[0], ends[1]].map(|ns| (ns as f64 / 1e9 / to * WIDE).min(WIDE));
+                path.extend(value.map(|value| format!("{pen}{from:.0} {}H{until:.0}", scale.y(value))));
+                pen = if value.is_some() { 'L' } else { 'M' };
+            }
+            path
+        };
+        let lines = html! {
+            @for (at, usage) in processes.iter().enumerate() {
+                path class=(format!("trace {}", colour(at))) d=(line(usage)) { title { (usage.name) } }
+            }
+        };
+        panel(name, "usage", &scale, unit, shades(r), lines)
+    };
+    html! {
+        @if !processes.is_empty() {
+            (draw("CPU", " %", &|usage| usage.cpu.iter().map(|cores| cores.map(|cores| cores * 100.0)).collect()))
+            (draw("memory", " MB", &|usage| usage.memory.iter().map(|bytes| bytes.map(|bytes| bytes as f64 / 1e6)).collect()))
+        }
+    }
 }
 
 fn x(point: &Point<'_>, to: f64) -> i64 {

@@ -3,7 +3,7 @@
 
 use crate::{
     adapter::Program,
-    runner::{executed::Executed, restarts::FailedRestart, triggers::Triggers},
+    runner::{executed::Executed, resources::Resources, restarts::FailedRestart, triggers::Triggers},
 };
 use checkers::{Operation, Verdict};
 use nemesis::{AnyKind, Receipt};
@@ -31,6 +31,9 @@ pub struct Record {
     pub load_operations: u64,
     /// Messages that nodes sent each other during the load, where they are counted.
     pub messages: Option<u64>,
+    /// The CPU and memory use of the nodes and the tester during the load.
+    #[serde(skip_serializing_if = "Resources::is_empty")]
+    pub resources: Resources,
     /// Who was seen to lead, and since when.
     pub leaders: Vec<Leader>,
     /// How many operations arrived under load.

@@ -27,6 +27,7 @@ use crate::{
         node_watch::NodeWatch,
         progress::Progress,
         record::Stint,
+        resources::Sampler,
         responses::{self, Responses},
         restarts,
         triggers::{self, Triggers},
@@ -209,6 +210,9 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     watching.spawn(watch_leaders(trial.defendant.clone(), journal.clone(), leaders.clone()));
     let pulse = Arc::new(Pulse { last: AtomicU64::new(start), still: AtomicU64::new(0) });
     watching.spawn(pulse.clone().watch(clock));
+    let client_log = trial.hooks.client_log().and_then(|log| log.get()).filter(|_| shared.client_programs);
+    let resources = Sampler::new(trial.defendant.clone(), client_log.cloned(), clock);
+    let sampling = matches!(trial.book, Book::File(_)).then(|| watching.spawn(resources.clone().watch()));
     let faults = {
         let (nemesis, schedule, stopped) = (nemesis.clone(), trial.plan.full_schedule.clone(), stop.clone());
         tokio::spawn(async move { nemesis.run_any(&schedule, start, stopped).await })
@@ -235,6 +239,8 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
         End::Planned | End::Violation | End::Interrupt => {}
     }
     record.load_end_ns = clock.now();
+    sampling.inspect(|task| task.abort());
+    record.resources = resources.finish();
     pulse.beat(record.load_end_ns);
     record.stood_still_ns = pulse.still.load(Relaxed);
     stop.cancel();

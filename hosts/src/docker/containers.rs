@@ -6,6 +6,7 @@ use crate::{
     deaths::Deaths,
     processes::{NO_COMMAND, Processes},
 };
+use crate::{agent::Extension, footprint::Footprint};
 use async_trait::async_trait;
 use nemesis::{Capability, Limits, NodeName, NodeState, Usage};
 use parking_lot::Mutex;
@@ -61,6 +62,8 @@ struct Seen {
     /// When the engine began what runs since then, once we have looked: another time is another
     /// process.
     begun: Mutex<Option<String>>,
+    /// The pid that was last measured; 0 if none.
+    pid: std::sync::atomic::AtomicI32,
     excused: AtomicBool,
     cpu_limited: AtomicBool,
     memory_limited: AtomicBool,
@@ -354,6 +357,22 @@ impl Processes for Containers {
 
     async fn pid(&self, i: usize) -> Option<i32> {
         self.inspect(i).await.ok().map(|now| now.pid).filter(|pid| *pid > 0)
+    }
+
+    async fn footprints(&self, nodes: usize) -> Vec<Option<Footprint>> {
+        // Asking the engine costs more than the measurement, so a pid is kept while it is good.
+        let of = async |i: usize| {
+            let (seen, agent) = (&self.states[i], &self.all[i].agent);
+            let pid = match seen.pid.swap(0, Relaxed) {
+                0 if seen.should_run.load(Relaxed) => self.pid(i).await?,
+                0 => return None,
+                known => known,
+            };
+            let used: Footprint = agent.send(Extension::Footprint { pid }).await.ok().flatten()?;
+            seen.pid.store(pid, Relaxed);
+            Some(used)
+        };
+        futures_util::future::join_all((0..nodes).map(of)).await
     }
 
     async fn limit(&self, i: usize, limits: Limits) -> Result<(), String> {

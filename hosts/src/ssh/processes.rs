@@ -3,9 +3,10 @@
 use super::host::Host;
 use crate::{
     Part,
-    agent::Request,
+    agent::{Extension, Request},
     agents::Agent,
     deaths::Deaths,
+    footprint::Footprint,
     processes::{NO_COMMAND, Processes},
 };
 use async_trait::async_trait;
@@ -227,6 +228,13 @@ impl Processes for RemoteProcesses {
 
     async fn fetch_log(&self, i: usize) {
         self.collect_log(i).await;
+    }
+
+    async fn footprints(&self, nodes: usize) -> Vec<Option<Footprint>> {
+        let of = async |i: usize| {
+            self.all[i].agent.send(Extension::Footprint { pid: self.pid(i).await? }).await.ok().flatten()
+        };
+        futures_util::future::join_all((0..nodes).map(of)).await
     }
 
     async fn pid(&self, i: usize) -> Option<i32> {

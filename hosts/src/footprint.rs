@@ -1,0 +1,80 @@
+//! The CPU time and memory of processes, read from `/proc`. Unknown on systems without it.
+
+use crate::process_table::{self, Entry};
+use serde::{Deserialize, Serialize};
+use std::{fs, path::Path};
+
+/// What some processes use.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Footprint {
+    /// CPU time since they started, in nanoseconds.
+    pub cpu_ns: u64,
+    /// Resident memory in bytes. What they share is counted once.
+    pub memory: u64,
+}
+
+/// The unit of CPU times in `/proc`: `USER_HZ` is 100.
+const TICK_NS: u64 = 10_000_000;
+
+/// The resident bytes of a process: private ones, and those of files and shared memory.
+fn resident(pid: i32) -> Option<(u64, u64)> {
+    let status = fs::read(format!("/proc/{pid}/status")).ok()?;
+    let status = String::from_utf8_lossy(&status);
+    let bytes = |name: &str| {
+        let value = status.lines().find_map(|line| line.strip_prefix(name))?;
+        Some(value.trim_end_matches("kB").trim().parse::<u64>().ok()? * 1024)
+    };
+    let private = bytes("RssAnon:")?;
+    Some((private, bytes("VmRSS:")?.saturating_sub(private)))
+}
+
+fn sum(processes: &[Entry], ticks: u64) -> Option<Footprint> {
+    let (private, shared): (Vec<u64>, Vec<u64>) =
+        processes.iter().filter_map(|entry| resident(entry.pid)).unzip();
+    Some(Footprint { cpu_ns: ticks * TICK_NS, memory: private.iter().sum::<u64>() + shared.iter().max()? })
+}
+
+fn of_trees(table: &[Entry], is_root: impl Fn(&Entry) -> bool) -> Option<Footprint> {
+    let members = process_table::with_descendants(table, is_root);
+    sum(&members, members.iter().map(|entry| entry.ticks).sum())
+}
+
+/// For each process: it, its process group and their descendants.
+pub(crate) fn of_each(roots: &[Option<i32>]) -> Vec<Option<Footprint>> {
+    let table = process_table::all();
+    let of = |root: i32| of_trees(&table, |entry| entry.pid == root || entry.group == root);
+    roots.iter().map(|root| root.and_then(of)).collect()
+}
+
+/// This process, without its children.
+pub fn own() -> Option<Footprint> {
+    let cpu = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
+    let memory = sum(&[process_table::entry(std::process::id() as i32)?], 0)?.memory;
+    Some(Footprint { cpu_ns: cpu.tv_sec as u64 * 1_000_000_000 + cpu.tv_nsec as u64, memory })
+}
+
+/// The children of this process whose standard error goes to a file, and their descendants.
+pub fn of_children_logging_to(log: &Path) -> Option<Footprint> {
+    let logs = |pid: i32| fs::read_link(format!("/proc/{pid}/fd/2")).is_ok_and(|stderr| stderr == log);
+    of_trees(&process_table::all(), |entry| entry.parent == std::process::id() as i32 && logs(entry.pid))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_work_of_a_descendant_counts() {
+        let script = "timeout 20 sh -c 'while kill -0 $0; do :; done' $$ 2>/dev/null; exit";
+        let mut shell = std::process::Command::new("sh").args(["-c", script]).spawn().unwrap();
+        let roots = [Some(shell.id() as i32), None];
+        crate::eventually(|| {
+            of_each(&roots)[0].is_some_and(|used| used.cpu_ns >= 50_000_000 && used.memory > 0)
+        });
+        assert_eq!(of_each(&roots)[1], None);
+        shell.kill().unwrap();
+        shell.wait().unwrap();
+        assert!(own().unwrap().memory > 1 << 20);
+    }
+}
