@@ -12,7 +12,6 @@ pub(crate) mod attempts;
 pub(crate) mod exchange;
 pub mod guarded;
 pub(crate) mod hooks;
-pub(crate) mod padding;
 mod program;
 pub(crate) mod readiness;
 pub(crate) mod retry;

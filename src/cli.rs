@@ -3,6 +3,7 @@
 //! Data goes to stdout, progress and errors to stderr; exit codes are those of [`exit`].
 
 mod batch;
+mod bench;
 pub(crate) mod check;
 mod clean;
 mod compare;
@@ -75,6 +76,8 @@ enum Command {
     Explore(Box<explore::Args>),
     /// Reduce a failed run to the fewest faults and nodes that show the same anomaly
     Shrink(shrink::Args),
+    /// Measure latency against throughput at rising rates, up to saturation
+    Bench(Box<bench::Args>),
     /// Write a commented test file to start from, for HTTP, gRPC, a client program or a Compose file
     Init(init::Args),
     /// Invoke each operation and declared fault of a system once, and show how the responses are
@@ -84,7 +87,7 @@ enum Command {
     Check(check::Args),
     /// Run a test in deterministic simulation over many seeds, and shrink failures
     Sim(sim::Args),
-    /// Compare the performance of two runs, or of two directories of runs
+    /// Compare the performance of two runs, two directories of runs or two benchmarks
     Compare(compare::Args),
     /// Browse stored runs through a local web server
     Serve(serve::Args),
@@ -192,6 +195,7 @@ fn carry_out(command: Command) -> Result<u8, Failure> {
         Command::Run(args) => run::main(*args),
         Command::Explore(args) => explore::main(*args),
         Command::Shrink(args) => shrink::main(args),
+        Command::Bench(args) => bench::main(*args),
         Command::Init(args) => init::main(args),
         Command::Try(args) => try_system::main(args),
         Command::Sim(args) => sim::main(args),

@@ -1,6 +1,6 @@
 //! The expression language of test files: Jinja, with a few filters for addresses and encodings.
 
-use crate::adapter::padding;
+use crate::padding;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value, value::ValueKind};
 

@@ -37,6 +37,7 @@ pub mod systems;
 pub mod trial;
 
 mod analysis;
+mod bench;
 mod builder;
 mod compat;
 mod diagnostic;
@@ -46,6 +47,7 @@ mod fault;
 mod idempotency;
 mod lab;
 mod operations;
+mod padding;
 mod reduce;
 mod runner;
 mod shrink;

@@ -69,6 +69,13 @@ fn histograms(results: &Results, store: &Store) -> Result<()> {
     Ok(())
 }
 
+/// The link from the directory of a campaign or a benchmark to the report of one of its runs.
+pub(crate) fn link(run: Option<&Path>) -> Option<String> {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+    let name = |path: &Path| Some(utf8_percent_encode(path.file_name()?.to_str()?, ESCAPED).to_string());
+    Some(format!("runs/{}/{}/report.html", name(run?.parent()?)?, name(run?)?))
+}
+
 /// A name as part of a file's name.
 pub(crate) fn file_name(name: &str) -> String {
     name.chars().map(|c| if c.is_alphanumeric() || c == '-' { c } else { '_' }).collect()

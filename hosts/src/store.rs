@@ -68,6 +68,19 @@ impl Store {
         }
     }
 
+    /// Removes the folder and `latest` in `base`, unless a file has been written below the folder.
+    pub fn discard_if_unused(&self, base: &Path) {
+        fn remove_empty(folder: &Path) -> bool {
+            let inner = fs::read_dir(folder).into_iter().flatten().flatten();
+            let mut folders = inner.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+            folders.all(|entry| remove_empty(&entry.path())) && fs::remove_dir(folder).is_ok()
+        }
+        if remove_empty(&self.folder) {
+            let _ = self.folder.parent().map(fs::remove_dir);
+            let _ = Some(base.join("latest")).filter(|link| !link.exists()).map(fs::remove_file);
+        }
+    }
+
     /// The folder.
     pub fn folder(&self) -> &Path {
         &self.folder

@@ -10,7 +10,7 @@
 //! therefore counts as one run, and does not shift a mean.
 
 use super::{Failure, OrArguments};
-use crate::{exit, report::columns::table};
+use crate::{bench, exit, report::columns::table};
 use anyhow::{Context, Result, bail};
 use serde_json::Value as Json;
 use std::{
@@ -21,7 +21,7 @@ use std::{
 /// Two runs, or two folders of runs.
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// The baseline: a run directory, or a directory of runs
+    /// The baseline: a run directory, a directory of runs, or the directory of a benchmark
     base: PathBuf,
     /// The candidate, in the same form
     new: PathBuf,
@@ -47,6 +47,13 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
 
 /// The comparison as a table, and whether anything is slower.
 pub(super) fn compare(base: &Path, new: &Path) -> Result<(String, bool)> {
+    match [base, new].map(bench::compare::file) {
+        [Some(base), Some(new)] => return bench::compare::files(&base, &new),
+        [None, None] => {}
+        _ => {
+            bail!("only one of the two is the result of `bench`: compare two benchmarks, or two sets of runs")
+        }
+    }
     let sides = [figures(base)?, figures(new)?];
     let [old, new] = &sides;
     let names: BTreeSet<&(String, String)> = old.keys().chain(new.keys()).collect();

@@ -8,8 +8,8 @@ use super::{
     runtime,
 };
 use crate::{
-    diagnostic::notice,
-    exit::{self, Refused},
+    diagnostic::{Diagnostic, notice},
+    exit,
     explore::{
         Settings, Subject, explore, report,
         summary::{FINDINGS, Summary},
@@ -37,6 +37,9 @@ pub(super) struct Args {
     /// The workloads [default: the test's; for a built-in system, all that it supports]
     #[arg(short, long, value_name = "NAME,…", value_delimiter = ',', help_heading = heading::LOAD)]
     workload: Vec<String>,
+    /// Operations per second [default: the test's, or adapted to the system]
+    #[arg(long, help_heading = heading::LOAD)]
+    rate: Option<f64>,
     /// The kinds of faults [default: those that the system claims to tolerate]
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', help_heading = heading::LOAD)]
     faults: Vec<String>,
@@ -64,7 +67,11 @@ pub(super) struct Args {
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
-    let load = |workload: Option<&str>| args.selection.load(workload);
+    let load = |workload: Option<&str>| {
+        let mut file = args.selection.load(workload)?;
+        file.set("load.rate", args.rate, |test| &mut test.load.rate);
+        Ok::<_, Diagnostic>(file)
+    };
     if load(args.workload.first().map(String::as_str)).or_arguments()?.scenario.cluster.on == On::Netns {
         hosts::machine::become_root().map_err(|why| anyhow!("`--on netns`: {why}")).or_arguments()?;
     }
@@ -96,11 +103,8 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             notice(format!("{error:#}"));
         }
     };
-    let summary = explore(&lab, &subject, &settings, &publish).inspect_err(|error| {
-        if error.is::<Refused>() {
-            discard(&store, &args.store);
-        }
-    })?;
+    let summary =
+        explore(&lab, &subject, &settings, &publish).inspect_err(|_| store.discard_if_unused(&args.store))?;
     drop(lab);
     publish(&summary);
     if args.json {
@@ -115,13 +119,6 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         );
     }
     Ok(exit::of(summary.valid))
-}
-
-/// Removes the directory of a campaign that ran nothing.
-fn discard(store: &Store, root: &Path) {
-    let _ = fs::remove_dir_all(store.folder());
-    let _ = fs::remove_file(root.join("latest"));
-    let _ = store.folder().parent().map(fs::remove_dir);
 }
 
 fn write(summary: &Summary, store: &Store, root: &Path) -> Result<()> {

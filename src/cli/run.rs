@@ -209,19 +209,9 @@ struct Cell {
     flags: Vec<(&'static str, String)>,
 }
 
-/// All runs that are asked for: each cell of the matrix with each seed.
-struct Runs {
-    cells: Vec<Cell>,
-    seeds: RangeInclusive<u64>,
-    shard: Shard,
-}
-
-impl Runs {
-    fn new(args: &Args) -> Result<Runs, Diagnostic> {
-        let drawn = args.seed.unwrap_or_else(fresh_seed);
-        // Without flags: they may be meant for the systems of the matrix.
-        let test = resolve::load(args, Scenario::default)?.scenario;
-        let Matrix { system, protocol, nemesis, nodes } = &test.matrix;
+impl Cell {
+    fn all(args: &Args, matrix: &Matrix) -> Result<Vec<Cell>, Diagnostic> {
+        let Matrix { system, protocol, nemesis, nodes } = matrix;
         if !protocol.is_empty() && !system.is_empty() && !system.iter().any(|name| name == BUNDLED) {
             return Err(Diagnostic::plain(format!(
                 "`matrix.protocol` is for {BUNDLED}, which is not in `matrix.system`"
@@ -234,18 +224,9 @@ impl Runs {
                 limits::CELLS
             )));
         }
-        let first = args.seed.or(test.seed).unwrap_or(drawn);
-        let seeds = match (&args.seeds, args.repeat) {
-            (Some(Seeds(seeds)), _) => seeds.clone(),
-            (None, 0) => return Err(Diagnostic::plain("`--repeat 0` would check nothing")),
-            (None, more) => {
-                let last = first.checked_add(u64::from(more) - 1);
-                first..=last.ok_or_else(|| Diagnostic::plain("`--repeat` runs past the largest seed"))?
-            }
-        };
         let mut cells: Vec<Cell> = Vec::new();
-        for cell in args.cells(&test.matrix) {
-            let flags = cell.of_cell(&test.matrix);
+        for cell in args.cells(matrix) {
+            let flags = cell.of_cell(matrix);
             let plain = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '-' };
             let stem = |value: &String| {
                 Path::new(value).file_stem().unwrap_or_default().to_string_lossy().into_owned()
@@ -259,10 +240,36 @@ impl Runs {
             if cells.iter().any(|other| other.suffix == suffix) {
                 suffix += &format!("-{}", cells.len() + 1);
             }
-            // What is wrong with a cell is told before anything starts.
-            cell.test(&suffix, *seeds.start())?;
             cells.push(Cell { args: cell, suffix, flags });
         }
+        Ok(cells)
+    }
+}
+
+/// All runs that are asked for: each cell of the matrix with each seed.
+struct Runs {
+    cells: Vec<Cell>,
+    seeds: RangeInclusive<u64>,
+    shard: Shard,
+}
+
+impl Runs {
+    fn new(args: &Args) -> Result<Runs, Diagnostic> {
+        let drawn = args.seed.unwrap_or_else(fresh_seed);
+        // Without flags: they may be meant for the systems of the matrix.
+        let test = resolve::load(args, Scenario::default)?.scenario;
+        let first = args.seed.or(test.seed).unwrap_or(drawn);
+        let seeds = match (&args.seeds, args.repeat) {
+            (Some(Seeds(seeds)), _) => seeds.clone(),
+            (None, 0) => return Err(Diagnostic::plain("`--repeat 0` would check nothing")),
+            (None, more) => {
+                let last = first.checked_add(u64::from(more) - 1);
+                first..=last.ok_or_else(|| Diagnostic::plain("`--repeat` runs past the largest seed"))?
+            }
+        };
+        let cells = Cell::all(args, &test.matrix)?;
+        // What is wrong with a cell is told before anything starts.
+        cells.iter().try_for_each(|cell| cell.args.test(&cell.suffix, *seeds.start()).map(drop))?;
         let runs = Runs { cells, seeds, shard: args.shard.unwrap_or(Shard { number: 1, of: 1 }) };
         match runs.count() {
             0 => Err(Diagnostic::plain("this shard of the runs is empty")),

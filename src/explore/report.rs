@@ -7,12 +7,12 @@ use crate::{
         columns::{Table, WIDTH, fitted, paragraph},
         html::{shell, table},
         junit::text as xml_text,
+        link,
         text::word,
     },
 };
 use checkers::Validity;
 use maud::{Markup, html};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use std::{path::Path, time::Duration};
 
@@ -124,13 +124,6 @@ pub(crate) fn text(s: &Summary, folder: &Path, command: &dyn Fn(&Path) -> String
         out += &format!("  {}\n", command(&folder.join(&f.test_file)));
     }
     out + &format!("\n{} {}: {}\n", word(s.valid), s.name, folder.join("report.html").display())
-}
-
-/// The link from the campaign's directory to the report of a run in the same store.
-fn link(run: Option<&Path>) -> Option<String> {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
-    let name = |path: &Path| Some(utf8_percent_encode(path.file_name()?.to_str()?, ESCAPED).to_string());
-    Some(format!("runs/{}/{}/report.html", name(run?.parent()?)?, name(run?)?))
 }
 
 pub(crate) fn page(s: &Summary) -> String {

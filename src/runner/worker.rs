@@ -13,8 +13,9 @@ mod arrivals;
 pub(crate) mod declared;
 
 use crate::{
-    adapter::{Adapter, Node, Session, exchange, padding, retry},
+    adapter::{Adapter, Node, Session, exchange, retry},
     operations::rehearsal::Rehearsal,
+    padding,
     runner::{clock::Clock, journal::Journal, record::Stint, responses::Responses},
     scenario::plan::ClientPlan,
     time::{sleep, timeout},

@@ -7,7 +7,7 @@ use super::{
     system::Profile,
     system_spec::SystemSpec,
 };
-use crate::{adapter::padding, operations::Declared};
+use crate::{operations::Declared, padding};
 use checkers::DynModel;
 use std::{
     fmt,

@@ -13,7 +13,7 @@ pub(crate) const JOBS: usize = 1_024;
 /// Cells of a matrix.
 pub(crate) const CELLS: usize = 10_000;
 const TIME_LIMIT_HOURS: u64 = 168;
-const RATE: std::ops::RangeInclusive<f64> = 0.001..=1_000_000.0;
+pub(crate) const RATE: std::ops::RangeInclusive<f64> = 0.001..=1_000_000.0;
 const FAULTS: u128 = 1_000_000;
 const WEIGHT: u32 = 10_000;
 

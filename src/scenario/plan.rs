@@ -137,7 +137,8 @@ impl TestPlan {
             nemesis::schedule_any(&faults, scenario.load.time_limit, &mut stream(seed, "nemesis"));
         let voters = nodes.len() - scenario.system.learners as usize;
         cut_some_link(&mut schedule, &faults, &nodes[..voters]);
-        let clients = seat(scenario.load.clients as usize, scenario.client_nodes().len());
+        let mut clients = seat(scenario.load.clients as usize, scenario.client_nodes().len());
+        clients.iter_mut().for_each(|client| client.fails_over |= scenario.system.extensions.all_fail_over);
         let scenario = Scenario { seed: Some(seed), nemesis: NemesisSpec::of(&faults), ..scenario.clone() };
         TestPlan {
             scenario,

@@ -1,10 +1,10 @@
 //! The flags of `run` that choose and configure a system, for commands that make their own plans.
 
-use super::{Args, resolve};
+use super::{Args, Cell, resolve};
 use crate::{
     cli::{heading, settings::Settings},
     diagnostic::Diagnostic,
-    scenario::{ANY, On, TestFile},
+    scenario::{ANY, On, Scenario, TestFile},
     systems::Protocol,
 };
 use clap::{Args as _, FromArgMatches};
@@ -29,19 +29,16 @@ pub(in crate::cli) struct Selection {
     /// The Compose services that clients talk to, unless the system has roles
     #[arg(long, value_name = "NAME,…", requires = "compose", value_delimiter = ',', help_heading = heading::SYSTEM)]
     service: Vec<String>,
-    /// Number of nodes [default: the test's, or mostly 3]
+    /// Number of nodes [default: the test's; `explore` mostly takes 3]
     #[arg(long, value_parser = crate::cli::maelstrom::node_count, help_heading = heading::SYSTEM)]
     nodes: Option<u32>,
     /// The consistency model to check, in place of the system's default
     #[arg(long, value_name = "MODEL", value_delimiter = ',', help_heading = heading::CHECKING)]
     claims: Vec<String>,
-    /// Operations per second [default: the test's, or adapted to the system]
-    #[arg(long, help_heading = heading::LOAD)]
-    rate: Option<f64>,
     /// The replication protocol
     #[arg(long, help_heading = heading::BUNDLED)]
     protocol: Option<Protocol>,
-    /// Inject a bug (see `tribunal list bugs`); the search gets no hint of what reveals it
+    /// Inject a bug (see `tribunal list bugs`), without the test and the plan that reveal it
     #[arg(long, value_name = "NAME", help_heading = heading::BUNDLED)]
     bug: Option<String>,
 }
@@ -49,6 +46,23 @@ pub(in crate::cli) struct Selection {
 impl Selection {
     /// The test with the flags applied, for its own workload or for another.
     pub(in crate::cli) fn load(&self, workload: Option<&str>) -> Result<TestFile, Diagnostic> {
+        resolve::configure(&self.args(workload)?, 0)
+    }
+
+    /// The same for each cell of the test's matrix, with the cell's name. Without a matrix that is empty.
+    pub(in crate::cli) fn cells(
+        &self,
+        workload: Option<&str>,
+    ) -> Result<Vec<(String, TestFile)>, Diagnostic> {
+        let args = self.args(workload)?;
+        let matrix = resolve::load(&args, Scenario::default)?.scenario.matrix;
+        let load = |cell: Cell| {
+            Ok((cell.suffix.trim_start_matches('-').to_owned(), resolve::configure(&cell.args, 0)?))
+        };
+        Cell::all(&args, &matrix)?.into_iter().map(load).collect()
+    }
+
+    fn args(&self, workload: Option<&str>) -> Result<Args, Diagnostic> {
         if self.test.as_deref() == Some(ANY) {
             return Err(Diagnostic::plain(
                 "the test `any` draws a system's settings; name a system or a test file",
@@ -65,12 +79,11 @@ impl Selection {
             service: self.service.clone(),
             nodes: self.nodes,
             claims: self.claims.clone(),
-            rate: self.rate,
             protocol: self.protocol,
             ..Args::from_arg_matches(&no_flags).map_err(|error| Diagnostic::plain(error.to_string()))?
         };
         // As a setting, since `run --bug` would also choose the test that reveals it.
         args.settings.set.extend(self.bug.iter().map(|bug| ("bug".to_owned(), bug.as_str().into())));
-        resolve::configure(&args, 0)
+        Ok(args)
     }
 }
