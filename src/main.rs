@@ -2,6 +2,10 @@
 
 use std::process::ExitCode;
 
+/// Requests and histories are made of many small allocations that other threads free.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     tribunal::cli::main()
 }

@@ -1,21 +1,17 @@
 //! What a client may add about the operation in progress: the raw response, and the node that gave it.
 //! Reports show these for the operations of a counterexample.
 
-use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 
 /// The most bytes kept of a response.
 const LONGEST: usize = 400;
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Exchange {
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) response: Option<String>,
     /// The name or address of the node that served the request.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) node: Option<String>,
     /// The expression for the result, if the response has none of its fields. Only during warm-up.
-    #[serde(skip)]
     pub(crate) lacking: Option<String>,
 }
 

@@ -20,8 +20,10 @@ pub(crate) type Invocation = (u64, u64);
 struct Line {
     process: u64,
     time: u64,
-    #[serde(flatten)]
-    exchange: Exchange,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    response: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node: Option<String>,
 }
 
 /// Writes the file, once there is something to write. Errors cost only the responses.
@@ -41,16 +43,18 @@ impl Responses {
         Responses { path, file: OnceLock::new(), names: names.collect() }
     }
 
-    pub(crate) fn record(&self, (process, time): Invocation, mut exchange: Exchange) {
+    pub(crate) fn record(&self, (process, time): Invocation, exchange: Exchange) {
         if exchange == Exchange::default() {
             return;
         }
-        exchange.node = exchange.node.map(|node| self.names.get(&node).cloned().unwrap_or(node));
-        let file = self
-            .file
-            .get_or_init(|| File::create(&self.path).ok().map(|file| Mutex::new(BufWriter::new(file))));
-        if let (Some(file), Ok(line)) = (file, serde_json::to_string(&Line { process, time, exchange })) {
-            let _ = writeln!(file.lock(), "{line}");
+        let node = exchange.node.map(|node| self.names.get(&node).cloned().unwrap_or(node));
+        let file = self.file.get_or_init(|| {
+            File::create(&self.path).ok().map(|file| Mutex::new(BufWriter::with_capacity(1 << 16, file)))
+        });
+        let line = Line { process, time, response: exchange.response, node };
+        if let (Some(file), Ok(mut line)) = (file, serde_json::to_vec(&line)) {
+            line.push(b'\n');
+            let _ = file.lock().write_all(&line);
         }
     }
 
@@ -67,7 +71,9 @@ pub(crate) fn read(directory: &Path, wanted: &BTreeSet<Invocation>) -> BTreeMap<
         .into_iter()
         .flat_map(|file| BufReader::new(file).lines().map_while(Result::ok));
     let all = lines.filter_map(|line| serde_json::from_str::<Line>(&line).ok());
-    all.map(|line| ((line.process, line.time), line.exchange))
-        .filter(|(key, _)| wanted.contains(key))
-        .collect()
+    all.map(|Line { process, time, response, node }| {
+        ((process, time), Exchange { response, node, lacking: None })
+    })
+    .filter(|(key, _)| wanted.contains(key))
+    .collect()
 }

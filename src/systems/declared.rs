@@ -10,6 +10,7 @@
 //! An answer that is neither `ok` nor `fail` leaves the outcome unknown.
 
 mod adapter;
+mod arguments;
 mod caveats;
 mod check;
 mod client;

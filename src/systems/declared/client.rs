@@ -3,11 +3,10 @@
 //! An operation is `fail` only if none of its steps can have taken effect.
 
 use super::{
-    DeclaredAdapter, OPERATIONS, Request, RunState, env,
+    DeclaredAdapter, OPERATIONS, Request, RunState, arguments, env,
     question::{Purpose, Question, Unclear},
     request::Steps,
     response::Response,
-    template::known,
     words,
 };
 use crate::adapter::Session;
@@ -47,7 +46,7 @@ impl RequestClient {
         let own = matches!(op, Op::Custom { .. })
             && (self.state.declaration.is_some() || !OPERATIONS.contains(&op.f()));
         let purpose = if steps.listed || own { Purpose::Step } else { Purpose::Single };
-        let arguments = known(words::scope(checkers::jsonl::words(op).into()));
+        let arguments = arguments::of(op);
         let mut scope = merge_maps([arguments.clone(), self.question.nodes.clone()]);
         for (index, step) in steps.all.iter().enumerate() {
             if let Some(condition) = &step.condition

@@ -85,7 +85,7 @@ impl Question {
         }
         Ok(Rendered {
             method,
-            url: format!("{}://{}{path}", self.access.scheme(), self.http_address),
+            url: [self.access.scheme(), "://", &self.http_address, &path].concat(),
             headers,
             body,
         })
@@ -96,14 +96,13 @@ impl Question {
         Rendered { method, url, headers, body }: &Rendered<'_>,
     ) -> Result<Answer, Unclear> {
         self.note_request(|| format!("{method} {url} {body}"));
-        let made = http::Request::builder().method(*method).uri(url).body(body.clone());
-        let mut made = made.map_err(|e| Unclear::Fail(format!("{url}: {e}")))?;
-        *made.headers_mut() = headers.clone();
+        let wrong = |error: &dyn std::fmt::Display| Unclear::Fail(format!("{url}: {error}"));
+        let target = parse(url, self.origin.as_ref()).map_err(|error| wrong(&error))?;
+        let mut made = reqwest::Request::new(method.parse().map_err(|error| wrong(&error))?, target);
+        (*made.headers_mut(), *made.body_mut()) = (headers.clone(), Some(body.clone().into()));
         let http = self.http.get_or_init(|| Http::new(self.access.tls.as_deref()));
-        let answer = http.as_ref().map_err(|why| Unclear::Fail(why.clone()))?.ask(made).await?;
-        self.note_response(|| {
-            format!("{} {}", answer.status.as_u16(), String::from_utf8_lossy(&answer.body))
-        });
+        let answer = http.as_ref().map_err(|why| Unclear::Fail(why.clone()))?.send(made).await?;
+        self.note_response(|| [answer.status.as_str(), " ", &String::from_utf8_lossy(&answer.body)].concat());
         Ok(answer)
     }
 
@@ -195,6 +194,19 @@ fn is_at(url: &Url, node: &str) -> bool {
     host(url) == host(&node) && (!shared || url.port_or_known_default() == node.port_or_known_default())
 }
 
+/// [`Url::parse`], without parsing the host again if it is that of `origin`.
+fn parse(url: &str, origin: Option<&Url>) -> Result<Url, impl std::fmt::Display + use<>> {
+    let is_plain = |rest: &str| rest.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#');
+    let known = origin
+        .and_then(|origin| Some((origin, url.strip_prefix(origin.as_str()).filter(|rest| is_plain(rest))?)));
+    let Some((origin, rest)) = known else { return Url::parse(url) };
+    let (mut parsed, target) = (origin.clone(), &url[url.len() - rest.len() - 1..]);
+    let (path, query) = target.split_once('?').map_or((target, None), |(path, query)| (path, Some(query)));
+    parsed.set_path(path);
+    parsed.set_query(query);
+    Ok(parsed)
+}
+
 /// The target of a `Location`, relative to the URL that was requested (RFC 3986, section 5).
 fn resolve(from: &str, location: &str) -> Option<Url> {
     Url::parse(from).ok()?.join(location).ok()
@@ -214,6 +226,14 @@ mod tests {
             ("http://b:2/x", "http://b:2/x"),
         ] {
             assert_eq!(resolve("http://a:1/kv/1?x", location).unwrap().as_str(), expected);
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_known_origin_changes_no_url(rest in r#"[/?#.%2eE@:\\ a"'<{ä\t]{0,10}"#) {
+            let (origin, url) = (Url::parse("http://a:1").unwrap(), format!("http://a:1/{rest}"));
+            proptest::prop_assert_eq!(parse(&url, Some(&origin)).ok(), Url::parse(&url).ok());
         }
     }
 

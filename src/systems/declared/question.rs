@@ -31,6 +31,8 @@ pub(super) struct Question {
     basic: Option<HeaderValue>,
     pub(super) node: Node,
     pub(super) http_address: String,
+    /// The root URL of `http_address`.
+    pub(super) origin: Option<reqwest::Url>,
     pub(super) grpc_address: String,
     /// What templates know of the nodes: the same for all requests.
     pub(super) nodes: Value,
@@ -67,11 +69,13 @@ impl Question {
             let own = port.and_then(|port| node.ports.get(port.as_str()));
             own.map_or_else(|| adapter.address(node), ToString::to_string)
         };
+        let http_address = address(spec.http.as_ref().and_then(|http| http.port.as_ref()));
         Ok(Question {
             http: OnceLock::new(),
             grpc: OnceLock::new(),
             basic: login.and_then(|login| format!("Basic {}", STANDARD.encode(login)).parse().ok()),
-            http_address: address(spec.http.as_ref().and_then(|http| http.port.as_ref())),
+            origin: format!("{}://{http_address}/", access.scheme()).parse().ok(),
+            http_address,
             grpc_address: address(spec.grpc.as_ref().and_then(|grpc| grpc.port.as_ref())),
             node: node.clone(),
             nodes: spec.scope(node, &adapter.run, json!({})),
@@ -110,7 +114,8 @@ impl Question {
         purpose: Purpose,
     ) -> Result<Response, Unclear> {
         let response = match &request.call {
-            Some(call) => self.call(call, request, scope, purpose).await,
+            // Boxed, since its state is large and would be copied for every HTTP request too.
+            Some(call) => Box::pin(self.call(call, request, scope, purpose)).await,
             None => self.request(request, scope, purpose).await,
         };
         response.map_err(|unclear| match unclear {

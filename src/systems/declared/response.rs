@@ -5,6 +5,7 @@
 
 use super::{
     Request,
+    arguments::variables,
     grpc::CODES,
     template::{Expression, known},
 };
@@ -16,7 +17,7 @@ use minijinja::{
 };
 use serde_json::{Map, Value as Json};
 use std::sync::{
-    Arc,
+    Arc, OnceLock,
     atomic::{AtomicBool, Ordering::Relaxed},
 };
 use tonic::Code;
@@ -27,10 +28,19 @@ enum Raw {
     Grpc(Code, String),
 }
 
-pub(super) struct Response {
-    raw: Raw,
+struct Parsed {
+    /// All variables of the response's expressions.
     scope: Value,
     is_json: bool,
+}
+
+pub(super) struct Response {
+    raw: Raw,
+    headers: Value,
+    /// The variables of its request.
+    outer: Value,
+    /// Made when an expression needs it: most writes have none.
+    parsed: OnceLock<Parsed>,
     /// The status says that there is no value, whatever the body holds.
     absent: bool,
 }
@@ -38,27 +48,53 @@ pub(super) struct Response {
 impl Response {
     pub(super) fn new(request: &Request, mut answer: Answer, scope: Value) -> Response {
         let status = answer.status.as_u16();
-        let text = String::from_utf8_lossy(&answer.body);
-        let parsed = serde_json::from_str::<Json>(text.trim_start_matches('\u{feff}')).ok();
-        let is_json = parsed.is_some();
-        let body = parsed.unwrap_or_else(|| text.into_owned().into());
         let headers = Value::from_object(Headers(std::mem::take(&mut answer.headers)));
-        let scope = merge_maps([context! { status, body => known(body), headers }, scope]);
         let absent = matches!(status, 404 | 410) || status == 204 && request.ok.is_some();
-        Response { raw: Raw::Http(answer), scope, is_json, absent }
+        Response { raw: Raw::Http(answer), headers, outer: scope, parsed: OnceLock::new(), absent }
     }
 
     pub(super) fn of_call(reply: Reply, body: Json, scope: Value) -> Response {
         let Reply { code, error, metadata, .. } = reply;
         let (absent, headers) = (code != Code::Ok, Value::from_object(Headers(metadata)));
         let text = if absent { error.clone() } else { body.to_string() };
-        let own = context! { status => CODES[code as usize], body => known(body), headers, error };
-        Response { raw: Raw::Grpc(code, text), scope: merge_maps([own, scope]), is_json: true, absent }
+        let own = variables([
+            ("status", CODES[code as usize].into()),
+            ("body", known(body)),
+            ("error", error.into()),
+        ]);
+        Response {
+            raw: Raw::Grpc(code, text),
+            headers,
+            outer: merge_maps([own, scope]),
+            parsed: OnceLock::new(),
+            absent,
+        }
+    }
+
+    fn parsed(&self) -> &Parsed {
+        self.parsed.get_or_init(|| {
+            let headers = ("headers", self.headers.clone());
+            let Raw::Http(answer) = &self.raw else {
+                return Parsed {
+                    scope: merge_maps([variables([headers]), self.outer.clone()]),
+                    is_json: true,
+                };
+            };
+            let text = String::from_utf8_lossy(&answer.body);
+            let json = serde_json::from_str::<Json>(text.trim_start_matches('\u{feff}')).ok();
+            let is_json = json.is_some();
+            let body = json.map_or_else(|| Value::from(&*text), known);
+            let own = variables([("status", answer.status.as_u16().into()), ("body", body), headers]);
+            Parsed { scope: merge_maps([own, self.outer.clone()]), is_json }
+        })
     }
 
     /// Adds variables for its expressions.
     pub(super) fn add(&mut self, variables: Value) {
-        self.scope = merge_maps([variables, self.scope.clone()]);
+        self.parsed();
+        if let Some(Parsed { scope, .. }) = self.parsed.get_mut() {
+            *scope = merge_maps([variables, scope.clone()]);
+        }
     }
 
     /// The status and the body.
@@ -108,8 +144,9 @@ impl Response {
     }
 
     pub(super) fn value(&self, Expression(expression): &Expression) -> Result<Value, String> {
-        let value = expression.value(&self.scope).map_err(|why| format!("{why}: {}", self.summary()))?;
-        if self.is_json || self.absent || !expression.wants("body") {
+        let Parsed { scope, is_json } = self.parsed();
+        let value = expression.value(scope).map_err(|why| format!("{why}: {}", self.summary()))?;
+        if *is_json || self.absent || !expression.wants("body") {
             return Ok(value);
         }
         let Raw::Http(answer) = &self.raw else { return Ok(value) };
@@ -117,7 +154,7 @@ impl Response {
         let body = Arc::new(Unparsed { empty, indexed: AtomicBool::new(false) });
         let watched = context! { body => Value::from_dyn_object(body.clone()) };
         // Only whether it takes a field matters, not its result.
-        let _ = expression.value(&merge_maps([self.scope.clone(), watched]));
+        let _ = expression.value(&merge_maps([scope.clone(), watched]));
         let why = if answer.encoding.is_some() {
             "the body is encoded although `Accept-Encoding: identity` was sent"
         } else if body.indexed.load(Relaxed) || value.is_undefined() && !empty {
@@ -153,15 +190,19 @@ impl Response {
     pub(super) fn lacks<'a>(&self, request: &'a Request) -> Option<&'a str> {
         let Expression(expression) = request.value.as_ref().or(request.swapped.as_ref())?;
         let of_headers = expression.wants("headers") && !expression.wants("body");
-        let body =
-            self.scope.get_attr("body").ok().filter(|body| (body.is_true() || of_headers) && !self.absent)?;
+        let body = self
+            .parsed()
+            .scope
+            .get_attr("body")
+            .ok()
+            .filter(|body| (body.is_true() || of_headers) && !self.absent)?;
         let paths = expression.paths();
         let mut fields = paths.iter().filter_map(|path| path.strip_prefix("body.")).peekable();
         let missing = |path: &str| {
             let field = path.split('.').try_fold(body.clone(), |value, name| value.get_attr(name).ok());
             field.is_none_or(|field| field.is_undefined())
         };
-        let value = expression.value(&self.scope).ok()?;
+        let value = expression.value(&self.parsed().scope).ok()?;
         let lacking =
             value.is_undefined() || !value.is_true() && fields.peek().is_some() && fields.all(missing);
         lacking.then(|| expression.source())

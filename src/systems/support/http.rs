@@ -43,6 +43,10 @@ pub(crate) struct Answer {
     pub(crate) unframed: bool,
 }
 
+fn converted(request: Request<String>) -> Result<reqwest::Request, Unanswered> {
+    request.try_into().map_err(|e| Unanswered::Unsent(explain(&e)))
+}
+
 impl Http {
     /// A client that sends each request at most once, straight to the host of its URL, and leaves
     /// timeouts to the caller. With `tls` it refuses plain HTTP.
@@ -64,7 +68,10 @@ impl Http {
 
     /// Makes one request, whose answer goes on and on.
     pub(crate) async fn open(&self, request: Request<String>) -> Result<Response, Unanswered> {
-        let request = reqwest::Request::try_from(request).map_err(|e| Unanswered::Unsent(explain(&e)))?;
+        self.execute(converted(request)?).await
+    }
+
+    async fn execute(&self, request: reqwest::Request) -> Result<Response, Unanswered> {
         self.0.execute(request).await.map_err(|e| {
             let unsent = e.is_connect() || e.is_builder();
             let why = explain(&e.without_url());
@@ -75,7 +82,12 @@ impl Http {
 
     /// Makes one request.
     pub(crate) async fn ask(&self, request: Request<String>) -> Result<Answer, Unanswered> {
-        let mut answer = self.open(request).await?;
+        self.send(converted(request)?).await
+    }
+
+    /// [`Http::ask`] for a request whose URL is already parsed.
+    pub(crate) async fn send(&self, request: reqwest::Request) -> Result<Answer, Unanswered> {
+        let mut answer = self.execute(request).await?;
         let status = answer.status();
         let same = [StatusCode::TEMPORARY_REDIRECT, StatusCode::PERMANENT_REDIRECT].contains(&status);
         let location = answer.headers().get(LOCATION).and_then(|place| place.to_str().ok());
