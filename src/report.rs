@@ -31,6 +31,8 @@ use anyhow::Result;
 use content::Content;
 use hosts::store::Store;
 pub(crate) use overview::colour;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use std::path::Path;
 
 /// Why the verdict is what it is, in a line.
 pub(crate) fn summary(results: &Results) -> String {

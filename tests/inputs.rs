@@ -53,6 +53,10 @@ const TABLE: &str = "
                           | doc                      | text              | bemhpa
 --workload set            | workload.name            | set               | be
 --keys 2                  | workload.keys            | 2                 | bemhpa
+--distribution zipfian:2  | workload.distribution    | zipfian:2         | behpa
+--distribution normal     | workload.distribution    | normal            |
+--value-size 64           | workload.value-size      | 64                | bemhpa
+--value-size 8            | workload.value-size      | 8                 |
                           | workload.ops-per-key     | 9                 | bemhpa
                           | workload.mix.cas         | 0                 | bemhpa
                           | workload.read-mode       | quorum            | bp

@@ -5,6 +5,8 @@
 //! $ cargo test --test systems -- --test-threads 1 --nocapture
 //! ```
 
+#[path = "systems/bench.rs"]
+mod bench;
 mod common;
 #[path = "systems/explore.rs"]
 mod explore;

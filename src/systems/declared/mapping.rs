@@ -4,10 +4,7 @@
 //! a field that no response has, the likely cause is the mapping, and a checker would blame the system.
 
 use super::Declared;
-use crate::{
-    adapter::{exchange, padding},
-    operations,
-};
+use crate::{adapter::exchange, operations, padding};
 use checkers::{Key, Op, Ret, Value};
 use parking_lot::Mutex;
 use serde::Deserialize;
