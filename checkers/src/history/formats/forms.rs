@@ -64,76 +64,122 @@ pub(crate) enum Next {
 /// Hands over all forms from the present place of `source` on, each with its place.
 pub(crate) fn each<S: Syntax, R: Read>(
     source: &mut Source<R>,
-    mut take: impl FnMut(Datum<'_>, Place) -> Result<Next, FormError>,
+    take: impl FnMut(Datum<'_>, Place) -> Result<Next, FormError>,
 ) -> Result<(), FormError> {
-    // The bracket that closes the enclosing list, and where that list began.
-    let mut enclosing: Option<(u8, Place)> = None;
-    let mut need_comma = false;
-    if source.place() == (Place { line: 1, column: 1 }) {
-        look(source, |text, ended| match text.len() < 3 && !ended {
-            true => Err(Stop::More),
-            false => Ok(if text.starts_with(b"\xef\xbb\xbf") { 3 } else { 0 }),
-        })?;
-    }
-    loop {
-        look(source, |text, ended| {
-            let end = S::blanks(text, 0, ended)?;
-            if end == text.len() && !ended { Err(Stop::More) } else { Ok(end) }
-        })?;
-        let Some(&byte) = source.window().first() else {
-            return match enclosing {
-                None => Ok(()),
-                Some((_, place)) => Err(never_closed(place)),
-            };
-        };
-        if let Some((close, _)) = enclosing {
-            if byte == close {
-                source.advance(1);
-                (enclosing, need_comma) = (None, false);
-                continue;
-            }
-            if S::SEPARATED && need_comma {
-                if byte != b',' {
-                    let problem =
-                        format!("expected ',' or '{}', found {}", close as char, found(source.window()));
-                    return Err(FormError::At { place: source.place(), problem });
-                }
-                source.advance(1);
-                need_comma = false;
-                continue;
-            }
-        } else if matches!(byte, b'[' | b'(') {
-            let mut encloses = false;
-            look(source, |text, ended| {
-                let first = S::blanks(text, 1, ended)?;
-                if text.len() < first + 2 && !ended {
-                    return Err(Stop::More);
-                }
-                encloses = S::is_item(&text[first..]);
-                Ok(usize::from(encloses))
+    Forms::start(source)?.rest::<S, R>(source, take)
+}
+
+/// The state of a walk over the forms of a file.
+pub(crate) struct Forms {
+    /// The bracket that closes the enclosing list, and where that list began.
+    enclosing: Option<(u8, Place)>,
+    need_comma: bool,
+    /// Whether the window begins with a form.
+    at_form: bool,
+}
+
+impl Forms {
+    /// Begins at the present place of `source`, after a byte order mark.
+    pub(crate) fn start<R: Read>(source: &mut Source<R>) -> Result<Forms, FormError> {
+        if source.place() == (Place { line: 1, column: 1 }) {
+            look(source, |text, ended| match text.len() < 3 && !ended {
+                true => Err(Stop::More),
+                false => Ok(if text.starts_with(b"\xef\xbb\xbf") { 3 } else { 0 }),
             })?;
-            if encloses {
-                let place = source.place();
-                let began = Place { column: place.column - 1, ..place };
-                enclosing = Some((if byte == b'[' { b']' } else { b')' }, began));
-                continue;
+        }
+        Ok(Forms { enclosing: None, need_comma: false, at_form: false })
+    }
+
+    /// Hands over the remaining forms, each with its place.
+    pub(crate) fn rest<S: Syntax, R: Read>(
+        mut self,
+        source: &mut Source<R>,
+        mut take: impl FnMut(Datum<'_>, Place) -> Result<Next, FormError>,
+    ) -> Result<(), FormError> {
+        while self.seek::<S, R>(source)? {
+            if matches!(self.parse::<S, R>(source, &mut take)?, Next::Enough) {
+                break;
             }
         }
+        Ok(())
+    }
+
+    /// Moves to the start of the next form, and returns whether there is one.
+    pub(crate) fn seek<S: Syntax, R: Read>(&mut self, source: &mut Source<R>) -> Result<bool, FormError> {
+        while !self.at_form {
+            look(source, |text, ended| {
+                let end = S::blanks(text, 0, ended)?;
+                if end == text.len() && !ended { Err(Stop::More) } else { Ok(end) }
+            })?;
+            let Some(&byte) = source.window().first() else {
+                return match self.enclosing {
+                    None => Ok(false),
+                    Some((_, place)) => Err(never_closed(place)),
+                };
+            };
+            if let Some((close, _)) = self.enclosing {
+                if byte == close {
+                    source.advance(1);
+                    (self.enclosing, self.need_comma) = (None, false);
+                    continue;
+                }
+                if S::SEPARATED && self.need_comma {
+                    if byte != b',' {
+                        let problem =
+                            format!("expected ',' or '{}', found {}", close as char, found(source.window()));
+                        return Err(FormError::At { place: source.place(), problem });
+                    }
+                    source.advance(1);
+                    self.need_comma = false;
+                    continue;
+                }
+            } else if matches!(byte, b'[' | b'(') {
+                let mut encloses = false;
+                look(source, |text, ended| {
+                    let first = S::blanks(text, 1, ended)?;
+                    if text.len() < first + 2 && !ended {
+                        return Err(Stop::More);
+                    }
+                    encloses = S::is_item(&text[first..]);
+                    Ok(usize::from(encloses))
+                })?;
+                if encloses {
+                    let place = source.place();
+                    let began = Place { column: place.column - 1, ..place };
+                    self.enclosing = Some((if byte == b'[' { b']' } else { b')' }, began));
+                    continue;
+                }
+            }
+            self.at_form = true;
+        }
+        Ok(true)
+    }
+
+    /// Parses and hands over the form that [`Forms::seek`] found.
+    pub(crate) fn parse<S: Syntax, R: Read>(
+        &mut self,
+        source: &mut Source<R>,
+        mut take: impl FnMut(Datum<'_>, Place) -> Result<Next, FormError>,
+    ) -> Result<Next, FormError> {
         let place = source.place();
         let mut next = Next::GoOn;
         look(source, |text, ended| {
             let (datum, end) =
-                if enclosing.is_some() { S::form(text, 0, ended)? } else { S::event(text, ended)? };
+                if self.enclosing.is_some() { S::form(text, 0, ended)? } else { S::event(text, ended)? };
             next = match take(datum, place) {
                 Ok(next) => next,
                 Err(error) => return Ok(Err(error)),
             };
             Ok(Ok(end))
         })??;
-        if matches!(next, Next::Enough) {
-            return Ok(());
-        }
-        need_comma = true;
+        (self.need_comma, self.at_form) = (true, false);
+        Ok(next)
+    }
+
+    /// Skips the form that [`Forms::seek`] found, whose length is known.
+    pub(crate) fn skip<R: Read>(&mut self, source: &mut Source<R>, length: usize) {
+        source.advance(length);
+        (self.need_comma, self.at_form) = (true, false);
     }
 }
 

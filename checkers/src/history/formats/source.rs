@@ -31,9 +31,19 @@ pub(crate) struct Source<R> {
     buffer: Vec<u8>,
     /// How much is read next.
     chunk: usize,
+    /// The window is `buffer[position..limit]`. What follows it was [read ahead](Source::ahead).
     position: usize,
+    limit: usize,
+    /// How many bytes of the file precede the buffer.
+    dropped: u64,
     end: bool,
+    /// Whether the reader has reached its end or failed.
+    exhausted: bool,
+    /// The reader's error, which is reported when the window reaches it.
+    failed: Option<io::Error>,
+    /// The place of `buffer[counted]`. Lines are counted only on demand.
     place: Place,
+    counted: usize,
     /// Nothing is dropped, so that one can go back to the start.
     keep: bool,
 }
@@ -50,8 +60,11 @@ impl Place {
 
     /// Behind these bytes.
     pub(crate) fn after(self, bytes: &[u8]) -> Place {
-        let lines = bytes.iter().filter(|byte| **byte == b'\n').count() as u64;
-        let column = match bytes.iter().rposition(|byte| *byte == b'\n') {
+        // Sums of single bytes vectorise well.
+        let in_chunk = |chunk: &[u8]| chunk.iter().map(|byte| u8::from(*byte == b'\n')).sum::<u8>();
+        let lines: u64 = bytes.chunks(128).map(|chunk| u64::from(in_chunk(chunk))).sum();
+        let last = if lines == 0 { None } else { bytes.iter().rposition(|byte| *byte == b'\n') };
+        let column = match last {
             Some(last) => (bytes.len() - last) as u64,
             None => self.column + bytes.len() as u64,
         };
@@ -66,15 +79,20 @@ impl<R: Read> Source<R> {
             buffer: Vec::new(),
             chunk: FIRST_READ,
             position: 0,
+            limit: 0,
+            dropped: 0,
             end: false,
+            exhausted: false,
+            failed: None,
             place: Place::START,
+            counted: 0,
             keep: true,
         }
     }
 
     /// What is in the window, from the present position.
     pub(crate) fn window(&self) -> &[u8] {
-        &self.buffer[self.position..]
+        &self.buffer[self.position..self.limit]
     }
 
     /// Whether the file ends where the window ends.
@@ -83,35 +101,74 @@ impl<R: Read> Source<R> {
     }
 
     /// Where the window begins.
-    pub(crate) fn place(&self) -> Place {
+    pub(crate) fn place(&mut self) -> Place {
+        self.place = self.place.after(&self.buffer[self.counted..self.position]);
+        self.counted = self.position;
         self.place
+    }
+
+    /// Where the window begins, in bytes from the start of the file.
+    pub(crate) fn offset(&self) -> u64 {
+        self.dropped + self.position as u64
     }
 
     /// Widens the window, unless the file has ended.
     pub(crate) fn widen(&mut self) -> io::Result<()> {
-        if !self.keep && self.position > 0 {
-            self.buffer.drain(..self.position);
-            self.position = 0;
-        }
         check_event_size(self.window().len())?;
         // Doubling: a form of any length is parsed again a bounded number of times for each byte.
         let wanted = self.chunk.max(self.window().len());
         self.chunk = (2 * self.chunk).min(LARGEST_READ);
-        self.buffer.reserve(wanted);
-        self.end = self.reader.by_ref().take(wanted as u64).read_to_end(&mut self.buffer)? < wanted;
+        let length = self.window().len() + wanted;
+        self.fetch(length);
+        let is_short = self.buffer.len() - self.position < length;
+        if is_short && let Some(error) = self.failed.take() {
+            return Err(error);
+        }
+        self.end = is_short;
+        self.limit = self.buffer.len().min(self.position + length);
         Ok(())
+    }
+
+    /// Up to `length` bytes from `offset`, which must not precede the window. The window stays as it
+    /// is, so reading ahead does not change which error is reported, or at which line.
+    pub(crate) fn ahead(&mut self, offset: u64, length: usize) -> &[u8] {
+        let skipped = (offset - self.offset()) as usize;
+        self.fetch(skipped + length);
+        let rest = &self.buffer[self.position + skipped..];
+        &rest[..length.min(rest.len())]
+    }
+
+    /// Reads until the buffer has `length` bytes from the start of the window, or nothing is left.
+    fn fetch(&mut self, length: usize) {
+        let held = self.buffer.len() - self.position;
+        if self.exhausted || held >= length {
+            return;
+        }
+        // Waiting until half is unused bounds how often a byte is moved.
+        if !self.keep && self.position >= held {
+            self.place();
+            self.buffer.drain(..self.position);
+            self.dropped += self.position as u64;
+            self.limit -= self.position;
+            (self.position, self.counted) = (0, 0);
+        }
+        let wanted = length - held;
+        self.buffer.reserve(wanted);
+        match self.reader.by_ref().take(wanted as u64).read_to_end(&mut self.buffer) {
+            Ok(count) => self.exhausted = count < wanted,
+            Err(error) => (self.exhausted, self.failed) = (true, Some(error)),
+        }
     }
 
     /// Goes on behind the first `count` bytes of the window.
     pub(crate) fn advance(&mut self, count: usize) {
-        self.place = self.place.after(&self.window()[..count]);
         self.position += count;
     }
 
     /// Goes back to the start of the file, once. After this what was passed is forgotten.
     pub(crate) fn rewind(&mut self) {
         debug_assert!(self.keep, "the start is still there");
-        self.position = 0;
+        (self.position, self.counted) = (0, 0);
         self.place = Place::START;
         self.keep = false;
     }
