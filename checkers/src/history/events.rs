@@ -8,6 +8,7 @@
 //!
 //! Rows are this small so that ten million operations can be judged in a gigabyte.
 
+mod amend;
 mod batch;
 mod numbers;
 

@@ -196,6 +196,21 @@ impl Pairing {
         }
     }
 
+    /// Replaces the indexes that it remembers.
+    pub(super) fn reindex(&mut self, new: impl Fn(u64) -> u64) {
+        self.previous = self.previous.map(&new);
+        for client in self.clients.values_mut() {
+            if let Client::Retired(index) = client {
+                *index = new(*index);
+            }
+        }
+    }
+
+    /// Replaces the numbers of the clients.
+    pub(super) fn renumber(&mut self, new: impl Fn(u64) -> u64) {
+        self.clients = self.clients.drain().map(|(number, client)| (new(number), client)).collect();
+    }
+
     /// Takes note of an event. `repeats` says what is wrong with its operation beside that of the
     /// row of the open invocation, and `answers` what is wrong with its answer; `index` gives the
     /// index of an earlier row.

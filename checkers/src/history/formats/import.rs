@@ -17,13 +17,15 @@ use super::{
     Datum, Loaded, NilReads, Options,
     form::{Form, NO_PROCESS},
     operation::{Reading, is_transaction, synonym},
-    records::zero_value,
+    records::{delete_as_write, reads, zero_value},
     source::Place,
-    times::{self, Order, Stamp},
+    times::{self, Order, Stamps},
     value::{Dialect, to_json, to_value},
 };
 use crate::{
-    Event, Header, History, Key, Kind, Meta, Op, Process, Ret, Value, edn::printed, history::jsonl::Names,
+    Event, Events, Header, History, Key, Kind, Meta, Op, Process, Ret, Value,
+    edn::printed,
+    history::{jsonl::Names, op::BUILT_IN},
 };
 
 /// Process numbers from here on are our own, until the highest number in the file is known.
@@ -44,7 +46,11 @@ pub(crate) struct Import {
     keyed: bool,
     nil_reads: NilReads,
     header: Header,
-    events: Vec<Event>,
+    /// Unless we wrote the file, an event's index is its place until [`Import::finish`].
+    events: Events,
+    /// The indexes in the file; empty as long as each equals its place.
+    indexes: Vec<u64>,
+    last_index: Option<u64>,
     clients: FxHashMap<u64, Client>,
     /// The highest process number in the file.
     highest: u64,
@@ -60,7 +66,9 @@ pub(crate) struct Import {
     disordered: Option<(Place, String)>,
     names: Names,
     /// The timestamp of each event, as the file gives it.
-    stamps: Vec<Option<Stamp>>,
+    stamps: Stamps,
+    /// Shared copies of [`BUILT_IN`].
+    built_in: [Arc<str>; BUILT_IN.len()],
     /// The numbers that named clients were given.
     named: IndexMap<Arc<str>, u64>,
     /// Whether Maelstrom's log has announced the final reads.
@@ -80,6 +88,14 @@ struct Client {
     free: u64,
 }
 
+impl Client {
+    /// Ends its open operation.
+    fn complete(&mut self, kind: Kind, time: u64) {
+        self.state = if kind == Kind::Info { State::Retired } else { State::Idle };
+        self.free = time.saturating_add(1);
+    }
+}
+
 /// Transactions without a process that ask for the same, so that any of them may be the one that
 /// completes.
 struct Nameless {
@@ -92,7 +108,7 @@ struct Nameless {
 enum State {
     Idle,
     /// The event at this place invoked.
-    Open(usize, Arc<str>),
+    Open(u32, Arc<str>),
     Retired,
 }
 
@@ -138,7 +154,9 @@ impl Import {
             keyed,
             nil_reads: options.nil_reads,
             header,
-            events: Vec::new(),
+            events: Events::default(),
+            indexes: Vec::new(),
+            last_index: None,
             clients: FxHashMap::default(),
             highest: 0,
             fresh: 0,
@@ -147,7 +165,8 @@ impl Import {
             unsorted: false,
             disordered: None,
             names: Names::default(),
-            stamps: Vec::new(),
+            stamps: Stamps::default(),
+            built_in: BUILT_IN.map(Arc::from),
             named: IndexMap::new(),
             recovered: false,
             broadcasts: false,
@@ -207,42 +226,45 @@ impl Import {
     /// # Errors
     /// Where the event is that breaks the order of the indexes, and how.
     pub(crate) fn finish(mut self) -> Result<Loaded, (Place, String)> {
-        let mut notes = Vec::new();
+        let (mut notes, mut initial) = (Vec::new(), None);
         if !self.reading.ours {
             notes.extend(self.apply_timestamps());
             notes.extend(self.client_numbers());
-            if self.unsorted {
-                self.unnumbered = true;
-                self.events.sort_by_key(|event| event.time);
-            }
-            if self.unnumbered {
-                for (place, event) in self.events.iter_mut().enumerate() {
-                    event.index = place as u64;
+            if !self.unnumbered && !self.unsorted {
+                if let Some(disordered) = self.disordered {
+                    return Err(disordered);
                 }
-            } else if let Some(disordered) = self.disordered {
-                return Err(disordered);
+                if !self.indexes.is_empty() {
+                    self.events.set_indexes(self.indexes);
+                }
             }
             if self.fresh > 0 {
-                for event in &mut self.events {
-                    if let Process::Client(number @ FRESH..) = &mut event.process {
-                        *number = *number - FRESH + self.highest + 1;
-                    }
-                }
+                self.events.renumber_clients(|number| match number {
+                    FRESH.. => number - FRESH + self.highest + 1,
+                    _ => number,
+                });
+            }
+            let was_read = |value: &Value| self.events.iter().any(|event| reads(&event, value));
+            initial = self.gets.then(|| zero_value(&["".into()], was_read)).flatten();
+            // The error of a broken pairing must name the final index and process.
+            if self.unsorted || initial.is_some() || self.events.is_broken() {
+                self.events = rebuild(&self.events, self.unsorted, initial.as_ref());
             }
         }
-        let initial = self.gets.then(|| zero_value(&mut self.events, &["".into()])).flatten();
-        let loaded = Loaded::new(History::new(self.header, self.events), self.reading.dialect.format());
+        let history = History { header: self.header, events: self.events, cut: None };
+        let loaded = Loaded::new(history, self.reading.dialect.format());
         Ok(Loaded { notes, initial, takes_keyed: !self.reading.ours, ..loaded })
     }
 
     /// Restores the timestamps if they contradict the lines, and returns a note about it.
     fn apply_timestamps(&mut self) -> Option<String> {
         let indexed = !self.unnumbered && self.disordered.is_none();
-        let consequence = match times::order(&self.events, &self.stamps, self.reading.dialect, indexed) {
+        let stamps = std::mem::take(&mut self.stamps);
+        let consequence = match times::order(&self.events, &stamps, self.reading.dialect, indexed) {
             Order::Lines => return None,
             Order::Unusable(why) => format!("the order of the lines is used, because {why}"),
             Order::Times(times) => {
-                self.events.iter_mut().zip(times).for_each(|(event, time)| event.time = time);
+                (0..).zip(times).for_each(|(at, time)| self.events.set_time(at, time));
                 self.unsorted = true;
                 "events are ordered by their times, which must come from one clock".to_owned()
             }
@@ -304,22 +326,39 @@ impl Import {
 
     /// Gives the event its time, and notes whether its index can stay.
     fn number(&mut self, form: &mut Form<'_>, place: Place) {
-        let previous = self.events.last();
-        let next = previous.map_or(0, |event| event.time.saturating_add(1));
-        form.time = Some(form.time.unwrap_or(next).max(next));
-        let Some(index) = form.index else {
+        form.time = Some(self.next_time(form.time));
+        if let Some((previous, index)) = self.first_disorder(form.index) {
+            let problem = format!(
+                "the index {index} follows the index {previous}; indexes must increase, so the file was merged, edited or sorted"
+            );
+            self.disordered = Some((place, problem));
+        }
+        self.keep_index(self.events.len(), form.index);
+    }
+
+    /// The time of the next event, which the file gives as `time`.
+    fn next_time(&self, time: Option<u64>) -> u64 {
+        let last = self.events.len().checked_sub(1);
+        let next = last.map_or(0, |last| self.events.time(last as u32).saturating_add(1));
+        time.unwrap_or(next).max(next)
+    }
+
+    /// The previous index and the next, if this is the first time that they do not increase.
+    fn first_disorder(&self, index: Option<u64>) -> Option<(u64, u64)> {
+        let indexes = self.last_index.zip(index);
+        indexes.filter(|(previous, index)| previous >= index && self.disordered.is_none())
+    }
+
+    /// Records the index that the file gives to the event at a place.
+    fn keep_index(&mut self, at: usize, index: Option<u64>) {
+        self.last_index = index;
+        let Some(index) = index else {
             self.unnumbered = true;
             return;
         };
-        if let Some(previous) = previous
-            && previous.index >= index
-            && self.disordered.is_none()
-        {
-            let problem = format!(
-                "the index {index} follows the index {}; indexes must increase, so the file was merged, edited or sorted",
-                previous.index
-            );
-            self.disordered = Some((place, problem));
+        if index != at as u64 || !self.indexes.is_empty() {
+            self.indexes.extend(self.indexes.len() as u64..at as u64);
+            self.indexes.push(index);
         }
     }
 
@@ -328,7 +367,7 @@ impl Import {
             form.meta.phase = Some("final".into());
         }
         self.stamps.push(form.stamp);
-        let (index, time) = (form.index.unwrap_or_default(), form.time.unwrap_or_default());
+        let (index, time) = (self.events.len() as u64, form.time.unwrap_or_default());
         self.events.push(Event {
             index,
             time,
@@ -376,11 +415,11 @@ impl Import {
             && let Some(process) = equal.open.pop_front()
         {
             if let Some(Client { state: State::Open(open, _), .. }) = self.clients.get(&process) {
-                self.unsorted |= self.events[*open].time != equal.since;
-                if self.events[*open].time != equal.since {
-                    self.stamps[*open] = None;
+                if self.events.time(*open) != equal.since {
+                    self.unsorted = true;
+                    self.stamps.forget(*open as usize);
+                    self.events.set_time(*open, equal.since);
                 }
-                self.events[*open].time = equal.since;
             }
             if equal.open.is_empty() {
                 self.nameless.remove(&op);
@@ -403,10 +442,9 @@ impl Import {
             self.clients.entry(process).or_insert(Client { number: process, state: State::Idle, free: 0 });
         match (form.kind, &client.state) {
             (Kind::Invoke, State::Open(open, _)) => {
-                let (open, f) = (&self.events[*open], form.f.as_deref().unwrap_or("an operation"));
+                let (open, f) = (self.events.op(*open), form.f.as_deref().unwrap_or("an operation"));
                 Err(format!(
-                    "process {process} invokes {f} while its \"{}\" is still open; was a line lost?",
-                    open.op
+                    "process {process} invokes {f} while its \"{open}\" is still open; was a line lost?"
                 ))
             }
             (Kind::Invoke, _) => {
@@ -454,7 +492,7 @@ impl Import {
     /// The next event is an invocation of this process; the result is the one as which the history
     /// knows it.
     fn open(&mut self, process: u64, f: Arc<str>) -> Process {
-        let at = self.events.len();
+        let at = self.events.len() as u32;
         let Some(client) = self.clients.get_mut(&process) else { return Process::Client(process) };
         if matches!(client.state, State::Retired) {
             client.number = FRESH + self.fresh;
@@ -474,10 +512,11 @@ impl Import {
         op: Op,
     ) -> Result<(), String> {
         let f = form.f.clone().unwrap_or_else(|| "txn".into());
-        let (open, time) = (self.events.len(), self.clients.get(&process).map_or(0, |client| client.free));
+        let (open, time) =
+            (self.events.len() as u32, self.clients.get(&process).map_or(0, |client| client.free));
         let process_of = self.open(process, f.clone());
         self.events.push(Event {
-            index: 0,
+            index: open.into(),
             time,
             process: process_of,
             kind: Kind::Invoke,
@@ -495,10 +534,10 @@ impl Import {
         process: u64,
         mut form: Form<'_>,
         value: &Datum<'_>,
-        open: usize,
+        open: u32,
         f: &Arc<str>,
     ) -> Result<(), String> {
-        let op = self.events[open].op.clone();
+        let op = self.events.op(open);
         // What a transaction is called says nothing.
         if let Some(told) = &form.f
             && told != f
@@ -507,13 +546,12 @@ impl Import {
             return Err(format!("process {process} completes {told}, but its open invocation is \"{op}\""));
         }
         form.f = Some(synonym(f).map_or_else(|| f.clone(), Arc::from));
-        form.process = Some(self.events[open].process);
+        form.process = Some(self.events.process(open));
         if matches!(op, Op::Cas { .. }) && form.swapped == Some(false) && form.kind == Kind::Fail {
             form.kind = Kind::Ok;
         }
         if let Some(client) = self.clients.get_mut(&process) {
-            client.state = if form.kind == Kind::Info { State::Retired } else { State::Idle };
-            client.free = form.time.unwrap_or_default().saturating_add(1);
+            client.complete(form.kind, form.time.unwrap_or_default());
         }
         if form.kind != Kind::Ok {
             self.push(form, op, None);
@@ -550,7 +588,7 @@ impl Import {
                 // A stranger's own operations are filled in by their completions; the invocation is
                 // not compared.
                 if !matches!(told, Op::Custom { .. }) {
-                    self.events[open].op = told.clone();
+                    self.events.set_request(open, &told);
                 }
                 told
             }
@@ -561,7 +599,27 @@ impl Import {
     }
 }
 
+/// A copy of `events`, paired anew. `sort` orders them by time and numbers them from 0; with a
+/// `zero`, deletes become writes of it.
+fn rebuild(events: &Events, sort: bool, zero: Option<&Value>) -> Events {
+    let mut order: Vec<u32> = (0..events.len() as u32).collect();
+    if sort {
+        order.sort_by_key(|at| events.time(*at));
+    }
+    let copy = |(at, place): (u32, u64)| {
+        let mut event = events.get(at as usize);
+        if sort {
+            event.index = place;
+        }
+        if let Some(zero) = zero {
+            delete_as_write(&mut event, zero);
+        }
+        event
+    };
+    order.into_iter().zip(0..).map(copy).collect()
+}
+
 /// Whether an operation of this name has a key, in histories that have any.
 fn has_key(f: &str) -> bool {
-    f != "transfer" && f != "txn" && crate::history::op::BUILT_IN.contains(&f)
+    f != "transfer" && f != "txn" && BUILT_IN.contains(&f)
 }

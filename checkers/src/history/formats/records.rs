@@ -79,7 +79,11 @@ pub(super) fn read<S: Syntax, R: Read>(mut source: Source<R>, dialect: Dialect) 
     }
     let mut events = events(records);
     let note = etcd.note();
-    let initial = note.is_none().then(|| zero_value(&mut events, &["".into(), 0.into()])).flatten();
+    let was_read = |value: &Value| events.iter().any(|event| reads(event, value));
+    let initial = note.is_none().then(|| zero_value(&["".into(), 0.into()], was_read)).flatten();
+    if let Some(zero) = &initial {
+        events.iter_mut().for_each(|event| delete_as_write(event, zero));
+    }
     let loaded =
         Loaded::new(History::new(Header::new("imported", 0, "", Vec::new()), events), dialect.format());
     Ok(Loaded { notes: note.into_iter().collect(), initial, incomplete: etcd.incomplete(), ..loaded })
@@ -222,15 +226,18 @@ fn events(mut records: Vec<Record>) -> Vec<Event> {
 
 /// Go programs report a missing key as the zero value of its type. If no read returns nil and one
 /// returns one of `zeros`, that is the initial value, and deletes become writes of it.
-pub(super) fn zero_value(events: &mut [Event], zeros: &[Value]) -> Option<Value> {
-    let was_read = |value: &Value| {
-        events.iter().any(|event| matches!((&event.op, &event.ret), (Op::Read { .. }, Some(Ret::Value(read))) if read == value))
-    };
-    let zero = zeros.iter().find(|zero| was_read(zero)).filter(|_| !was_read(&Value::Nil))?;
-    for event in events {
-        if let Op::Delete { key } = &event.op {
-            event.op = Op::Write { key: key.clone(), value: zero.clone() };
-        }
+pub(super) fn zero_value(zeros: &[Value], was_read: impl Fn(&Value) -> bool) -> Option<Value> {
+    zeros.iter().find(|zero| was_read(zero)).filter(|_| !was_read(&Value::Nil)).cloned()
+}
+
+/// Whether the event is a read that returned `value`.
+pub(super) fn reads(event: &Event, value: &Value) -> bool {
+    matches!((&event.op, &event.ret), (Op::Read { .. }, Some(Ret::Value(read))) if read == value)
+}
+
+/// Turns a delete into a write of the [`zero_value`].
+pub(super) fn delete_as_write(event: &mut Event, zero: &Value) {
+    if let Op::Delete { key } = &event.op {
+        event.op = Op::Write { key: key.clone(), value: zero.clone() };
     }
-    Some(zero.clone())
 }

@@ -9,7 +9,7 @@ use std::time::UNIX_EPOCH;
 use rustc_hash::FxHashMap;
 
 use super::{Datum, Dialect};
-use crate::{Event, Kind, Process};
+use crate::{Events, Kind, Process};
 
 const BILLION: i128 = 1_000_000_000;
 const MILLISECOND: u64 = 1_000_000;
@@ -48,6 +48,65 @@ pub(super) fn scale<I: Iterator<Item = Stamp> + Clone>(stamps: I) -> impl Fn(Sta
     move |stamp| ((stamp.0 - first) / unit).clamp(0, i128::from(u64::MAX - 1)) as u64
 }
 
+/// The timestamp of each event, if it has one. A whole number that is not negative takes 8 bytes.
+#[derive(Default)]
+pub(super) struct Stamps {
+    /// The number itself, [`Stamps::OTHER`] plus a place in `others`, or [`Stamps::NONE`].
+    codes: Vec<u64>,
+    others: Vec<Stamp>,
+}
+
+impl Stamps {
+    const OTHER: u64 = 1 << 63;
+    const NONE: u64 = u64::MAX;
+
+    pub(super) fn push(&mut self, stamp: Option<Stamp>) {
+        let Some(stamp) = stamp else { return self.codes.push(Self::NONE) };
+        match u64::try_from(stamp.0 / BILLION) {
+            Ok(whole @ ..Self::OTHER) if i128::from(whole) * BILLION == stamp.0 => self.codes.push(whole),
+            _ => {
+                self.codes.push(Self::OTHER + self.others.len() as u64);
+                self.others.push(stamp);
+            }
+        }
+    }
+
+    /// Adds a timestamp in the file's unit, without dividing 128-bit numbers.
+    pub(super) fn push_whole(&mut self, stamp: Option<i64>) {
+        match stamp {
+            Some(whole @ 0..) => self.codes.push(whole as u64),
+            _ => self.push(stamp.map(|whole| Stamp(i128::from(whole) * BILLION))),
+        }
+    }
+
+    /// Forgets the timestamp of an event.
+    pub(super) fn forget(&mut self, at: usize) {
+        self.codes[at] = Self::NONE;
+    }
+
+    fn decode(&self, code: u64) -> Option<Stamp> {
+        match code {
+            Self::NONE => None,
+            Self::OTHER.. => Some(self.others[(code - Self::OTHER) as usize]),
+            whole => Some(Stamp(i128::from(whole) * BILLION)),
+        }
+    }
+
+    fn known(&self) -> impl Iterator<Item = Stamp> + Clone {
+        self.codes.iter().filter_map(|code| self.decode(*code))
+    }
+
+    /// The time of each event, as [`scale`] converts it.
+    fn scaled(&self) -> impl Iterator<Item = Option<u64>> {
+        let scale = (!self.others.is_empty()).then(|| scale(self.known()));
+        let first = self.codes.iter().copied().min().unwrap_or_default();
+        self.codes.iter().map(move |&code| match &scale {
+            Some(scale) => self.decode(code).map(scale),
+            None => (code != Self::NONE).then(|| code - first),
+        })
+    }
+}
+
 /// What the order of events is taken from.
 pub(super) enum Order {
     /// The lines; the timestamps do not contradict them by more than jitter.
@@ -60,30 +119,29 @@ pub(super) enum Order {
 
 /// Compares the order of `events` with their `stamps`. `indexed` says that the file numbers its
 /// events in ascending order.
-pub(super) fn order(events: &[Event], stamps: &[Option<Stamp>], dialect: Dialect, indexed: bool) -> Order {
-    if stamps.iter().flatten().is_sorted() {
+pub(super) fn order(events: &Events, stamps: &Stamps, dialect: Dialect, indexed: bool) -> Order {
+    if stamps.known().is_sorted() {
         return Order::Lines;
     }
-    let scale = scale(stamps.iter().flatten().copied());
     let mut times: Vec<u64> = Vec::with_capacity(events.len());
     let mut previous: FxHashMap<Process, u64> = FxHashMap::default();
     let (mut latest, mut jump, mut durations) = (0_u64, 0, Vec::new());
     let (mut serial, mut last_process, mut unusable) = (true, None, None);
-    for (event, stamp) in events.iter().zip(stamps) {
-        let time = stamp.map(&scale);
-        if !matches!(event.process, Process::Client(_)) {
+    for (at, time) in (0..).zip(stamps.scaled()) {
+        let (process, kind) = (events.process(at), events.kind(at));
+        if !matches!(process, Process::Client(_)) {
             times.push(time.or(times.last().copied()).unwrap_or(0));
             continue;
         }
-        serial &= last_process.replace(event.process) == Some(event.process) || event.kind == Kind::Invoke;
-        let previous = previous.entry(event.process).or_default();
-        match (event.kind, time) {
+        serial &= last_process.replace(process) == Some(process) || kind == Kind::Invoke;
+        let previous = previous.entry(process).or_default();
+        match (kind, time) {
             (Kind::Invoke | Kind::Ok, Some(time)) => {
                 latest = latest.max(time);
                 jump = jump.max(latest - time);
                 if time < *previous {
                     unusable = Some("they run backwards within one process");
-                } else if event.kind == Kind::Ok {
+                } else if kind == Kind::Ok {
                     durations.push(time - *previous);
                 }
             }
