@@ -13,7 +13,7 @@ pub(crate) mod printed;
 
 use std::io::{self, Read, Write};
 
-pub(crate) use self::parse::{Edn, integer, is_plain_word, whole};
+pub(crate) use self::parse::{Edn, integer, is_blank, is_delimiter, is_plain_word, whole};
 use super::formats::{
     Dialect, Node, Options, ReadError, fields, push_json, push_quoted, push_value, read_from,
 };

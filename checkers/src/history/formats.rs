@@ -16,7 +16,9 @@ pub(crate) mod forms;
 mod import;
 mod keyed;
 mod operation;
+mod pieces;
 mod records;
+mod scan;
 mod source;
 pub(crate) mod strings;
 mod times;
@@ -294,19 +296,27 @@ fn sniff<R: Read>(source: &mut Source<R>) -> Result<Format, ReadError> {
 ///
 /// The formats `edn` and `json` share everything but their syntax: `forms` takes a file apart,
 /// `form` sorts the fields of an event, `operation` says what they mean, and `import` joins events
-/// to a history. `export` goes the other way.
+/// to a history. `export` goes the other way. `pieces` and `scan` are a fast path for common events.
 pub(crate) fn read_forms<S: Syntax, R: Read>(
+    source: Source<R>,
+    dialect: Dialect,
+    options: &Options,
+) -> Result<Loaded, ReadError> {
+    read_in_pieces::<S, R>(source, dialect, options, pieces::LENGTH)
+}
+
+/// [`read_forms`] with pieces of this many bytes. With 0, every event takes the general path.
+fn read_in_pieces<S: Syntax, R: Read>(
     mut source: Source<R>,
     dialect: Dialect,
     options: &Options,
+    length: usize,
 ) -> Result<Loaded, ReadError> {
     let layout = look_ahead::<S, R>(&mut source, dialect, options)?;
     source.rewind();
     let Layout::Events { ours, keyed } = layout else { return records::read::<S, R>(source, dialect) };
     let mut import = Import::new(dialect, ours, keyed, options);
-    forms::each::<S, R>(&mut source, |datum, place| {
-        import.add(datum, place).map(|()| Next::GoOn).map_err(|problem| FormError::At { place, problem })
-    })?;
+    pieces::read::<S, R>(&mut source, &mut import, length)?;
     import.finish().map_err(|(place, problem)| FormError::At { place, problem }.into())
 }
 

@@ -72,7 +72,7 @@ struct Parser<'a> {
     depth: usize,
 }
 
-fn is_delimiter(byte: u8) -> bool {
+pub(crate) fn is_delimiter(byte: u8) -> bool {
     const TABLE: [bool; 256] = {
         let mut table = [false; 256];
         let mut byte = 0;
@@ -86,7 +86,7 @@ fn is_delimiter(byte: u8) -> bool {
     TABLE[usize::from(byte)]
 }
 
-fn is_blank(byte: u8) -> bool {
+pub(crate) fn is_blank(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | b',' | 0x0b | 0x0c)
 }
 

@@ -96,8 +96,39 @@ impl Events {
         carried.clear();
     }
 
+    /// Stores metadata that any number of events may share, and returns its place.
+    pub(in crate::history) fn keep_meta(&mut self, meta: Meta) -> u32 {
+        self.metas.push(meta);
+        self.metas.len() as u32 - 1
+    }
+
+    /// Adds a note whose values are in `from` and whose metadata is [kept](Events::keep_meta).
+    /// Returns false, and adds no event, for a completion that does not repeat an open invocation.
+    pub(in crate::history) fn try_note(
+        &mut self,
+        note: &Note,
+        meta: Option<u32>,
+        from: &Values,
+        carried: &mut Carried,
+    ) -> bool {
+        let Some(saying) = self.saying(note, from, carried) else { return false };
+        self.follow(note, saying, meta.unwrap_or(NO_META));
+        true
+    }
+
+    /// The same for a completion without an answer, whose request is that of the row `open`.
+    pub(in crate::history) fn try_repeat(&mut self, note: &Note, meta: Option<u32>, open: u32) -> bool {
+        if self.plain(open).is_none_or(|invoked| invoked.f != note.asked.f) {
+            return false;
+        }
+        let (code, answer) = Told::Nothing.encode();
+        self.follow(note, (Form::Linked, [open, answer, 0], code), meta.unwrap_or(NO_META));
+        true
+    }
+
     /// What the row of a note says, if it invokes, or repeats what is open: the form, and the
     /// numbers that go with it.
+    #[inline(always)]
     fn saying(&mut self, note: &Note, from: &Values, carried: &mut Carried) -> Option<(Form, [u32; 3], u8)> {
         let (asked, values) = (note.asked, &mut self.values);
         // The mode of a read is no value.
@@ -137,6 +168,7 @@ impl Events {
     }
 
     /// Adds an event whose row says this, with metadata at this place.
+    #[inline(always)]
     fn follow(&mut self, note: &Note, (form, [key, a, b], told): (Form, [u32; 3], u8), meta: u32) {
         let process = Process::Client(note.process);
         let stamp = Stamp {

@@ -70,7 +70,7 @@ impl F {
     }
 
     /// Its name.
-    pub(super) fn name(self) -> &'static str {
+    pub(in crate::history) fn name(self) -> &'static str {
         BUILT_IN.get(self as usize).copied().unwrap_or("custom")
     }
 

@@ -51,13 +51,9 @@ pub(crate) struct Form<'a> {
 }
 
 impl<'a> Form<'a> {
-    /// Sorts the fields of an event.
-    ///
-    /// # Errors
-    /// It is none, and why.
-    pub(crate) fn new(datum: Datum<'a>, dialect: Dialect, names: &mut Names) -> Result<Self, String> {
-        let mut kind = None;
-        let mut form = Form {
+    /// An event without any fields.
+    pub(super) fn empty() -> Self {
+        Form {
             process: None,
             name: None,
             stamp: None,
@@ -73,7 +69,16 @@ impl<'a> Form<'a> {
             ret: None,
             header: None,
             meta: Meta::default(),
-        };
+        }
+    }
+
+    /// Sorts the fields of an event.
+    ///
+    /// # Errors
+    /// It is none, and why.
+    pub(crate) fn new(datum: Datum<'a>, dialect: Dialect, names: &mut Names) -> Result<Self, String> {
+        let mut kind = None;
+        let mut form = Form::empty();
         match untag(datum) {
             Datum::Map(entries) => {
                 for (name, field) in entries {
@@ -143,7 +148,8 @@ impl<'a> Form<'a> {
             }
     }
 
-    fn other(
+    /// Takes any field but `process`, `type`, `f` and `value`.
+    pub(super) fn other(
         &mut self,
         name: &str,
         field: Datum<'a>,

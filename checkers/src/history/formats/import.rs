@@ -8,6 +8,8 @@
 //! Whatever could be damage is an error, such as a completion without an invocation. [`Import`]
 //! says how times and transactions are completed.
 
+mod scanned;
+
 use std::{collections::VecDeque, sync::Arc};
 
 use indexmap::{IndexMap, IndexSet};
