@@ -416,12 +416,12 @@ impl Import {
             && let Some(equal) = self.nameless.get_mut(&op)
             && let Some(process) = equal.open.pop_front()
         {
-            if let Some(Client { state: State::Open(open, _), .. }) = self.clients.get(&process) {
-                if self.events.time(*open) != equal.since {
-                    self.unsorted = true;
-                    self.stamps.forget(*open as usize);
-                    self.events.set_time(*open, equal.since);
-                }
+            if let Some(Client { state: State::Open(open, _), .. }) = self.clients.get(&process)
+                && self.events.time(*open) != equal.since
+            {
+                self.unsorted = true;
+                self.stamps.forget(*open as usize);
+                self.events.set_time(*open, equal.since);
             }
             if equal.open.is_empty() {
                 self.nameless.remove(&op);
