@@ -22,6 +22,8 @@ use tokio::sync::oneshot;
 /// Bounds the memory that a node with endless new file names can take.
 const MOST_FILES: usize = 1 << 16;
 const MOST_POINTS: usize = 2_000;
+/// A node that has written this often at one point since the last crash is serving.
+const SERVING: u64 = 50;
 
 /// A system call that waits. Dropping this lets it go on.
 pub type HeldCall = Box<dyn Send + Sync>;
@@ -63,12 +65,16 @@ struct State {
     points: BTreeMap<Point, Counts>,
     /// By step.
     armed: BTreeMap<usize, Armed>,
+    /// The crashes of a node that was serving, as opposed to recovering.
+    interruptions: u64,
 }
 
 #[derive(Default)]
 struct Counts {
     seen: u64,
     fired: u64,
+    /// `seen` since the last crash, if it is a write.
+    recent_writes: u64,
 }
 
 struct Armed {
@@ -113,13 +119,23 @@ impl Tripwire {
             return;
         }
         let point = Point::new(call, path, after);
-        let State { points, armed, .. } = &mut *state;
+        let State { points, armed, interruptions, .. } = &mut *state;
         if points.len() < MOST_POINTS || points.contains_key(&point) {
-            points.entry(point.clone()).or_default().seen += 1;
+            let counts = points.entry(point.clone()).or_default();
+            counts.seen += 1;
+            counts.recent_writes += u64::from(call == Call::Write);
         }
         let mut watching = armed.iter_mut().filter(|(_, armed)| armed.nodes.contains(node));
         let wanted = watching.find_map(|(step, armed)| match &mut armed.aim {
-            Aim::LeastFired { slack } => (self.rank(&point, points) <= *slack).then_some((*step, 1)),
+            // Whether a crash at the write of the log loses an acknowledged write depends on a race, so
+            // one try says little. Every second interruption goes to the most frequent write.
+            Aim::LeastFired { slack } => {
+                match busiest(points).filter(|_| *interruptions % 2 == 1 && *slack == 0) {
+                    Some(busiest) => *busiest == point,
+                    None => self.rank(&point, points) <= *slack,
+                }
+                .then_some((*step, 1))
+            }
             Aim::Pattern(pattern, reached) if pattern.selects(&point, path) => {
                 *reached.entry(point.clone()).or_default() += 1;
                 (reached.values().sum::<u32>() >= pattern.nth).then(|| (*step, reached[&point]))
@@ -191,9 +207,18 @@ impl Tripwire {
 
     /// Counts a fault that began at a point.
     pub(crate) fn fired(&self, point: &Point) {
-        self.state.lock().points.entry(point.clone()).or_insert(Counts { seen: 1, fired: 0 }).fired += 1;
+        let mut state = self.state.lock();
+        state.interruptions += u64::from(busiest(&state.points).is_some());
+        state.points.values_mut().for_each(|counts| counts.recent_writes = 0);
+        state.points.entry(point.clone()).or_insert(Counts { seen: 1, ..Counts::default() }).fired += 1;
         *self.overall.0.lock().entry(point.clone()).or_default() += 1;
     }
+}
+
+/// The point with the most writes since the last crash, if the nodes are serving.
+fn busiest(points: &BTreeMap<Point, Counts>) -> Option<&Point> {
+    let (point, counts) = points.iter().max_by_key(|(_, counts)| counts.recent_writes)?;
+    (counts.recent_writes >= SERVING).then_some(point)
 }
 
 impl State {
@@ -260,6 +285,17 @@ mod tests {
         );
         let counts: Vec<_> = first.points().iter().map(|point| (point.seen, point.fired)).collect();
         assert_eq!(counts, [(2, 1), (2, 1), (2, 0), (2, 0)]);
+    }
+
+    #[test]
+    fn every_second_crash_of_a_serving_node_is_at_its_most_frequent_write() {
+        let tripwire = counting(&FiredPoints::default());
+        let serve_and_fire = |()| {
+            (0..SERVING).for_each(|_| save(&tripwire, "n1"));
+            fire(&tripwire)
+        };
+        let calls = [(); 5].map(serve_and_fire).map(|point| point.split(' ').next().unwrap().to_owned());
+        assert_eq!(calls, ["create", "write", "sync", "write", "rename"]);
     }
 
     #[test]
