@@ -104,8 +104,8 @@ impl Served {
         };
         *asked += 1;
         *refused += u64::from(operation.outcome == OpOutcome::Fail);
+        *ok += u64::from(matches!(operation.outcome, OpOutcome::Ok(_)));
         if let (OpOutcome::Ok(_), Some(ret)) = (&operation.outcome, operation.ret) {
-            *ok += 1;
             self.latencies.extend((self.latencies.len() < Self::LATENCIES).then(|| ret - operation.call));
             self.note_success(ret.min(self.end));
         }
