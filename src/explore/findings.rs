@@ -113,6 +113,10 @@ pub(super) struct Finding {
 }
 
 impl Finding {
+    fn is_confirmed(&self) -> bool {
+        self.shrunk.as_ref().is_some_and(|shrunk| shrunk.run.is_some())
+    }
+
     fn explains(&self, symptom: &Symptom, exposure: &Exposure) -> bool {
         self.symptoms.contains(symptom) && exposure.includes(&self.exposure)
     }
@@ -172,9 +176,12 @@ impl Findings {
             twin.occurrences += finding.occurrences;
             return vec![finding];
         }
-        // One that was shrunk to more faults than this needs was not shrunk far enough.
+        // One that was shrunk to more faults than this needs was not shrunk far enough. It stays if
+        // this one was not confirmed.
         let is_explained = |other: &mut Finding| {
-            other.stage != Stage::Shrinking && finding.explains(&other.sighting.symptom, &other.exposure)
+            other.stage != Stage::Shrinking
+                && (finding.is_confirmed() || !other.is_confirmed())
+                && finding.explains(&other.sighting.symptom, &other.exposure)
         };
         let merged: Vec<Finding> = self.0.extract_if(.., is_explained).collect();
         finding.occurrences += merged.iter().map(|other| other.occurrences).sum::<u32>();

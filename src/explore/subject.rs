@@ -7,7 +7,7 @@ use crate::{
     trial::refuse_anywhere,
 };
 use anyhow::{Result, bail};
-use nemesis::{FiredPoints, Plan};
+use nemesis::{FiredPoints, LinkShape, Plan};
 
 /// The workloads of a system whose clients support them all, the most revealing first.
 const WORKLOADS: [&str; 10] =
@@ -86,7 +86,8 @@ impl Subject {
         }
         let mut as_written = file.user_sets("nemesis").then(|| file.finish()).transpose()?;
         let own_plan = as_written.as_ref().and_then(|test| test.full_plan().ok());
-        as_written.take_if(|_| own_plan.as_ref().is_none_or(|plan| *plan == Plan::empty()));
+        let is_empty = |plan: &Plan<_>| plan.faults().next().is_none() && plan.links == LinkShape::default();
+        as_written.take_if(|_| own_plan.as_ref().is_none_or(is_empty));
         if !file.scenario.objectives.is_none() {
             notice(
                 "`objectives` are not checked: they would not hold under faults that are drawn".to_owned(),
@@ -103,6 +104,7 @@ impl Subject {
             test.system.extensions.fired_points = Some(points.clone());
             Scenario {
                 name: format!("{name}-explored"),
+                doc: String::new(),
                 objectives: Objectives::default(),
                 fail_fast: false,
                 ..test
