@@ -35,6 +35,9 @@ zoo! {
     "redis-lost-writes", ["--set", "wait=1"];
     "redis-min-replicas", ["--set", "wait=1"];
     "redis-wait", ["--set", "wait=2", "--time-limit", "60s"];
+    "redis-dirty-read", ["--nemesis", "none"];
+    "redis-stale-primary", ["--nemesis", "none"];
+    "redis-quick-restart", ["--set", "wait=2", "--time-limit", "60s"];
     "redis-power-failure", ["--set", "appendfsync=always"];
     "postgres-write-skew", ["--set", "isolation=serializable"];
     "postgres-read-skew", ["--set", "isolation=repeatable read"];
