@@ -81,7 +81,7 @@ impl Seen {
         let list = ["set", "g-set", "broadcast", "append", "log", "watch"].contains(&self.workload);
         let typed = |value: &Value| match value {
             _ if is_empty(value) => State::Open,
-            Value::Int(_) if !list => State::Confirmed,
+            Value::Int(_) | Value::Text(_) if !list && only_integers(value) => State::Confirmed,
             Value::List(_) if list && only_integers(value) => State::Confirmed,
             _ => suspect(format!(
                 "`{f}` returns {value} where the workload expects {}; convert it, for example with the filter `{}`",
