@@ -72,7 +72,10 @@ fn findings(curve: &Curve) -> Vec<String> {
         all.extend((!curve.saturated).then(|| "The system was not saturated.".to_owned()));
     }
     all.extend(
-        curve.tester_limit.iter().map(|why| format!("The tester was the bottleneck, not the system: {why}.")),
+        curve
+            .tester_limit
+            .iter()
+            .map(|why| format!("The tester was the bottleneck, so the system may sustain more: {why}.")),
     );
     if let Some(best) = curve.best_rate.map(per_second) {
         let within = curve.objective.as_ref().map_or(String::new(), |words| format!(" with {words}"));

@@ -103,11 +103,20 @@ struct Window {
     completed: u64,
     /// The latencies of the first and of the last third.
     ends: [Vec<u64>; 2],
+    /// How long the requests of the last third waited for a free client.
+    waits: Vec<u64>,
 }
 
 impl Window {
     fn new(from: u64, to: u64) -> Window {
-        Window { from, to, analyser: Analyser::default(), completed: 0, ends: Default::default() }
+        Window {
+            from,
+            to,
+            analyser: Analyser::default(),
+            completed: 0,
+            ends: Default::default(),
+            waits: Vec::new(),
+        }
     }
 
     fn add(&mut self, operation: &Operation) {
@@ -118,19 +127,23 @@ impl Window {
             self.analyser.add(operation);
             if let third @ (0 | 2) = 3 * (due - self.from) / (self.to - self.from) {
                 self.ends[third as usize / 2].extend(ret.map(|ret| ret.saturating_sub(due)));
+                self.waits.extend((third == 2).then(|| operation.call.saturating_sub(due)));
             }
         }
     }
 
-    /// Whether a backlog has built up. A stall delays some requests, but only overload delays all:
+    /// Whether a backlog is growing or standing. A stall delays some requests, but only overload delays all:
     /// so this looks at the fastest ones.
     fn is_falling_behind(&mut self) -> bool {
-        let [early, late] = self.ends.each_mut().map(|all| {
+        let [first, last] = &mut self.ends;
+        let [early, late, wait] = [first, last, &mut self.waits].map(|all| {
             let at = all.len() / 20;
             (!all.is_empty()).then(|| *all.select_nth_unstable(at).1)
         });
         let allowed = GROWTH * (self.to - self.from) as f64 * 2.0 / 3.0;
-        late.is_none_or(|late| late.saturating_sub(early.unwrap_or(0)) as f64 > allowed)
+        late.is_none_or(|late| {
+            late.saturating_sub(early.unwrap_or(0)).max(wait.unwrap_or(0)) as f64 > allowed
+        })
     }
 }
 
@@ -262,10 +275,12 @@ fn split(uses: &[Use]) -> [Option<f64>; 2] {
 fn tester_limit(all: &Resources, times: (u64, u64), late: f64) -> Option<String> {
     let [tester, nodes] = split(&uses(all, times)).map(|cores| cores.unwrap_or(0.0));
     let (busy, cores) = (all.mean(&all.tester_busy, times).unwrap_or(0.0), all.cores);
+    let of_nodes = if nodes > 0.0 { format!(" and the nodes {nodes:.1}") } else { String::new() };
+    let shares = format!("the tester used {tester:.1}{of_nodes} of {cores} cores");
     if busy > FULL {
-        Some(format!("the tester's threads were busy {:.0} % of the time", 100.0 * busy))
+        Some(format!("the tester's threads were busy {:.0} % of the time, and {shares}", 100.0 * busy))
     } else if tester > nodes && tester + nodes > FULL * cores as f64 {
-        Some(format!("the tester used {tester:.1} and the nodes {nodes:.1} of {cores} cores"))
+        Some(shares)
     } else {
         (late > UNSERVED)
             .then(|| format!("the tester sent {:.0} % of the requests over 10 ms late", 100.0 * late))

@@ -85,6 +85,8 @@ impl Subject {
         let own_time = file.user_sets("load.time-limit").then_some(written.load.time_limit);
         let step_time = conditions.step_time.or(own_time).unwrap_or(STEP_TIME);
         let length = Span(warm_up.0 + step_time.0);
+        // A fault must end before the load does.
+        let limit = if fault.is_some() { Span(length.0 + Span::ms(100).0) } else { length };
         let links = own.map(|plan| plan.links).unwrap_or_default();
         let plan = Plan {
             links: LinkShape { delay: conditions.link_delay.unwrap_or(links.delay), ..links },
@@ -101,7 +103,7 @@ impl Subject {
             NemesisSpec::of(&plan)
         };
         file.set("nemesis", Some(nemesis), |test| &mut test.nemesis);
-        file.set("load.time-limit", Some(length), |test| &mut test.load.time_limit);
+        file.set("load.time-limit", Some(limit), |test| &mut test.load.time_limit);
         // Any rate but 0, with which the keys of an open loop would be refused.
         file.set("load.rate", Some(1.0), |test| &mut test.load.rate);
         let mut test = file.finish()?;

@@ -69,6 +69,17 @@ fn a_fast_wrong_answer_does_not_count() {
 }
 
 #[test]
+fn a_fault_is_held_throughout_a_step() {
+    let directory = tempfile::tempdir().unwrap();
+    let args = "bench --nodes 3 --fault kill:follower --rates 60 --step-time 3s --warm-up 1s --json";
+    let (code, stdout, stderr) = run(tribunal(directory.path()).args(args.split(' ')));
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    let step = serde_json::from_str::<Json>(&stdout).unwrap()["curves"][0]["steps"][0].take();
+    let running = step["resources"].as_array().unwrap().iter().filter(|process| process["cpu"].is_number());
+    assert_eq!(running.count(), 3, "the tester and two nodes: {step}");
+}
+
+#[test]
 fn what_cannot_be_measured_is_refused_before_anything_is_stored() {
     let directory = tempfile::tempdir().unwrap();
     for (args, why) in [
