@@ -160,3 +160,10 @@ fn the_example_of_each_release_builds_and_finds_its_bug() {
         assert!(code == 1 && stdout.contains("INVALID"), "{release}: {stdout}{stderr}");
     }
 }
+
+#[test]
+fn a_stored_benchmark_can_be_compared() {
+    let copy = copy_of("bench-1");
+    let (code, table, stderr) = run(tribunal(copy.path()).args(["compare", ".", "bench.json"]));
+    assert!(code == 0 && table.contains("capacity") && table.contains("p99 ≤ 100ms"), "{table}{stderr}");
+}
