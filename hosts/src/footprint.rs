@@ -47,6 +47,17 @@ pub(crate) fn of_each(roots: &[Option<i32>]) -> Vec<Option<Footprint>> {
     roots.iter().map(|root| root.and_then(of)).collect()
 }
 
+/// [`of_each`], where it holds up no task.
+pub(crate) async fn measure(roots: Vec<Option<i32>>) -> Vec<Option<Footprint>> {
+    let count = roots.len();
+    tokio::task::spawn_blocking(move || of_each(&roots)).await.unwrap_or_else(|_| vec![None; count])
+}
+
+/// Whether a local process belongs to the container of this id.
+pub(crate) fn is_in_container(pid: i32, id: &str) -> bool {
+    fs::read_to_string(format!("/proc/{pid}/cgroup")).is_ok_and(|groups| groups.contains(id))
+}
+
 /// This process, without its children.
 pub fn own() -> Option<Footprint> {
     let cpu = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);

@@ -62,9 +62,7 @@ pub trait Processes: Part {
     }
     /// The CPU time and memory of the first `nodes` nodes. By default their processes are local.
     async fn footprints(&self, nodes: usize) -> Vec<Option<Footprint>> {
-        let pids = join_all((0..nodes).map(|i| self.pid(i))).await;
-        let measured = tokio::task::spawn_blocking(move || footprint::of_each(&pids)).await;
-        measured.unwrap_or_else(|_| vec![None; nodes])
+        footprint::measure(join_all((0..nodes).map(|i| self.pid(i))).await).await
     }
     /// What it uses.
     async fn usage(&self, _i: usize) -> Usage {

@@ -1,12 +1,12 @@
 //! The nodes' containers: started, killed, paused, stopped and limited through the engine.
 
 use super::engine::docker;
+use crate::footprint::{self, Footprint};
 use crate::{
     Part,
     deaths::Deaths,
     processes::{NO_COMMAND, Processes},
 };
-use crate::{agent::Extension, footprint::Footprint};
 use async_trait::async_trait;
 use nemesis::{Capability, Limits, NodeName, NodeState, Usage};
 use parking_lot::Mutex;
@@ -62,8 +62,10 @@ struct Seen {
     /// When the engine began what runs since then, once we have looked: another time is another
     /// process.
     begun: Mutex<Option<String>>,
-    /// The pid that was last measured; 0 if none.
-    pid: std::sync::atomic::AtomicI32,
+    /// The pid that was last measured, and the container's id.
+    process: Mutex<Option<(i32, String)>>,
+    /// Its processes cannot be seen from here, as with a remote engine.
+    elsewhere: AtomicBool,
     excused: AtomicBool,
     cpu_limited: AtomicBool,
     memory_limited: AtomicBool,
@@ -361,18 +363,24 @@ impl Processes for Containers {
 
     async fn footprints(&self, nodes: usize) -> Vec<Option<Footprint>> {
         // Asking the engine costs more than the measurement, so a pid is kept while it is good.
-        let of = async |i: usize| {
-            let (seen, agent) = (&self.states[i], &self.all[i].agent);
-            let pid = match seen.pid.swap(0, Relaxed) {
-                0 if seen.should_run.load(Relaxed) => self.pid(i).await?,
-                0 => return None,
-                known => known,
-            };
-            let used: Footprint = agent.send(Extension::Footprint { pid }).await.ok().flatten()?;
-            seen.pid.store(pid, Relaxed);
-            Some(used)
+        let pid = async |i: usize| {
+            let seen = &self.states[i];
+            let is_good = |(pid, id): &(i32, String)| footprint::is_in_container(*pid, id);
+            let known = seen.process.lock().clone();
+            if let Some((pid, _)) = known.filter(is_good) {
+                return Some(pid);
+            }
+            if !seen.should_run.load(Relaxed) || seen.elsewhere.load(Relaxed) {
+                return None;
+            }
+            let now = self.inspect(i).await.ok().filter(|now| now.pid > 0)?;
+            let found = Some((now.pid, now.id)).filter(is_good);
+            let mut process = seen.process.lock();
+            seen.elsewhere.store(found.is_none() && process.is_none(), Relaxed);
+            *process = Some(found?);
+            Some(now.pid)
         };
-        futures_util::future::join_all((0..nodes).map(of)).await
+        footprint::measure(futures_util::future::join_all((0..nodes).map(pid)).await).await
     }
 
     async fn limit(&self, i: usize, limits: Limits) -> Result<(), String> {
