@@ -6,7 +6,7 @@
 //! ```
 //! When the input ends, the agent undoes what it did: programs that it was told to run at the end
 //! ([`Request::AtEnd`]), mounts, clock offsets, nodes that it started. So nothing is left on a host
-//! whose controller has died.
+//! whose controller has died. An agent with a lease does the same when the controller falls silent.
 
 #[cfg(target_os = "linux")]
 pub mod clock;
@@ -14,16 +14,23 @@ mod damage;
 #[cfg(target_os = "linux")]
 pub mod disk;
 mod disks;
+mod foreign;
+mod input;
+mod install;
 mod probe;
 mod run;
 mod supervise;
 
 use crate::owner;
+pub(crate) use foreign::Action;
+pub(crate) use input::HEARTBEAT;
+pub use install::install;
+pub(crate) use install::{LOADER, PROGRAM};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::{
-    io::{BufRead, Read, Seek, SeekFrom, Write},
+    io::{Read, Seek, SeekFrom, Write},
     net::SocketAddr,
     path::PathBuf,
     sync::Arc,
@@ -226,6 +233,10 @@ pub enum Request {
 pub(crate) enum Extension {
     /// The CPU time and memory of a process and its descendants.
     Footprint { pid: i32 },
+    /// Acts on the processes of another container. Answers whether all of them are paused.
+    Container { id: String, action: Action },
+    /// Accepts one TCP connection and tells it `token` and its source address. Answers the port.
+    Greet { token: String },
 }
 
 /// A request of either kind, with its number.
@@ -257,6 +268,7 @@ struct Agent {
     at_end: Mutex<Vec<Vec<String>>>,
     disks: disks::Disks,
     nodes: supervise::Nodes,
+    foreign: foreign::Containers,
     /// The processes whose clocks were changed, with their start times.
     #[cfg(target_os = "linux")]
     clock: Mutex<std::collections::BTreeMap<i32, u64>>,
@@ -271,12 +283,29 @@ struct Agent {
 /// # Errors
 /// If the agent cannot begin.
 pub fn serve(run: &str, folder: Option<&std::path::Path>) -> std::io::Result<()> {
+    work(run, folder, input::lines(false)?)
+}
+
+/// [`serve`], which also ends on SIGTERM and when the controller has sent nothing for 20 seconds.
+///
+/// # Errors
+/// If the agent cannot begin.
+pub fn serve_with_lease(run: &str, folder: Option<&std::path::Path>) -> std::io::Result<()> {
+    work(run, folder, input::lines(true)?)
+}
+
+fn work(
+    run: &str,
+    folder: Option<&std::path::Path>,
+    lines: impl Iterator<Item = String>,
+) -> std::io::Result<()> {
     let agent = Arc::new(Agent {
         run: run.to_owned(),
         probes: probe::Receiver::default(),
         at_end: Mutex::default(),
         disks: disks::Disks::default(),
         nodes: supervise::Nodes::default(),
+        foreign: foreign::Containers::default(),
         #[cfg(target_os = "linux")]
         clock: Mutex::default(),
     });
@@ -294,8 +323,7 @@ pub fn serve(run: &str, folder: Option<&std::path::Path>) -> std::io::Result<()>
         }
     });
     let mut at_work: Vec<std::thread::JoinHandle<()>> = Vec::new();
-    for line in std::io::stdin().lock().lines() {
-        let Ok(line) = line else { break };
+    for line in lines {
         at_work.retain(|thread| !thread.is_finished());
         match serde_json::from_str::<Numbered<AnyRequest>>(&line) {
             Ok(Numbered { id, request }) => {
@@ -335,6 +363,16 @@ fn read(path: &std::path::Path, from: u64) -> std::io::Result<(String, u64)> {
     Ok((String::from_utf8_lossy(&piece).into_owned(), from + piece.len() as u64))
 }
 
+fn greet(token: String) -> std::io::Result<u16> {
+    let listener = std::net::TcpListener::bind((std::net::Ipv4Addr::UNSPECIFIED, 0))?;
+    let port = listener.local_addr()?.port();
+    std::thread::spawn(move || {
+        let (mut stream, from) = listener.accept()?;
+        write!(stream, "{token} {}", from.ip())
+    });
+    Ok(port)
+}
+
 fn value<T: Serialize>(result: Result<T, String>) -> Result<Value, String> {
     result.and_then(|v| serde_json::to_value(v).map_err(|e| e.to_string()))
 }
@@ -343,6 +381,8 @@ impl Agent {
     fn carry_out_extension(&self, request: Extension) -> Result<Value, String> {
         match request {
             Extension::Footprint { pid } => value(Ok(crate::footprint::of_each(&[Some(pid)])[0])),
+            Extension::Container { id, action } => value(self.foreign.act(&id, action)),
+            Extension::Greet { token } => value(greet(token).map_err(|e| e.to_string())),
         }
     }
 
@@ -421,6 +461,7 @@ impl Agent {
     /// below them.
     fn undo(&self) {
         self.nodes.kill_all();
+        self.foreign.resume();
         #[cfg(target_os = "linux")]
         for (&pid, &started) in self.clock.lock().iter() {
             let reused = crate::process_table::entry(pid).is_some_and(|entry| entry.started != started);

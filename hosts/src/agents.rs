@@ -7,7 +7,7 @@
 //! When the controller ends, however that happens, the agent's standard input ends, and the agent
 //! undoes what it did.
 
-use crate::agent::{Answer, Numbered, Request};
+use crate::agent::{Answer, HEARTBEAT, Numbered, Request};
 use anyhow::{Context, Result, bail};
 use parking_lot::Mutex;
 use serde::{Serialize, de::DeserializeOwned};
@@ -16,7 +16,7 @@ use std::{
     collections::BTreeMap,
     process::Stdio,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -41,11 +41,13 @@ const LONGEST_LINE: u64 = 4096;
 /// The requests that wait for an answer; `None` once the agent is gone.
 type Open = Option<BTreeMap<u64, oneshot::Sender<Result<Value, String>>>>;
 type Waiting = Arc<Mutex<Open>>;
+/// `None` once it is closed.
+type Input = tokio::sync::Mutex<Option<ChildStdin>>;
 
 /// A running agent.
 pub struct Agent {
     what: String,
-    stdin: tokio::sync::Mutex<Option<ChildStdin>>,
+    stdin: Arc<Input>,
     waiting: Waiting,
     next: AtomicU64,
     child: tokio::sync::Mutex<Child>,
@@ -74,13 +76,22 @@ impl Agent {
         tokio::spawn(listen(BufReader::new(stdout).lines(), waiting.clone()));
         let mut agent = Agent {
             what: what.to_owned(),
-            stdin: tokio::sync::Mutex::new(Some(stdin)),
+            stdin: Arc::new(Input::new(Some(stdin))),
             waiting,
             next: AtomicU64::new(0),
             child: tokio::sync::Mutex::new(child),
             hello: Value::Null,
         };
-        let hello = tokio::time::timeout(HELLO, agent.ask::<Value>(Request::Hello)).await;
+        tokio::spawn(renew_lease(Arc::downgrade(&agent.stdin)));
+        // A stream that is attached to a container may miss the first answer.
+        let greet = async {
+            loop {
+                if let Ok(hello) = tokio::time::timeout(HEARTBEAT, agent.ask::<Value>(Request::Hello)).await {
+                    return hello;
+                }
+            }
+        };
+        let hello = tokio::time::timeout(HELLO, greet).await;
         match hello {
             Ok(Ok(hello)) => agent.hello = hello,
             Ok(Err(why)) => bail!("{why} (started with `{shown}`)"),
@@ -140,6 +151,18 @@ impl Agent {
 
     fn lock_waiting(&self) -> parking_lot::MutexGuard<'_, Open> {
         self.waiting.lock()
+    }
+}
+
+/// Sends heartbeats until the agent is closed or dropped.
+async fn renew_lease(input: Weak<Input>) {
+    loop {
+        tokio::time::sleep(HEARTBEAT).await;
+        let Some(input) = input.upgrade() else { return };
+        let Some(stdin) = &mut *input.lock().await else { return };
+        if stdin.write_all(b"\n").await.is_err() {
+            return;
+        }
     }
 }
 

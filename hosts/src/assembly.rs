@@ -54,6 +54,8 @@ pub struct Assembly {
     names: Vec<NodeName>,
     /// The nodes as clients reach them, where that is not how they are.
     faces: Option<Vec<Node>>,
+    /// The nodes with their own addresses, if `Parts::members` has those of forwarded ports.
+    behind: Option<Vec<Node>>,
     away: members::Away,
     p: Parts,
 }
@@ -64,6 +66,7 @@ impl Assembly {
         Assembly {
             names: parts.members.iter().map(|m| m.name.clone()).collect(),
             faces: None,
+            behind: None,
             away: Default::default(),
             p: parts,
         }
@@ -72,6 +75,23 @@ impl Assembly {
     /// Clients reach the nodes at other addresses than their own, so that they can be cut off.
     pub fn with_faces(self, faces: Vec<Node>) -> Self {
         Assembly { faces: Some(faces), ..self }
+    }
+
+    /// The tester reaches the nodes only at these addresses, if any are given. They still listen on their own.
+    pub(crate) fn forwarded(mut self, forwarded: Option<Vec<Node>>) -> Self {
+        self.behind = forwarded.map(|forwarded| std::mem::replace(&mut self.p.members, forwarded));
+        self
+    }
+
+    /// Replaces the part that is torn down last.
+    pub(crate) fn on_ground(mut self, ground: Box<dyn Part>) -> Self {
+        self.p.ground = ground;
+        self
+    }
+
+    /// A node as it and its peers know it.
+    fn own(&self, i: usize) -> &Node {
+        &self.behind.as_ref().unwrap_or(&self.p.members)[i]
     }
 
     /// The nodes as clients reach them.
@@ -160,7 +180,7 @@ impl Cluster for Assembly {
         if self.is_retired(i) {
             return Ok(());
         }
-        on("start", node, self.launch(i, self.p.adapter.command(&self.p.members[i])).await)
+        on("start", node, self.launch(i, self.p.adapter.command(self.own(i))).await)
     }
 
     async fn kill(&self, node: &NodeName) -> Result<(), ClusterError> {
@@ -362,6 +382,14 @@ impl TestedCluster for Assembly {
 
     async fn deaths(&self) -> Vec<String> {
         self.p.processes.deaths().await
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.p.processes.warnings()
+    }
+
+    async fn delete_pod(&self, node: &NodeName) -> Result<(), String> {
+        self.p.processes.delete_pod(self.index("delete", node).map_err(|e| e.why)?).await
     }
 
     async fn footprints(&self) -> Vec<Option<crate::footprint::Footprint>> {

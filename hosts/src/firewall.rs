@@ -8,6 +8,7 @@
 //! Rules stand in a chain of the run's own; no other rule is ever touched. Clients are cut off at
 //! the ports that they use, so that other traffic from the same host (agents, ssh) still passes.
 
+mod moves;
 pub mod rules;
 pub mod shaping;
 
@@ -27,7 +28,7 @@ use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket},
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -74,7 +75,12 @@ pub trait AgentOpener: Send + Sync {
 pub struct Firewall {
     chain: String,
     spots: Vec<LinkEnd>,
-    agents: Vec<RwLock<Arc<Agent>>>,
+    /// Each node's agent and address, which may have changed since `spots`.
+    current: Vec<RwLock<LinkEnd>>,
+    /// The nodes that have no network at the moment.
+    absent: Vec<AtomicBool>,
+    /// Held exclusively while a node leaves or arrives.
+    moving: tokio::sync::RwLock<()>,
     doors: Option<Box<dyn AgentOpener>>,
     /// What each node's chain and qdiscs are at the moment.
     states: Vec<Mutex<State>>,
@@ -98,6 +104,16 @@ impl Firewall {
     ///
     /// Clients are cut off at `client_ports`; if there is none, they are not to be cut off.
     pub async fn open(run: &str, spots: Vec<LinkEnd>, client_ports: Vec<u16>) -> Result<Firewall, String> {
+        Firewall::open_for(run, spots, client_ports, None).await
+    }
+
+    /// [`Firewall::open`] for clients that come from the addresses `sources`, if those are known.
+    pub(crate) async fn open_for(
+        run: &str,
+        spots: Vec<LinkEnd>,
+        client_ports: Vec<u16>,
+        sources: Option<&[Ipv4Addr]>,
+    ) -> Result<Firewall, String> {
         let chain = format!("TRIB-{run}");
         let (mut states, mut clients) = (Vec::new(), Vec::new());
         for spot in &spots {
@@ -106,7 +122,8 @@ impl Firewall {
                 true => None,
                 false => {
                     make_chain(&spot.agent, &rules::answers(&chain), "OUTPUT").await?;
-                    Some(Clients { addresses: controllers(spot)?, ports: client_ports.clone() })
+                    let addresses = sources.map_or_else(|| controllers(spot), |all| Ok(all.to_vec()))?;
+                    Some(Clients { addresses, ports: client_ports.clone() })
                 }
             });
             let shaping =
@@ -115,7 +132,9 @@ impl Firewall {
         }
         let mut firewall = Firewall {
             chain,
-            agents: spots.iter().map(|s| RwLock::new(s.agent.clone())).collect(),
+            current: spots.iter().cloned().map(RwLock::new).collect(),
+            absent: spots.iter().map(|_| AtomicBool::new(false)).collect(),
+            moving: Default::default(),
             spots,
             doors: None,
             states,
@@ -155,8 +174,7 @@ impl Firewall {
 
     /// A node as it is at the moment.
     fn spot(&self, i: usize) -> LinkEnd {
-        let agent = self.agents[i].read().clone();
-        LinkEnd { agent, ..self.spots[i].clone() }
+        self.current[i].read().clone()
     }
 
     /// Tries, at every node, what not every kernel has.
@@ -183,8 +201,11 @@ impl Firewall {
     /// The chain is replaced at once (`iptables-restore --noflush`). It forgets its counters then,
     /// so they are read before and added up here.
     async fn refresh(&self, to: usize, state: &mut State) -> Result<(), String> {
+        if self.is_absent(to) {
+            return Ok(());
+        }
         self.count(to, state).await?;
-        let peers = self.spots.iter().filter(|s| s.name != self.spots[to].name);
+        let peers = (0..self.spots.len()).filter(|i| *i != to && !self.is_absent(*i)).map(|i| self.spot(i));
         let shaped = peers.map(|peer| {
             let shape = state.incoming.get(&peer.name).copied().unwrap_or_default();
             (peer.name.clone(), peer.address, shape)
@@ -268,6 +289,7 @@ impl Part for Firewall {
 #[async_trait]
 impl Network for Firewall {
     async fn shape(&self, links: &Map<Link, LinkShape>) -> Result<(), String> {
+        let _still = self.moving.read().await;
         let mut receivers: BTreeMap<usize, Vec<(NodeName, LinkShape)>> = BTreeMap::new();
         let mut senders: BTreeMap<usize, Vec<(usize, LinkShape)>> = BTreeMap::new();
         for (link, shape) in links {
@@ -278,10 +300,10 @@ impl Network for Firewall {
         }
         let cuts = receivers.into_iter().map(|(to, shapes)| self.shape_receiver(to, shapes));
         let mut results = join_all(cuts).await;
-        for (from, shapes) in senders {
+        for (from, shapes) in senders.into_iter().filter(|(from, _)| !self.is_absent(*from)) {
             let mut state = self.states[from].lock().await;
             for (to, shape) in shapes {
-                let (spot, address) = (self.spot(from), self.spots[to].address);
+                let (spot, address) = (self.spot(from), self.spot(to).address);
                 // One that fails must not leave the others as they were.
                 results.push(state.shaping.set(&spot, &self.chain, to, address, shape).await);
             }
@@ -293,15 +315,12 @@ impl Network for Firewall {
         let Some(doors) = &self.doors else { return Ok(()) };
         let mut state = self.states[i].lock().await;
         let Some(agent) = doors.open(i).await? else { return Ok(()) };
-        make_chain(&agent, &self.chain, "INPUT").await?;
-        if self.clients[i].is_some() {
-            make_chain(&agent, &rules::answers(&self.chain), "OUTPUT").await?;
-        }
-        *self.agents[i].write() = agent;
+        self.make_chains(i, &agent).await?;
+        self.current[i].write().agent = agent;
         self.refresh(i, &mut state).await?;
         let shaped = state.shaping.begin_anew();
         for (to, shape) in shaped {
-            state.shaping.set(&self.spot(i), &self.chain, to, self.spots[to].address, shape).await?;
+            state.shaping.set(&self.spot(i), &self.chain, to, self.spot(to).address, shape).await?;
         }
         Ok(())
     }

@@ -6,6 +6,7 @@
 //!   netns     children          iptables, tc      agents in the namespaces and a local one
 //!   docker    containers        iptables, tc      agents in holder containers and a local one
 //!   ssh       an agent's        iptables, tc      the agent on the host
+//!   kubernetes: as ssh, with agents in pods or in ephemeral containers
 //! ```
 //! An external cluster has no such parts: the tester can neither start nor break it.
 
@@ -31,6 +32,7 @@ pub mod external;
 mod file_watch;
 pub mod firewall;
 pub mod footprint;
+pub mod kubernetes;
 pub mod machine;
 pub mod netns;
 pub mod network;
@@ -107,6 +109,14 @@ pub trait TestedCluster: Cluster {
     async fn tear_down(&self) -> Vec<String>;
     /// Nodes that ended by themselves, in words.
     async fn deaths(&self) -> Vec<String>;
+    /// What happened differently from the plan without making the run inconclusive.
+    fn warnings(&self) -> Vec<String> {
+        vec![]
+    }
+    /// Deletes a node's pod and waits until it is gone. The node is dead until it is started.
+    async fn delete_pod(&self, _node: &nemesis::NodeName) -> Result<(), String> {
+        Err(processes::NO_PODS.to_owned())
+    }
     /// What each node uses, where that can be measured.
     async fn footprints(&self) -> Vec<Option<footprint::Footprint>> {
         vec![None; self.members().len()]

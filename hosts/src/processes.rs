@@ -16,6 +16,9 @@ pub const NO_COMMAND: &str = "the adapter has no command";
 pub const NO_TWINS: &str =
     "nodes run twice only where their connections can be trapped: use `--on process`, on Linux";
 
+/// The error where no pod can be deleted.
+pub(crate) const NO_PODS: &str = "only pods that Tribunal has attached to can be deleted";
+
 /// The processes of all nodes of a cluster, by the nodes' indices. Errors are in words.
 #[async_trait]
 pub trait Processes: Part {
@@ -43,6 +46,14 @@ pub trait Processes: Part {
     fn excuse(&self, i: usize, excused: bool);
     /// Nodes that ended by themselves, in words.
     async fn deaths(&self) -> Vec<String>;
+    /// What happened differently from the plan.
+    fn warnings(&self) -> Vec<String> {
+        vec![]
+    }
+    /// Deletes its pod and waits until that is gone.
+    async fn delete_pod(&self, _i: usize) -> Result<(), String> {
+        Err(NO_PODS.to_owned())
+    }
     /// Brings the local copy of its log up to date, if it logs elsewhere.
     async fn fetch_log(&self, _i: usize) {}
     /// Its process id, as the agent sees it that sets clocks.

@@ -36,6 +36,15 @@ pub(crate) struct AgentArgs {
     /// Only keep the container, and so its network, alive
     #[arg(long)]
     hold: bool,
+    /// Undo everything and end when the controller falls silent
+    #[arg(long)]
+    lease: bool,
+    /// Only copy this program and its libraries to this directory
+    #[arg(long, value_name = "DIR")]
+    install: Option<PathBuf>,
+    /// Only relay the clients' connections
+    #[arg(long)]
+    relay: bool,
 }
 
 #[derive(Debug, Parser)]
@@ -54,6 +63,9 @@ impl Helper {
             Helper::Line(args) => line::carry(&args)?,
             Helper::Node(args) => paxos_kv::node::run(*args)?,
             Helper::Agent(args) if args.hold => agent::hold(),
+            Helper::Agent(AgentArgs { install: Some(directory), .. }) => agent::install(&directory)?,
+            Helper::Agent(args) if args.relay => hosts::kubernetes::relay::serve()?,
+            Helper::Agent(args) if args.lease => agent::serve_with_lease(&args.run, args.folder.as_deref())?,
             Helper::Agent(args) => agent::serve(&args.run, args.folder.as_deref())?,
         }
         Ok(())

@@ -127,7 +127,7 @@ impl Assembly {
         let nodes = &self.p.members;
         loop {
             for via in (0..nodes.len()).filter(|via| self.stage(*via).is_none()) {
-                match timeout(ATTEMPT, system.set_member(&nodes[via], &nodes[i], member)).await {
+                match timeout(ATTEMPT, system.set_member(&nodes[via], self.own(i), member)).await {
                     Ok(Ok(())) => return,
                     Ok(Err(why)) => *self.away.obstacle.lock() = format!("{}: {why}", nodes[via].name),
                     Err(_) => {}
@@ -138,7 +138,7 @@ impl Assembly {
     }
 
     async fn join(&self, system: &dyn Membership, i: usize, wipe: bool) -> Result<(), String> {
-        let node = &self.p.members[i];
+        let node = self.own(i);
         let members = (0..self.names.len()).filter(|other| self.stage(*other) != Some(Stage::Out));
         let members: Vec<NodeName> = members.map(|member| self.names[member].clone()).collect();
         let mut command = system.join_command(node, &members).ok_or(NO_COMMAND)?;

@@ -156,7 +156,7 @@ impl Host {
     /// If the login fails, or is not root's and may not become root.
     pub async fn enter(&self, program: &Path) -> Result<Agent> {
         let there = quoted(&self.upload(program).await?);
-        let agent = format!("{there} agent --run {} --folder {}", self.run, quoted(&self.folder));
+        let agent = format!("{there} agent --run {} --lease --folder {}", self.run, quoted(&self.folder));
         let script = format!("if [ \"$(id -u)\" = 0 ]; then exec {agent}; else exec sudo -n {agent}; fi");
         let opened = Agent::open(&format!("the agent of {}", self.name), self.ssh(&script)).await;
         opened.with_context(|| {

@@ -39,9 +39,21 @@ pub struct Remote {
     pub log: PathBuf,
 }
 
+/// A node under an agent, on any kind of host.
+pub(crate) struct Place {
+    pub(crate) name: NodeName,
+    pub(crate) agent: Arc<Agent>,
+    /// Its log in the store.
+    pub(crate) log: PathBuf,
+    /// The directory of its log where it runs.
+    pub(crate) directory: PathBuf,
+    /// Where local programs are copied to, if anywhere.
+    pub(crate) host: Option<Arc<Host>>,
+}
+
 /// All of them.
 pub struct RemoteProcesses {
-    all: Vec<Remote>,
+    all: Vec<Place>,
     should_run: Vec<AtomicBool>,
     excused: Vec<AtomicBool>,
     deaths: Deaths,
@@ -52,6 +64,17 @@ pub struct RemoteProcesses {
 impl RemoteProcesses {
     /// None of them is started yet.
     pub fn new(all: Vec<Remote>) -> Self {
+        let place = |Remote { name, host, agent, log }| Place {
+            name,
+            agent,
+            log,
+            directory: host.folder.clone(),
+            host: Some(host),
+        };
+        RemoteProcesses::at(all.into_iter().map(place).collect())
+    }
+
+    pub(crate) fn at(all: Vec<Place>) -> Self {
         RemoteProcesses {
             should_run: all.iter().map(|_| AtomicBool::new(false)).collect(),
             excused: all.iter().map(|_| AtomicBool::new(false)).collect(),
@@ -62,7 +85,7 @@ impl RemoteProcesses {
     }
 
     fn remote_log(&self, i: usize) -> PathBuf {
-        self.all[i].host.folder.join("node.log")
+        self.all[i].directory.join("node.log")
     }
 
     async fn ask(&self, i: usize) -> Result<(String, String), String> {
@@ -112,15 +135,15 @@ impl RemoteProcesses {
     /// else must be there.
     async fn program(&self, i: usize, program: &str) -> Result<String, String> {
         let here = Path::new(program);
-        if program == "tribunal" || !program.contains('/') || !here.is_file() {
+        let Some(host) = self.all[i].host.as_ref().filter(|_| program.contains('/') && here.is_file()) else {
             return Ok(program.to_owned());
-        }
+        };
         let key = (i, here.to_owned());
         let known = self.uploaded.lock().get(&key).cloned();
         let there = match known {
             Some(there) => there,
             None => {
-                let there = self.all[i].host.upload(here).await.map_err(|e| format!("{e:#}"))?;
+                let there = host.upload(here).await.map_err(|e| format!("{e:#}"))?;
                 self.uploaded.lock().insert(key, there.clone());
                 there
             }

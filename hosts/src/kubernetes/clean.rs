@@ -1,0 +1,114 @@
+//! Removes what runs have left in a namespace: Jobs of dead testers, and the rules of killed agents.
+
+use super::{
+    Kubectl,
+    attach::ephemeral::{Ephemeral, Purpose},
+    job::{self, MANAGED_BY, OWNER, RUN},
+    pod::{Pod, items, text},
+    watch::Watch,
+};
+use crate::{
+    clean::Cleaned,
+    firewall::{
+        rules,
+        shaping::{self, COPIES},
+    },
+    owner::{self, Life, Owner},
+};
+
+/// Removes or lists the leftovers. With `run`, it removes that run whatever its tester does, and no other.
+pub async fn clean(kubectl: &Kubectl, run: Option<&str>, only_list: bool) -> Cleaned {
+    let mut out = Cleaned::default();
+    let wanted = |name: &str| owner::is_run(name) && run.is_none_or(|run| run == name);
+    let selector = format!("--selector={}={}", MANAGED_BY.0, MANAGED_BY.1);
+    let jobs = kubectl.json(&["get", "jobs", "--output=json", &selector]).await;
+    let jobs = jobs.map_err(|why| out.failed.push(why)).unwrap_or_default();
+    for job in
+        items(&jobs["items"]).map(|job| &job["metadata"]).filter(|job| wanted(text(&job["labels"][RUN])))
+    {
+        let (name, owner) = (text(&job["name"]), text(&job["annotations"][OWNER]).parse::<Owner>());
+        let life = owner.map_or(Life::Unknown("it names no owner".to_owned()), |owner| owner.life());
+        let thing = format!("the Job {name}");
+        match if run.is_some() { Life::Dead } else { life } {
+            Life::Alive => out.left.push(format!("{thing}: its tester is running")),
+            Life::Unknown(why) => {
+                out.left.push(format!("{thing}: {why}; `--run {}` removes it", text(&job["labels"][RUN])));
+            }
+            Life::Dead if only_list => out.left.push(format!("{thing}: its tester is dead")),
+            Life::Dead => note(&mut out, thing, job::delete(kubectl, name).await),
+        }
+    }
+    let watch = match Watch::start(kubectl, "").await {
+        Ok(watch) => watch,
+        Err(why) => {
+            out.failed.push(why);
+            return out;
+        }
+    };
+    for pod in watch.pods() {
+        for (run, image) in unhealed(&pod).into_iter().filter(|(run, _)| wanted(run)) {
+            let thing = format!("the network rules of the run {run} in the pod {}", pod.name);
+            if only_list {
+                out.left.push(format!("{thing}: their agent was killed"));
+            } else {
+                note(&mut out, thing, repair(&Ephemeral::new(kubectl, image, run), &watch, &pod, run).await);
+            }
+        }
+    }
+    out
+}
+
+fn note(out: &mut Cleaned, thing: String, removed: Result<(), String>) {
+    match removed {
+        Ok(()) => out.removed.push(thing),
+        Err(why) => out.failed.push(format!("cannot remove {thing}: {why}")),
+    }
+}
+
+/// The runs whose network agent in a pod was killed and not followed by a repair, with the agent's image.
+fn unhealed(pod: &Pod) -> Vec<(&str, &str)> {
+    let (mut found, containers) = (Vec::new(), &pod.json["spec"]["ephemeralContainers"]);
+    for container in items(containers).filter(|_| pod.phase == "Running" && !pod.is_deleted()) {
+        let name = text(&container["name"]);
+        let ended = &pod.status(name)["state"]["terminated"];
+        match (&name.split('-').collect::<Vec<_>>()[..], ended["exitCode"].as_i64()) {
+            (["tribunal", run, "network", _], Some(1..)) if ended["reason"] != "StartError" => {
+                found.push((*run, text(&container["image"])));
+            }
+            (["tribunal", run, "repair", _], Some(0)) => found.retain(|(other, _)| other != run),
+            _ => {}
+        }
+    }
+    found
+}
+
+async fn repair(ephemeral: &Ephemeral, watch: &Watch, pod: &Pod, run: &str) -> Result<(), String> {
+    let agent = ephemeral.open(watch, pod, Purpose::Repair).await?;
+    let chain = format!("TRIB-{run}");
+    let remove = async {
+        for (table, hook, chain) in [
+            ("filter", "INPUT", chain.clone()),
+            ("filter", "OUTPUT", rules::answers(&chain)),
+            ("mangle", "OUTPUT", format!("{chain}{COPIES}")),
+        ] {
+            let iptables = async |words: &[&str]| {
+                agent.run(&[&["iptables", "-w", "10", "-t", table], words].concat(), None).await
+            };
+            if iptables(&["-S", &chain]).await.is_ok() {
+                // The agent may have died before it added this jump.
+                let _ = iptables(&["-D", hook, "-j", &chain]).await;
+                iptables(&["-F", &chain]).await?;
+                iptables(&["-X", &chain]).await?;
+            }
+        }
+        let root = format!("qdisc htb {}: dev ", shaping::handle(run));
+        for line in agent.run(&["tc", "qdisc", "show"], None).await?.lines() {
+            if let Some(device) = line.strip_prefix(&root).and_then(|rest| rest.split(' ').next()) {
+                agent.run(&["tc", "qdisc", "del", "dev", device, "root"], None).await?;
+            }
+        }
+        Ok(())
+    };
+    let removed = remove.await;
+    agent.close().await.map_or(removed, Err)
+}
