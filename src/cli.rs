@@ -16,6 +16,7 @@ mod explore;
 mod heading;
 mod image;
 mod init;
+mod kubernetes;
 mod list;
 mod logging;
 mod maelstrom;
@@ -95,9 +96,9 @@ enum Command {
     Convert(convert::Args),
     /// List tests, workloads, systems, faults, plans, checkers and models, or injected bugs
     List(list::Args),
-    /// Show which environments and faults this machine supports, and what is missing
-    Doctor,
-    /// Remove the leftovers of aborted runs: containers, networks, namespaces, mounts, processes
+    /// Show which environments and faults this machine or a Kubernetes namespace supports, and what is missing
+    Doctor(doctor::Args),
+    /// Remove the leftovers of aborted runs: containers, networks, namespaces, mounts, processes, Jobs
     Clean(clean::Args),
     /// Build the Docker image of the bundled cluster from this program, without a registry
     Image(image::Args),
@@ -208,7 +209,7 @@ fn carry_out(command: Command) -> Result<u8, Failure> {
         Command::List(args) => list::main(args),
         Command::Clean(args) => clean::main(args),
         Command::Schema => schema::main(),
-        Command::Doctor => doctor::main(),
+        Command::Doctor(args) => doctor::main(args),
         Command::Image(args) => image::main(args),
         Command::Helper(helper) => {
             helper.serve()?;

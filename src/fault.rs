@@ -1,5 +1,6 @@
 //! The trait of user-defined faults.
 
+pub(crate) mod delete_pod;
 pub(crate) mod injector;
 
 use async_trait::async_trait;

@@ -17,6 +17,7 @@ mod cluster;
 mod extensions;
 pub(crate) mod faults;
 mod file;
+pub(crate) mod kubernetes;
 pub(crate) mod legacy;
 pub(crate) mod limits;
 pub(crate) mod logs;
@@ -38,6 +39,7 @@ pub(crate) mod zoo;
 pub use crate::diagnostic::Diagnostic;
 pub use cluster::{ClusterSpec, On};
 pub(crate) use file::TestFile;
+pub(crate) use kubernetes::Environment;
 use logs::LogsSpec;
 pub use matrix::Matrix;
 use nemesis::{AnyFault, Plan, Span};
@@ -323,7 +325,12 @@ impl Scenario {
             return Some(mistake);
         }
         let (nodes, has_roles) = (self.node_names().len(), !self.roles().is_empty());
-        if let Some(mistake) = self.cluster.mistake(nodes, has_roles).or_else(|| self.logs.mistake()) {
+        if let Some(mistake) = self
+            .cluster
+            .mistake(self.environment(), nodes, has_roles)
+            .or_else(|| self.kubernetes_mistake())
+            .or_else(|| self.logs.mistake())
+        {
             return Some(mistake);
         }
         self.plan().err()

@@ -7,6 +7,7 @@
 pub(crate) mod ask;
 pub mod doctor;
 pub(crate) mod helper;
+pub(crate) mod kubernetes;
 pub(crate) mod swarm;
 
 pub use crate::exit::Refused;
@@ -110,7 +111,7 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
     } else if adapter.ports().is_empty() && plan.scenario.cluster.on != On::Process {
         format!(
             "`on: {}` would have no effect: the tester does not start the nodes of {name}",
-            plan.scenario.cluster.on
+            plan.scenario.environment()
         )
     } else if adapter.ports().is_empty()
         && plan.full_plan.triggers().any(|when| *when != Trigger::LeaderChange)
@@ -160,9 +161,12 @@ fn program(s: &Scenario, options: &Options) -> Result<Option<Program>> {
     let compose = c.compose.as_ref().map(|file| format!("{} of {}", services.join(", "), file.display()));
     let image =
         s.roles().into_iter().find(|role| role.clients).and_then(|role| role.image).or(c.image.clone());
+    let image = image.or(s.tribunal_image().map(str::to_owned));
     let hosts = (c.on == On::Ssh && !s.profile().embedded)
         .then(|| format!("{} on {}", s.system.name, c.hosts.join(", ")));
-    if let Some(path) = compose.or(image.map(|image| format!("image {image}"))).or(hosts) {
+    if let Some(path) =
+        compose.or(kubernetes::attached(s)).or(image.map(|image| format!("image {image}"))).or(hosts)
+    {
         return Ok(Some(Program { path, version: None, crc32: None }));
     }
     let run = RunContext { program: options.program.clone(), ..RunContext::default() };
@@ -174,6 +178,9 @@ async fn refuse_the_impossible(plan: &TestPlan, adapter: &dyn Adapter) -> Result
     refuse_unsupported(plan, adapter)?;
     if adapter.ports().is_empty() {
         return Ok(());
+    }
+    if plan.scenario.kubernetes().is_some() {
+        return Ok(kubernetes::check(plan).await.map(drop)?);
     }
     let (cluster, needs) = (plan.scenario.cluster.clone(), plan.faults.needs());
     let traps = plan.full_plan.traps_files();
@@ -371,7 +378,7 @@ async fn carry_out(
     let on = plan.scenario.cluster.on;
     if let Some(around) = &around {
         // Whatever is made from here on carries this name.
-        progress.phase(&format!("preparing run {} on {on}", around.run));
+        progress.phase(&format!("preparing run {} on {}", around.run, plan.scenario.environment()));
     }
     let defendant = defendant(on, around, adapter.clone(), &plan).await?;
     let mut trial = Trial { hooks, tripwire, ..trial(plan, adapter, defendant, &store, started, options) };
@@ -433,6 +440,11 @@ async fn defendant(
         let asks = |fault: &AnyFault| fault.needs_leader() || fault.trigger() == Some(&Trigger::LeaderChange);
         return Ok(Arc::new(external.probing_leader(plan.full_plan.faults().any(asks))));
     };
+    if plan.scenario.kubernetes().is_some() {
+        let deployment =
+            kubernetes::deployment(plan).context("the context, namespace or image is not named")?;
+        return Ok(Arc::new(deployment.prepare(around).await?));
+    }
     if matches!(on, On::Netns | On::Docker) {
         clean::sweep().await;
     }

@@ -1,6 +1,6 @@
 //! `tribunal clean`: removes what dead runs have left.
 
-use super::{Failure, runtime};
+use super::{Failure, OrArguments, kubernetes::Namespace, runtime};
 use crate::exit;
 use hosts::clean;
 
@@ -11,16 +11,24 @@ pub(super) struct Args {
     #[arg(long, value_name = "RUN")]
     run: Option<String>,
     /// Also remove the cached node images
-    #[arg(long)]
+    #[arg(long, conflicts_with = "context")]
     images: bool,
     /// List the leftovers and remove nothing
     #[arg(long, conflicts_with = "images")]
     dry_run: bool,
+    #[command(flatten)]
+    namespace: Namespace,
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
+    let kubectl = args.namespace.kubectl().or_arguments()?;
     runtime()?.block_on(async {
-        let mut done = clean::clean(args.run.as_deref(), args.dry_run).await;
+        let mut done = match &kubectl {
+            Some(kubectl) => {
+                hosts::kubernetes::clean::clean(kubectl, args.run.as_deref(), args.dry_run).await
+            }
+            None => clean::clean(args.run.as_deref(), args.dry_run).await,
+        };
         if args.images {
             let images = clean::images().await;
             done.removed.extend(images.removed);

@@ -6,3 +6,4 @@ pub(super) const CHECKING: &str = "Checking";
 pub(super) const BUNDLED: &str = "Bundled cluster (paxos-kv)";
 pub(super) const RUNS: &str = "Seeds and repetition";
 pub(super) const OUTPUT: &str = "Output";
+pub(super) const KUBERNETES: &str = "Kubernetes";

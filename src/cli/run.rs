@@ -16,7 +16,7 @@ use crate::{
     diagnostic::Diagnostic,
     exit::{self, Refused},
     report,
-    scenario::{ANY, Matrix, On, Scenario, limits, plan::TestPlan},
+    scenario::{ANY, Environment, Matrix, On, Scenario, limits, plan::TestPlan},
     systems::{BUNDLED, Fsync, Protocol},
     trial::{Options, fresh_seed, refuse_anywhere, run_test},
 };
@@ -55,7 +55,7 @@ pub(super) struct Args {
     claims: Vec<String>,
     /// Where the nodes run
     #[arg(long, help_heading = heading::SYSTEM)]
-    on: Option<On>,
+    on: Option<Environment>,
     /// Test the services of this Compose file
     #[arg(long, value_name = "FILE", help_heading = heading::SYSTEM)]
     compose: Option<PathBuf>,
@@ -124,6 +124,8 @@ pub(super) struct Args {
     /// Accepted for compatibility; see docs/upgrading.md
     #[arg(long, hide = true)]
     stand_ins: bool,
+    #[command(flatten)]
+    kubernetes: super::kubernetes::Flags,
     // Last, since a heading applies to every flag after it.
     #[command(flatten)]
     eventual: Copies,
@@ -330,13 +332,16 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             let test = runs.test(run).or_arguments()?;
             let plan = TestPlan::new(&test, run.1).or_arguments()?;
             refuse_anywhere(&plan)?;
+            let pods = runtime()?.block_on(crate::trial::kubernetes::check(&plan))?;
             if args.json {
-                outln!(
-                    "{}",
-                    serde_json::json!({"test": plan.scenario, "schedule": plan.full_schedule, "warnings": plan.warnings()})
-                );
+                let mut json = serde_json::json!({"test": plan.scenario, "schedule": plan.full_schedule, "warnings": plan.warnings()});
+                if !pods.is_empty() {
+                    json["pods"] = pods.into();
+                }
+                outln!("{json}");
             } else {
                 out!("{}", plan.describe());
+                pods.iter().for_each(|pod| outln!("pod       {pod}"));
             }
         }
         return Ok(exit::VALID);
@@ -348,6 +353,11 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             .or_arguments()?;
     }
     let several = runs.count() > 1;
+    if several && args.jobs.get() > 1 && first(0).is_ok_and(|test| test.is_attached()) {
+        return Err(
+            Refused("`--jobs` cannot be used with `attach`: all runs use the same pods".to_owned()).into()
+        );
+    }
     runtime()?.block_on(async {
         let options = Options {
             quiet: args.json || args.jobs.get() > 1,

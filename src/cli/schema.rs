@@ -5,7 +5,7 @@
 use super::{Failure, list::described};
 use crate::{
     exit,
-    scenario::{On, aliases::ALIASES, legacy, registry::Registry},
+    scenario::{Environment, aliases::ALIASES, legacy, registry::Registry},
     sim::bugs,
     systems::{
         BUNDLED, EVENTUAL, Fsync, Level, Lie, Protocol, Repair, Stamps, Style, SystemSpec,
@@ -199,7 +199,7 @@ fn names(registry: &Registry) -> Vec<(&'static str, Json)> {
         ("bug-name", choice(bugs::catalogue().iter().map(|bug| (bug.name, bug.breaks.to_owned())))),
         ("read-mode", json!({"enum": ReadMode::ALL.map(ReadMode::name)})),
         ("claim", claim()),
-        ("environment", variants::<On>()),
+        ("environment", variants::<Environment>()),
         ("protocol", variants::<Protocol>()),
         ("fsync", variants::<Fsync>()),
         ("behaviour", variants::<Lie>()),

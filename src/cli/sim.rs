@@ -393,8 +393,9 @@ fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagnostic> {
     if !test.scenario.profile().embedded {
         return Err(Diagnostic::plain(sim::only_bundled(&test.scenario.system.name)));
     }
-    let on = test.scenario.cluster.on;
-    if !matches!(on, On::Process | On::Sim) {
+    if !matches!(test.scenario.cluster.on, On::Process | On::Sim) {
+        let on = test.scenario.environment();
+        test.scenario.system.extensions.kubernetes = Default::default();
         notice(format!("the test says `on: {on}`, and `tribunal sim` simulates the cluster instead"));
     }
     test.set("cluster.on", Some(On::Sim), |s| &mut s.cluster.on);

@@ -13,7 +13,7 @@ use super::{Failure, OrArguments, batch::quoted, heading, runtime, settings::Set
 use crate::{
     diagnostic::Diagnostic,
     exit,
-    scenario::{NemesisSpec, On, Scenario, TestFile, system::RunContext},
+    scenario::{Environment, NemesisSpec, On, Scenario, TestFile, system::RunContext},
     trial::{Options, ask::ask_once},
 };
 use render::render;
@@ -31,12 +31,14 @@ pub(super) struct Args {
     nodes: Option<u32>,
     /// Where the nodes run [default: as the file says]
     #[arg(long, help_heading = heading::SYSTEM)]
-    on: Option<On>,
+    on: Option<Environment>,
     #[command(flatten)]
     settings: Settings,
     /// The directory in which the nodes' logs are stored
     #[arg(long, default_value = "store", value_name = "DIR", help_heading = heading::OUTPUT)]
     store: PathBuf,
+    #[command(flatten)]
+    kubernetes: super::kubernetes::Flags,
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
@@ -65,8 +67,9 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
 fn resolve(args: &Args) -> Result<Scenario, Diagnostic> {
     let mut test = TestFile::of_system(&args.system)?;
     test.scenario.name = "try".to_owned();
-    test.set("cluster.on", args.on, |s| &mut s.cluster.on);
+    test.set_environment(args.on);
     test.set("cluster.nodes", args.nodes, |s| &mut s.cluster.nodes);
+    args.kubernetes.apply(&mut test)?;
     args.settings.apply(&mut test)?;
     let faults = each_declared_fault(&test.with_defaults());
     test.set("load.time-limit", faults.is_some().then_some(nemesis::Span::ms(60_000)), |s| {

@@ -69,7 +69,7 @@ impl Repertoire {
             [FaultKind::Kill, FaultKind::PowerFailure].into_iter().any(|kind| kinds.contains(&kind.into()));
         let traps = doctor::traps_files(test.cluster.on);
         skipped.extend(traps.as_ref().err().filter(|_| crashes).map(|why| Skipped::new("crash points", why)));
-        let able = doctor::abilities(test.cluster.on);
+        let able = doctor::test_abilities(test);
         Ok((Repertoire { kinds, crash_points: crashes && traps.is_ok(), able }, skipped))
     }
 
@@ -105,7 +105,7 @@ fn obstacle(kind: FaultKind, test: &Scenario) -> Option<String> {
                 _ => example.map(nemesis::Fault::needs).unwrap_or_default(),
             };
             let unclaimed = test.system.definition().tolerates(kind, test).err().map(|why| why.to_string());
-            return unclaimed.or_else(|| doctor::refusal(&test.cluster, &needs));
+            return unclaimed.or_else(|| doctor::test_refusal(test, &needs));
         }
     };
     Some(why.to_owned())

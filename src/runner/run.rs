@@ -18,7 +18,7 @@ mod watchers;
 pub use crate::runner::record::{Leader, LinkDelay, Record};
 use crate::{
     adapter::{Adapter, guarded::caught, hooks::RunHooks},
-    fault::{event_name, injector::CustomFaults},
+    fault::{Fault, delete_pod::DeletePod, event_name, injector::CustomFaults},
     operations::rehearsal::Rehearsal,
     runner::{
         clock::Clock,
@@ -122,6 +122,7 @@ pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     let mut deaths = trial.defendant.deaths().await;
     deaths.retain(|death| !record.troubles.iter().any(|trouble| trouble.contains(death)));
     record.troubles.extend(deaths);
+    record.warnings.extend(trial.defendant.warnings());
     // The finding already quotes the log of such a node.
     for failed in &record.failed_restarts {
         let death = format!("{} exited unexpectedly", failed.node);
@@ -437,7 +438,10 @@ fn custom_faults(trial: &Trial) -> CustomFaults {
     let (name, seed) = (trial.plan.run_name(), trial.plan.seed);
     let known =
         test.faults(&RunContext { name, seed, nodes: trial.plan.nodes.clone(), ..RunContext::default() });
-    let faults = planned.filter_map(|planned| known.as_ref().ok()?.get(&planned.fault)?.part.custom());
+    let faults = planned.filter_map(|planned| match test.deletes_pods_as(&planned.fault) {
+        true => Some(Arc::new(DeletePod(Some(trial.defendant.clone()))) as Arc<dyn Fault>),
+        false => known.as_ref().ok()?.get(&planned.fault)?.part.custom(),
+    });
     CustomFaults::new(faults, nodes.to_vec(), test.system.addresses()).reconfiguring(trial.adapter.clone())
 }
 

@@ -1,5 +1,6 @@
 //! The section `cluster` of a test file: where the nodes live, and how many there are.
 
+use super::Environment;
 use hosts::HostSpec;
 use serde::{Deserialize, Serialize};
 use sorted::Map;
@@ -75,17 +76,17 @@ impl ClusterSpec {
     }
 
     /// What does not fit together, if anything. So many nodes there are, learners included.
-    pub(super) fn mistake(&self, nodes: usize, has_roles: bool) -> Option<String> {
-        let on = self.on;
+    pub(super) fn mistake(&self, on: Environment, nodes: usize, has_roles: bool) -> Option<String> {
         let belongs = [
-            ("image", self.image.is_some(), On::Docker),
+            ("image", self.image.is_some() && on != Environment::Kubernetes, On::Docker),
             ("compose", self.compose.is_some(), On::Docker),
             ("services", !self.services.is_empty(), On::Docker),
             ("hosts", !self.hosts.is_empty(), On::Ssh),
             ("ssh-key", self.ssh_key.is_some(), On::Ssh),
             ("ssh-options", !self.ssh_options.is_empty(), On::Ssh),
         ];
-        if let Some((field, _, whose)) = belongs.into_iter().find(|(_, given, whose)| *given && *whose != on)
+        if let Some((field, _, whose)) =
+            belongs.into_iter().find(|(_, given, whose)| *given && on != (*whose).into())
         {
             return Some(format!("`{field}` is for `on: {whose}`, and this is `on: {on}`"));
         }
@@ -95,7 +96,7 @@ impl ClusterSpec {
                 "`{bad}` is not a valid name for an image or a service: it looks like an option"
             ));
         }
-        if on == On::Ssh && self.hosts.len() != nodes {
+        if on == Environment::Ssh && self.hosts.len() != nodes {
             return Some(format!(
                 "`hosts` names {} hosts for {nodes} nodes; it must name one `user@host:port` for each",
                 self.hosts.len(),

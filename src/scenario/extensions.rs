@@ -31,6 +31,7 @@ pub(crate) struct Extensions {
     /// Whether every client fails over, instead of half of them.
     pub(crate) all_fail_over: bool,
     pub(crate) workload: Extras,
+    pub(crate) kubernetes: super::kubernetes::Keys,
     /// `workload.operations`, compiled.
     pub(super) declared: Option<Result<Declared, String>>,
 }
@@ -41,7 +42,7 @@ impl RefUnwindSafe for Extensions {}
 
 impl PartialEq for Extensions {
     fn eq(&self, other: &Self) -> bool {
-        self.workload == other.workload
+        self.workload == other.workload && self.kubernetes == other.kubernetes
     }
 }
 

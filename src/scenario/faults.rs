@@ -7,17 +7,26 @@ use super::{
     triggers,
     yaml::{self, Document},
 };
-use crate::{diagnostic, fault::injector};
+use crate::{
+    diagnostic,
+    fault::{
+        Fault,
+        delete_pod::{DELETE_POD, DeletePod},
+        injector,
+    },
+};
 use nemesis::{
     AnyFault, CustomFault, FaultKind, Lane, LinkShape, NodeName, Planned, Range, Shape, Span, Target,
 };
-use std::{path::Path, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 type Plan = nemesis::Plan<AnyFault>;
 
 /// The largest share of the load that long leader faults take, so that a system which is unavailable
 /// during them still serves enough operations for a verdict.
 pub(crate) const LONG_SHARE: f64 = 0.4;
+
+const NOT_ATTACHED: &str = "`delete-pod` is for pods that exist already: use `on: kubernetes` with `attach`";
 
 /// The plan without the faults that the system does not claim to survive, and a warning for each
 /// kind that was removed.
@@ -27,6 +36,9 @@ pub(crate) fn resolve(s: &Scenario) -> Result<(Plan, Vec<String>), String> {
     let names: Vec<NodeName> = s.node_names().into_iter().map(NodeName::from).collect();
     let mut plan = plan.unrolled(&names).map_err(|e| e.to_string())?;
     for planned in plan.custom() {
+        if planned.fault == DELETE_POD && known.get(DELETE_POD).is_none() {
+            return Err(NOT_ATTACHED.to_owned());
+        }
         if let Some(fault) = known.find(&planned.fault)?.part.custom() {
             injector::validate(&*fault, planned)
                 .map_err(|why| format!("in the options of `{}`: {why}", planned.fault))?;
@@ -61,7 +73,7 @@ fn written(s: &Scenario) -> Result<Plan, String> {
 /// Refuses settings that a restart could not apply to each of its possible targets.
 fn validate_restarts(s: &Scenario, plan: &Plan, nodes: &[NodeName]) -> Result<(), String> {
     for restart in plan.restarts().filter(|restart| !restart.set.is_empty()) {
-        if s.cluster.on == On::Docker {
+        if s.cluster.on == On::Docker || s.is_attached() {
             return Err("`set` cannot change a container: use `on: process`, `netns` or `ssh`".to_owned());
         }
         let targets = if let Target::Named(names) = &restart.fault.target { names } else { nodes };
@@ -82,7 +94,20 @@ impl Scenario {
             let added = all.add(fault.name(), fault.doc(), FaultImpl::Custom(fault.clone()));
             added.map_err(|error| error.to_string())?;
         }
+        if self.deletes_pods_as(DELETE_POD) {
+            let fault = Arc::new(DeletePod::default());
+            all.replace(DELETE_POD, fault.doc(), FaultImpl::Custom(fault.clone()));
+        }
         Ok(all)
+    }
+
+    /// Whether a fault of this name is Tribunal's deletion of a pod. A user's own fault takes precedence.
+    pub(crate) fn deletes_pods_as(&self, name: &str) -> bool {
+        let declared = || self.system.definition().faults(&RunContext::default());
+        name == DELETE_POD
+            && self.is_attached()
+            && self.registry().faults.get(name).is_none()
+            && declared().iter().all(|fault| fault.name() != name)
     }
 
     /// The nodes, roles and services that its plan names.
@@ -95,7 +120,8 @@ impl Scenario {
 pub(super) fn not_injected(s: &Scenario) -> Option<String> {
     let default = matches!(&s.nemesis, NemesisSpec::Named(name) if name == "chaos" || name == "none");
     let known = s.faults(&RunContext::default()).ok()?;
-    let own: Vec<&str> = known.own().map(|fault| fault.name.as_str()).collect();
+    let own: Vec<&str> =
+        known.own().map(|fault| fault.name.as_str()).filter(|name| !s.deletes_pods_as(name)).collect();
     (default && !s.system.extensions.names_nemesis && !own.is_empty()).then(|| {
         format!("registered faults are not injected unless the test names them: use `--nemesis {0}` or `nemesis: {0}`", own.join(","))
     })
@@ -139,6 +165,9 @@ fn one(name: &str, s: &Scenario) -> Result<Plan, String> {
     let own = || known.own();
     if let Some(fault) = own().find(|fault| fault.name == name) {
         return Ok(default_plan(name, &fault.doc, s.load.time_limit));
+    }
+    if name == DELETE_POD {
+        return Err(NOT_ATTACHED.to_owned());
     }
     if !yaml::is_path(name) {
         let names: Vec<&str> =
@@ -194,20 +223,27 @@ pub(crate) fn removes_leader(fault: &impl Planned) -> bool {
 }
 
 /// How long a leader fault must last to outlast a failover, if the test's plan is to be stretched.
-/// Built-in plans are timed for the bundled cluster; a plan that the user wrote keeps its times.
+/// Built-in plans are timed for the bundled cluster.
 pub(crate) fn long_fault(s: &Scenario) -> Option<Duration> {
-    let NemesisSpec::Named(names) = &s.nemesis else { return None };
     let fails_over = s.cluster.nodes > 1 && s.profile().stretches_faults;
-    let applies = fails_over
-        && !yaml::is_path(names)
-        && literal(names).is_none()
-        && named(names, s).ok()?.lanes.iter().flat_map(|lane| &lane.faults).any(removes_leader);
+    let applies =
+        fails_over && built_in_plan(s)?.lanes.iter().flat_map(|lane| &lane.faults).any(removes_leader);
     let failover = Duration::from_nanos(s.system.failover_ns());
     applies.then(|| failover + (failover / 2).max(Duration::from_secs(2)))
 }
 
 /// The time limit of a test that gives none: the usual one, plus room for a long leader fault.
 pub(super) fn default_time_limit(s: &Scenario) -> Span {
+    Span(unpaced_time_limit(s).0 + super::plan::pace::extra_time(s))
+}
+
+/// The plan of a test that names only built-in plans. A plan that the user wrote keeps its times.
+pub(super) fn built_in_plan(s: &Scenario) -> Option<Plan> {
+    let NemesisSpec::Named(names) = &s.nemesis else { return None };
+    (!yaml::is_path(names) && literal(names).is_none()).then(|| named(names, s).ok())?
+}
+
+fn unpaced_time_limit(s: &Scenario) -> Span {
     let usual = Load::default().time_limit;
     let Some(long) = long_fault(s) else { return s.load.time_limit };
     let needed = (usual.0 + 2 * Duration::from_nanos(s.system.failover_ns())).max(long.div_f64(LONG_SHARE));

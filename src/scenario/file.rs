@@ -250,6 +250,14 @@ impl TestFile {
         }
     }
 
+    /// Applies `--on`, if it was given.
+    pub(crate) fn set_environment(&mut self, flag: Option<super::Environment>) {
+        if let Some(environment) = flag {
+            self.scenario.set_environment(environment);
+            self.mark("cluster.on");
+        }
+    }
+
     /// Records that a flag has set a key.
     pub(crate) fn mark(&mut self, key: &str) {
         self.flags.push(key.to_owned());

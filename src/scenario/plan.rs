@@ -6,6 +6,7 @@
 //! A black-box run is not deterministic: when operations meet and what they return depends on the
 //! machine. The plan is: same seed, same faults at the same times, same stream of requests.
 
+pub(super) mod pace;
 mod stretch;
 
 use crate::scenario::{NemesisSpec, On, Scenario, claims, faults, triggers};
@@ -102,7 +103,11 @@ impl TestPlan {
         if scenario.system.has_own_claim() {
             caveats.extend(claims::unverified(scenario));
         }
-        if scenario.cluster.compose.is_some()
+        if scenario.is_attached() && scenario.system.has_changed_settings() {
+            caveats.push(
+                "the pods exist already, so the system's settings apply to its clients only".to_owned(),
+            );
+        } else if scenario.cluster.compose.is_some()
             && scenario.system.has_changed_settings()
             && !scenario.system.declared().is_some_and(|system| system.configures_nodes_by_env())
         {
@@ -117,9 +122,14 @@ impl TestPlan {
         let failover = std::time::Duration::from_nanos(scenario.system.failover_ns());
         let stretch =
             |wanted| stretch::schedule(&plan.full_plan, scenario.load.time_limit, failover, wanted, seed);
-        if let Some((schedule, length)) = faults::long_fault(scenario).and_then(stretch) {
+        let stretched =
+            || faults::long_fault(scenario).and_then(stretch).map(|(it, length)| (it, Some(length)));
+        if let Some((mut schedule, length)) =
+            pace::schedule(scenario, &plan.full_plan, seed).or_else(stretched)
+        {
+            cut_some_link(&mut schedule, &plan.full_plan, plan.voters());
             plan.schedule = schedule.built_in();
-            (plan.full_schedule, plan.stretched) = (schedule, Some(length));
+            (plan.full_schedule, plan.stretched) = (schedule, length);
             // A plan that is written out is not stretched, so the stored test keeps the name.
             plan.scenario.nemesis = scenario.nemesis.clone();
         }

@@ -39,9 +39,10 @@ impl Scenario {
             Some(image) if image.starts_with('-') => {
                 Some(format!("`{image}` is not a valid name for an image"))
             }
-            Some(_) if !own_images => {
-                Some(format!("`image` of the role {} is for `on: docker` without `compose`", role.name))
-            }
+            Some(_) if !own_images && self.kubernetes().is_none() => Some(format!(
+                "`image` of the role {} is for `on: docker` without `compose`, or `on: kubernetes`",
+                role.name
+            )),
             None if own_images && cluster.image.is_none() => {
                 Some(format!("the role `{}` needs an `image`", role.name))
             }

@@ -18,7 +18,7 @@ pub(crate) fn unsupported(trigger: &Trigger, on: On) -> Option<&'static str> {
         (On::Process | On::Netns, _) | (On::Docker | On::Ssh, Trigger::LeaderChange) => None,
         (On::Sim, _) => Some("triggers cannot be simulated: use `run --on process`"),
         (_, Trigger::Log { .. }) => Some(
-            "the logs of containers and ssh hosts are not read during a run: use `--on process` or `netns`",
+            "the logs of containers, pods and ssh hosts are not read during a run: use `--on process` or `netns`",
         ),
         _ => Some(
             "file system calls are trapped only for processes that the tester starts on its own machine: use \

@@ -70,6 +70,11 @@ pub(super) fn key(s: &Scenario, set: &dyn Fn(&str) -> bool) -> Option<String> {
             matches!(on, On::Process | On::Sim) && !s.cluster.ports.is_empty(),
             "nodes share one address here; use `base-port`",
         ),
+        (
+            "cluster.base-port",
+            s.is_attached() && s.cluster.base_port.is_some(),
+            "the pods have their ports; use `ports`",
+        ),
         ("cluster.image", compose && s.cluster.image.is_some(), by_compose),
     ];
     let unused = keys.into_iter().filter_map(|(key, unused, why)| unused.then_some((key, why)));

@@ -8,7 +8,9 @@ impl Scenario {
     /// address, host or service.
     pub(crate) fn with_nodes(&self, sizes: &[usize]) -> Option<Scenario> {
         let (mut test, has_roles) = (self.clone(), !self.roles().is_empty());
-        let listed = self.cluster.compose.is_some() && !has_roles || !self.cluster.hosts.is_empty();
+        let listed = self.cluster.compose.is_some() && !has_roles
+            || !self.cluster.hosts.is_empty()
+            || self.is_attached();
         if listed || !self.system.addresses().is_empty() || self.system.learners > 0 {
             return None;
         }
@@ -52,7 +54,9 @@ impl Scenario {
 
     /// Why two of its runs at the same time would disturb each other, if they would.
     pub(crate) fn shares_nodes(&self) -> Option<&'static str> {
-        if self.cluster.base_port.is_some() {
+        if self.is_attached() {
+            Some("all runs use the same pods")
+        } else if self.cluster.base_port.is_some() && self.kubernetes().is_none() {
             Some("`base-port` gives all runs the same ports")
         } else if !self.cluster.hosts.is_empty() || !self.system.addresses().is_empty() {
             Some("all runs use the same servers")

@@ -1,6 +1,9 @@
 //! A test file as it is written: a [`Scenario`] with its extensions in their sections.
 
-use super::{Bounds, ClusterSpec, Load, LogsSpec, Matrix, NemesisSpec, Objectives, Scenario, SystemSpec};
+mod cluster;
+
+use super::{Bounds, Load, LogsSpec, Matrix, NemesisSpec, Objectives, Scenario, SystemSpec};
+use cluster::Cluster;
 use serde::{Deserialize, Serialize};
 use workloads::Section;
 
@@ -12,7 +15,7 @@ pub(super) struct Written {
     workload: Section,
     #[serde(serialize_with = "SystemSpec::write_section", deserialize_with = "SystemSpec::read_section")]
     system: SystemSpec,
-    cluster: ClusterSpec,
+    cluster: Cluster,
     load: Load,
     nemesis: NemesisSpec,
     #[serde(skip_serializing_if = "Objectives::is_none")]
@@ -50,6 +53,8 @@ impl From<Written> for Scenario {
         let (workload, extras) = workload.split();
         system.extensions.declared = super::operations::compile(&workload.name, &extras);
         system.extensions.workload = extras;
+        let (cluster, kubernetes) = cluster.split();
+        system.extensions.kubernetes = kubernetes;
         Scenario {
             workload,
             system,
@@ -74,12 +79,13 @@ impl From<Scenario> for Written {
         let mut extras = scenario.extras().clone();
         // So that a program without these checkers refuses the test.
         extras.checkers = scenario.extra_checkers();
+        let cluster = Cluster::of(&scenario);
         let Scenario {
             workload,
             system,
             name,
             doc,
-            cluster,
+            cluster: _,
             load,
             nemesis,
             objectives,

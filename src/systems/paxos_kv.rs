@@ -154,7 +154,10 @@ impl System for Bundled {
     }
 
     fn unused_keys(&self, test: &Scenario) -> Vec<(&'static str, &'static str)> {
-        let (compose, by_compose) = (test.cluster.compose.is_some(), "the compose file starts the nodes");
+        let (compose, by_compose) = match test.is_attached() {
+            true => (true, "the pods exist already"),
+            false => (test.cluster.compose.is_some(), "the compose file starts the nodes"),
+        };
         let keys = [
             ("objectives.messages-per-operation", true, "only the messages of Maelstrom nodes are counted"),
             ("system.bug", compose && self.0.bug.is_some(), by_compose),

@@ -60,7 +60,7 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<T
         None => adapter.samples(),
         Some(declared) => {
             // Data may outlive this command, and runs begin with key 0.
-            let outlives = scenario.cluster.compose.is_some() || scenario.profile().data == Data::Persistent;
+            let outlives = scenario.is_deployed() || scenario.profile().data == Data::Persistent;
             let key = if outlives { rand::random_range(1_000_000..2_000_000_000) } else { 0 };
             let workload = scenario.workload().name();
             adapter.state.mapping.start(workload);
@@ -71,9 +71,10 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<T
     if scenario.own_operations().is_some() {
         run::refuse_unspoken(&plan, &*adapter)?;
     }
-    if let Some(why) = doctor::refusal(&scenario.cluster, &plan.faults.needs()) {
+    if let Some(why) = doctor::test_refusal(scenario, &plan.faults.needs()) {
         return Err(Refused(why).into());
     }
+    super::kubernetes::check(&plan).await?;
     let sender = scenario
         .own_operations()
         .map(|declared| Sender::new(declared.clone(), adapter.clone(), system.speaker().is_none()));

@@ -8,10 +8,10 @@
 //! The same answers, in the same words, refuse a plan that asks for more.
 
 use crate::{
-    scenario::{ClusterSpec, On, triggers},
+    scenario::{ClusterSpec, On, Scenario, triggers},
     sim,
 };
-use hosts::{docker::compose::DATA_IS_ITS_OWN, machine, processes::NO_TWINS, trap};
+use hosts::{docker::compose::DATA_IS_ITS_OWN, kubernetes, machine, processes::NO_TWINS, trap};
 use nemesis::{Capability, Trigger};
 use sorted::Set;
 use std::{cell::RefCell, collections::BTreeMap, fmt::Write};
@@ -59,6 +59,23 @@ pub(crate) fn abilities(on: On) -> Set<Capability> {
     let here = Here::default();
     let can = |capability: &Capability| !matches!(here.answer(on, *capability), Answer::No(_));
     Capability::ALL.iter().map(|(capability, _)| *capability).filter(can).collect()
+}
+
+/// [`abilities`] for the cluster of a test.
+pub(crate) fn test_abilities(test: &Scenario) -> Set<Capability> {
+    if test.kubernetes().is_none() {
+        return abilities(test.cluster.on);
+    }
+    let all = Capability::ALL.iter().map(|(capability, _)| *capability);
+    all.filter(|capability| kubernetes::unsupported(*capability, test.is_attached()).is_none()).collect()
+}
+
+/// [`refusal`] for the cluster of a test.
+pub(crate) fn test_refusal(test: &Scenario, needs: &Set<Capability>) -> Option<String> {
+    match test.kubernetes() {
+        Some(_) => super::kubernetes::refusal(test, needs),
+        None => refusal(&test.cluster, needs),
+    }
 }
 
 /// Whether faults can be triggered by file system calls here, and if not, why.

@@ -7,7 +7,9 @@ use crate::{
         settings::{self, apply_claim},
     },
     diagnostic::{Diagnostic, notice},
-    scenario::{ANY, NemesisSpec, On, Scenario, TestFile, claims, legacy::STAND_INS, registry::Registry},
+    scenario::{
+        ANY, Environment, NemesisSpec, On, Scenario, TestFile, claims, legacy::STAND_INS, registry::Registry,
+    },
     sim::bugs,
     systems::BUNDLED,
     trial::swarm,
@@ -37,7 +39,8 @@ pub(super) fn default(args: &Args) -> &str {
     let bundled =
         args.system.as_ref().map_or(registry.default_system().is_none(), |system| system == BUNDLED)
             && args.settings.bin.is_none()
-            && args.compose.is_none();
+            && args.compose.is_none()
+            && args.on != Some(Environment::Kubernetes);
     let usual = if bundled && (args.repeat > 1 || args.seeds.is_some()) { ANY } else { "register" };
     let protocol = args.protocol.or(settings::protocol(&args.settings.set).filter(|_| bundled));
     args.workload.as_deref().or(registry.default_workload()).unwrap_or(default_test(protocol, usual))
@@ -68,7 +71,7 @@ pub(super) fn load(args: &Args, any: impl FnOnce() -> Scenario) -> Result<TestFi
 
 /// The test of a seed with the flags laid over it, not yet validated.
 pub(super) fn configure(args: &Args, seed: u64) -> Result<TestFile, Diagnostic> {
-    let mut test = load(args, || swarm::draw(seed, args.on.unwrap_or_default()))?;
+    let mut test = load(args, || swarm::draw(seed, args.on.unwrap_or_default().into()))?;
     if let Some(file) = &args.compose {
         let c = &mut test.scenario.cluster;
         (c.compose, c.services) = (Some(file.clone()), args.service.clone());
@@ -78,8 +81,9 @@ pub(super) fn configure(args: &Args, seed: u64) -> Result<TestFile, Diagnostic> 
             &mut s.cluster.nodes
         });
     }
-    test.set("cluster.on", args.on, |s| &mut s.cluster.on);
+    test.set_environment(args.on);
     test.set("cluster.nodes", args.nodes, |s| &mut s.cluster.nodes);
+    args.kubernetes.apply(&mut test)?;
     for (name, value) in &args.option {
         let options = &mut test.scenario.system.extensions.workload.options;
         *options = options.clone().with(name, value.clone());

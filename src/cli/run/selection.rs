@@ -4,7 +4,7 @@ use super::{Args, Cell, resolve};
 use crate::{
     cli::{heading, settings::Settings},
     diagnostic::Diagnostic,
-    scenario::{ANY, On, Scenario, TestFile},
+    scenario::{ANY, Environment, Scenario, TestFile},
     systems::Protocol,
 };
 use clap::{Args as _, FromArgMatches};
@@ -22,7 +22,7 @@ pub(in crate::cli) struct Selection {
     settings: Settings,
     /// Where the nodes run
     #[arg(long, help_heading = heading::SYSTEM)]
-    on: Option<On>,
+    on: Option<Environment>,
     /// Test the services of this Compose file
     #[arg(long, value_name = "FILE", help_heading = heading::SYSTEM)]
     compose: Option<PathBuf>,
@@ -41,6 +41,8 @@ pub(in crate::cli) struct Selection {
     /// Inject a bug (see `tribunal list bugs`), without the test and the plan that reveal it
     #[arg(long, value_name = "NAME", help_heading = heading::BUNDLED)]
     bug: Option<String>,
+    #[command(flatten)]
+    pub(in crate::cli) kubernetes: crate::cli::kubernetes::Flags,
 }
 
 impl Selection {
@@ -75,6 +77,7 @@ impl Selection {
             workload: workload.map(str::to_owned),
             settings: self.settings.clone(),
             on: self.on,
+            kubernetes: self.kubernetes.clone(),
             compose: self.compose.clone(),
             service: self.service.clone(),
             nodes: self.nodes,

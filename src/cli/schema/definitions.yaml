@@ -388,7 +388,7 @@ cluster:
       description: "The first port of the nodes. Default: free ports."
       anyOf: [{$ref: "#/definitions/port"}, {type: "null"}]
     image:
-      description: The image of the nodes (docker).
+      description: The image of the nodes (docker, kubernetes).
       anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
     compose:
       description: A Compose file whose services are the nodes (docker).
@@ -412,6 +412,26 @@ cluster:
       description: OpenSSH options, as for -o.
       type: [array, "null"]
       items: {type: string}
+    context:
+      description: The kubeconfig context (kubernetes).
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    namespace:
+      description: The namespace (kubernetes).
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    tribunal-image:
+      description: An image with Tribunal, iptables and iproute2 (kubernetes).
+      anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
+    attach:
+      description: The label selector of existing pods, or one for each role (kubernetes).
+      type: [string, object, "null"]
+      additionalProperties: {type: string}
+    container:
+      description: The container of those pods that runs the node, or one for each role (kubernetes).
+      type: [string, object, "null"]
+      additionalProperties: {type: string}
+    relay:
+      description: "Whether clients go through a relay pod. Default: if pod addresses are out of reach (kubernetes)."
+      type: [boolean, "null"]
 
 load:
   properties:

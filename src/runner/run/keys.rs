@@ -37,7 +37,7 @@ enum Found {
 pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<String>, Refused> {
     let scenario = &trial.plan.scenario;
     let (data, workload) = (scenario.profile().data, scenario.workload());
-    let outlives = scenario.cluster.compose.is_some() || data == Data::Persistent;
+    let outlives = scenario.is_deployed() || data == Data::Persistent;
     if !workload.is_relocatable() {
         let warning = "data that an earlier run left in the system would be reported as a violation";
         return Ok(outlives.then(|| warning.to_owned()));

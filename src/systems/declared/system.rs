@@ -53,7 +53,7 @@ impl System for Declared {
         let mistake = self
             .wrong_in(test)
             .or_else(|| self.unknown_operation(test))
-            .or_else(|| self.mistake_with(test.cluster.nodes, test.cluster.compose.is_some()))
+            .or_else(|| self.mistake_with(test.cluster.nodes, test.is_deployed()))
             .or_else(|| maelstrom::mistake(test));
         mistake.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why)))
     }
@@ -179,8 +179,13 @@ impl System for Declared {
                 "it names a port that is not in the system's `ports`",
             ),
             (
+                "system.env",
+                test.is_attached() && self.parts().iter().any(|part| !part.env.is_empty()),
+                "the pods exist already",
+            ),
+            (
                 "system.path",
-                cluster.on == On::Docker && self.path.is_some(),
+                (cluster.on == On::Docker || test.kubernetes().is_some()) && self.path.is_some(),
                 "containers run the programs of their image",
             ),
         ];

@@ -85,7 +85,7 @@ impl Declared {
 
     /// What is wrong with its commands in this test.
     pub(super) fn wrong_in(&self, test: &Scenario) -> Option<String> {
-        let compose = test.cluster.compose.is_some();
+        let compose = test.is_deployed();
         if let Some(part) =
             self.parts().into_iter().find(|part| part.start.is_empty() && self.at.is_empty() && !compose)
         {

@@ -100,7 +100,7 @@ pub(crate) fn mistake(s: &Scenario) -> Option<String> {
             "Maelstrom's sets and counters are `g-set`, `g-counter` and `pn-counter`",
         ),
         (
-            matches!(s.cluster.on, On::Netns | On::Docker),
+            matches!(s.cluster.on, On::Netns | On::Docker) || s.kubernetes().is_some(),
             "`on` must be `process`: Maelstrom nodes reach their services over loopback",
         ),
         (settings.latency > 3_600_000, "`latency` is in milliseconds, and at most an hour"),
