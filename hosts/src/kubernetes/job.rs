@@ -1,8 +1,9 @@
 //! The Jobs that hold all pods that Tribunal creates.
 
-use super::{Kubectl, pod::text};
+use super::{Kubectl, pod::text, watch::Watch};
 use crate::owner::Owner;
 use serde_json::{Value, json};
+use std::time::Duration;
 
 /// The label that all of Tribunal's Jobs have, and its value.
 pub(super) const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "tribunal");
@@ -74,12 +75,16 @@ impl Job {
         format!("batch.kubernetes.io/controller-uid={}", self.uid)
     }
 
-    /// Deletes it with its pods.
+    /// Deletes it, and gives its pods some seconds to go.
     ///
     /// # Errors
     /// If the API server refuses.
     pub async fn delete(&self) -> Result<(), String> {
-        delete(&self.kubectl, &self.name).await
+        delete(&self.kubectl, &self.name).await?;
+        if let Ok(watch) = Watch::start(&self.kubectl, &self.selector()).await {
+            watch.until(Duration::from_secs(15), |pods| pods.is_empty().then_some(())).await;
+        }
+        Ok(())
     }
 }
 

@@ -1,0 +1,117 @@
+//! An etcd StatefulSet that Tribunal did not create.
+
+use crate::{
+    cluster::{Cluster, NAMED},
+    common::{eventually, kinds_seen, results, run, run_until_served},
+    owned::plan,
+};
+use rustix::process::{Pid, Signal, kill_process};
+use std::{
+    path::Path,
+    process::{Child, Command, Stdio},
+    time::Duration,
+};
+
+fn attach(cluster: &Cluster, folder: &Path, plan: &str, time_limit: &str) -> Command {
+    let mut command = cluster.tribunal(folder);
+    command.args(["run", "--on", "kubernetes", "--system", "etcd", "--attach", "app=etcd"]).args(NAMED);
+    command.args(["--rate", "50", "--time-limit", time_limit, "--nemesis", plan]);
+    command
+}
+
+pub(crate) fn all_faults(cluster: &Cluster) {
+    let (folder, before) = (tempfile::tempdir().unwrap(), cluster.pods("app=etcd"));
+    let faults = [
+        "{fault: pause, target: n1}",
+        "{fault: delete-pod, target: n2}",
+        // Takes effect only if the rules have followed n2 to its new address.
+        "{fault: partition, shape: isolate-one, target: n2}",
+        "{fault: kill, target: n3}",
+    ];
+    let mut command = attach(cluster, folder.path(), &plan(&faults, 10), "45s");
+    let (code, out, err) = run_until_served(&mut command, folder.path());
+    assert_eq!(code, 0, "{out}{err}");
+    assert_eq!(Vec::from_iter(kinds_seen(folder.path())), ["delete-pod", "kill", "partition", "pause"]);
+    let after = cluster.pods("app=etcd");
+    let replaced: Vec<bool> =
+        (0..3).map(|i| before[i]["metadata"]["uid"] != after[i]["metadata"]["uid"]).collect();
+    assert_eq!(replaced, [false, true, false]);
+    assert_ne!(before[1]["status"]["podIP"], after[1]["status"]["podIP"]);
+    assert_eq!(after[2]["status"]["containerStatuses"][0]["lastState"]["terminated"]["exitCode"], 137);
+}
+
+pub(crate) fn stale_reads(cluster: &Cluster) {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = "{steps: [{at: 1s, for: 6s, do: {fault: partition, shape: isolate-one, target: follower}}]}";
+    let (code, out, err) =
+        run(attach(cluster, folder.path(), plan, "9s").args(["--set", "serializable=true"]));
+    assert_eq!(code, 1, "{out}{err}");
+    assert_eq!(results(folder.path())["checkers"]["linearizable"]["valid"], false);
+}
+
+/// A tester that is killed when the test ends.
+struct Tester(Child);
+
+impl Tester {
+    /// Returns once one node is cut off and, if asked, another is paused.
+    fn in_a_partition(cluster: &Cluster, folder: &Path, pausing: bool) -> Tester {
+        let pause = if pausing { ", {at: 1s, for: 100s, do: {fault: pause, target: n2}}" } else { "" };
+        let plan = format!(
+            "{{steps: [{{at: 1s, for: 100s, do: {{fault: partition, shape: isolate-one, target: n1}}}}{pause}]}}"
+        );
+        let tester = Tester(
+            attach(cluster, folder, &plan, "110s")
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .spawn()
+                .unwrap(),
+        );
+        eventually("the faults are in force", Duration::from_secs(90), || {
+            let faults = cluster.faults();
+            faults.contains("DROP") && faults.contains("paused") == pausing
+        });
+        tester
+    }
+}
+
+impl Drop for Tester {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+pub(crate) fn stopped_tester(cluster: &Cluster) {
+    let folder = tempfile::tempdir().unwrap();
+    let tester = Tester::in_a_partition(cluster, folder.path(), true);
+    kill_process(Pid::from_child(&tester.0), Signal::STOP).unwrap();
+    eventually("no fault is left", Duration::from_secs(30), || cluster.faults().is_empty());
+}
+
+pub(crate) fn killed_agent(cluster: &Cluster) {
+    let folder = tempfile::tempdir().unwrap();
+    let tester = Tester::in_a_partition(cluster, folder.path(), false);
+    let pod = cluster.pods("app=etcd").remove(0);
+    let agents = pod["status"]["ephemeralContainerStatuses"].as_array().unwrap();
+    let agent = agents.iter().find(|status| !status["state"]["running"].is_null()).unwrap();
+    for pid in cluster.processes(agent) {
+        // A short-lived child of the agent may be gone.
+        let _ = kill_process(Pid::from_raw(pid).unwrap(), Signal::KILL);
+    }
+    drop(tester);
+    let clean = |more: &[&str]| {
+        let (code, out, err) = run(cluster.tribunal(folder.path()).arg("clean").args(&NAMED[..4]).args(more));
+        assert_eq!(code, 0, "{out}{err}");
+        out
+    };
+    eventually("the leftover is listed", Duration::from_secs(30), || {
+        clean(&["--dry-run"]).contains("etcd-0")
+    });
+    assert!(cluster.faults().contains("DROP"));
+    assert!(clean(&[]).starts_with("removed the network rules"));
+    // The other agents have healed their pods, since the tester was killed.
+    eventually("no fault is left", Duration::from_secs(30), || cluster.faults().is_empty());
+    eventually("nothing is listed", Duration::from_secs(30), || {
+        clean(&["--dry-run"]).contains("no leftovers")
+    });
+}
