@@ -20,6 +20,8 @@ mod kubernetes;
 mod list;
 mod logging;
 mod maelstrom;
+mod merge;
+mod pods;
 mod run;
 mod schema;
 mod serve;
@@ -28,6 +30,7 @@ mod shape;
 mod shrink;
 mod sim;
 mod try_system;
+mod words;
 
 use crate::{
     adapter::guarded::said,
@@ -60,6 +63,7 @@ struct Cli {
 /// Hides the helper processes, and the demonstrations outside `demo`.
 fn hide_internal(command: clap::Command) -> clap::Command {
     let hidden = Demo::has_subcommand(command.get_name()) || Helper::has_subcommand(command.get_name());
+    let hidden = hidden || command.get_name() == "shard";
     command.hide(hidden)
 }
 
@@ -75,6 +79,8 @@ enum Command {
     Run(Box<run::Args>),
     /// Search for violations without a hand-written plan, and shrink each to a small test file
     Explore(Box<explore::Args>),
+    /// Combine the stores of shards into one store, one summary and one exit code
+    Merge(merge::Args),
     /// Reduce a failed run to the fewest faults and nodes that show the same anomaly
     Shrink(shrink::Args),
     /// Measure latency against throughput at rising rates, up to saturation
@@ -109,6 +115,8 @@ enum Command {
     Schema,
     /// Print a shell completion script
     Completions(completions::Args),
+    /// Runs a shard of `--pods` in its pod
+    Shard(pods::WorkerArgs),
     // The demonstrations under their earlier names.
     #[command(flatten)]
     TopLevelDemo(Demo),
@@ -195,6 +203,8 @@ fn carry_out(command: Command) -> Result<u8, Failure> {
     match command {
         Command::Run(args) => run::main(*args),
         Command::Explore(args) => explore::main(*args),
+        Command::Merge(args) => merge::main(args),
+        Command::Shard(args) => pods::work(args),
         Command::Shrink(args) => shrink::main(args),
         Command::Bench(args) => bench::main(*args),
         Command::Init(args) => init::main(args),
@@ -243,6 +253,13 @@ const ONE_WISH: Duration = Duration::from_secs(1);
 /// by `nohup`, goes on ignoring it.
 fn interrupts() -> watch::Receiver<bool> {
     let (pressed, interrupt) = watch::channel(false);
+    if std::env::var_os(crate::pods::worker::SUPERVISED).is_some() {
+        let pressed = pressed.clone();
+        std::thread::spawn(move || {
+            let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
+            pressed.send(true)
+        });
+    }
     tokio::spawn(async move {
         use tokio::signal::unix::{SignalKind, signal};
         let hup_heeded = !ignores(SignalKind::hangup());

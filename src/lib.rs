@@ -48,8 +48,10 @@ mod idempotency;
 mod lab;
 mod operations;
 mod padding;
+mod pods;
 mod reduce;
 mod runner;
+mod shards;
 mod shrink;
 mod time;
 

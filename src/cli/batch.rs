@@ -11,6 +11,7 @@ use crate::{
     analysis::judge::Results,
     exit::{self, Refused},
     report::{columns::paragraph, junit, summary},
+    shards::record::word,
 };
 use anyhow::{Context, Result};
 use std::{fmt::Write as _, fs::OpenOptions, io::Write as _, path::Path};
@@ -79,22 +80,38 @@ impl Ended {
         self.outcome.as_ref().map_or_else(|failed| failed.code, Results::exit_code)
     }
 
-    fn word(&self) -> &'static str {
-        match &self.outcome {
-            Ok(results) => results.word(),
-            Err(Failed { code: exit::BAD_ARGUMENTS, .. }) => "REFUSED",
-            Err(_) => "FAILED",
-        }
-    }
-
     fn for_junit(&self) -> junit::Run<'_> {
         let name = || format!("{} seed {}", self.test, self.seed);
         self.outcome.as_ref().map_err(|failed| (name(), failed.why.as_str()))
     }
 
-    /// What is wrong, in a line.
-    fn wrong(&self) -> String {
-        self.outcome.as_ref().map_or_else(|failed| failed.why.clone(), summary)
+    pub(super) fn row(&self) -> Row {
+        Row {
+            code: self.code(),
+            name: self.test.clone(),
+            seed: Some(self.seed),
+            runs: 1,
+            reason: self.outcome.as_ref().map_or_else(|failed| failed.why.clone(), summary),
+            again: vec![self.again.clone()],
+        }
+    }
+}
+
+/// What a summary says about a run, or about the runs that a shard lacks.
+pub(super) struct Row {
+    pub(super) code: u8,
+    pub(super) name: String,
+    pub(super) seed: Option<u64>,
+    /// How many runs it stands for.
+    pub(super) runs: u64,
+    pub(super) reason: String,
+    /// The commands that repeat it.
+    pub(super) again: Vec<String>,
+}
+
+impl Row {
+    fn title(&self) -> String {
+        self.seed.map_or(self.name.clone(), |seed| format!("{} seed {seed}", self.name))
     }
 }
 
@@ -120,45 +137,49 @@ pub(super) fn write_junit(all: &[Ended], store: &Path) -> Result<()> {
 }
 
 /// All runs in a few lines; those that are not valid with the command that runs them again.
-pub(super) fn summarise(all: &[Ended]) -> String {
-    let mut out = format!("{} runs: ", all.len());
-    let words = ["VALID", "INVALID", "UNKNOWN", "MISSED", "REFUSED", "FAILED"];
-    let count = |word: &str| all.iter().filter(|ended| ended.word() == word).count();
-    let counted = words.into_iter().map(|word| (count(word), word.to_lowercase())).filter(|(n, _)| *n > 0);
+pub(super) fn summarise(all: &[Row], unit: &str) -> String {
+    let mut out = format!("{} {unit}: ", all.iter().map(|row| row.runs).sum::<u64>());
+    let codes = [exit::VALID, exit::INVALID, exit::UNKNOWN, exit::MISSED, exit::BAD_ARGUMENTS, exit::FAILED];
+    let count = |code: u8| all.iter().filter(|row| row.code == code).map(|row| row.runs).sum::<u64>();
+    let counted =
+        codes.into_iter().map(|code| (count(code), word(code).to_lowercase())).filter(|(n, _)| *n > 0);
     out += &counted.map(|(n, word)| format!("{n} {word}")).collect::<Vec<_>>().join(", ");
     out.push('\n');
-    for ended in all.iter().filter(|ended| ended.code() != exit::VALID) {
-        let said = format!("{} seed {}: {}", ended.test, ended.seed, ended.wrong());
-        out += &format!("\n{}", paragraph(&said, &format!("  {:8} ", ended.word()), "           "));
-        let _ = writeln!(out, "           {}", ended.again);
+    for row in all.iter().filter(|row| row.code != exit::VALID) {
+        let said = format!("{}: {}", row.title(), row.reason);
+        out += &format!("\n{}", paragraph(&said, &format!("  {:8} ", word(row.code)), "           "));
+        for command in &row.again {
+            let _ = writeln!(out, "           {command}");
+        }
     }
     out
 }
 
 /// The same in Markdown, as a table.
-fn markdown(all: &[Ended]) -> String {
+fn markdown(all: &[Row]) -> String {
     let cell = |text: &str| text.replace('|', "\\|").replace('\n', " ");
     let mut out = "| verdict | test | seed | reason | again |\n|---|---|---|---|---|\n".to_owned();
-    for ended in all {
-        let (word, test, seed) = (ended.word(), &ended.test, ended.seed);
-        let (wrong, again) = (cell(&ended.wrong()), cell(&ended.again));
-        let _ = writeln!(out, "| {word} | {test} | {seed} | {wrong} | `{again}` |");
+    for row in all {
+        let seed = row.seed.map(|seed| seed.to_string()).unwrap_or_default();
+        let again: Vec<String> = row.again.iter().map(|command| format!("`{}`", cell(command))).collect();
+        let (word, test, reason) = (word(row.code), &row.name, cell(&row.reason));
+        let _ = writeln!(out, "| {word} | {test} | {seed} | {reason} | {} |", again.join(" "));
     }
     out
 }
 
 /// Tells GitHub's job: a table in its summary, and an annotation for each run that is not valid.
 /// Nothing elsewhere.
-pub(super) fn tell_github(all: &[Ended]) -> Result<()> {
+pub(super) fn tell_github(all: &[Row]) -> Result<()> {
     if let Some(file) = std::env::var_os("GITHUB_STEP_SUMMARY").filter(|file| !file.is_empty()) {
         let mut file = OpenOptions::new().create(true).append(true).open(Path::new(&file))?;
         file.write_all(markdown(all).as_bytes())?;
     }
     if std::env::var_os("GITHUB_ACTIONS").is_some_and(|set| set == "true") {
-        for ended in all.iter().filter(|ended| ended.code() != exit::VALID) {
+        for row in all.iter().filter(|row| row.code != exit::VALID) {
             // https://docs.github.com/actions/reference/workflow-commands-for-github-actions
-            let escaped = ended.wrong().replace('%', "%25").replace('\n', "%0A");
-            errln!("::error title={} {} seed {}::{escaped}", ended.word(), ended.test, ended.seed);
+            let escaped = row.reason.replace('%', "%25").replace('\n', "%0A");
+            errln!("::error title={} {}::{escaped}", word(row.code), row.title());
         }
     }
     Ok(())
@@ -175,7 +196,8 @@ mod tests {
         let refused = Refused("no root | no netns".to_owned()).into();
         let again = format!("tribunal run {} --seed 7", quoted("it's mine.yaml"));
         let all = [Ended::judged(results), Ended::without_results("other".to_owned(), 7, refused, again)];
-        insta::assert_snapshot!(format!("{}\n{}", summarise(&all), markdown(&all)));
+        let rows = all.each_ref().map(Ended::row);
+        insta::assert_snapshot!(format!("{}\n{}", summarise(&rows, "runs"), markdown(&rows)));
         write_junit(&all, &folder.path().join("new")).unwrap();
         assert_eq!(exit::worst(all.iter().map(Ended::code)), exit::INVALID);
     }

@@ -4,6 +4,7 @@ use super::{
     Failure, OrArguments,
     batch::quoted,
     budget, heading, interrupts,
+    pods::{PodFlags, Pods, Request},
     run::{Selection, Shard},
     runtime,
 };
@@ -15,7 +16,11 @@ use crate::{
         summary::{FINDINGS, Summary},
     },
     lab::{Lab, RealLab},
-    scenario::{On, Scenario},
+    scenario::{Environment, Scenario},
+    shards::{
+        campaign::{Campaign, Kind},
+        record::{Entry, Recorder, within_store},
+    },
     trial::{Options, folder_name, fresh_seed, time_of_day},
 };
 use anyhow::{Result, anyhow};
@@ -25,6 +30,7 @@ use std::{
     fs,
     num::NonZeroUsize,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 #[derive(Debug, clap::Args)]
@@ -55,6 +61,8 @@ pub(super) struct Args {
     /// Run only the K-th of N shards of the probes and the swarm, to spread them over machines
     #[arg(long, value_name = "K/N", help_heading = heading::RUNS)]
     shard: Option<Shard>,
+    #[command(flatten)]
+    pods: PodFlags,
     /// Number of runs in parallel
     #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs, help_heading = heading::RUNS)]
     jobs: NonZeroUsize,
@@ -66,13 +74,17 @@ pub(super) struct Args {
     json: bool,
 }
 
-pub(super) fn main(args: Args) -> Result<u8, Failure> {
+pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
+    let pods = args.pods.take(&mut args.selection.kubernetes).or_arguments()?;
     let load = |workload: Option<&str>| {
         let mut file = args.selection.load(workload)?;
         file.set("load.rate", args.rate, |test| &mut test.load.rate);
         Ok::<_, Diagnostic>(file)
     };
-    if load(args.workload.first().map(String::as_str)).or_arguments()?.scenario.cluster.on == On::Netns {
+    let on = load(args.workload.first().map(String::as_str)).or_arguments()?.scenario.environment();
+    if pods.is_some() {
+        Pods::admit(on).or_arguments()?;
+    } else if on == Environment::Netns {
         hosts::machine::become_root().map_err(|why| anyhow!("`--on netns`: {why}")).or_arguments()?;
     }
     let subject =
@@ -88,6 +100,29 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         ignore: args.ignore.clone(),
         fail_fast: args.fail_fast,
     };
+    let tests = [Scenario { name: subject.name.clone(), ..subject.as_given().clone() }];
+    let campaign = |shards| {
+        let flags = format!("{} {:?} {:?} {:?}", args.budget, args.workload, args.faults, args.ignore);
+        Campaign::new(Kind::Explore, shards, &tests, &(settings.seed..=settings.seed), &flags)
+    };
+    if let Some(pods) = pods {
+        // A run that starts at the end of the budget still has to finish.
+        let each = settings.budget.saturating_add(Duration::from_secs(600));
+        let request = Request {
+            campaign: campaign(pods.count),
+            tests: &tests,
+            named: args.selection.test.as_deref(),
+            seed: Some(settings.seed),
+            longest: each.saturating_mul(pods.count as u32),
+            jobs: settings.jobs,
+            fail_fast: args.fail_fast,
+            store: &args.store,
+            json: args.json,
+        };
+        return pods.prepare(request).or_arguments()?.run();
+    }
+    let recorder =
+        args.shard.map(|shard| Recorder::start(&args.store, campaign(shard.of), shard.number)).transpose()?;
     let runtime = runtime()?;
     let slug = Scenario { name: format!("{}-explore", subject.name), ..Scenario::default() }.slug();
     let store = Store::create(&args.store, &slug, &folder_name(&time_of_day()))?;
@@ -102,9 +137,20 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         if let Err(error) = write(summary, &store, &args.store) {
             notice(format!("{error:#}"));
         }
+        recorder.iter().for_each(|recorder| recorder.add(entry(summary, &store)));
     };
-    let summary =
-        explore(&lab, &subject, &settings, &publish).inspect_err(|_| store.discard_if_unused(&args.store))?;
+    let summary = explore(&lab, &subject, &settings, &publish).inspect_err(|error| {
+        store.discard_if_unused(&args.store);
+        let exit_code = if error.is::<exit::Refused>() { exit::BAD_ARGUMENTS } else { exit::FAILED };
+        let failed = Entry {
+            seed: settings.seed,
+            exit_code,
+            finished: true,
+            reason: format!("{error:#}"),
+            ..Entry::default()
+        };
+        recorder.as_ref().inspect(|recorder| recorder.add(failed));
+    })?;
     drop(lab);
     publish(&summary);
     if args.json {
@@ -119,6 +165,22 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         );
     }
     Ok(exit::of(summary.valid))
+}
+
+/// The line of a search in its shard's record.
+fn entry(summary: &Summary, store: &Store) -> Entry {
+    let findings = summary.findings.iter().map(|finding| {
+        format!(" {}: {}.", finding.sighting.title, finding.sighting.headline.trim_end_matches('.'))
+    });
+    Entry {
+        seed: summary.seed,
+        exit_code: exit::of(summary.valid),
+        finished: summary.finished,
+        reason: findings.fold(report::headline(summary), |all, finding| all + &finding),
+        folder: Some(within_store(store.folder())),
+        test_files: summary.findings.iter().map(|finding| finding.test_file.clone()).collect(),
+        ..Entry::default()
+    }
 }
 
 fn write(summary: &Summary, store: &Store, root: &Path) -> Result<()> {

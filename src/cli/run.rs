@@ -2,14 +2,18 @@
 
 mod resolve;
 mod selection;
+mod sharding;
 
 use super::{
     Failure, OrArguments,
     batch::{self, Ended},
     copies::Copies,
-    heading, interrupts, runtime,
+    heading, interrupts,
+    pods::{PodFlags, Pods},
+    runtime,
     settings::Settings,
     sim::Seeds,
+    words::without,
 };
 use crate::{
     analysis::judge::Results,
@@ -30,6 +34,7 @@ use std::{
     ops::RangeInclusive,
     path::{Path, PathBuf},
     str::FromStr,
+    sync::Arc,
 };
 
 /// Flags override what the test file says.
@@ -106,6 +111,8 @@ pub(super) struct Args {
     /// Run only the K-th of N shards of the runs, to spread them over machines
     #[arg(long, value_name = "K/N", help_heading = heading::RUNS)]
     shard: Option<Shard>,
+    #[command(flatten)]
+    pods: PodFlags,
     /// Number of runs in parallel
     #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs, help_heading = heading::RUNS)]
     jobs: NonZeroUsize,
@@ -302,15 +309,10 @@ impl Runs {
 
     /// The command that makes a run again whose folder is unknown.
     fn again(&self, (cell, seed): (usize, u64)) -> String {
-        let mut words: Vec<String> = std::env::args().skip(1).map(super::settings::redacted).collect();
+        let words = std::env::args().skip(1).map(super::settings::redacted).collect();
+        let mut words =
+            without(words, &["--seeds", "--seed", "--repeat", "--test-count", "--shard", "--jobs"], &[]);
         let node_args = words.split_off(words.iter().position(|word| word == "--").unwrap_or(words.len()));
-        for flag in ["--seeds", "--seed", "--repeat", "--test-count", "--shard", "--jobs"] {
-            let with = format!("{flag}=");
-            words.retain(|word| !word.starts_with(&with));
-            if let Some(at) = words.iter().position(|word| word == flag) {
-                words.drain(at..(at + 2).min(words.len()));
-            }
-        }
         let args = &self.cells[cell].args;
         if args.test.is_none() && args.bug.is_none() && default(args) == ANY {
             // Which test is the default depends on how many runs there are.
@@ -325,9 +327,21 @@ impl Runs {
     }
 }
 
-pub(super) fn main(args: Args) -> Result<u8, Failure> {
+pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
+    let pods = args.pods.take(&mut args.kubernetes).or_arguments()?;
+    if pods.is_some() {
+        let test = resolve::load(&args, Scenario::default).or_arguments()?.scenario;
+        Pods::admit(args.on.unwrap_or(test.environment())).or_arguments()?;
+    }
     let runs = Runs::new(&args).or_arguments()?;
+    let tests = runs.first_tests().or_arguments()?;
+    let pods = pods.map(|pods| runs.for_pods(pods, &args, &tests)).transpose().or_arguments()?;
     if args.dry_run {
+        match &pods {
+            Some(pods) if args.json => errln!("{}", pods.describe()),
+            Some(pods) => outln!("{}", pods.describe()),
+            None => {}
+        }
         for run in runs.all() {
             let test = runs.test(run).or_arguments()?;
             let plan = TestPlan::new(&test, run.1).or_arguments()?;
@@ -346,14 +360,17 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         }
         return Ok(exit::VALID);
     }
-    let first = |cell: usize| runs.test((cell, *runs.seeds.start()));
-    if (0..runs.cells.len()).any(|cell| first(cell).is_ok_and(|test| test.cluster.on == On::Netns)) {
+    if let Some(pods) = pods {
+        return pods.run();
+    }
+    if tests.iter().any(|test| test.cluster.on == On::Netns) {
         hosts::machine::become_root()
             .map_err(|why| Diagnostic::plain(format!("`--on netns`: {why}")))
             .or_arguments()?;
     }
     let several = runs.count() > 1;
-    if several && args.jobs.get() > 1 && first(0).is_ok_and(|test| test.is_attached()) {
+    let recorder = runs.recorder(&args, &tests)?.map(Arc::new);
+    if several && args.jobs.get() > 1 && tests[0].is_attached() {
         return Err(
             Refused("`--jobs` cannot be used with `attach`: all runs use the same pods".to_owned()).into()
         );
@@ -368,7 +385,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         };
         let work = |run: (usize, u64)| {
             let (options, test, again) = (options.clone(), runs.test(run), runs.again(run));
-            async move {
+            let ended = async move {
                 let test = match test {
                     Ok(test) => test,
                     Err(why) => {
@@ -390,6 +407,12 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
                     Ok(results) => Ended::judged(results),
                     Err(error) => Ended::without_results(name, run.1, error, again),
                 }
+            };
+            let recorder = recorder.clone();
+            async move {
+                let ended = ended.await;
+                recorder.inspect(|recorder| recorder.add(sharding::entry(run.0, &ended)));
+                ended
             }
         };
         let go_on = |ended: &Ended| {
@@ -400,11 +423,12 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             !args.fail_fast || ended.code() == exit::VALID
         };
         let all = batch::each(runs.all(), args.jobs.get(), &options.interrupt, work, go_on).await?;
+        let rows: Vec<_> = all.iter().map(Ended::row).collect();
         if several && !args.json {
-            outln!("\n{}", batch::summarise(&all));
+            outln!("\n{}", batch::summarise(&rows, "runs"));
         }
         // The verdict stands, whatever becomes of these.
-        let told = batch::write_junit(&all, &args.store).and_then(|()| batch::tell_github(&all));
+        let told = batch::write_junit(&all, &args.store).and_then(|()| batch::tell_github(&rows));
         if let Err(error) = told {
             errln!("warning: {error:#}");
         }

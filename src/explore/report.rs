@@ -20,7 +20,7 @@ fn count(n: usize, what: &str) -> String {
     format!("{n} {what}{}", if n == 1 { "" } else { "s" })
 }
 
-fn headline(s: &Summary) -> String {
+pub(crate) fn headline(s: &Summary) -> String {
     let found =
         if s.findings.is_empty() { "No finding".to_owned() } else { count(s.findings.len(), "finding") };
     let state = match (s.interrupted, s.finished) {

@@ -127,6 +127,11 @@ impl Subject {
         &self.workloads[0]
     }
 
+    /// The main test, with the user's fault plan if there is one.
+    pub(crate) fn as_given(&self) -> &Scenario {
+        self.as_written.as_ref().unwrap_or(self.test())
+    }
+
     /// Whether the user has set this key.
     pub(super) fn is_fixed(&self, key: &str) -> bool {
         self.fixed.contains(&key)

@@ -167,3 +167,10 @@ fn a_stored_benchmark_can_be_compared() {
     let (code, table, stderr) = run(tribunal(copy.path()).args(["compare", ".", "bench.json"]));
     assert!(code == 0 && table.contains("capacity") && table.contains("p99 ≤ 100ms"), "{table}{stderr}");
 }
+
+#[test]
+fn stored_shards_can_be_merged() {
+    let copy = copy_of("shards-1");
+    let (code, stdout, stderr) = run(tribunal(copy.path()).args(["merge", "."]));
+    assert!(code == 2 && stdout.contains("3 runs: 2 valid, 1 unknown"), "{stdout}{stderr}");
+}

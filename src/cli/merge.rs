@@ -1,0 +1,178 @@
+//! `tribunal merge STORE…`: one store, one summary and one exit code for the shards of a campaign.
+
+use super::{
+    Failure, OrArguments,
+    batch::{self, Row, quoted},
+};
+use crate::{
+    exit,
+    shards::{
+        campaign::{Campaign, Kind},
+        gather::{self, Source},
+        junit,
+        record::{Record, word},
+        tally::{Outcome, tally},
+    },
+};
+use anyhow::{Context, Result};
+use checkers::Validity;
+use serde::Serialize;
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// The stores of `run --shard` or `explore --shard`; one store may hold several shards
+    #[arg(value_name = "STORE", required = true)]
+    stores: Vec<PathBuf>,
+    /// The directory into which the runs are copied
+    #[arg(long, default_value = "store", value_name = "DIR")]
+    store: PathBuf,
+    /// Print one JSON document instead of a summary
+    #[arg(long)]
+    json: bool,
+}
+
+/// What `--json` prints.
+#[derive(Serialize)]
+struct Document<'a> {
+    valid: Validity,
+    schema: u32,
+    exit_code: u8,
+    campaign: &'a Campaign,
+    outcomes: &'a [Outcome],
+}
+
+pub(super) fn main(args: Args) -> Result<u8, Failure> {
+    let (campaign, sources) = gather::read(&args.stores).or_arguments()?;
+    let store = open(&args.store)?;
+    let records = copy_runs(&sources, &store)?;
+    records.iter().try_for_each(|record| gather::keep(record, &store))?;
+    let merged = Merged::new(campaign, records, &BTreeMap::new(), &store);
+    if args.json {
+        let exit_code = merged.code();
+        let valid = match exit_code {
+            exit::VALID | exit::MISSED => Validity::Valid,
+            exit::INVALID => Validity::Invalid,
+            _ => Validity::Unknown,
+        };
+        let Merged { campaign, outcomes } = &merged;
+        outln!("{}", serde_json::to_string(&Document { valid, schema: 1, exit_code, campaign, outcomes })?);
+    } else {
+        merged.print();
+    }
+    Ok(merged.publish(&store))
+}
+
+/// Creates a store, and returns its absolute path.
+pub(super) fn open(store: &Path) -> Result<PathBuf> {
+    let opened = fs::create_dir_all(store).and_then(|()| store.canonicalize());
+    opened.with_context(|| {
+        format!("cannot create {}: choose a writable directory with --store", store.display())
+    })
+}
+
+pub(super) fn copy_runs(sources: &[Source], store: &Path) -> Result<Vec<Record>> {
+    sources.iter().map(|source| source.copy_runs(store)).collect()
+}
+
+/// A campaign whose runs are in one store.
+pub(super) struct Merged {
+    campaign: Campaign,
+    /// With absolute paths.
+    outcomes: Vec<Outcome>,
+}
+
+impl Merged {
+    pub(super) fn new(
+        campaign: Campaign,
+        mut records: Vec<Record>,
+        causes: &BTreeMap<usize, String>,
+        store: &Path,
+    ) -> Merged {
+        for entry in records.iter_mut().flat_map(|record| record.entries.values_mut()) {
+            gather::verify(entry, store, campaign.command);
+            entry.folder = entry.folder.as_ref().map(|folder| store.join(folder));
+        }
+        Merged { outcomes: tally(&campaign, &records, causes), campaign }
+    }
+
+    fn code(&self) -> u8 {
+        exit::worst(self.outcomes.iter().map(|outcome| outcome.exit_code))
+    }
+
+    fn rows(&self) -> Vec<Row> {
+        let row = |outcome: &Outcome| {
+            let files = outcome
+                .folder
+                .iter()
+                .flat_map(|folder| outcome.test_files.iter().map(|file| folder.join(file)));
+            let commands =
+                files.map(|file| format!("{} run {}", super::program(), quoted(&file.to_string_lossy())));
+            Row {
+                code: outcome.exit_code,
+                name: outcome.name(&self.campaign),
+                seed: outcome.seed,
+                runs: outcome.runs,
+                reason: outcome.reason.clone(),
+                again: commands.chain(outcome.again.clone()).collect(),
+            }
+        };
+        self.outcomes.iter().map(row).collect()
+    }
+
+    /// Prints a line for each run with results, and the summary.
+    pub(super) fn print(&self) {
+        let rows = self.rows();
+        for (row, outcome) in rows.iter().zip(&self.outcomes) {
+            let (Some(folder), Some(seed)) = (&outcome.folder, outcome.seed) else { continue };
+            outln!("{} {} (seed {seed}): {}", word(row.code), row.name, folder.display());
+            if self.campaign.command == Kind::Explore && row.code == exit::VALID {
+                outln!("  {}", row.reason);
+            }
+            let results = fs::read(folder.join(self.campaign.command.results())).unwrap_or_default();
+            let results: serde_json::Value = serde_json::from_slice(&results).unwrap_or_default();
+            for warning in results["warnings"].as_array().into_iter().flatten().filter_map(|w| w.as_str()) {
+                outln!("  warning: {warning}");
+            }
+        }
+        let unit = if self.campaign.command == Kind::Run { "runs" } else { "shards" };
+        outln!("\n{}", batch::summarise(&rows, unit));
+    }
+
+    /// Prints the documents that `run --json` or `explore --json` prints. What has none goes to stderr.
+    pub(super) fn print_documents(&self) -> Result<()> {
+        for outcome in &self.outcomes {
+            let Some(folder) = &outcome.folder else {
+                errln!("error: {}: {}", outcome.name(&self.campaign), outcome.reason);
+                continue;
+            };
+            let text = fs::read_to_string(folder.join(self.campaign.command.results()))?;
+            if self.campaign.command == Kind::Explore {
+                let mut json: serde_json::Value = serde_json::from_str(&text)?;
+                json["folder"] = folder.to_string_lossy().into();
+                outln!("{json}");
+            } else {
+                // Parsing would change the order of the fields.
+                outln!("{}", text.lines().map(str::trim).collect::<String>());
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes `junit.xml` and the summary of a GitHub job, and returns the exit code.
+    pub(super) fn publish(&self, store: &Path) -> u8 {
+        let stored = |outcome: &Outcome| fs::read_to_string(outcome.folder.as_ref()?.join("junit.xml")).ok();
+        let file = store.join("junit.xml");
+        let written = junit::render(&self.campaign, &self.outcomes, stored).and_then(|xml| {
+            fs::write(&file, xml).with_context(|| format!("cannot write {}", file.display()))
+        });
+        if let Err(error) = written.and_then(|()| batch::tell_github(&self.rows())) {
+            errln!("warning: {error:#}");
+        }
+        self.code()
+    }
+}
