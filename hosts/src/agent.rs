@@ -234,7 +234,7 @@ pub(crate) enum Extension {
     /// The CPU time and memory of a process and its descendants.
     Footprint { pid: i32 },
     /// Acts on the processes of another container. Answers whether all of them are paused.
-    Container { id: String, action: Action },
+    Container { container: String, action: Action },
     /// Accepts one TCP connection and tells it `token` and its source address. Answers the port.
     Greet { token: String },
 }
@@ -381,7 +381,7 @@ impl Agent {
     fn carry_out_extension(&self, request: Extension) -> Result<Value, String> {
         match request {
             Extension::Footprint { pid } => value(Ok(crate::footprint::of_each(&[Some(pid)])[0])),
-            Extension::Container { id, action } => value(self.foreign.act(&id, action)),
+            Extension::Container { container, action } => value(self.foreign.act(&container, action)),
             Extension::Greet { token } => value(greet(token).map_err(|e| e.to_string())),
         }
     }

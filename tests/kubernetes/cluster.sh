@@ -350,23 +350,22 @@ EOF
   inside kubectl rollout status -n test statefulset/etcd --timeout 120s
 }
 
-# The namespace `afar` reaches the API server and nothing else, like a laptop outside the cluster.
+# Runs in a new network that reaches the API server and nothing else, like a laptop. One at a time.
 afar() {
-  local hub=(nsenter -t "$(hub_pid)" -n -m)
-  if ! "${hub[@]}" test -e /run/netns/afar; then
-    "${hub[@]}" ip netns add afar
-    "${hub[@]}" ip link add afar master hub up type veth peer name eth0 netns afar
-    "${hub[@]}" ip -n afar link set lo up
-    "${hub[@]}" ip -n afar link set eth0 up
-    "${hub[@]}" ip -n afar address add $net.0.2 peer $net.0.1 dev eth0
-  fi
-  exec nsenter --net="/proc/$(hub_pid)/root/run/netns/afar" "$@"
+  [ "$(ip -o link | wc -l)" = "$(ip -o link | grep -c 'state DOWN')" ] || fail "only \`afar\` calls this"
+  ip link add eth0 address 02:00:00:00:00:02 type veth peer name "afar$$" netns "$(hub_pid)"
+  inside ip link set "afar$$" master hub up
+  ip link set lo up
+  ip link set eth0 up
+  ip address add $net.0.2 peer $net.0.1 dev eth0
+  exec "$@"
 }
 
 case $verb in
   up | down) "$verb" "$@" ;;
-  image | load | user | statefulset | afar) inside true && "$verb" "$@" ;;
+  image | load | user | statefulset) inside true && "$verb" "$@" ;;
   run) inside true && exec nsenter -t "$(hub_pid)" -n "$@" ;;
-  _hub | _node) "${verb#_}" "$@" ;;
+  afar) inside true && exec unshare --net bash "$0" _afar "$dir" "$@" ;;
+  _hub | _node | _afar) "${verb#_}" "$@" ;;
   *) fail "there is no command $verb" ;;
 esac

@@ -66,7 +66,7 @@ pub(crate) fn from_afar(cluster: &Cluster) {
 
 pub(crate) fn own_image(cluster: &Cluster) {
     let folder = tempfile::tempdir().unwrap();
-    let faults = ["{fault: clock-jump, by: 5s}", "{fault: kill, target: follower}"];
+    let faults = ["{fault: clock-bump, clock: {ahead: 5s}}", "{fault: kill, target: follower}"];
     let mut command = cluster.tribunal(folder.path());
     command
         .args(["run", "--on", "kubernetes", "--system", "etcd", "--node-image", "localhost/etcd:test"])
@@ -75,6 +75,6 @@ pub(crate) fn own_image(cluster: &Cluster) {
     let (code, out, err) = run_until_served(&mut command, folder.path());
     assert_eq!(code, 0, "{out}{err}");
     assert_eq!(kinds_seen(folder.path()).len(), 2, "{out}");
-    let log = std::fs::read_to_string(folder.path().join("store/latest/n1.log")).unwrap();
+    let log = std::fs::read_to_string(folder.path().join("store/latest/nodes/n1.log")).unwrap();
     assert!(log.contains("ready to serve client requests"), "{log}");
 }

@@ -128,7 +128,7 @@ impl Attached {
 
 async fn act(life: &Life, action: Action) -> Result<bool, String> {
     let agent = life.agent.as_ref().ok_or("the pod was not prepared for faults of its processes")?;
-    agent.send(Extension::Container { id: life.id.clone(), action }).await
+    agent.send(Extension::Container { container: life.id.clone(), action }).await
 }
 
 #[async_trait]
