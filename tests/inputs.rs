@@ -72,6 +72,14 @@ const TABLE: &str = "
                           | cluster.hosts            | [h]               |
                           | cluster.ssh-key          | k                 |
                           | cluster.ssh-options      | [o]               |
+--on kubernetes           | cluster.on               | kubernetes        |
+--context c               | cluster.context          | c                 |
+--namespace test          | cluster.namespace        | test              |
+--image t                 | cluster.tribunal-image   | t                 |
+--node-image kv           | cluster.image            | kv                |
+--attach app=kv           | cluster.attach           | app=kv            |
+--container kv            | cluster.container        | kv                |
+                          | cluster.relay            | true              |
 --service a               | cluster.services         | [a]               |
 --compose c.yaml          | cluster.compose          | c.yaml            |
 --clients 4               | load.clients             | 4                 | bemhpa
