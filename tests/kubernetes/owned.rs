@@ -76,5 +76,5 @@ pub(crate) fn own_image(cluster: &Cluster) {
     assert_eq!(code, 0, "{out}{err}");
     assert_eq!(kinds_seen(folder.path()).len(), 2, "{out}");
     let log = std::fs::read_to_string(folder.path().join("store/latest/nodes/n1.log")).unwrap();
-    assert!(log.contains("ready to serve client requests"), "{log}");
+    assert!(log.contains("serving client traffic"), "{log}");
 }
