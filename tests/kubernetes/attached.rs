@@ -25,7 +25,7 @@ pub(crate) fn all_faults(cluster: &Cluster) {
         "{fault: pause, target: n1}",
         "{fault: delete-pod, target: n2}",
         // Takes effect only if the rules have followed n2 to its new address.
-        "{fault: partition, shape: isolate-one, target: n2}",
+        "{fault: partition, groups: [[n2], [n1, n3]]}",
         "{fault: kill, target: n3}",
     ];
     let mut command = attach(cluster, folder.path(), &plan(&faults, 10), "45s");
@@ -42,7 +42,7 @@ pub(crate) fn all_faults(cluster: &Cluster) {
 
 pub(crate) fn stale_reads(cluster: &Cluster) {
     let folder = tempfile::tempdir().unwrap();
-    let plan = "{steps: [{at: 1s, for: 6s, do: {fault: partition, shape: isolate-one, target: follower}}]}";
+    let plan = "{steps: [{at: 1s, for: 6s, do: {fault: partition, shape: isolate-leader}}]}";
     let (code, out, err) =
         run(attach(cluster, folder.path(), plan, "9s").args(["--set", "serializable=true"]));
     assert_eq!(code, 1, "{out}{err}");
@@ -57,15 +57,9 @@ impl Tester {
     fn in_a_partition(cluster: &Cluster, folder: &Path, pausing: bool) -> Tester {
         let pause = if pausing { ", {at: 1s, for: 100s, do: {fault: pause, target: n2}}" } else { "" };
         let plan = format!(
-            "{{steps: [{{at: 1s, for: 100s, do: {{fault: partition, shape: isolate-one, target: n1}}}}{pause}]}}"
+            "{{steps: [{{at: 1s, for: 100s, do: {{fault: partition, groups: [[n1], [n2, n3]]}}}}{pause}]}}"
         );
-        let tester = Tester(
-            attach(cluster, folder, &plan, "110s")
-                .stdout(Stdio::null())
-                .stderr(Stdio::null())
-                .spawn()
-                .unwrap(),
-        );
+        let tester = Tester(attach(cluster, folder, &plan, "110s").stdout(Stdio::null()).spawn().unwrap());
         eventually("the faults are in force", Duration::from_secs(90), || {
             let faults = cluster.faults();
             faults.contains("DROP") && faults.contains("paused") == pausing
