@@ -65,9 +65,10 @@ fn note(out: &mut Cleaned, thing: String, removed: Result<(), String>) {
     }
 }
 
-/// The runs whose network agent in a pod was killed and not followed by a repair, with the agent's image.
+/// The runs whose network agent in a pod was killed and that were not repaired there, with the agent's image.
 fn unhealed(pod: &Pod) -> Vec<(&str, &str)> {
-    let (mut found, containers) = (Vec::new(), &pod.json["spec"]["ephemeralContainers"]);
+    let (mut found, mut repaired) = (Vec::new(), Vec::new());
+    let containers = &pod.json["spec"]["ephemeralContainers"];
     for container in items(containers).filter(|_| pod.phase == "Running" && !pod.is_deleted()) {
         let name = text(&container["name"]);
         let ended = &pod.status(name)["state"]["terminated"];
@@ -75,10 +76,11 @@ fn unhealed(pod: &Pod) -> Vec<(&str, &str)> {
             (["tribunal", run, "network", _], Some(1..)) if ended["reason"] != "StartError" => {
                 found.push((*run, text(&container["image"])));
             }
-            (["tribunal", run, "repair", _], Some(0)) => found.retain(|(other, _)| other != run),
+            (["tribunal", run, "repair", _], Some(0)) => repaired.push(*run),
             _ => {}
         }
     }
+    found.retain(|(run, _)| !repaired.contains(run));
     found
 }
 
