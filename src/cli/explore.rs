@@ -169,9 +169,10 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
 
 /// The line of a search in its shard's record.
 fn entry(summary: &Summary, store: &Store) -> Entry {
-    let findings = summary.findings.iter().map(|finding| {
-        format!(" {}: {}.", finding.sighting.title, finding.sighting.headline.trim_end_matches('.'))
-    });
+    let findings = summary
+        .findings
+        .iter()
+        .map(|finding| format!(" {}.", finding.sighting.headline.trim_end_matches('.')));
     Entry {
         seed: summary.seed,
         exit_code: exit::of(summary.valid),

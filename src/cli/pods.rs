@@ -16,8 +16,9 @@ use crate::{
         wire::Order,
         worker,
     },
-    scenario::{Environment, Scenario},
+    scenario::{Environment, Scenario, plan::TestPlan},
     shards::campaign::Campaign,
+    trial::refuse_anywhere,
 };
 use anyhow::{Result, anyhow, ensure};
 use hosts::kubernetes::Kubectl;
@@ -116,6 +117,9 @@ impl Pods {
         );
         if let Some(why) = request.tests.iter().find_map(|test| refusal(test, self.count)) {
             return Err(anyhow!(why));
+        }
+        for test in request.tests {
+            refuse_anywhere(&TestPlan::new(test, request.campaign.first_seed)?)?;
         }
         let own = ["--pods", "--copy", "--context", "--namespace", "--image", "--store", "--seed"];
         let mut arguments = without(program_arguments()?, &own, &["--json"]);

@@ -8,6 +8,7 @@ use crate::{
     exit,
     shards::{
         campaign::{Campaign, Kind},
+        gather,
         record::{Record, word},
     },
 };
@@ -158,7 +159,8 @@ impl Delivery {
                 };
                 work.stop.fetch_or(work.fail_fast && ends_all, Relaxed);
             }
-            self.record = Some(record);
+            // If the tester is killed, `merge` can still read what has arrived.
+            gather::keep(self.record.insert(record), &work.incoming.join(shard.to_string()))?;
         }
         Ok(self.exit.is_none())
     }

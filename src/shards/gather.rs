@@ -72,7 +72,7 @@ impl Source {
         let earlier =
             read_record(&store.join(record.header.file())).map(|earlier| earlier.entries).unwrap_or_default();
         for (run, entry) in &mut record.entries {
-            let Some(folder) = entry.folder.clone() else { continue };
+            let Some(folder) = entry.directory(&record.header.store) else { continue };
             let results = record.header.campaign.command.results();
             let copied = earlier
                 .get(run)
@@ -87,7 +87,8 @@ impl Source {
                 fs::remove_dir(target.file("nodes"))?;
                 let moved = (record.header.store.join(&folder), target.folder().to_owned());
                 copy(&self.store.join(&folder), target.folder(), &moved)?;
-                entry.folder = Some(within_store(target.folder()));
+                entry.reason = entry.reason.replace(&*moved.0.to_string_lossy(), &moved.1.to_string_lossy());
+                entry.folder = entry.folder.take().map(|_| within_store(target.folder()));
             }
         }
         record.header.store = store.to_owned();

@@ -108,15 +108,26 @@ impl Record {
 }
 
 impl Entry {
+    /// The run's directory within `store`. A run that has failed names it only in its reason, to point to a log.
+    pub(crate) fn directory(&self, store: &Path) -> Option<PathBuf> {
+        let mentioned = || {
+            let (_, rest) = self.reason.split_once(&format!("{}/", store.display()))?;
+            let path: PathBuf = Path::new(rest.split_whitespace().next()?).iter().take(2).collect();
+            is_run_directory(&path).then_some(path)
+        };
+        self.folder.clone().or_else(mentioned)
+    }
+
     fn is_possible(&self) -> bool {
         match &self.folder {
-            Some(folder) => {
-                let plain = folder.components().all(|part| matches!(part, Component::Normal(_)));
-                plain && folder.components().count() == 2 && self.exit_code <= exit::MISSED
-            }
+            Some(folder) => is_run_directory(folder) && self.exit_code <= exit::MISSED,
             None => self.exit_code >= exit::BAD_ARGUMENTS,
         }
     }
+}
+
+fn is_run_directory(path: &Path) -> bool {
+    matches!(path.components().collect::<Vec<_>>()[..], [Component::Normal(_), Component::Normal(_)])
 }
 
 /// The verdict of an exit code.
@@ -201,6 +212,15 @@ pub(super) mod tests {
         assert_eq!(Record::parse(text.as_bytes()).unwrap(), whole);
         let cut = Record::parse(&text.as_bytes()[..text.len() - 5]).unwrap();
         assert_eq!(cut.entries.into_keys().collect::<Vec<_>>(), [(0, 1)]);
+    }
+
+    #[test]
+    fn a_failed_run_has_the_directory_that_its_reason_names() {
+        let directory =
+            |reason: &str| Entry { reason: reason.to_owned(), ..Entry::default() }.directory("/s".as_ref());
+        assert_eq!(directory("n1 exited; see /s/kv/20260101/nodes/n1.log\n"), Some("kv/20260101".into()));
+        assert_eq!(directory("see /s/../etc/passwd"), None);
+        assert_eq!(directory("no root"), None);
     }
 
     #[test]

@@ -7,6 +7,7 @@
 mod common;
 
 mod attached;
+mod campaign;
 mod cluster;
 mod owned;
 
@@ -19,6 +20,7 @@ const CASES: &[Case] = &[
     ("what cannot be done is refused before anything is created", owned::refusals),
     ("the bundled cluster is valid from a machine that reaches only the API", owned::from_afar),
     ("etcd runs in its own image, with a wrong clock", owned::own_image),
+    ("a campaign over pods has one verdict, which a deleted pod makes unknown", campaign::over_pods),
     ("an attached etcd is valid under all faults", attached::all_faults),
     ("the serializable reads of an attached etcd are stale", attached::stale_reads),
     ("no fault outlives a stopped tester", attached::stopped_tester),

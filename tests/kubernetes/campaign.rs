@@ -1,0 +1,49 @@
+//! `--pods`: seeds spread over the pods of a Job.
+
+use crate::{
+    cluster::{Cluster, IMAGE, NAMED},
+    common::{eventually, joined, results, run},
+};
+use std::{fs, path::Path, process::Stdio, time::Duration};
+
+pub(crate) fn over_pods(cluster: &Cluster) {
+    let folder = tempfile::tempdir().unwrap();
+    let test = "{cluster: {nodes: 3}, load: {rate: 20, clients: 3, time-limit: 6s}, nemesis: ./plan.yaml}";
+    let plan = "steps: [{at: 1s, for: 500ms, do: {fault: kill, target: n3}}]";
+    fs::create_dir(folder.path().join("tests")).unwrap();
+    fs::write(folder.path().join("tests/kv.yaml"), test).unwrap();
+    fs::write(folder.path().join("tests/plan.yaml"), plan).unwrap();
+    one_summary(cluster, folder.path());
+    cluster.assert_nothing_is_left();
+    a_deleted_pod(cluster, folder.path());
+}
+
+/// In the namespace that enforces the Pod Security standard `restricted`.
+fn one_summary(cluster: &Cluster, folder: &Path) {
+    let arguments = "run tests/kv.yaml --seeds 1..4 --pods 2 --context tester --namespace guarded --image";
+    let (code, out, err) = run(cluster.tribunal(folder).args(arguments.split(' ')).arg(IMAGE));
+    assert!(code == 0 && out.contains("4 runs: 4 valid"), "{out}{err}");
+    assert_eq!(fs::read_dir(folder.join("store/kv")).unwrap().count(), 4);
+    let results = results(folder);
+    assert_eq!(results["faults"].as_array().unwrap().len(), 1);
+    assert!(Path::new(results["folder"].as_str().unwrap()).join("history.jsonl").is_file());
+}
+
+fn a_deleted_pod(cluster: &Cluster, folder: &Path) {
+    let mut command = cluster.tribunal(folder);
+    command.args("run tests/kv.yaml --seeds 1..2 --pods 2 --time-limit 15s".split(' ')).args(NAMED);
+    let tester = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut name = String::new();
+    eventually("the second shard has begun its run", Duration::from_secs(60), || {
+        let pods = cluster.pods("batch.kubernetes.io/job-completion-index=1");
+        let Some(pod) = pods.iter().find(|pod| pod["status"]["phase"] == "Running") else { return false };
+        name = pod["metadata"]["name"].as_str().unwrap().to_owned();
+        cluster.kubectl(&["exec", &name, "--", "sh", "-c", "ls /tribunal/store; true"]).contains("latest")
+    });
+    cluster.kubectl(&["delete", "pod", &name]);
+    let output = tester.wait_with_output().unwrap();
+    let said = joined(&String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    let lost =
+        format!("1 valid, 1 unknown UNKNOWN shard 2/2: its pod {name} was deleted; no result for seed 2");
+    assert!(output.status.code() == Some(2) && said.contains(&lost), "{said}");
+}
