@@ -137,7 +137,7 @@ async fn attend(
     let (done, delivered) = tokio::sync::oneshot::channel();
     let (with, name, shared) = (kubectl.clone(), pod.clone(), work.clone());
     // Not the runtime's pool, which has fewer threads than there may be pods.
-    std::thread::spawn(move || done.send(link::run(&with, &name, shard, &shared)));
+    std::thread::spawn(move || drop(done.send(link::run(&with, &name, shard, &shared))));
     let delivery = delivered.await.unwrap_or_default();
     let finished = delivery.record.as_ref().map_or(0, |record| record.finished().count() as u64);
     let error = delivery.error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
