@@ -220,6 +220,10 @@ impl Cluster for Assembly {
         crate::system::answers(&*self.p.adapter, &self.faces()[i]).await
     }
 
+    fn is_orchestrated(&self) -> bool {
+        self.p.processes.is_orchestrated()
+    }
+
     fn only_connects(&self, node: &NodeName) -> bool {
         self.index("ask", node).is_ok_and(|i| self.p.adapter.only_connects(&self.p.members[i]))
     }

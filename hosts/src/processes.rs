@@ -46,6 +46,10 @@ pub trait Processes: Part {
     fn excuse(&self, i: usize, excused: bool);
     /// Nodes that ended by themselves, in words.
     async fn deaths(&self) -> Vec<String>;
+    /// Whether Kubernetes or the like restarts the nodes.
+    fn is_orchestrated(&self) -> bool {
+        false
+    }
     /// What happened differently from the plan.
     fn warnings(&self) -> Vec<String> {
         vec![]

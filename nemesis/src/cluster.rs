@@ -440,6 +440,10 @@ pub trait Cluster: Send + Sync {
     fn is_simulated(&self) -> bool {
         false
     }
+    /// Whether an orchestrator decides when a node ends and returns, and the cluster only waits for that.
+    fn is_orchestrated(&self) -> bool {
+        false
+    }
     /// Until told otherwise, a death of this node is the doing of a fault, and not to be held
     /// against it.
     fn excuse(&self, _node: &NodeName, _excused: bool) {}

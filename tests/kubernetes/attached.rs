@@ -32,6 +32,9 @@ pub(crate) fn all_faults(cluster: &Cluster) {
     let (code, out, err) = run_until_served(&mut command, folder.path());
     assert_eq!(code, 0, "{out}{err}");
     assert_eq!(Vec::from_iter(kinds_seen(folder.path())), ["delete-pod", "kill", "partition", "pause"]);
+    let deletion = &results(folder.path())["faults"][1];
+    let length = deletion["end_ns"].as_u64().unwrap() - deletion["start_ns"].as_u64().unwrap();
+    assert!(length > 2_000_000_000, "the fault lasts until the node is back: {deletion}");
     let after = cluster.pods("app=etcd");
     let replaced: Vec<bool> =
         (0..3).map(|i| before[i]["metadata"]["uid"] != after[i]["metadata"]["uid"]).collect();

@@ -73,8 +73,11 @@ impl Nemesis {
         cue.begin(self, &mut run);
         self.tell(&run, "start", None);
         let pauses = run.receipt.kind == FaultKind::Pause;
+        // Such a node is down for much of the time that injecting and healing take.
+        let awaited = self.cluster.is_orchestrated() && method.takes_down(&step.fault) && !pauses;
+        let begun = self.timeline.now();
         let injected = cue.inject(self, pauses, method.inject(self, &step, &mut run)).await;
-        run.receipt.start_ns = self.timeline.now();
+        run.receipt.start_ns = if awaited { begun } else { self.timeline.now() };
         if let Err(e) = &injected {
             run.receipt.error = Some(e.to_string());
         }
@@ -94,6 +97,9 @@ impl Nemesis {
         self.tell(&run, "stop", Some(run.receipt.effect.what.clone()));
         run.receipt.end_ns = self.timeline.now();
         let healed = method.heal(self, &step, &mut run).await;
+        if awaited {
+            run.receipt.end_ns = self.timeline.now();
+        }
         run.receipt.healed = match healed {
             // What it holds it goes on holding, until everything is healed in the end.
             Err(e) => {

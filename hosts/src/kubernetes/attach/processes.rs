@@ -225,6 +225,10 @@ impl Processes for Attached {
         [self.deaths.all(), lost].concat()
     }
 
+    fn is_orchestrated(&self) -> bool {
+        true
+    }
+
     fn warnings(&self) -> Vec<String> {
         let of = |follower: &Arc<Follower>| {
             let seen = follower.seen.borrow();
