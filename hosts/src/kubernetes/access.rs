@@ -38,8 +38,8 @@ type Rule = (&'static str, &'static str, &'static [&'static str], &'static [Use]
 
 const RULES: [Rule; 8] = [
     ("", "pods", &["get", "list", "watch"], &[Use::Nodes, Use::Campaigns, Use::Attaching]),
-    ("", "pods/log", &["get"], &[Use::Campaigns, Use::Attaching]),
-    ("", "pods/attach", &["get", "create"], &[Use::Nodes, Use::Campaigns, Use::Attaching]),
+    ("", "pods/log", &["get"], &[Use::Attaching]),
+    ("", "pods/attach", &["get", "create"], &[Use::Nodes, Use::Attaching]),
     ("", "pods/exec", &["get", "create"], &[Use::Nodes, Use::Campaigns]),
     ("batch", "jobs", &["create", "get", "list", "delete"], &[Use::Nodes, Use::Campaigns]),
     ("", "pods/ephemeralcontainers", &["get", "patch"], &[Use::Attaching]),
