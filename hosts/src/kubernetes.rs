@@ -45,6 +45,8 @@ pub struct Deployment {
     pub needs: Set<Capability>,
     /// Whether the plan deletes pods.
     pub deletes_pods: bool,
+    /// Whether a fault of the plan may replace a pod, so that clients must follow it to a new address.
+    pub replaces_pods: bool,
     /// After this time Kubernetes removes the run's pods.
     pub lifetime: Duration,
 }
@@ -81,7 +83,16 @@ impl Selection {
 impl Deployment {
     /// For a plan without faults.
     pub fn new(kubectl: Kubectl, image: String, nodes: Nodes, lifetime: Duration) -> Self {
-        Deployment { kubectl, image, nodes, relay: None, needs: Set::new(), deletes_pods: false, lifetime }
+        Deployment {
+            kubectl,
+            image,
+            nodes,
+            relay: None,
+            needs: Set::new(),
+            deletes_pods: false,
+            replaces_pods: false,
+            lifetime,
+        }
     }
 
     /// Whether the plan changes the pods' networks.

@@ -2,7 +2,7 @@
 
 use crate::{
     exit::Refused,
-    scenario::{Scenario, plan::TestPlan},
+    scenario::{Scenario, plan::TestPlan, system::RunContext},
 };
 use hosts::kubernetes::{self, Deployment, Nodes, Selection};
 use nemesis::{Capability, NodeName};
@@ -53,6 +53,9 @@ pub(super) fn deployment(plan: &TestPlan) -> Option<Deployment> {
     deployment.relay = keys.relay;
     deployment.needs = plan.faults.needs();
     deployment.deletes_pods = plan.full_plan.custom().any(|fault| test.deletes_pods_as(&fault.fault));
+    let known = test.faults(&RunContext::default()).ok()?;
+    let mut custom = plan.full_plan.custom().filter_map(|planned| known.get(&planned.fault)?.part.custom());
+    deployment.replaces_pods = custom.any(|fault| fault.takes_down());
     Some(deployment)
 }
 

@@ -105,7 +105,7 @@ async fn build(
     };
     let mut route = Route::find(deployment, &around.run, &tests, created).await?;
     let moving = followers.iter().map(|follower| follower.address.subscribe());
-    let forwards = route.is_relayed() || deployment.deletes_pods;
+    let forwards = route.is_relayed() || deployment.replaces_pods;
     let forwarded = forwards.then(|| route.forward(&members, moving.collect())).transpose()?;
     let links = Links::open(around, ends, route).await?;
     let folders = (0..members.len()).map(|i| Folder { backing: data(i), mount: None, agent: None });
