@@ -333,22 +333,24 @@ impl Nemesis {
         errors
     }
 
-    /// Carries out one step without a trigger, or a queue of steps with one.
+    /// Carries out a queue of steps in order. Either all of them have a trigger, or none has.
     async fn steps(
         &self,
         queue: Vec<Step<AnyFault>>,
         origin: u64,
         stop: CancellationToken,
     ) -> Vec<Receipt<AnyKind>> {
-        match &queue[..] {
-            [step] if !step.fault.is_triggered() => {
-                if !self.wait(origin + step.at.ns(), &stop).await {
-                    return vec![];
-                }
-                Vec::from_iter(self.dispatch(step.clone(), origin, stop, Cue::default()).await)
-            }
-            _ => self.run_queue(queue, origin, stop).await,
+        if queue.iter().any(|step| step.fault.is_triggered()) {
+            return self.run_queue(queue, origin, stop).await;
         }
+        let mut receipts = Vec::new();
+        for step in queue {
+            if !self.wait(origin + step.at.ns(), &stop).await {
+                break;
+            }
+            receipts.extend(self.dispatch(step, origin, stop.clone(), Cue::default()).await);
+        }
+        receipts
     }
 
     /// Holds those of the wanted nodes that no other fault holds.

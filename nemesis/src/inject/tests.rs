@@ -304,3 +304,17 @@ async fn damage_takes_effect_even_if_the_node_is_still_starting() {
         carry_out(Fake { answers: false, ..Fake::default() }, "{fault: bit-flip, target: n1}").await;
     assert_eq!(receipt.effect, Effect::seen("a bit was flipped, n1 neither ended nor answered"));
 }
+
+#[test]
+fn the_steps_of_a_rolling_restart_share_a_queue_in_the_order_of_the_plan() {
+    let plan = "steps: [{at: 1s, do: {fault: restart, target: 'n3,n1,n2', rolling: 1ms}}, \
+                {at: 2s, for: 1s, do: {fault: kill, target: n1}}, {at: 2s, for: 1s, do: {fault: kill, target: n1}}]";
+    let plan: Plan<AnyFault> = serde_yaml::from_str(plan).unwrap();
+    let plan = plan.unrolled(&Fake::default().nodes).unwrap();
+    let schedule = crate::schedule_any(&plan, Span::ms(9000), &mut rand_chacha::ChaCha8Rng::seed_from_u64(1));
+    let described =
+        |queue: &Vec<Step<AnyFault>>| Vec::from_iter(queue.iter().map(|step| step.fault.describe()));
+    let queues = Vec::from_iter(triggered::queues(&schedule.steps).iter().map(described));
+    let rolling = vec!["rolling restart n3", "rolling restart n1", "rolling restart n2"];
+    assert_eq!(queues, [rolling, vec!["kill n1"], vec!["kill n1"]]);
+}

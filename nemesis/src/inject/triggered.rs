@@ -66,14 +66,17 @@ pub(super) struct Triggers {
     firings: Arc<Mutex<Vec<Firing>>>,
 }
 
-/// The queues of a schedule. A step without a trigger is alone in its queue.
+/// The queues of a schedule. A step without a trigger is alone in its queue, except that restarts which
+/// are rolling or change settings share one.
 pub(super) fn queues(steps: &[Step<AnyFault>]) -> Vec<Vec<Step<AnyFault>>> {
     let mut queues: Vec<Vec<Step<AnyFault>>> = Vec::new();
     for step in steps {
-        let together =
-            |first: &Step<_>| first.fault == step.fault || is_automatic(first) && is_automatic(step);
-        let queue = step.fault.trigger().and_then(|_| queues.iter_mut().find(|queue| together(&queue[0])));
-        match queue {
+        let together = |first: &Step<AnyFault>| match step.fault.trigger() {
+            Some(_) => first.fault == step.fault || is_automatic(first) && is_automatic(step),
+            // As tasks of their own, restarts that are due together would race for their turns.
+            None => first.fault.restart().and(step.fault.restart()).is_some(),
+        };
+        match queues.iter_mut().find(|queue| together(&queue[0])) {
             Some(queue) => queue.push(step.clone()),
             None => queues.push(vec![step.clone()]),
         }
