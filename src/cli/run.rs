@@ -342,11 +342,12 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
             Some(pods) => outln!("{}", pods.describe()),
             None => {}
         }
+        let runtime = runtime()?;
         for run in runs.all() {
             let test = runs.test(run).or_arguments()?;
             let plan = TestPlan::new(&test, run.1).or_arguments()?;
             refuse_anywhere(&plan)?;
-            let pods = runtime()?.block_on(crate::trial::kubernetes::check(&plan))?;
+            let pods = runtime.block_on(crate::trial::kubernetes::check(&plan))?;
             if args.json {
                 let mut json = serde_json::json!({"test": plan.scenario, "schedule": plan.full_schedule, "warnings": plan.warnings()});
                 if !pods.is_empty() {
