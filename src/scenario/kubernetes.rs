@@ -213,6 +213,19 @@ mod tests {
     }
 
     #[test]
+    fn a_start_command_that_attached_pods_do_not_run_gives_a_warning() {
+        let warns = |keys: &str, attach: &str| {
+            let system = format!("{{name: kv, client: [cat], {keys}}}");
+            let text = format!("{{system: {system}, nemesis: none, cluster: {{{NAMED}, {attach}}}}}");
+            let plan =
+                crate::scenario::plan::TestPlan::new(&Scenario::parse("test", &text).unwrap(), 1).unwrap();
+            plan.warnings().iter().any(|warning| warning.contains("are not applied"))
+        };
+        assert!(warns("start: [cat]", "attach: a=b") && warns("user: nobody", "attach: a=b"));
+        assert!(!warns("", "attach: a=b") && !warns("start: [cat]", ""));
+    }
+
+    #[test]
     fn what_is_missing_or_without_effect_is_refused() {
         for (system, cluster, why) in [
             ("etcd", "on: kubernetes, namespace: test, tribunal-image: t", "never used implicitly"),

@@ -125,7 +125,19 @@ impl System for Declared {
     }
 
     fn warnings(&self, test: &Scenario) -> Vec<String> {
-        test.full_plan().map(|plan| self.caveats(&plan)).unwrap_or_default()
+        let mut all = test.full_plan().map(|plan| self.caveats(&plan)).unwrap_or_default();
+        let starts = |part: &Declared| {
+            !(part.start.is_empty() && part.before.is_empty() && part.files.is_empty() && part.env.is_empty())
+                || part.user.is_some()
+        };
+        // A warning, so that one file serves for new pods and for existing ones.
+        if test.is_attached() && self.built_in().is_none() && self.parts().iter().any(starts) {
+            all.push(
+                "the pods exist already, so `start`, `before`, `files`, `env` and `user` are not applied"
+                    .to_owned(),
+            );
+        }
+        all
     }
 
     fn adapter(&self, run: &RunContext) -> Arc<dyn Adapter> {
