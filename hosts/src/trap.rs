@@ -33,8 +33,8 @@ use std::{
     io::{self, IoSlice, IoSliceMut, Read, Write},
     mem::MaybeUninit,
     net::SocketAddr,
-    os::unix::process::CommandExt,
-    process::{Child, Command, Stdio},
+    os::unix::{net::UnixStream, process::CommandExt},
+    process::{Child, Command},
     sync::Arc,
 };
 use tokio::{
@@ -268,16 +268,7 @@ pub fn possible_for_files() -> Result<(), String> {
 }
 
 fn attempt(what: &str) -> Result<(), String> {
-    let mut command = Command::new("cat");
-    command.stdin(Stdio::piped()).stdout(Stdio::piped());
-    let tried = Trap::set(&mut command, rules::program(true, false)).and_then(|trap| {
-        let mut child = command.spawn()?;
-        let looked = trap.filter(RecvFlags::DONTWAIT).and_then(|_filter| looked_into(&mut child));
-        let _ = child.kill();
-        let _ = child.wait();
-        looked
-    });
-    tried.map_err(|error| {
+    probe().map_err(|error| {
         let why = match error.raw_os_error() {
             Some(libc::EBUSY) => "a supervisor of this kind is there already",
             Some(libc::EPERM | libc::EACCES) => "it is not allowed; see kernel.yama.ptrace_scope",
@@ -287,14 +278,34 @@ fn attempt(what: &str) -> Result<(), String> {
     })
 }
 
-/// Proves that the memory of a child can be read. Its program has to run first.
-fn looked_into(child: &mut Child) -> io::Result<()> {
-    let mut byte = [0];
-    if let (Some(into), Some(out)) = (&mut child.stdin, &mut child.stdout) {
-        into.write_all(b"x")?;
-        out.read_exact(&mut byte)?;
+/// Sets a trap for a child and opens its memory. The child runs no program, since an image may have none.
+#[allow(unsafe_code)]
+fn probe() -> io::Result<()> {
+    let (mut ours, mut theirs) = UnixStream::pair()?;
+    // The child has a copy of our end, so it would not notice our death.
+    theirs.set_read_timeout(Some(std::time::Duration::from_secs(60)))?;
+    let mut command = Command::new("/");
+    let trap = Trap::set(&mut command, rules::program(true, false))?;
+    // SAFETY: the closure runs in the child after the fork. It makes system calls only, and allocates nothing.
+    unsafe {
+        command.pre_exec(move || {
+            // As `exec` would.
+            rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::Dumpable)?;
+            theirs.write_all(&std::process::id().to_ne_bytes())?;
+            let _ = theirs.read_exact(&mut [0]);
+            libc::_exit(0)
+        });
     }
-    memory(child.id()).map(|_| ())
+    std::thread::scope(|scope| {
+        let child = scope.spawn(move || command.status());
+        let mut pid = [0; 4];
+        let opened = ours.read_exact(&mut pid).and_then(|()| {
+            let _filter = trap.filter(RecvFlags::DONTWAIT)?;
+            memory(u32::from_ne_bytes(pid)).map(drop)
+        });
+        let _ = ours.shutdown(std::net::Shutdown::Both);
+        child.join().expect("starting a process does not panic").and(opened)
+    })
 }
 
 #[cfg(test)]
