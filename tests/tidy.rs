@@ -52,9 +52,33 @@ fn everything() -> Vec<(String, String)> {
     FOLDERS.iter().flat_map(|f| sources(f)).collect()
 }
 
-/// The part of a file before its unit tests.
-fn code(text: &str) -> &str {
-    text.split("#[cfg(test)]").next().unwrap_or(text)
+/// A file without the items that only tests compile. It relies on rustfmt: an item ends with its first
+/// line that is at the attribute's indentation and ends in `;`, `,` or `}`.
+fn code(text: &str) -> String {
+    let (mut kept, mut skipping) = (String::new(), None);
+    for line in text.lines() {
+        let indent = line.len() - line.trim_start().len();
+        if skipping.is_none()
+            && ["#[cfg(test)]", "#[cfg(all(test,"].iter().any(|it| line[indent..].starts_with(it))
+        {
+            skipping = Some(indent);
+        } else if skipping.is_none() {
+            kept.extend([line, "\n"]);
+        } else if skipping == Some(indent)
+            && line.ends_with([';', ',', '}'])
+            && !line[indent..].starts_with("//")
+        {
+            skipping = None;
+        }
+    }
+    kept
+}
+
+#[test]
+fn code_after_a_test_item_is_checked_too() {
+    let text = "#[cfg(test)]\nmod tests;\nimpl A {\n    #[cfg(test)]\n    fn example(\n        a: u8,\n    ) {\n        \
+        hidden();\n    }\n    fn shown() {}\n}\n#[cfg(test)]\nmod more {\n    fn hidden() {}\n}\nfn last() {}\n";
+    assert_eq!(code(text), "impl A {\n    fn shown() {}\n}\nfn last() {}\n");
 }
 
 /// Whether a whole file is unit tests.
@@ -155,7 +179,8 @@ fn the_tester_reaches_the_bundled_cluster_by_its_protocol_only() {
 
 #[test]
 fn runner_analysis_and_reports_know_systems_by_their_interface_only() {
-    for (name, text) in ["src/runner", "src/analysis", "src/report"].into_iter().flat_map(sources) {
+    let all = ["src/runner", "src/analysis", "src/report"].into_iter().flat_map(sources);
+    for (name, text) in all.filter(|(name, _)| !is_tests(name)) {
         for banned in ["systems::", "is_bundled", "BUNDLED", ".declared()", "system.protocol"] {
             assert!(!code(&text).contains(banned), "{name} uses {banned}");
         }
@@ -241,7 +266,7 @@ fn modules_of_the_controller_do_not_import_in_circles() {
     let mut left: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (name, text) in sources("src").into_iter().filter(|(name, _)| name != "src/lib.rs" && !is_tests(name))
     {
-        left.entry(module(&name)).or_default().extend(imports(code(&text)));
+        left.entry(module(&name)).or_default().extend(imports(&code(&text)));
     }
     assert!(left["trial"].contains("runner"), "the imports were not found");
     // Takes away modules that import none of those left, until there is no such module.
