@@ -5,7 +5,7 @@ mod exchanges;
 
 use super::{list, schema};
 use crate::{
-    scenario::{Scenario, claims, registry::Registry, system::System},
+    scenario::{claims, registry::Registry},
     sim::bugs,
 };
 use checkers::transactions::ConsistencyModel;
@@ -53,21 +53,9 @@ fn descriptions(title: &str, rows: impl Iterator<Item = (impl Display, String)>)
     table([title, "Description"], rows.map(|(name, doc)| [code([name]), doc]))
 }
 
-/// The workloads for which a system has the operations, and which it does not refuse.
-fn supported(system: &dyn System) -> Vec<&'static str> {
-    let settings = if system.settings().get::<String>("bin").is_ok() { "bin: sh" } else { "" };
-    let test = |workload| {
-        format!("workload: {workload}\nsystem: {{name: {}, settings: {{{settings}}}}}", system.name())
-    };
-    list::workloads_of(system)
-        .into_iter()
-        .filter(|workload| Scenario::parse("test", &test(*workload)).is_ok())
-        .collect()
-}
-
 fn workloads(registry: &Registry) -> String {
     let systems: Vec<_> =
-        registry.systems.iter().map(|system| (&system.name, supported(&*system.part))).collect();
+        registry.systems.iter().map(|system| (&system.name, list::workloads_of(&*system.part))).collect();
     let mut sections = String::new();
     for workload in registry.workloads.iter().map(|entry| &entry.part) {
         let name = workload.name();

@@ -75,7 +75,7 @@ pub(super) fn plans(hunting: bool) -> impl Iterator<Item = (&'static str, String
     })
 }
 
-/// The workloads whose operations a system supports.
+/// The workloads for which a system has the operations, and which it does not refuse.
 pub(super) fn workloads_of(system: &dyn System) -> Vec<&'static str> {
     let adapter = system.adapter(&RunContext::default());
     let spoken = Registry::installed().workloads.iter().map(|entry| &entry.part).filter(|workload| {
@@ -83,7 +83,19 @@ pub(super) fn workloads_of(system: &dyn System) -> Vec<&'static str> {
         workload.operations(&spec).iter().all(|op| adapter.operations().contains(op))
             && (!workload.checkers().contains(&"convergence") || adapter.shows_replicas())
     });
-    spoken.map(|workload| workload.name()).collect()
+    // A program's own system or workload may need settings, without which every test is refused.
+    let is_built_in = |workload: &str| {
+        let registry = Registry::installed();
+        registry.systems.get(system.name()).is_some_and(|entry| entry.built_in)
+            && registry.workloads.get(workload).is_some_and(|entry| entry.built_in)
+    };
+    let settings = if system.settings().get::<String>("bin").is_ok() { "bin: sh" } else { "" };
+    let is_accepted = |workload: &str| {
+        let test =
+            format!("workload: {workload}\nsystem: {{name: {}, settings: {{{settings}}}}}", system.name());
+        Scenario::parse("test", &test).is_ok()
+    };
+    spoken.map(|workload| workload.name()).filter(|name| !is_built_in(name) || is_accepted(name)).collect()
 }
 
 fn system(system: &dyn System) -> (&str, String) {
