@@ -11,5 +11,6 @@ pub mod objectives;
 pub(crate) mod program;
 pub(crate) mod restarts;
 pub(crate) mod stream;
-pub(crate) mod triggers;
+mod triggers;
+pub(crate) mod verdict;
 pub(crate) mod ways;

@@ -1,6 +1,7 @@
 //! Runs many tests within a time budget, for `shrink` and `explore`. Both see only the trait
 //! [`Lab`], so that their search can be tested without a cluster.
 
+mod facts;
 mod observed;
 mod real;
 #[cfg(test)]

@@ -17,8 +17,10 @@ mod world;
 
 use crate::{
     analysis::{
-        guards::{Evidence, guards},
+        coverage::{Coverage, Served},
+        guards::{Guard, GuardKind},
         judge,
+        verdict::{self, Assessment},
     },
     runner::{
         journal::{Book, Kept},
@@ -31,7 +33,7 @@ use crate::{
     time,
 };
 use anyhow::Result;
-use checkers::{Budget, Event, Header, History, Validity, Verdict};
+use checkers::{Budget, Checker, Event, Header, History, Validity, Verdict};
 use nemesis::{Capability, Fault, FaultKind, LinkShape, Plan};
 use std::sync::Arc;
 use tokio::{runtime::Builder, sync::watch};
@@ -81,8 +83,9 @@ pub struct Judged {
 impl Judged {
     /// Of the verdicts and troubles; guards are for all seeds together.
     pub fn validity(&self) -> Validity {
-        let troubled = if self.troubles.is_empty() { Validity::Valid } else { Validity::Unknown };
-        Validity::merge(self.verdicts.iter().map(|v| v.validity).chain([troubled]))
+        let troubles: Vec<Guard> =
+            self.troubles.iter().map(|why| Guard::new(GuardKind::Trouble, why)).collect();
+        verdict::validity(self.verdicts.iter().chain([&Guard::verdict(&troubles)]), |_| false)
     }
 
     /// The checkers that found something.
@@ -247,18 +250,17 @@ pub(crate) fn budget() -> Budget {
 /// # Errors
 /// A history that breaks the rules, which is a mistake of the tester.
 pub fn judge(run: &Run, plan: &TestPlan) -> Result<Judged> {
-    let mut verdicts = Vec::new();
-    for checker in judge::checkers(plan)? {
-        let seen = run.record.online.clone().filter(|_| checker.name() == "linearizable");
-        let whole = checker.check(&run.history, &budget());
-        verdicts.push(judge::second_opinion(seen, whole));
-    }
-    verdicts.extend(run.record.inside.clone());
     let operations = run.history.operations()?;
-    let quiet = Record { troubles: vec![], ..run.record.clone() };
-    let guards = guards(&Evidence::of(plan, &operations, &quiet, None));
+    let mut served = Served::new(&run.record);
+    operations.iter().for_each(|operation| served.add(operation));
+    let coverage = Coverage::of_run(plan, &run.record, served);
+    let check = |checker: &dyn Checker| checker.check(&run.history, &budget());
+    let Assessment { verdicts, mut guards } =
+        verdict::assess(plan, &run.record, &operations, coverage.as_ref(), &check)?;
+    guards.retain(|guard| guard.kind != GuardKind::Trouble);
     let failed = run.failed.iter().map(|error| format!("{error:#}"));
-    Ok(Judged { verdicts, guards, troubles: run.record.troubles.iter().cloned().chain(failed).collect() })
+    let troubles = run.record.troubles.iter().cloned().chain(failed).collect();
+    Ok(Judged { verdicts, guards: Guard::verdict(&guards), troubles })
 }
 
 /// The events of a run as its file has them.

@@ -159,3 +159,44 @@ fn what_a_simulator_cannot_do_is_refused_by_name() {
     }
     insta::assert_snapshot!("sim-refused", said);
 }
+
+/// The partition does not fit into the load.
+const HALF_A_PLAN: &str = "cluster: {nodes: 3}\nload: {rate: 50, time-limit: 10s}\nnemesis:\n  steps:\n    \
+    - {at: 2s, for: 1s, do: {fault: kill, target: one}}\n    - {at: 20s, for: 1s, do: {fault: partition, shape: halves}}\n";
+
+#[test]
+fn only_a_drawn_plan_passes_without_some_of_its_faults() {
+    let folder = tempfile::tempdir().unwrap();
+    let guards = |args: &str| {
+        let words = ["run", "--on", "sim", "--seed", "1", "--json"].into_iter().chain(args.split(' '));
+        let (_, stdout, stderr) = run(tribunal(folder.path()).args(words));
+        let results: serde_json::Value = serde_json::from_str(&stdout).expect(&stderr);
+        let tripped = results["checkers"]["guards"]["stats"]["tripped"].as_array().unwrap().iter();
+        let tripped = tripped.map(|guard| format!("{} {}", guard["kind"], guard["fault"]));
+        (tripped.collect::<Vec<_>>(), format!("{}/test.yaml", results["folder"].as_str().unwrap()))
+    };
+    let no_partition = [r#""fault-without-effect" "partition""#];
+    let write = |file: &str, text: &str| std::fs::write(folder.path().join(file), text).unwrap();
+    write("any.yaml", HALF_A_PLAN);
+    let (tripped, stored) = guards("any.yaml");
+    assert_eq!(tripped, no_partition);
+    assert_eq!(guards(&stored).0, no_partition);
+
+    write("drawn.yaml", &format!("{HALF_A_PLAN}drawn-plan: true\n"));
+    let (tripped, stored) = guards("drawn.yaml");
+    assert!(tripped.is_empty() && guards(&stored).0.is_empty(), "{tripped:?}");
+
+    let is_drawn = |args: &str| std::fs::read_to_string(guards(args).1).unwrap().contains("drawn-plan: true");
+    assert!(is_drawn("any --time-limit 3s") && !is_drawn("any --time-limit 3s --nemesis kill"));
+}
+
+#[test]
+fn seeds_that_all_serve_too_little_are_no_pass() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = "steps: [{at: 500ms, for: 9s, do: {fault: kill, target: all}}]";
+    std::fs::write(folder.path().join("outage.yaml"), plan).unwrap();
+    let (code, stdout, stderr) =
+        sim(folder.path(), "register --nodes 3 --rate 50 --time-limit 11s --plan ./outage.yaml --seeds 1..2");
+    assert_eq!(code, 2, "{stdout}{stderr}");
+    assert!(stdout.contains("of 2 seeds: too little of the load was served"), "{stdout}");
+}

@@ -10,7 +10,11 @@
 //! A fault explains why little was answered. It does not make an untested run a pass: below
 //! [`ENOUGH`] the guards say "unknown", whatever the cause. Pure.
 
-use crate::runner::record::{Record, Stint};
+use super::guards::{Guard, GuardKind};
+use crate::{
+    runner::record::{Record, Stint},
+    scenario::plan::TestPlan,
+};
 use checkers::{OpOutcome, Operation};
 use serde::Serialize;
 use sorted::Map;
@@ -151,6 +155,11 @@ impl Coverage {
         Coverage::of_load(record, load)
     }
 
+    /// The coverage that the guards hold a run of this plan to.
+    pub(crate) fn of_run(plan: &TestPlan, record: &Record, load: Served) -> Option<Coverage> {
+        Coverage::of_load(record, load).map(|all| Coverage { stretched: plan.stretched_share(), ..all })
+    }
+
     pub(crate) fn of_load(record: &Record, load: Served) -> Option<Coverage> {
         if record.planned.is_empty() {
             return None;
@@ -201,6 +210,11 @@ impl Coverage {
 
     /// Why so little was tested that a pass would mean nothing; empty if enough was.
     pub fn too_little(&self) -> Vec<String> {
+        self.guards().into_iter().map(|guard| guard.message).collect()
+    }
+
+    /// The same as guards.
+    pub(crate) fn guards(&self) -> Vec<Guard> {
         let mut reasons = Vec::new();
         let enough = ENOUGH * (1.0 - self.stretched);
         let demand = |what: &str, part: &Part| {
@@ -220,19 +234,16 @@ impl Coverage {
             })
         };
         match demand("operations", &self.all) {
-            Some(reason) => reasons.push(reason),
-            None => reasons.extend(
-                self.by_operation
-                    .iter()
-                    .filter_map(|(kind, part)| demand(&format!("`{kind}` operations"), part)),
-            ),
+            Some(reason) => reasons.push(Guard::new(GuardKind::LowCoverage, reason)),
+            None => reasons.extend(self.by_operation.iter().filter_map(|(kind, part)| {
+                let reason = demand(&format!("`{kind}` operations"), part)?;
+                Some(Guard::new(GuardKind::LowCoverage, reason).of_operation(kind))
+            })),
         }
         if self.outage > LONGEST_OUTAGE {
-            reasons.push(format!(
-                "no operation succeeded during {} of the load; a pass allows {}",
-                percent(self.outage),
-                percent(LONGEST_OUTAGE)
-            ));
+            let (outage, most) = (percent(self.outage), percent(LONGEST_OUTAGE));
+            let reason = format!("no operation succeeded during {outage} of the load; a pass allows {most}");
+            reasons.push(Guard::new(GuardKind::LongOutage, reason));
         }
         let alone: Vec<String> = (0..self.clients.len())
             .filter(|client| self.clients[*client] < ENOUGH_FOR_A_CLIENT)
@@ -240,7 +251,7 @@ impl Coverage {
             .collect();
         if !alone.is_empty() {
             let clients = if alone.len() == 1 { "client" } else { "clients" };
-            reasons.push(format!(
+            let reason = format!(
                 "{} of {} clients were hardly ever served ({clients} {}): each needs responses to {} of \
                  its requests, and for {} of the time",
                 alone.len(),
@@ -248,7 +259,8 @@ impl Coverage {
                 alone.join(", "),
                 percent(ENOUGH_FOR_A_CLIENT),
                 percent(ENOUGH_FOR_A_CLIENT)
-            ));
+            );
+            reasons.push(Guard::new(GuardKind::ClientsUnserved, reason));
         }
         reasons
     }

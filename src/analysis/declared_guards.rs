@@ -1,11 +1,12 @@
 //! When a pass of declared operations would mean nothing.
 
+use super::guards::{Guard, GuardKind};
 use crate::{operations::Declared, runner::worker::declared::RESENT};
 use checkers::{Key, OpOutcome, Operation};
 use std::collections::BTreeMap;
 
 /// What the load failed to test.
-pub(super) fn untested(declared: &Declared, operations: &[Operation]) -> Vec<String> {
+pub(super) fn untested(declared: &Declared, operations: &[Operation]) -> Vec<Guard> {
     let rule = |o: &Operation| declared.rule(o.op.f());
     let ok = |o: &&Operation| matches!(o.outcome, OpOutcome::Ok(_));
     let load = || operations.iter().filter(|o| o.meta.phase.is_none());
@@ -25,15 +26,17 @@ pub(super) fn untested(declared: &Declared, operations: &[Operation]) -> Vec<Str
     if models_writes
         && !load().filter(ok).any(|o| rule(o).is_some_and(|rule| rule.writes()) && is_observed(o))
     {
-        reasons.push("no checked result could have shown the effect of another operation".to_owned());
+        let why = "no checked result could have shown the effect of another operation";
+        reasons.push(Guard::new(GuardKind::NoWriteObserved, why));
     }
     for rule in declared.rules().iter().filter(|rule| rule.idempotent) {
         let resent = |o: &&Operation| o.op.f() == rule.name && o.meta.path.as_deref() == Some(RESENT);
         if !load().filter(resent).any(|o| !declared.has_model() || is_observed(o)) {
-            reasons.push(format!(
+            let why = format!(
                 "no resend of `{}` reached the system and was followed by a check of its key, so idempotency was not tested",
                 rule.name
-            ));
+            );
+            reasons.push(Guard::new(GuardKind::NoResend, why).of_operation(rule.name));
         }
     }
     reasons

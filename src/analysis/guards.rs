@@ -7,14 +7,18 @@
 //! Each of these turns a pass into `Unknown`, with the reason. None can turn an `Invalid` into
 //! anything else. Pure: judged from the operations, the receipts of the faults and the plan.
 
+mod guard;
+#[cfg(test)]
+mod tests;
+
 use crate::{
     analysis::coverage::{Coverage, STANDSTILL},
     runner::{record::Record, worker::SAMPLE},
-    scenario::{ANY, faults::removes_leader, plan::TestPlan},
+    scenario::{faults::removes_leader, plan::TestPlan},
 };
-use checkers::{Op, OpOutcome, Operation, Validity, Verdict};
+use checkers::{Op, OpOutcome, Operation, Verdict};
+pub(crate) use guard::{Guard, GuardKind, NAME};
 use nemesis::{AnyKind, FaultKind, Planned, Schedule};
-use serde_json::json;
 use sorted::Set;
 use std::collections::BTreeMap;
 
@@ -24,9 +28,6 @@ pub const LONG_ENOUGH: u64 = 2_000_000_000;
 /// So many operations of several clients are a test even if none overlapped: then the system
 /// answers too fast for that.
 const MANY: usize = 100;
-
-/// In the guards' stats: those of the reasons in `other` that say that too little of the load was served.
-pub(crate) const UNDERSERVED: &str = "underserved";
 
 /// What the guards look at.
 pub struct Evidence<'a> {
@@ -83,55 +84,64 @@ impl<'a> Evidence<'a> {
             replicas: plan.scenario.samples_replicas(),
             needs_overlap: plan.scenario.profile().needs_overlap,
             planned: plan.faults.kinds(),
-            drawn: plan.scenario.name == ANY,
+            drawn: plan.scenario.has_drawn_plan(),
             schedule: &plan.schedule,
             custom: plan.full_plan.custom().map(|fault| (fault.kind(), scheduled(fault.kind()))).collect(),
         }
     }
 }
 
-/// All guards as one verdict, `Valid` or `Unknown`. In its stats: the kinds of faults that never
-/// bit, for a command that runs the test again because of them, and all other reasons.
+/// All guards as one verdict, `Valid` or `Unknown`. Its stats list those that tripped.
 pub fn guards(evidence: &Evidence<'_>) -> Verdict {
-    if evidence.record.stopped_early {
+    Guard::verdict(&tripped(evidence, vec![]))
+}
+
+/// The guards that a run trips. `of_test` are those of its own operations and triggers.
+pub(super) fn tripped(evidence: &Evidence<'_>, of_test: Vec<Guard>) -> Vec<Guard> {
+    use GuardKind::*;
+    let record = evidence.record;
+    if record.stopped_early {
         // What was not reached cannot be demanded.
-        return verdict(vec!["the run was ended early, at the first violation".to_owned()], vec![]);
+        return vec![Guard::new(StoppedEarly, "the run was ended early, at the first violation")];
     }
-    let mut reasons = Vec::new();
-    reasons.extend(evidence.record.troubles.iter().cloned());
-    if evidence.record.journal_failed {
-        reasons.push("the history could not be written to its end: is the disk full?".to_owned());
+    let mut all: Vec<Guard> = record.troubles.iter().map(|trouble| Guard::new(Trouble, trouble)).collect();
+    all.extend(of_test);
+    if record.journal_failed {
+        all.push(Guard::new(JournalFailed, "the history could not be written to its end: is the disk full?"));
     }
-    if evidence.record.interrupted {
-        reasons.push("the run was interrupted".to_owned());
+    if record.interrupted {
+        all.push(Guard::new(Interrupted, "the run was interrupted"));
     }
-    for f in evidence.record.all_faults().iter().filter(|f| f.unhealed) {
-        reasons.push(format!("`{}` ({}) could not be healed: {}", f.fault, f.on, f.healed.what));
+    for f in record.all_faults().into_iter().filter(|f| f.unhealed) {
+        let message = format!("`{}` ({}) could not be healed: {}", f.fault, f.on, f.healed.what);
+        all.push(Guard::new(FaultUnhealed, message).of_fault(f.kind));
     }
-    reasons.extend(custom_faults_that_failed(evidence.record));
-    let mut underserved: Vec<String> = evidence.coverage.into_iter().flat_map(Coverage::too_little).collect();
-    underserved.extend(the_tester_stood_still(evidence.record));
-    reasons.extend(underserved.iter().cloned());
-    reasons.extend(nothing_succeeded(evidence));
-    reasons.extend(nothing_overlapped(evidence).filter(|_| evidence.needs_overlap));
-    reasons.extend(nothing_seen(evidence));
-    if evidence.record.links.is_some_and(|l| l.measured_ns < l.asked_ns) {
-        reasons.push("the links did not have the configured delay".to_owned());
+    all.extend(custom_faults_that_failed(record));
+    all.extend(evidence.coverage.into_iter().flat_map(Coverage::guards));
+    all.extend(the_tester_stood_still(record).map(|why| Guard::new(TesterStalled, why)));
+    all.extend(nothing_succeeded(evidence));
+    let sequential = nothing_overlapped(evidence).filter(|_| evidence.needs_overlap);
+    all.extend(sequential.map(|why| Guard::new(NoOverlap, why)));
+    all.extend(nothing_seen(evidence).map(|why| Guard::new(NoWriteObserved, why)));
+    if record.links.is_some_and(|l| l.measured_ns < l.asked_ns) {
+        all.push(Guard::new(NoLinkDelay, "the links did not have the configured delay"));
     }
     let unseen = faults_that_never_bit(evidence);
     if unseen.is_empty() && !evidence.drawn {
-        reasons.extend(evidence.left_out.iter().cloned());
+        all.extend(evidence.left_out.iter().map(|why| Guard::new(StepLeftOut, why)));
     }
-    let mut verdict = verdict(reasons, unseen);
-    verdict.stats.extend((!underserved.is_empty()).then(|| (UNDERSERVED.to_owned(), json!(underserved))));
-    verdict
+    all.extend(unseen);
+    all
 }
 
 /// The first error of each user-defined fault. After one, it is unknown what the fault did.
-fn custom_faults_that_failed(record: &Record) -> impl Iterator<Item = String> {
+fn custom_faults_that_failed(record: &Record) -> impl Iterator<Item = Guard> {
     let errors = record.custom_faults.iter().rev().filter_map(|f| Some((&f.kind, f.error.as_ref()?)));
     let first: BTreeMap<_, _> = errors.collect();
-    first.into_iter().map(|(kind, error)| format!("the fault `{kind}` failed: {error}"))
+    first.into_iter().map(|(kind, error)| {
+        Guard::new(GuardKind::FaultFailed, format!("the fault `{kind}` failed: {error}"))
+            .of_fault(kind.clone())
+    })
 }
 
 /// A warning if faults were aimed at the leader and no other node was ever seen to lead.
@@ -155,21 +165,6 @@ pub(crate) fn leader_never_replaced(plan: &TestPlan, record: &Record) -> Option<
     ))
 }
 
-/// The verdict, from kinds of faults that never bit, each with the reason, and from what else there
-/// is.
-fn verdict(other: Vec<String>, unseen: Vec<(AnyKind, String)>) -> Verdict {
-    let mut verdict = Verdict::valid("guards");
-    let kinds: Vec<&str> = unseen.iter().map(|(kind, _)| kind.name()).collect();
-    verdict.stats.insert("unseen".into(), json!(kinds));
-    verdict.stats.insert("other".into(), json!(other));
-    let reasons: Vec<String> = other.into_iter().chain(unseen.into_iter().map(|(_, why)| why)).collect();
-    if !reasons.is_empty() {
-        verdict.validity = Validity::Unknown;
-        verdict.reason = Some(reasons.join("; "));
-    }
-    verdict
-}
-
 /// The operations of the load, without those that the tester made around it.
 fn load<'a>(e: &Evidence<'a>) -> impl Iterator<Item = &'a Operation> {
     e.operations.iter().filter(|o| o.meta.phase.is_none())
@@ -188,10 +183,10 @@ fn the_tester_stood_still(record: &Record) -> Option<String> {
 
 /// Each kind must have succeeded during the load, before the first fault, after the last one, and
 /// while faults were in force that left a majority connected.
-fn nothing_succeeded(e: &Evidence<'_>) -> Vec<String> {
+fn nothing_succeeded(e: &Evidence<'_>) -> Vec<Guard> {
     let mut out = Vec::new();
     if !load(e).any(ok) {
-        return vec!["no operation succeeded".to_owned()];
+        return vec![Guard::new(GuardKind::NoSuccess, "no operation succeeded")];
     }
     let faults = e.record.all_faults();
     let in_force: Vec<(u64, u64)> =
@@ -206,23 +201,32 @@ fn nothing_succeeded(e: &Evidence<'_>) -> Vec<String> {
             e.operations.iter().filter(|o| o.op.f() == *kind && ok(o) && !sample(o)).collect();
         let any =
             |test: &dyn Fn(u64, u64) -> bool| done.iter().any(|o| o.ret.is_some_and(|ret| test(o.call, ret)));
+        let mut trip = |guard: GuardKind, when: String| {
+            out.push(Guard::new(guard, format!("no {kind} succeeded{when}")).of_operation(kind));
+        };
         if !done.iter().any(|o| o.meta.phase.is_none()) {
-            out.push(format!("no {kind} succeeded"));
+            trip(GuardKind::NoSuccess, String::new());
             continue;
         }
         if let Some(first) = first.filter(|&first| !any(&|_, ret| ret <= first)) {
-            out.push(format!("no {kind} succeeded before the first fault, at {}", seconds(first)));
+            trip(GuardKind::NoSuccessBeforeFaults, format!(" before the first fault, at {}", seconds(first)));
         }
         if let Some(last) = last.filter(|&last| !any(&|call, _| call >= last)) {
-            out.push(format!("no {kind} succeeded after the last fault was healed, at {}", seconds(last)));
+            trip(
+                GuardKind::NoSuccessAfterFaults,
+                format!(" after the last fault was healed, at {}", seconds(last)),
+            );
         }
         let long: Vec<_> = with_majority.iter().filter(|(a, b)| b - a > e.failover_ns).collect();
         let served: u64 = long.iter().map(|(a, b)| b - a - e.failover_ns).sum();
         if served >= LONG_ENOUGH && !any(&|_, ret| long.iter().any(|(a, b)| (*a..=*b).contains(&ret))) {
             let (total, most) = (seconds(long.iter().map(|(a, b)| b - a).sum()), seconds(e.failover_ns));
-            out.push(format!(
-                "no {kind} succeeded during the {total} of faults that left a majority connected and lasted over {most}"
-            ));
+            trip(
+                GuardKind::NoSuccessDuringFaults,
+                format!(
+                    " during the {total} of faults that left a majority connected and lasted over {most}"
+                ),
+            );
         }
     }
     out
@@ -295,7 +299,7 @@ fn nothing_seen(e: &Evidence<'_>) -> Option<String> {
 }
 
 /// The planned kinds of faults of which none was seen to bite, and why.
-fn faults_that_never_bit(e: &Evidence<'_>) -> Vec<(AnyKind, String)> {
+fn faults_that_never_bit(e: &Evidence<'_>) -> Vec<Guard> {
     let faults = e.record.all_faults();
     if e.drawn && faults.iter().any(|f| f.effect.seen) {
         return vec![];
@@ -315,293 +319,11 @@ fn faults_that_never_bit(e: &Evidence<'_>) -> Vec<(AnyKind, String)> {
                 format!("no `{kind}` had an observable effect (the first: {})", f.effect.what)
             }
         };
-        out.push((kind, why));
+        out.push(Guard::new(GuardKind::FaultWithoutEffect, why).of_fault(kind));
     }
     out
 }
 
 fn seconds(ns: u64) -> String {
     format!("{:.1} s", ns as f64 / 1e9)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::systems::FAILOVER;
-    use checkers::{Event, Header, History, Kind, Meta, Process, ReadMode, Ret, Value};
-    use nemesis::{Effect, FaultKind, Receipt};
-
-    const KINDS: &[&str] = &["read", "write"];
-    /// Times in these tests are in units of 100 ms.
-    const UNIT: u64 = 100_000_000;
-
-    /// `(process, op, call, ret)`; all succeed.
-    fn history(ops: &[(u64, char, u64, u64)]) -> Vec<Operation> {
-        let mut events = Vec::new();
-        for (i, &(process, f, call, ret)) in ops.iter().enumerate() {
-            let key = Value::Int(1);
-            let (op, value) = match f {
-                'r' => (Op::Read { key, mode: ReadMode::Default }, Ret::Value(Value::Nil)),
-                _ => (Op::Write { key, value: Value::Int(i as i64) }, Ret::Done),
-            };
-            let process = Process::Client(process);
-            let event = |time, kind, ret| {
-                (
-                    time,
-                    Event {
-                        index: 0,
-                        time: time * UNIT,
-                        process,
-                        kind,
-                        op: op.clone(),
-                        ret,
-                        meta: Meta::default(),
-                    },
-                )
-            };
-            events.push(event(call, Kind::Invoke, None));
-            events.push(event(ret, Kind::Ok, Some(value)));
-        }
-        events.sort_by_key(|e| e.0);
-        let number = |(index, (_, event)): (usize, (u64, Event))| Event { index: index as u64, ..event };
-        let events: Vec<_> = events.into_iter().enumerate().map(number).collect();
-        History::new(Header::new("t", 0, "", vec![]), events).operations().unwrap()
-    }
-
-    /// Reads and writes of two clients that overlap, from time 0 to 100.
-    fn busy() -> Vec<(u64, char, u64, u64)> {
-        (0..10).flat_map(|i| [(0, 'w', i * 10, i * 10 + 6), (1, 'r', i * 10 + 1, i * 10 + 5)]).collect()
-    }
-
-    fn fault(kind: FaultKind, start_ns: u64, end_ns: u64, seen: bool) -> Receipt {
-        Receipt {
-            step: 0,
-            kind,
-            fault: kind.to_string(),
-            targets: vec![],
-            links: vec![],
-            on: String::new(),
-            start_ns: start_ns * UNIT,
-            end_ns: end_ns * UNIT,
-            effect: Effect { seen, what: "what was seen".to_owned() },
-            healed: Effect::default(),
-            majority: true,
-            error: None,
-            unhealed: false,
-        }
-    }
-
-    fn judge(ops: &[(u64, char, u64, u64)], record: &Record, planned: &[&str]) -> String {
-        verdict_on(ops, record, planned).reason.unwrap_or_default()
-    }
-
-    fn verdict_on(ops: &[(u64, char, u64, u64)], record: &Record, planned: &[&str]) -> Verdict {
-        judged(ops, record, planned, false)
-    }
-
-    fn judged(ops: &[(u64, char, u64, u64)], record: &Record, planned: &[&str], drawn: bool) -> Verdict {
-        let steps = record.faults.iter().map(|f| nemesis::Step {
-            id: 0,
-            at: nemesis::Span::ms(0),
-            until: nemesis::Span::ms(0),
-            fault: serde_yaml::from_str(&format!("{{fault: {}}}", f.kind)).unwrap(),
-            choice: 0,
-        });
-        let verdict = guards(&Evidence {
-            operations: &history(ops),
-            record,
-            coverage: None,
-            failover_ns: FAILOVER,
-            left_out: vec![],
-            custom: BTreeMap::new(),
-            kinds: KINDS.to_vec(),
-            replicas: false,
-            needs_overlap: true,
-            planned: planned.iter().map(|name| serde_yaml::from_str(name).unwrap()).collect(),
-            drawn,
-            schedule: &Schedule { steps: steps.collect(), ..Schedule::default() },
-        });
-        assert_eq!(verdict.validity == Validity::Valid, verdict.reason.is_none());
-        verdict
-    }
-
-    fn with(fault: Receipt) -> Record {
-        Record { faults: vec![fault], ..Record::default() }
-    }
-
-    #[test]
-    fn a_busy_run_with_a_fault_that_bit_passes() {
-        assert_eq!(judge(&busy(), &with(fault(FaultKind::Kill, 30, 60, true)), &["kill"]), "");
-        assert_eq!(
-            judge(&busy(), &Record::default(), &[]),
-            "",
-            "a plan without faults is exempt from what concerns them"
-        );
-    }
-
-    #[test]
-    fn nothing_done_is_no_pass() {
-        assert!(judge(&[], &Record::default(), &[]).contains("no operation succeeded"));
-        let reads: Vec<_> = busy().into_iter().filter(|o| o.1 == 'r').collect();
-        assert!(judge(&reads, &Record::default(), &[]).contains("no write succeeded"));
-    }
-
-    #[test]
-    fn success_is_needed_before_during_and_after_faults() {
-        let gap = |from: u64, to: u64| -> Vec<_> {
-            busy().into_iter().filter(|o| o.3 < from || o.2 > to || o.1 == 'w').collect()
-        };
-        let record = with(fault(FaultKind::Kill, 20, 70, true));
-        assert!(judge(&gap(0, 20), &record, &["kill"]).contains("no read succeeded before the first fault"));
-        assert!(judge(&gap(20, 70), &record, &["kill"]).contains("no read succeeded during the 5.0 s"));
-        assert!(judge(&gap(70, 100), &record, &["kill"]).contains("no read succeeded after the last fault"));
-        let mut no_majority = record;
-        no_majority.faults[0].majority = false;
-        assert_eq!(
-            judge(&gap(20, 70), &no_majority, &["kill"]),
-            "",
-            "without a majority nothing need succeed"
-        );
-    }
-
-    /// A lease may outlast each of them.
-    #[test]
-    fn short_faults_are_not_added_up() {
-        let faults: Vec<Receipt> =
-            (0..4).map(|i| fault(FaultKind::Pause, 10 + i * 20, 28 + i * 20, true)).collect();
-        let between = |o: &(u64, char, u64, u64)| {
-            !faults.iter().any(|f| o.3 * UNIT >= f.start_ns && o.3 * UNIT <= f.end_ns)
-        };
-        let turns = (0..100)
-            .flat_map(|i| [(0, 'w', i, i + 1), (1, 'r', i, i + 1)])
-            .filter(between)
-            .collect::<Vec<_>>();
-        assert_eq!(judge(&turns, &Record { faults, ..Record::default() }, &["pause"]), "");
-    }
-
-    #[test]
-    fn a_tester_that_stands_still_tests_nothing_meanwhile() {
-        let record =
-            |still| Record { load_end_ns: 100 * UNIT, stood_still_ns: still * UNIT, ..Record::default() };
-        assert_eq!(judge(&busy(), &record(10), &[]), "");
-        assert_eq!(judge(&busy(), &record(20), &[]), "the tester itself stalled for 2.0 s of 10.0 s");
-        let stats = verdict_on(&busy(), &record(20), &[]).stats;
-        assert_eq!(stats[UNDERSERVED], stats["other"]);
-    }
-
-    #[test]
-    fn clients_that_never_meet_test_nothing() {
-        let turns: Vec<_> =
-            (0..10).map(|i| (i % 2, if i % 3 == 0 { 'w' } else { 'r' }, i * 10, i * 10 + 5)).collect();
-        assert!(judge(&turns, &Record::default(), &[]).contains("overlapped"));
-        let fast: Vec<_> =
-            (0..200).map(|i| (i % 2, if i % 3 == 0 { 'w' } else { 'r' }, i * 10, i * 10 + 1)).collect();
-        assert_eq!(judge(&fast, &Record::default(), &[]), "", "a system may answer too fast to overlap");
-        let mut final_reads = history(&busy());
-        for op in &mut final_reads {
-            op.meta.phase = Some("final".into());
-        }
-        let alone: Vec<Operation> = history(&turns).into_iter().chain(final_reads).collect();
-        let (record, schedule) = (Record::default(), Schedule::default());
-        let evidence = Evidence {
-            operations: &alone,
-            record: &record,
-            coverage: None,
-            failover_ns: FAILOVER,
-            left_out: vec![],
-            custom: BTreeMap::new(),
-            kinds: KINDS.to_vec(),
-            replicas: false,
-            needs_overlap: true,
-            planned: Set::new(),
-            drawn: false,
-            schedule: &schedule,
-        };
-        let reason = guards(&evidence).reason.unwrap_or_default();
-        assert!(reason.contains("overlapped"), "overlapping final reads do not count: {reason}");
-    }
-
-    #[test]
-    fn reads_that_came_before_every_write_saw_nothing() {
-        let ops = [(0, 'r', 0, 5), (1, 'r', 1, 6), (0, 'w', 10, 20), (1, 'w', 11, 21)];
-        assert!(judge(&ops, &Record::default(), &[]).contains("could have seen a write"));
-    }
-
-    #[test]
-    fn stale_reads_count_where_replicas_are_watched_and_samples_are_no_load() {
-        let (record, schedule) = (Record::default(), Schedule::default());
-        let why = |operations: &[Operation], replicas: bool| {
-            let evidence = Evidence {
-                operations,
-                record: &record,
-                coverage: None,
-                failover_ns: FAILOVER,
-                left_out: vec![],
-                custom: BTreeMap::new(),
-                kinds: KINDS.to_vec(),
-                replicas,
-                needs_overlap: true,
-                planned: Set::new(),
-                drawn: false,
-                schedule: &schedule,
-            };
-            guards(&evidence).reason.unwrap_or_default()
-        };
-        let mut stale = history(&busy());
-        for op in &mut stale {
-            if let Op::Read { mode, .. } = &mut op.op {
-                *mode = ReadMode::Stale;
-            }
-        }
-        assert!(why(&stale, false).contains("no checked read could have seen a write"));
-        assert_eq!(why(&stale, true), "");
-        for op in stale.iter_mut().filter(|o| o.op.f() == "read") {
-            op.meta.phase = Some(SAMPLE.into());
-        }
-        assert!(why(&stale, true).contains("no read succeeded"));
-    }
-
-    #[test]
-    fn a_fault_that_never_bit_is_reported() {
-        let why = judge(&busy(), &with(fault(FaultKind::Pause, 30, 60, false)), &["pause"]);
-        assert!(
-            why.contains("no `pause` had an observable effect") && why.contains("what was seen"),
-            "{why}"
-        );
-        assert!(judge(&busy(), &Record::default(), &["kill"]).contains("too short"));
-    }
-
-    #[test]
-    fn of_faults_drawn_at_random_one_must_bite() {
-        let drawn = |bit| {
-            let record = with(fault(FaultKind::Pause, 30, 60, bit));
-            judged(&busy(), &record, &["kill", "pause"], true).validity
-        };
-        assert_eq!((drawn(true), drawn(false)), (Validity::Valid, Validity::Unknown));
-    }
-
-    #[test]
-    fn what_never_bit_is_told_from_other_reasons_also_as_data() {
-        let record = Record { troubles: vec!["n3 ended; by itself".to_owned()], ..Record::default() };
-        let stats = |record: &Record, planned: &[&str]| verdict_on(&busy(), record, planned).stats;
-        let both = json!({"unseen": ["kill", "pause"], "other": ["n3 ended; by itself"]});
-        assert_eq!(serde_json::Value::Object(stats(&record, &["kill", "pause"])), both);
-        let neither = json!({"unseen": [], "other": []});
-        assert_eq!(serde_json::Value::Object(stats(&Record::default(), &[])), neither);
-    }
-
-    #[test]
-    fn troubles_and_interruptions_are_no_pass() {
-        let record = Record { troubles: vec!["n3 ended by itself".to_owned()], ..Record::default() };
-        assert!(judge(&busy(), &record, &[]).contains("n3 ended by itself"));
-        let mut stuck = with(fault(FaultKind::Kill, 30, 60, true));
-        stuck.faults[0].unhealed = true;
-        assert!(judge(&busy(), &stuck, &["kill"]).contains("could not be healed"));
-        let record = Record { interrupted: true, ..Record::default() };
-        assert!(judge(&busy(), &record, &[]).contains("interrupted"));
-        let record = Record { journal_failed: true, ..Record::default() };
-        assert!(judge(&busy(), &record, &[]).contains("disk full"));
-        let links = Some(crate::runner::record::LinkDelay { asked_ns: 10, measured_ns: 3 });
-        assert!(judge(&busy(), &Record { links, ..Record::default() }, &[]).contains("configured delay"));
-    }
 }

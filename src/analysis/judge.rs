@@ -6,13 +6,13 @@
 use crate::{
     analysis::{
         coverage::Coverage,
-        declared_guards,
         digest::Contents,
         finding,
-        guards::{Evidence, guards, leader_never_replaced},
+        guards::{Guard, GuardKind, leader_never_replaced},
         objectives,
         program::Program,
-        restarts, triggers, ways,
+        verdict::{self, Assessment},
+        ways,
     },
     exit,
     operations::anchor::Anchored,
@@ -25,10 +25,8 @@ use crate::{
 };
 use anyhow::{Context, Result};
 use checkers::{
-    Budget, Checker, History, OpOutcome, Settings, Validity, Value, Verdict, jsonl,
-    performance::Performance,
-    properties::{self, DOUBTS},
-    still_holds,
+    Budget, Checker, History, OpOutcome, Settings, Validity, Value, Verdict, jsonl, performance::Performance,
+    properties, still_holds,
 };
 use serde::Serialize;
 use sorted::Map;
@@ -83,9 +81,6 @@ pub struct Results {
     /// Latencies and rates.
     pub performance: Performance,
 }
-
-/// Checkers that are invalid if an objective was missed, and for no other reason.
-const OF_OBJECTIVES: [&str; 3] = ["availability", "latency", objectives::NAME];
 
 impl Results {
     /// Whether an objective was missed: slow is not wrong.
@@ -306,42 +301,35 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
     record.sample = digest.as_ref().map(|digest| digest.operations.clone());
     let Contents { history, operations, figures, verdicts } =
         digest.map_or_else(|| Contents::whole(file, plan, &record), Ok)?;
-    let mut checkers: Map<String, Verdict> = record
-        .inside
-        .take()
-        .into_iter()
-        .chain(verdicts)
-        .map(|verdict| (verdict.checker.clone(), verdict))
-        .collect();
-    let bounds = &plan.scenario.bounds;
-    let profile = plan.scenario.profile();
-    for checker in self::checkers(plan)? {
-        let name = checker.name();
-        let seen = if name == "linearizable" { record.online.take() } else { None };
-        let mut verdict = match seen {
-            Some(verdict) if verdict.validity == Validity::Valid => verdict,
-            // For evidence, and since who sees everything may know more.
-            seen => second_opinion(seen, bounded(&*checker, &history, bounds)),
-        };
-        // The weaker models are those of registers.
-        let registers = plan.scenario.has_built_in_workload() && plan.scenario.extras().model.is_none();
-        let violated = matches!(name, "linearizable" | "sequential") && verdict.validity == Validity::Invalid;
-        if registers && (profile.reports_weaker_models || violated) {
-            note_what_still_holds(&mut verdict, &history, Value::Nil);
+    let (bounds, profile) = (&plan.scenario.bounds, plan.scenario.profile());
+    let coverage = Coverage::of_run(plan, &record, figures.served);
+    let check = |checker: &dyn Checker| bounded(checker, &history, bounds);
+    let Assessment { verdicts: mut assessed, guards } =
+        verdict::assess(plan, &record, &operations, coverage.as_ref(), &check)?;
+    (record.online, record.inside) = (None, None);
+    // The weaker models are those of registers.
+    let registers = plan.scenario.has_built_in_workload() && plan.scenario.extras().model.is_none();
+    let of_test = self::checkers(plan)?.len();
+    for verdict in assessed.iter_mut().take(of_test).filter(|_| registers) {
+        let violated = matches!(&*verdict.checker, "linearizable" | "sequential")
+            && verdict.validity == Validity::Invalid;
+        if profile.reports_weaker_models || violated {
+            note_what_still_holds(verdict, &history, Value::Nil);
         }
-        checkers.insert(verdict.checker.clone(), verdict);
     }
+    let all = verdicts.into_iter().chain(assessed).chain([Guard::verdict(&guards)]);
+    let mut checkers: Map<String, Verdict> = all.map(|verdict| (verdict.checker.clone(), verdict)).collect();
     if let Some(command) = plan.scenario.check_command() {
         let verdict =
             Program { command, history: file, limit: bounds.check.0 }.check(&history, &Budget::unlimited());
         checkers.insert(verdict.checker.clone(), verdict);
     }
-    if let Some(declared) = plan.scenario.own_operations() {
-        record.troubles.extend(declared_guards::untested(declared, &operations));
-    }
-    record.troubles.extend(triggers::unfired(plan, &record));
-    checkers
-        .extend(restarts::verdict(&record.failed_restarts).map(|verdict| (verdict.checker.clone(), verdict)));
+    // Results schema 1 lists these among the troubles too.
+    let is_trouble = |guard: &Guard| match guard.kind {
+        GuardKind::NoWriteObserved => plan.scenario.own_operations().is_some(),
+        kind => matches!(kind, GuardKind::NoResend | GuardKind::TriggerUnfired),
+    };
+    record.troubles.extend(guards.into_iter().filter(is_trouble).map(|guard| guard.message));
     if logs_were_looked_through(&history) {
         let verdict = bounded(&properties::log_patterns(), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);
@@ -353,10 +341,6 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
     }
     record.warnings.extend(crate::analysis::fault_warnings::of(&record.all_faults()));
     record.warnings.extend(plan.caveats.iter().cloned().chain(leader_never_replaced(plan, &record)));
-    let coverage = Coverage::of_load(&record, figures.served)
-        .map(|all| Coverage { stretched: plan.stretched_share(), ..all });
-    let guarded = guards(&Evidence::of(plan, &operations, &record, coverage.as_ref()));
-    checkers.insert(guarded.checker.clone(), guarded);
     let objectives = objectives::of_test(&plan.scenario, &checkers, &record);
     checkers.extend(objectives.map(|verdict| (verdict.checker.clone(), verdict)));
     let nodes: Vec<String> = plan.nodes.iter().map(ToString::to_string).collect();
@@ -366,23 +350,14 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
         nodes: &nodes,
         faults: record.all_faults().into_iter().map(Into::into).collect(),
     };
-    for verdict in checkers.values_mut().filter(|verdict| !OF_OBJECTIVES.contains(&verdict.checker.as_str()))
-    {
+    for verdict in checkers.values_mut().filter(|verdict| !verdict::checks_objectives(verdict)) {
         finding::note(verdict, history.paired()?, Some(&run));
     }
     record.executed = executed::of(plan, &record);
-    let missed =
-        |v: &&Verdict| v.validity == Validity::Invalid && OF_OBJECTIVES.contains(&v.checker.as_str());
-    let missed_objectives: Vec<String> =
-        checkers.values().filter(missed).map(|v| v.checker.clone()).collect();
-    // An objective that was missed is no violation. What it has doubts about beside stays unknown.
-    let counts = |v: &Verdict| match missed(&v) {
-        true if v.stats.contains_key(DOUBTS) => Validity::Unknown,
-        true => Validity::Valid,
-        false => v.validity,
-    };
+    let missed = checkers.values().filter(|verdict| verdict::is_missed(verdict));
+    let missed_objectives: Vec<String> = missed.map(|verdict| verdict.checker.clone()).collect();
     Ok(Results {
-        valid: Validity::merge(checkers.values().map(counts)),
+        valid: verdict::validity(checkers.values(), |_| false),
         schema: 1,
         test: plan.scenario.name.clone(),
         seed: plan.seed,
@@ -400,28 +375,6 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
     })
 }
 
-/// What the judge of the whole history says, after one that watched the run and did not pass it. A
-/// violation that was seen stays one, even if it could not be found again within the bounds.
-pub(crate) fn second_opinion(seen: Option<Verdict>, whole: Verdict) -> Verdict {
-    let Some(mut seen) = seen.filter(|seen| seen.validity == Validity::Invalid) else { return whole };
-    match whole.validity {
-        Validity::Invalid => whole,
-        Validity::Unknown => {
-            let why = [seen.reason.take(), whole.reason].map(Option::unwrap_or_default);
-            seen.reason = Some(format!(
-                "{}, according to the online checker; for the whole history: {}",
-                why[0], why[1]
-            ));
-            seen
-        }
-        Validity::Valid => Verdict::unknown(
-            whole.checker,
-            "the online checker found a violation, and the checker of the whole history found none; please report \
-             this as a bug, with the history",
-        ),
-    }
-}
-
 /// Whether there were logs to look through. A cluster that was not started by the tester keeps its
 /// own.
 fn logs_were_looked_through(history: &History) -> bool {
@@ -434,24 +387,6 @@ fn logs_were_looked_through(history: &History) -> bool {
 mod tests {
     use super::*;
     use crate::scenario::Scenario;
-
-    #[test]
-    fn a_violation_that_was_seen_is_not_forgotten() {
-        let verdict = |validity: Validity| Verdict { validity, ..Verdict::unknown("linearizable", "why") };
-        use Validity::{Invalid, Unknown, Valid};
-        for (seen, whole, expected) in [
-            (None, Valid, Valid),
-            (None, Unknown, Unknown),
-            (Some(Unknown), Valid, Valid),
-            (Some(Unknown), Invalid, Invalid),
-            (Some(Invalid), Invalid, Invalid),
-            (Some(Invalid), Unknown, Invalid),
-            (Some(Invalid), Valid, Unknown),
-        ] {
-            let both = second_opinion(seen.map(verdict), verdict(whole));
-            assert_eq!(both.validity, expected, "{seen:?} {whole:?}");
-        }
-    }
 
     #[test]
     fn results_are_as_their_schema_says() {

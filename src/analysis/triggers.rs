@@ -1,14 +1,12 @@
 //! When a pass would mean nothing because a trigger did not fire.
 
+use super::guards::{Guard, GuardKind};
 use crate::{runner::record::Record, scenario::plan::TestPlan};
 use nemesis::{AnyFault, Planned};
 
-/// How these reasons begin.
-pub(crate) const UNFIRED: &str = "the trigger of";
-
-/// A reason for each triggered fault of the plan that fired less often than it has explicit steps, or
+/// A guard for each triggered fault of the plan that fired less often than it has explicit steps, or
 /// never. Another fault of the same kind does not make up for it.
-pub(super) fn unfired(plan: &TestPlan, record: &Record) -> Vec<String> {
+pub(super) fn unfired(plan: &TestPlan, record: &Record) -> Vec<Guard> {
     let mut faults: Vec<&AnyFault> = Vec::new();
     for fault in plan.full_plan.faults().filter(|fault| fault.trigger().is_some()) {
         if !faults.contains(&fault) {
@@ -23,13 +21,13 @@ pub(super) fn unfired(plan: &TestPlan, record: &Record) -> Vec<String> {
         let no_calls = fault.trigger()?.traps_files() && record.triggers.points.is_empty();
         let hint =
             if no_calls { ": no node changed a file in its data directory during the load" } else { "" };
-        match fired {
-            0 => Some(format!("{UNFIRED} `{}` never fired{hint}", fault.describe())),
-            _ if fired < wanted => {
-                Some(format!("{UNFIRED} `{}` fired in {fired} of its {wanted} steps", fault.describe()))
-            }
-            _ => None,
-        }
+        let what = match fired {
+            0 => format!("never fired{hint}"),
+            _ if fired < wanted => format!("fired in {fired} of its {wanted} steps"),
+            _ => return None,
+        };
+        let message = format!("the trigger of `{}` {what}", fault.describe());
+        Some(Guard::new(GuardKind::TriggerUnfired, message).of_fault(fault.kind()))
     };
     faults.into_iter().filter_map(reason).collect()
 }

@@ -2,7 +2,7 @@
 
 use super::{goal::quantile, search::Load, subject::Subject};
 use crate::{
-    analysis::{guards::UNDERSERVED, judge::Results, stream::Stream},
+    analysis::{judge::Results, stream::Stream, verdict},
     report::summary,
     runner::resources::{CLIENTS, Resources, TESTER},
 };
@@ -177,7 +177,8 @@ impl Step {
         let (total, seconds) = (&performance.total, subject.step_time.0.as_secs_f64());
         let due = asked(total) + record.dropped_arrivals;
         let sustained = !is_behind && unserved(total) as f64 <= UNSERVED * due as f64;
-        let valid = validity(results);
+        // Overload is what a benchmark looks for.
+        let valid = verdict::validity(results.checkers.values(), |guard| guard.kind.is_underserved());
         let step = Step {
             rate: load.rate,
             clients: load.clients,
@@ -240,19 +241,6 @@ impl Step {
             run: PathBuf::new(),
         }
     }
-}
-
-/// The run's verdict, without the guards' objection that an overloaded system served too little.
-fn validity(results: &Results) -> Validity {
-    let is_excused = |verdict: &&checkers::Verdict| {
-        let stat = |name: &str| verdict.stats.get(name);
-        verdict.checker == "guards"
-            && stat(UNDERSERVED) == stat("other")
-            && stat("unseen").is_some_and(|kinds| kinds[0].is_null())
-    };
-    Validity::merge(
-        results.checkers.values().filter(|verdict| !is_excused(verdict)).map(|verdict| verdict.validity),
-    )
 }
 
 fn uses(all: &Resources, times: (u64, u64)) -> Vec<Use> {

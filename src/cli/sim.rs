@@ -270,9 +270,9 @@ fn totals(seeds: &RangeInclusive<u64>, scenario: &Scenario, summary: &Summary) -
         ),
         None => format!("{word} {}: seeds {}..{}", scenario.name, seeds.start(), seeds.end()),
     };
-    let who = match &scenario.name {
-        name if name == ANY => "randomised tests".to_owned(),
-        _ => format!("{} nodes, {}", scenario.cluster.nodes, scenario.system.protocol),
+    let who = match scenario.is_drawn() {
+        true => "randomised tests".to_owned(),
+        false => format!("{} nodes, {}", scenario.cluster.nodes, scenario.system.protocol),
     };
     let _ = write!(
         out,

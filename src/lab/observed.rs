@@ -1,16 +1,18 @@
-//! What a search needs to know of a run, read from its `results.json`.
+//! What a search needs to know of a run.
 
+use super::facts::Facts;
 use crate::{
     analysis::{
         finding::{Finding, ranked},
-        guards::UNDERSERVED,
-        triggers::UNFIRED,
+        guards::{self, Guard},
+        judge::Results,
+        verdict,
     },
     runner::executed::Executed,
     scenario::faults::removes_leader,
 };
 use checkers::{Anomaly, Validity, Verdict};
-use nemesis::{AnyKind, NodeName, Receipt, Span};
+use nemesis::{AnyKind, NodeName, Span};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use std::{collections::BTreeMap, fmt, path::PathBuf};
@@ -119,74 +121,63 @@ pub(crate) struct Observed {
     pub(crate) warnings: Vec<String>,
 }
 
-#[derive(Deserialize)]
-struct Stored {
-    valid: Validity,
-    seed: u64,
-    checkers: BTreeMap<String, Verdict>,
-    faults: Vec<Receipt<AnyKind>>,
-    load_start_ns: u64,
-    load_end_ns: u64,
-    #[serde(flatten)]
-    rest: Json,
-}
-
 impl Observed {
-    /// Reads the results of a run.
+    /// The run that has these results.
+    pub(crate) fn of(results: &Results) -> Observed {
+        Observed::new(Facts::of(results), results.folder.clone().into())
+    }
+
+    /// The run that has this `results.json`.
     pub(crate) fn read(results: &Json, folder: PathBuf) -> serde_json::Result<Observed> {
-        let Stored { valid, seed, checkers, faults, load_start_ns, load_end_ns, rest } =
-            Stored::deserialize(results)?;
-        let since_load = |ns: u64| Span::ms(ns.saturating_sub(load_start_ns) / 1_000_000);
-        let list = |value: &Json| Vec::<String>::deserialize(value).unwrap_or_default();
-        let missed = list(&rest["missed_objectives"]);
-        let verdicts = || checkers.values().filter(|verdict| !missed.contains(&verdict.checker));
+        Ok(Observed::new(Facts::deserialize(results)?, folder))
+    }
+
+    fn new(run: Facts, folder: PathBuf) -> Observed {
+        let since_load = |ns: u64| Span::ms(ns.saturating_sub(run.load_start_ns) / 1_000_000);
+        let verdicts = || run.checkers.values().filter(|verdict| !verdict::is_missed(verdict));
         let with = |validity| verdicts().filter(move |verdict| verdict.validity == validity);
         let mut sightings: Vec<Sighting> =
             with(Validity::Invalid).flat_map(|verdict| sightings(verdict, &since_load)).collect();
         // What clients saw comes before what the tester saw inside the nodes.
         sightings.sort_by_key(|seen| ["node-invariants", "log-patterns"].contains(&&*seen.symptom.checker));
 
-        let objections = checkers.get("guards").and_then(|guards| guards.stats.get("other")).map(list);
-        let only_unseen =
-            objections.as_ref().is_some_and(|all| all.iter().all(|why| why.starts_with(UNFIRED)))
-                && with(Validity::Unknown).all(|verdict| verdict.checker == "guards");
-        let outcome = match valid {
+        let guards = run.checkers.get(guards::NAME).map(Guard::all_in).unwrap_or_default();
+        let had_effect = run.faults.iter().any(|fault| fault.effect.seen);
+        // A search counts the faults that took effect over all of its runs.
+        let outcome = match verdict::validity(run.checkers.values(), |guard| guard.kind.is_missing_fault()) {
             Validity::Invalid => Outcome::Invalid,
-            Validity::Valid => Outcome::Valid,
-            _ if rest["interrupted"] == true => Outcome::CutShort,
-            _ if only_unseen && faults.iter().any(|fault| fault.effect.seen) => Outcome::Valid,
-            _ if only_unseen => Outcome::NoEffect,
-            _ => Outcome::Unknown,
+            Validity::Valid if guards.is_empty() || had_effect => Outcome::Valid,
+            Validity::Valid => Outcome::NoEffect,
+            Validity::Unknown if run.interrupted => Outcome::CutShort,
+            Validity::Unknown => Outcome::Unknown,
         };
         let doubts = with(Validity::Unknown).filter_map(|verdict| verdict.reason.clone());
         let reason = match sightings.first() {
             Some(first) => first.headline.clone(),
             None => doubts.filter(|_| outcome != Outcome::Valid).collect::<Vec<_>>().join("; "),
         };
-        let untroubled = list(&rest["troubles"]).is_empty() && outcome != Outcome::CutShort;
-        let each = |key: &str| rest[key].as_array().cloned().unwrap_or_default().into_iter();
-        let leader = |of: Json| Some((since_load(of["since_ns"].as_u64()?), of["node"].as_str()?.into()));
-        let point = |of: &Json| Some((of["name"].as_str()?.to_owned(), of["fired"].as_u64()?));
-        let answered = ["ok", "refused"].map(|key| rest["coverage"]["all"][key].as_f64().unwrap_or(0.0));
-        Ok(Observed {
+        let untroubled = run.troubles.is_empty() && outcome != Outcome::CutShort;
+        let answered = run.coverage.map_or(0, |coverage| coverage.all.ok + coverage.all.refused);
+        Observed {
             outcome,
             folder: Some(folder),
-            seed,
+            seed: run.seed,
             sightings,
             passed: with(Validity::Valid).filter(|_| untroubled).map(|v| v.checker.clone()).collect(),
-            executed: match rest.get("executed") {
-                Some(executed) => Some(Vec::deserialize(executed)?),
-                None => faults.is_empty().then(Vec::new),
-            },
-            effects: faults.into_iter().map(|fault| (fault.kind, fault.effect.seen)).collect(),
-            leaders: each("leaders").filter_map(leader).collect(),
-            throughput: answered.iter().sum::<f64>() * 1e9
-                / load_end_ns.saturating_sub(load_start_ns).max(1) as f64,
-            starved: checkers.get("guards").is_some_and(|guards| guards.stats.contains_key(UNDERSERVED)),
-            points: rest["triggers"]["points"].as_array().into_iter().flatten().filter_map(point).collect(),
-            warnings: list(&rest["warnings"]),
+            executed: run.executed.or_else(|| run.faults.is_empty().then(Vec::new)),
+            effects: run.faults.into_iter().map(|fault| (fault.kind, fault.effect.seen)).collect(),
+            leaders: run
+                .leaders
+                .iter()
+                .map(|it| (since_load(it.since_ns), it.node.as_str().into()))
+                .collect(),
+            throughput: answered as f64 * 1e9
+                / run.load_end_ns.saturating_sub(run.load_start_ns).max(1) as f64,
+            starved: guards.iter().any(|guard| guard.kind.is_underserved()),
+            points: run.triggers.points.into_iter().map(|point| (point.name, point.fired)).collect(),
+            warnings: run.warnings,
             reason,
-        })
+        }
     }
 
     pub(crate) fn sighting(&self, symptom: &Symptom) -> Option<&Sighting> {

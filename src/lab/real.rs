@@ -58,7 +58,13 @@ impl RealLab {
         // A panic is the end of one run, not of all.
         let results =
             self.runtime.block_on(self.runtime.spawn(async move { run_test(&test, &options).await }))??;
-        Ok(Observed::read(&serde_json::to_value(&results)?, results.folder.into())?)
+        let mut run = Observed::of(&results);
+        if run.outcome == Outcome::CutShort {
+            // The guards of a partial run say nothing about the system.
+            let why = if self.is_interrupted() { "it was interrupted" } else { "the budget ran out" };
+            run.reason = why.to_owned();
+        }
+        Ok(run)
     }
 
     fn show(&self, change: impl FnOnce(&mut Vec<String>)) {

@@ -1,7 +1,7 @@
 //! The Indexed Job of a campaign. Its pods satisfy the Pod Security standard `restricted`.
 
 use super::HOME;
-use crate::scenario::{ANY, On, Scenario};
+use crate::scenario::{On, Scenario};
 use nemesis::Capability;
 use serde_json::{Value as Json, json};
 use std::time::Duration;
@@ -28,7 +28,7 @@ pub(crate) fn refusal(test: &Scenario, pods: usize) -> Option<String> {
         return Some("`--pods` must be 1: all runs use the same servers".to_owned());
     }
     // A drawn test has only the faults that are possible where it is drawn.
-    let needs = test.full_plan().ok().filter(|_| on == On::Process && test.name != ANY)?.needs();
+    let needs = test.full_plan().ok().filter(|_| on == On::Process && !test.has_drawn_plan())?.needs();
     let is_lacking = |need: &Capability| matches!(need, Cpu | Disk | Loss | Memory | PowerFailure | Scramble);
     let (_, what) = Capability::ALL.iter().find(|(need, _)| is_lacking(need) && needs.contains(need))?;
     Some(format!("the plan needs `{what}`, which the unprivileged pods of `--pods` cannot do"))

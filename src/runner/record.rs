@@ -7,7 +7,7 @@ use crate::{
 };
 use checkers::{Operation, Verdict};
 use nemesis::{AnyKind, Receipt};
-use serde::{Serialize, Serializer, ser::Error};
+use serde::{Deserialize, Serialize, Serializer, ser::Error};
 use sorted::Map;
 
 /// What a run leaves behind beside its history.
@@ -128,7 +128,7 @@ impl Record {
 }
 
 /// A change of leadership as seen from outside.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leader {
     /// When it was first seen, in nanoseconds of the run's clock.
     pub since_ns: u64,

@@ -286,7 +286,8 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
             () = interrupted(&mut interrupt) => record.interrupted = true,
         }
     }
-    if whole {
+    // A replay of selected operations leaves the others out on purpose.
+    if whole && trial.only.is_none() {
         record.planned = shared.arrivals.planned();
         record.closed_loop = scenario.load.rate == 0.0;
         record.refuses_by_design = trial.adapter.refuses_by_design().map(str::to_owned);

@@ -1,7 +1,7 @@
 //! Resolves the names in a [`Scenario`] to registered parts.
 
 use super::{
-    Scenario,
+    NemesisSpec, Scenario,
     claims::LINEARIZABLE,
     registry::{Entry, Registry},
     system::Profile,
@@ -25,6 +25,10 @@ pub(crate) struct Extensions {
     pub(crate) names_system: bool,
     /// Whether the user chose its `nemesis`.
     pub(crate) names_nemesis: bool,
+    /// Whether its seed drew it, so that another seed gives another test.
+    pub(crate) drawn: bool,
+    /// Its `nemesis`, if that was drawn at random. A plan that replaces it is not.
+    pub(crate) drawn_plan: Option<NemesisSpec>,
     /// How often each crash point has fired in the runs that share this handle. Without one, a run
     /// counts by itself.
     pub(crate) fired_points: Option<nemesis::FiredPoints>,
@@ -60,6 +64,16 @@ impl Scenario {
     /// The workload's options, model and further checkers.
     pub(crate) fn extras(&self) -> &Extras {
         &self.system.extensions.workload
+    }
+
+    /// Whether its seed drew its settings and load.
+    pub(crate) fn is_drawn(&self) -> bool {
+        self.system.extensions.drawn
+    }
+
+    /// Whether nobody asked for its particular faults, so that a pass needs only one to take effect.
+    pub(crate) fn has_drawn_plan(&self) -> bool {
+        self.system.extensions.drawn_plan.as_ref() == Some(&self.nemesis)
     }
 
     /// Replaces the system and nothing else.

@@ -18,6 +18,8 @@ pub(super) struct Written {
     cluster: Cluster,
     load: Load,
     nemesis: NemesisSpec,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    drawn_plan: bool,
     #[serde(skip_serializing_if = "Objectives::is_none")]
     objectives: Objectives,
     #[serde(skip_serializing_if = "Matrix::is_empty")]
@@ -42,6 +44,7 @@ impl From<Written> for Scenario {
             cluster,
             load,
             nemesis,
+            drawn_plan,
             objectives,
             matrix,
             fail_fast,
@@ -55,6 +58,7 @@ impl From<Written> for Scenario {
         system.extensions.workload = extras;
         let (cluster, kubernetes) = cluster.split();
         system.extensions.kubernetes = kubernetes;
+        system.extensions.drawn_plan = drawn_plan.then(|| nemesis.clone());
         Scenario {
             workload,
             system,
@@ -79,7 +83,7 @@ impl From<Scenario> for Written {
         let mut extras = scenario.extras().clone();
         // So that a program without these checkers refuses the test.
         extras.checkers = scenario.extra_checkers();
-        let cluster = Cluster::of(&scenario);
+        let (cluster, drawn_plan) = (Cluster::of(&scenario), scenario.has_drawn_plan());
         let Scenario {
             workload,
             system,
@@ -98,6 +102,7 @@ impl From<Scenario> for Written {
         } = scenario;
         Written {
             workload: Section::new(workload, extras),
+            drawn_plan,
             system,
             name,
             doc,

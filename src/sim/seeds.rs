@@ -9,13 +9,16 @@
 //! a failing one those before it are finished.
 
 use super::{Judged, Run, judge, simulate};
-use crate::scenario::{Scenario, plan::TestPlan};
+use crate::{
+    analysis::guards::{Guard, GuardKind},
+    scenario::{Scenario, plan::TestPlan},
+};
 use anyhow::{Result, anyhow};
 use checkers::Validity;
 use parking_lot::Mutex;
 use sorted::Map;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
     sync::{
         Arc,
@@ -94,8 +97,8 @@ impl Summary {
     /// that speaks of a fault speaks of the seeds that planned it.
     pub fn vain(&self) -> Vec<&str> {
         let of_all = |why: &str, n: u64| {
-            let planned = why.split('`').nth(1).and_then(|kind| self.planned.get(kind)).copied();
-            n == self.seeds || planned.is_some_and(|planned| planned >= ENOUGH && n == planned)
+            let mut faults = self.planned.iter().filter(|(_, planned)| **planned >= ENOUGH && **planned == n);
+            n == self.seeds || faults.any(|(fault, _)| why == without_effect(fault))
         };
         self.guards.iter().filter(|(why, n)| of_all(why, **n)).map(|(why, _)| why.as_str()).collect()
     }
@@ -156,8 +159,8 @@ pub fn run(
         for kind in one.planned {
             *summary.planned.entry(kind).or_default() += 1;
         }
-        for reason in one.judged.guards.reason.iter().flat_map(|all| all.split("; ")) {
-            *summary.guards.entry(kind_of(reason)).or_default() += 1;
+        for heading in BTreeSet::from_iter(Guard::all_in(&one.judged.guards).iter().map(heading)) {
+            *summary.guards.entry(heading).or_default() += 1;
         }
         if one.judged.validity() != Validity::Valid {
             summary.first = Some((seed, one.judged));
@@ -167,12 +170,26 @@ pub fn run(
     Ok(summary)
 }
 
-/// What a guard says, without the times and counts of one run.
-fn kind_of(reason: &str) -> String {
-    let cut =
-        reason.find(", at ").or_else(|| reason.find(" during the ")).or_else(|| reason.find(" (the first"));
-    reason[..cut.unwrap_or(reason.len())].to_owned()
-        + if reason.contains(" during the ") { " during faults that left a majority connected" } else { "" }
+/// The key of [`Summary::guards`] under which a guard is counted: the same for all seeds, whatever
+/// their times and counts.
+fn heading(guard: &Guard) -> String {
+    use GuardKind::*;
+    let operation = guard.operation.as_deref().unwrap_or("operation");
+    match (guard.kind, &guard.fault) {
+        (FaultWithoutEffect, Some(fault)) => without_effect(fault.name()),
+        (FaultUnhealed, Some(fault)) => format!("`{fault}` could not be healed"),
+        (LowCoverage | LongOutage | ClientsUnserved, _) => "too little of the load was served".to_owned(),
+        (NoSuccessBeforeFaults, _) => format!("no {operation} succeeded before the first fault"),
+        (NoSuccessDuringFaults, _) => {
+            format!("no {operation} succeeded during faults that left a majority connected")
+        }
+        (NoSuccessAfterFaults, _) => format!("no {operation} succeeded after the last fault was healed"),
+        _ => guard.message.clone(),
+    }
+}
+
+fn without_effect(fault: &str) -> String {
+    format!("no `{fault}` took effect")
 }
 
 fn one(scenario: &Scenario, seed: u64, only: Option<Arc<[u64]>>) -> Result<One> {

@@ -15,7 +15,7 @@ use crate::{
         executed::{self, Executed},
         record::Record,
     },
-    scenario::{ANY, NemesisSpec, Scenario, plan::TestPlan},
+    scenario::{NemesisSpec, Scenario, plan::TestPlan},
 };
 use anyhow::{Context, Result};
 use nemesis::{LinkShape, Plan, Planned, Span, plan::Explicit};
@@ -99,7 +99,7 @@ pub fn shrink(case: &Case, wrong: &str, most: u32) -> Result<Shrunk> {
     shrinking.rounds()?;
     shrinking.most = most;
     // Another seed is another test there.
-    if shrinking.asked()? > FEW_OPERATIONS && case.scenario.name != ANY {
+    if shrinking.asked()? > FEW_OPERATIONS && !case.scenario.is_drawn() {
         shrinking.others = OTHER_SEEDS;
     }
     shrinking.rounds()?;

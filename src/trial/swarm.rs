@@ -139,6 +139,8 @@ pub(crate) fn draw(seed: u64, on: On) -> Scenario {
     });
     plan.one_at_a_time |= on != On::Sim && !plan.lanes.is_empty();
     scenario.nemesis = NemesisSpec::Inline(Box::new(plan));
+    scenario.system.extensions.drawn = true;
+    scenario.system.extensions.drawn_plan = Some(scenario.nemesis.clone());
     scenario
 }
 

@@ -34,6 +34,9 @@ test:
     nemesis:
       description: "The fault plan: a name, a file, a list of those, or an inline plan."
       anyOf: [{$ref: "#/definitions/plan-name"}, {type: string}, {type: array, items: {anyOf: [{$ref: "#/definitions/plan-name"}, {type: string}]}}, {$ref: "#/definitions/plan"}]
+    drawn-plan:
+      description: "The plan was drawn at random, so a pass needs only one of its faults to take effect. Stored runs of `any` have it."
+      type: boolean
     objectives:
       description: Performance and availability objectives. A missed one gives exit code 3.
       anyOf: [{$ref: "#/definitions/objectives"}, {type: "null"}]

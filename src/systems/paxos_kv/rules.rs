@@ -1,6 +1,6 @@
 //! The tests and faults that the bundled cluster does not support.
 
-use crate::scenario::{ANY, Protocol, Scenario, TestFile, system_spec::Interface};
+use crate::scenario::{Protocol, Scenario, TestFile, system_spec::Interface};
 use checkers::ReadMode;
 
 /// What the bundled cluster cannot do, if anything.
@@ -80,7 +80,7 @@ pub(super) fn bug_is_dormant(s: &Scenario) -> bool {
         // The other consensus protocols share much of this code.
         Protocol::MultiPaxos | Protocol::BasicPaxos => s.system.protocol.decides(),
         // Each seed of a drawn test has a protocol of its own.
-        protocol => protocol == s.system.protocol || s.name == ANY,
+        protocol => protocol == s.system.protocol || s.is_drawn(),
     };
     !runs || home.groups.is_some() && s.system.groups.is_none()
 }

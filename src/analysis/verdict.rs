@@ -1,0 +1,132 @@
+//! The verdict of a run. `run`, `sim`, `explore` and `bench` all get theirs from [`assess`] and
+//! [`validity`], and differ only in the guards that they excuse.
+
+use super::{
+    coverage::Coverage,
+    declared_guards,
+    guards::{self, Evidence, Guard},
+    judge, objectives, restarts, triggers,
+};
+use crate::{
+    runner::record::Record,
+    scenario::{claims::LINEARIZABLE, plan::TestPlan},
+};
+use anyhow::Result;
+use checkers::{Checker, Operation, Validity, Verdict, properties::DOUBTS};
+
+/// What the checkers and guards say about a run.
+pub(crate) struct Assessment {
+    pub(crate) verdicts: Vec<Verdict>,
+    pub(crate) guards: Vec<Guard>,
+}
+
+/// Applies the test's checkers and all guards. `check` runs a checker on the history, within the
+/// caller's limits.
+pub(crate) fn assess(
+    plan: &TestPlan,
+    record: &Record,
+    operations: &[Operation],
+    coverage: Option<&Coverage>,
+    check: &dyn Fn(&dyn Checker) -> Verdict,
+) -> Result<Assessment> {
+    let mut verdicts = Vec::new();
+    for checker in judge::checkers(plan)? {
+        verdicts.push(match record.online.clone().filter(|_| checker.name() == LINEARIZABLE) {
+            Some(online) if online.validity == Validity::Valid => online,
+            // The whole history gives the evidence, and may decide what the online checker could not.
+            online => second_opinion(online, check(&*checker)),
+        });
+    }
+    verdicts.extend(record.inside.clone());
+    verdicts.extend(restarts::verdict(&record.failed_restarts));
+    let declared = plan.scenario.own_operations().map(|all| declared_guards::untested(all, operations));
+    let of_test = declared.into_iter().flatten().chain(triggers::unfired(plan, record)).collect();
+    let guards = guards::tripped(&Evidence::of(plan, operations, record, coverage), of_test);
+    Ok(Assessment { verdicts, guards })
+}
+
+/// Whether a checker is invalid only when an objective was missed.
+pub(crate) fn checks_objectives(verdict: &Verdict) -> bool {
+    ["availability", "latency", objectives::NAME].contains(&verdict.checker.as_str())
+}
+
+/// Whether it reports a missed objective, which is no violation.
+pub(crate) fn is_missed(verdict: &Verdict) -> bool {
+    verdict.validity == Validity::Invalid && checks_objectives(verdict)
+}
+
+/// The worst of a run's verdicts. A guard that `is_excused` does not prevent a pass.
+pub(crate) fn validity<'a>(
+    verdicts: impl IntoIterator<Item = &'a Verdict>,
+    is_excused: impl Fn(&Guard) -> bool,
+) -> Validity {
+    Validity::merge(verdicts.into_iter().map(|verdict| match is_missed(verdict) {
+        true if verdict.stats.contains_key(DOUBTS) => Validity::Unknown,
+        true => Validity::Valid,
+        false if verdict.checker == guards::NAME && Guard::all_in(verdict).iter().all(&is_excused) => {
+            Validity::Valid
+        }
+        false => verdict.validity,
+    }))
+}
+
+/// What the judge of the whole history says, after one that watched the run and did not pass it. A
+/// violation that was seen stays one, even if it could not be found again within the bounds.
+fn second_opinion(seen: Option<Verdict>, whole: Verdict) -> Verdict {
+    let Some(mut seen) = seen.filter(|seen| seen.validity == Validity::Invalid) else { return whole };
+    match whole.validity {
+        Validity::Invalid => whole,
+        Validity::Unknown => {
+            let why = [seen.reason.take(), whole.reason].map(Option::unwrap_or_default);
+            seen.reason = Some(format!(
+                "{}, according to the online checker; for the whole history: {}",
+                why[0], why[1]
+            ));
+            seen
+        }
+        Validity::Valid => Verdict::unknown(
+            whole.checker,
+            "the online checker found a violation, and the checker of the whole history found none; please report \
+             this as a bug, with the history",
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use guards::GuardKind;
+
+    #[test]
+    fn a_violation_that_was_seen_is_not_forgotten() {
+        let verdict = |validity: Validity| Verdict { validity, ..Verdict::unknown("linearizable", "why") };
+        use Validity::{Invalid, Unknown, Valid};
+        for (seen, whole, expected) in [
+            (None, Valid, Valid),
+            (None, Unknown, Unknown),
+            (Some(Unknown), Valid, Valid),
+            (Some(Unknown), Invalid, Invalid),
+            (Some(Invalid), Invalid, Invalid),
+            (Some(Invalid), Unknown, Invalid),
+            (Some(Invalid), Valid, Unknown),
+        ] {
+            let both = second_opinion(seen.map(verdict), verdict(whole));
+            assert_eq!(both.validity, expected, "{seen:?} {whole:?}");
+        }
+    }
+
+    #[test]
+    fn a_pass_needs_every_guard_to_be_excused() {
+        let with = |kinds: &[GuardKind], checker: &str, of_checker: Validity| {
+            let tripped: Vec<Guard> = kinds.iter().map(|kind| Guard::new(*kind, "")).collect();
+            let all = [Guard::verdict(&tripped), Verdict { validity: of_checker, ..Verdict::valid(checker) }];
+            validity(&all, |guard| guard.kind.is_underserved())
+        };
+        use {GuardKind::*, Validity::*};
+        assert_eq!(with(&[LowCoverage, LongOutage], "set", Valid), Valid);
+        assert_eq!(with(&[LowCoverage, NoSuccess], "set", Valid), Unknown);
+        assert_eq!(with(&[LowCoverage], "set", Unknown), Unknown);
+        assert_eq!(with(&[NoSuccess], "set", Invalid), Invalid);
+        assert_eq!(with(&[], "latency", Invalid), Valid);
+    }
+}

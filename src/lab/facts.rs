@@ -1,0 +1,78 @@
+//! The parts of a run's results that a search reads, from memory or from any release's `results.json`.
+
+use crate::{
+    analysis::judge::Results,
+    runner::{executed::Executed, record::Leader},
+};
+use checkers::Verdict;
+use nemesis::{AnyKind, Receipt};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+
+/// Only the fields that an earlier release lacks are optional.
+#[derive(Deserialize)]
+pub(super) struct Facts {
+    pub(super) seed: u64,
+    pub(super) checkers: BTreeMap<String, Verdict>,
+    pub(super) faults: Vec<Receipt<AnyKind>>,
+    pub(super) load_start_ns: u64,
+    pub(super) load_end_ns: u64,
+    pub(super) interrupted: bool,
+    pub(super) troubles: Vec<String>,
+    pub(super) leaders: Vec<Leader>,
+    pub(super) executed: Option<Vec<Executed>>,
+    pub(super) coverage: Option<Coverage>,
+    #[serde(default)]
+    pub(super) triggers: Triggers,
+    #[serde(default)]
+    pub(super) warnings: Vec<String>,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+pub(super) struct Coverage {
+    pub(super) all: Answered,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+pub(super) struct Answered {
+    pub(super) ok: u64,
+    pub(super) refused: u64,
+}
+
+#[derive(Default, Deserialize)]
+pub(super) struct Triggers {
+    pub(super) points: Vec<Point>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Point {
+    pub(super) name: String,
+    pub(super) fired: u64,
+}
+
+impl Facts {
+    pub(super) fn of(results: &Results) -> Facts {
+        let record = &results.record;
+        let answered =
+            results.coverage.as_ref().map(|it| Answered { ok: it.all.ok, refused: it.all.refused });
+        let points = record.triggers.points.iter().map(|it| Point { name: it.name.clone(), fired: it.fired });
+        Facts {
+            seed: results.seed,
+            checkers: results
+                .checkers
+                .iter()
+                .map(|(name, verdict)| (name.clone(), verdict.clone()))
+                .collect(),
+            faults: record.all_faults(),
+            load_start_ns: record.load_start_ns,
+            load_end_ns: record.load_end_ns,
+            interrupted: record.interrupted,
+            troubles: record.troubles.clone(),
+            leaders: record.leaders.clone(),
+            executed: Some(record.executed.clone()),
+            coverage: answered.map(|all| Coverage { all }),
+            triggers: Triggers { points: points.collect() },
+            warnings: record.warnings.clone(),
+        }
+    }
+}
