@@ -135,6 +135,12 @@ impl Agent {
         self.ask(Request::Run { argv, input }).await
     }
 
+    /// Has a program run when the agent ends. Call this before the change that it undoes: the tester may
+    /// die between the two requests.
+    pub(crate) async fn at_end(&self, argv: &[&str]) -> Result<(), String> {
+        self.ask(Request::AtEnd { argv: argv.iter().map(|a| (*a).to_owned()).collect() }).await
+    }
+
     /// Ends it: it undoes what it did. Returns what went wrong.
     pub async fn close(&self) -> Option<String> {
         self.stdin.lock().await.take();
@@ -168,7 +174,7 @@ async fn renew_lease(input: Weak<Input>) {
 
 /// Shows what the agent, or the program that leads to it, has to say: never raw, for it comes from
 /// another host.
-async fn pass_on(mut said: BufReader<ChildStderr>) {
+pub(crate) async fn pass_on(mut said: BufReader<ChildStderr>) {
     let mut line = Vec::new();
     while matches!((&mut said).take(LONGEST_LINE).read_until(b'\n', &mut line).await, Ok(1..)) {
         errln!("{}", String::from_utf8_lossy(&line).trim_end());

@@ -389,7 +389,11 @@ impl TestedCluster for Assembly {
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.p.processes.warnings()
+        [self.p.processes.warnings(), self.p.network.warnings()].concat()
+    }
+
+    async fn lost_node(&self) -> NodeName {
+        self.names[self.p.processes.lost().await].clone()
     }
 
     async fn delete_pod(&self, node: &NodeName) -> Result<(), String> {

@@ -10,6 +10,7 @@ use crate::{
     HostSpec, Role,
     agent::Request,
     file_watch::FileWatch,
+    interrupt::Interrupt,
     machine,
     owner::Record,
     store::Store,
@@ -51,6 +52,7 @@ pub struct Blueprint {
     pub record: Option<Record>,
     roles: Vec<Role>,
     tripwire: Option<Arc<Tripwire>>,
+    pub(crate) interrupt: Interrupt,
     local: OnceCell<Arc<Agent>>,
 }
 
@@ -69,7 +71,7 @@ impl Blueprint {
     ) -> Result<Self> {
         let record = Some(Record::write(&run)?);
         let local = OnceCell::new();
-        let (roles, tripwire) = Default::default();
+        let (roles, tripwire, interrupt) = Default::default();
         Ok(Blueprint {
             adapter,
             names,
@@ -82,6 +84,7 @@ impl Blueprint {
             record,
             roles,
             tripwire,
+            interrupt,
             local,
         })
     }
@@ -99,6 +102,12 @@ impl Blueprint {
     #[must_use]
     pub fn with_tripwire(self, tripwire: Option<Arc<Tripwire>>) -> Self {
         Blueprint { tripwire, ..self }
+    }
+
+    /// Ends waits for containers and pods once `interrupt` is true.
+    #[must_use]
+    pub fn with_interrupt(self, interrupt: tokio::sync::watch::Receiver<bool>) -> Self {
+        Blueprint { interrupt: Interrupt(Some(interrupt)), ..self }
     }
 
     /// One for each node, or none without a tripwire.
@@ -170,7 +179,7 @@ impl Blueprint {
     }
 
     /// The ports of a node that has an address of its own. Those of a compose service may be unknown.
-    fn port_numbers(&self, i: usize) -> Vec<(&'static str, u16)> {
+    pub(crate) fn port_numbers(&self, i: usize) -> Vec<(&'static str, u16)> {
         let numbers = self.spec.base_port.unwrap_or(FIRST_PORT)..;
         let role = self.role_of(i);
         let ours = role.is_none() || self.spec.compose.is_none();

@@ -23,10 +23,11 @@ use super::{
     firewall::{Firewall, LinkEnd},
 };
 use crate::{
+    interrupt::INTERRUPTED,
     machine,
     owner::{Owner, Record},
 };
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 use async_trait::async_trait;
 use containers::{Container, Containers, GROUPS};
 use engine::docker;
@@ -57,7 +58,8 @@ pub const OWNER: &str = "tribunal.owner";
 /// folders are mounted from here.
 pub async fn prepare(mut around: Blueprint) -> Result<Assembly> {
     engine::answers().await.map_err(|why| anyhow::anyhow!("`--on docker` cannot be used here: {why}"))?;
-    let holders = image::of_program(&around.program).await?;
+    let interrupt = around.interrupt.clone();
+    let holders = interrupt.or_abandon(image::of_program(&around.program)).await.context(INTERRUPTED)??;
     let image = around.spec.image.clone().unwrap_or_else(|| holders.clone());
     let mut project = None;
     if let Some(file) = &around.spec.compose {
@@ -75,11 +77,13 @@ pub async fn prepare(mut around: Blueprint) -> Result<Assembly> {
         }
     }
     let ground = Arc::new(Scaffold::new(&around.run, around.record.take()));
-    let built = match project {
-        Some(config) => compose::build(around, &config, &ground, &holders).await,
-        None => build(&around, &ground, &holders, &image).await,
+    let building = async {
+        match project {
+            Some(config) => compose::build(around, &config, &ground, &holders).await,
+            None => build(&around, &ground, &holders, &image).await,
+        }
     };
-    match built {
+    match interrupt.or_abandon(building).await.context(INTERRUPTED).and_then(|built| built) {
         Ok(assembly) => Ok(assembly),
         Err(why) => {
             for trouble in ground.tear_down().await {

@@ -81,6 +81,7 @@ pub struct Firewall {
     absent: Vec<AtomicBool>,
     /// Held exclusively while a node leaves or arrives.
     moving: tokio::sync::RwLock<()>,
+    further: BTreeMap<NodeName, Vec<Ipv4Addr>>,
     doors: Option<Box<dyn AgentOpener>>,
     /// What each node's chain and qdiscs are at the moment.
     states: Vec<Mutex<State>>,
@@ -91,6 +92,17 @@ pub struct Firewall {
     /// Links over which no train arrived although nothing was done to them: a stranger's firewall
     /// lets none through.
     untrusted: Set<Link>,
+}
+
+/// What an environment knows beyond the nodes.
+#[derive(Default)]
+pub(crate) struct Options<'a> {
+    /// The addresses from which clients come.
+    pub(crate) sources: Option<&'a [Ipv4Addr]>,
+    /// What the plan needs. Nothing else is tried on the nodes' kernels.
+    pub(crate) needs: Option<&'a Set<Capability>>,
+    /// The other addresses of nodes that are in several networks.
+    pub(crate) further: BTreeMap<NodeName, Vec<Ipv4Addr>>,
 }
 
 struct State {
@@ -104,24 +116,24 @@ impl Firewall {
     ///
     /// Clients are cut off at `client_ports`; if there is none, they are not to be cut off.
     pub async fn open(run: &str, spots: Vec<LinkEnd>, client_ports: Vec<u16>) -> Result<Firewall, String> {
-        Firewall::open_for(run, spots, client_ports, None).await
+        Firewall::open_for(run, spots, client_ports, Options::default()).await
     }
 
-    /// [`Firewall::open`] for clients that come from the addresses `sources`, if those are known.
+    /// [`Firewall::open`] with options.
     pub(crate) async fn open_for(
         run: &str,
         spots: Vec<LinkEnd>,
         client_ports: Vec<u16>,
-        sources: Option<&[Ipv4Addr]>,
+        Options { sources, needs, further }: Options<'_>,
     ) -> Result<Firewall, String> {
         let chain = format!("TRIB-{run}");
         let (mut states, mut clients) = (Vec::new(), Vec::new());
         for spot in &spots {
-            make_chain(&spot.agent, &chain, "INPUT").await?;
+            make_chain(&spot.agent, "filter", &chain, "INPUT").await?;
             clients.push(match client_ports.is_empty() {
                 true => None,
                 false => {
-                    make_chain(&spot.agent, &rules::answers(&chain), "OUTPUT").await?;
+                    make_chain(&spot.agent, "filter", &rules::answers(&chain), "OUTPUT").await?;
                     let addresses = sources.map_or_else(|| controllers(spot), |all| Ok(all.to_vec()))?;
                     Some(Clients { addresses, ports: client_ports.clone() })
                 }
@@ -136,6 +148,7 @@ impl Firewall {
             absent: spots.iter().map(|_| AtomicBool::new(false)).collect(),
             moving: Default::default(),
             spots,
+            further,
             doors: None,
             states,
             train: AtomicU64::new(1),
@@ -146,7 +159,7 @@ impl Firewall {
         for i in 0..firewall.spots.len() {
             firewall.refresh(i, &mut *firewall.states[i].lock().await).await?;
         }
-        firewall.abilities = firewall.find_out().await;
+        firewall.abilities = firewall.find_out(needs).await;
         let names: Vec<NodeName> = firewall.spots.iter().map(|s| s.name.clone()).collect();
         let links = all_links(&names);
         firewall.untrusted = firewall.silent(links).await;
@@ -178,16 +191,22 @@ impl Firewall {
     }
 
     /// Tries, at every node, what not every kernel has.
-    async fn find_out(&self) -> BTreeMap<Capability, Result<(), String>> {
+    async fn find_out(&self, needs: Option<&Set<Capability>>) -> BTreeMap<Capability, Result<(), String>> {
         let mut all: BTreeMap<Capability, Result<(), String>> = BTreeMap::new();
         for (spot, state) in self.spots.iter().zip(&self.states) {
-            let tried = state.lock().await.shaping.abilities(spot).await;
+            let tried = state.lock().await.shaping.needed_abilities(spot, needs).await;
             for (capability, result) in tried {
                 let so_far = all.entry(capability).or_insert(Ok(()));
                 if so_far.is_ok() {
                     *so_far = result;
                 }
             }
+        }
+        if let Some(node) = self.further.keys().next() {
+            let why = format!("{node} is in several networks, and traffic is shaped in only one");
+            all.extend(
+                [Capability::Delay, Capability::Rate, Capability::Scramble].map(|it| (it, Err(why.clone()))),
+            );
         }
         all
     }
@@ -206,9 +225,10 @@ impl Firewall {
         }
         self.count(to, state).await?;
         let peers = (0..self.spots.len()).filter(|i| *i != to && !self.is_absent(*i)).map(|i| self.spot(i));
-        let shaped = peers.map(|peer| {
+        let shaped = peers.flat_map(|peer| {
             let shape = state.incoming.get(&peer.name).copied().unwrap_or_default();
-            (peer.name.clone(), peer.address, shape)
+            let addresses = self.further.get(&peer.name).into_iter().flatten().copied().chain([peer.address]);
+            addresses.map(move |address| (peer.name.clone(), address, shape))
         });
         let shaped = shaped.collect();
         let receiver = self.spot(to);
@@ -350,6 +370,12 @@ impl Network for Firewall {
 }
 
 impl Firewall {
+    /// How many bytes have passed the sender's class for a link, if tc shapes it.
+    pub(crate) async fn shaped_bytes(&self, link: &Link) -> Option<u64> {
+        let (from, to) = (self.index(&link.from).ok()?, self.index(&link.to).ok()?);
+        self.states[from].lock().await.shaping.sent(&self.spot(from), to).await
+    }
+
     /// Sends a train over a link.
     async fn send(&self, link: &Link, packets: u32) -> Option<Probe> {
         let (from, to) = (self.index(&link.from).ok()?, self.index(&link.to).ok()?);
@@ -396,18 +422,13 @@ fn controllers(spot: &LinkEnd) -> Result<Vec<Ipv4Addr>, String> {
 
 /// Makes a chain of the run's in a network, has one of the kernel's own lead to it, and has it
 /// removed in the end.
-async fn make_chain(agent: &Agent, chain: &str, from: &str) -> Result<(), String> {
-    let run = async |arguments: &[&str]| {
-        let argv: Vec<&str> = ["iptables", "-w", "10"].iter().chain(arguments).copied().collect();
-        agent.run(&argv, None).await
-    };
-    let at_end = async |arguments: &[&str]| {
-        let argv = ["iptables", "-w", "10"].iter().chain(arguments).map(|a| (*a).to_owned()).collect();
-        agent.ask::<()>(Request::AtEnd { argv }).await
-    };
-    run(&["-N", chain]).await?;
-    at_end(&["-X", chain]).await?;
-    at_end(&["-F", chain]).await?;
-    run(&["-I", from, "1", "-j", chain]).await?;
-    at_end(&["-D", from, "-j", chain]).await
+async fn make_chain(agent: &Agent, table: &str, chain: &str, from: &str) -> Result<(), String> {
+    let iptables = ["iptables", "-w", "10", "-t", table];
+    for undo in [&["-X", chain][..], &["-F", chain], &["-D", from, "-j", chain]] {
+        agent.at_end(&[&iptables, undo].concat()).await?;
+    }
+    for change in [&["-N", chain][..], &["-I", from, "1", "-j", chain]] {
+        agent.run(&[&iptables, change].concat(), None).await?;
+    }
+    Ok(())
 }

@@ -8,6 +8,7 @@
 
 pub mod access;
 mod attach;
+mod bypass;
 pub mod clean;
 mod created;
 mod forward;
@@ -17,6 +18,7 @@ mod links;
 mod manifest;
 mod owned;
 mod pod;
+mod proof;
 pub mod relay;
 mod route;
 mod watch;
@@ -24,7 +26,7 @@ mod watch;
 use crate::{Blueprint, assembly::Assembly, processes::NO_TWINS};
 use access::Use;
 pub use kubectl::Kubectl;
-use nemesis::{Capability, NodeName};
+use nemesis::{Capability, FaultKind, NodeName};
 pub use pod::Pod;
 use sorted::Set;
 use std::time::Duration;
@@ -49,7 +51,21 @@ pub struct Deployment {
     pub replaces_pods: bool,
     /// After this time Kubernetes removes the run's pods.
     pub lifetime: Duration,
+    /// The plan's built-in faults.
+    pub faults: Set<FaultKind>,
+    /// How long pods and agents may take to start.
+    pub start: Duration,
+    /// How long an attached node may take to come back after a fault.
+    pub heal: Duration,
+    /// Whether that is extended for as long as Kubernetes is bringing the node back, up to its longest back-off.
+    pub extends_heal: bool,
 }
+
+/// Why a run was not begun. Nothing in the cluster was changed.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+#[non_exhaustive]
+pub struct Refusal(pub String);
 
 /// The nodes of a run, in order.
 #[derive(Clone, Debug)]
@@ -92,6 +108,10 @@ impl Deployment {
             deletes_pods: false,
             replaces_pods: false,
             lifetime,
+            faults: Set::new(),
+            start: created::START,
+            heal: Duration::from_secs(30),
+            extends_heal: true,
         }
     }
 
@@ -109,6 +129,19 @@ impl Deployment {
             (Use::DeletingPods, self.deletes_pods),
         ];
         all.into_iter().filter_map(|(it, needed)| needed.then_some(it)).collect()
+    }
+
+    /// Why clients cannot fall back on a relay pod, if so.
+    async fn without_relay(&self) -> Result<Option<String>, String> {
+        Ok(match self.relay {
+            Some(false) => Some("`cluster.relay` is false".to_owned()),
+            Some(true) => None,
+            None => {
+                let lacking = access::lacking(&self.kubectl, &[Use::Nodes]).await?.join(", ");
+                (!lacking.is_empty())
+                    .then(|| format!("a relay pod (`cluster.relay`) needs these rights: {lacking}"))
+            }
+        })
     }
 
     /// Checks rights and admission without changing anything. Returns one line for each pod that the run
@@ -134,13 +167,13 @@ impl Deployment {
     /// Creates the pods or attaches to them. Starts no node yet.
     ///
     /// # Errors
-    /// If a pod or an agent does not start. What was created is removed again.
+    /// If a pod or an agent does not start; what was created is removed again. A [`Refusal`] if the pods are
+    /// out of reach.
     pub async fn prepare(&self, around: Blueprint) -> anyhow::Result<Assembly> {
-        let prepared = match &self.nodes {
-            Nodes::Owned(nodes) => owned::prepare(self, nodes, around).await,
+        match &self.nodes {
+            Nodes::Owned(nodes) => owned::prepare(self, nodes, around).await.map_err(anyhow::Error::msg),
             Nodes::Attached(selections) => attach::prepare(self, selections, around).await,
-        };
-        prepared.map_err(anyhow::Error::msg)
+        }
     }
 }
 

@@ -32,6 +32,7 @@ pub mod external;
 mod file_watch;
 pub mod firewall;
 pub mod footprint;
+mod interrupt;
 pub mod kubernetes;
 pub mod machine;
 pub mod netns;
@@ -116,6 +117,11 @@ pub trait TestedCluster: Cluster {
     /// Deletes a node's pod and waits until it is gone. The node is dead until it is started.
     async fn delete_pod(&self, _node: &nemesis::NodeName) -> Result<(), String> {
         Err(processes::NO_PODS.to_owned())
+    }
+    /// Returns when a node is lost for good and its address may lead elsewhere, so that nothing more may be
+    /// sent to it. [`TestedCluster::deaths`] says why.
+    async fn lost_node(&self) -> nemesis::NodeName {
+        std::future::pending().await
     }
     /// What each node uses, where that can be measured.
     async fn footprints(&self) -> Vec<Option<footprint::Footprint>> {

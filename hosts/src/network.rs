@@ -19,6 +19,10 @@ pub trait Network: Part {
     fn client_addresses(&self) -> Set<Ipv4Addr> {
         Set::from([Ipv4Addr::LOCALHOST])
     }
+    /// What limits the effect that faults have had.
+    fn warnings(&self) -> Vec<String> {
+        vec![]
+    }
     /// Counters of a link.
     async fn stats(&self, link: &Link) -> LinkStats;
     /// Whether the link may carry UDP traffic that faults do not affect.

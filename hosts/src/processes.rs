@@ -58,6 +58,10 @@ pub trait Processes: Part {
     async fn delete_pod(&self, _i: usize) -> Result<(), String> {
         Err(NO_PODS.to_owned())
     }
+    /// Returns the index of a node once it is lost for good.
+    async fn lost(&self) -> usize {
+        std::future::pending().await
+    }
     /// Brings the local copy of its log up to date, if it logs elsewhere.
     async fn fetch_log(&self, _i: usize) {}
     /// Its process id, as the agent sees it that sets clocks.

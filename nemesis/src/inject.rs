@@ -104,6 +104,7 @@ pub struct Nemesis {
     timeline: Arc<dyn Timeline>,
     sink: Sink<AnyKind>,
     injector: Option<Arc<dyn Injector>>,
+    interrupt: tokio::sync::watch::Receiver<bool>,
     /// Nodes that a fault took down, and that have not answered since it was healed.
     recovering: Arc<Mutex<BTreeSet<NodeName>>>,
     /// Nodes that were killed or lost power.
@@ -163,6 +164,7 @@ impl Nemesis {
             timeline,
             sink,
             injector,
+            interrupt: tokio::sync::watch::channel(false).1,
             recovering,
             crashed: Arc::default(),
             triggers: Triggers::default(),
@@ -178,6 +180,12 @@ impl Nemesis {
     #[must_use]
     pub fn with_injector(self, injector: Arc<dyn Injector>) -> Self {
         Nemesis { injector: Some(injector), ..self }
+    }
+
+    /// Once `interrupt` is true, faults are still undone, but nothing waits for nodes to recover.
+    #[must_use]
+    pub fn with_interrupt(self, interrupt: tokio::sync::watch::Receiver<bool>) -> Self {
+        Nemesis { interrupt, ..self }
     }
 
     /// Only these nodes make majorities. Another one is touched by no fault that does not name it.

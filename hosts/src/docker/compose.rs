@@ -20,7 +20,7 @@ use crate::{
     assembly::{Assembly, Parts},
     deaths,
     disks::{Disks, Folder},
-    firewall::{AgentOpener, Firewall, LinkEnd},
+    firewall::{AgentOpener, Firewall, LinkEnd, Options},
     owner::Owner,
 };
 use anyhow::{Context, Result, bail};
@@ -41,10 +41,28 @@ pub const DATA_IS_ITS_OWN: &str =
 /// Subnets that are tried.
 const ATTEMPTS: u8 = 16;
 
+/// The names that Compose looks for, in its order.
+pub const USUAL_NAMES: [&str; 4] =
+    ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
+
+/// A Compose file, and the override file that `docker compose up` would apply to it.
+pub fn files(file: &Path) -> Vec<PathBuf> {
+    const OVERRIDES: [&str; 4] = [
+        "compose.override.yml",
+        "compose.override.yaml",
+        "docker-compose.override.yml",
+        "docker-compose.override.yaml",
+    ];
+    let is_usual = USUAL_NAMES.iter().any(|name| file.ends_with(name));
+    let found =
+        OVERRIDES.iter().map(|name| file.with_file_name(name)).find(|path| is_usual && path.is_file());
+    std::iter::once(file.to_owned()).chain(found).collect()
+}
+
 /// The project as Compose resolves it, with `include`, `extends`, merge keys and variables applied.
 pub(super) async fn config(file: &Path, run: &str) -> Result<String> {
     std::fs::metadata(file).with_context(|| format!("cannot read {}", file.display()))?;
-    Compose { project: format!("tribunal-{run}"), files: vec![file.to_owned()], variables: vec![] }
+    Compose { project: format!("tribunal-{run}"), files: files(file), variables: vec![] }
         .run(&["config"])
         .await
 }
@@ -60,7 +78,7 @@ pub(super) async fn build(
     let project = format!("tribunal-{}", around.run);
     let override_file = around.store.file("compose-labels.yaml");
     let mut compose =
-        Compose { project, files: vec![file.clone(), override_file.clone()], variables: vec![] };
+        Compose { project, files: [files(file), vec![override_file.clone()]].concat(), variables: vec![] };
     // Values may be secrets, so the stored file only refers to them.
     let mut environment = Vec::new();
     for (service, variables) in services::environment(&around)? {
@@ -141,8 +159,16 @@ async fn note_bystanders(
 
 /// Makes a container of a scaled service keep its address, which two that restart together could swap.
 async fn pin_address(id: &str, service: &str) -> Result<()> {
-    const FORMAT: &str = "{{range $name, $n := .NetworkSettings.Networks}}{{$name}} {{$n.IPAddress}}{{range $n.Aliases}} {{.}}{{end}}{{end}}";
+    const FORMAT: &str = "{{range $name, $n := .NetworkSettings.Networks}}{{$name}} {{$n.IPAddress}}{{range $n.Aliases}} {{.}}{{end}};{{end}}";
     let text = docker(&["inspect", "--format", FORMAT, id]).await.map_err(anyhow::Error::msg)?;
+    for network in text.split(';') {
+        pin_in_network(id, service, network).await?;
+    }
+    Ok(())
+}
+
+/// `text` is the network's name, and the container's address and aliases in it.
+async fn pin_in_network(id: &str, service: &str, text: &str) -> Result<()> {
     // One that has exited has no address, and is reported later.
     let [network, address, aliases @ ..] = &text.split_whitespace().collect::<Vec<_>>()[..] else {
         return Ok(());
@@ -180,9 +206,11 @@ async fn join(
     // their faults.
     let update = ["update", "--restart=no"].into_iter().chain(ids.iter().map(String::as_str));
     docker(&update.collect::<Vec<_>>()).await.map_err(anyhow::Error::msg)?;
-    let mut addresses = Vec::new();
+    let (mut addresses, mut further) = (Vec::new(), BTreeMap::new());
     for (id, name) in ids.iter().zip(&around.names) {
-        addresses.push(address_of(id).await.with_context(|| format!("{name} is in no network"))?);
+        let mut all = addresses_of(id).await.with_context(|| format!("{name} cannot be a node"))?;
+        addresses.push(all.remove(0));
+        further.extend((!all.is_empty()).then(|| (name.clone(), all)));
     }
     let doors = Side {
         around: around.clone(),
@@ -204,8 +232,10 @@ async fn join(
         agent: spots[i].agent.clone(),
     };
     let containers = around.names.iter().enumerate().map(container).collect();
-    let firewall =
-        Firewall::open(&around.run, spots, around.client_ports()).await.map_err(anyhow::Error::msg)?;
+    let options = Options { further, ..Options::default() };
+    let firewall = Firewall::open_for(&around.run, spots, around.client_ports(), options)
+        .await
+        .map_err(anyhow::Error::msg)?;
     let members = around.members(&addresses, |_| PathBuf::new())?;
     let folder = |_: &NodeName| Folder { backing: PathBuf::new(), mount: None, agent: None };
     Ok(Assembly::new(Parts {
@@ -220,14 +250,15 @@ async fn join(
     }))
 }
 
-async fn address_of(id: &str) -> Result<Ipv4Addr> {
+/// A container's address in each of its networks; at least one.
+async fn addresses_of(id: &str) -> Result<Vec<Ipv4Addr>> {
     const FORMAT: &str = "{{range .NetworkSettings.Networks}}{{.IPAddress}} {{.GlobalIPv6Address}} {{end}}";
     let text = docker(&["inspect", "--format", FORMAT, id]).await.map_err(anyhow::Error::msg)?;
-    let [first] = text.split_whitespace().collect::<Vec<_>>()[..] else {
-        // A cut by one address would leave the others.
-        bail!("it must have exactly one address, in one network and of IPv4, and it has: {text}");
-    };
-    first.parse().with_context(|| format!("`{first}` is not an IPv4 address"))
+    // A partition would leave an IPv6 address connected.
+    let all: Result<Vec<Ipv4Addr>, _> = text.split_whitespace().map(str::parse).collect();
+    all.ok()
+        .filter(|all| !all.is_empty())
+        .with_context(|| format!("it needs IPv4 addresses and no others, and has: {text}"))
 }
 
 /// Makes side containers.
@@ -236,8 +267,8 @@ struct Side {
     ground: Arc<Scaffold>,
     image: String,
     ids: Vec<String>,
-    /// The process and the address of each service when its side container was made.
-    seen: Mutex<BTreeMap<usize, (String, Ipv4Addr)>>,
+    /// The process and the addresses of each service when its side container was made.
+    seen: Mutex<BTreeMap<usize, (String, Vec<Ipv4Addr>)>>,
 }
 
 #[async_trait]
@@ -251,10 +282,10 @@ impl AgentOpener for Side {
         if pid == "0" || before.as_ref().is_some_and(|(known, _)| *known == pid) {
             return Ok(None);
         }
-        let address = address_of(id).await.map_err(words)?;
+        let address = addresses_of(id).await.map_err(words)?;
         if let Some((_, was)) = before.as_ref().filter(|(_, was)| *was != address) {
             return Err(format!(
-                "it came back with the address {address} instead of {was}; give the services fixed addresses \
+                "it came back with the addresses {address:?} instead of {was:?}; give the services fixed addresses \
                  (`ipv4_address` in the compose file)"
             ));
         }
@@ -399,6 +430,12 @@ fn override_for(text: &str, run: &str, services: &[String], subnet: u8) -> Resul
                 if made.get("build").is_some() && made.get("image").is_none() {
                     one.insert("build".into(), Value::Mapping(labelled(run)));
                 }
+                // A volume or network with a `name` is not scoped by the project: it would be the developer's own.
+                if let Some(key) =
+                    name.as_str().filter(|_| section != "services" && made.get("name").is_some())
+                {
+                    one.insert("name".into(), format!("tribunal-{run}_{key}").into());
+                }
                 (name.clone(), Value::Mapping(one))
             }));
         }
@@ -413,8 +450,10 @@ fn override_for(text: &str, run: &str, services: &[String], subnet: u8) -> Resul
         bail!("it has no services");
     }
     let mut subnets: Vec<String> = Vec::new();
-    for (i, service) in services.iter().enumerate() {
-        let Some(network) = network_of(&project, service) else { continue };
+    let memberships = services.iter().enumerate().flat_map(|(i, service)| {
+        free_networks(&project, service).into_iter().map(move |network| (i, service, network))
+    });
+    for (i, service, network) in memberships {
         let known = subnets.iter().position(|n| *n == network).unwrap_or_else(|| {
             subnets.push(network.clone());
             subnets.len() - 1
@@ -439,34 +478,27 @@ fn labelled(run: &str) -> Mapping {
     one
 }
 
-/// The network in which a service can be given a fixed address: its first, if neither has said
-/// anything about addresses and there is one container of the service.
-fn network_of(project: &Value, service: &str) -> Option<String> {
-    let service = project.get("services")?.get(service)?;
-    let scaled =
-        service.get("scale").is_some() || service.get("deploy").is_some_and(|d| d.get("replicas").is_some());
-    if scaled || service.get("network_mode").is_some() {
-        return None;
+/// The networks in which a service can be given a fixed address: those for which the file says nothing
+/// about addresses, if there is one container of the service.
+fn free_networks(project: &Value, service: &str) -> Vec<String> {
+    let service = &project["services"][service];
+    let scaled = !service["scale"].is_null() || !service["deploy"]["replicas"].is_null();
+    if service.is_null() || scaled || !service["network_mode"].is_null() {
+        return vec![];
     }
-    let network = match service.get("networks") {
-        None => "default".to_owned(),
-        Some(Value::Sequence(names)) => names.first()?.as_str()?.to_owned(),
-        Some(Value::Mapping(names)) => {
-            let (name, settings) = names.iter().next()?;
-            if settings.get("ipv4_address").is_some() {
-                return None;
-            }
-            name.as_str()?.to_owned()
-        }
-        Some(_) => return None,
+    let names: Vec<&str> = match &service["networks"] {
+        Value::Sequence(names) => names.iter().filter_map(Value::as_str).collect(),
+        Value::Mapping(names) => names.keys().filter_map(Value::as_str).collect(),
+        _ => vec!["default"],
     };
-    let declared = project.get("networks").and_then(|n| n.get(&network));
-    // Some versions of Compose print `external: false` and `ipam: {}`.
-    let taken = declared.is_some_and(|n| {
-        n.get("external").is_some_and(|e| e.as_bool() != Some(false))
-            || n["ipam"].as_mapping().is_some_and(|ipam| !ipam.is_empty())
-    });
-    (!taken).then_some(network)
+    let is_free = |name: &&str| {
+        let declared = &project["networks"][*name];
+        // Some versions of Compose print `external: false` and `ipam: {}`.
+        service["networks"][*name]["ipv4_address"].is_null()
+            && declared.get("external").is_none_or(|external| external.as_bool() == Some(false))
+            && declared["ipam"].as_mapping().is_none_or(Mapping::is_empty)
+    };
+    names.into_iter().filter(is_free).map(str::to_owned).collect()
 }
 
 /// Sets a value deep inside, making what is missing on the way.
@@ -532,7 +564,30 @@ mod tests {
             networks: {net: {}, own: {ipam: {config: [{subnet: 10.1.0.0/24}]}}}\n";
         let project: Value = serde_yaml::from_str(text).unwrap();
         for service in ["a", "b", "c", "absent"] {
-            assert_eq!(network_of(&project, service), None, "{service}");
+            assert_eq!(free_networks(&project, service), [""; 0], "{service}");
         }
+    }
+
+    #[test]
+    fn named_volumes_and_networks_are_the_runs_own_and_each_network_has_fixed_addresses() {
+        let text = "services: {a: {networks: {front: null, back: null}}}\n\
+            networks: {front: {name: shared}, back: {}}\nvolumes: {data: {name: pgdata}, old: {name: x, external: true}}";
+        let added = Value::Mapping(override_for(text, "t1", &["a".to_owned()], 7).unwrap());
+        assert_eq!(added["volumes"]["data"]["name"], "tribunal-t1_data");
+        assert_eq!(added["networks"]["front"]["name"], "tribunal-t1_front");
+        assert!(added["volumes"]["old"].is_null() && added["networks"]["back"]["name"].is_null());
+        let address = |network: &str| added["services"]["a"]["networks"][network]["ipv4_address"].as_str();
+        assert_eq!(["front", "back"].map(address), [Some("10.216.7.11"), Some("10.216.8.11")]);
+    }
+
+    #[test]
+    fn an_override_file_applies_to_a_file_with_a_usual_name() {
+        let directory = tempfile::tempdir().unwrap();
+        let [usual, other, overrides] =
+            ["compose.yaml", "staging.yaml", "compose.override.yaml"].map(|name| directory.path().join(name));
+        assert_eq!(files(&usual), [usual.as_path()]);
+        std::fs::write(&overrides, "").unwrap();
+        assert_eq!(files(&usual), [usual, overrides]);
+        assert_eq!(files(&other), [other]);
     }
 }

@@ -4,7 +4,7 @@ use super::compose;
 use crate::{Blueprint, Role};
 use anyhow::{Context, Result, bail};
 use parking_lot::Mutex;
-use serde_yaml::Value;
+use serde_yaml::{Mapping, Value};
 use std::{
     collections::BTreeMap,
     net::Ipv4Addr,
@@ -19,8 +19,12 @@ pub struct Service {
     pub name: String,
     /// How many containers it has.
     pub replicas: u32,
-    /// Whether it can be a node: it keeps running, and has its own address in exactly one network.
+    /// Whether it can be a node: it is started, keeps running, and has addresses of its own.
     pub can_be_node: bool,
+    /// Why it cannot.
+    pub obstacle: Option<String>,
+    /// The number of its networks.
+    pub networks: usize,
 }
 
 /// The services of a compose file, as Compose resolves it. Each file is resolved once.
@@ -35,12 +39,46 @@ pub fn list(file: &Path) -> Result<Vec<Service>, String> {
     // The caller may or may not be inside a runtime.
     let resolve = || -> Result<Vec<Service>> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        parse(&runtime.block_on(compose::config(file, "services"))?)
+        let mut services = parse(&runtime.block_on(compose::config(file, "services"))?)?;
+        // Compose 2 does not print the services of inactive profiles.
+        for (name, service) in &written(file) {
+            if let Some(name) = name.as_str().filter(|name| services.iter().all(|known| known.name != *name))
+            {
+                let (name, obstacle) = (name.to_owned(), Some(inactive(&profiles(service))));
+                services.push(Service { name, replicas: 0, can_be_node: false, obstacle, networks: 0 });
+            }
+        }
+        Ok(services)
     };
     let services = std::thread::scope(|scope| scope.spawn(resolve).join().expect("it does not panic"));
     let services = services.map_err(|error| format!("{error:#}"))?;
     KNOWN.lock().insert(file.to_owned(), services.clone());
     Ok(services)
+}
+
+/// The services as a Compose file and its override file state them, without what they inherit from others.
+pub fn written(file: &Path) -> Mapping {
+    let mut all = Mapping::new();
+    for file in compose::files(file) {
+        let text = std::fs::read_to_string(file).unwrap_or_default();
+        let mut project: Value =
+            serde_yaml::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default();
+        let _ = project.apply_merge();
+        for (name, service) in project["services"].as_mapping().into_iter().flatten() {
+            if let Value::Mapping(keys) = all.entry(name.clone()).or_insert(Mapping::new().into()) {
+                keys.extend(service.as_mapping().cloned().unwrap_or_default());
+            }
+        }
+    }
+    all
+}
+
+fn profiles(service: &Value) -> Vec<&str> {
+    service["profiles"].as_sequence().into_iter().flatten().filter_map(Value::as_str).collect()
+}
+
+fn inactive(profiles: &[&str]) -> String {
+    format!("its profile {} is not active; set COMPOSE_PROFILES", profiles.join(" or "))
 }
 
 fn parse(config: &str) -> Result<Vec<Service>> {
@@ -53,11 +91,22 @@ fn parse(config: &str) -> Result<Vec<Service>> {
         let networks = &service["networks"];
         let networks = networks.as_mapping().map(|m| m.len()).or(networks.as_sequence().map(Vec::len));
         let replicas = service["scale"].as_u64().or(service["deploy"]["replicas"].as_u64()).unwrap_or(1);
-        let can_be_node = replicas > 0
-            && networks.unwrap_or(1) <= 1
-            && service.get("network_mode").is_none()
-            && !all.values().any(awaited);
-        Some(Service { name: name.to_owned(), replicas: replicas.try_into().ok()?, can_be_node })
+        // Compose 1, which alone prints a `version`, also prints the services of inactive profiles.
+        let (profiles, active) = (profiles(service), std::env::var("COMPOSE_PROFILES").unwrap_or_default());
+        let is_active = profiles.is_empty()
+            || project.get("version").is_none()
+            || active.split(',').any(|profile| profiles.contains(&profile));
+        let obstacle = match () {
+            () if !is_active => Some(inactive(&profiles)),
+            () if replicas == 0 => Some("it has no replicas".to_owned()),
+            () if service.get("network_mode").is_some() => {
+                Some("with `network_mode` it has no address of its own".to_owned())
+            }
+            () if all.values().any(awaited) => Some("it runs to completion".to_owned()),
+            () => None,
+        };
+        let (name, replicas, networks) = (name.to_owned(), replicas.try_into().ok()?, networks.unwrap_or(1));
+        Some(Service { name, replicas, can_be_node: obstacle.is_none(), obstacle, networks })
     };
     Ok(all.iter().filter_map(service).collect())
 }
@@ -109,10 +158,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_services_that_keep_running_with_one_address_can_be_nodes() {
+    fn only_services_that_keep_running_with_their_own_addresses_can_be_nodes() {
         let services = parse(
-            "services:
+            "version: '3.9'\nservices:
                app: {deploy: {replicas: 2}, depends_on: {migrate: {condition: service_completed_successfully}}}
+               debug: {profiles: [never-active]}
                db: {networks: {back: null}}
                migrate: {}
                proxy: {networks: [front, back]}
@@ -122,9 +172,10 @@ mod tests {
             services.unwrap().into_iter().map(|s| (s.name, s.replicas, s.can_be_node)).collect();
         let expected = [
             ("app", 2, true),
+            ("debug", 1, false),
             ("db", 1, true),
             ("migrate", 1, false),
-            ("proxy", 1, false),
+            ("proxy", 1, true),
             ("sidecar", 1, false),
         ];
         assert_eq!(found, expected.map(|(name, replicas, node)| (name.to_owned(), replicas, node)));

@@ -11,9 +11,9 @@ impl Firewall {
     }
 
     pub(super) async fn make_chains(&self, i: usize, agent: &Agent) -> Result<(), String> {
-        make_chain(agent, &self.chain, "INPUT").await?;
+        make_chain(agent, "filter", &self.chain, "INPUT").await?;
         if self.clients[i].is_some() {
-            make_chain(agent, &rules::answers(&self.chain), "OUTPUT").await?;
+            make_chain(agent, "filter", &rules::answers(&self.chain), "OUTPUT").await?;
         }
         Ok(())
     }
@@ -32,15 +32,21 @@ impl Firewall {
         let _moving = self.moving.write().await;
         self.make_chains(i, &end.agent).await?;
         *self.current[i].write() = end.clone();
+        let peer = (0..self.spots.len()).find(|peer| *peer != i).map(|peer| self.spot(peer));
+        self.states[i].lock().await.shaping = Shaping::open(run, &end, peer.as_ref()).await?;
+        self.rejoin(i).await
+    }
+
+    /// A node that was about to leave has kept its network. Brings its faults up to date.
+    pub(crate) async fn stay(&self, i: usize) -> Result<(), String> {
+        let _moving = self.moving.write().await;
+        self.rejoin(i).await
+    }
+
+    async fn rejoin(&self, i: usize) -> Result<(), String> {
         self.absent[i].store(false, Relaxed);
-        let peers: Vec<usize> = (0..self.spots.len()).filter(|peer| *peer != i).collect();
-        {
-            let mut state = self.states[i].lock().await;
-            state.shaping =
-                Shaping::open(run, &end, peers.first().map(|peer| self.spot(*peer)).as_ref()).await?;
-            self.refresh(i, &mut state).await?;
-        }
-        for peer in peers {
+        self.refresh(i, &mut *self.states[i].lock().await).await?;
+        for peer in (0..self.spots.len()).filter(|peer| *peer != i) {
             self.reshape(i, peer).await?;
             if !self.is_absent(peer) {
                 self.refresh(peer, &mut *self.states[peer].lock().await).await?;

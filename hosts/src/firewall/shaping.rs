@@ -7,11 +7,10 @@
 //!             └─ class H:3 …                                          dst n3      everything else passes unshaped
 //! ```
 
-use super::LinkEnd;
-use crate::agent::Request;
+use super::{LinkEnd, make_chain};
 use nemesis::{Capability, LinkShape};
 use serde_json::Value;
-use sorted::Map;
+use sorted::{Map, Set};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
@@ -40,7 +39,7 @@ pub struct Shaping {
 }
 
 /// The part of a shape that is done by tc.
-fn part(shape: LinkShape) -> LinkShape {
+pub(crate) fn part(shape: LinkShape) -> LinkShape {
     LinkShape {
         delay: shape.delay,
         jitter: shape.jitter,
@@ -68,7 +67,7 @@ fn gateway(route: &str, peer: Ipv4Addr) -> Ipv4Addr {
 impl Shaping {
     /// Finds the device through which a node reaches its peers.
     pub async fn open(run: &str, spot: &LinkEnd, peer: Option<&LinkEnd>) -> Result<Shaping, String> {
-        let Some(peer) = peer else { return Ok(Shaping::default()) };
+        let Some(peer) = peer else { return Ok(Shaping { handle: handle(run), ..Shaping::default() }) };
         let route = spot.agent.run(&["ip", "-o", "route", "get", &peer.address.to_string()], None).await?;
         let device = route.split(" dev ").nth(1).and_then(|rest| rest.split_whitespace().next());
         let device = device.ok_or_else(|| format!("{} has no route to {}: {route}", spot.name, peer.name))?;
@@ -78,27 +77,61 @@ impl Shaping {
     /// Which of the kernel's schedulers are there, tried on the node's own loopback device, which
     /// is never shaped.
     pub async fn abilities(&self, spot: &LinkEnd) -> Vec<(Capability, Result<(), String>)> {
-        let netem = try_out(spot, "netem", &["delay", "1ms"]).await;
-        let htb = try_out(spot, "htb", &[]).await;
-        let both = htb.clone().and(netem);
-        let scramble = match &both {
-            Ok(()) => try_copying(spot).await,
-            Err(why) => Err(why.clone()),
-        };
-        let random = ["-m", "statistic", "--mode", "random", "--probability", "0.5"];
-        let lossy = try_rule(spot, "filter", &[&random[..], &["-j", "DROP"]].concat()).await;
-        let lossy = lossy.map_err(|why| lacks(spot, "xt_statistic", "loses packets at random", &why));
-        let reset = ["-p", "tcp", "-j", "REJECT", "--reject-with", "tcp-reset"];
-        let reset = try_rule(spot, "filter", &reset).await;
-        let reset = reset.map_err(|why| lacks(spot, "ipt_REJECT", "resets connections", &why));
-        let resets = lossy.clone().and(reset);
-        vec![
-            (Capability::Loss, lossy),
-            (Capability::Reset, resets),
-            (Capability::Rate, htb),
-            (Capability::Delay, both),
-            (Capability::Scramble, scramble),
-        ]
+        self.needed_abilities(spot, None).await
+    }
+
+    /// The same for those that are needed, if that is known.
+    pub(super) async fn needed_abilities(
+        &self,
+        spot: &LinkEnd,
+        needs: Option<&Set<Capability>>,
+    ) -> Vec<(Capability, Result<(), String>)> {
+        use Capability::{Delay, Loss, Rate, Reset, Scramble};
+        let wanted = |any: &[Capability]| needs.is_none_or(|needs| any.iter().any(|it| needs.contains(it)));
+        let mut all = Vec::new();
+        if wanted(&[Loss, Reset]) {
+            let random = ["-m", "statistic", "--mode", "random", "--probability", "0.5", "-j", "DROP"];
+            let lossy = try_rule(spot, "filter", &random).await;
+            let lossy = lossy.map_err(|why| lacks(spot, "xt_statistic", "loses packets at random", &why));
+            let reset =
+                try_rule(spot, "filter", &["-p", "tcp", "-j", "REJECT", "--reject-with", "tcp-reset"]).await;
+            let reset = reset.map_err(|why| lacks(spot, "ipt_REJECT", "resets connections", &why));
+            all.extend([(Loss, lossy.clone()), (Reset, lossy.and(reset))]);
+        }
+        if wanted(&[Rate, Delay, Scramble]) {
+            let mut so_far = self.try_out(spot, "htb").await;
+            all.push((Rate, so_far.clone()));
+            if so_far.is_ok() && wanted(&[Delay, Scramble]) {
+                so_far = self.try_out(spot, "netem").await;
+            }
+            all.push((Delay, so_far.clone()));
+            if so_far.is_ok() && wanted(&[Scramble]) {
+                so_far = try_copying(spot).await;
+            }
+            all.push((Scramble, so_far));
+        }
+        all
+    }
+
+    /// Adds a root qdisc. The undo names the run's handle, so it spares any other.
+    async fn add_root(&self, spot: &LinkEnd, device: &str, kind: &str) -> Result<(), String> {
+        let major = format!("{}:", self.handle);
+        spot.agent.at_end(&["tc", "qdisc", "del", "dev", device, "root", "handle", &major]).await?;
+        spot.agent
+            .run(&["tc", "qdisc", "add", "dev", device, "root", "handle", &major, kind], None)
+            .await
+            .map(drop)
+    }
+
+    async fn try_out(&self, spot: &LinkEnd, kind: &str) -> Result<(), String> {
+        self.add_root(spot, "lo", kind).await.map_err(|why| {
+            format!(
+                "{} has no `sch_{kind}` in its kernel ({}); load the module, or use a kernel that has it",
+                spot.name,
+                why.lines().last().unwrap_or_default().trim()
+            )
+        })?;
+        spot.agent.run(&["tc", "qdisc", "del", "dev", "lo", "root"], None).await.map(drop)
     }
 
     /// Sets what is done to the packets for one peer. `chain` names the run's chain.
@@ -122,12 +155,8 @@ impl Shaping {
         let (device, handle, class) = (self.device.clone(), self.handle.clone(), peer + 1);
         if !self.rooted {
             self.refuse_anothers(spot).await?;
-            let major = format!("{handle}:");
-            let root = ["tc", "qdisc", "add", "dev", &device, "root", "handle", &major, "htb"];
-            spot.agent.run(&root, None).await?;
+            self.add_root(spot, &device, "htb").await?;
             self.rooted = true;
-            let argv = ["tc", "qdisc", "del", "dev", &device, "root"].map(str::to_owned).to_vec();
-            spot.agent.ask::<()>(Request::AtEnd { argv }).await?;
         }
         let mut batch = Vec::new();
         if now != LinkShape::default() {
@@ -167,25 +196,7 @@ impl Shaping {
         }
         let chain = format!("{chain}{COPIES}");
         if self.copies.is_none() {
-            let iptables = |words: &[&str]| {
-                ["iptables", "-w", "10", "-t", "mangle"]
-                    .iter()
-                    .chain(words)
-                    .map(|w| (*w).to_owned())
-                    .collect::<Vec<_>>()
-            };
-            for (done, undone) in [
-                (iptables(&["-N", &chain]), vec![iptables(&["-X", &chain]), iptables(&["-F", &chain])]),
-                (
-                    iptables(&["-I", "OUTPUT", "1", "-j", &chain]),
-                    vec![iptables(&["-D", "OUTPUT", "-j", &chain])],
-                ),
-            ] {
-                spot.agent.ask::<String>(Request::Run { argv: done, input: None }).await?;
-                for argv in undone {
-                    spot.agent.ask::<()>(Request::AtEnd { argv }).await?;
-                }
-            }
+            make_chain(&spot.agent, "mangle", &chain, "OUTPUT").await?;
             self.copies = Some(chain.clone());
         }
         let mut wanted = self.copied.clone();
@@ -248,19 +259,27 @@ impl Shaping {
         }
     }
 
+    /// How many bytes have passed the class for a peer, if there is one.
+    pub(super) async fn sent(&self, spot: &LinkEnd, peer: usize) -> Option<u64> {
+        self.shaped.get(&peer)?;
+        self.class_counter(spot, peer, "Sent ").await
+    }
+
     async fn read(&self, spot: &LinkEnd, peer: usize) -> u64 {
+        self.class_counter(spot, peer, "overlimits ").await.unwrap_or(0)
+    }
+
+    async fn class_counter(&self, spot: &LinkEnd, peer: usize, label: &str) -> Option<u64> {
         let show = ["tc", "-s", "class", "show", "dev", &self.device];
-        overlimits(&spot.agent.run(&show, None).await.unwrap_or_default(), &self.handle, peer + 1)
+        counter(&spot.agent.run(&show, None).await.ok()?, &self.handle, peer + 1, label)
     }
 }
 
-/// Reads `tc -s class show`.
-fn overlimits(text: &str, handle: &str, class: usize) -> u64 {
-    let name = format!("class htb {handle}:{class} ");
-    let block = text.split("class htb ").map(|b| format!("class htb {b}")).find(|b| b.starts_with(&name));
-    let count =
-        block.as_deref().and_then(|b| b.split("overlimits ").nth(1)).and_then(|r| r.split(' ').next());
-    count.and_then(|n| n.parse().ok()).unwrap_or(0)
+/// Reads the number after `label` from `tc -s class show`.
+fn counter(text: &str, handle: &str, class: usize, label: &str) -> Option<u64> {
+    let name = format!("{handle}:{class} ");
+    let block = text.split("class htb ").find(|block| block.starts_with(&name))?;
+    block.split(label).nth(1)?.split(' ').next()?.parse().ok()
 }
 
 /// What removes a class, its leaf and its filter.
@@ -321,6 +340,9 @@ async fn try_rule(spot: &LinkEnd, table: &str, rule: &[&str]) -> Result<(), Stri
         let argv = [&["iptables", "-w", "10", "-t", table], words].concat();
         spot.agent.run(&argv, None).await
     };
+    for undo in ["-X", "-F"] {
+        spot.agent.at_end(&["iptables", "-w", "10", "-t", table, undo, &chain]).await?;
+    }
     iptables(&["-N", &chain]).await?;
     let tried = iptables(&[&["-A", &chain], rule].concat()).await;
     iptables(&["-F", &chain]).await?;
@@ -332,22 +354,6 @@ async fn try_rule(spot: &LinkEnd, table: &str, rule: &[&str]) -> Result<(), Stri
 fn lacks(spot: &LinkEnd, module: &str, what: &str, said: &str) -> String {
     let said = said.lines().last().unwrap_or_default().trim();
     format!("{} has no `{module}` in its kernel, which {what} ({said}); load the module", spot.name)
-}
-
-async fn try_out(spot: &LinkEnd, kind: &str, arguments: &[&str]) -> Result<(), String> {
-    let add: Vec<&str> =
-        ["tc", "qdisc", "add", "dev", "lo", "root", kind].iter().chain(arguments).copied().collect();
-    match spot.agent.run(&add, None).await {
-        Ok(_) => {
-            spot.agent.run(&["tc", "qdisc", "del", "dev", "lo", "root"], None).await?;
-            Ok(())
-        }
-        Err(why) => Err(format!(
-            "{} has no `sch_{kind}` in its kernel ({}); load the module, or use a kernel that has it",
-            spot.name,
-            why.lines().last().unwrap_or_default().trim()
-        )),
-    }
 }
 
 #[cfg(test)]
@@ -384,8 +390,9 @@ mod tests {
             Sent 100 bytes 2 pkt (dropped 0, overlimits 3 requeues 0)\n backlog 0b 0p requeues 0\n\n\
             class htb 1:12 root leaf 112: prio 0 rate 1Mbit\n Sent 0 bytes 0 pkt (dropped 0, overlimits 17 requeues 0)\n";
         assert_eq!(
-            (overlimits(text, "1", 1), overlimits(text, "1", 12), overlimits(text, "1", 2)),
-            (3, 17, 0)
+            [1, 12, 2].map(|class| counter(text, "1", class, "overlimits ")),
+            [Some(3), Some(17), None]
         );
+        assert_eq!(counter(text, "1", 1, "Sent "), Some(100));
     }
 }

@@ -4,12 +4,14 @@ pub(super) mod ephemeral;
 mod follow;
 mod processes;
 mod select;
+mod successor;
 
 use super::{
-    Deployment, Selection,
+    Deployment, Refusal, Selection,
     created::Created,
     links::Links,
-    route::{Route, Test},
+    proof,
+    route::{Route, out_of_reach},
     watch::Watch,
 };
 use crate::{
@@ -17,10 +19,11 @@ use crate::{
     assembly::{Assembly, Parts},
     clocks::Clocks,
     disks::{Disks, Folder},
+    interrupt::INTERRUPTED,
     owner::fresh_run,
 };
 use ephemeral::{Ephemeral, Purpose};
-use follow::Follower;
+use follow::{Follower, Path};
 use futures_util::future::join_all;
 use nemesis::Capability;
 use processes::Attached;
@@ -28,14 +31,17 @@ pub(super) use select::candidates;
 use std::{net::Ipv4Addr, sync::Arc};
 
 pub(super) async fn check(deployment: &Deployment, selections: &[Selection]) -> Result<Vec<String>, String> {
+    deployment.kubectl.too_old_to_attach().await.map_or(Ok(()), Err)?;
     let chosen = select::all(deployment, selections).await?;
-    let ephemeral = Ephemeral::new(&deployment.kubectl, &deployment.image, &fresh_run());
+    let ephemeral = Ephemeral::new(&deployment.kubectl, &deployment.image, &fresh_run(), deployment.start);
     let tries = chosen.iter().map(async |it| {
         if deployment.needs_firewall() {
             ephemeral.try_out(&it.pod, Purpose::Network).await?;
         }
         if deployment.needs.contains(&Capability::Processes) {
             ephemeral.try_out(&it.pod, Purpose::Processes(&it.container)).await?;
+        } else if !deployment.needs_firewall() && deployment.relay != Some(true) {
+            ephemeral.try_out(&it.pod, Purpose::Route).await?;
         }
         Ok(format!(
             "{}: the existing pod {} at {}, container {}",
@@ -49,7 +55,27 @@ pub(super) async fn prepare(
     deployment: &Deployment,
     selections: &[Selection],
     mut around: Blueprint,
-) -> Result<Assembly, String> {
+) -> anyhow::Result<Assembly> {
+    let interrupt = around.interrupt.clone();
+    let found = interrupt.or_abandon(find(deployment, selections, &mut around)).await;
+    let followers = found.unwrap_or_else(|| Err(INTERRUPTED.to_owned())).map_err(Refusal)?;
+    let mut created = Created::new(around.record.take());
+    let built = interrupt.or_abandon(build(deployment, &around, &followers, &mut created)).await;
+    let built = built.unwrap_or_else(|| Err(INTERRUPTED.to_owned()));
+    if built.is_err() {
+        for trouble in Attached::new(deployment, interrupt, followers, None).tear_down().await {
+            errln!("warning: {trouble}");
+        }
+    }
+    created.finish(built).await.map_err(anyhow::Error::msg)
+}
+
+/// Finds the pods and their ports, and changes nothing.
+async fn find(
+    deployment: &Deployment,
+    selections: &[Selection],
+    around: &mut Blueprint,
+) -> Result<Vec<Arc<Follower>>, String> {
     let chosen = select::all(deployment, selections).await?;
     for (i, it) in chosen.iter().enumerate() {
         let role = around.role_of(i).cloned();
@@ -61,20 +87,16 @@ pub(super) async fn prepare(
             }
         }
     }
-    let mut watches = Vec::new();
-    for selection in selections {
-        let watch = Arc::new(Watch::start(&deployment.kubectl, &selection.selector).await?);
-        watches.extend(selection.nodes.iter().map(|_| watch.clone()));
-    }
-    let followers = Follower::all(deployment, &around, chosen, watches);
-    let mut created = Created::new(around.record.take());
-    let built = build(deployment, &around, &followers, &mut created).await;
-    if built.is_err() {
-        for trouble in Attached::new(followers, None).tear_down().await {
-            errln!("warning: {trouble}");
+    // Not with the selector: the API server reports a pod that stops matching as deleted.
+    let watch = Watch::start(&deployment.kubectl, "").await?;
+    let followers = Follower::all(deployment, around, chosen, selections, watch);
+    if let Some(why) = deployment.without_relay().await? {
+        let tries = followers.iter().map(|it| proof::anything_answers(it.first.address, &it.ports));
+        if join_all(tries).await.contains(&false) {
+            return Err(out_of_reach(&why));
         }
     }
-    created.finish(built).await
+    Ok(followers)
 }
 
 async fn build(
@@ -96,23 +118,27 @@ async fn build(
         node.peers.iter_mut().for_each(|peer| peer.host = host(peer.id));
     }
     let ends: Option<Vec<_>> = followers.iter().map(|follower| follower.link_end()).collect();
-    let tests: Vec<Test<'_>> = match &ends {
-        Some(ends) => ends.iter().map(|end| Test::Agent(end.address, &end.agent)).collect(),
-        None => {
-            let last = |i: usize| members[i].ports.get(around.ports_of(i).last()?).copied();
-            (0..members.len()).filter_map(last).map(Test::Port).collect()
-        }
+    let proofs = async { join_all(followers.iter().map(|it| it.prove_first())).await.into_iter().collect() };
+    let mut route = Route::find(deployment, &around.run, proofs, created).await?;
+    let path = match route.is_relayed() {
+        true => Path::Relayed,
+        false if deployment.replaces_pods => Path::Forwarded,
+        false => Path::Fixed,
     };
-    let mut route = Route::find(deployment, &around.run, &tests, created).await?;
+    for follower in followers {
+        follower.path.get_or_init(|| path);
+    }
     let moving = followers.iter().map(|follower| follower.address.subscribe());
-    let forwards = route.is_relayed() || deployment.replaces_pods;
-    let forwarded = forwards.then(|| route.forward(&members, moving.collect())).transpose()?;
+    let forwarded = (path != Path::Fixed).then(|| route.forward(&members, moving.collect())).transpose()?;
     let links = Links::open(around, ends, route).await?;
     let folders = (0..members.len()).map(|i| Folder { backing: data(i), mount: None, agent: None });
     let assembly = Assembly::new(Parts {
         adapter: around.adapter.clone(),
         logs: around.names.iter().map(|name| around.store.node_log(name)).collect(),
-        processes: Box::new(Attached::new(followers.to_vec(), links.firewall.clone()).following()),
+        processes: Box::new(
+            Attached::new(deployment, around.interrupt.clone(), followers.to_vec(), links.firewall.clone())
+                .following(),
+        ),
         network: Box::new(links),
         clocks: Clocks::new(members.len(), Err("the clocks of existing pods are left alone".to_owned())),
         disks: Disks::new(folders.collect(), None),

@@ -3,6 +3,7 @@
 use super::{
     Kubectl,
     attach::ephemeral::{Ephemeral, Purpose},
+    created::START,
     job::{self, MANAGED_BY, OWNER, RUN},
     pod::{Pod, items, text},
     watch::Watch,
@@ -51,7 +52,11 @@ pub async fn clean(kubectl: &Kubectl, run: Option<&str>, only_list: bool) -> Cle
             if only_list {
                 out.left.push(format!("{thing}: their agent was killed"));
             } else {
-                note(&mut out, thing, repair(&Ephemeral::new(kubectl, image, run), &watch, &pod, run).await);
+                note(
+                    &mut out,
+                    thing,
+                    repair(&Ephemeral::new(kubectl, image, run, START), &watch, &pod, run).await,
+                );
             }
         }
     }
@@ -103,9 +108,9 @@ async fn repair(ephemeral: &Ephemeral, watch: &Watch, pod: &Pod, run: &str) -> R
                 iptables(&["-X", &chain]).await?;
             }
         }
-        let root = format!("qdisc htb {}: dev ", shaping::handle(run));
+        let root = format!(" {}: dev ", shaping::handle(run));
         for line in agent.run(&["tc", "qdisc", "show"], None).await?.lines() {
-            if let Some(device) = line.strip_prefix(&root).and_then(|rest| rest.split(' ').next()) {
+            if let Some(device) = line.split_once(&root).and_then(|(_, rest)| rest.split(' ').next()) {
                 agent.run(&["tc", "qdisc", "del", "dev", device, "root"], None).await?;
             }
         }

@@ -1,8 +1,8 @@
 //! The Jobs and agents of a run, from their creation to their removal.
 
 use super::{
-    Kubectl,
-    job::Job,
+    Deployment, Kubectl,
+    job::{self, Job},
     pod::{Pod, items, text},
     watch::Watch,
 };
@@ -14,32 +14,38 @@ use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
 /// How long a Job may take to create its pods.
 const CREATION: Duration = Duration::from_secs(30);
-/// How long they may take to be scheduled, to pull their images and to start.
+/// How long they may take to be scheduled, to pull their images and to start, unless the test sets a bound.
 pub(super) const START: Duration = Duration::from_secs(300);
 
 pub(super) struct Created {
     jobs: Vec<Job>,
+    /// The name of a Job whose creation was requested and not confirmed.
+    requested: Option<(Kubectl, String)>,
     agents: Vec<Arc<Agent>>,
     _record: Option<Record>,
 }
 
 impl Created {
     pub(super) fn new(record: Option<Record>) -> Self {
-        Created { jobs: vec![], agents: vec![], _record: record }
+        Created { jobs: vec![], requested: None, agents: vec![], _record: record }
     }
 
     /// Creates Jobs and waits for their pods. Returns each pod's name and address, by Job and index.
     pub(super) async fn start(
         &mut self,
-        kubectl: &Kubectl,
+        Deployment { kubectl, start, .. }: &Deployment,
         manifests: &[Value],
     ) -> Result<Vec<(String, Ipv4Addr)>, String> {
         let first = self.jobs.len();
         for manifest in manifests {
+            self.requested = Some((kubectl.clone(), text(&manifest["metadata"]["name"]).to_owned()));
             self.jobs.push(Job::create(kubectl, manifest).await?);
+            self.requested = None;
         }
-        let waits =
-            self.jobs[first..].iter().zip(manifests).map(|(job, manifest)| running(kubectl, job, manifest));
+        let waits = self.jobs[first..]
+            .iter()
+            .zip(manifests)
+            .map(|(job, manifest)| running(kubectl, job, manifest, *start));
         Ok(futures_util::future::try_join_all(waits).await?.concat())
     }
 
@@ -65,14 +71,20 @@ impl Created {
     }
 }
 
-async fn running(kubectl: &Kubectl, job: &Job, manifest: &Value) -> Result<Vec<(String, Ipv4Addr)>, String> {
+async fn running(
+    kubectl: &Kubectl,
+    job: &Job,
+    manifest: &Value,
+    limit: Duration,
+) -> Result<Vec<(String, Ipv4Addr)>, String> {
     let count = manifest["spec"]["completions"].as_u64().unwrap_or(0) as usize;
     let containers = &manifest["spec"]["template"]["spec"]["containers"];
     let runs = |pod: &Pod| items(containers).all(|container| pod.is_running(text(&container["name"])));
     let watch = Watch::start(kubectl, &job.selector()).await?;
-    watch.until(CREATION, |pods| (pods.len() >= count).then_some(())).await.ok_or_else(|| {
+    let creation = CREATION.min(limit);
+    watch.until(creation, |pods| (pods.len() >= count).then_some(())).await.ok_or_else(|| {
         format!(
-            "the Job {} has created {} of {count} pods in {CREATION:?}; look for a quota or an admission rule in \
+            "the Job {} has created {} of {count} pods in {creation:?}; look for a quota or an admission rule in \
              `kubectl get events`",
             job.name(),
             watch.pods().len()
@@ -83,9 +95,9 @@ async fn running(kubectl: &Kubectl, job: &Job, manifest: &Value) -> Result<Vec<(
         None if pods.len() < count => Some(Err(format!("a pod of the Job {} was deleted", job.name()))),
         None => pods.iter().all(runs).then(|| Ok(pods.to_vec())),
     };
-    let mut pods = watch.until(START, settled).await.ok_or_else(|| {
+    let mut pods = watch.started(limit, settled, Pod::pull_error).await.ok_or_else(|| {
         let delays: Vec<String> = watch.pods().iter().filter(|pod| !runs(pod)).map(Pod::delay).collect();
-        format!("the pods did not start within {START:?}: {}", delays.join("; "))
+        format!("the pods did not start within {limit:?} (`bounds.set-up`): {}", delays.join("; "))
     })??;
     pods.sort_by_key(Pod::index);
     let located = |pod: Pod| {
@@ -99,7 +111,10 @@ async fn running(kubectl: &Kubectl, job: &Job, manifest: &Value) -> Result<Vec<(
 impl Part for Created {
     async fn tear_down(&self) -> Vec<String> {
         let closed = join_all(self.agents.iter().map(|agent| agent.close())).await;
-        let deleted = join_all(self.jobs.iter().map(Job::delete)).await;
+        let mut deleted = join_all(self.jobs.iter().map(Job::delete)).await;
+        if let Some((kubectl, name)) = &self.requested {
+            deleted.push(job::delete(kubectl, name).await);
+        }
         closed.into_iter().flatten().chain(deleted.into_iter().filter_map(Result::err)).collect()
     }
 }

@@ -109,6 +109,12 @@ impl Kubectl {
         Ok(Pod::list(&self.json(&["get", "pods", "--output=json", &format!("--selector={selector}")]).await?))
     }
 
+    /// Why this `kubectl` cannot attach to pods, if its version says so.
+    pub async fn too_old_to_attach(&self) -> Option<String> {
+        // A wrapper may not tell its version. The dry run of the first ephemeral container decides then.
+        too_old_to_attach(&self.json(&["version", "--client", "--output=json"]).await.ok()?)
+    }
+
     /// Connects to the agent that is the command of a running container.
     pub(super) async fn agent(&self, pod: &str, container: &str) -> Result<Arc<Agent>, String> {
         let command = self.command(&["attach", "--stdin", "--quiet", pod, "--container", container]);
@@ -124,6 +130,15 @@ impl Kubectl {
             spawner::spawn(command).await.map_err(|error| format!("cannot run `kubectl`: {error}"))?;
         Ok(Background(child))
     }
+}
+
+/// Before 1.32, `kubectl patch` knows only the subresources `status` and `scale`.
+fn too_old_to_attach(version: &Value) -> Option<String> {
+    let number =
+        |key: &str| version["clientVersion"][key].as_str()?.trim_end_matches('+').parse::<u32>().ok();
+    let (major, minor) = (number("major")?, number("minor")?);
+    ((major, minor) < (1, 32))
+        .then(|| format!("attaching needs kubectl 1.32 or later, and this is {major}.{minor}"))
 }
 
 impl fmt::Display for Kubectl {
@@ -145,6 +160,17 @@ impl Drop for Background {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn attaching_needs_a_recent_kubectl() {
+        let is_too_old = |minor: &str| {
+            too_old_to_attach(&serde_json::json!({"clientVersion": {"major": "1", "minor": minor}})).is_some()
+        };
+        assert_eq!(
+            ["9", "31", "31+", "32", "34+", ""].map(is_too_old),
+            [true, true, true, false, false, false]
+        );
+    }
 
     #[tokio::test]
     async fn names_that_would_fall_back_to_the_current_ones_are_refused() {

@@ -1,9 +1,9 @@
 //! The links between pods: a firewall if the plan needs one, and the clients' route.
 
-use super::route::Route;
+use super::{bypass::Bypasses, route::Route};
 use crate::{
     Blueprint, Part,
-    firewall::{Firewall, LinkEnd},
+    firewall::{Firewall, LinkEnd, Options, shaping},
     network::Network,
 };
 use async_trait::async_trait;
@@ -14,6 +14,7 @@ use std::{net::Ipv4Addr, sync::Arc};
 pub(super) struct Links {
     pub(super) firewall: Option<Arc<Firewall>>,
     route: Route,
+    bypasses: Bypasses,
 }
 
 impl Links {
@@ -23,10 +24,13 @@ impl Links {
         ends: Option<Vec<LinkEnd>>,
         route: Route,
     ) -> Result<Links, String> {
-        let Some(ends) = ends else { return Ok(Links { firewall: None, route }) };
-        let sources = Some(&route.sources[..]).filter(|sources| !sources.is_empty());
-        let firewall = Firewall::open_for(&around.run, ends, around.client_ports(), sources).await?;
-        Ok(Links { firewall: Some(Arc::new(firewall)), route })
+        let Some(ends) = ends else {
+            return Ok(Links { firewall: None, route, bypasses: Bypasses::default() });
+        };
+        let options =
+            Options { sources: Some(&route.sources), needs: Some(&around.needs), ..Options::default() };
+        let firewall = Firewall::open_for(&around.run, ends, around.client_ports(), options).await?;
+        Ok(Links { firewall: Some(Arc::new(firewall)), route, bypasses: Bypasses::default() })
     }
 }
 
@@ -46,7 +50,16 @@ impl Part for Links {
 #[async_trait]
 impl Network for Links {
     async fn shape(&self, links: &Map<Link, LinkShape>) -> Result<(), String> {
-        self.firewall.as_ref().ok_or("the pods were not prepared for network faults")?.shape(links).await
+        let firewall = self.firewall.as_ref().ok_or("the pods were not prepared for network faults")?;
+        self.bypasses.end(firewall, links.keys().collect()).await;
+        firewall.shape(links).await?;
+        let shaped = links.iter().filter(|(_, shape)| shaping::part(**shape) != LinkShape::default());
+        self.bypasses.begin(firewall, shaped.map(|(link, _)| link).collect()).await;
+        Ok(())
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        Vec::from_iter(self.bypasses.warning())
     }
 
     fn client_addresses(&self) -> Set<Ipv4Addr> {
@@ -61,6 +74,10 @@ impl Network for Links {
     }
 
     async fn probe(&self, link: &Link, packets: u32) -> Option<Probe> {
-        self.firewall.as_ref()?.probe(link, packets).await
+        self.firewall
+            .as_ref()?
+            .probe(link, packets)
+            .await
+            .inspect(|probe| self.bypasses.probed(link, probe.sent))
     }
 }

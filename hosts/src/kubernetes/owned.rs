@@ -7,7 +7,8 @@ use super::{
     job::Job,
     links::Links,
     manifest::{self, AGENT, DATA, NODE, Privileges, WORK},
-    route::{Route, Test},
+    proof,
+    route::Route,
 };
 use crate::{
     Blueprint, NoPart,
@@ -15,6 +16,7 @@ use crate::{
     clocks::Clocks,
     disks::{Disks, Folder},
     firewall::LinkEnd,
+    interrupt::INTERRUPTED,
     owner::fresh_run,
     ssh::processes::{Place, RemoteProcesses},
 };
@@ -62,8 +64,8 @@ pub(super) async fn prepare(
     mut around: Blueprint,
 ) -> Result<Assembly, String> {
     let mut created = Created::new(around.record.take());
-    let built = build(deployment, nodes, &around, &mut created).await;
-    created.finish(built).await
+    let built = around.interrupt.or_abandon(build(deployment, nodes, &around, &mut created)).await;
+    created.finish(built.unwrap_or_else(|| Err(INTERRUPTED.to_owned()))).await
 }
 
 async fn build(
@@ -73,7 +75,7 @@ async fn build(
     created: &mut Created,
 ) -> Result<Assembly, String> {
     let kubectl = &deployment.kubectl;
-    let pods = created.start(kubectl, &jobs(deployment, nodes, &around.run).await?).await?;
+    let pods = created.start(deployment, &jobs(deployment, nodes, &around.run).await?).await?;
     let addresses: Vec<Ipv4Addr> = pods.iter().map(|(_, address)| *address).collect();
     let foreign: Vec<usize> = (0..nodes.len()).filter(|i| nodes[*i].1 != deployment.image).collect();
     let containers = pods.iter().map(|(pod, _)| (&**pod, AGENT));
@@ -83,9 +85,9 @@ async fn build(
     let mut parents = agents.clone();
     foreign.iter().zip(in_foreign_images).for_each(|(i, agent)| parents[*i] = agent);
 
-    let tests: Vec<_> =
-        addresses.iter().zip(&agents).map(|(address, agent)| Test::Agent(*address, agent)).collect();
-    let mut route = Route::find(deployment, &around.run, &tests, created).await?;
+    let proofs = addresses.iter().zip(&agents).map(|(address, agent)| proof::source(agent, *address, &[]));
+    let proofs = async { Ok(futures_util::future::join_all(proofs).await) };
+    let mut route = Route::find(deployment, &around.run, proofs, created).await?;
     let members = around.members(&addresses, |_| DATA.into()).map_err(|error| error.to_string())?;
     let fixed = addresses.iter().map(|address| tokio::sync::watch::channel(Some(*address)).1);
     let forwarded = route.is_relayed().then(|| route.forward(&members, fixed.collect())).transpose()?;

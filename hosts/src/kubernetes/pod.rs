@@ -1,18 +1,19 @@
 //! What Tribunal reads from a pod's JSON. Pure.
 
 use serde_json::Value;
-use std::{collections::BTreeMap, net::Ipv4Addr};
+use std::{collections::BTreeMap, net::Ipv4Addr, time::Duration};
 
 /// The reasons of a waiting container that do not pass by themselves.
-const HOPELESS: [&str; 7] = [
-    "ErrImagePull",
+const HOPELESS: [&str; 5] = [
     "ErrImageNeverPull",
-    "ImagePullBackOff",
     "InvalidImageName",
     "CreateContainerConfigError",
     "CreateContainerError",
     "RunContainerError",
 ];
+
+/// Those that may pass: the kubelet also reports its own rate limit for pulls in this way, and tries again.
+const PULL_ERRORS: [&str; 2] = ["ErrImagePull", "ImagePullBackOff"];
 
 /// A pod at one moment.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,6 +49,9 @@ fn ending(terminated: &Value) -> Option<String> {
 }
 
 impl Pod {
+    /// How long a [pull error](Pod::pull_error) may last before the pod is given up.
+    pub const PULL_PATIENCE: Duration = Duration::from_secs(60);
+
     pub(super) fn new(json: &Value) -> Pod {
         let metadata = &json["metadata"];
         Pod {
@@ -123,6 +127,19 @@ impl Pod {
         Some(format!("the container `{container}` of the pod {} {why}", self.name))
     }
 
+    pub(super) fn pull_error_of(&self, container: &str) -> Option<String> {
+        let waiting = &self.status(container)["state"]["waiting"];
+        let (reason, message) = (text(&waiting["reason"]), text(&waiting["message"]));
+        PULL_ERRORS.contains(&reason).then(|| {
+            format!("the container `{container}` of the pod {} cannot start: {reason}: {message}", self.name)
+        })
+    }
+
+    /// Why the last attempt to pull one of its images has failed, if it has.
+    pub fn pull_error(&self) -> Option<String> {
+        self.statuses().find_map(|status| self.pull_error_of(text(&status["name"])))
+    }
+
     /// Why a new pod will not run, if that is certain.
     pub fn obstacle(&self) -> Option<String> {
         let mut failed = self.statuses().filter(|status| status["state"]["terminated"]["exitCode"] != 0);
@@ -173,8 +190,11 @@ mod tests {
         };
         assert_eq!(waiting("ContainerCreating").obstacle(), None);
         assert_eq!(waiting("ContainerCreating").delay(), "the pod db-0: ContainerCreating");
+        assert!(
+            waiting("InvalidImageName").obstacle().is_some() && waiting("ErrImagePull").obstacle().is_none()
+        );
         assert_eq!(
-            waiting("ErrImagePull").obstacle().unwrap(),
+            waiting("ErrImagePull").pull_error().unwrap(),
             "the container `db` of the pod db-0 cannot start: ErrImagePull: m"
         );
     }

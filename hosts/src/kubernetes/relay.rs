@@ -78,7 +78,10 @@ impl Relay {
         let mut command = tokio::process::Command::from(command);
         command.process_group(0).kill_on_drop(true);
         let mut process =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+        if let Some(errors) = process.stderr.take() {
+            tokio::spawn(crate::agents::pass_on(tokio::io::BufReader::new(errors)));
+        }
         let (output, input) = process.stdout.take().zip(process.stdin.take()).expect("they are piped");
         Relay::over(tokio::io::join(output, input), Some(process)).await
     }

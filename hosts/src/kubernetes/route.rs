@@ -5,45 +5,20 @@ use super::{
     created::Created,
     forward::{Address, Target},
     manifest::{self, AGENT, Privileges},
-    relay::{self, Relay},
+    relay::Relay,
 };
-use crate::{Node, agent::Extension, agents::Agent};
-use futures_util::future::join_all;
+use crate::Node;
 use sorted::Map;
 use std::{
+    collections::BTreeSet,
     net::{Ipv4Addr, SocketAddr},
     sync::Arc,
-    time::Duration,
 };
-use tokio::{io::AsyncReadExt, task::JoinSet, time::timeout};
+use tokio::task::JoinSet;
 
-/// How long a pod may take to answer at its own address.
-const DIRECT: Duration = Duration::from_secs(3);
-
-/// How to find out whether a pod's address can be reached.
-pub(super) enum Test<'a> {
-    /// Ask the agent in the pod to accept a connection. That also shows where clients come from.
-    Agent(Ipv4Addr, &'a Agent),
-    /// Connect to the node.
-    Port(SocketAddr),
-}
-
-impl Test<'_> {
-    /// `None` if the pod is out of reach. Otherwise the address that it sees, if known.
-    async fn run(&self) -> Option<Option<Ipv4Addr>> {
-        let (address, agent) = match self {
-            Test::Port(port) => return timeout(DIRECT, relay::dial(*port)).await.ok()?.ok().map(|_| None),
-            Test::Agent(address, agent) => (*address, agent),
-        };
-        // Another machine may have the pod's address in the tester's own network.
-        let token = format!("{:016x}", rand::random::<u64>());
-        let port: u16 = agent.send(Extension::Greet { token: token.clone() }).await.ok()?;
-        let mut greeting = String::new();
-        let read =
-            async { relay::dial((address, port).into()).await?.take(64).read_to_string(&mut greeting).await };
-        timeout(DIRECT, read).await.ok()?.ok()?;
-        Some(greeting.strip_prefix(&token)?.trim().parse().ok())
-    }
+/// The error for pods that clients cannot reach, given why there is no relay.
+pub(super) fn out_of_reach(without_relay: &str) -> String {
+    format!("connections from this machine are not shown to arrive at the pods, and {without_relay}")
 }
 
 /// The way to all pods of a run.
@@ -56,31 +31,40 @@ pub(super) struct Route {
 }
 
 impl Route {
-    /// Starts a relay pod if that is asked for or needed.
+    /// Starts a relay pod if that is asked for, or unless `proofs` has a [source](super::proof::source) for
+    /// every pod.
     pub(super) async fn find(
         deployment: &Deployment,
         run: &str,
-        tests: &[Test<'_>],
+        proofs: impl Future<Output = Result<Vec<Option<Ipv4Addr>>, String>>,
         created: &mut Created,
     ) -> Result<Route, String> {
         if deployment.relay != Some(true) {
-            let seen = join_all(tests.iter().map(Test::run)).await;
-            if deployment.relay == Some(false) || seen.iter().all(Option::is_some) {
-                let mut sources: Vec<Ipv4Addr> = seen.into_iter().flatten().flatten().collect();
-                sources.sort();
-                sources.dedup();
-                return Ok(Route { sources, ..Route::default() });
+            if let Some(sources) = proofs.await?.into_iter().collect::<Option<BTreeSet<_>>>() {
+                return Ok(Route { sources: Vec::from_iter(sources), ..Route::default() });
             }
+            deployment.without_relay().await?.map_or(Ok(()), |why| Err(out_of_reach(&why)))?;
         }
         let (kubectl, image) = (&deployment.kubectl, &deployment.image);
         let pod = manifest::pod(run, image, image, Privileges::Restricted);
         let job = manifest::job(run, "relay", 1, deployment.lifetime, pod);
-        let started = created.start(kubectl, &[job]).await;
+        let started = created.start(deployment, &[job]).await;
         let (pod, address) = started.map_err(|why| format!("cannot start the relay pod: {why}"))?.remove(0);
         // This agent only holds the lease. What is attached goes to the pod's log, so the relay is not.
         created.agents(kubectl, &[(&pod, AGENT)]).await?;
-        let command =
-            kubectl.command(&["exec", "--stdin", &pod, "--", "tribunal", "agent", "--run", run, "--relay"]);
+        let command = kubectl.command(&[
+            "exec",
+            "--stdin",
+            &pod,
+            "--container",
+            AGENT,
+            "--",
+            "tribunal",
+            "agent",
+            "--run",
+            run,
+            "--relay",
+        ]);
         let relay = Relay::open(command).await.map_err(|error| format!("cannot open the relay: {error}"))?;
         Ok(Route { relay: Some(Arc::new(relay)), sources: vec![address], ports: JoinSet::new() })
     }

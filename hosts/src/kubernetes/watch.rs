@@ -14,6 +14,9 @@ use tokio::{
     task::JoinSet,
 };
 
+/// Longer than any run.
+pub(super) const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
+
 /// A watch, which ends when it is dropped.
 pub(super) struct Watch {
     pods: watch::Receiver<Vec<Pod>>,
@@ -59,6 +62,33 @@ impl Watch {
         });
         drop(tokio::time::timeout(limit, wait).await);
         found
+    }
+
+    /// [`Watch::until`] for containers that start. It also ends with a pull error that lasts.
+    pub(super) async fn started<T>(
+        &self,
+        limit: Duration,
+        settled: impl FnMut(&[Pod]) -> Option<Result<T, String>>,
+        pull_error: impl Fn(&Pod) -> Option<String>,
+    ) -> Option<Result<T, String>> {
+        let failing = |pods: &[Pod]| pods.iter().find_map(&pull_error);
+        let lasting = async {
+            loop {
+                let why = self.until(FOREVER, &failing).await?;
+                if self
+                    .until(Pod::PULL_PATIENCE, |pods| failing(pods).is_none().then_some(()))
+                    .await
+                    .is_none()
+                {
+                    return Some(Err(why));
+                }
+            }
+        };
+        let ended = tokio::select! {
+            ended = self.until(limit, settled) => ended,
+            failed = lasting => failed,
+        };
+        ended.or_else(|| failing(&self.pods.borrow()).map(Err))
     }
 }
 

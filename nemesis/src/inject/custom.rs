@@ -5,8 +5,10 @@
 //! ```
 //! The targets are held throughout, so no other fault on them can be mistaken for this one.
 
-use super::{MS, Nemesis, Running, healing::LIMIT};
-use crate::{ClusterError, CustomFault, Effect, Injector, NodeName, NodeState, Step, kind::Method};
+use super::{MS, Nemesis, Running, all_of, healing::LIMIT};
+use crate::{
+    ClusterError, CustomFault, Effect, FaultError, Injector, NodeName, NodeState, Step, kind::Method,
+};
 use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 
@@ -24,9 +26,32 @@ async fn await_recovery(nemesis: &Nemesis, targets: &[NodeName]) {
     let deadline = nemesis.timeline.now() + LIMIT;
     for node in targets {
         let recovering = nemesis.recovering.lock().remove(node);
-        while recovering && nemesis.timeline.now() < deadline && !nemesis.cluster.answers(node).await {
+        let waits = || recovering && nemesis.timeline.now() < deadline && !*nemesis.interrupt.borrow();
+        while waits() && !nemesis.cluster.answers(node).await {
             nemesis.timeline.sleep_until(nemesis.timeline.now() + POLL).await;
         }
+    }
+}
+
+async fn bring_back(nemesis: &Nemesis, node: &NodeName) -> Result<(), ClusterError> {
+    if let NodeState::Dead(_) = nemesis.cluster.state(node).await {
+        nemesis.cluster.start(node).await?;
+        nemesis.recovering.lock().insert(node.clone());
+    }
+    nemesis.cluster.excuse(node, false);
+    Ok(())
+}
+
+/// Abandons a call of the user's code at an interrupt. Never for `heal`.
+async fn unless_interrupted<T>(
+    nemesis: &Nemesis,
+    call: impl Future<Output = Result<T, FaultError>>,
+) -> Result<T, FaultError> {
+    let mut interrupt = nemesis.interrupt.clone();
+    tokio::select! {
+        biased;
+        Ok(()) = async { interrupt.wait_for(|interrupted| *interrupted).await.map(drop) } => Err("the run was interrupted".into()),
+        result = call => result,
     }
 }
 
@@ -39,13 +64,8 @@ impl Custom<'_> {
     ) -> Result<(), ClusterError> {
         self.0.heal(step, &run.targets).await.map_err(|why| failed("heal", run, why))?;
         if self.0.takes_down(&step.fault) {
-            for node in &run.targets {
-                if let NodeState::Dead(_) = nemesis.cluster.state(node).await {
-                    nemesis.cluster.start(node).await?;
-                    nemesis.recovering.lock().insert(node.clone());
-                }
-                nemesis.cluster.excuse(node, false);
-            }
+            // At the same time, since an orchestrator may take its whole bound for each.
+            all_of(run.targets.iter().map(|node| Box::pin(bring_back(nemesis, node)) as _).collect()).await?;
             await_recovery(nemesis, &run.targets).await;
         }
         Ok(())
@@ -68,7 +88,9 @@ impl Method<CustomFault> for Custom<'_> {
         if self.0.takes_down(&step.fault) {
             run.targets.iter().for_each(|node| nemesis.cluster.excuse(node, true));
         }
-        self.0.inject(step, &run.targets).await.map_err(|why| failed("inject into", run, why))
+        unless_interrupted(nemesis, self.0.inject(step, &run.targets))
+            .await
+            .map_err(|why| failed("inject into", run, why))
     }
 
     async fn last(
@@ -80,7 +102,7 @@ impl Method<CustomFault> for Custom<'_> {
         stop: &CancellationToken,
     ) {
         while run.receipt.error.is_none() {
-            match self.0.observe(step, &run.targets).await {
+            match unless_interrupted(nemesis, self.0.observe(step, &run.targets)).await {
                 Ok(effect) => run.receipt.effect = effect,
                 Err(why) => {
                     run.receipt.error = Some(failed("observe", run, why).to_string());

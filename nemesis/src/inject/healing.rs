@@ -45,7 +45,7 @@ impl Nemesis {
                 run.receipt.unhealed |= run.still_in_force;
                 return Effect::missing(missing);
             }
-            if stop.is_cancelled() && over(LIMIT / 2, LOOKS / 2) {
+            if *self.interrupt.borrow() || stop.is_cancelled() && over(LIMIT / 2, LOOKS / 2) {
                 return Effect::missing("not observed: the run was ending");
             }
             self.timeline.sleep_until(self.timeline.now() + 25 * MS).await;

@@ -7,16 +7,18 @@ use crate::{
     agents::Agent,
     kubernetes::{
         Kubectl,
-        created::START,
         manifest::{self, Privileges},
         pod::Pod,
         watch::Watch,
     },
 };
 use serde_json::json;
-use std::sync::{
-    Arc,
-    atomic::{AtomicU32, Ordering::Relaxed},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
+    time::Duration,
 };
 
 /// What an agent is for.
@@ -25,6 +27,8 @@ pub(in crate::kubernetes) enum Purpose<'a> {
     Network,
     /// The processes of this container.
     Processes(&'a str),
+    /// Proving the route to a pod that has no other agent.
+    Route,
     /// Removing the rules that a killed agent has left.
     Repair,
 }
@@ -35,15 +39,18 @@ pub(in crate::kubernetes) struct Ephemeral {
     pub(super) kubectl: Kubectl,
     image: String,
     pub(super) run: String,
+    /// How long a container may take to start.
+    start: Duration,
     next: AtomicU32,
 }
 
 impl Ephemeral {
-    pub(in crate::kubernetes) fn new(kubectl: &Kubectl, image: &str, run: &str) -> Self {
+    pub(in crate::kubernetes) fn new(kubectl: &Kubectl, image: &str, run: &str, start: Duration) -> Self {
         Ephemeral {
             kubectl: kubectl.clone(),
             image: image.to_owned(),
             run: run.to_owned(),
+            start,
             next: AtomicU32::new(1),
         }
     }
@@ -53,10 +60,14 @@ impl Ephemeral {
         let (word, target, number) = match purpose {
             Purpose::Network => ("network", None, self.next.fetch_add(1, Relaxed)),
             Purpose::Processes(target) => ("processes", Some(target), self.next.fetch_add(1, Relaxed)),
+            Purpose::Route => ("route", None, self.next.fetch_add(1, Relaxed)),
             Purpose::Repair => ("repair", None, rand::random()),
         };
         let name = format!("tribunal-{}-{word}-{number}", self.run);
-        let privileges = Privileges::Added { network: target.is_none(), tracing: target.is_some() };
+        let privileges = match purpose {
+            Purpose::Route => Privileges::Restricted,
+            _ => Privileges::Added { network: target.is_none(), tracing: target.is_some() },
+        };
         let mut container = manifest::agent(&self.run, &name, &self.image, privileges);
         container["targetContainerName"] = target.into();
         // The uid cannot be changed, so this fails for another pod of the same name.
@@ -85,9 +96,12 @@ impl Ephemeral {
             Some(now) if now.is_running(&name) => Some(Ok(())),
             Some(now) => now.obstacle_of(&name).map(Err),
         };
-        let started = watch.until(START, settled).await;
+        let started = watch.started(self.start, settled, |now| now.pull_error_of(&name)).await;
         started.ok_or_else(|| {
-            format!("an ephemeral container of the pod {} did not start in {START:?}", pod.name)
+            format!(
+                "an ephemeral container of the pod {} did not start within {:?} (`bounds.set-up`)",
+                pod.name, self.start
+            )
         })??;
         self.kubectl.agent(&pod.name, &name).await
     }

@@ -7,10 +7,12 @@ use crate::{
     deaths::Deaths,
     firewall::Firewall,
     footprint::Footprint,
+    interrupt::{INTERRUPTED, Interrupt},
+    kubernetes::Deployment,
     processes::Processes,
 };
 use async_trait::async_trait;
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_all};
 use nemesis::NodeState;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -21,7 +23,7 @@ use tokio::task::JoinSet;
 const REPORT: Duration = Duration::from_secs(30);
 /// How long a container may take to end on SIGTERM before it is killed.
 const GRACE: Duration = Duration::from_secs(8);
-/// How long a node may take to come back. The kubelet's back-off grows to five minutes.
+/// How far the wait for a node is extended. The kubelet's back-off grows to five minutes.
 const RETURN: Duration = Duration::from_secs(360);
 
 /// What the nemesis has done to a node.
@@ -33,22 +35,32 @@ struct Intent {
     struck: bool,
     paused: bool,
     excused: bool,
+    /// Whether it has missed its bound for coming back, so that nothing waits for it again.
+    overdue: bool,
 }
 
 pub(super) struct Attached {
     followers: Vec<Arc<Follower>>,
     firewall: Option<Arc<Firewall>>,
     intents: Vec<Mutex<Intent>>,
+    heal: Duration,
+    extends_heal: bool,
+    interrupt: Interrupt,
     deaths: Deaths,
     warnings: Mutex<Vec<String>>,
     tasks: Mutex<JoinSet<()>>,
 }
 
 impl Attached {
-    pub(super) fn new(followers: Vec<Arc<Follower>>, firewall: Option<Arc<Firewall>>) -> Self {
+    pub(super) fn new(
+        &Deployment { heal, extends_heal, .. }: &Deployment,
+        interrupt: Interrupt,
+        followers: Vec<Arc<Follower>>,
+        firewall: Option<Arc<Firewall>>,
+    ) -> Self {
         let intents = followers.iter().map(|_| Mutex::default()).collect();
         let (deaths, warnings, tasks) = Default::default();
-        Attached { followers, firewall, intents, deaths, warnings, tasks }
+        Attached { followers, firewall, intents, heal, extends_heal, interrupt, deaths, warnings, tasks }
     }
 
     /// Begins to follow the nodes.
@@ -86,16 +98,32 @@ impl Attached {
     ) -> Result<T, String> {
         let mut seen = self.followers[i].seen.subscribe();
         let wait = seen.wait_for(|seen| find(seen).is_some() || seen.lost.is_some());
-        let seen = tokio::time::timeout(limit, wait).await.ok().and_then(Result::ok);
+        let seen = tokio::select! {
+            biased;
+            seen = tokio::time::timeout(limit, wait) => seen.ok().and_then(Result::ok),
+            () = self.interrupt.requested() => return Err(INTERRUPTED.to_owned()),
+        };
         let seen = seen.ok_or_else(|| format!("Kubernetes did not report that within {limit:?}"))?;
         find(&seen).ok_or_else(|| seen.lost.clone().unwrap_or_default())
     }
 
     /// The running instance of a node, for which it may have to wait.
     async fn life(&self, i: usize) -> Result<Life, String> {
-        let life = self.until(i, RETURN, |seen| seen.life.clone()).await;
-        self.account(i);
-        life
+        let running = |seen: &Seen| seen.life.clone().filter(|_| !seen.leaving);
+        let overdue = self.intents[i].lock().overdue;
+        let mut life = self.until(i, if overdue { Duration::ZERO } else { self.heal }, running).await;
+        let mut limit = self.heal;
+        if life.is_err() && !overdue && self.extends_heal && self.followers[i].is_on_its_way() {
+            limit = limit.max(RETURN);
+            life = self.until(i, limit - self.heal, running).await;
+        }
+        self.intents[i].lock().overdue = life.is_err();
+        match self.account(i).lost {
+            None if !self.interrupt.is_requested() => {
+                life.map_err(|_| format!("no pod ran it within {limit:?} (`bounds.heal`)"))
+            }
+            _ => life,
+        }
     }
 
     /// Expects the running instance to end. `None` if it is down by a fault already.
@@ -118,7 +146,7 @@ impl Attached {
     /// Waits for that ending after an attempt that came to `sent`, and expects it no longer if it does not come.
     async fn confirm(&self, i: usize, sent: Result<(), String>, limit: Duration) -> Result<(), String> {
         let ended = self.ended(i, limit).await;
-        if ended.is_err() {
+        if ended.is_err() && !self.interrupt.is_requested() {
             let mut intent = self.intents[i].lock();
             *intent = Intent { known: intent.known - 1, struck: false, ..*intent };
         }
@@ -167,6 +195,9 @@ impl Processes for Attached {
     }
 
     async fn delete_pod(&self, i: usize) -> Result<(), String> {
+        if self.followers[i].current_pod().is_some_and(|pod| pod.controller().is_none()) {
+            return Err("no controller would replace its pod any more".to_owned());
+        }
         let Some(Life { pod, .. }) = self.condemn(i).await? else { return Err("it is down".to_owned()) };
         let kubectl = &self.followers[i].ephemeral.kubectl;
         if let Some(firewall) = &self.firewall {
@@ -177,7 +208,21 @@ impl Processes for Attached {
         let path = format!("/api/v1/namespaces/{}/pods/{}", kubectl.namespace(), pod.name);
         let sent = kubectl.run(&["delete", "--raw", &path, "--filename=-"], Some(&options)).await.map(drop);
         let grace = pod.json["spec"]["terminationGracePeriodSeconds"].as_u64().filter(|_| sent.is_ok());
-        self.confirm(i, sent, REPORT + Duration::from_secs(grace.unwrap_or(0))).await
+        let ended = self.confirm(i, sent, REPORT + Duration::from_secs(grace.unwrap_or(0))).await;
+        let stays =
+            self.followers[i].current_pod().is_some_and(|now| now.uid == pod.uid && !now.is_deleted());
+        if let Some(firewall) = self.firewall.as_ref().filter(|_| stays) {
+            firewall.stay(i).await?;
+        }
+        ended
+    }
+
+    async fn lost(&self) -> usize {
+        let lost = |follower: &Arc<Follower>| {
+            let mut seen = follower.seen.subscribe();
+            Box::pin(async move { drop(seen.wait_for(|seen| seen.lost.is_some()).await) })
+        };
+        select_all(self.followers.iter().map(lost)).await.1
     }
 
     async fn pause(&self, i: usize) -> Result<(), String> {
@@ -204,6 +249,7 @@ impl Processes for Attached {
             return NodeState::Unknown(why);
         }
         match seen.life.filter(|_| !intent.struck) {
+            Some(_) if seen.leaving => NodeState::Dead("its pod is being deleted".to_owned()),
             None => NodeState::Dead(seen.endings.last().cloned().unwrap_or("ending".to_owned())),
             Some(life) if intent.paused => match act(&life, Action::Inspect).await {
                 Ok(true) => NodeState::Paused,

@@ -5,7 +5,7 @@ use crate::kubernetes::{
     job::MANAGED_BY,
     pod::{Pod, items, text},
 };
-use nemesis::NodeName;
+use nemesis::{FaultKind, NodeName};
 use serde_json::Value;
 use std::net::Ipv4Addr;
 
@@ -47,17 +47,23 @@ pub(super) async fn all(deployment: &Deployment, selections: &[Selection]) -> Re
         if pods.len() != nodes.len() {
             let names: Vec<&str> = pods.iter().map(|pod| &*pod.name).collect();
             return Err(format!(
-                "`{selector}` matches {} pods ({}), but `nodes` is {}",
+                "`{selector}` matches {} pods ({}), but the test has these nodes for it: {}; see `nodes`",
                 pods.len(),
                 names.join(", "),
-                nodes.len()
+                nodes.join(", ")
             ));
         }
         for (node, pod) in nodes.iter().zip(pods) {
             if let Some(other) = all.iter().find(|other| other.pod.uid == pod.uid) {
                 return Err(format!("the pod {} is selected for both {} and {node}", pod.name, other.node));
             }
-            all.push(choose(node, pod, container.as_deref(), deployment.deletes_pods)?);
+            let chosen = choose(node, pod, container.as_deref(), deployment.deletes_pods)?;
+            deployment
+                .faults
+                .iter()
+                .find_map(|fault| chosen.would_not_survive(*fault))
+                .map_or(Ok(()), Err)?;
+            all.push(chosen);
         }
     }
     Ok(all)
@@ -88,12 +94,39 @@ fn choose(node: &NodeName, pod: Pod, container: Option<&str>, deletes: bool) -> 
 }
 
 impl Chosen {
+    fn container_spec(&self) -> &Value {
+        items(&self.pod.json["spec"]["containers"])
+            .find(|it| it["name"] == self.container)
+            .unwrap_or(&Value::Null)
+    }
+
+    /// Why a fault could end the node for good, if so.
+    fn would_not_survive(&self, fault: FaultKind) -> Option<String> {
+        let container = self.container_spec();
+        let policy =
+            container["restartPolicy"].as_str().or(self.pod.json["spec"]["restartPolicy"].as_str())?;
+        // A Job counts each restart, and fails at its limit.
+        let in_job = self.pod.controller().is_some_and(|controller| controller["kind"] == "Job");
+        let survives = match fault {
+            _ if policy == "Always" => true,
+            FaultKind::Kill => policy == "OnFailure" && !in_job,
+            FaultKind::Stop | FaultKind::Restart => false,
+            // The kubelet stops a container whose probe fails.
+            FaultKind::Pause => container["livenessProbe"].is_null(),
+            _ => true,
+        };
+        (!survives).then(|| {
+            format!(
+                "the plan has `{fault}`, which could end the pod {} for good: its `restartPolicy` is {policy}",
+                self.pod.name
+            )
+        })
+    }
+
     /// The number of one of the node's `count` ports: the container's port of that name, the system's
     /// usual one, or the only one.
     pub(super) fn port(&self, name: &str, count: usize, usual: &[(&str, u16)]) -> Result<u16, String> {
-        let containers =
-            items(&self.pod.json["spec"]["containers"]).filter(|it| it["name"] == self.container);
-        let ports: Vec<&Value> = containers.flat_map(|container| items(&container["ports"])).collect();
+        let ports: Vec<&Value> = items(&self.container_spec()["ports"]).collect();
         let number = |port: &&Value| u16::try_from(port["containerPort"].as_u64()?).ok();
         let named = ports.iter().find(|port| port["name"] == name).and_then(number);
         let usual = usual.iter().find(|port| port.0 == name).map(|port| port.1);
@@ -134,6 +167,25 @@ mod tests {
             assert!(error.contains(why), "{error}");
         }
         assert_eq!(chosen(json!({"containers": two}), Some("db"), false).unwrap().container, "db");
+    }
+
+    #[test]
+    fn a_fault_is_refused_unless_the_container_would_be_restarted() {
+        use FaultKind::{Kill, Partition, Pause, Restart, Stop};
+        let (plain, probed) = (json!({"name": "db"}), json!({"name": "db", "livenessProbe": {}}));
+        for (policy, container, refused) in [
+            ("Always", &probed, &[][..]),
+            ("OnFailure", &plain, &[Stop, Restart]),
+            ("Never", &plain, &[Kill, Stop, Restart]),
+            ("Never", &probed, &[Kill, Stop, Restart, Pause]),
+            ("Always", &json!({"name": "db", "restartPolicy": "Never"}), &[Kill, Stop, Restart]),
+        ] {
+            let pod =
+                chosen(json!({"restartPolicy": policy, "containers": [container]}), None, false).unwrap();
+            let mut faults = vec![Kill, Stop, Restart, Pause, Partition];
+            faults.retain(|fault| pod.would_not_survive(*fault).is_some());
+            assert_eq!(faults, refused, "{policy} {container}");
+        }
     }
 
     #[test]
