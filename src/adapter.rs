@@ -12,6 +12,7 @@ pub(crate) mod attempts;
 pub(crate) mod exchange;
 pub mod guarded;
 pub(crate) mod hooks;
+pub(crate) mod keys;
 mod program;
 pub(crate) mod readiness;
 pub(crate) mod retry;

@@ -79,6 +79,12 @@ pub trait Fault: Send + Sync {
         false
     }
 
+    /// Whether `heal` restores what `inject` has changed. Otherwise the fault runs against nodes that exist
+    /// already only if the user names it.
+    fn is_reversible(&self) -> bool {
+        true
+    }
+
     /// The time limit of each call of `inject`, `observe` and `heal`.
     fn timeout(&self) -> Duration {
         Duration::from_secs(10)

@@ -14,6 +14,8 @@ pub(crate) mod aliases;
 mod brief;
 pub(crate) mod claims;
 mod cluster;
+pub(crate) mod compose;
+pub(crate) mod existing;
 mod extensions;
 pub(crate) mod faults;
 mod file;

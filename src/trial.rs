@@ -16,7 +16,8 @@ use crate::{
     analysis::judge::{self, Results},
     report,
     runner::{
-        journal::Book,
+        clock::Clock,
+        journal::{Book, Journal},
         logs,
         progress::Progress,
         record::Record,
@@ -24,7 +25,7 @@ use crate::{
         run::{self, Trial},
     },
     scenario::{
-        On, Scenario,
+        On, Scenario, compose, existing,
         plan::TestPlan,
         system::{Prepared, RunContext},
     },
@@ -33,7 +34,7 @@ use crate::{
     trial::helper::serve_if_asked,
 };
 use anyhow::{Context, Result};
-use checkers::Validity;
+use checkers::{Header, Validity};
 use hosts::{
     Blueprint, TestedCluster, clean, docker, external::External, netns, owner::fresh_run, process, ssh,
     store::Store,
@@ -118,6 +119,8 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
     {
         format!("`when: {{log: …}}` needs the nodes' logs, but the tester does not start the nodes of {name}")
     } else if let Some(why) = plan.unsupported_trigger(plan.scenario.cluster.on) {
+        why
+    } else if let Some(why) = compose::mistake(&plan.scenario) {
         why
     } else if !plan.scenario.matrix.is_empty() {
         "`matrix` is expanded by the command line; this function makes one run".to_owned()
@@ -220,7 +223,12 @@ pub async fn run_test(scenario: &Scenario, options: &Options) -> Result<Results>
     let run = RunContext { name: plan.run_name(), seed: plan.seed, nodes: plan.nodes.clone(), program };
     let system = plan.scenario.system.definition();
     let prepared = system.prepare(&plan.scenario, &run).map_err(|why| Refused(why.to_string()))?;
-    refuse_the_impossible(&plan, &*prepared.adapter).await?;
+    let mut interrupt = options.interrupt.clone();
+    tokio::select! {
+        biased;
+        refused = refuse_the_impossible(&plan, &*prepared.adapter) => refused?,
+        () = run::interrupted(&mut interrupt) => {}
+    }
     let (store, started) = open_store(&plan, options)?;
     tracing::debug!(run = run.name, directory = %store.folder().display(), "starting");
     carry_out(plan, prepared, store, started, options).await.map_err(without_secrets)
@@ -369,7 +377,8 @@ async fn carry_out(
     let (test, with) = (plan.scenario.clone(), options.clone());
     let program = tokio::task::spawn_blocking(move || program(&test, &with)).await??;
     let scrubber = store.scrubber();
-    let guarded = Arc::new(Guarded::new(adapter));
+    let needs_prefix = plan.scenario.system.is_bundled() && plan.scenario.may_hold_user_data();
+    let guarded = Arc::new(Guarded::new(adapter).with_key_prefix(needs_prefix.then(existing::key_prefix)));
     let adapter: Arc<dyn Adapter> = guarded.clone();
     let fired = plan.scenario.system.extensions.fired_points.clone().unwrap_or_default();
     let tripwire = plan.full_plan.traps_files().then(|| Arc::new(Tripwire::new(fired)));
@@ -380,7 +389,17 @@ async fn carry_out(
         // Whatever is made from here on carries this name.
         progress.phase(&format!("preparing run {} on {}", around.run, plan.scenario.environment()));
     }
-    let defendant = defendant(on, around, adapter.clone(), &plan).await?;
+    let is_interrupted = || *options.interrupt.borrow();
+    let prepared =
+        if is_interrupted() { None } else { Some(defendant(on, around, adapter.clone(), &plan).await) };
+    let Some(defendant) = prepared.filter(|it| it.is_ok() || !is_interrupted()).transpose()? else {
+        // An empty history is judged like any other.
+        let nodes = plan.nodes.iter().map(ToString::to_string).collect();
+        let header = Header::new(plan.scenario.name.clone(), plan.seed, started, nodes);
+        Journal::open(&Book::File(store.file("history.jsonl")), &header, Clock::start(), None)?.1.close()?;
+        return conclude(plan, store, Record { interrupted: true, program, ..Record::default() }, &progress)
+            .await;
+    };
     let mut trial = Trial { hooks, tripwire, ..trial(plan, adapter, defendant, &store, started, options) };
     if let Some(log) = trial.hooks.client_log() {
         trial.logs.push(log.get_or_init(|| store.file("clients.log")).clone());
@@ -425,7 +444,7 @@ fn blueprint(
         plan.faults.needs(),
         options.program.clone(),
     )?;
-    Ok(Some(around.with_roles(plan.scenario.roles())))
+    Ok(Some(around.with_roles(plan.scenario.roles()).with_interrupt(options.interrupt.clone())))
 }
 
 /// The cluster on trial. Its nodes are not started yet.
@@ -443,7 +462,7 @@ async fn defendant(
     if plan.scenario.kubernetes().is_some() {
         let deployment =
             kubernetes::deployment(plan).context("the context, namespace or image is not named")?;
-        return Ok(Arc::new(deployment.prepare(around).await?));
+        return Ok(Arc::new(deployment.prepare(around).await.map_err(kubernetes::as_refusal)?));
     }
     if matches!(on, On::Netns | On::Docker) {
         clean::sweep().await;

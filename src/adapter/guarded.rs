@@ -5,7 +5,7 @@
 //! connect, ready   ─▶ Err("the adapter panicked: …")          invoke ─▶ Info("the client panicked: …")
 //! ```
 
-use super::{Adapter, Claim, Looker, Membership, Node, Session};
+use super::{Adapter, Claim, Looker, Membership, Node, Session, keys::Prefixed};
 use async_trait::async_trait;
 use checkers::Op;
 use nemesis::NodeName;
@@ -67,12 +67,18 @@ impl Panics {
 pub struct Guarded {
     adapter: Arc<dyn Adapter>,
     panics: Panics,
+    key_prefix: Option<String>,
 }
 
 impl Guarded {
     /// Takes an adapter into care.
     pub fn new(adapter: Arc<dyn Adapter>) -> Self {
-        Guarded { adapter, panics: Panics::default() }
+        Guarded { adapter, panics: Panics::default(), key_prefix: None }
+    }
+
+    /// Puts this before every key, for clients that have no prefix of their own.
+    pub(crate) fn with_key_prefix(self, key_prefix: Option<String>) -> Self {
+        Guarded { key_prefix, ..self }
     }
 
     /// What stands in the way of a pass: that the adapter panicked.
@@ -185,6 +191,10 @@ impl Adapter for Guarded {
     async fn connect(&self, session: &Session) -> Result<Box<dyn Client>, String> {
         let connected = caught(async { self.adapter.connect(session).await }).await;
         let client = connected.unwrap_or_else(|panic| Err(self.panics.note("connect", &panic)))?;
+        let client = match self.key_prefix.clone() {
+            Some(prefix) => Box::new(Prefixed { client, prefix }),
+            None => client,
+        };
         Ok(Box::new(GuardedClient { client, panics: self.panics.clone() }))
     }
 }

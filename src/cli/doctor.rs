@@ -34,6 +34,9 @@ async fn namespace(kubectl: &Kubectl) -> Result<(), String> {
             lacking => outln!("RBAC, {what}: no, it lacks {}", lacking.join(", ")),
         }
     }
+    if let Some(why) = kubectl.too_old_to_attach().await {
+        outln!("kubectl, attaching to pods: no, {why}");
+    }
     for (what, admitted) in access::admission(kubectl).await {
         match admitted {
             Ok(()) => outln!("Pod Security, {what}: yes"),

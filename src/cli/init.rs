@@ -55,10 +55,13 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         Kind::Client => ([WORKLOAD, include_str!("init/client.yaml")].concat(), &[SERVICE, CLIENT][..]),
         Kind::Grpc => (include_str!("init/grpc.yaml").replace("PROGRAM", &own_path()?), &[PROTO][..]),
         Kind::Compose => {
-            let system =
-                compose::sections(args.compose.as_deref(), &args.service, &args.output).or_arguments()?;
             // Containers take longer to start again.
-            ([&WORKLOAD.replace("time-limit: 8s", "time-limit: 20s"), &*system, REQUESTS].concat(), &[][..])
+            let around = [&WORKLOAD.replace("time-limit: 8s", "time-limit: 20s"), REQUESTS];
+            (
+                compose::test_file(args.compose.as_deref(), &args.service, &args.output, around)
+                    .or_arguments()?,
+                &[][..],
+            )
         }
     };
     let name = args.output.to_string_lossy();

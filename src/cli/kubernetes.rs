@@ -47,13 +47,24 @@ impl Flags {
             (per_role("attach", &self.attach)?, per_role("container", &self.container)?);
         test.set("cluster.attach", attach.map(Some), |s| &mut s.system.extensions.kubernetes.attach);
         test.set("cluster.container", container.map(Some), |s| &mut s.system.extensions.kubernetes.container);
-        if let Some(keys) = test.scenario.kubernetes()
-            && let (Some(kubectl), Some(PerRole::All(selector))) = (keys.kubectl(), &keys.attach)
-            && test.scenario.roles().is_empty()
-            && !test.user_sets("cluster.nodes")
-        {
-            let nodes = count(&kubectl, selector).map_err(Diagnostic::plain)?;
-            test.set("cluster.nodes", Some(nodes), |s| &mut s.cluster.nodes);
+        let Some((kubectl, attach)) =
+            test.scenario.kubernetes().and_then(|keys| keys.kubectl().zip(keys.attach.clone()))
+        else {
+            return Ok(());
+        };
+        match (test.scenario.roles().len(), &attach) {
+            (0, PerRole::All(selector)) if !test.user_sets("cluster.nodes") => {
+                let nodes = count(&kubectl, selector).map_err(Diagnostic::plain)?;
+                test.set("cluster.nodes", Some(nodes), |s| &mut s.cluster.nodes);
+            }
+            (1, _) | (2.., PerRole::Each(_)) => {
+                let pods =
+                    |role: &str| attach.of(Some(role)).map(|selector| count(&kubectl, selector)).transpose();
+                let mut counted = Ok(());
+                test.scenario.system.edit_declared(|system| counted = system.count_roles(pods));
+                counted.map_err(Diagnostic::plain)?;
+            }
+            _ => {}
         }
         Ok(())
     }

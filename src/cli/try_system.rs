@@ -86,7 +86,17 @@ fn resolve(args: &Args) -> Result<Scenario, Diagnostic> {
 /// A plan with one short step for each of `system.faults`, aimed as the test's plan aims it, or else
 /// at the first node with clients.
 fn each_declared_fault(test: &Scenario) -> Option<String> {
-    let (declared, plan) = (test.system.definition().faults(&RunContext::default()), test.full_plan().ok());
+    let (mut declared, plan) =
+        (test.system.definition().faults(&RunContext::default()), test.full_plan().ok());
+    declared.retain(|fault| {
+        let kind = nemesis::AnyKind::Custom(fault.name().to_owned());
+        let is_tried =
+            !test.cannot_undo(&kind) || plan.as_ref().is_some_and(|plan| plan.kinds().contains(&kind));
+        if !is_tried {
+            errln!("warning: the fault `{kind}` has no `undo`, so it is tried only if `nemesis` names it");
+        }
+        is_tried
+    });
     let node = test.client_nodes().first().and_then(|at| test.node_names().into_iter().nth(*at));
     let steps = declared.iter().map(|fault| {
         let planned =

@@ -52,7 +52,8 @@ impl Repertoire {
         }
         let (mut kinds, mut skipped) = (BTreeSet::new(), Vec::new());
         for kind in wanted.iter().cloned().map(AnyKind::from) {
-            match kind.built_in().and_then(|kind| obstacle(kind, test)) {
+            let lasting = || test.not_explored(&kind, !asked.is_empty()).map(str::to_owned);
+            match kind.built_in().and_then(|kind| obstacle(kind, test)).or_else(lasting) {
                 None => drop(kinds.insert(kind)),
                 Some(why) if asked.is_empty() => skipped.push(Skipped::new(kind, why)),
                 Some(why) => return Err(format!("`{kind}` cannot be explored: {why}")),

@@ -34,6 +34,11 @@ impl Fault for DeletePod {
         true
     }
 
+    /// The data in an `emptyDir` is lost.
+    fn is_reversible(&self) -> bool {
+        false
+    }
+
     /// The cluster has a limit of its own, which follows from the pod's grace period.
     fn timeout(&self) -> Duration {
         Duration::from_secs(3600)

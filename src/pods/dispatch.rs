@@ -5,7 +5,7 @@ use super::{
     link::{self, Delivery},
     manifest::{self, CONTAINER, Shape},
 };
-use crate::{exit::Refused, shards::gather::Source};
+use crate::{exit::Refused, runner::run::interrupted, shards::gather::Source};
 use anyhow::{Result, anyhow};
 use hosts::kubernetes::{
     Kubectl, Pod,
@@ -73,13 +73,20 @@ async fn supervise(
     // The shards that have not started, and whether each has had a pod.
     let mut waiting: BTreeMap<usize, bool> = (1..=shards).map(|shard| (shard, false)).collect();
     let (mut running, mut harvest, mut polls, mut idle) = (JoinSet::new(), Harvest::default(), 0_u64, 0);
+    // For how long the pull of each shard's image has been failing.
+    let mut pulls: BTreeMap<usize, Duration> = BTreeMap::new();
     while !waiting.is_empty() || !running.is_empty() {
         work.stop.fetch_or(*interrupt.borrow(), Relaxed);
         if work.stop.load(Relaxed) {
             let stopped = |shard| (shard, "the campaign was stopped before its pod started".to_owned());
             harvest.causes.extend(std::mem::take(&mut waiting).into_keys().map(stopped));
         }
-        let pods = if waiting.is_empty() { Ok(Vec::new()) } else { kubectl.pods(selector).await };
+        let mut stop = interrupt.clone();
+        let pods = tokio::select! {
+            pods = kubectl.pods(selector), if !waiting.is_empty() => pods,
+            () = interrupted(&mut stop), if !waiting.is_empty() => continue,
+            else => Ok(Vec::new()),
+        };
         polls += 1;
         idle = if running.is_empty() { idle + 1 } else { 0 };
         for (shard, seen) in std::mem::take(&mut waiting) {
@@ -99,10 +106,15 @@ async fn supervise(
                 (_, Some(pod)) => pod.delay(),
                 (_, None) => "the Job has not created it; `kubectl get events` may say why".to_owned(),
             };
+            let (pull_error, failing) = (pod.and_then(Pod::pull_error), pulls.entry(shard).or_default());
+            *failing = if pull_error.is_some() { *failing + POLL } else { Duration::ZERO };
+            let pull_error = pull_error.filter(|_| *failing > Pod::PULL_PATIENCE);
             if pod.map_or(seen && pods.is_ok(), Pod::is_deleted) {
                 harvest.causes.insert(shard, "its pod was deleted before it started".to_owned());
-            } else if let Some(why) =
-                pod.and_then(Pod::obstacle).or_else(|| (idle > PATIENCE).then(|| delay.clone()))
+            } else if let Some(why) = pod
+                .and_then(Pod::obstacle)
+                .or(pull_error)
+                .or_else(|| (idle > PATIENCE).then(|| delay.clone()))
             {
                 harvest.causes.insert(shard, format!("its pod cannot start: {why}"));
                 harvest.refused += 1;

@@ -63,7 +63,11 @@ pub(super) fn job(metadata: Json, shape: &Shape) -> Json {
         "containers": [container],
         "volumes": [{"name": "home", "emptyDir": {}}, {"name": "tmp", "emptyDir": {}}],
     });
-    let template = json!({"metadata": {"labels": metadata["labels"]}, "spec": pod});
+    // A mesh's sidecar would keep the Job from completing. Istio reads the label, and Linkerd the annotation.
+    let mut labels = metadata["labels"].clone();
+    labels["sidecar.istio.io/inject"] = "false".into();
+    let annotations = json!({"linkerd.io/inject": "disabled"});
+    let template = json!({"metadata": {"labels": labels, "annotations": annotations}, "spec": pod});
     json!({
         "apiVersion": "batch/v1",
         "kind": "Job",

@@ -61,7 +61,8 @@ use std::{
 };
 use tokio::{sync::watch, task::JoinSet};
 use tokio_util::sync::CancellationToken;
-use watchers::{Pulse, first_violation, interrupted, outgrown, watch_leaders, watched};
+pub(crate) use watchers::interrupted;
+use watchers::{Pulse, first_violation, outgrown, watch_leaders, watched};
 
 /// A cluster that does not serve, though nothing has been done to it yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -139,6 +140,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     tokio::select! {
         biased;
         ready = set_up(trial) => ready?,
+        node = trial.defendant.lost_node() => return Err(anyhow!("{node} was lost during set-up")),
         () = interrupted(&mut interrupt) => record.interrupted = true,
     }
     // The one zero of the run: of its history, its faults, its log and its charts.
@@ -226,6 +228,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
         () = first_violation(trial, watched.as_ref()) => End::Violation,
         () = interrupted(&mut interrupt) => End::Interrupt,
         why = outgrown(trial) => End::Outgrown(why),
+        node = trial.defendant.lost_node() => End::Lost(node),
         node = restarts::exit_after_crash(trial, &nemesis) => End::Exited(node),
     };
     record.stopped_early = matches!(end, End::Violation);
@@ -237,6 +240,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
         End::Exited(node) => {
             record.troubles.push(format!("the load was ended early: {node} exited after a crash"))
         }
+        End::Lost(node) => record.troubles.push(format!("the load was ended early: {node} was lost")),
         End::Planned | End::Violation | End::Interrupt => {}
     }
     record.load_end_ns = clock.now();
@@ -282,6 +286,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
         };
         tokio::select! {
             biased;
+            _ = trial.defendant.lost_node() => {}
             () = recovery => {}
             () = interrupted(&mut interrupt) => record.interrupted = true,
         }
@@ -328,6 +333,8 @@ enum End {
     Outgrown(String),
     /// This node exited after a crash.
     Exited(nemesis::NodeName),
+    /// The address of this node may lead elsewhere by now.
+    Lost(nemesis::NodeName),
 }
 
 /// Starts every node and waits until all can serve clients.
@@ -423,6 +430,7 @@ pub(crate) fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: 
         Arc::new(sink),
     )
     .among(trial.plan.voters())
+    .with_interrupt(trial.interrupt.clone())
     .with_injector(Arc::new(custom_faults(trial)));
     let nemesis = triggers::connect(nemesis, trial);
     trial

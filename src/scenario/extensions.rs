@@ -29,6 +29,7 @@ pub(crate) struct Extensions {
     pub(crate) drawn: bool,
     /// Its `nemesis`, if that was drawn at random. A plan that replaces it is not.
     pub(crate) drawn_plan: Option<NemesisSpec>,
+    pub(crate) names_bounds: NamedBounds,
     /// How often each crash point has fired in the runs that share this handle. Without one, a run
     /// counts by itself.
     pub(crate) fired_points: Option<nemesis::FiredPoints>,
@@ -38,6 +39,13 @@ pub(crate) struct Extensions {
     pub(crate) kubernetes: super::kubernetes::Keys,
     /// `workload.operations`, compiled.
     pub(super) declared: Option<Result<Declared, String>>,
+}
+
+/// The bounds that the user set. The defaults are too short for what Kubernetes may need.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct NamedBounds {
+    pub(crate) set_up: bool,
+    pub(crate) heal: bool,
 }
 
 // A registry is not modified once it is shared.

@@ -2,6 +2,7 @@
 
 use super::{
     Load, NemesisSpec, On, Scenario, limits,
+    plan::turns,
     registry::{FaultImpl, Parts},
     system::RunContext,
     triggers,
@@ -159,12 +160,12 @@ fn named(names: &str, s: &Scenario) -> Result<Plan, String> {
 
 fn one(name: &str, s: &Scenario) -> Result<Plan, String> {
     if let Some((_, text)) = nemesis::all_plans().find(|plan| plan.0 == name) {
-        return serde_yaml::from_str(text).map_err(|e| e.to_string());
+        return serde_yaml::from_str(text).map(|plan| turns::aim(s, plan)).map_err(|e| e.to_string());
     }
     let known = s.faults(&RunContext::default())?;
     let own = || known.own();
     if let Some(fault) = own().find(|fault| fault.name == name) {
-        return Ok(default_plan(name, &fault.doc, s.load.time_limit));
+        return Ok(turns::aim(s, default_plan(name, &fault.doc, s.load.time_limit)));
     }
     if name == DELETE_POD {
         return Err(NOT_ATTACHED.to_owned());

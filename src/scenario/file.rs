@@ -284,6 +284,8 @@ impl TestFile {
     pub(crate) fn with_defaults(&self) -> Scenario {
         let mut s = self.scenario.clone();
         s.system.extensions.names_nemesis = self.user_sets("nemesis");
+        s.system.extensions.names_bounds.set_up = self.user_sets("bounds.set-up");
+        s.system.extensions.names_bounds.heal = self.user_sets("bounds.heal");
         if s.cluster.services.len() > 1 && !self.sets("cluster.nodes") {
             s.cluster.nodes = s.cluster.services.len() as u32;
         }

@@ -8,6 +8,7 @@
 
 pub(super) mod pace;
 mod stretch;
+pub(super) mod turns;
 
 use crate::scenario::{NemesisSpec, On, Scenario, claims, faults, triggers};
 use anyhow::Result;
@@ -118,6 +119,7 @@ impl TestPlan {
         }
         caveats.extend(scenario.system.definition().warnings(scenario));
         caveats.extend(faults::not_injected(scenario));
+        caveats.extend(scenario.lasting_changes(&faults));
         let mut plan = TestPlan { caveats, ..TestPlan::with_any(scenario, faults, seed) };
         let failover = std::time::Duration::from_nanos(scenario.system.failover_ns());
         let stretch =
@@ -131,6 +133,11 @@ impl TestPlan {
             plan.schedule = schedule.built_in();
             (plan.full_schedule, plan.stretched) = (schedule, length);
             // A plan that is written out is not stretched, so the stored test keeps the name.
+            plan.scenario.nemesis = scenario.nemesis.clone();
+        }
+        if turns::applies(scenario) {
+            turns::take(scenario, &plan.full_plan, &mut plan.full_schedule);
+            plan.schedule = plan.full_schedule.built_in();
             plan.scenario.nemesis = scenario.nemesis.clone();
         }
         Ok(plan)

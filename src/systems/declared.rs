@@ -204,6 +204,9 @@ pub(crate) struct Declared {
     /// The test's `workload.operations` and `initial` as text, if it has them.
     #[serde(skip)]
     declaration: Option<Arc<str>>,
+    /// Who has created its nodes. It follows from the test's section `cluster`.
+    #[serde(skip)]
+    origin: connection::Origin,
     /// The requests for each operation, if clients speak HTTP or gRPC.
     #[serde(flatten)]
     requests: BTreeMap<String, Steps>,
@@ -247,6 +250,7 @@ impl Default for Declared {
             operations: vec![],
             version: vec![],
             declaration: None,
+            origin: connection::Origin::default(),
             requests: BTreeMap::new(),
         }
     }

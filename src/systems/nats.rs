@@ -9,7 +9,7 @@ use super::{
     shipped::{Reached, Shipped, Speaker},
     support::versioned::{self, Held, Store, Versioned},
 };
-use crate::adapter::readiness::NEEDS_CREDENTIALS;
+use crate::adapter::readiness::{MISCONFIGURED, NEEDS_CREDENTIALS};
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value as Json, json};
@@ -49,8 +49,25 @@ start: [nats-server, -c, "{{ node.data }}/nats.conf"]
     speaker: Some(&Nats),
 };
 
-/// The stream that has all keys.
-const STREAM: &str = "K";
+/// Where the keys of a run are.
+struct Keys {
+    stream: &'static str,
+    /// The subject of each key begins so. The first token is that of all subjects of the stream.
+    prefix: String,
+}
+
+impl Keys {
+    fn new(key_prefix: &str) -> Keys {
+        match key_prefix {
+            "" => Keys { stream: "K", prefix: "K.".to_owned() },
+            _ => Keys { stream: "TRIBUNAL", prefix: key_prefix.replace(':', ".") },
+        }
+    }
+
+    fn subject(&self, key: &str) -> String {
+        format!("{}{key}", self.prefix)
+    }
+}
 
 #[derive(Debug)]
 struct Nats;
@@ -79,14 +96,18 @@ impl Speaker for Nats {
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
         let mut server = Server::open(at).await.map_err(|e| e.to_string())?;
         let replicas = at.setting("replicas").as_u64().unwrap_or(3).min(at.nodes());
+        let (name, root) = (server.keys.stream, server.keys.prefix.split('.').next().unwrap_or_default());
         let stream = json!({
-            "name": STREAM, "subjects": [format!("{STREAM}.>")], "num_replicas": replicas, "storage": "file",
+            "name": name, "subjects": [format!("{root}.>")], "num_replicas": replicas, "storage": "file",
             "max_msgs_per_subject": 1, "allow_direct": true,
         });
         // Done once, however often it is asked for.
         match server.api("STREAM.CREATE", &stream).await.map_err(|e| e.to_string())? {
             Ok(made) if made["cluster"]["leader"].is_string() || at.nodes() == 1 => Ok(()),
             Ok(_) => Err("its stream has no leader yet".to_owned()),
+            Err(code @ (OTHER_CONFIGURATION | SUBJECTS_TAKEN)) if at.access.attached => Err(format!(
+                "{MISCONFIGURED}: the stream {name} exists with other settings, or another has its subjects (error {code})"
+            )),
             Err(code) => Err(format!("its stream is not there yet (error {code})")),
         }
     }
@@ -95,7 +116,7 @@ impl Speaker for Nats {
         let mut server = Server::open(at).await.ok()?;
         let info = server.api("STREAM.INFO", &json!({})).await.ok()?.ok()?;
         // It tells no term.
-        (info["cluster"]["leader"] == at.node.name.to_string()).then_some(0)
+        (info["cluster"]["leader"] == server.name).then_some(0)
     }
 
     async fn connect(&self, at: &Reached<'_>) -> Result<Box<dyn Client>, String> {
@@ -112,6 +133,9 @@ struct Server {
     asked: u64,
     /// Whether any replica may answer reads.
     direct: bool,
+    keys: Keys,
+    /// What the server calls itself.
+    name: String,
 }
 
 /// A message: its headers, and the body.
@@ -120,6 +144,8 @@ struct Message {
     body: Vec<u8>,
 }
 
+const OTHER_CONFIGURATION: u64 = 10058;
+const SUBJECTS_TAKEN: u64 = 10065;
 /// Nothing has this key.
 const NOT_FOUND: u64 = 10037;
 /// The last message of the subject is another than was expected.
@@ -138,13 +164,20 @@ impl Server {
     async fn open(at: &Reached<'_>) -> io::Result<Self> {
         let stream = TcpStream::connect(at.own("client")).await?;
         stream.set_nodelay(true)?;
-        let inbox = format!("_INBOX.{}.{}", std::process::id(), OPENED.fetch_add(1, Ordering::Relaxed));
+        let inbox = format!(
+            "_INBOX.{}{}.{}",
+            at.access.key_prefix,
+            std::process::id(),
+            OPENED.fetch_add(1, Ordering::Relaxed)
+        );
         let direct = at.setting("reads") == "direct";
-        let mut server = Server { stream: BufStream::new(stream), inbox, asked: 0, direct };
+        let (keys, name) = (Keys::new(&at.access.key_prefix), String::new());
+        let mut server = Server { stream: BufStream::new(stream), inbox, asked: 0, direct, keys, name };
         // What the server says of itself.
         let mut info = String::new();
         server.stream.read_line(&mut info).await?;
         let info: Json = serde_json::from_str(info.trim_start_matches("INFO")).unwrap_or_default();
+        server.name = info["server_name"].as_str().unwrap_or_default().to_owned();
         if info["tls_required"] == true {
             return Err(unsupported_login());
         }
@@ -206,12 +239,8 @@ impl Server {
     }
 
     async fn api(&mut self, what: &str, body: &Json) -> io::Result<Result<Json, u64>> {
-        self.json(&format!("$JS.API.{what}.{STREAM}"), "", body.to_string().as_bytes()).await
+        self.json(&format!("$JS.API.{what}.{}", self.keys.stream), "", body.to_string().as_bytes()).await
     }
-}
-
-fn subject(key: &str) -> String {
-    format!("{STREAM}.{key}")
 }
 
 /// After an error the connection is of no more use.
@@ -229,10 +258,10 @@ impl Store for Server {
     async fn get(&mut self, keys: &[String], _stale: bool) -> Result<Vec<Held>, Outcome> {
         let mut held = vec![];
         for key in keys {
-            let last = json!({"last_by_subj": subject(key)});
+            let last = json!({"last_by_subj": self.keys.subject(key)});
             held.push(match self.direct {
                 true => {
-                    let (to, body) = (format!("$JS.API.DIRECT.GET.{STREAM}"), last.to_string());
+                    let (to, body) = (format!("$JS.API.DIRECT.GET.{}", self.keys.stream), last.to_string());
                     directly(&self.ask(&to, "", body.as_bytes()).await.map_err(broken)?)?
                 }
                 false => match self.api("STREAM.MSG.GET", &last).await.map_err(broken)? {
@@ -256,7 +285,7 @@ impl Store for Server {
         // That of an absent key is 0.
         let version = read.first().map(|(_, held)| held.text.as_ref().map_or(0, |_| held.version));
         let header = version.map(|version| format!("Nats-Expected-Last-Subject-Sequence: {version}\r\n"));
-        let written = self.json(&subject(key), &header.unwrap_or_default(), text.as_bytes()).await;
+        let written = self.json(&self.keys.subject(key), &header.unwrap_or_default(), text.as_bytes()).await;
         match written.map_err(broken)? {
             Ok(_) => Ok(true),
             Err(CHANGED | CHANGING) => Ok(false),
@@ -302,7 +331,14 @@ mod tests {
     async fn both_wrong_sequence_errors_mean_that_nothing_was_written() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let stream = BufStream::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
-        let mut server = Server { stream, inbox: "inbox".to_owned(), asked: 0, direct: false };
+        let mut server = Server {
+            stream,
+            inbox: "inbox".to_owned(),
+            asked: 0,
+            direct: false,
+            keys: Keys::new(""),
+            name: String::new(),
+        };
         let (mut remote, _) = listener.accept().await.unwrap();
         let unknown = Err(Outcome::Info("error 10077".to_owned()));
         for (code, expected) in [(10071, Ok(false)), (10164, Ok(false)), (10077, unknown)] {

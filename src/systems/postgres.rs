@@ -95,7 +95,7 @@ struct Postgres;
 
 /// A database that already runs may have a `kv` of the user's.
 fn table(access: &Access) -> &'static str {
-    if access.running.is_empty() { "kv" } else { "tribunal_kv" }
+    if access.key_prefix.is_empty() { "kv" } else { "tribunal_kv" }
 }
 
 fn create_table(access: &Access) -> String {
@@ -107,8 +107,12 @@ const TIMELINE: &str =
     "SELECT CASE WHEN NOT pg_is_in_recovery() THEN pg_walfile_name(pg_current_wal_lsn()) END";
 
 /// One row on a standby that has the table and receives WAL.
-const STREAMING: &str =
-    "SELECT (SELECT 1 FROM kv LIMIT 1) FROM pg_stat_wal_receiver WHERE status = 'streaming'";
+fn streaming(access: &Access) -> String {
+    format!(
+        "SELECT (SELECT 1 FROM {} LIMIT 1) FROM pg_stat_wal_receiver WHERE status = 'streaming'",
+        table(access)
+    )
+}
 
 #[async_trait]
 impl Speaker for Postgres {
@@ -137,12 +141,21 @@ impl Speaker for Postgres {
             return prepare_external(at).await;
         }
         let mut connection = Connection::open(at.access, &at.address("main")).await?;
-        let query = match timeline(&mut connection).await {
-            Some(_) => &create_table(at.access),
-            None => STREAMING,
-        };
-        match connection.ask(query).await {
-            Ok(Answer { rows, error: None }) if query == STREAMING && rows.is_empty() => {
+        let is_primary = timeline(&mut connection).await.is_some();
+        if at.access.attached {
+            let found = require_table(at.access, &mut connection, is_primary).await;
+            // A standby may be asked first, and gets the table from its primary.
+            if found.is_err()
+                && !is_primary
+                && let Some(mut primary) = find_primary(at).await
+            {
+                require_table(at.access, &mut primary, true).await?;
+            }
+            return found;
+        }
+        let query = if is_primary { create_table(at.access) } else { streaming(at.access) };
+        match connection.ask(&query).await {
+            Ok(Answer { rows, error: None }) if !is_primary && rows.is_empty() => {
                 Err("the standby is not streaming WAL from the primary".to_owned())
             }
             Ok(answer) if answer.error.is_none() => Ok(()),
@@ -221,7 +234,8 @@ async fn visit(access: &Access, address: &str) -> Result<(Option<u64>, Connectio
 async fn find_primary(at: &Reached<'_>) -> Option<Connection> {
     let (addresses, began) = (at.addresses("main"), Instant::now());
     let mut visits: FuturesUnordered<_> = addresses.iter().map(|address| visit(at.access, address)).collect();
-    let slow = at.is_external() || at.access.password.is_some() || at.access.tls.is_some();
+    let slow =
+        at.is_external() || at.access.attached || at.access.password.is_some() || at.access.tls.is_some();
     let mut deadline = began + if slow { LOGIN_PATIENCE } else { PATIENCE };
     let (mut primaries, mut silent) = (Vec::new(), addresses.len());
     let is_current = |timeline| timeline >= at.access.newest_term.fetch_max(timeline, Relaxed);
@@ -251,22 +265,26 @@ async fn prepare_external(at: &Reached<'_>) -> Result<(), String> {
     }
     servers.sort_by_key(|(timeline, _)| timeline.is_none());
     for (timeline, connection) in &mut servers {
-        let mut error =
-            connection.ask(&format!("SELECT k, v FROM {} LIMIT 0", table(at.access))).await?.error;
-        // Only if it is missing: the user may have been given the table, but no right to create one.
-        if timeline.is_some() && error.as_ref().is_some_and(|error| error.sqlstate == "42P01") {
-            error = connection.ask(&create_table(at.access)).await?.error;
-        }
-        match error {
-            // No privilege, no schema, other columns, a read-only database.
-            Some(error) if ["42501", "3F000", "42703", "25006"].contains(&error.sqlstate.as_str()) => {
-                return Err(format!("{MISCONFIGURED}: the table {}: {error}", table(at.access)));
-            }
-            Some(error) => return Err(error.to_string()),
-            None => {}
-        }
+        require_table(at.access, connection, timeline.is_some()).await?;
     }
     Ok(())
+}
+
+/// Checks that a server that already ran has the table. A primary creates it.
+async fn require_table(access: &Access, connection: &mut Connection, is_primary: bool) -> Result<(), String> {
+    let mut error = connection.ask(&format!("SELECT k, v FROM {} LIMIT 0", table(access))).await?.error;
+    // Only if it is missing: the user may have been given the table, but no right to create one.
+    if is_primary && error.as_ref().is_some_and(|error| error.sqlstate == "42P01") {
+        error = connection.ask(&create_table(access)).await?.error;
+    }
+    match error {
+        // No privilege, no schema, other columns, a read-only database.
+        Some(error) if ["42501", "3F000", "42703", "25006"].contains(&error.sqlstate.as_str()) => {
+            Err(format!("{MISCONFIGURED}: the table {}: {error}", table(access)))
+        }
+        Some(error) => Err(error.to_string()),
+        None => Ok(()),
+    }
 }
 
 /// The number of a primary's timeline.

@@ -114,6 +114,9 @@ impl Speaker for Redis {
 
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
         connection::ping(at.access, &at.address("main")).await?;
+        if at.access.attached {
+            return primary::is_in_service(at.access, at.own("main")).await;
+        }
         if at.is_external() {
             return find_primary(at.access, at.node).await.map(drop);
         }
@@ -128,7 +131,7 @@ impl Speaker for Redis {
     }
 
     async fn leads(&self, at: &Reached<'_>) -> Option<u64> {
-        if at.is_external() {
+        if at.is_external() || at.access.attached {
             return open_primary(at.access, at.address("main")).await.ok().map(|_| 0);
         }
         let master = master(at.access, at.node).await.ok()?;

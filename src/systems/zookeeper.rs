@@ -106,11 +106,14 @@ struct Server {
     asked: i32,
     /// Whether it answers reads by itself.
     local: bool,
+    /// The path of each key begins so: `/`, or `/tribunal/ID/`.
+    prefix: String,
 }
 
 /// Kinds of requests.
 const CREATE: i32 = 1;
 const DELETE: i32 = 2;
+const EXISTS: i32 = 3;
 const GET_DATA: i32 = 4;
 const SET_DATA: i32 = 5;
 const CHECK: i32 = 13;
@@ -120,6 +123,7 @@ const FAILED: i32 = -1;
 
 /// Errors that say what is there.
 const NO_NODE: i32 = -101;
+const NODE_EXISTS: i32 = -110;
 
 /// The session ends after so much silence.
 const SESSION_MS: i32 = 10_000;
@@ -149,10 +153,13 @@ impl Frame {
     fn part(self, kind: i32) -> Self {
         self.int(kind).flag(false).int(-1)
     }
-    /// What follows on the path: the text, and that everyone may do everything with it.
     fn create(self, key: &str, text: &str) -> Self {
+        self.part(CREATE).node(key, text)
+    }
+    /// What follows on the path: the text, and that everyone may do everything with it.
+    fn node(self, key: &str, text: &str) -> Self {
         let (acls, all, lasting) = (1, 31, 0);
-        self.part(CREATE).text(key).text(text).int(acls).int(all).text("world").text("anyone").int(lasting)
+        self.text(key).text(text).int(acls).int(all).text("world").text("anyone").int(lasting)
     }
 }
 
@@ -166,12 +173,33 @@ impl Server {
         let stream = TcpStream::connect(at.own("client")).await?;
         stream.set_nodelay(true)?;
         let local = at.setting("reads") == "local";
-        let mut server = Server { stream, asked: 0, local };
+        let prefix = format!("/{}", at.access.key_prefix.replace(':', "/"));
+        let mut server = Server { stream, asked: 0, local, prefix };
         // Version, last change seen, timeout, session and password of a session that is new.
         let hello =
             Frame::default().int(0).int(0).int(0).int(SESSION_MS).int(0).int(0).text(&"\0".repeat(16));
         server.exchange(hello).await?;
+        server.create_parents().await?;
         Ok(server)
+    }
+
+    fn path(&self, key: &str) -> String {
+        format!("{}{key}", self.prefix)
+    }
+
+    async fn create_parents(&mut self) -> io::Result<()> {
+        let ends = self.prefix.match_indices('/').skip(1);
+        let parents: Vec<String> = ends.map(|(end, _)| self.prefix[..end].to_owned()).collect();
+        for parent in parents {
+            if self.ask(EXISTS, Frame::default().text(&parent).flag(false)).await?.0 == 0 {
+                continue;
+            }
+            match self.ask(CREATE, Frame::default().node(&parent, "")).await?.0 {
+                0 | NODE_EXISTS => {}
+                error => return Err(io::Error::other(format!("cannot create {parent}: error {error}"))),
+            }
+        }
+        Ok(())
     }
 
     async fn exchange(&mut self, frame: Frame) -> io::Result<Vec<u8>> {
@@ -192,7 +220,7 @@ impl Server {
     }
 
     async fn held(&mut self, key: &str) -> io::Result<Held> {
-        match self.ask(GET_DATA, Frame::default().text(&path(key)).flag(false)).await? {
+        match self.ask(GET_DATA, Frame::default().text(&self.path(key)).flag(false)).await? {
             (0, found) => {
                 let end = 4 + int(&found, 0)?.max(0) as usize;
                 let text = String::from_utf8_lossy(found.get(4..end).unwrap_or_default()).into_owned();
@@ -203,10 +231,6 @@ impl Server {
             (error, _) => Err(io::Error::other(format!("error {error}"))),
         }
     }
-}
-
-fn path(key: &str) -> String {
-    format!("/{key}")
 }
 
 /// After an error the session is of no more use.
@@ -232,9 +256,9 @@ impl Store for Server {
         let mut parts = Frame::default();
         for (key, held) in read.iter().filter(|(key, _)| writes.iter().all(|(written, _)| written != key)) {
             parts = match held.text {
-                Some(_) => parts.part(CHECK).text(&path(key)).int(held.version as i32),
+                Some(_) => parts.part(CHECK).text(&self.path(key)).int(held.version as i32),
                 // There is no check for what is absent, but this fails if something is there.
-                None => parts.create(&path(key), "").part(DELETE).text(&path(key)).int(ANY),
+                None => parts.create(&self.path(key), "").part(DELETE).text(&self.path(key)).int(ANY),
             };
         }
         for (key, text) in writes {
@@ -243,8 +267,8 @@ impl Store for Server {
                 None => (self.held(key).await.map_err(broken)?.text.is_some(), ANY),
             };
             parts = match there {
-                true => parts.part(SET_DATA).text(&path(key)).text(text).int(version),
-                false => parts.create(&path(key), text),
+                true => parts.part(SET_DATA).text(&self.path(key)).text(text).int(version),
+                false => parts.create(&self.path(key), text),
             };
         }
         match self.ask(MULTI, parts.int(-1).flag(true).int(-1)).await.map_err(broken)? {

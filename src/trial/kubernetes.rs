@@ -51,6 +51,12 @@ pub(super) fn deployment(plan: &TestPlan) -> Option<Deployment> {
     let lifetime = bounds.iter().map(|bound| bound.0).sum::<Duration>() + MARGIN;
     let mut deployment = Deployment::new(keys.kubectl()?, image.to_owned(), nodes, lifetime);
     deployment.relay = keys.relay;
+    let bounds = test.system.extensions.names_bounds;
+    if bounds.set_up {
+        deployment.start = test.bounds.set_up.0;
+    }
+    (deployment.heal, deployment.extends_heal) = (test.bounds.heal.0, !bounds.heal);
+    deployment.faults = plan.faults.kinds().into_iter().collect();
     deployment.needs = plan.faults.needs();
     deployment.deletes_pods = plan.full_plan.custom().any(|fault| test.deletes_pods_as(&fault.fault));
     let known = test.faults(&RunContext::default()).ok()?;
@@ -65,6 +71,11 @@ pub(crate) async fn check(plan: &TestPlan) -> Result<Vec<String>, Refused> {
     let Some(deployment) = deployment(plan) else { return Ok(vec![]) };
     refusal(&plan.scenario, &deployment.needs).map_or(Ok(()), |why| Err(Refused(why)))?;
     deployment.check().await.map_err(Refused)
+}
+
+/// Gives a refusal that comes only with the run its exit code.
+pub(super) fn as_refusal(error: anyhow::Error) -> anyhow::Error {
+    error.downcast::<kubernetes::Refusal>().map_or_else(|error| error, |refusal| Refused(refusal.0).into())
 }
 
 /// The existing pods of a test, for its report.

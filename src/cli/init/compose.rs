@@ -1,13 +1,16 @@
-//! The sections of a test file for the services of a Compose file.
+//! A test file for the services of a Compose file.
 
-use crate::diagnostic::did_you_mean;
+use crate::scenario::{TestFile, compose};
 use anyhow::{Context, Result, bail};
+use hosts::docker::{
+    compose::{USUAL_NAMES, files},
+    services::{self, Service},
+};
+use nemesis::{Target, grudge::CLIENTS};
 use serde_json::json;
 use serde_yaml::Value;
 use std::path::{Path, PathBuf};
 
-/// In the order in which Compose looks for them.
-const USUAL: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 /// Images that an application uses, and its clients do not.
 const BACKENDS: [&str; 11] = [
     "postgres",
@@ -23,35 +26,76 @@ const BACKENDS: [&str; 11] = [
     "memcached",
 ];
 
-/// `cluster`, `nemesis` and the start of `system`, for a test file at `output`.
-pub(super) fn sections(file: Option<&Path>, clients: &[String], output: &Path) -> Result<String> {
-    let usual = || USUAL.into_iter().map(Path::new).find(|path| path.is_file());
+/// A test file for `output`, with `workload` before its sections and `requests` after them.
+pub(super) fn test_file(
+    file: Option<&Path>,
+    clients: &[String],
+    output: &Path,
+    [workload, requests]: [&str; 2],
+) -> Result<String> {
+    let usual = || USUAL_NAMES.into_iter().map(Path::new).find(|path| path.is_file());
     let file =
         file.or_else(usual).context("there is no compose.yaml here; give the path of a Compose file")?;
-    let resolved = hosts::docker::services::list(file).map_err(anyhow::Error::msg)?;
-    // Only for the guess, so what is inherited from other files may be missing.
-    let text = std::fs::read_to_string(file).unwrap_or_default();
-    let mut project: Value = serde_yaml::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default();
-    let _ = project.apply_merge();
-    let nodes = resolved.iter().filter(|service| service.can_be_node);
-    let services: Vec<(&str, &Value)> =
-        nodes.map(|service| (&*service.name, &project["services"][&*service.name])).collect();
-    let names: Vec<&str> = services.iter().map(|(name, _)| *name).collect();
-    if names.is_empty() {
-        bail!("{} has no service that keeps running in exactly one network", file.display());
+    let (resolved, written) =
+        (services::list(file).map_err(anyhow::Error::msg)?, Value::Mapping(services::written(file)));
+    for name in clients {
+        compose::node(&resolved, name, file).map_err(anyhow::Error::msg)?;
     }
-    if let Some(name) = clients.iter().find(|name| !names.contains(&name.as_str())) {
+    let mut notes = String::new();
+    if let [_, overrides] = &files(file)[..] {
+        notes += &format!("{} is applied too\n", overrides.display());
+    }
+    let mut names = Vec::new();
+    for service in &resolved {
+        match obstacle(service) {
+            Some(why) => notes += &format!("the service {} is not a node: {why}\n", service.name),
+            None => names.push(&*service.name),
+        }
+    }
+    let clients = match clients {
+        [] => {
+            let as_written = |service: &'_ Service| &written[&*service.name];
+            let (nodes, others): (Vec<&Service>, Vec<&Service>) =
+                resolved.iter().partition(|it| names.contains(&&*it.name));
+            let mut guessed =
+                guess_clients(&Vec::from_iter(nodes.iter().map(|it| (&*it.name, as_written(it)))));
+            // If the application cannot be a node, its database or its worker is no substitute.
+            if others.iter().any(|it| is_front(as_written(it))) {
+                guessed.retain(|name| is_front(&written[*name]));
+            }
+            guessed
+        }
+        named => Vec::from_iter(named.iter().map(String::as_str)),
+    };
+    if clients.is_empty() || clients.iter().any(|name| !names.contains(name)) {
         bail!(
-            "the service `{name}` cannot be a node{} (available: {})",
-            did_you_mean(name, &names),
-            names.join(", ")
+            "{notes}clients cannot talk to the application of {}; name another service with --service",
+            file.display()
         );
     }
-    let clients = if clients.is_empty() {
-        guess_clients(&services)
-    } else {
-        clients.iter().map(String::as_str).collect()
-    };
+    let text = |path: &Path| [workload, &sections(path, &names, &clients), requests].concat();
+    let test = TestFile::parse("the test file", &text(file))?.with_defaults();
+    if let Some(why) = test.mistake().or_else(|| test.bundled_mistake()) {
+        bail!("the services of {} cannot be the nodes of a test: {why}", file.display());
+    }
+    for note in notes.lines() {
+        errln!("note: {note}");
+    }
+    Ok(text(&relative(file, output)?))
+}
+
+/// Why a service does not become a role.
+fn obstacle(service: &Service) -> Option<String> {
+    let name = &*service.name;
+    let is_reserved = name == CLIENTS || name.parse().is_ok_and(|target| !matches!(target, Target::Named(_)));
+    service
+        .obstacle
+        .clone()
+        .or_else(|| is_reserved.then(|| "its name has a meaning in fault plans".to_owned()))
+}
+
+/// `cluster`, `nemesis` and the start of `system`.
+fn sections(file: &Path, names: &[&str], clients: &[&str]) -> String {
     let others: Vec<&str> = names.iter().copied().filter(|name| !clients.contains(name)).collect();
     let fault = match others[..] {
         [] => format!("{{fault: kill, target: {}}}", json!(clients[0])),
@@ -61,8 +105,8 @@ pub(super) fn sections(file: Option<&Path>, clients: &[String], output: &Path) -
         format!("    {}: {{{}}}\n", json!(name), if clients.contains(name) { "clients: true" } else { "" })
     };
     let roles: String = names.iter().map(role).collect();
-    let path = json!(relative(file, output)?);
-    Ok(format!(
+    let path = json!(file);
+    format!(
         "cluster:
   on: docker
   compose: {path}
@@ -78,23 +122,31 @@ system:
   # Each role is the service of that name. `clients` marks those that get the requests.
   roles:
 {roles}"
-    ))
+    )
+}
+
+fn is_backend(service: &Value) -> bool {
+    let image = service["image"].as_str().and_then(|image| image.rsplit('/').next()).unwrap_or_default();
+    BACKENDS.iter().any(|backend| image.starts_with(backend))
+}
+
+fn is_published(service: &Value) -> bool {
+    !(service["ports"].is_null() && service["expose"].is_null())
+}
+
+fn is_front(service: &Value) -> bool {
+    is_published(service) && !is_backend(service)
 }
 
 /// The services that look most like the front of the application.
 fn guess_clients<'a>(services: &[(&'a str, &Value)]) -> Vec<&'a str> {
     let rank = |(name, service): &(&str, &Value)| {
-        let image = service["image"].as_str().and_then(|image| image.rsplit('/').next()).unwrap_or_default();
         let needs = |other: &Value| {
             let needed = &other["depends_on"];
             needed.get(name).is_some()
                 || needed.as_sequence().is_some_and(|all| all.iter().any(|n| n == name))
         };
-        (
-            !BACKENDS.iter().any(|backend| image.starts_with(backend)),
-            !(service["ports"].is_null() && service["expose"].is_null()),
-            !services.iter().any(|(_, other)| needs(other)),
-        )
+        (!is_backend(service), is_published(service), !services.iter().any(|(_, other)| needs(other)))
     };
     let best = services.iter().map(rank).max();
     services.iter().filter(|service| Some(rank(service)) == best).map(|(name, _)| *name).collect()

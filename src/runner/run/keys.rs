@@ -5,14 +5,14 @@
 
 use super::Trial;
 use crate::{
-    adapter::hooks::is_read,
+    adapter::{hooks::is_read, keys::with_keys},
     exit::Refused,
     operations::normalized,
     runner::worker::Shared,
     scenario::{Scenario, system::Data},
     time::timeout,
 };
-use checkers::{Key, Mop, Op, Ret, Value};
+use checkers::{Key, Op, Ret, Value};
 use rand::{Rng, RngExt};
 use workloads::{Asker, Generator, Outcome, WorkloadSpec};
 
@@ -20,6 +20,8 @@ use workloads::{Asker, Generator, Outcome, WorkloadSpec};
 const PROBED: u32 = 8;
 /// The same for a declared model, in which a key that was used may be in its initial state again.
 const PROBED_DECLARED: u32 = 64;
+/// The same for the user's requests to nodes that exist already, where any key may hold the user's data.
+const PROBED_EXISTING: u32 = 1024;
 /// After this many nanoseconds no further node is tried.
 const PATIENCE: u64 = 5_000_000_000;
 /// First keys are multiples of this below 2^31, so that they fit a 32-bit column.
@@ -80,7 +82,14 @@ async fn probe(shared: &Shared, scenario: &Scenario, first: i64) -> Found {
     let load = &scenario.load;
     let operations = if load.rate > 0.0 { load.rate } else { 10_000.0 } * load.time_limit.0.as_secs_f64();
     let reached = spec.keys.saturating_add((operations / f64::from(spec.ops_per_key)) as u32);
-    let keys = if declared.is_some() { reached.min(PROBED_DECLARED) } else { spec.keys.min(PROBED) };
+    let is_exposed = scenario.has_existing_nodes()
+        && !scenario.profile().any_workload
+        && workload.generator(spec).keys().is_some();
+    let keys = match () {
+        () if is_exposed && first == 0 => reached.min(PROBED_EXISTING),
+        () if declared.is_some() => reached.min(PROBED_DECLARED),
+        () => spec.keys.min(PROBED),
+    };
     let few = WorkloadSpec { keys, ..spec.clone() };
     let mut reads = Shifted { inner: workload.generator(&few), first }.final_ops();
     reads.retain(|op| declared.is_none_or(|declared| declared.is_read(op.f())));
@@ -153,40 +162,12 @@ impl Generator for Shifted {
     }
 }
 
-fn shift(mut op: Op, by: i64) -> Op {
-    let add = |key: &mut Key| {
+fn shift(op: Op, by: i64) -> Op {
+    with_keys(op, |key| {
         if let Key::Int(key) = key {
             *key += by;
         }
-    };
-    match &mut op {
-        Op::Read { key, .. }
-        | Op::Write { key, .. }
-        | Op::Cas { key, .. }
-        | Op::Append { key, .. }
-        | Op::Delete { key }
-        | Op::Add { key, .. }
-        | Op::Enqueue { key, .. }
-        | Op::Dequeue { key }
-        | Op::Remove { key, .. }
-        | Op::Contains { key, .. }
-        | Op::Drain { key }
-        | Op::Push { key, .. }
-        | Op::Pop { key }
-        | Op::Acquire { key, .. }
-        | Op::Release { key, .. }
-        | Op::Generate { key } => add(key),
-        Op::Custom { key, .. } => key.iter_mut().for_each(add),
-        Op::Transfer { from, to, .. } => [from, to].into_iter().for_each(add),
-        Op::Txn { mops } => {
-            for Mop::Read { key } | Mop::Write { key, .. } | Mop::Append { key, .. } in
-                std::sync::Arc::make_mut(mops)
-            {
-                add(key);
-            }
-        }
-    }
-    op
+    })
 }
 
 #[cfg(test)]

@@ -100,7 +100,7 @@ impl Pulse {
 }
 
 /// Returns when the run is interrupted; never, if the sender is gone.
-pub(super) async fn interrupted(interrupt: &mut watch::Receiver<bool>) {
+pub(crate) async fn interrupted(interrupt: &mut watch::Receiver<bool>) {
     if interrupt.wait_for(|i| *i).await.is_err() {
         std::future::pending().await
     }

@@ -4,7 +4,7 @@
 //! once its container has ended several times. Faults that end a container therefore come last, with
 //! room around them, and no fault begins before the one before it has healed.
 
-use super::{stream, stretch};
+use super::{stream, stretch, turns};
 use crate::{
     fault::delete_pod::DELETE_POD,
     scenario::{Scenario, faults},
@@ -32,7 +32,7 @@ fn applies(test: &Scenario) -> Option<Plan<AnyFault>> {
 
 /// What pacing adds to the default time limit.
 pub(in crate::scenario) fn extra_time(test: &Scenario) -> Duration {
-    applies(test).map_or(Duration::ZERO, |plan| SLOT * slow_kinds(&plan).len() as u32)
+    applies(test).map_or(Duration::ZERO, |plan| SLOT * slow_kinds(&plan).len() as u32 * turns::count(test))
 }
 
 /// The paced schedule, with the length of its stretched faults. `None` if the usual one will do.
@@ -45,9 +45,12 @@ pub(super) fn schedule(
     applies(test).filter(|_| !slow.is_empty())?;
     let quick = slow.iter().fold(plan.clone(), |plan, kind| plan.without(kind.clone()));
     let (limit, kinds) = (test.load.time_limit.0, slow.len() as u32);
+    // A short load has no room for a turn of each role.
+    let turns = turns::count(test).min((limit.div_duration_f64(SLOT) * 2.0 / 3.0) as u32 / kinds).max(1);
+    let least = kinds * turns;
     let (head, count) = match quick.kinds().is_empty() {
-        true => (plan.start_after.0.min(limit), (limit.div_duration_f64(SLOT) as u32).min(MOST).max(kinds)),
-        false => (limit.saturating_sub(SLOT * kinds).max(limit / 3), kinds),
+        true => (plan.start_after.0.min(limit), (limit.div_duration_f64(SLOT) as u32).min(MOST).max(least)),
+        false => (limit.saturating_sub(SLOT * least).max(limit / 3), least),
     };
     let failover = Duration::from_nanos(test.system.failover_ns());
     let stretched =

@@ -25,7 +25,7 @@ impl Declared {
         disclaimer.map(str::to_owned).into_iter().chain(random).chain(unasked).chain(unconfirmed).collect()
     }
 
-    pub(super) fn has_leader_probe(&self) -> bool {
+    pub(crate) fn has_leader_probe(&self) -> bool {
         self.parts().iter().any(|part| part.leader.is_some())
     }
 }

@@ -1,7 +1,10 @@
 //! The settings for logins and TLS, and the addresses of `at`.
 
 use super::{Declared, env};
-use crate::systems::support::access::Access;
+use crate::{
+    scenario::{Scenario, existing},
+    systems::support::access::Access,
+};
 use serde_json::Value as Json;
 
 /// The same for every system that supports them. Each is absent unless it is set.
@@ -12,7 +15,29 @@ pub(super) const FILES: [&str; 3] = ["tls-ca", "tls-cert", "tls-key"];
 /// The settings of built-in systems that only their start commands read.
 const OF_SERVERS: [&str; 3] = ["synchronous", "min-replicas", "snapshot-count"];
 
+/// What clients must know about nodes that the tester does not start.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Origin {
+    may_hold_user_data: bool,
+    attached: bool,
+}
+
+impl Origin {
+    pub(super) fn of(test: &Scenario) -> Origin {
+        Origin { may_hold_user_data: test.may_hold_user_data(), attached: test.is_attached() }
+    }
+}
+
 impl Declared {
+    /// What the built-in clients of a new run put before each key.
+    pub(crate) fn key_prefix(&self) -> String {
+        if self.origin.may_hold_user_data || !self.at.is_empty() {
+            existing::key_prefix()
+        } else {
+            String::new()
+        }
+    }
+
     /// The connection settings that this system supports.
     pub(super) fn connection_settings(&self) -> &'static [&'static str] {
         match self.name.as_str() {
@@ -98,16 +123,16 @@ impl Declared {
     pub(super) fn access(&self) -> Result<Access, String> {
         let mut access = Access {
             running: self.endpoints(),
-            managed: self.built_in().is_some_and(|system| system.start == self.start),
+            managed: !self.origin.attached
+                && self.built_in().is_some_and(|system| system.start == self.start),
+            attached: self.origin.attached,
+            key_prefix: self.key_prefix(),
             user: self.string("user")?,
             password: self.password()?,
             database: self.string("database")?,
             cluster_secret: format!("{:032x}", rand::random::<u128>()),
             ..Access::default()
         };
-        if !self.at.is_empty() {
-            access.key_prefix = format!("tribunal:{:016x}:", rand::random::<u64>());
-        }
         // A client program makes its own connections.
         let connects = !self.has_client_program() || self.has_request_probe();
         if self.wants_tls()? && connects && !self.has_tls_section() {

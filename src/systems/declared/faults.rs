@@ -150,6 +150,10 @@ impl Fault for CommandFault {
         self.spec.takes_down.unwrap_or(true)
     }
 
+    fn is_reversible(&self) -> bool {
+        !self.spec.undo.is_empty()
+    }
+
     /// Each command has its own limit, and there may be one for every node.
     fn timeout(&self) -> Duration {
         self.limit().saturating_mul(64)

@@ -132,6 +132,23 @@ impl Declared {
         }
     }
 
+    /// Gives each role that does not state its `nodes` the number that `count` has for it, if any.
+    pub(crate) fn count_roles(
+        &mut self,
+        count: impl Fn(&str) -> Result<Option<u32>, String>,
+    ) -> Result<(), String> {
+        for (name, role) in self.roles.0.iter_mut().filter(|(_, role)| role.nodes.is_none()) {
+            role.nodes = count(name)?;
+            if role.count() > MOST_NODES {
+                return Err(format!(
+                    "the role {name} would have {} nodes; the most is {MOST_NODES}",
+                    role.count()
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// The roles as the runner and the hosts know them.
     pub(super) fn layout(&self) -> Vec<Role> {
         let role = |(name, spec): &(String, RoleSpec)| {

@@ -1,13 +1,13 @@
 //! Makes the services of a compose project into the roles of a declared system.
 
 use super::{Commands, Declared, Template, roles::RoleSpec};
-use crate::{diagnostic::did_you_mean, scenario::Scenario};
+use crate::scenario::{Scenario, compose};
 use hosts::docker::services;
 use nemesis::NodeName;
 
 impl Declared {
     /// The system with a role for each service that the test declares, gives clients or names in its
-    /// plan; without declared roles, for every service that can be a node. `None` if the nodes stay
+    /// plan; without declared roles, for every service that can be a node and is in one network. `None` if the nodes stay
     /// `n1`, `n2`, …: without Compose, and for a test that is complete without roles.
     pub(super) fn with_services(&self, test: &Scenario) -> Result<Option<Declared>, String> {
         let Some(file) = test.cluster.compose.as_ref().filter(|_| self.built_in().is_none()) else {
@@ -28,8 +28,9 @@ impl Declared {
             };
             planned.iter().any(|name| number(name) == Some(true))
         };
-        let others =
-            all.iter().filter(|service| service.can_be_node && !declared || is_planned(&service.name));
+        let others = all.iter().filter(|service| {
+            service.can_be_node && service.networks <= 1 && !declared || is_planned(&service.name)
+        });
         for name in listed.iter().chain(others.map(|service| &service.name)) {
             if roles.iter().all(|(known, _)| known != name) {
                 roles.push((name.clone(), RoleSpec::default()));
@@ -37,20 +38,7 @@ impl Declared {
         }
         let only = self.roles.0.first().filter(|_| self.roles.0.len() == 1 && listed.is_empty());
         for (name, role) in roles {
-            let Some(service) = all.iter().find(|service| service.name == *name) else {
-                let names: Vec<&str> = all.iter().map(|service| service.name.as_str()).collect();
-                let hint = did_you_mean(name, &names);
-                return Err(format!(
-                    "`{name}` is not a service of {}{hint} (available: {})",
-                    file.display(),
-                    names.join(", ")
-                ));
-            };
-            if !service.can_be_node {
-                return Err(format!(
-                    "the service `{name}` cannot be a node: it must keep running, with its own address in exactly one network"
-                ));
-            }
+            let service = compose::node(&all, name, file)?;
             role.nodes.get_or_insert(service.replicas);
             if listed.contains(name) || only.is_some_and(|(only, _)| only == name) {
                 role.clients.get_or_insert(true);

@@ -1,6 +1,6 @@
 //! A declared system as a [`System`]. The built-in servers and Maelstrom nodes are declared too.
 
-use super::{Declared, DeclaredAdapter, RunState, mapping::Mapping};
+use super::{Declared, DeclaredAdapter, RunState, connection::Origin, mapping::Mapping};
 use crate::{
     adapter::{
         Adapter, Program,
@@ -81,6 +81,8 @@ impl System for Declared {
         let declaration =
             extras.operations.as_ref().map(|all| serde_json::json!([all, extras.initial]).to_string().into());
         test.system.edit_declared(|declared| declared.declaration = declaration);
+        let origin = Origin::of(test);
+        test.system.edit_declared(|declared| declared.origin = origin);
         self.ignore_removal_noise(test);
         maelstrom::apply_defaults(test, given.0);
     }
@@ -205,7 +207,9 @@ impl System for Declared {
     }
 
     fn prepare(&self, test: &Scenario, run: &RunContext) -> Result<Prepared, ConfigError> {
-        let adapter = Arc::new(DeclaredAdapter::new(self.clone(), run.name.clone(), None));
+        // A program may have changed the test since its defaults were applied.
+        let system = Declared { origin: Origin::of(test), ..self.clone() };
+        let adapter = Arc::new(DeclaredAdapter::new(system, run.name.clone(), None));
         let hooks: Arc<dyn RunHooks> =
             match maelstrom::prepare(test, &run.name).map_err(ConfigError::Unsupported)? {
                 Some(environment) => Arc::new(environment),

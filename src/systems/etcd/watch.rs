@@ -52,7 +52,7 @@ impl Watcher {
 
     async fn watch(&self, key: &str, from: i64) -> Result<Watch, Outcome> {
         let mut start = from.max(1);
-        if start == 1 && !self.member.access.running.is_empty() {
+        if start == 1 && !self.member.access.key_prefix.is_empty() {
             // A server that already ran may have compacted its early revisions.
             let held = self.member.ask("kv/range", json!({"key": self.member.key(key)})).await?;
             start = number(held["kvs"][0].get("create_revision").unwrap_or(&held["header"]["revision"]));

@@ -58,7 +58,11 @@ impl From<&DbError> for Complaint {
 
 /// The role that clients log in as.
 pub(super) fn user(access: &Access) -> &str {
-    access.user.as_deref().unwrap_or(if access.running.is_empty() { "t" } else { "postgres" })
+    access.user.as_deref().unwrap_or(if access.running.is_empty() && !access.attached {
+        "t"
+    } else {
+        "postgres"
+    })
 }
 
 impl Connection {

@@ -1,4 +1,4 @@
-//! Finds the primary: through a node's sentinel, or among the servers of `at`.
+//! Finds the primary: through a node's sentinel, or among servers that already run.
 
 use super::connection::{Connection, Reply};
 use crate::{
@@ -6,7 +6,11 @@ use crate::{
     systems::support::access::Access,
 };
 use futures_util::future::join_all;
-use std::{fmt::Display, net::SocketAddr};
+use std::{fmt::Display, net::SocketAddr, time::Duration};
+use tokio::time::timeout;
+
+/// How long an attached server may take to tell its role. One that is paused must not hold up all clients.
+const PATIENCE: Duration = Duration::from_millis(400);
 
 /// Whether a sentinel's description of the primary names this server.
 pub(super) fn names(master: &[Reply], host: Option<&str>, address: SocketAddr) -> bool {
@@ -20,6 +24,9 @@ pub(super) fn names(master: &[Reply], host: Option<&str>, address: SocketAddr) -
 pub(super) async fn find_primary(access: &Access, home: &Node) -> Result<Connection, String> {
     if !access.running.is_empty() {
         return listed_primary(access).await;
+    }
+    if access.attached {
+        return attached_primary(access, home).await;
     }
     let master = master(access, home).await?;
     for peer in &home.peers {
@@ -44,14 +51,68 @@ pub(super) async fn find_primary(access: &Access, home: &Node) -> Result<Connect
     open_primary(access, own).await
 }
 
+/// Connects to the primary among attached pods, which need no sentinels. If they have some, that of `home`
+/// decides: a former primary claims the role until it is told otherwise.
+async fn attached_primary(access: &Access, home: &Node) -> Result<Connection, String> {
+    let peers = home.peers.iter().map(|peer| (peer.host.as_deref(), peer.address, peer.ports["main"]));
+    let peers: Vec<_> = peers.collect();
+    let visit = async |address| {
+        timeout(PATIENCE, open_primary(access, address))
+            .await
+            .unwrap_or_else(|_| Err(format!("{address} does not respond")))
+    };
+    if peers.is_empty() {
+        return open_primary(access, home.port("main")).await;
+    }
+    if let Ok(Some(master)) = timeout(PATIENCE, only_master(access, home)).await {
+        let host = text(&master, "ip");
+        let is_named = |pod: Option<&str>| pod.is_some() && host.split('.').next() == pod;
+        if let Some((.., main)) =
+            peers.iter().find(|(pod, own, _)| is_named(*pod) || names(&master, None, *own))
+        {
+            return open_primary(access, main).await;
+        }
+        if is_named(home.host.as_deref()) || names(&master, None, home.port("main")) {
+            return open_primary(access, home.port("main")).await;
+        }
+        // It names an address that the pods did not have at the start.
+    }
+    let addresses = peers.iter().map(|(.., main)| *main).chain([home.port("main")]);
+    only_primary(join_all(addresses.map(visit)).await, "several pods claim to be the primary")
+}
+
+/// What the sentinel of a node says of the one primary that it monitors, under whatever name.
+async fn only_master(access: &Access, node: &Node) -> Option<Vec<Reply>> {
+    let mut sentinel = Connection::open_sentinel(access, &node.port("sentinel").to_string()).await.ok()?;
+    let Reply::List(all) = sentinel.query(access, &["SENTINEL", "MASTERS"]).await.ok()? else { return None };
+    if let [Reply::List(only)] = &all[..] { Some(only.clone()) } else { None }
+}
+
+/// Whether an attached server is a primary, or a replica that follows one.
+pub(super) async fn is_in_service(access: &Access, address: SocketAddr) -> Result<(), String> {
+    let role = Connection::open(access, &address.to_string()).await?.ask(&["ROLE"]).await?;
+    // A replica's reply has its primary's host and port, and then the state of the link.
+    match &role {
+        Reply::List(role) if role.first() == Some(&Reply::Text("slave".to_owned())) => match role.get(3) {
+            Some(Reply::Text(link)) if link == "connected" => Ok(()),
+            _ => Err("the replica is not connected to its primary".to_owned()),
+        },
+        _ => Ok(()),
+    }
+}
+
 /// Connects to the only primary among the servers that already run.
 async fn listed_primary(access: &Access) -> Result<Connection, String> {
     let servers = join_all(access.running.iter().map(|address| open_primary(access, address))).await;
+    only_primary(servers, &format!("{MISCONFIGURED}: `at` lists more than one primary"))
+}
+
+fn only_primary(servers: Vec<Result<Connection, String>>, several: &str) -> Result<Connection, String> {
     let errors: Vec<String> = servers.iter().filter_map(|server| server.as_ref().err().cloned()).collect();
     let mut primaries = servers.into_iter().flatten();
     match (primaries.next(), primaries.next()) {
         (Some(primary), None) => Ok(primary),
-        (Some(_), Some(_)) => Err(format!("{MISCONFIGURED}: `at` lists more than one primary")),
+        (Some(_), Some(_)) => Err(several.to_owned()),
         (None, _) => Err(errors.join("; ")),
     }
 }

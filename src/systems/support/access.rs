@@ -23,7 +23,9 @@ pub(crate) struct Access {
     pub(crate) running: Vec<String>,
     /// Whether the servers' start command is the built-in one.
     pub(crate) managed: bool,
-    /// Keeps this run's keys apart from other data on servers that already run.
+    /// Whether the servers are pods that exist already.
+    pub(crate) attached: bool,
+    /// Keeps this run's keys apart from the user's data. Empty if there can be none.
     pub(crate) key_prefix: String,
     pub(crate) user: Option<String>,
     pub(crate) password: Option<String>,

@@ -1,0 +1,51 @@
+//! Changes the keys of operations on their way to the system.
+
+use async_trait::async_trait;
+use checkers::{Key, Mop, Op};
+use workloads::{Client, Outcome};
+
+/// A client that puts a prefix before every key. The history keeps the keys as they are.
+pub(super) struct Prefixed {
+    pub(super) client: Box<dyn Client>,
+    pub(super) prefix: String,
+}
+
+#[async_trait]
+impl Client for Prefixed {
+    async fn invoke(&mut self, op: &Op) -> Outcome {
+        let op = with_keys(op.clone(), |key| *key = format!("{}{key}", self.prefix).into());
+        self.client.invoke(&op).await
+    }
+}
+
+/// The operation with each of its keys changed.
+pub(crate) fn with_keys(mut op: Op, change: impl Fn(&mut Key)) -> Op {
+    match &mut op {
+        Op::Read { key, .. }
+        | Op::Write { key, .. }
+        | Op::Cas { key, .. }
+        | Op::Append { key, .. }
+        | Op::Delete { key }
+        | Op::Add { key, .. }
+        | Op::Enqueue { key, .. }
+        | Op::Dequeue { key }
+        | Op::Remove { key, .. }
+        | Op::Contains { key, .. }
+        | Op::Drain { key }
+        | Op::Push { key, .. }
+        | Op::Pop { key }
+        | Op::Acquire { key, .. }
+        | Op::Release { key, .. }
+        | Op::Generate { key } => change(key),
+        Op::Custom { key, .. } => key.iter_mut().for_each(change),
+        Op::Transfer { from, to, .. } => [from, to].into_iter().for_each(change),
+        Op::Txn { mops } => {
+            for Mop::Read { key } | Mop::Write { key, .. } | Mop::Append { key, .. } in
+                std::sync::Arc::make_mut(mops)
+            {
+                change(key);
+            }
+        }
+    }
+    op
+}
