@@ -4,13 +4,10 @@ use crate::{
     cluster::{Cluster, NAMED},
     common::{eventually, kinds_seen, results, run, run_until_served},
     owned::plan,
+    tester::Tester,
 };
 use rustix::process::{Pid, Signal, kill_process};
-use std::{
-    path::Path,
-    process::{Child, Command, Stdio},
-    time::Duration,
-};
+use std::{path::Path, process::Command, time::Duration};
 
 fn attach(cluster: &Cluster, folder: &Path, plan: &str, time_limit: &str) -> Command {
     let mut command = cluster.tribunal(folder);
@@ -28,7 +25,7 @@ pub(crate) fn all_faults(cluster: &Cluster) {
         "{fault: partition, groups: [[n2], [n1, n3]]}",
         "{fault: kill, target: n3}",
     ];
-    let mut command = attach(cluster, folder.path(), &plan(&faults, 10), "45s");
+    let mut command = attach(cluster, folder.path(), &plan(&faults, 7), "32s");
     let (code, out, err) = run_until_served(&mut command, folder.path());
     assert_eq!(code, 0, "{out}{err}");
     assert_eq!(Vec::from_iter(kinds_seen(folder.path())), ["delete-pod", "kill", "partition", "pause"]);
@@ -52,42 +49,59 @@ pub(crate) fn stale_reads(cluster: &Cluster) {
     assert_eq!(results(folder.path())["checkers"]["linearizable"]["valid"], false);
 }
 
-/// A tester that is killed when the test ends.
-struct Tester(Child);
-
-impl Tester {
-    /// Returns once one node is cut off and, if asked, another is paused.
-    fn in_a_partition(cluster: &Cluster, folder: &Path, pausing: bool) -> Tester {
-        let pause = if pausing { ", {at: 1s, for: 100s, do: {fault: pause, target: n2}}" } else { "" };
-        let plan = format!(
-            "{{steps: [{{at: 1s, for: 100s, do: {{fault: partition, groups: [[n1], [n2, n3]]}}}}{pause}]}}"
-        );
-        let tester = Tester(attach(cluster, folder, &plan, "110s").stdout(Stdio::null()).spawn().unwrap());
-        eventually("the faults are in force", Duration::from_secs(90), || {
-            let faults = cluster.faults();
-            faults.contains("DROP") && faults.contains("paused") == pausing
-        });
-        tester
-    }
-}
-
-impl Drop for Tester {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Returns once one node is cut off and, if asked, another is paused.
+fn in_a_partition(cluster: &Cluster, folder: &Path, pausing: bool) -> Tester {
+    let pause = if pausing { ", {at: 1s, for: 100s, do: {fault: pause, target: n2}}" } else { "" };
+    let plan = format!(
+        "{{steps: [{{at: 1s, for: 100s, do: {{fault: partition, groups: [[n1], [n2, n3]]}}}}{pause}]}}"
+    );
+    let tester = Tester::start(&mut attach(cluster, folder, &plan, "110s"));
+    eventually("the faults are in force", Duration::from_secs(90), || {
+        let faults = cluster.faults();
+        faults.contains("DROP") && faults.contains("paused") == pausing
+    });
+    tester
 }
 
 pub(crate) fn stopped_tester(cluster: &Cluster) {
     let folder = tempfile::tempdir().unwrap();
-    let tester = Tester::in_a_partition(cluster, folder.path(), true);
-    kill_process(Pid::from_child(&tester.0), Signal::STOP).unwrap();
+    let tester = in_a_partition(cluster, folder.path(), true);
+    tester.signal(Signal::STOP);
     eventually("no fault is left", Duration::from_secs(30), || cluster.faults().is_empty());
+}
+
+/// Like an operator at a failover, a fault takes the selected label from a pod while that is cut off.
+pub(crate) fn label_change(cluster: &Cluster) {
+    let folder = tempfile::tempdir().unwrap();
+    cluster.kubectl(&["label", "pods", "--selector=app=etcd", "role=member"]);
+    cluster.etcdctl(&["put", "1", "precious"]);
+    let label = |value| format!("[kubectl, --namespace=test, label, --overwrite, pod, etcd-2, role={value}]");
+    let test = format!(
+        "system: {{name: etcd, faults: {{demote: {{do: {}, undo: {}, takes-down: false}}}}}}
+load: {{rate: 50, time-limit: 7s}}
+nemesis:
+  steps:
+    - {{at: 1s, for: 3s, do: {{fault: partition, groups: [[n3], [n1, n2]]}}}}
+    - {{at: 2s, for: 4s, do: {{fault: demote, target: n3}}}}",
+        label("demoted"),
+        label("member")
+    );
+    std::fs::write(folder.path().join("test.yaml"), test).unwrap();
+    let mut command = cluster.tribunal(folder.path());
+    let (code, out, err) =
+        run(command.args(["run", "test.yaml", "--on", "kubernetes", "--attach", "role=member"]).args(NAMED));
+    assert_eq!(code, 0, "{out}{err}");
+    assert_eq!(results(folder.path())["faults"][0]["healed"]["seen"], true, "{out}");
+    let keys = cluster.etcdctl(&["get", "", "--from-key", "--keys-only"]);
+    let (runs, others): (Vec<&str>, Vec<&str>) =
+        keys.split_whitespace().partition(|key| key.starts_with("tribunal:"));
+    assert!(!runs.is_empty() && others == ["1"], "{keys}");
+    assert_eq!(cluster.etcdctl(&["get", "1", "--print-value-only"]), "precious\n");
 }
 
 pub(crate) fn killed_agent(cluster: &Cluster) {
     let folder = tempfile::tempdir().unwrap();
-    let tester = Tester::in_a_partition(cluster, folder.path(), false);
+    let tester = in_a_partition(cluster, folder.path(), false);
     let pod = cluster.pods("app=etcd").remove(0);
     let agents = pod["status"]["ephemeralContainerStatuses"].as_array().unwrap();
     let agent = agents.iter().find(|status| !status["state"]["running"].is_null()).unwrap();

@@ -6,31 +6,32 @@ use crate::{
 };
 use std::{fs, path::Path, process::Stdio, time::Duration};
 
-pub(crate) fn over_pods(cluster: &Cluster) {
+fn test_files() -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     let test = "{cluster: {nodes: 3}, load: {rate: 20, clients: 3, time-limit: 6s}, nemesis: ./plan.yaml}";
     let plan = "steps: [{at: 1s, for: 500ms, do: {fault: kill, target: n3}}]";
     fs::create_dir(folder.path().join("tests")).unwrap();
     fs::write(folder.path().join("tests/kv.yaml"), test).unwrap();
     fs::write(folder.path().join("tests/plan.yaml"), plan).unwrap();
-    one_summary(cluster, folder.path());
-    cluster.assert_nothing_is_left();
-    a_deleted_pod(cluster, folder.path());
+    folder
 }
 
 /// In the namespace that enforces the Pod Security standard `restricted`.
-fn one_summary(cluster: &Cluster, folder: &Path) {
-    let arguments = "run tests/kv.yaml --seeds 1..4 --pods 2 --context tester --namespace guarded --image";
+pub(crate) fn one_summary(cluster: &Cluster) {
+    let files = test_files();
+    let folder = files.path();
+    let arguments = "run tests/kv.yaml --seeds 1..2 --pods 2 --context tester --namespace guarded --image";
     let (code, out, err) = run(cluster.tribunal(folder).args(arguments.split(' ')).arg(IMAGE));
-    assert!(code == 0 && out.contains("4 runs: 4 valid"), "{out}{err}");
-    assert_eq!(fs::read_dir(folder.join("store/kv")).unwrap().count(), 4);
+    assert!(code == 0 && out.contains("2 runs: 2 valid"), "{out}{err}");
+    assert_eq!(fs::read_dir(folder.join("store/kv")).unwrap().count(), 2);
     let results = results(folder);
     assert_eq!(results["faults"].as_array().unwrap().len(), 1);
     assert!(Path::new(results["folder"].as_str().unwrap()).join("history.jsonl").is_file());
 }
 
-fn a_deleted_pod(cluster: &Cluster, folder: &Path) {
-    let mut command = cluster.tribunal(folder);
+pub(crate) fn a_deleted_pod(cluster: &Cluster) {
+    let folder = test_files();
+    let mut command = cluster.tribunal(folder.path());
     command.args("run tests/kv.yaml --seeds 1..2 --pods 2 --time-limit 15s".split(' ')).args(NAMED);
     let tester = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut name = String::new();

@@ -72,6 +72,15 @@ impl Cluster {
         out
     }
 
+    /// Runs `etcdctl` against the first etcd pod, and returns its output.
+    pub(crate) fn etcdctl(&self, arguments: &[&str]) -> String {
+        let endpoint =
+            format!("--endpoints={}:2379", self.pods("app=etcd")[0]["status"]["podIP"].as_str().unwrap());
+        let (code, out, err) = run(self.script("run").args(["etcdctl", &endpoint]).args(arguments));
+        assert_eq!(code, 0, "etcdctl {arguments:?}: {err}");
+        out
+    }
+
     pub(crate) fn pods(&self, selector: &str) -> Vec<Value> {
         let list: Value =
             serde_json::from_str(&self.kubectl(&["get", "pods", "-o=json", "-l", selector])).unwrap();

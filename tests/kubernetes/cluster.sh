@@ -6,7 +6,7 @@
 #                                  kubectl, busybox
 #   cluster.sh load DIR ARCHIVE    give all nodes an image that `docker save` has written
 #   cluster.sh user DIR PROGRAM    make the context `tester`, which has only the Role that PROGRAM prints
-#   cluster.sh statefulset DIR     after `user`: localhost/etcd:test, and three pods of it in `test`
+#   cluster.sh statefulset DIR     after `user`: localhost/etcd:test, with etcd.yaml and gateway.yaml in `test`
 #   cluster.sh run DIR COMMAND...  run a command that reaches the API and the pods; KUBECONFIG is set
 #   cluster.sh afar DIR COMMAND... run one that reaches only the API
 #   cluster.sh down DIR            end everything; remove the cgroups and DIR, with keys and logs
@@ -346,8 +346,9 @@ spec:
     {key: kubernetes.io/hostname, operator: In, values: [node$((i % ${#homes[@]} + 1))]}]}]}}
 EOF
   done | inside kubectl apply -f -
-  inside kubectl apply -n test -f "$(dirname "$0")/etcd.yaml"
+  inside kubectl apply -n test -f "$(dirname "$0")/etcd.yaml" -f "$(dirname "$0")/gateway.yaml"
   inside kubectl rollout status -n test statefulset/etcd --timeout 120s
+  inside kubectl rollout status -n test deployment/gateway --timeout 120s
 }
 
 # Runs in a new network that reaches the API server and nothing else, like a laptop. One at a time.

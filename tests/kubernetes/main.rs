@@ -1,7 +1,7 @@
 //! Kubernetes, on the real two-node cluster of `cluster.sh`, with only the Role that `doctor` prints.
 //!
-//! The cases share one cluster, so they are one test. `TRIBUNAL_CASE=NAME` runs only those whose name
-//! contains NAME.
+//! The cases share one cluster, so they are one test, and one more in `nightly`. `TRIBUNAL_CASE=NAME` runs only those whose name
+//! contains NAME; select their test with `--exact`.
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -9,7 +9,9 @@ mod common;
 mod attached;
 mod campaign;
 mod cluster;
+mod deployment;
 mod owned;
+mod tester;
 
 use cluster::Cluster;
 use std::time::Instant;
@@ -19,22 +21,46 @@ type Case = (&'static str, fn(&Cluster));
 const CASES: &[Case] = &[
     ("what cannot be done is refused before anything is created", owned::refusals),
     ("the bundled cluster is valid from a machine that reaches only the API", owned::from_afar),
-    ("etcd runs in its own image, with a wrong clock", owned::own_image),
-    ("a campaign over pods has one verdict, which a deleted pod makes unknown", campaign::over_pods),
+    ("a campaign over pods has one verdict", campaign::one_summary),
+    ("a label change and the user's data leave an attached etcd valid", attached::label_change),
     ("an attached etcd is valid under all faults", attached::all_faults),
-    ("the serializable reads of an attached etcd are stale", attached::stale_reads),
-    ("no fault outlives a stopped tester", attached::stopped_tester),
+    ("nodes follow a rollout", deployment::rollout),
+    ("an interrupt ends the wait for a replacement", deployment::interrupted_healing),
     ("clean removes the rules of a killed agent", attached::killed_agent),
 ];
 
 #[test]
 fn kubernetes() {
+    run_cases(CASES);
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn kubernetes() {
+        run_cases(&[
+            ("etcd runs in its own image, with a wrong clock", owned::own_image),
+            ("an interrupt ends the wait for an image", owned::interrupted_start),
+            ("a deleted pod makes a campaign unknown", campaign::a_deleted_pod),
+            ("the serializable reads of an attached etcd are stale", attached::stale_reads),
+            ("no fault outlives a stopped tester", attached::stopped_tester),
+            ("the wait for a replacement ends at its bound", deployment::bounded_healing),
+            ("an unplanned deletion ends the load", deployment::unplanned_deletion),
+        ]);
+    }
+}
+
+fn run_cases(cases: &[Case]) {
+    // Two clusters would compete for the machine.
+    static ALONE: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+    let _alone = ALONE.lock();
     if !common::can("a Kubernetes cluster", Cluster::possible()) {
         return;
     }
     let wanted = std::env::var("TRIBUNAL_CASE").unwrap_or_default();
-    let cases: Vec<&Case> = CASES.iter().filter(|(name, _)| name.contains(&wanted)).collect();
-    assert!(!cases.is_empty(), "no case is named `{wanted}`");
+    let cases: Vec<&Case> = cases.iter().filter(|(name, _)| name.contains(&wanted)).collect();
+    assert!(!cases.is_empty(), "no case of this test is named `{wanted}`");
     let cluster = Cluster::start();
     for (name, case) in cases {
         let begin = Instant::now();

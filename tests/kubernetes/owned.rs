@@ -2,8 +2,10 @@
 
 use crate::{
     cluster::{Cluster, IMAGE, NAMED},
-    common::{kinds_seen, run, run_until_served},
+    common::{eventually, kinds_seen, run, run_until_served},
+    tester::Tester,
 };
+use std::time::Duration;
 
 /// A plan with these faults, one after the other.
 pub(crate) fn plan(faults: &[&str], every: usize) -> String {
@@ -25,6 +27,7 @@ pub(crate) fn refusals(cluster: &Cluster) {
         (named("test") + " --system etcd --attach app=none", "matches no pod"),
         (named("test") + " --system etcd --attach app=etcd --nodes 5", "matches 3 pods"),
         (named("test") + " --system etcd --attach app=etcd --nemesis clock", "left alone"),
+        (named("test") + " --system etcd --attach app=once --nemesis kill", "`restartPolicy` is Never"),
         (named("default"), "create jobs"),
         (named("guarded") + " --nemesis partition", "NET_ADMIN"),
     ] {
@@ -62,6 +65,18 @@ pub(crate) fn from_afar(cluster: &Cluster) {
     let (code, out, err) = run_until_served(command.args(["--nemesis", &plan(&faults, 4)]), folder.path());
     assert_eq!(code, 0, "{out}{err}");
     assert_eq!(Vec::from_iter(kinds_seen(folder.path())), ["kill", "partition", "pause"]);
+}
+
+pub(crate) fn interrupted_start(cluster: &Cluster) {
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = cluster.tribunal(folder.path());
+    command.args(["run", "--on", "kubernetes", "--system", "etcd", "--nodes", "1", "--nemesis", "none"]);
+    let tester = Tester::start(command.args(["--node-image", "localhost/missing:test"]).args(NAMED));
+    eventually("the pull has failed", Duration::from_secs(60), || {
+        cluster.kubectl(&["get", "pods"]).contains("ImagePull")
+    });
+    let results = tester.interrupt(folder.path());
+    assert!(results.to_string().contains("the run was interrupted"), "{results}");
 }
 
 pub(crate) fn own_image(cluster: &Cluster) {
