@@ -254,12 +254,9 @@ impl Firewall {
 
     /// What a receiver's chain has counted since it was last written.
     async fn read(&self, to: usize) -> Result<Map<NodeName, LinkStats>, String> {
-        let list = async |chain: &str| {
-            self.spot(to).agent.run(&["iptables", "-w", "10", "-n", "-v", "-x", "-L", chain], None).await
-        };
-        let mut text = list(&self.chain).await?;
+        let mut text = self.list(to, &self.chain).await?;
         if self.clients[to].is_some() {
-            text.push_str(&list(&rules::answers(&self.chain)).await?);
+            text.push_str(&self.list(to, &rules::answers(&self.chain)).await?);
         }
         Ok(rules::counters(&text))
     }
@@ -370,10 +367,20 @@ impl Network for Firewall {
 }
 
 impl Firewall {
-    /// How many bytes have passed the sender's class for a link, if tc shapes it.
-    pub(crate) async fn shaped_bytes(&self, link: &Link) -> Option<u64> {
+    /// How many packets have passed the sender's class for a link, if tc shapes it.
+    pub(crate) async fn shaped_packets(&self, link: &Link) -> Option<u64> {
         let (from, to) = (self.index(&link.from).ok()?, self.index(&link.to).ok()?);
         self.states[from].lock().await.shaping.sent(&self.spot(from), to).await
+    }
+
+    /// How many packets, probes included, the receiver has let in since its chain was last written.
+    pub(crate) async fn arrived_packets(&self, link: &Link) -> Option<u64> {
+        let listed = self.list(self.index(&link.to).ok()?, &self.chain).await.ok()?;
+        Some(rules::arrived_packets(&listed, &link.from))
+    }
+
+    async fn list(&self, at: usize, chain: &str) -> Result<String, String> {
+        self.spot(at).agent.run(&["iptables", "-w", "10", "-n", "-v", "-x", "-L", chain], None).await
     }
 
     /// Sends a train over a link.

@@ -169,6 +169,13 @@ pub fn counters(text: &str) -> Map<NodeName, LinkStats> {
     all
 }
 
+/// How many packets from a peer the same listing shows to have passed, probes included.
+pub(super) fn arrived_packets(text: &str, peer: &str) -> u64 {
+    let comments = ["delivered", "probe-passed"].map(|what| format!("/* {peer} {what} */"));
+    let rules = text.lines().filter(|line| comments.iter().any(|comment| line.contains(comment)));
+    rules.filter_map(|line| number(line.split_whitespace().next())).sum()
+}
+
 fn number(word: Option<&str>) -> Option<u64> {
     word?.parse().ok()
 }

@@ -259,10 +259,10 @@ impl Shaping {
         }
     }
 
-    /// How many bytes have passed the class for a peer, if there is one.
+    /// How many packets have passed the class for a peer, if there is one.
     pub(super) async fn sent(&self, spot: &LinkEnd, peer: usize) -> Option<u64> {
         self.shaped.get(&peer)?;
-        self.class_counter(spot, peer, "Sent ").await
+        self.class_counter(spot, peer, " bytes ").await
     }
 
     async fn read(&self, spot: &LinkEnd, peer: usize) -> u64 {
@@ -393,6 +393,6 @@ mod tests {
             [1, 12, 2].map(|class| counter(text, "1", class, "overlimits ")),
             [Some(3), Some(17), None]
         );
-        assert_eq!(counter(text, "1", 1, "Sent "), Some(100));
+        assert_eq!(counter(text, "1", 1, " bytes "), Some(2));
     }
 }

@@ -74,10 +74,6 @@ impl Network for Links {
     }
 
     async fn probe(&self, link: &Link, packets: u32) -> Option<Probe> {
-        self.firewall
-            .as_ref()?
-            .probe(link, packets)
-            .await
-            .inspect(|probe| self.bypasses.probed(link, probe.sent))
+        self.firewall.as_ref()?.probe(link, packets).await
     }
 }
