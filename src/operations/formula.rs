@@ -1,10 +1,13 @@
 //! An expression of a declared model, over `state`, `key` and `value`.
 
 use super::uniform;
-use crate::{diagnostic::did_you_mean, expression};
+use crate::{
+    diagnostic::did_you_mean,
+    expression::{self, LARGEST_STATE, check_size, excerpt, explain},
+};
 use checkers::Op;
 use minijinja::{
-    Environment, Error, ErrorKind, Expression, Value,
+    Environment, Expression, Value,
     value::{Object, Serde},
 };
 use serde_json::Value as Json;
@@ -12,16 +15,7 @@ use std::sync::{Arc, LazyLock};
 
 const NAMES: [&str; 3] = ["state", "key", "value"];
 
-static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(|| {
-    let mut engine = expression::engine();
-    // A missing field is nil, as in responses.
-    engine.add_test("none", |value: Value| value.is_none() || value.is_undefined());
-    engine.add_global("nil", Value::from(()));
-    engine.add_global("null", Value::from(()));
-    engine.add_filter("with", with);
-    engine.add_filter("without", without);
-    engine
-});
+static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(expression::engine);
 
 pub(super) struct Formula {
     /// As it is written, if it is one string.
@@ -37,8 +31,9 @@ impl Formula {
         if source.trim_start().starts_with("{{") {
             return Err(format!("`{source}` is an expression already: remove the double braces"));
         }
-        let compile = |source: &str| ENGINE.compile_expression_owned(source.to_owned());
-        let compiled = compile(&source).map_err(|error| format!("`{source}`: {}", detail(&error)))?;
+        let compile = |source: &str| expression::compile_expression(&ENGINE, source);
+        let compiled =
+            compile(&source).map_err(|error| format!("`{}`: {}", excerpt(&source), explain(&error)))?;
         let is_known =
             |name: &String| NAMES.contains(&name.as_str()) || ENGINE.globals().any(|g| g.0 == name);
         if let Some(name) = compiled.undeclared_variables(false).into_iter().filter(|n| !is_known(n)).min() {
@@ -58,6 +53,14 @@ impl Formula {
 
     pub(super) fn source(&self) -> &str {
         &self.source
+    }
+
+    pub(super) fn lacks_else(&self) -> bool {
+        expression::lacks_else(&self.source)
+    }
+
+    pub(super) fn uses_state(&self) -> bool {
+        self.compiled.undeclared_variables(false).contains("state")
     }
 
     pub(super) fn uses_value(&self) -> bool {
@@ -104,12 +107,9 @@ impl Object for Scope {
 fn evaluate(expression: &Expression<'_, '_>, state: &Json, op: &Op) -> Result<Json, String> {
     let Op::Custom { key, value, .. } = op else { return Err("the operation is not declared".to_owned()) };
     let scope = Scope([Serde(state).into(), Serde(key).into(), Serde(value).into()]);
-    let result = expression.eval(Value::from_object(scope)).map_err(|error| detail(&error))?;
+    let result = expression.eval(Value::from_object(scope)).map_err(|error| explain(&error))?;
+    check_size(&result, LARGEST_STATE).map_err(|error| explain(&error))?;
     serde_json::to_value(result).map(|json| normalized(&json)).map_err(|error| error.to_string())
-}
-
-fn detail(error: &Error) -> String {
-    error.detail().map_or_else(|| error.kind().to_string(), str::to_owned)
 }
 
 /// The JSON with `1` in place of `1.0`, so that equal numbers compare equal.
@@ -122,35 +122,4 @@ pub(crate) fn normalized(json: &Json) -> Json {
             _ => json.clone(),
         },
     }
-}
-
-fn json(value: &Value) -> Result<Json, Error> {
-    serde_json::to_value(value).map_err(|error| Error::new(ErrorKind::InvalidOperation, error.to_string()))
-}
-
-/// A copy of a map or a list with one entry set. Nil is the empty map.
-fn with(collection: Value, place: Value, entry: Value) -> Result<Value, Error> {
-    let mut copy = json(&collection)?;
-    match (&mut copy, place.as_str(), place.as_usize()) {
-        (Json::Null | Json::Object(_), Some(name), _) => copy[name] = json(&entry)?,
-        (Json::Array(items), None, Some(at)) if at < items.len() => items[at] = json(&entry)?,
-        _ => {
-            let why =
-                format!("`with` sets a field of a map or an element of a list, not {place:?} of {copy}");
-            return Err(Error::new(ErrorKind::InvalidOperation, why));
-        }
-    }
-    Ok(Serde(copy).into())
-}
-
-/// A copy of a map without a field, or of a list without the elements equal to a value.
-fn without(collection: Value, unwanted: Value) -> Result<Value, Error> {
-    let (mut copy, unwanted) = (json(&collection)?, json(&unwanted)?);
-    match &mut copy {
-        Json::Null => {}
-        Json::Object(fields) => fields.retain(|name, _| unwanted != **name),
-        Json::Array(items) => items.retain(|item| *item != unwanted),
-        _ => return Err(Error::new(ErrorKind::InvalidOperation, format!("{copy} is not a map or a list"))),
-    }
-    Ok(Serde(copy).into())
 }

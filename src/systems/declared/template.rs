@@ -9,7 +9,7 @@
 //! not known in its place is a mistake, which [`Names::check`] finds.
 
 use super::{env, path};
-use crate::expression::plain;
+use crate::expression::{self, LARGEST_VALUE, check_size, excerpt, explain, plain};
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value, value::ValueKind};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value as Json;
@@ -21,7 +21,7 @@ use std::{
 };
 
 static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(|| {
-    let mut engine = crate::expression::engine();
+    let mut engine = expression::engine();
     engine.add_global("env", Value::from_object(env::Env));
     path::add_filters(&mut engine);
     engine
@@ -73,7 +73,7 @@ impl Compiled for minijinja::Template<'static, 'static> {
 
 impl Compiled for minijinja::Expression<'static, 'static> {
     fn value(&self, scope: Value) -> Result<Value, Error> {
-        self.eval(scope)
+        self.eval(scope).and_then(|value| check_size(&value, LARGEST_VALUE).map(|()| value))
     }
     fn names(&self, nested: bool) -> HashSet<String> {
         self.undeclared_variables(nested)
@@ -84,7 +84,7 @@ impl Template {
     fn new(source: &str, compiled: Arc<dyn Compiled>) -> Self {
         Template {
             source: source.into(),
-            names: Arc::new(compiled.names(false).into_iter().collect()),
+            names: Arc::new(compiled.names(false).into_iter().filter(|name| !is_built_in(name)).collect()),
             compiled,
         }
     }
@@ -95,15 +95,13 @@ impl Template {
         if let Some(inner) = inner.filter(|inner| !inner.contains("{{") && !inner.contains("}}")) {
             return Ok(Template { source: source.into(), ..Template::expression(inner)? });
         }
-        // Templates are as few as the test files that a program reads.
-        let kept: &'static str = source.to_owned().leak();
-        let compiled = ENGINE.template_from_str(kept).map_err(|e| wrong(source, &e))?;
+        let compiled = expression::compile_template(&ENGINE, source).map_err(|e| wrong(source, &e))?;
         Ok(Template::new(source, Arc::new(compiled)))
     }
 
     /// An expression.
     pub(crate) fn expression(source: &str) -> Result<Self, String> {
-        let compiled = ENGINE.compile_expression_owned(source.to_owned()).map_err(|e| wrong(source, &e))?;
+        let compiled = expression::compile_expression(&ENGINE, source).map_err(|e| wrong(source, &e))?;
         Ok(Template::new(source, Arc::new(compiled)))
     }
 
@@ -187,8 +185,12 @@ impl Template {
 }
 
 fn wrong(source: &str, error: &Error) -> String {
-    let why = error.detail().map_or_else(|| error.kind().to_string(), str::to_owned);
-    format!("`{source}`: {why}")
+    format!("`{}`: {}", excerpt(source), explain(error))
+}
+
+/// Whether a name is a word of the language and not a variable.
+fn is_built_in(name: &str) -> bool {
+    ["nil", "null"].contains(&name)
 }
 
 impl fmt::Debug for Template {
