@@ -16,6 +16,7 @@ mod script;
 mod uniform;
 
 use self::{argument::Argument, formula::Formula, generator::Calls, model::DeclaredModel};
+use crate::expression::excerpt;
 use checkers::{DynModel, Op};
 pub(crate) use formula::normalized;
 use rand::SeedableRng;
@@ -91,6 +92,11 @@ impl Rule {
         self.argument.is_unique()
     }
 
+    /// Whether the model ties it to the state of its key, which its argument does not identify.
+    pub(crate) fn needs_key(&self) -> bool {
+        (self.writes() || self.returns.as_ref().is_some_and(Formula::uses_state)) && !self.argument.recalls()
+    }
+
     /// Whether it is sent for every key at the end. Without a model, only an argument shows that an
     /// operation writes.
     fn is_final_read(&self) -> bool {
@@ -135,6 +141,18 @@ impl Declared {
     /// Whether there is anything for the linearizability checker to compare.
     pub(crate) fn has_model(&self) -> bool {
         self.rules.iter().any(Rule::is_checked)
+    }
+
+    /// Why a violation of this model may be the model's fault.
+    pub(crate) fn caveat(&self) -> Option<String> {
+        self.rules.iter().find_map(|rule| {
+            let source = rule.next.as_ref().filter(|next| next.lacks_else())?.source();
+            Some(format!(
+                "`{source}` (next of `{}`) has an `if` without `else`, so the state becomes nil when the \
+                 condition is false; add `else state`, or `else none` if that is meant",
+                rule.name
+            ))
+        })
     }
 
     pub(crate) fn initial(&self) -> &Json {
@@ -184,25 +202,36 @@ impl Declared {
         formula.evaluate(state, op).map(Some).map_err(|why| {
             let hint =
                 if state.is_null() { "; a key's state is nil at first unless `initial` is set" } else { "" };
+            let state = excerpt(&state.to_string());
             format!("`{}` ({field} of {op}) fails in the state {state}: {why}{hint}", formula.source())
         })
     }
 
     /// An expression that fails when operations run one after another on one key.
     pub(crate) fn failing_expression(&self) -> Option<String> {
+        self.simulate(|_, _| {}).err()
+    }
+
+    /// Whether an operation can put a key back into its initial state.
+    pub(crate) fn empties_keys(&self) -> bool {
+        let mut empties = false;
+        let _ = self.simulate(|before, after| empties |= *before != self.initial && *after == self.initial);
+        empties
+    }
+
+    /// Runs operations one after another on one key, and shows the states before and after each.
+    fn simulate(&self, mut see: impl FnMut(&Json, &Json)) -> Result<(), String> {
         let spec = WorkloadSpec { keys: 1, ops_per_key: u32::MAX, ..WorkloadSpec::default() };
         let (mut calls, mut state) = (self.generator(&spec), self.initial.clone());
         let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(0);
-        let mut run = || -> Result<(), String> {
-            for _ in 0..TRIED {
-                let op = calls.next(&Asker { process: 0, node: "", due_ns: 0 }, &mut rng);
-                let result = self.returns(&state, &op)?;
-                state = self.next(&state, &op)?;
-                calls.completed(0, &op, &result.map_or(checkers::Ret::Done, checkers::Ret::Custom));
-            }
-            calls.final_ops().iter().try_for_each(|op| self.returns(&state, op).map(drop))
-        };
-        run().err()
+        for _ in 0..TRIED {
+            let op = calls.next(&Asker { process: 0, node: "", due_ns: 0 }, &mut rng);
+            let (result, next) = (self.returns(&state, &op)?, self.next(&state, &op)?);
+            see(&state, &next);
+            state = next;
+            calls.completed(0, &op, &result.map_or(checkers::Ret::Done, checkers::Ret::Custom));
+        }
+        calls.final_ops().iter().try_for_each(|op| self.returns(&state, op).map(drop))
     }
 }
 

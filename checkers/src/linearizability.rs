@@ -124,6 +124,14 @@ fn model_failure(model: &AnyModel) -> Option<Verdict> {
     model.error().map(|why| Verdict::unknown(NAME, format!("the model failed: {why}")))
 }
 
+/// The verdict, unless it is a violation of a model that may be at fault itself.
+fn heed_caveat(model: &AnyModel, verdict: Verdict) -> Verdict {
+    match (verdict.validity == crate::Validity::Invalid).then(|| model.caveat()).flatten() {
+        Some(why) => Verdict::unknown(NAME, format!("the history violates the model, but {why}")),
+        None => verdict,
+    }
+}
+
 /// The checker. A history is linearizable if every operation can be thought to take effect at one
 /// instant between its call and its return, so that the answers are those of a system with one
 /// thread (Herlihy and Wing, 1990). Keys are judged apart, since linearizability is local (ibid.,
@@ -156,7 +164,8 @@ impl Checker for Linearizable {
         };
         let verdicts = self.in_turns(&operations, &keys, budget);
         // Asked before shrinking, which tries states that the history does not reach.
-        model_failure(&self.model).unwrap_or_else(|| self.summarise(&operations, &keys, verdicts, budget))
+        model_failure(&self.model)
+            .unwrap_or_else(|| heed_caveat(&self.model, self.summarise(&operations, &keys, verdicts, budget)))
     }
 }
 

@@ -69,6 +69,12 @@ pub trait Model: Clone + Send + Sync + 'static {
         None
     }
 
+    /// Why the model may not say what its author meant. A history that violates it is then unknown, and
+    /// one that satisfies it is still valid.
+    fn caveat(&self) -> Option<String> {
+        None
+    }
+
     /// Looks at all operations of one key before they are judged; `None` stands for an unknown
     /// outcome. Returns the model to judge them by, which may be tuned to them.
     ///

@@ -59,6 +59,10 @@ impl Model for DeclaredModel {
         self.error.get().cloned()
     }
 
+    fn caveat(&self) -> Option<String> {
+        self.declared.caveat()
+    }
+
     fn fit(&self, calls: &[(&Op, Option<&Ret>)]) -> Result<Self, String> {
         for (op, ret) in calls {
             let rule = self.declared.rule(op.f()).filter(|_| matches!(op, Op::Custom { .. }));

@@ -226,6 +226,7 @@ impl TestPlan {
             }
         }
         all.extend(self.left_out());
+        all.extend(s.own_operations().and_then(|declared| declared.caveat()));
         let vain = self.full_schedule.steps.iter().filter(|step| {
             step.fault.kind() == FaultKind::Partition && step.cut(self.voters(), None).is_empty()
         });

@@ -14,7 +14,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::json;
 
 use self::key::{Ended, Live};
-use super::{NAME, NOTHING, explain, model_failure};
+use super::{NAME, NOTHING, explain, heed_caveat, model_failure};
 use crate::{
     Anomaly, Budget, Event, Key, Kind, Op, OpOutcome, Operation, Process, Ret, Validity, Value, Verdict,
     history::pairing::same_request,
@@ -391,7 +391,7 @@ impl Online {
         };
         verdict.reason = (!reasons.is_empty()).then(|| reasons.join("; "));
         verdict.anomalies = std::mem::take(&mut self.anomalies);
-        verdict
+        heed_caveat(&self.model, verdict)
     }
 }
 

@@ -85,6 +85,7 @@ trait Behaviour: Send + Sync {
     fn special(&self) -> Option<Special<'_>>;
     fn is_local(&self) -> bool;
     fn error(&self) -> Option<String>;
+    fn caveat(&self) -> Option<String>;
     fn has_owners(&self) -> bool;
     fn describe(&self, state: &AnyState) -> String;
     fn situation(&self, state: &AnyState) -> String;
@@ -113,6 +114,9 @@ impl<M: Model> Behaviour for M {
     }
     fn error(&self) -> Option<String> {
         Model::error(self)
+    }
+    fn caveat(&self) -> Option<String> {
+        Model::caveat(self)
     }
     fn is_local(&self) -> bool {
         Model::is_local(self)
@@ -157,6 +161,9 @@ impl Model for AnyModel {
     }
     fn error(&self) -> Option<String> {
         self.0.error()
+    }
+    fn caveat(&self) -> Option<String> {
+        self.0.caveat()
     }
     fn is_local(&self) -> bool {
         self.0.is_local()
