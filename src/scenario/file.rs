@@ -161,6 +161,11 @@ impl TestFile {
         beside(self.directory.as_ref()?, path).filter(|path| Path::new(path).is_file())
     }
 
+    /// The same for a directory.
+    pub(crate) fn locate_directory(&self, path: &str) -> Option<String> {
+        beside(self.directory.as_ref()?, path).filter(|path| Path::new(path).is_dir())
+    }
+
     fn new(mut document: Document, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
         let migrated = normalize(&mut document.root).and_then(|()| legacy::migrate(&mut document.root));
         if let Some(notice) = migrated.map_err(|why| document.error(why))? {

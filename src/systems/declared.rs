@@ -16,6 +16,7 @@ mod check;
 mod client;
 mod commands;
 mod connection;
+mod editions;
 mod env;
 mod executable;
 mod faults;
@@ -28,6 +29,7 @@ mod path;
 mod probe;
 mod prober;
 mod program;
+mod proto_files;
 mod protobuf;
 mod protocols;
 mod question;
@@ -44,6 +46,7 @@ mod system;
 pub(crate) mod template;
 mod validate;
 mod validate_commands;
+mod well_known;
 pub(crate) mod words;
 
 pub(crate) use self::{

@@ -60,7 +60,7 @@ impl Question {
         let reply = grpc.call(path, metadata, message.encode_to_vec()).await?;
         let body = match reply.code {
             Code::Ok => DynamicMessage::decode(method.output(), reply.message.clone())
-                .map(|message| protobuf::to_json(&message))
+                .map(|message| protobuf::to_json(&message, true))
                 .map_err(|e| {
                     Unclear::Info(format!("the response is not a {}: {e}", method.output().full_name()))
                 })?,

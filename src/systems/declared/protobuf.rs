@@ -3,6 +3,7 @@
 //! Unlike in the canonical JSON mapping, 64-bit integers are numbers and default values are present, so
 //! that a result equals what was written. Only a field that tracks presence can be missing.
 
+use super::well_known;
 use crate::diagnostic::did_you_mean;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use prost_reflect::{
@@ -12,6 +13,11 @@ use serde_json::Value as Json;
 
 /// A field that is null is not set.
 pub(super) fn from_json(descriptor: &MessageDescriptor, json: &Json) -> Result<DynamicMessage, String> {
+    from_fields(descriptor, json)
+        .or_else(|why| well_known::from_standard_form(descriptor, json).unwrap_or(Err(why)))
+}
+
+fn from_fields(descriptor: &MessageDescriptor, json: &Json) -> Result<DynamicMessage, String> {
     let mut message = DynamicMessage::new(descriptor.clone());
     let fields =
         json.as_object().ok_or_else(|| format!("a {} is a mapping, not {json}", descriptor.full_name()))?;
@@ -73,6 +79,9 @@ fn single(name: &str, kind: &Kind, json: &Json) -> Result<Value, String> {
         Kind::Message(descriptor) if json.is_object() => {
             return from_json(descriptor, json).map(Value::Message);
         }
+        Kind::Message(descriptor) if let Some(message) = well_known::from_standard_form(descriptor, json) => {
+            return message.map(Value::Message);
+        }
         _ if json.is_object() || json.is_array() => None,
         Kind::Message(_) => None,
         Kind::Double => text.parse().ok().map(Value::F64),
@@ -107,14 +116,20 @@ fn single(name: &str, kind: &Kind, json: &Json) -> Result<Value, String> {
     })
 }
 
-/// Fields have the names of the `.proto` file.
-pub(super) fn to_json(message: &DynamicMessage) -> Json {
+/// Fields have the names of the `.proto` file. `unpack`: an `Any` also gets the fields of its message.
+pub(super) fn to_json(message: &DynamicMessage, unpack: bool) -> Json {
     let descriptor = message.descriptor();
     let fields = descriptor.fields().filter(|field| !field.supports_presence() || message.has_field(field));
-    fields.map(|field| (field.name().to_owned(), json(&field.kind(), &message.get_field(&field)))).collect()
+    let mut fields = fields
+        .map(|field| (field.name().to_owned(), json(&field.kind(), &message.get_field(&field), unpack)))
+        .collect();
+    if unpack && descriptor.full_name() == well_known::ANY {
+        well_known::unpack(message, &mut fields);
+    }
+    Json::Object(fields)
 }
 
-fn json(kind: &Kind, value: &Value) -> Json {
+fn json(kind: &Kind, value: &Value, unpack: bool) -> Json {
     match value {
         Value::Bool(truth) => (*truth).into(),
         Value::I32(number) => (*number).into(),
@@ -130,15 +145,15 @@ fn json(kind: &Kind, value: &Value) -> Json {
             let known = kind.as_enum().and_then(|values| values.get_value(*number));
             known.map_or((*number).into(), |value| value.name().into())
         }
-        Value::Message(message) => to_json(message),
-        Value::List(list) => list.iter().map(|element| json(kind, element)).collect(),
+        Value::Message(message) => to_json(message, unpack),
+        Value::List(list) => list.iter().map(|element| json(kind, element, unpack)).collect(),
         Value::Map(map) => {
             let values = kind.as_message().map_or(kind.clone(), |entry| entry.map_entry_value_field().kind());
-            let name = |key: &MapKey| match json(kind, &key.clone().into()) {
+            let name = |key: &MapKey| match json(kind, &key.clone().into(), unpack) {
                 Json::String(text) => text,
                 other => other.to_string(),
             };
-            map.iter().map(|(key, value)| (name(key), json(&values, value))).collect()
+            map.iter().map(|(key, value)| (name(key), json(&values, value, unpack))).collect()
         }
     }
 }
@@ -148,7 +163,7 @@ pub(super) fn wrong_path<'a>(
     descriptor: &MessageDescriptor,
     mut path: impl Iterator<Item = &'a str>,
 ) -> Option<String> {
-    let name = path.next()?;
+    let name = path.next().filter(|_| descriptor.full_name() != well_known::ANY)?;
     let Some(field) = descriptor.get_field_by_name(name) else {
         return Some(unknown_field(descriptor, name));
     };
@@ -177,7 +192,7 @@ mod tests {
 
     fn round_trip(json: &Json) -> Result<Json, String> {
         let bytes = from_json(&descriptor(), json)?.encode_to_vec();
-        Ok(to_json(&DynamicMessage::decode(descriptor(), &bytes[..]).unwrap()))
+        Ok(to_json(&DynamicMessage::decode(descriptor(), &bytes[..]).unwrap(), true))
     }
 
     #[test]
@@ -191,6 +206,36 @@ mod tests {
         assert_eq!(round_trip(&full), Ok(full));
         let coerced = round_trip(&json!({"unSigned": "9007199254740993", "text": 7})).unwrap();
         assert_eq!((&coerced["un_signed"], &coerced["text"]), (&json!(9007199254740993_u64), &json!("7")));
+    }
+
+    #[test]
+    fn well_known_types_take_their_standard_forms_too() {
+        let directory = tempfile::tempdir().unwrap();
+        let imports = ["any", "duration", "field_mask", "struct", "timestamp", "wrappers"]
+            .map(|name| format!("import 'google/protobuf/{name}.proto';"));
+        let fields = ["Int64Value", "Timestamp", "Duration", "FieldMask", "Struct", "Value", "Any"]
+            .iter()
+            .zip(1..)
+            .map(|(kind, n)| format!("google.protobuf.{kind} f{n} = {n};"));
+        let (path, fields) = (directory.path().join("w.proto"), fields.collect::<String>());
+        std::fs::write(&path, format!("syntax = 'proto3'; {} message W {{ {fields} }}", imports.concat()))
+            .unwrap();
+        let pool = super::super::proto_files::compile(path.to_str().unwrap(), &[]).unwrap();
+        let message = |json: Json| from_json(&pool.get_message_by_name("W").unwrap(), &json);
+        let standard = json!({
+            "f1": 7, "f2": "1970-01-01T00:01:00Z", "f3": "1.5s", "f4": "a,bC", "f5": {"n": 1}, "f6": "x",
+            "f7": {"@type": "type.googleapis.com/W", "f1": 8},
+        });
+        let by_fields = json!({
+            "f1": {"value": 7}, "f2": {"seconds": 60}, "f3": {"seconds": 1, "nanos": 500_000_000},
+            "f4": {"paths": ["a", "b_c"]}, "f5": {"fields": {"n": {"number_value": 1}}}, "f6": {"string_value": "x"},
+            "f7": {"type_url": "type.googleapis.com/W", "value": "CgIICA=="},
+        });
+        let [standard, by_fields] = [standard, by_fields].map(|json| to_json(&message(json).unwrap(), true));
+        assert_eq!(standard, by_fields);
+        assert_eq!([&standard["f7"]["f1"]["value"], &standard["f7"]["unpacked"]["f1"]["value"]], [8, 8]);
+        assert!(message(json!({"f2": "noon"})).unwrap_err().contains("Timestamp"));
+        assert!(message(json!({"f7": {"@type": "x/Y"}})).unwrap_err().contains("not a message"));
     }
 
     #[test]

@@ -1,15 +1,12 @@
 //! The sections `http` and `grpc`: what all requests of a protocol have in common.
 
-use super::{Declared, Request, env, request::Headers, template::Template};
+use super::{Declared, Request, env, proto_files, request::Headers, template::Template};
 use crate::systems::support::{access::Access, tls};
 use prost_reflect::{DescriptorPool, MethodDescriptor};
 use rustls::ClientConfig;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use serde_json::Value as Json;
-use std::{
-    path::Path,
-    sync::{Arc, OnceLock},
-};
+use std::sync::{Arc, OnceLock};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -87,27 +84,14 @@ impl Tls {
 }
 
 impl GrpcSection {
-    fn compile(&self) -> Result<DescriptorPool, String> {
-        let file = Path::new(&self.proto).canonicalize();
-        let file = file.map_err(|error| format!("`proto`: cannot read {}: {error}", self.proto))?;
-        let directory = |name: &String| {
-            let found = Path::new(name).canonicalize().ok().filter(|path| path.is_dir());
-            found.ok_or_else(|| format!("`include`: {name} is not a directory"))
-        };
-        let mut include = self.include.iter().map(directory).collect::<Result<Vec<_>, _>>()?;
-        // Imports usually count from the root of the tree that the file is in.
-        include.extend(file.ancestors().skip(1).map(Path::to_owned));
-        let compiled = protox::Compiler::new(include).and_then(|mut compiler| {
-            compiler.open_file(&file)?;
-            Ok(compiler.descriptor_pool())
-        });
-        // Only the debug form has the file and line.
-        compiled.map_err(|error| format!("`proto` does not compile: {error:?}"))
-    }
-
     /// The unary method that `call` names.
     pub(super) fn method(&self, call: &str) -> Result<MethodDescriptor, String> {
-        let pool = self.compiled.0.get_or_init(|| self.compile()).as_ref().map_err(Clone::clone)?;
+        let pool = self
+            .compiled
+            .0
+            .get_or_init(|| proto_files::compile(&self.proto, &self.include))
+            .as_ref()
+            .map_err(Clone::clone)?;
         let found = call.trim_start_matches('/').split_once('/').and_then(|(service, method)| {
             pool.get_service_by_name(service)?.methods().find(|known| known.name() == method)
         });
@@ -185,6 +169,13 @@ impl Declared {
             access.tls = Some(own.config()?.into());
         }
         Ok(())
+    }
+
+    /// Replaces the directories of `include` by what `locate` finds for them.
+    pub(super) fn locate_imports(&mut self, locate: &dyn Fn(&str) -> Option<String>) {
+        for path in self.grpc.iter_mut().flat_map(|grpc| &mut grpc.include) {
+            locate(path).into_iter().for_each(|found| *path = found);
+        }
     }
 
     /// Replaces the sections' paths by what `locate` finds for them.
