@@ -37,6 +37,15 @@ impl Diagnostic {
         Diagnostic { place: None, message: message.into(), hint: String::new() }
     }
 
+    /// A mistake at a line and column.
+    pub(crate) fn at(file: &str, text: &str, (line, column): (usize, usize), message: String) -> Self {
+        Diagnostic { place: Some(Place::new(file, text, line, column)), message, hint: String::new() }
+    }
+
+    pub(crate) fn with_hint(self, hint: Option<&str>) -> Self {
+        Diagnostic { hint: hint.map_or(self.hint, str::to_owned), ..self }
+    }
+
     /// A mistake that the YAML reader found.
     pub fn of_yaml(file: &str, text: &str, error: &serde_yaml::Error) -> Self {
         Diagnostic::near(file, text, error, error.location().map_or((1, 1), |l| (l.line(), l.column())))

@@ -36,6 +36,7 @@ mod unused;
 mod variants;
 mod written;
 mod yaml;
+mod yaml_scan;
 pub(crate) mod zoo;
 
 pub use crate::diagnostic::Diagnostic;

@@ -1,7 +1,10 @@
 //! Reads YAML as editors and scripts write it: from pipes, with byte order marks, merge keys and
 //! `x-` keys that hold anchors.
 
-use super::aliases::{self, ALIASES};
+use super::{
+    aliases::{self, ALIASES},
+    yaml_scan,
+};
 use crate::diagnostic::Diagnostic;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -9,6 +12,8 @@ use serde_yaml::{Mapping, Value};
 use std::{collections::BTreeMap, io::Read, path::Path};
 
 const MAX_BYTES: u64 = 4 << 20;
+/// The same for the text that aliases stand for.
+const MAX_EXPANDED: usize = 16 << 20;
 /// The parser has the same limit, but applies it only after a scan that is quadratic in the depth.
 const MAX_DEPTH: usize = 128;
 
@@ -64,12 +69,26 @@ pub(super) struct Document {
 impl Document {
     pub(super) fn parse(file: &str, text: &str) -> Result<Document, Diagnostic> {
         let text = text.trim_start_matches('\u{feff}');
-        if flow_depth(text) > MAX_DEPTH {
+        let scan = yaml_scan::scan(text);
+        if scan.depth > MAX_DEPTH {
             return Err(Diagnostic::plain(format!(
                 "{file}: nested deeper than the limit of {MAX_DEPTH} levels"
             )));
         }
-        let wrong = |error: serde_yaml::Error| Diagnostic::of_yaml(file, text, &error);
+        if let Some((line, column)) = scan.template {
+            let why = "a template must be in quotes, since YAML reads `{{` as a mapping; write \"{{ … }}\"";
+            return Err(Diagnostic::at(file, text, (line, column), why.to_owned()));
+        }
+        if yaml_scan::expands_beyond(text, MAX_EXPANDED) {
+            return Err(Diagnostic::plain(format!(
+                "{file}: with its aliases expanded, it is larger than the limit of {} MiB",
+                MAX_EXPANDED >> 20
+            )));
+        }
+        let wrong = |error: serde_yaml::Error| {
+            let hint = error.location().and_then(|at| yaml_scan::unquoted_template(text, at.line()));
+            Diagnostic::of_yaml(file, text, &error).with_hint(hint)
+        };
         let root: Option<Mapping> = serde_yaml::from_str(text).map_err(wrong)?;
         let unedited = serde_yaml::to_string(&root).map_err(wrong)?;
         let mut root = root.unwrap_or_default();
@@ -114,18 +133,6 @@ impl Document {
             serde_yaml::from_str(&edited).map_err(|e| Diagnostic::of_edited_yaml(&self.file, &self.text, &e))
         }
     }
-}
-
-fn flow_depth(text: &str) -> usize {
-    let depths = text.bytes().scan(0_usize, |depth, byte| {
-        match byte {
-            b'[' | b'{' => *depth += 1,
-            b']' | b'}' => *depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        Some(*depth)
-    });
-    depths.max().unwrap_or(0)
 }
 
 /// Resolves `<<` from the leaves up. `Value::apply_merge` leaves a merge of a merge unresolved.
