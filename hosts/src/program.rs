@@ -4,6 +4,7 @@
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::{
     ffi::OsString,
+    io::{self, Read},
     os::unix::process::{CommandExt, ExitStatusExt},
     path::PathBuf,
     process::{Command, ExitStatus, Output, Stdio},
@@ -13,6 +14,8 @@ use std::{
 
 /// How long a program that only tries or removes something may take.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// How many bytes a program may print on each of its streams.
+const MOST_OUTPUT: u64 = 64 << 20;
 
 /// Where programs are looked for, by us and by what we run: on the path, and where administrators'
 /// programs are, which an ordinary login has not on its path.
@@ -34,22 +37,39 @@ pub fn find(name: &str) -> Option<PathBuf> {
     std::env::split_paths(&path()).map(|folder| folder.join(name)).find(|p| p.is_file())
 }
 
-/// Runs a command to its end, for a limited time; after that it is killed, with what it has
-/// started.
+/// Runs a command to its end, for a limited time and amount of output; after that it is killed, with
+/// what it has started.
 pub fn output(command: &mut Command, limit: Duration) -> Result<Output, String> {
     // A group of its own: what a shell has started would keep the pipes open.
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
-    let child = command.env("PATH", path()).spawn().map_err(|e| e.to_string())?;
+    let mut child = command.env("PATH", path()).spawn().map_err(|e| e.to_string())?;
     let group = Pid::from_raw(child.id() as i32);
+    let kill = move || {
+        if let Some(group) = group {
+            // It may have ended in this moment.
+            let _ = kill_process_group(group, Signal::KILL);
+        }
+    };
+    let read = move |pipe: &mut dyn Read| {
+        let mut bytes = Vec::new();
+        if pipe.take(MOST_OUTPUT + 1).read_to_end(&mut bytes)? as u64 <= MOST_OUTPUT {
+            return Ok(bytes);
+        }
+        kill();
+        Err(io::Error::other(format!("it printed more than the limit of {} MiB", MOST_OUTPUT >> 20)))
+    };
+    let (mut stdout, mut stderr) = child.stdout.take().zip(child.stderr.take()).expect("they are piped");
     let (done, ended) = mpsc::channel();
-    std::thread::spawn(move || done.send(child.wait_with_output()));
+    std::thread::spawn(move || {
+        let stderr = std::thread::spawn(move || read(&mut stderr));
+        let (stdout, stderr, status) =
+            (read(&mut stdout), stderr.join().expect("it does not panic"), child.wait());
+        done.send(status.and_then(|status| Ok(Output { status, stdout: stdout?, stderr: stderr? })))
+    });
     match ended.recv_timeout(limit) {
         Ok(out) => out.map_err(|e| e.to_string()),
         Err(_) => {
-            if let Some(group) = group {
-                // It may have ended in this moment.
-                let _ = kill_process_group(group, Signal::KILL);
-            }
+            kill();
             Err(format!("it did not end within {} s", limit.as_secs_f32()))
         }
     }
@@ -87,6 +107,14 @@ pub fn state_letter(pid: u32) -> Option<char> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn endless_output_is_cut_off() {
+        for script in ["cat /dev/zero", "cat /dev/zero >&2"] {
+            let why = output(Command::new("sh").args(["-c", script]), Duration::from_secs(600)).unwrap_err();
+            assert_eq!(why, "it printed more than the limit of 64 MiB");
+        }
+    }
 
     #[test]
     fn what_hangs_is_ended_with_what_it_has_started() {

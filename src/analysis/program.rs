@@ -57,7 +57,7 @@ impl Checker for Program<'_> {
         command.args(["-c", r#"exec "$@" "$0" < "$0""#]);
         command.arg(std::path::absolute(self.history).unwrap_or(self.history.into())).args(self.command);
         let verdict = hosts::program::output(&mut command, self.limit)
-            .map_err(|why| format!("{why} (the limit is `bounds.check`, or --time-limit of `check`)"))
+            .map_err(|why| format!("{why} (the time limit is `bounds.check`, or --time-limit of `check`)"))
             .and_then(|output| verdict(&output, history).map_err(|why| why + &tail(&output.stderr)));
         verdict.unwrap_or_else(|why| {
             let mut verdict =

@@ -197,9 +197,19 @@ fn spawn(bin: &str, log_stderr: bool, inputs: &Sender<Input>) -> Result<(Child, 
 }
 
 async fn read_lines(pipe: impl AsyncRead + Unpin, input: fn(String) -> Input, inputs: Sender<Input>) {
-    let mut lines = BufReader::new(pipe).split(b'\n');
-    while let Ok(Some(line)) = lines.next_segment().await {
-        let _ = inputs.send(input(String::from_utf8_lossy(&line).into_owned())).await;
+    /// In bytes. A longer line is cut here, and so is no message.
+    const LONGEST: u64 = 16 << 20;
+    let (mut pipe, mut line, mut is_rest) = (BufReader::new(pipe), Vec::new(), false);
+    while let Ok(1..) = tokio::io::AsyncReadExt::take(&mut pipe, LONGEST).read_until(b'\n', &mut line).await {
+        let is_cut = line.pop_if(|last| *last == b'\n').is_none() && line.len() as u64 == LONGEST;
+        if is_cut {
+            line.truncate(200);
+            line.extend(b"... (longer than the limit of 16 MiB)");
+        }
+        if !std::mem::replace(&mut is_rest, is_cut) {
+            let _ = inputs.send(input(String::from_utf8_lossy(&line).into_owned())).await;
+        }
+        line.clear();
     }
 }
 
