@@ -133,6 +133,10 @@ impl Declared {
             cluster_secret: format!("{:032x}", rand::random::<u128>()),
             ..Access::default()
         };
+        if let Some(password) = access.password.as_ref().filter(|password| !env::hide(password)) {
+            // Too short to be told from other text, but not as part of a login.
+            env::hide(&format!("{}:{password}", access.user.as_deref().unwrap_or_default()));
+        }
         // A client program makes its own connections.
         let connects = !self.has_client_program() || self.has_request_probe();
         if self.wants_tls()? && connects && !self.has_tls_section() {

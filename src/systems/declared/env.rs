@@ -45,14 +45,21 @@ fn read(name: &str) -> Option<Value> {
     }
     // A CI system sets a secret that it does not have to the empty string.
     let value = std::env::var(name).ok().filter(|value| !value.is_empty())?;
-    if value.trim().len() < SHORTEST {
+    if !hide(&value) {
         crate::diagnostic::notice(format!(
             "the value of `env.{name}` has fewer than {SHORTEST} characters, and is not masked in reports"
         ));
-    } else {
-        encodings(&value).into_iter().for_each(secrets::add);
     }
     Some(READ.write().entry(name.to_owned()).or_insert(value.into()).clone())
+}
+
+/// Masks a secret from now on, in all of its encodings. False if it is too short for that.
+pub(super) fn hide(secret: &str) -> bool {
+    let is_long = secret.trim().len() >= SHORTEST;
+    if is_long {
+        encodings(secret).into_iter().for_each(secrets::add);
+    }
+    is_long
 }
 
 /// Reads the variables that a template names, and returns the first that is missing and has no fallback.
@@ -122,7 +129,7 @@ pub(super) fn conceal(result: &mut Json, public: Option<&str>) {
     }
 }
 
-/// A secret as it may appear in URLs, in JSON, in HTML and in base64.
+/// A secret as it may appear in URLs, in JSON, in HTML, in quoted literals, in hexadecimal and in base64.
 fn encodings(secret: &str) -> Vec<String> {
     let secret = secret.trim();
     let mut all = vec![secret.to_owned()];
@@ -134,7 +141,7 @@ fn encodings(secret: &str) -> Vec<String> {
         let first = parts.next().unwrap_or_default().to_owned();
         let lower =
             parts.fold(first, |all, part| format!("{all}%{}{}", part[..2].to_lowercase(), &part[2..]));
-        all.extend([encoded.replace("%20", "+"), encoded, lower]);
+        all.extend([encoded.replace("%20", "+"), encoded.replace('%', "%25"), encoded, lower]);
     }
     let quoted = Json::from(secret).to_string();
     let json = &quoted[1..quoted.len() - 1];
@@ -143,12 +150,20 @@ fn encodings(secret: &str) -> Vec<String> {
             |unit: u16| if wanted(unit) { format!("\\u{unit:04x}") } else { char::from(unit as u8).into() };
         json.encode_utf16().map(unit).collect()
     };
+    let hex: String = secret.bytes().map(|byte| format!("{byte:02x}")).collect();
+    let html = maud::html! { (secret) }.into_string();
+    all.extend(["&#39;", "&#x27;", "&apos;"].map(|quote| html.replace('\'', quote)));
     all.extend([
+        // JSON within JSON, and bytes as Python prints them.
+        json.replace('\\', "\\\\").replace('"', "\\\""),
+        secret.as_bytes().escape_ascii().to_string().replace("\\\"", "\""),
+        hex.to_uppercase(),
+        hex,
         json.to_owned(),
         json.replace('/', "\\/"),
         escaped(|unit| unit > 127),
         escaped(|unit| unit > 127 || b"<>&".contains(&(unit as u8))),
-        maud::html! { (secret) }.into_string(),
+        html,
         STANDARD.encode(secret),
         STANDARD_NO_PAD.encode(secret),
     ]);
@@ -180,6 +195,10 @@ mod tests {
             r#"s3/cr\"\u00e9t +&?>x"#,
             r#"s3\/cr\"ét +&?>x"#,
             &STANDARD.encode(secret),
+            "73332f637222c3a974202b263f3e78",
+            "s3%252Fcr%2522%25C3%25A9t%2520%252B%2526%253F%253Ex",
+            r#"s3/cr\\\"ét +&?>x"#,
+            r#"s3/cr"\xc3\xa9t +&?>x"#,
         ] {
             assert_eq!(secrets::mask(text), "***", "{text}");
         }
