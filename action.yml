@@ -30,7 +30,8 @@ runs:
         # xargs splits at spaces and honours quotes, but executes and expands nothing.
         printf '%s\n' "$ARGS" | xargs printf '%s\n' run > tribunal-args
         set --; while IFS= read -r arg; do set -- "$@" "$arg"; done < tribunal-args; rm tribunal-args
-        ./tribunal-x86_64-linux "$@"
+        # A cancelled job signals only this process.
+        exec ./tribunal-x86_64-linux "$@"
     - if: always()
       uses: actions/upload-artifact@v4
       with:
