@@ -401,6 +401,7 @@ async fn carry_out(
             .await;
     };
     let mut trial = Trial { hooks, tripwire, ..trial(plan, adapter, defendant, &store, started, options) };
+    trial.hooks.stored_in(&store);
     if let Some(log) = trial.hooks.client_log() {
         trial.logs.push(log.get_or_init(|| store.file("clients.log")).clone());
     }

@@ -13,6 +13,8 @@ pub(crate) struct Exchange {
     pub(crate) node: Option<String>,
     /// The expression for the result, if the response has none of its fields. Only during warm-up.
     pub(crate) lacking: Option<String>,
+    /// Whether the response may only say that an earlier attempt has not finished.
+    pub(crate) may_be_in_progress: bool,
 }
 
 tokio::task_local! {
@@ -37,6 +39,11 @@ pub(crate) fn served_by(node: &str) {
 /// Notes [`Exchange::lacking`].
 pub(crate) fn lacks(expression: Option<&str>) {
     let _ = CURRENT.try_with(|current| current.borrow_mut().lacking = expression.map(str::to_owned));
+}
+
+/// Notes [`Exchange::may_be_in_progress`].
+pub(crate) fn may_be_in_progress(may_be: bool) {
+    let _ = CURRENT.try_with(|current| current.borrow_mut().may_be_in_progress = may_be);
 }
 
 /// Notes what an inner [`capture`] has returned.

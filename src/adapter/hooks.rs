@@ -25,6 +25,14 @@ pub(crate) trait RunHooks: Send + Sync {
         None
     }
 
+    /// A mistake in the test that makes the history worthless, once all clients have ended.
+    async fn mistake(&self) -> Option<String> {
+        None
+    }
+
+    /// The run's directory exists, and no node has started.
+    fn stored_in(&self, _store: &hosts::store::Store) {}
+
     /// Where clients write their standard error, if they can.
     fn client_log(&self) -> Option<&OnceLock<PathBuf>> {
         None
@@ -39,6 +47,14 @@ pub(crate) trait MappingCheck: Sync {
     /// Whether enough responses were read correctly.
     fn is_confirmed(&self) -> bool;
     fn suspicion(&self) -> Option<String>;
+    /// A kind of response that has never given a result, so that its operations were unknown.
+    fn unusable(&self) -> Option<String> {
+        None
+    }
+    /// The response that one of these operations gives for a missing key, if it gives no result.
+    fn missing_key(&self, _operations: &[&str]) -> Option<String> {
+        None
+    }
     /// Stops watching, and returns the suspicion that remains.
     fn finish(&self) -> Option<String>;
 }

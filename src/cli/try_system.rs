@@ -7,6 +7,7 @@
 //!   ok
 //! ```
 
+mod held;
 mod render;
 
 use super::{Failure, OrArguments, batch::quoted, heading, runtime, settings::Settings};

@@ -118,7 +118,7 @@ pub(super) fn kind(value: &Json) -> &'static str {
     }
 }
 
-fn is_empty(value: &Json) -> bool {
+pub(crate) fn is_empty(value: &Json) -> bool {
     match value {
         Json::Array(items) => items.is_empty(),
         Json::Object(fields) => fields.values().all(is_empty),

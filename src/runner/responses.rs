@@ -72,7 +72,7 @@ pub(crate) fn read(directory: &Path, wanted: &BTreeSet<Invocation>) -> BTreeMap<
         .flat_map(|file| BufReader::new(file).lines().map_while(Result::ok));
     let all = lines.filter_map(|line| serde_json::from_str::<Line>(&line).ok());
     all.map(|Line { process, time, response, node }| {
-        ((process, time), Exchange { response, node, lacking: None })
+        ((process, time), Exchange { response, node, ..Exchange::default() })
     })
     .filter(|(key, _)| wanted.contains(key))
     .collect()

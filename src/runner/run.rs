@@ -11,6 +11,7 @@
 mod aftermath;
 mod keys;
 mod refusal;
+mod script;
 mod start;
 mod warm_up;
 mod watchers;
@@ -112,6 +113,9 @@ pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
         Err(refused) => Ok(Err(refused)),
     };
     let left = trial.defendant.tear_down().await;
+    if let Some(why) = trial.hooks.mistake().await {
+        return Err(crate::exit::Refused([why].into_iter().chain(left).collect::<Vec<_>>().join("\n")).into());
+    }
     let ended = ended.unwrap_or_else(|panic| Err(anyhow!("the tester panicked: {panic}")));
     if let Err(error) = ended {
         if record.load_start_ns == 0 {
@@ -252,6 +256,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     while !ended(&mut workers, record).await {}
     record.load_operations = completed(&journal) - before;
     record.warnings.extend(trial.hooks.warning());
+    record.warnings.extend(refusal::unserved_node(trial, &shared, &record.clients));
     record.messages = trial.adapter.messages().zip(messages).map(|(after, before)| after - before);
     let faults = faults.await.context("the nemesis ended early")?;
     faults.iter().for_each(|fault| record.add_fault(fault.clone()));

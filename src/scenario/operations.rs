@@ -102,6 +102,7 @@ impl Scenario {
         }
         self.own_operations()
             .and_then(Declared::failing_expression)
+            .or_else(|| self.system.declared()?.unsent_argument(self))
             .or_else(|| missing_program(self.check_command()?))
     }
 }

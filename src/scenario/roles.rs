@@ -6,6 +6,15 @@ use hosts::Role;
 use nemesis::{AnyFault, NodeName, Plan, Planned, Target, grudge::CLIENTS};
 
 impl Scenario {
+    /// Advice for when some node of a user's system serves no client, as a database or a worker does not.
+    pub(crate) fn roles_advice(&self) -> Option<&'static str> {
+        let is_own = self.system.declared().is_some_and(|system| system.speaker().is_none());
+        is_own.then_some(
+            "clients go to every node that `roles` does not exempt; give a database or a worker a role of its own \
+             in `roles`, without `clients`",
+        )
+    }
+
     /// The roles of its system. Empty if all nodes are alike.
     pub(crate) fn roles(&self) -> Vec<Role> {
         self.system.definition().roles()

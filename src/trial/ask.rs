@@ -3,7 +3,7 @@
 
 use super::{Options, Refused, blueprint, defendant, doctor, open_store, trial};
 use crate::{
-    adapter::{Adapter, Node, Session, exchange},
+    adapter::{Adapter, Node, Session, exchange, hooks::RunHooks},
     analysis::{judge::read_history, program::Program},
     runner::{
         clock::Clock,
@@ -42,7 +42,7 @@ pub(crate) struct Tried {
     pub initialized: bool,
     pub asked: Vec<Asked>,
     pub faults: Vec<Receipt<AnyKind>>,
-    /// What went wrong after the faults.
+    /// What went wrong beside the operations and the faults.
     pub troubles: Vec<String>,
     pub check: Option<Verdict>,
 }
@@ -57,7 +57,7 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<T
     let trace = Trace::default();
     let adapter = DeclaredAdapter::new(system.clone(), plan.run_name(), Some(trace.clone()));
     let ops = match scenario.own_operations() {
-        None => adapter.samples(),
+        None => adapter.samples(rand::random_range(1_000_000..2_000_000_000)),
         Some(declared) => {
             // Data may outlive this command, and runs begin with key 0.
             let outlives = scenario.is_deployed() || scenario.profile().data == Data::Persistent;
@@ -67,6 +67,7 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<T
             declared.script(key).into_iter().map(|op| (workload, op)).collect()
         }
     };
+    let state = adapter.state.clone();
     let adapter: Arc<dyn Adapter> = Arc::new(adapter);
     if scenario.own_operations().is_some() {
         run::refuse_unspoken(&plan, &*adapter)?;
@@ -79,6 +80,7 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<T
         .own_operations()
         .map(|declared| Sender::new(declared.clone(), adapter.clone(), system.speaker().is_none()));
     let (store, started) = open_store(&plan, options)?;
+    state.stored_in(&store);
     let _scrubber = store.scrubber();
     let progress = Progress::new(options.quiet, &store.file("tribunal.log"));
     let around = blueprint(&plan, &adapter, &store, options)?;
@@ -101,6 +103,7 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<T
         errln!("warning: {left}");
     }
     let mut tried = tried?;
+    tried.troubles.extend(state.mistake().await);
     if let Some(command) = scenario.check_command() {
         let file = store.file("history.jsonl");
         let program = Program { command, history: &file, limit: scenario.bounds.check.0 };

@@ -3,7 +3,7 @@
 commands: {anyOf: [{$ref: "#/definitions/command"}, {type: array, items: {$ref: "#/definitions/command"}}]}
 words: {type: [array, "null"], items: {$ref: "#/definitions/scalar"}}
 texts: {type: [object, "null"], additionalProperties: {$ref: "#/definitions/scalar"}}
-probe: {anyOf: [{$ref: "#/definitions/request"}, {$ref: "#/definitions/command-probe"}, {enum: [client, null]}]}
+probe: {anyOf: [{$ref: "#/definitions/request"}, {$ref: "#/definitions/command-probe"}, {$ref: "#/definitions/log-probe"}, {enum: [client, null]}]}
 
 role:
   properties:
@@ -30,6 +30,11 @@ command-probe:
     ok: {description: "An expression over `status` and `body` for success. Default: exit code 0."}
     claims: {description: "An expression for whether the node leads. Default: the command succeeds."}
     rank: {description: An expression for the node's term.}
+
+log-probe:
+  required: [log]
+  properties:
+    log: {description: A regular expression for the line that a node logs once it is ready., type: string}
 
 command-fault:
   required: [do]

@@ -1,11 +1,12 @@
 //! What `tribunal try` prints.
 
+use super::held::Held;
 use crate::{
     analysis::program::NO_VERDICT,
     operations::{Declared, normalized, rehearsal::misreading},
     trial::ask::{Asked, Tried},
 };
-use checkers::{Op, Ret, Value};
+use checkers::Ret;
 use nemesis::{AnyKind, Receipt};
 use serde_json::Value as Json;
 use workloads::Outcome;
@@ -17,31 +18,13 @@ pub(super) fn render(tried: &Tried, declared: Option<&Declared>) -> (String, boo
     let mut to_mend = Vec::new();
     // Unknown after an operation that may or may not have changed it.
     let mut state = declared.map(|declared| declared.initial().clone());
-    let mut written: Vec<&Op> = Vec::new();
+    let mut held = Held::default();
     for one @ Asked { op, trace, outcome, .. } in asked {
         out += &format!("{op}\n");
         trace.iter().for_each(|line| out += &format!("  {line}\n"));
         let (how, mend) = match outcome {
             Outcome::Ok(Ret::Done, _) => ("ok".to_owned(), None),
-            Outcome::Ok(ret, _) => {
-                let wrong = match (op, ret, written.iter().find(|write| write.key() == op.key())) {
-                    (Op::Read { .. }, Ret::Value(read), Some(Op::Add { value, .. })) => {
-                        // The key may be a set or a counter.
-                        let seen = matches!(read, Value::List(all) if all.contains(value))
-                            || matches!(read, Value::Int(1..));
-                        (!seen).then(|| {
-                            format!("{op}: {value} was added and {read} was read: is `value` right?")
-                        })
-                    }
-                    (Op::Read { .. }, Ret::Value(read), Some(Op::Write { value: written, .. }))
-                        if written != read =>
-                    {
-                        Some(format!("{op}: {written} was written and {read} was read: is `value` right?"))
-                    }
-                    _ => None,
-                };
-                (format!("ok: {ret}"), wrong)
-            }
+            Outcome::Ok(ret, _) => (format!("ok: {ret}"), None),
             Outcome::Fail(why) => (format!("fail, it did not happen: {why}"), None),
             Outcome::Info(why) => (
                 format!("unknown, it may have happened: {why}"),
@@ -50,9 +33,7 @@ pub(super) fn render(tried: &Tried, declared: Option<&Declared>) -> (String, boo
                 )),
             ),
         };
-        if let (Op::Write { .. } | Op::Add { .. }, Outcome::Ok(..)) = (op, outcome) {
-            written.push(op);
-        }
+        to_mend.extend(held.advance(op, outcome));
         out += &format!("  {how}\n\n");
         to_mend.extend(mend.or(declared.and_then(|declared| against_model(declared, &mut state, one))));
     }

@@ -1,7 +1,12 @@
-//! What a cluster or an adapter cannot do is refused before the run.
+//! What a cluster or an adapter cannot do is refused before the run, or named if it only shows during it.
 
 use super::Trial;
-use crate::{adapter::Adapter, exit::Refused, scenario::plan::TestPlan};
+use crate::{
+    adapter::Adapter,
+    exit::Refused,
+    runner::{record::Stint, worker::Shared},
+    scenario::plan::TestPlan,
+};
 use anyhow::Result;
 
 pub(super) fn refuse_the_impossible(trial: &Trial) -> Result<()> {
@@ -9,6 +14,18 @@ pub(super) fn refuse_the_impossible(trial: &Trial) -> Result<()> {
     let supported = trial.plan.faults.supported_by(&*trial.defendant.clone().as_cluster());
     supported.map_err(|e| Refused(e.to_string()))?;
     refuse_unspoken(&trial.plan, &*trial.adapter)
+}
+
+/// A warning about a node whose clients were never served while others were.
+pub(super) fn unserved_node(trial: &Trial, shared: &Shared, stints: &[Stint]) -> Option<String> {
+    let advice =
+        trial.plan.scenario.roles_advice().filter(|_| trial.adapter.refuses_by_design().is_none())?;
+    let staying = || trial.plan.clients.iter().zip(stints).filter(|(client, _)| !client.fails_over);
+    let is_served = |home: usize| staying().any(|(client, stint)| client.home == home && stint.ok > 0);
+    let (client, _) =
+        staying().find(|(client, stint)| stint.refused + stint.unanswered > 0 && !is_served(client.home))?;
+    let node = &shared.members[client.home].name;
+    stints.iter().any(|stint| stint.ok > 0).then(|| format!("{node} served none of its clients: {advice}"))
 }
 
 /// Refuses a workload that asks for operations which an adapter does not speak.

@@ -50,7 +50,16 @@ pub(crate) async fn start(
             done.unwrap_or_else(|| Err(format!("it did not end within {limit:?}; see `bounds.set-up`")));
         done.map_err(|why| anyhow!("`init` failed: {why}"))?;
     }
-    all_ready(cluster, adapter, limit).await.map_err(anyhow::Error::msg)
+    let Err(why) = all_ready(cluster, adapter, limit).await else { return Ok(()) };
+    let mut listening = Vec::new();
+    for at in &serving {
+        listening
+            .push(time::timeout(Duration::from_secs(1), adapter.listens(&nodes[*at])).await == Some(Ok(())));
+    }
+    match test.roles_advice().filter(|_| listening.contains(&true) && listening.contains(&false)) {
+        Some(advice) => Err(anyhow!("{why}\n{advice}")),
+        None => Err(anyhow!(why)),
+    }
 }
 
 struct Starting<'a> {

@@ -1,14 +1,17 @@
 //! Before the load: every kind of operation succeeds, and the test reads its results correctly.
 
-use super::{NoProgress, Trial, keys};
+use super::{NoProgress, Trial, keys, script};
 use crate::{
-    adapter::hooks::{MappingCheck, is_read},
+    adapter::{
+        Session,
+        hooks::{MappingCheck, is_read},
+    },
     exit::Refused,
     runner::worker::{self, HOLD_BACK, Shared, WARM_UP},
     time::sleep,
 };
 use anyhow::Result;
-use checkers::Meta;
+use checkers::{Meta, Op};
 use std::sync::Arc;
 use workloads::Outcome;
 
@@ -17,19 +20,28 @@ const OPERATIONS: usize = 60;
 /// How long a suspicion must last, in nanoseconds: a replica may only be behind.
 const PATIENCE: u64 = 3_000_000_000;
 
-/// Returns a warning for the report, if there is one.
-pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Option<String>> {
+/// Returns warnings for the report.
+pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Vec<String>> {
     let scenario = &trial.plan.scenario;
-    let warning = keys::choose(trial, shared).await?;
     // What a result should be is known of built-in and declared workloads only.
     let rehearsal = shared.rehearsal.as_ref().map(|rehearsal| rehearsal as &dyn MappingCheck);
     let mapping = trial.hooks.mapping().filter(|_| scenario.has_built_in_workload() || rehearsal.is_some());
     mapping.inspect(|mapping| mapping.start(shared.workload));
+    let mut warnings = Vec::from_iter(keys::choose(trial, shared).await?);
+    if mapping.is_some() {
+        send(shared, script::of_register(shared, &scenario.operations())).await;
+    }
+    let refusal = |why: String| {
+        Refused(format!("warm-up shows a likely mapping error, so the system was not tested: {why}"))
+    };
     let within = scenario.bounds.set_up;
     let cold =
         worker::each_kind(shared.clone(), WARM_UP, &scenario.operations(), shared.clock.now() + within.ns())
             .await;
     if let Some(first) = cold.first() {
+        if let Some(why) = mapping.and_then(MappingCheck::unusable) {
+            return Err(refusal(why).into());
+        }
         let (cold, error) = (cold.join(", no "), shared.last_error(first));
         let mut why = format!("no {cold} succeeded within {within} before the load began{error}");
         let log = trial.hooks.client_log().and_then(|log| log.get()).map(|log| hosts::tail(log));
@@ -39,20 +51,58 @@ pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Optio
         return Err(NoProgress(why).into());
     }
     if let Some(mapping) = mapping {
-        confirm(shared, rehearsal.unwrap_or(mapping), &scenario.operations()).await;
-        let suspicion = mapping.finish();
-        if let Some(why) = rehearsal.map_or(suspicion, MappingCheck::finish) {
-            return Err(Refused(format!(
-                "warm-up shows a likely mapping error, so the system was not tested: {why}"
-            ))
-            .into());
+        confirm(shared, rehearsal.unwrap_or(mapping), mapping, &scenario.operations()).await;
+        let (own, mut reads) = (scenario.own_operations(), scenario.all_operations());
+        reads.retain(|f| own.map_or(*f == "read", |own| own.is_read(f)));
+        let mut missing = mapping.missing_key(&reads);
+        // The final read of a key that has been emptied would never succeed.
+        let fatal = missing
+            .take_if(|_| own.map_or(scenario.operations().contains(&"delete"), |own| own.empties_keys()));
+        warnings.extend(missing.map(|why| format!("reads of missing keys are not checked, since {why}")));
+        let (unusable, suspicion) = (mapping.unusable().or(fatal), mapping.finish());
+        if let Some(why) = unusable.or(rehearsal.map_or(suspicion, MappingCheck::finish)) {
+            return Err(refusal(why).into());
         }
     }
-    Ok(warning)
+    Ok(warnings)
 }
 
-/// Sends operations one by one until the mapping is confirmed, or a suspicion has lasted.
-async fn confirm(shared: &Shared, mapping: &dyn MappingCheck, kinds: &[&str]) {
+fn meta(session: &Session) -> Meta {
+    Meta { node: Some(session.home.name.clone()), phase: Some(WARM_UP.into()), ..Meta::default() }
+}
+
+/// Sends operations in order through the first node that takes writes, until a write's outcome is unknown.
+async fn send(shared: &Shared, script: Vec<Op>) {
+    for node in (0..shared.voters).filter(|_| !script.is_empty()) {
+        let mut open =
+            shared.spare.lock().take_if(|(home, _)| *home == node).map(|(_, connection)| connection);
+        let mut wrote = false;
+        for op in &script {
+            let process = open.as_ref().map_or_else(|| shared.new_process(), |(process, _)| *process);
+            let session = shared.session(process, node, false);
+            let connected = match open.take() {
+                Some((_, client)) => Ok(client),
+                None => shared.connect(&session).await,
+            };
+            let Ok(mut client) = connected else { break };
+            match shared.ask(&mut *client, process, op.clone(), meta(&session)).await {
+                Outcome::Ok(..) => wrote |= !is_read(op),
+                Outcome::Fail(_) => {}
+                Outcome::Info(_) if is_read(op) => continue,
+                Outcome::Info(_) => return,
+            }
+            open = Some((process, client));
+        }
+        if wrote {
+            *shared.spare.lock() = open.map(|connection| (node, connection));
+            return;
+        }
+    }
+}
+
+/// Sends operations one by one until the mapping is confirmed, or a suspicion has lasted. `responses`
+/// also sees those that gave no result.
+async fn confirm(shared: &Shared, mapping: &dyn MappingCheck, responses: &dyn MappingCheck, kinds: &[&str]) {
     // A load without reads still ends with them.
     let mut reads = shared.arrivals.final_ops();
     reads.retain(|op| (is_read(op) || shared.rehearsal.is_some()) && !kinds.contains(&op.f()));
@@ -60,6 +110,7 @@ async fn confirm(shared: &Shared, mapping: &dyn MappingCheck, kinds: &[&str]) {
     let goes_on = |sent: usize| {
         sent < 2 * reads.len()
             || mapping.suspicion().is_some()
+            || responses.unusable().is_some()
             || !mapping.is_confirmed() && sent < OPERATIONS
     };
     let (mut sent, mut until) = (0, u64::MAX);
@@ -83,12 +134,7 @@ async fn confirm(shared: &Shared, mapping: &dyn MappingCheck, kinds: &[&str]) {
             if sent > OPERATIONS {
                 sleep(HOLD_BACK).await;
             }
-            let meta = Meta {
-                node: Some(session.home.name.clone()),
-                phase: Some(WARM_UP.into()),
-                ..Meta::default()
-            };
-            if !matches!(shared.ask(&mut *client, process, op, meta).await, Outcome::Ok(..)) {
+            if !matches!(shared.ask(&mut *client, process, op, meta(&session)).await, Outcome::Ok(..)) {
                 break;
             }
         }

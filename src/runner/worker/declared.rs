@@ -170,7 +170,8 @@ impl Resending {
             if is_declined(&again) {
                 break;
             }
-            if let Outcome::Ok(..) = again {
+            // A 409 or a 202 may be about the first attempt, which then has yet to get its result.
+            if matches!(again, Outcome::Ok(..)) && !exchange.may_be_in_progress {
                 (outcome, noted, resent) = (again, exchange, true);
             }
         }

@@ -37,6 +37,8 @@ pub(crate) type Trace = Arc<Mutex<Vec<String>>>;
 #[derive(Debug, Default)]
 pub(crate) struct RunState {
     pub(crate) mapping: mapping::Mapping,
+    pub(crate) logs: super::log_probe::NodeLogs,
+    pub(super) surplus: super::pipes::Surplus,
     /// Where client programs write their standard error; the terminal if it is not set.
     pub(crate) client_log: OnceLock<PathBuf>,
     /// See [`Declared::declaration`].
@@ -74,7 +76,9 @@ impl DeclaredAdapter {
             let view = Arc::new(view);
             views.extend(nodes.into_iter().map(|node| (node, view.clone())));
         }
-        let is_slow = |(name, probe): &(&str, &Probe)| *name != "promote" && probe.request().is_none();
+        let is_slow = |(name, probe): &(&str, &Probe)| {
+            *name != "promote" && matches!(probe, Probe::Run(_) | Probe::Client)
+        };
         let slow_probes = spec.parts().iter().map(|part| part.probes().filter(is_slow).count()).sum();
         let state = Arc::new(RunState { declaration: spec.declaration.clone(), ..RunState::default() });
         DeclaredAdapter {
@@ -91,10 +95,11 @@ impl DeclaredAdapter {
         }
     }
 
-    /// One operation of each kind that clients speak, with the workload that it belongs to.
-    pub(crate) fn samples(&self) -> Vec<(&'static str, Op)> {
+    /// One operation of each kind that clients speak, with the workload that it belongs to, and the cases
+    /// that are easy to map wrongly: a failed `cas`, and the key `missing`, which nothing has written.
+    pub(crate) fn samples(&self, missing: i64) -> Vec<(&'static str, Op)> {
         let speaks = |f: &str| self.operations.contains(&f);
-        let mut all = Vec::new();
+        let (mut all, missing) = (Vec::new(), Json::from(missing));
         for f in OPERATIONS.into_iter().filter(|f| speaks(f)) {
             let workload = match f {
                 "read" if speaks("add") && !speaks("write") => continue,
@@ -108,9 +113,26 @@ impl DeclaredAdapter {
                 _ => "register",
             };
             all.push((workload, sample_operation(f)));
-            if f == "add" && speaks("read") {
-                all.push((workload, json!({"f": "read", "key": sample_operation(f)["key"]})));
-            }
+            let read = |key: &Json| json!({"f": "read", "key": key});
+            let own = &sample_operation(f)["key"];
+            let further = match f {
+                "add" => vec![read(own), read(&missing)],
+                "read" => vec![read(&missing)],
+                // The key holds 2 by now, so the comparison fails.
+                "cas" => vec![
+                    json!({"f": f, "key": own, "value": [1, 3]}),
+                    read(own),
+                    json!({"f": f, "key": missing, "value": [null, 4]}),
+                    read(&missing),
+                ],
+                _ => vec![],
+            };
+            all.extend(
+                further
+                    .into_iter()
+                    .filter(|op| op["f"].as_str().is_some_and(speaks))
+                    .map(|op| (workload, op)),
+            );
         }
         let parsed =
             |(workload, op): (_, Json)| Some((workload, jsonl::operation(op.as_object()?.clone()).ok()?));
@@ -142,6 +164,9 @@ impl DeclaredAdapter {
 
     /// The command that starts a node as `view` declares it.
     pub(super) fn command_of(&self, view: &Declared, node: &Node) -> Option<Command> {
+        if let Some(Probe::Log(_)) = view.ready {
+            self.state.logs.starts(&node.name);
+        }
         let scope = view.scope(node, &self.run, json!({}));
         // The templates have been tried: what fails here fails in the node's log.
         let words = |words: &[Template]| template::command(words, &scope).unwrap_or_else(|e| vec![e]);
@@ -240,7 +265,7 @@ impl Adapter for DeclaredAdapter {
     }
 
     fn only_connects(&self, node: &Node) -> bool {
-        self.spec.speaker().is_none() && self.view(node).ready.is_none()
+        self.spec.speaker().is_none() && matches!(self.view(node).ready, None | Some(Probe::Log(_)))
     }
 
     fn probe_time(&self) -> Duration {

@@ -3,7 +3,7 @@
 //! An operation is `fail` only if none of its steps can have taken effect.
 
 use super::{
-    DeclaredAdapter, OPERATIONS, Request, RunState, arguments, env,
+    DeclaredAdapter, OPERATIONS, Request, arguments, env,
     question::{Purpose, Question, Unclear},
     request::Steps,
     response::Response,
@@ -13,12 +13,11 @@ use crate::adapter::Session;
 use async_trait::async_trait;
 use checkers::{Op, Ret};
 use minijinja::{Value, value::merge_maps};
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 use workloads::{Client, Outcome};
 
 struct RequestClient {
     question: Question,
-    state: Arc<RunState>,
 }
 
 /// A request connects by itself; a client of a node that does not listen shall fail here instead.
@@ -28,7 +27,7 @@ pub(super) async fn connect(adapter: &DeclaredAdapter, session: &Session) -> Res
     let address = if calls { &question.grpc_address } else { &question.http_address };
     let dialled = tokio::net::TcpStream::connect(address).await;
     dialled.map_err(|e| format!("cannot connect to {}: {e}", session.home.name))?;
-    Ok(Box::new(RequestClient { question, state: adapter.state.clone() }))
+    Ok(Box::new(RequestClient { question }))
 }
 
 /// How far an operation has come.
@@ -44,7 +43,7 @@ struct Progress<'a> {
 impl RequestClient {
     async fn run<'a>(&self, op: &Op, steps: &'a Steps, progress: &mut Progress<'a>) -> Result<(), Unclear> {
         let own = matches!(op, Op::Custom { .. })
-            && (self.state.declaration.is_some() || !OPERATIONS.contains(&op.f()));
+            && (self.question.state.declaration.is_some() || !OPERATIONS.contains(&op.f()));
         let purpose = if steps.listed || own { Purpose::Step } else { Purpose::Single };
         let arguments = arguments::of(op);
         let mut scope = merge_maps([arguments.clone(), self.question.nodes.clone()]);
@@ -121,9 +120,9 @@ impl RequestClient {
         told.as_object_mut()
             .into_iter()
             .flatten()
-            .for_each(|(_, value)| env::conceal(value, self.state.declaration.as_deref()));
+            .for_each(|(_, value)| env::conceal(value, self.question.state.declaration.as_deref()));
         let ret = words::answered(op, &told)?;
-        self.state.mapping.observe(op, &ret, || match &step {
+        self.question.state.mapping.observe(op, &ret, || match &step {
             Some((step, response)) => (self.question.access.redact(response.summary()), response.lacks(step)),
             None => (String::new(), None),
         });
@@ -139,9 +138,12 @@ impl Client for RequestClient {
         };
         let redact = |text| self.question.access.redact(text);
         let mut progress = Progress::default();
+        let mapping = &self.question.state.mapping;
+        mapping.begin(op);
         match self.run(op, steps, &mut progress).await {
             Ok(()) => {
-                self.result(op, progress.result).map_or_else(|why| Outcome::Info(redact(why)), Outcome::ok)
+                let result = self.result(op, progress.result).map_err(redact);
+                result.inspect_err(|why| mapping.unreadable(why)).map_or_else(Outcome::Info, Outcome::ok)
             }
             Err(Unclear::Fail(why)) if progress.changed => {
                 Outcome::Info(redact(format!("{why}, after a step that may have taken effect")))

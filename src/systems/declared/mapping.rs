@@ -3,8 +3,8 @@
 //! Workloads write integers. If a key that was written only ever reads back as another type, or from
 //! a field that no response has, the likely cause is the mapping, and a checker would blame the system.
 
-use super::Declared;
-use crate::{adapter::exchange, operations, padding};
+use super::{Declared, registers::Registers};
+use crate::{adapter::exchange, expression::excerpt, operations, padding};
 use checkers::{Key, Op, Ret, Value};
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -20,6 +20,23 @@ struct Seen {
     written: BTreeSet<Key>,
     /// By operation and result field.
     results: BTreeMap<(String, &'static str), State>,
+    registers: Registers,
+    /// The operation in progress.
+    current: Option<Op>,
+    /// Responses that gave no result, by operation and the part that was not understood. `None` once
+    /// that part has been understood in any response.
+    unusable: BTreeMap<(String, Part), Option<String>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Part {
+    /// A status that looks like success.
+    Success,
+    /// One that looks like a missing key.
+    NotFound,
+    /// The same, until the operation has had a result that a missing key gives.
+    MissingKey,
+    Result,
 }
 
 #[derive(Debug, PartialEq)]
@@ -33,6 +50,67 @@ enum State {
 impl Mapping {
     pub(crate) fn start(&self, workload: &'static str) {
         *self.0.lock() = Some(Seen { workload, ..Seen::default() });
+    }
+
+    /// An operation is about to be sent. During warm-up there is only one at a time.
+    pub(super) fn begin(&self, op: &Op) {
+        if let Some(seen) = &mut *self.0.lock() {
+            seen.registers.begin(op);
+            seen.current = Some(op.clone());
+        }
+    }
+
+    /// Its response is `ok`, and not as a refusal.
+    pub(super) fn succeeded(&self) {
+        if let Some(Seen { current: Some(op), unusable, .. }) = &mut *self.0.lock() {
+            unusable.insert((op.f().to_owned(), Part::Success), None);
+        }
+    }
+
+    /// Its response is neither `ok` nor `fail`, and does not look like an error.
+    pub(super) fn unclassified(&self, is_success: bool, advice: impl Fn() -> String) {
+        let parts: &[Part] = if is_success { &[Part::Success] } else { &[Part::NotFound, Part::MissingKey] };
+        for part in parts {
+            self.note_unusable(*part, |f| {
+                format!("the response to `{f}` is neither `ok` nor `fail`: {}", advice())
+            });
+        }
+    }
+
+    /// Its response is `ok`, but gives no result that the operation can have.
+    pub(super) fn unreadable(&self, why: &str) {
+        self.note_unusable(Part::Result, |f| {
+            format!(
+                "the result of `{f}` cannot be read: {}; make `value` select the value itself",
+                excerpt(why)
+            )
+        });
+    }
+
+    fn note_unusable(&self, part: Part, why: impl FnOnce(&str) -> String) {
+        if let Some(Seen { current: Some(op), unusable, .. }) = &mut *self.0.lock() {
+            let slot = unusable.entry((op.f().to_owned(), part));
+            slot.or_insert_with(|| Some(format!("{}\n  operation  {op}", why(op.f()))));
+        }
+    }
+
+    /// A kind of response that has never given a result.
+    pub(crate) fn unusable(&self) -> Option<String> {
+        self.first_unusable(|_, part| part != Part::MissingKey)
+    }
+
+    /// The response that one of these operations gives for a missing key, if it gives no result.
+    pub(crate) fn missing_key(&self, operations: &[&str]) -> Option<String> {
+        self.first_unusable(|f, part| part == Part::MissingKey && operations.contains(&f))
+    }
+
+    fn first_unusable(&self, wanted: impl Fn(&str, Part) -> bool) -> Option<String> {
+        self.0
+            .lock()
+            .as_ref()?
+            .unusable
+            .iter()
+            .find_map(|((f, part), why)| why.clone().filter(|_| wanted(f, *part)))
     }
 
     /// `response` gives the response as text, and the expression whose fields it lacks.
@@ -72,6 +150,19 @@ impl Mapping {
 impl Seen {
     fn observe(&mut self, op: &Op, ret: &Ret, response: &str, lacking: Option<&str>) {
         let f = op.f();
+        self.unusable.insert((f.to_owned(), Part::NotFound), None);
+        let is_blank = match ret {
+            Ret::Value(value) => is_empty(value),
+            Ret::Custom(json) => operations::rehearsal::is_empty(json),
+            _ => false,
+        };
+        if is_blank {
+            self.unusable.insert((f.to_owned(), Part::MissingKey), None);
+        }
+        // A missing key often reads well where a value does not.
+        if !matches!(ret, Ret::Value(Value::Nil) | Ret::Custom(serde_json::Value::Null)) {
+            self.unusable.insert((f.to_owned(), Part::Result), None);
+        }
         let suspect =
             |why: String| State::Suspect(format!("{why}\n  operation  {op}\n  response   {response}"));
         let missing = |field: &str| {
@@ -111,7 +202,12 @@ impl Seen {
             }
             _ => vec![],
         };
-        for (field, state) in states {
+        let evidence = self.registers.observe(op, ret).filter(|_| self.workload == "register");
+        let evidence =
+            evidence.map(|(aspect, why)| (("register", aspect), why.map_or(State::Confirmed, suspect)));
+        for ((f, field), state) in
+            states.into_iter().map(|(field, state)| ((f, field), state)).chain(evidence)
+        {
             let known = self.results.entry((f.to_owned(), field)).or_insert(State::Open);
             if *known != State::Confirmed && state != State::Open {
                 *known = state;

@@ -1,4 +1,5 @@
-//! How `ready`, `leader` and `promote` are declared: a request, a command or a question to the client program.
+//! How `ready`, `leader` and `promote` are declared: a request, a command, a question to the client program,
+//! or a line of the log.
 //!
 //! ```yaml
 //! ready: {get: /health}
@@ -6,7 +7,7 @@
 //! promote: client
 //! ```
 
-use super::{Expression, Request, Template};
+use super::{Expression, Request, Template, log_probe::LogProbe};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value as Json;
 
@@ -18,6 +19,7 @@ pub(super) enum Probe {
     Request(Box<Request>),
     Run(Run),
     Client,
+    Log(LogProbe),
 }
 
 /// A command. Its expressions see the exit code as `status` and the standard output as `body`.
@@ -56,6 +58,7 @@ impl Serialize for Probe {
         match self {
             Probe::Request(request) => request.serialize(s),
             Probe::Run(run) => run.serialize(s),
+            Probe::Log(log) => log.serialize(s),
             Probe::Client => s.serialize_str(CLIENT),
         }
     }
@@ -67,6 +70,7 @@ impl<'de> Deserialize<'de> for Probe {
         match &json {
             Json::String(word) if word == CLIENT => Ok(Probe::Client),
             Json::Object(keys) if keys.contains_key("run") => Run::deserialize(json).map(Probe::Run),
+            Json::Object(keys) if keys.contains_key("log") => LogProbe::deserialize(json).map(Probe::Log),
             Json::Object(_) => Box::deserialize(json).map(Probe::Request),
             _ => Err(de::Error::custom(format!(
                 "{json} is not a probe, expected a request, {{run: [COMMAND]}} or `{CLIENT}`"

@@ -76,6 +76,10 @@ impl DeclaredAdapter {
                 let rank = rank(request.rank.as_ref().and_then(|rank| response.value(rank).ok()));
                 return Ok(Reply { leader: leads.then(|| node.name.clone()), rank });
             }
+            Probe::Log(log) => {
+                self.state.logs.search(log, &node.name)?;
+                return super::ready::listens(self, node).await.map(|()| Reply::default());
+            }
             Probe::Run(run) => self.run_probe(&view, run, node).await,
             Probe::Client => self
                 .ask_program(name, node, LIMIT)

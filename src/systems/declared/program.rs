@@ -8,7 +8,7 @@
 //! One line each way, one operation at a time. No answer in time, a line that is no answer, and the
 //! end of the process leave the outcome unknown, so that an exception in a client does no harm.
 
-use super::{DeclaredAdapter, RunState, Trace, words};
+use super::{DeclaredAdapter, RunState, Trace, pipes::Pipes, words};
 use crate::{
     adapter::{Session, exchange},
     systems::support::access::Access,
@@ -19,19 +19,13 @@ use hosts::secrets::mask;
 use serde_json::{Value as Json, json};
 use std::{
     fs::File,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     sync::Arc,
-};
-use tokio::{
-    io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines},
-    process::{ChildStdin, ChildStdout},
 };
 use workloads::{Client, Outcome};
 
 pub(super) struct ProgramClient {
-    process: Child,
-    into: ChildStdin,
-    from: Lines<BufReader<ChildStdout>>,
+    pipes: Pipes,
     access: Arc<Access>,
     trace: Option<Trace>,
     state: Arc<RunState>,
@@ -79,22 +73,16 @@ impl Launch {
     pub(super) async fn start(self) -> Result<ProgramClient, String> {
         let Launch { mut command, hello, access, trace, state } = self;
         let program = command.get_program().to_string_lossy().into_owned();
+        let arguments = command.get_args().map(|word| word.to_string_lossy().into_owned());
+        let line = [program.clone()].into_iter().chain(arguments).collect::<Vec<_>>().join(" ");
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let failed = |e: std::io::Error| format!("cannot run the client `{program}`: {e}");
         if let Some(log) = state.client_log.get() {
             command.stderr(File::options().create(true).append(true).open(log).map_err(failed)?);
         }
-        let mut process = hosts::spawner::spawn(command).await.map_err(failed)?;
-        let (into, from) =
-            (process.stdin.take().expect("it is piped"), process.stdout.take().expect("it is piped"));
-        let mut client = ProgramClient {
-            process,
-            into: ChildStdin::from_std(into).map_err(failed)?,
-            from: BufReader::new(ChildStdout::from_std(from).map_err(failed)?).lines(),
-            access,
-            trace,
-            state,
-        };
+        let process = hosts::spawner::spawn(command).await.map_err(failed)?;
+        let pipes = Pipes::new(process, line, state.surplus.clone()).map_err(failed)?;
+        let mut client = ProgramClient { pipes, access, trace, state };
         let said = client.exchange(&hello).await?;
         if said["hello"] != 1 {
             return Err(format!("the client `{program}` responded {said} to hello, not {{\"hello\":1}}"));
@@ -109,12 +97,10 @@ impl ProgramClient {
             self.trace.iter().for_each(|t| t.lock().push(mask(&line).into_owned()));
         };
         note(format!("request  {line}"));
-        let gone = |e: std::io::Error| format!("the client ended: {e}");
-        self.into.write_all(format!("{line}\n").as_bytes()).await.map_err(gone)?;
-        let answer = self.from.next_line().await.map_err(gone)?.ok_or("the client ended")?;
+        let (answer, json) = self.pipes.exchange(line).await?;
         note(format!("response {answer}"));
         exchange::response(|| self.access.redact(answer.clone()));
-        serde_json::from_str(&answer).map_err(|e| format!("the client printed `{answer}`: {e}"))
+        json
     }
 }
 
@@ -131,6 +117,7 @@ impl Client for ProgramClient {
 
 impl ProgramClient {
     async fn ask(&mut self, op: &Op) -> Outcome {
+        self.state.mapping.begin(op);
         let mut said = match self.exchange(&words::asked(op)).await {
             Ok(said) => said,
             Err(why) => return Outcome::Info(why),
@@ -147,17 +134,11 @@ impl ProgramClient {
         match said["type"].as_str() {
             Some("ok") => words::answered(op, &said)
                 .inspect(|ret| self.state.mapping.observe(op, ret, || (said.to_string(), None)))
+                .inspect_err(|why| self.state.mapping.unreadable(why))
                 .map_or_else(Outcome::Info, Outcome::ok),
             Some("fail") => Outcome::Fail(why()),
             Some("info") => Outcome::Info(why()),
             _ => Outcome::Info(format!("the client printed {said}, whose `type` is not ok, fail or info")),
         }
-    }
-}
-
-impl Drop for ProgramClient {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }

@@ -5,7 +5,7 @@
 //! ```
 
 use super::{
-    Declared, DeclaredAdapter, Request, Trace, path::encode_if, response::Response, template::known,
+    Declared, DeclaredAdapter, Request, RunState, Trace, path::encode_if, response::Response, template::known,
 };
 use crate::{
     adapter::{Node, exchange},
@@ -37,6 +37,7 @@ pub(super) struct Question {
     /// What templates know of the nodes: the same for all requests.
     pub(super) nodes: Value,
     trace: Option<Trace>,
+    pub(super) state: Arc<RunState>,
 }
 
 /// Why there is nothing to compute with.
@@ -80,6 +81,7 @@ impl Question {
             node: node.clone(),
             nodes: spec.scope(node, &adapter.run, json!({})),
             trace: adapter.trace.clone(),
+            state: adapter.state.clone(),
             access,
             spec,
         })
@@ -132,7 +134,11 @@ impl Question {
         purpose: Purpose,
     ) -> Result<(), Unclear> {
         let ok = response.is_ok(request);
+        exchange::may_be_in_progress(!response.is_completed());
         if ok == Ok(true) {
+            if response.is_success() && purpose != Purpose::Probe {
+                self.state.mapping.succeeded();
+            }
             return Ok(());
         }
         // If `ok` has no value for a successful response, the request may well have succeeded.
@@ -144,6 +150,11 @@ impl Question {
         let by_status = request.ok.is_none() && request.result().is_some_and(|result| result.wants("status"));
         if purpose == Purpose::Step && by_status && response.is_conflict() {
             return Ok(());
+        }
+        if let Some(advice) = response.advice().filter(|_| purpose != Purpose::Probe) {
+            self.state.mapping.unclassified(response.is_success(), || {
+                format!("{advice}\n  response   {}", self.access.redact(response.summary()))
+            });
         }
         Err(Unclear::Info(ok.err().unwrap_or_else(|| response.summary())))
     }

@@ -134,6 +134,24 @@ impl Response {
         )
     }
 
+    /// Whether the status says that the request has been carried out.
+    pub(super) fn is_completed(&self) -> bool {
+        self.has_status(|status| status / 100 == 2 && status != 202, &[Code::Ok])
+    }
+
+    /// What to change in the test, if this response is neither `ok` nor `fail` and is unlikely to be an error.
+    pub(super) fn advice(&self) -> Option<&'static str> {
+        if self.has_status(|status| status == 202, &[]) {
+            Some(
+                "202 does not say that it took effect; if it has, add `ok: status == 202`, and if it will later, also `claims: eventual`",
+            )
+        } else if self.has_status(|status| status == 404, &[Code::NotFound]) {
+            Some("check the path; if this means a missing key, name the status in `ok`")
+        } else {
+            self.is_success().then_some("name the status in `ok` if it means success")
+        }
+    }
+
     pub(super) fn is_ok(&self, request: &Request) -> Result<bool, String> {
         let usual = || Ok(self.has_status(|status| matches!(status, 200 | 201 | 204), &[Code::Ok]));
         request.ok.as_ref().map_or_else(usual, |ok| self.holds(ok))
@@ -145,7 +163,13 @@ impl Response {
 
     pub(super) fn value(&self, Expression(expression): &Expression) -> Result<Value, String> {
         let Parsed { scope, is_json } = self.parsed();
-        let value = expression.value(scope).map_err(|why| format!("{why}: {}", self.summary()))?;
+        // The text of a 404 is no value, so it cannot fail to convert.
+        let without_body = |why: String| match self.absent {
+            true => expression.value(&merge_maps([scope.clone(), context! { body => () }])).map_err(|_| why),
+            false => Err(why),
+        };
+        let value = expression.value(scope).or_else(without_body);
+        let value = value.map_err(|why| format!("{why}: {}", self.summary()))?;
         if *is_json || self.absent || !expression.wants("body") {
             return Ok(value);
         }
@@ -294,6 +318,9 @@ mod tests {
             ("value: body|int", 200, "7\n", Some(json!(7))),
             ("value: body|int", 200, "", nil()),
             ("value: body|int", 200, "<html>", None),
+            ("ok: status in [200, 404]\nvalue: body|int", 404, "<html>", nil()),
+            ("ok: status in [200, 404]\nvalue: body|int", 404, r#"{"error":"no key"}"#, nil()),
+            ("value: body.value|int", 200, r#"{"value":"five"}"#, None),
             ("ok: \"'v=' in body\"\nvalue: body[2:]|int", 200, "v=7", Some(json!(7))),
         ] {
             assert_eq!(read(request, status, body, |_| {}), expected, "{request} of {status} {body}");

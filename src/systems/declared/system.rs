@@ -54,12 +54,14 @@ impl System for Declared {
             .wrong_in(test)
             .or_else(|| self.unknown_operation(test))
             .or_else(|| self.mistake_with(test.cluster.nodes, test.is_deployed()))
+            .or_else(|| self.unreadable_log(test))
             .or_else(|| maelstrom::mistake(test));
         mistake.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why)))
     }
 
     fn apply_defaults(&self, test: &mut Scenario, given: &Given<'_>) {
         test.system.edit_declared(|declared| declared.locate_certificates(&|path| given.0.locate(path)));
+        test.system.edit_declared(|declared| declared.locate_imports(&|path| given.0.locate_directory(path)));
         // An error is reported by validation.
         if let Ok(Some(system)) = self.with_services(test) {
             let scaled =
@@ -220,9 +222,18 @@ impl System for Declared {
     }
 }
 
+#[async_trait::async_trait]
 impl RunHooks for RunState {
+    async fn mistake(&self) -> Option<String> {
+        self.surplus.found().await
+    }
+
     fn mapping(&self) -> Option<&dyn MappingCheck> {
         Some(&self.mapping)
+    }
+
+    fn stored_in(&self, store: &hosts::store::Store) {
+        self.logs.store.get_or_init(|| store.clone());
     }
 
     fn client_log(&self) -> Option<&OnceLock<PathBuf>> {
@@ -241,6 +252,14 @@ impl MappingCheck for Mapping {
 
     fn suspicion(&self) -> Option<String> {
         self.suspicion()
+    }
+
+    fn unusable(&self) -> Option<String> {
+        self.unusable()
+    }
+
+    fn missing_key(&self, operations: &[&str]) -> Option<String> {
+        self.missing_key(operations)
     }
 
     fn finish(&self) -> Option<String> {

@@ -1,8 +1,8 @@
 //! Finds what is wrong with a declared system before any node starts.
 
-use super::{Declared, OPERATIONS};
+use super::{Declared, OPERATIONS, probe::Probe};
 use crate::{
-    scenario::Scenario,
+    scenario::{On, Scenario},
     systems::{BUNDLED, EVENTUAL, shipped::SYSTEMS},
 };
 use checkers::transactions::ConsistencyModel;
@@ -111,7 +111,7 @@ impl Declared {
         let of_start = [
             ("files", parts.iter().any(|part| !part.files.is_empty())),
             ("before", parts.iter().any(|part| !part.before.is_empty())),
-            ("env", parts.iter().any(|part| !part.env.is_empty())),
+            ("env", parts.iter().any(|part| !part.env.is_empty()) && self.init_commands().is_empty()),
             ("user", parts.iter().any(|part| part.user.is_some())),
             ("max-damaged-nodes", self.max_damaged_nodes != 1),
         ];
@@ -139,6 +139,15 @@ impl Declared {
             "`{unknown}` is not an operation of any workload (available: {})",
             Vec::from_iter(known).join(", ")
         ))
+    }
+
+    /// A log probe where logs do not reach this machine as they are written.
+    pub(super) fn unreadable_log(&self, test: &Scenario) -> Option<String> {
+        let is_local = matches!(test.cluster.on, On::Process | On::Netns) && self.at.is_empty();
+        (!is_local && self.parts().iter().any(|part| matches!(part.ready, Some(Probe::Log(_))))).then(|| {
+            "`log` needs nodes that start on `process` or `netns`; use a request or a command as `ready`"
+                .to_owned()
+        })
     }
 
     fn wrong_address(&self) -> Option<String> {

@@ -69,6 +69,10 @@ impl Declared {
                 Some(format!("`{name}` asks the client program, but there is no `client`"))
             }
             Probe::Client => None,
+            Probe::Log(_) if name != "ready" => {
+                Some(format!("`log` is a probe for `ready`, not for `{name}`"))
+            }
+            Probe::Log(log) => log.pattern().err(),
         })
     }
 

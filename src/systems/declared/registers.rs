@@ -1,0 +1,96 @@
+//! Follows the registers of the warm-up, where operations run one at a time, to tell a wrong mapping of
+//! `cas` or of the key from a wrong system. Pure.
+//!
+//! Each finding is only a suspicion, which one result to the contrary clears: a system that is wrong
+//! only at times is left to the checker.
+
+use checkers::{Key, Op, Ret, Value};
+use std::collections::BTreeMap;
+
+/// What a result says about one aspect of the mapping: nothing is wrong with it, or what may be.
+pub(super) type Evidence = (&'static str, Option<String>);
+
+#[derive(Clone, Debug, Default, PartialEq)]
+enum Register {
+    #[default]
+    Untouched,
+    /// A write may or may not have happened.
+    Unknown,
+    Written(Value),
+    /// Written, and read back since.
+    Read(Value),
+    /// It held this, and a `cas` that expected something else claims to have swapped.
+    Doubtful(Value),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Registers {
+    all: BTreeMap<Key, Register>,
+    /// The register of the operation in progress, before it was sent.
+    before: Register,
+}
+
+impl Registers {
+    pub(super) fn begin(&mut self, op: &Op) {
+        let Some(key) = op.key() else { return };
+        self.before = self.all.get(key).cloned().unwrap_or_default();
+        if !matches!(op, Op::Read { .. }) {
+            self.all.insert(key.clone(), Register::Unknown);
+        }
+    }
+
+    pub(super) fn observe(&mut self, op: &Op, ret: &Ret) -> Option<Evidence> {
+        use Register::{Doubtful, Read, Unknown, Untouched, Written};
+        let (key, before) = (op.key()?, std::mem::take(&mut self.before));
+        let (after, evidence) = match (op, ret, &before) {
+            (Op::Write { value, .. }, ..) => (Written(value.clone()), None),
+            (Op::Read { .. }, Ret::Value(read), Untouched) => return self.of_untouched(key, read),
+            (Op::Read { .. }, Ret::Value(read), Written(held)) if read == held => (Read(held.clone()), None),
+            (Op::Read { .. }, Ret::Value(read), Doubtful(held)) if read == held => {
+                let why =
+                    "`swapped` is true for a `cas` that changed nothing; make it depend on the response";
+                (Unknown, Some(("mismatch", Some(why.to_owned()))))
+            }
+            (Op::Cas { expected, .. }, Ret::Swapped { swapped: true, .. }, Read(held))
+                if expected != held =>
+            {
+                (Doubtful(held.clone()), None)
+            }
+            (Op::Cas { expected, new, .. }, Ret::Swapped { swapped: true, .. }, _) => {
+                (Written(new.clone()), Some((if *expected == Value::Nil { "nil" } else { "match" }, None)))
+            }
+            (Op::Cas { expected: Value::Nil, .. }, Ret::Swapped { .. }, Untouched) => {
+                let why = "a `cas` that expects nil does not swap on a missing key; map that case, as with \
+                           `If-None-Match` or a step with `if: expected is none`";
+                (Unknown, Some(("nil", Some(why.to_owned()))))
+            }
+            (Op::Cas { expected, .. }, Ret::Swapped { .. }, Read(held)) if expected == held => {
+                let why = format!(
+                    "a `cas` that expects {held} does not swap, although the key holds {held}; check `swapped` \
+                     and `done`, and convert text with `int` before comparing it"
+                );
+                (before.clone(), Some(("match", Some(why))))
+            }
+            (Op::Cas { .. }, ..) => (before.clone(), Some(("mismatch", None))),
+            _ => return None,
+        };
+        self.all.insert(key.clone(), after);
+        evidence
+    }
+
+    /// What the read of a key that nothing has written says about the keys.
+    fn of_untouched(&self, key: &Key, read: &Value) -> Option<Evidence> {
+        let mut written = self.all.iter().filter_map(|(key, register)| match register {
+            Register::Written(value) | Register::Read(value) => Some((key, value)),
+            _ => None,
+        });
+        if *read == Value::Nil {
+            return written.next().map(|_| ("key", None));
+        }
+        let (other, _) = written.find(|(_, value)| *value == read)?;
+        let why = format!(
+            "key {key} returns what was written to key {other}; check that the service reads the key where the requests put it"
+        );
+        Some(("key", Some(why)))
+    }
+}
