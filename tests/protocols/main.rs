@@ -2,6 +2,8 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod mistakes;
+mod variety;
 
 use common::{can, joined, results, run, tribunal};
 use std::{fs, path::Path, process::Command};
