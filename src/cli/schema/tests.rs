@@ -124,6 +124,7 @@ fn each_section_has_the_keys_that_the_parser_lists() {
             "tls" => "system: {name: x, start: [x], http: {tls: {zzz: 1}}}".to_owned(),
             "role" => "system: {name: x, roles: {a: {zzz: 1}}}".to_owned(),
             "command-probe" => "system: {name: x, start: [x], ready: {run: [x], zzz: 1}}".to_owned(),
+            "log-probe" => "system: {name: x, start: [x], ready: {log: x, zzz: 1}}".to_owned(),
             "command-fault" => "system: {name: x, start: [x], faults: {a: {zzz: 1}}}".to_owned(),
             "availability" => "objectives: {availability: {zzz: 1}}".to_owned(),
             "latency" => "objectives: {latency: [{zzz: 1}]}".to_owned(),

@@ -58,7 +58,7 @@ pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Vec<S
         // The final read of a key that has been emptied would never succeed.
         let fatal = missing
             .take_if(|_| own.map_or(scenario.operations().contains(&"delete"), |own| own.empties_keys()));
-        warnings.extend(missing.map(|why| format!("reads of missing keys are not checked, since {why}")));
+        warnings.extend(missing.map(|_| "a read of a missing key gets a status that `ok` does not name, such as 404, so it is not checked".to_owned()));
         let (unusable, suspicion) = (mapping.unusable().or(fatal), mapping.finish());
         if let Some(why) = unusable.or(rehearsal.map_or(suspicion, MappingCheck::finish)) {
             return Err(refusal(why).into());

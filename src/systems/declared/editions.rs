@@ -4,7 +4,8 @@
 //! that change what a field means are then applied: `field_presence` and `message_encoding`.
 
 use prost_reflect::prost_types::{
-    DescriptorProto, FileDescriptorProto, OneofDescriptorProto, UninterpretedOption,
+    DescriptorProto, EnumDescriptorProto, EnumValueDescriptorProto, FileDescriptorProto,
+    OneofDescriptorProto, UninterpretedOption,
     field_descriptor_proto::{Label, Type},
 };
 use protox::{Error, file::File};
@@ -44,7 +45,20 @@ pub(super) fn parse(name: &str, source: &str) -> Result<FileDescriptorProto, Err
     let mut file: FileDescriptorProto = File::from_source(name, &proto3)?.into();
     let of_file = file.options.as_ref().map_or(vec![], |options| options.uninterpreted_option.clone());
     file.message_type.iter_mut().for_each(|message| apply_features(message, &of_file));
+    file.enum_type.iter_mut().for_each(start_at_zero);
     Ok(file)
+}
+
+/// A closed enum may begin with any number, and one of proto3 only with 0.
+fn start_at_zero(values: &mut EnumDescriptorProto) {
+    let zero = values.value.iter().position(|value| value.number() == 0).map(|at| values.value.remove(at));
+    let unset = || EnumValueDescriptorProto {
+        name: Some(format!("_{}_0", values.name())),
+        number: Some(0),
+        options: None,
+    };
+    let zero = zero.unwrap_or_else(unset);
+    values.value.insert(0, zero);
 }
 
 fn apply_features(message: &mut DescriptorProto, of_file: &[UninterpretedOption]) {
@@ -64,6 +78,7 @@ fn apply_features(message: &mut DescriptorProto, of_file: &[UninterpretedOption]
             message.oneof_decl.push(OneofDescriptorProto { name, options: None });
         }
     }
+    message.enum_type.iter_mut().for_each(start_at_zero);
     let is_map =
         |nested: &DescriptorProto| nested.options.as_ref().is_some_and(|options| options.map_entry());
     message
