@@ -1,5 +1,5 @@
 //! What releases stored and accepted keeps working. Each directory here is frozen: its run and node
-//! data were written by that release's binary. A new format version adds a directory.
+//! data were written by that release's binary, with paths made relative. A new format version adds a directory.
 
 #[path = "../common/mod.rs"]
 mod common;
@@ -18,7 +18,7 @@ use std::{
 use tempfile::TempDir;
 use tribunal::Scenario;
 
-const RELEASES: [&str; 2] = ["9abe0e2", "3ca2652"];
+const RELEASES: [&str; 3] = ["9abe0e2", "3ca2652", "1d1d7ef"];
 
 fn copy_of(release: &str) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
@@ -141,8 +141,12 @@ fn a_data_directory_opens_with_every_key() {
 #[test]
 fn the_example_of_each_release_builds_and_finds_its_bug() {
     let built = Path::new(env!("CARGO_BIN_EXE_tribunal")).parent().unwrap();
-    for (release, args) in [("9abe0e2", ""), ("3ca2652", "run --nodes 1 --rate 2000 --time-limit 2s")] {
-        let program = built.join(format!("examples/own-service-{release}"));
+    for (release, args) in [
+        ("own-service-9abe0e2", ""),
+        ("own-service-3ca2652", "run --nodes 1 --rate 2000 --time-limit 2s"),
+        ("own-parts-1d1d7ef", "run --set atomic=false --nemesis slow-payments --time-limit 5s --seed 1"),
+    ] {
+        let program = built.join(format!("examples/{release}"));
         if !program.exists() {
             // `cargo test` builds examples, but `cargo test --test compat` does not.
             let profile = built.file_name().unwrap().to_str().unwrap().replace("debug", "dev");
@@ -166,6 +170,29 @@ fn a_stored_benchmark_can_be_compared() {
     let copy = copy_of("bench-1");
     let (code, table, stderr) = run(tribunal(copy.path()).args(["compare", ".", "bench.json"]));
     assert!(code == 0 && table.contains("capacity") && table.contains("p99 ≤ 100ms"), "{table}{stderr}");
+}
+
+#[test]
+fn a_stored_campaign_is_read_and_a_new_one_has_its_fields() {
+    let copy = copy_of("1d1d7ef");
+    let stored =
+        fs::read_dir(copy.path().join("campaign/small-explore")).unwrap().next().unwrap().unwrap().path();
+    let (old, finding) =
+        (read(&stored.join("explore.json")), stored.join("findings/1-not-linearizable.yaml"));
+    assert_kept(
+        &read(&finding)["load"],
+        &serde_json::to_value(Scenario::load(finding.to_str().unwrap()).unwrap()).unwrap()["load"],
+        "load",
+    );
+    let args = "explore --on sim --bug follower-reads --nodes 3 --rate 20 --faults partition --seed 1 --fail-fast --json";
+    let (code, stdout, stderr) = run(tribunal(copy.path()).args(args.split(' ')));
+    assert_eq!(code, 1, "{stdout}{stderr}");
+    let new: Json = serde_json::from_str(&stdout).unwrap();
+    for at in ["", "/findings/0", "/runs/0"] {
+        for field in old.pointer(at).unwrap().as_object().unwrap().keys() {
+            assert!(new.pointer(&format!("{at}/{field}")).is_some(), "explore.json lost {at}/{field}");
+        }
+    }
 }
 
 #[test]
