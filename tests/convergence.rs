@@ -5,10 +5,7 @@
 mod common;
 
 use common::{ended_well, processes_in, results, run, tribunal};
-use std::{
-    path::Path,
-    time::{Duration, Instant},
-};
+use std::path::Path;
 
 /// The verdict on convergence of the newest run.
 fn verdict(folder: &Path) -> serde_json::Value {
@@ -62,20 +59,12 @@ fn replicas_converge_after_partitions_and_kills() {
 
 #[test]
 fn replicas_that_leave_entries_out_are_found() {
-    // Only a hole in the last write of a key stays to be seen: a matter of chances, also with the
-    // same seed. Mostly the first one has it.
-    let began = Instant::now();
-    let seeds = (1..).take_while(|seed| *seed <= 3 || began.elapsed() < Duration::from_secs(600));
-    let diverged = seeds.into_iter().find_map(|seed: u32| {
-        let folder = tempfile::tempdir().unwrap();
-        let seed = seed.to_string();
-        let args = ["run", "convergence-wide", "--bug", "apply-skips-holes", "--seed", &seed];
-        let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
-        println!("seed {seed}: exit code {code}\n{stdout}\n{stderr}");
-        let verdict = verdict(folder.path());
-        (code == 1 && verdict["stats"]["outcome"] == "diverged").then_some(verdict)
-    });
-    let verdict = diverged.expect("within ten minutes one seed leaves a hole that stays");
+    // Only a hole in the last write of a key stays to be seen, so the schedule must be a simulated one.
+    let folder = tempfile::tempdir().unwrap();
+    let args = ["run", "convergence-wide", "--on", "sim", "--bug", "apply-skips-holes", "--seed", "1"];
+    let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
+    let verdict = verdict(folder.path());
+    assert!(code == 1 && verdict["stats"]["outcome"] == "diverged", "{stdout}\n{stderr}");
     let anomaly = &verdict["anomalies"][0];
     assert!(["diverged", "lost-write"].contains(&anomaly["name"].as_str().unwrap()), "{anomaly}");
     let (held, evidence) = (&anomaly["details"]["held"], &anomaly["operations"]);
@@ -91,7 +80,7 @@ fn replicas_that_leave_entries_out_are_found() {
 fn the_correct_cluster_is_left_alone_under_the_same_plan() {
     let folder = tempfile::tempdir().unwrap();
     let (code, stdout, stderr) =
-        run(tribunal(folder.path()).args(["run", "convergence-wide", "--seed", "1"]));
+        run(tribunal(folder.path()).args(["run", "convergence-wide", "--on", "sim", "--seed", "1"]));
     assert_eq!(ended_well(folder.path(), code), Ok(()), "{stdout}\n{stderr}");
     assert_eq!(verdict(folder.path())["stats"]["outcome"], "converged");
 }

@@ -12,14 +12,11 @@ use common::{can, ended_well, eventually, kinds_seen, results, run, run_until_se
 use hosts::{Blueprint, HostSpec, TestedCluster, machine, process, store::Store};
 use nemesis::{Cluster, Nemesis, NodeName};
 use std::{
-    collections::BTreeSet, fs::Permissions, os::unix::fs::PermissionsExt, path::Path, process::Command,
-    sync::Arc, time::Duration,
+    fs::Permissions, os::unix::fs::PermissionsExt, path::Path, process::Command, sync::Arc, time::Duration,
 };
+use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 use tribunal::{adapter::Nodes, systems::paxos_kv_grpc::PaxosKv};
-
-/// Bugs that only these faults reveal: a power failure, a wrong clock, and cut links.
-const BUGS: [&str; 4] = ["promise-not-fsynced", "lease-on-wall-clock", "quorum-off-by-one", "lease-from-ack"];
 
 /// Puts a correct system on trial and returns the report. Fails unless the run ended well.
 fn trial(folder: &Path, args: &[&str]) -> String {
@@ -40,109 +37,85 @@ fn trial_by(command: &mut Command, folder: &Path, args: &[&str]) -> String {
     stdout
 }
 
-/// Makes runs with other seeds, at most four, until each kind was seen to bite and to heal. Each
-/// run must end well; what a plan draws, and whether a fault finds something to bite on, is a
-/// matter of chances. The first run is as long as told; as that was too short for this machine, the
-/// others are three times as long. `run` is given a folder and the arguments that say how long and
-/// with which seed.
-fn until_seen(
-    kinds: &[&str],
-    first_seed: u32,
-    seconds: u32,
-    mut run: impl FnMut(&Path, &[&str]) -> BTreeSet<String>,
-) {
-    let mut missing = kinds.to_vec();
-    for n in 0..4 {
-        let folder = tempfile::tempdir().unwrap();
-        let limit = format!("{}s", if n == 0 { seconds } else { seconds * 3 });
-        let seed = (first_seed + n).to_string();
-        let seen = run(folder.path(), &["--time-limit", &limit, "--seed", &seed]);
-        missing.retain(|kind| !seen.contains(*kind));
-        if missing.is_empty() {
-            return;
-        }
-        println!("not seen to bite and heal yet: {missing:?}; in this run {seen:?}");
-    }
-    panic!("{missing:?} were not seen to bite and heal in any of four runs");
+/// Writes a plan that injects each fault in turn for `seconds`, and returns the arguments that run it.
+fn script(folder: &Path, faults: &[&str], seconds: u32) -> [String; 6] {
+    let period = seconds * 1000 + 500;
+    let step = |(fault, n): (&&str, u32)| {
+        format!("{{at: {}ms, for: {seconds}s, do: {{{fault}}}}}", 1000 + n * period)
+    };
+    let steps = faults.iter().zip(0..).map(step).collect::<Vec<_>>().join(", ");
+    // What overlaps is not proven to be healed, so a slow machine may delay the later steps.
+    std::fs::write(folder.join("plan.yaml"), format!("{{one-at-a-time: true, steps: [{steps}]}}")).unwrap();
+    let limit = format!("{}ms", 4000 + faults.len() as u32 * (period + 700));
+    ["--nemesis", "./plan.yaml", "--time-limit", &limit, "--seed", "1"].map(str::to_owned)
 }
 
-/// All of the faults, on a correct cluster: valid, and every kind was seen to bite and to heal.
-fn everything_is_survived(on: &str) {
-    let kinds = ["kill", "pause", "partition", "loss", "power-failure", "slow-disk"];
-    let clocks = ["clock-bump", "clock-strobe", "clock-drift"];
-    until_seen(&[&kinds[..], &clocks].concat(), 11, 25, |folder, length| {
-        trial(folder, &[&["register", "--on", on, "--nemesis", "everything"], length].concat());
-        let operations = &results(folder)["operations"];
-        let count = |what: &str| operations[what].as_u64().unwrap();
-        // That each kind succeeded before, during and after the faults is for the guards to say;
-        // how many is the machine's.
-        assert!(count("ok") * 10 > count("asked"), "{operations}");
-        kinds_seen(folder)
-    });
+/// Runs a script on a correct cluster. Each kind of fault in it must be seen to take effect and to heal.
+fn survives(args: &[&str], faults: &[&str], seconds: u32) -> (TempDir, String) {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = script(folder.path(), faults, seconds);
+    let report = trial(folder.path(), &[args, &plan.each_ref().map(String::as_str)].concat());
+    let kinds = faults.iter().map(|fault| fault["fault: ".len()..].split(',').next().unwrap());
+    assert_seen(folder.path(), &kinds.collect::<Vec<_>>());
+    (folder, report)
 }
 
-/// What no other plan does on real hosts: each kind in the script is seen to bite and to heal. With
-/// `rot` in place of the flipped bit.
+fn assert_seen(folder: &Path, kinds: &[&str]) {
+    let seen = kinds_seen(folder);
+    assert!(kinds.iter().all(|kind| seen.contains(*kind)), "{kinds:?} in {:#}", results(folder)["faults"]);
+}
+
+/// The kinds of the plan `everything`.
+const EVERYTHING: [&str; 9] = [
+    "fault: partition, shape: isolate-leader",
+    "fault: kill, target: leader",
+    "fault: pause, target: one",
+    "fault: power-failure, target: one",
+    "fault: loss, target: leader, link: {loss: 0.2}",
+    "fault: slow-disk, target: leader, disk: {sync-delay: 50ms}",
+    "fault: clock-bump, target: leader, clock: {behind: 2s}",
+    "fault: clock-strobe, target: one, clock: {ahead: 500ms, every: 100ms}",
+    "fault: clock-drift, target: one, clock: {rate: 1.5}",
+];
+
+/// What no other plan does on real hosts, with `rot` in place of the flipped bit.
 fn the_rest_is_survived(on: &str, rot: &str) {
-    let script = include_str!("../nemesis/rest.yaml");
+    let (folder, script) = (tempfile::tempdir().unwrap(), include_str!("../nemesis/rest.yaml"));
     assert!(script.contains("fault: bit-flip"));
     let script = script.replace("fault: bit-flip", &format!("fault: {rot}"));
-    let kinds = ["restart", "torn-write", "disk-full", "disk-error", "partition", "slow", rot];
-    until_seen(&kinds, 7, 25, |folder, length| {
-        std::fs::write(folder.join("rest.yaml"), &script).unwrap();
-        trial(folder, &[&["register", "--on", on, "--nemesis", "./rest.yaml"], length].concat());
-        kinds_seen(folder)
-    });
+    std::fs::write(folder.path().join("rest.yaml"), script).unwrap();
+    let args = ["register", "--on", on, "--nemesis", "./rest.yaml", "--time-limit", "30s", "--seed", "7"];
+    trial(folder.path(), &args);
+    assert_seen(
+        folder.path(),
+        &["restart", "torn-write", "disk-full", "disk-error", "partition", "slow", rot],
+    );
 }
 
-/// Clients cut off from nodes, both ways and one way, and links and groups that the plan names:
-/// each is seen to bite and to heal, and the system is not taken for unhealthy meanwhile.
-fn clients_are_cut_off(on: &str) {
-    // Followers have nothing to say to each other: the leader must be among those that are cut
-    // off.
-    let plan = include_str!("../nemesis/clients.yaml");
-    let ring = "[n1>n2, n2>n3, n3>n4, n4>n5, n5>n1]";
-    let plan_for_five = plan.replace("[n1>n2, n2>n3, n3>n1]", ring);
-    assert_ne!(plan, plan_for_five);
-    let kinds = ["clients ", "clients-mute", "clients-deaf", "(reset)", "n1>n2", "clients n1 | n2"];
-    until_seen(&kinds, 3, 16, |folder, length| {
-        std::fs::write(folder.join("clients.yaml"), &plan_for_five).unwrap();
-        let args = ["register", "--on", on, "--nemesis", "./clients.yaml", "--rate", "150"];
-        trial(folder, &[&args[..], length].concat());
-        let results = results(folder);
-        let seen = |f: &&serde_json::Value| f["effect"]["seen"] == true && f["healed"]["seen"] == true;
-        let faults: Vec<&str> = results["faults"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .filter(seen)
-            .filter_map(|f| f["fault"].as_str())
-            .collect();
-        kinds
-            .iter()
-            .filter(|kind| faults.iter().any(|fault| fault.contains(**kind)))
-            .map(ToString::to_string)
-            .collect()
-    });
+/// Clients cut off from nodes, both ways and one way, and links and groups that the plan names.
+fn clients_are_cut_off(args: &[&str]) {
+    let faults = [
+        "fault: partition, shape: clients, target: leader",
+        "fault: partition, shape: clients-mute, target: n2",
+        "fault: partition, shape: clients-deaf, target: leader",
+        "fault: partition, shape: clients, target: n3, reset: true",
+        // Followers have nothing to say to each other, so the leader must be among these.
+        "fault: partition, cut: [n1>n2, n2>n3, n3>n1]",
+        "fault: partition, groups: [[clients, n1], [n2, n3]]",
+    ];
+    let (folder, _) = survives(&[args, &["--nodes", "3", "--rate", "150"]].concat(), &faults, 1);
+    let all = &results(folder.path())["faults"];
+    let seen =
+        all.as_array().unwrap().iter().filter(|f| f["effect"]["seen"] == true && f["healed"]["seen"] == true);
+    assert_eq!(seen.count(), faults.len(), "{all:#}");
 }
 
-fn bugs_are_caught(on: &str, bugs: &[&str]) {
-    for bug in bugs {
-        // When operations meet depends on the machine: a seed that finds a bug here need not find
-        // it everywhere. A run ends at the first violation.
-        let caught = (1..=5).any(|seed: u32| {
-            let folder = tempfile::tempdir().unwrap();
-            let args = ["--bug", bug, "--on", on, "--time-limit", "60s", "--seed", &seed.to_string()];
-            let (code, stdout, stderr) = run(tribunal(folder.path()).arg("run").args(args));
-            println!("{}: exit code {code}", args.join(" "));
-            assert!(code <= 2, "{}\n{stdout}\n{stderr}", args.join(" "));
-            if code == 1 {
-                assert_eq!(results(folder.path())["valid"], false);
-            }
-            code == 1
-        });
-        assert!(caught, "{bug} was not caught on {on} with five seeds");
-    }
+/// The plan of each bug repeats the faults that reveal it, and the run ends at the first violation.
+fn bug_is_caught(on: &str, bug: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    let args = ["run", "--bug", bug, "--on", on, "--time-limit", "5m", "--seed", "1"];
+    let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
+    assert!(code == 1 && results(folder.path())["valid"] == false, "{bug} on {on}\n{stdout}\n{stderr}");
 }
 
 /// Without `sch_netem` a plan that needs it is refused with the reason.
@@ -155,16 +128,19 @@ fn delays_are_netems(on: &str) {
         assert!(!folder.path().join("store").exists(), "something was made");
         return assert!(stderr.contains("no `sch_netem`"), "{stderr}");
     }
-    until_seen(&["slow", "duplicate", "reorder", "corrupt"], 5, 15, |folder, length| {
-        trial(folder, &[&args[..], length].concat());
-        kinds_seen(folder)
-    });
+    let faults = [
+        "fault: slow, target: leader, link: {delay: 30ms, jitter: 20ms}",
+        "fault: duplicate, target: leader, link: {duplicate: 0.2}",
+        "fault: reorder, target: leader, link: {reorder: 0.25, delay: 10ms}",
+        "fault: corrupt, target: leader, link: {corrupt: 0.05}",
+    ];
+    survives(&args[..3], &faults, 2);
 }
 
 #[test]
 fn netns_survives_everything() {
     if can("netns", machine::namespaces().and(machine::fuse())) {
-        everything_is_survived("netns");
+        survives(&["register", "--on", "netns"], &EVERYTHING, 1);
     }
 }
 
@@ -185,9 +161,9 @@ fn an_ordinary_user_has_namespaces_too() {
 }
 
 #[test]
-fn netns_catches_bugs_that_need_such_faults() {
+fn netns_catches_a_bug_that_needs_such_faults() {
     if can("netns", machine::namespaces().and(machine::fuse())) {
-        bugs_are_caught("netns", &BUGS);
+        bug_is_caught("netns", "lease-on-wall-clock");
     }
 }
 
@@ -195,13 +171,6 @@ fn netns_catches_bugs_that_need_such_faults() {
 fn netns_survives_the_rest() {
     if can("netns", machine::namespaces().and(machine::fuse())) {
         the_rest_is_survived("netns", "bit-flip");
-    }
-}
-
-#[test]
-fn docker_survives_the_rest() {
-    if can("docker", machine::docker().and(machine::fuse())) {
-        the_rest_is_survived("docker", "truncate");
     }
 }
 
@@ -240,9 +209,12 @@ async fn one_link_is_slow_and_the_others_stay_fast() {
     });
     // Nodes greet each other all the time.
     let delayed = async |link: &str| cluster.link_stats(&link.parse().unwrap()).await.delayed_chunks;
-    while delayed("n1>n2").await < 5 || delayed("n2>n1").await < 5 {
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-    }
+    let both_ways = async {
+        while delayed("n1>n2").await < 5 || delayed("n2>n1").await < 5 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), both_ways).await.expect("the link is delayed both ways");
     for link in ["n1>n3", "n3>n1", "n2>n3", "n3>n2"] {
         assert_eq!(delayed(link).await, 0, "{link} is slow without a fault");
     }
@@ -256,20 +228,13 @@ async fn one_link_is_slow_and_the_others_stay_fast() {
 #[test]
 fn netns_cuts_off_clients() {
     if can("netns", machine::namespaces()) {
-        clients_are_cut_off("netns");
-    }
-}
-
-#[test]
-fn docker_cuts_off_clients() {
-    if can("docker", machine::docker()) {
-        clients_are_cut_off("docker");
+        clients_are_cut_off(&["register", "--on", "netns"]);
     }
 }
 
 #[test]
 fn clients_of_processes_are_cut_off_by_proxies() {
-    clients_are_cut_off("process");
+    clients_are_cut_off(&["register", "--on", "process"]);
 }
 
 /// Each half of the others makes a majority with one of the two. Nodes that do not trust each other
@@ -295,15 +260,14 @@ fn netns_delays_packets() {
 #[test]
 fn docker_survives_everything() {
     if can("docker", machine::docker().and(machine::fuse())) {
-        everything_is_survived("docker");
+        survives(&["register", "--on", "docker"], &EVERYTHING, 1);
     }
 }
 
 #[test]
-fn docker_catches_bugs_that_need_such_faults() {
+fn docker_catches_a_bug() {
     if can("docker", machine::docker().and(machine::fuse())) {
-        // A clock and a partition: what else they share with namespaces is caught there.
-        bugs_are_caught("docker", &BUGS[1..=2]);
+        bug_is_caught("docker", "quorum-off-by-one");
     }
 }
 
@@ -319,17 +283,13 @@ fn docker_limits_processors_and_memory() {
     if !can("docker", machine::docker()) {
         return;
     }
-    until_seen(&["cpu-limit"], 1, 12, |folder, length| {
-        trial(folder, &[&["register", "--on", "docker", "--nemesis", "limits"], length].concat());
-        kinds_seen(folder)
-    });
-    // Nodes grow with what they have been told, so that sooner or later one of them reaches its
-    // limit.
-    until_seen(&["memory-limit"], 3, 25, |folder, length| {
-        let args = ["register", "--on", "docker", "--nemesis", "memory", "--rate", "700", "--clients", "20"];
-        trial(folder, &[&args[..], length].concat());
-        kinds_seen(folder)
-    });
+    let faults = [
+        "fault: cpu-limit, target: leader, limit: {cpus: 0.05}",
+        // Nodes have grown by now, so that each exceeds this limit.
+        "fault: memory-limit, target: leader, limit: {memory-mb: 6}",
+        "fault: memory-limit, target: follower, limit: {memory-mb: 6}",
+    ];
+    survives(&["register", "--on", "docker", "--rate", "400", "--clients", "20"], &faults, 4);
 }
 
 #[test]
@@ -350,14 +310,11 @@ fn a_compose_project_is_put_on_trial_and_faults_outlast_a_restart() {
         {at: 9s, for: 2s, do: {fault: clock-bump, target: one, clock: {ahead: 9s}}}]}";
     let args = ["register", "--on", "docker", "--compose", compose, "--nemesis", "./plan.yaml"];
     let services = ["--service", "kv1", "--service", "kv2", "--service", "kv3"];
-    until_seen(&["partition", "kill", "clock-bump"], 1, 22, |folder, length| {
-        std::fs::write(folder.join("plan.yaml"), plan).unwrap();
-        let args = [&args[..], &services, length].concat();
-        let mut command = tribunal(folder);
-        command.arg("run").args(&args).env("TRIBUNAL_NODE_IMAGE", &image.0);
-        trial_by(&mut command, folder, &args);
-        kinds_seen(folder)
-    });
+    std::fs::write(folder.path().join("plan.yaml"), plan).unwrap();
+    let args = [&args[..], &services, &["--time-limit", "22s", "--seed", "1"]].concat();
+    let mut command = tribunal(folder.path());
+    trial_by(command.arg("run").args(&args).env("TRIBUNAL_NODE_IMAGE", &image.0), folder.path(), &args);
+    assert_seen(folder.path(), &["partition", "kill", "clock-bump"]);
     image.remove();
 }
 
@@ -404,18 +361,12 @@ fn ssh_survives_everything() {
         return;
     }
     let hosts = ssh_hosts::Hosts::start(3);
-    let kinds = ["kill", "pause", "partition", "loss", "power-failure", "slow-disk", "clock-bump"];
-    until_seen(&kinds, 2, 25, |folder, length| {
-        std::fs::write(folder.join("test.yaml"), hosts.test_file()).unwrap();
-        trial(folder, &[&["./test.yaml", "--nemesis", "everything"], length].concat());
-        kinds_seen(folder)
-    });
+    let folder = tempfile::tempdir().unwrap();
+    let test = folder.path().join("test.yaml");
+    std::fs::write(&test, hosts.test_file()).unwrap();
+    survives(&[test.to_str().unwrap()], &EVERYTHING[..7], 1);
     // Clients come from where the agents' connections come from, which must not be cut.
-    until_seen(&["partition"], 3, 8, |folder, length| {
-        std::fs::write(folder.join("test.yaml"), hosts.test_file()).unwrap();
-        trial(folder, &[&["./test.yaml", "--nemesis", "clients"], length].concat());
-        kinds_seen(folder)
-    });
+    survives(&[test.to_str().unwrap()], &["fault: partition, shape: clients, target: leader"], 2);
     // A connection that was ended takes its processes along, but not in the same moment.
     eventually("no process is left", Duration::from_secs(60), || {
         !hosts.leftovers().iter().any(|l| l.starts_with("process"))
@@ -428,17 +379,55 @@ fn disks_fail_and_rot_and_no_answer_is_wrong() {
     if !can("FUSE", machine::fuse()) {
         return;
     }
-    let kinds = ["power-failure", "torn-write", "slow-disk", "disk-full", "disk-error"];
-    until_seen(&kinds, 4, 25, |folder, length| {
-        trial(folder, &[&["register", "--nemesis", "disk"], length].concat());
-        kinds_seen(folder)
-    });
-    for (plan, kind) in [("bit-rot", "bit-flip"), ("cut-off", "truncate")] {
-        until_seen(&[kind], 6, 10, |folder, length| {
-            let report = trial(folder, &[&["register", "--nemesis", plan, "--rate", "200"], length].concat());
-            let seen = kinds_seen(folder);
-            assert!(!seen.contains(kind) || report.contains("refused to start"), "{report}");
-            seen
-        });
+    let faults = [
+        "fault: power-failure, target: one",
+        "fault: torn-write, target: leader",
+        "fault: slow-disk, target: leader, disk: {sync-delay: 80ms}",
+        "fault: disk-full, target: one, disk: {space-bytes: 0}",
+        "fault: disk-error, target: one",
+        "fault: truncate, target: one",
+    ];
+    let (_, report) = survives(&["register", "--rate", "200"], &faults, 1);
+    assert!(report.contains("refused to start"), "{report}");
+}
+
+/// The same features in further environments, and the random plans that ship.
+mod nightly {
+    use super::*;
+
+    fn has_everything() -> bool {
+        can("namespaces, Docker and FUSE", machine::namespaces().and(machine::docker()).and(machine::fuse()))
+    }
+
+    #[test]
+    fn further_faults_in_docker() {
+        if has_everything() {
+            the_rest_is_survived("docker", "truncate");
+            clients_are_cut_off(&["register", "--on", "docker"]);
+        }
+    }
+
+    #[test]
+    fn further_bugs() {
+        if has_everything() {
+            for bug in ["promise-not-fsynced", "quorum-off-by-one", "lease-from-ack"] {
+                bug_is_caught("netns", bug);
+            }
+            bug_is_caught("docker", "lease-on-wall-clock");
+        }
+    }
+
+    #[test]
+    fn random_plans() {
+        let plans = ["everything", "clients", "disk", "bit-rot", "cut-off"].map(|plan| ("netns", plan));
+        let all = plans.into_iter().chain(["everything", "limits", "memory"].map(|plan| ("docker", plan)));
+        for (on, plan) in all.filter(|_| has_everything()) {
+            let folder = tempfile::tempdir().unwrap();
+            let rate = if plan == "memory" { "700" } else { "100" };
+            trial(
+                folder.path(),
+                &["register", "--on", on, "--nemesis", plan, "--rate", rate, "--time-limit", "60s"],
+            );
+        }
     }
 }

@@ -24,15 +24,13 @@ fn kinds(results: &Value) -> Vec<String> {
 
 #[test]
 fn a_promise_that_was_not_written_down_is_found_after_a_restart() {
-    // A node must be looked at between its promise and its kill, and be seen to come back: a slow
-    // machine needs longer.
-    let found = [("2", "15s"), ("3", "60s"), ("4", "60s")].into_iter().any(|(seed, limit)| {
-        let args = ["register", "--bug", "promise-not-written", "--nemesis", "kill"];
-        let (code, r) = run_of(&[&args[..], &["--time-limit", limit, "--seed", seed]].concat());
-        println!("seed {seed}: exit code {code}, {:#}", r["checkers"]["node-invariants"]["stats"]);
-        code == 1 && kinds(&r).contains(&"promise-went-back".to_owned())
-    });
-    assert!(found, "none of three runs shows that a promise went back");
+    // Each kill of the leader makes the others promise, and they are then looked at, killed and restarted.
+    let plan = "{repeat-every: 6s, steps: [{at: 1s, for: 1s, do: {fault: kill, target: leader}}, \
+                {at: 4s, for: 300ms, do: {fault: kill, target: all}}]}";
+    let args =
+        ["register", "--bug", "promise-not-written", "--nemesis", plan, "--time-limit", "19s", "--seed", "2"];
+    let (code, r) = run_of(&args);
+    assert!(code == 1 && kinds(&r).contains(&"promise-went-back".to_owned()), "{:#}", r["checkers"]);
 }
 
 #[test]

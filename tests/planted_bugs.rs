@@ -134,38 +134,32 @@ fn every_workload_finds_the_correct_cluster_valid() {
 #[test]
 fn real_processes_are_found_out_too() {
     for bug in ["follower-reads", "ack-before-quorum"] {
-        // Finding one is a matter of chances, on real processes also with the same seed: longer
-        // than by default (the run ends at the first violation), and with other seeds if need be.
-        let found = ["1", "2", "3", "4"].iter().any(|seed| {
-            let folder = tempfile::tempdir().unwrap();
-            let args = ["run", "--bug", bug, "--seed", seed, "--time-limit", "40s"];
-            let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
-            println!("{bug}, seed {seed}: exit code {code}");
-            assert_eq!(processes_in(folder.path()), Vec::<String>::new());
-            let r = results(folder.path());
-            let verdict = &r["checkers"]["linearizable"];
-            if code != 1 || verdict["valid"] != false {
-                return false;
-            }
-            let anomaly = &verdict["anomalies"][0];
-            let evidence = anomaly["details"]["minimal"].as_array().is_some_and(|ids| !ids.is_empty());
-            assert!(r["valid"] == false && evidence && anomaly["picture"].is_string(), "{stdout}{stderr}");
-            true
-        });
-        assert!(found, "{bug} was not caught by clients");
+        // The plan repeats the faults that reveal it, and the run ends at the first violation.
+        let folder = tempfile::tempdir().unwrap();
+        let args = ["run", "--bug", bug, "--seed", "1", "--time-limit", "3m"];
+        let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
+        assert_eq!(processes_in(folder.path()), Vec::<String>::new());
+        let r = results(folder.path());
+        let anomaly = &r["checkers"]["linearizable"]["anomalies"][0];
+        let evidence = anomaly["details"]["minimal"].as_array().is_some_and(|ids| !ids.is_empty());
+        assert!(code == 1 && evidence && anomaly["picture"].is_string(), "{bug}\n{stdout}{stderr}");
     }
 }
 
-#[test]
-fn a_correct_cluster_of_real_processes_is_left_alone() {
-    for plan in ["kill-all", "split-long"] {
-        let folder = tempfile::tempdir().unwrap();
-        let args = ["run", "hunt", "--nemesis", plan, "--seed", "1"];
-        let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
-        assert_eq!(processes_in(folder.path()), Vec::<String>::new());
-        // Which faults bite in a run of this length depends on the machine, and is not what is
-        // tested here.
-        ended_well(folder.path(), code)
-            .unwrap_or_else(|why| panic!("hunt under {plan}: {why}\n{stdout}\n{stderr}"));
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn a_correct_cluster_of_real_processes_is_left_alone() {
+        for plan in ["kill-all", "split-long"] {
+            let folder = tempfile::tempdir().unwrap();
+            let args = ["run", "hunt", "--nemesis", plan, "--seed", "1"];
+            let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
+            assert_eq!(processes_in(folder.path()), Vec::<String>::new());
+            // Which faults bite in a run of this length depends on the machine, and is not what is
+            // tested here.
+            ended_well(folder.path(), code)
+                .unwrap_or_else(|why| panic!("hunt under {plan}: {why}\n{stdout}\n{stderr}"));
+        }
     }
 }

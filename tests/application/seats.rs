@@ -33,15 +33,24 @@ fn is_valid(command: &mut Command) {
     assert!(joined(&stdout).contains("4 of 4 faults took effect"), "{stdout}");
 }
 
-/// Which operations overlap is up to the machine, so a bug gets three seeds.
+/// Which operations overlap is up to the machine, so the faults repeat until the first violation.
 fn finds(bug: &str, example: &TempDir, command: impl Fn() -> Command) {
-    let found = ["1", "2", "3"].into_iter().any(|seed| {
-        let (code, stdout, stderr) =
-            run(command().args(["--set", &format!("bug={bug}"), "--seed", seed, "--fail-fast"]));
-        assert!(code <= 2, "{stdout}\n{stderr}");
-        code == 1
-    });
-    assert!(found, "{bug}");
+    let test: serde_json::Value =
+        serde_yaml::from_str(&fs::read_to_string(example.path().join("seats.yaml")).unwrap()).unwrap();
+    let plan = serde_json::json!({"steps": test["nemesis"]["steps"], "repeat-every": "20s"}).to_string();
+    let args = [
+        "--set",
+        &format!("bug={bug}"),
+        "--nemesis",
+        &plan,
+        "--time-limit",
+        "2m",
+        "--seed",
+        "1",
+        "--fail-fast",
+    ];
+    let (code, stdout, stderr) = run(command().args(args));
+    assert_eq!(code, 1, "{bug}\n{stdout}\n{stderr}");
     assert_eq!(results(example.path())["checkers"]["linearizable"]["valid"], false, "{bug}");
 }
 

@@ -38,9 +38,18 @@ pub(crate) fn run_until_served(command: &mut Command, folder: &Path) -> (i32, St
         if ended.0 != 2 || !starved() {
             return ended;
         }
-        println!("too little was served; running it again");
+        count_retry("too little of the load was served");
     }
     run(command)
+}
+
+/// Adds a repeated run to the table at the end of `.ci/run`.
+pub(crate) fn count_retry(why: &str) {
+    let line = format!("{}: {why}\n", std::thread::current().name().unwrap_or_default());
+    print!("retried: {line}");
+    if let Some(path) = std::env::var_os("TRIBUNAL_RETRIES") {
+        std::fs::File::options().append(true).open(path).unwrap().write_all(line.as_bytes()).unwrap();
+    }
 }
 
 /// A report with its broken lines joined.

@@ -4,7 +4,7 @@
 //! ```console
 //! $ cargo test --workspace --test conformance -- --test-threads 1 --nocapture
 //! ```
-//! `.ci/run` adds `--skip full::`.
+//! `.ci/run` leaves the module `full` to its nightly stage.
 #![cfg(target_os = "linux")]
 
 mod bench;
