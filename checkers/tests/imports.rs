@@ -267,6 +267,10 @@ fn an_endless_event_is_refused() {
         let error = formats::load(endless, &Options::default()).unwrap_err().to_string();
         assert!(error.contains("at most 64 MiB"), "{error}");
     }
+    let event = "{:process 0, :type :invoke, :f :write, :value \"".as_bytes();
+    let too_long = BufReader::new(event.chain(repeat(b'x').take(65 << 20)).chain("\"}\n".as_bytes()));
+    let error = formats::load(too_long, &Options::default()).map(drop).unwrap_err().to_string();
+    assert!(error.contains("at most 64 MiB"), "{error}");
 }
 
 #[test]

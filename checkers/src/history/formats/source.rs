@@ -118,7 +118,7 @@ impl<R: Read> Source<R> {
         // Doubling: a form of any length is parsed again a bounded number of times for each byte.
         let wanted = self.chunk.max(self.window().len());
         self.chunk = (2 * self.chunk).min(LARGEST_READ);
-        let length = self.window().len() + wanted;
+        let length = MAX_EVENT.min(self.window().len() + wanted);
         self.fetch(length);
         let is_short = self.buffer.len() - self.position < length;
         if is_short && let Some(error) = self.failed.take() {
