@@ -57,7 +57,7 @@ pub fn checker(history: &History) -> Detected {
     } else if has(&["add"]) {
         (
             match first_read(operations) {
-                Some(Value::Int(_)) if is_eventual_counter(history, operations) => "final-counter",
+                Some(Value::Int(_)) if is_eventual_counter(operations) => "final-counter",
                 Some(Value::Int(_)) => "counter",
                 _ => "set-full",
             },
@@ -98,10 +98,14 @@ fn first_read(operations: Operations<'_>) -> Option<Value> {
     })
 }
 
-/// Whether only the final reads of a counter must be exact. Maelstrom marks them for that purpose;
-/// our own runs, which begin with a warm-up, have final reads in every workload.
-fn is_eventual_counter(history: &History, operations: Operations<'_>) -> bool {
-    let has_phase = |phase| operations.iter().any(|operation| operation.meta.phase.as_deref() == Some(phase));
-    matches!(history.header.test.as_str(), "g-counter" | "pn-counter")
-        || !has_phase("warm-up") && has_phase("final")
+/// Whether only the final reads of a counter must be exact. Maelstrom marks them for that purpose.
+/// Our own runs, which begin with a warm-up, have final reads in every workload, but only those of
+/// eventually consistent counters leave the nodes alone for ten seconds first.
+fn is_eventual_counter(operations: Operations<'_>) -> bool {
+    const REST_NS: u64 = 10_000_000_000;
+    let first = |phase| operations.iter().find(|operation| operation.meta.phase.as_deref() == Some(phase));
+    first("final").is_some_and(|read| {
+        let previous = read.id.checked_sub(1).map_or(read.call, |id| operations.get(id).call);
+        first("warm-up").is_none() || read.call.saturating_sub(previous) >= REST_NS
+    })
 }
