@@ -268,14 +268,19 @@ impl Nemesis {
         links.into_iter().zip(sent).filter_map(|(l, p)| Some((l.clone(), p?))).collect()
     }
 
-    /// Asks the nodes at these links as a client does, so that something tries to pass.
+    /// Asks the nodes at these links as a client does, so that something tries to pass. Returns those
+    /// that answer. An accepted connection is no answer: a proxy accepts it even for a cut link.
     async fn knock<'a>(&self, links: impl Iterator<Item = &'a Link>) -> Vec<NodeName> {
         let nodes: BTreeSet<&NodeName> = links
             .filter(|l| of_clients(l))
             .map(|l| if &*l.from == CLIENTS { &l.to } else { &l.from })
             .collect();
         let answers = join_all(nodes.iter().map(|node| self.cluster.answers(node))).await;
-        nodes.into_iter().zip(answers).filter(|(_, answers)| *answers).map(|(node, _)| node.clone()).collect()
+        let answered = nodes
+            .into_iter()
+            .zip(answers)
+            .filter(|(node, answers)| *answers && !self.cluster.only_connects(node));
+        answered.map(|(node, _)| node.clone()).collect()
     }
 }
 
