@@ -282,7 +282,8 @@ fn modules_of_the_controller_do_not_import_in_circles() {
 /// What carries out a run takes its time from `src/time.rs`, so that it runs in virtual time, too.
 #[test]
 fn a_run_knows_no_time_but_its_own() {
-    let parts = ["run/aftermath", "run/keys", "run/warm_up", "run/watchers", "worker/arrivals"];
+    let parts =
+        ["run/aftermath", "run/keys", "run/warm_up", "run/watchers", "worker/arrivals", "worker/final_reads"];
     for name in ["clock", "journal", "node_watch", "progress", "run", "worker"].into_iter().chain(parts) {
         let text = fs::read_to_string(root().join(format!("src/runner/{name}.rs"))).unwrap();
         let text = code(&text);

@@ -152,8 +152,13 @@ fn judge(options: Options, history: &History, operations: Operations<'_>, budget
         match end::end(&key.versions, stands, enough) {
             End::Agreed => {}
             End::Diverged(a, b, lasted) => findings.diverged(key, stands, (a, b, lasted)),
-            End::Lost(stand, write) => findings.lost(key, stands, stand, write),
-            End::Open => findings.open(key, stands),
+            // A replica that did not answer may still deliver the write.
+            End::Lost(stand, write)
+                if (0..nodes).all(|at| stands[at].is_some() || key.elsewhere.contains(&at)) =>
+            {
+                findings.lost(key, stands, stand, write);
+            }
+            End::Lost(..) | End::Open => findings.open(key, stands),
         }
     }
     let doubts = doubts(&evidence, &finals);

@@ -11,6 +11,7 @@
 
 pub(crate) mod availability;
 pub(crate) mod bank;
+mod catch_up;
 pub(crate) mod causal_reverse;
 pub(crate) mod counter;
 pub(crate) mod echo;
@@ -22,6 +23,8 @@ pub(crate) mod latency;
 pub(crate) mod lock;
 pub(crate) mod logs;
 pub(crate) mod long_fork;
+#[cfg(test)]
+mod loss_oracle;
 pub(crate) mod monotonic;
 pub(crate) mod nodes;
 mod notices;
@@ -38,15 +41,18 @@ use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 use serde_json::{Map, Value as Json};
 
+use self::final_reads::FinalReads;
 pub(crate) use self::sessions::holds as session_holds;
 pub use self::{
     availability::{AvailabilityOptions, availability, availability_of},
     bank::{BankOptions, bank},
+    catch_up::CatchUp,
     causal_reverse::causal_reverse,
     counter::counter,
     echo::echo,
     errors::unhandled_errors,
     final_counter::final_counter,
+    final_reads::FINAL_READS_CUT_SHORT,
     final_set::set,
     latency::{Faults as LatencyFaults, From as LatencyFrom, LatencyObjective, LatencyObjectives, latency},
     lock::{LockOptions, lock},
@@ -122,6 +128,18 @@ where
     })
 }
 
+/// [`checker_for`] for one that can report loss. It gets [`FinalReads`], which it must show every
+/// operation.
+fn loss_checker<F>(name: &'static str, known: &'static [&'static str], judge: F) -> impl Checker
+where
+    F: Fn(Operations<'_>, FinalReads, &mut Findings) + Send + Sync,
+{
+    checker_of_history(name, move |history, operations, findings| match operations.unsupported(known) {
+        Some(why) => findings.doubt(why),
+        None => judge(operations, FinalReads::of(history), findings),
+    })
+}
+
 /// One that looks at more than the operations: at what the nemesis and the observer had to tell.
 fn checker_of_history<F>(name: &'static str, judge: F) -> impl Checker
 where
@@ -168,7 +186,10 @@ impl Findings {
 
     /// Why a pass would mean nothing.
     fn doubt(&mut self, why: impl Into<String>) {
-        self.doubts.push(why.into());
+        let why = why.into();
+        if self.doubts.last() != Some(&why) {
+            self.doubts.push(why);
+        }
     }
 
     fn stat(&mut self, name: &str, value: impl Into<Json>) {

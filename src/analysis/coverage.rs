@@ -15,7 +15,7 @@ use crate::{
     runner::record::{Record, Stint},
     scenario::plan::TestPlan,
 };
-use checkers::{OpOutcome, Operation};
+use checkers::{Op, OpOutcome, Operation};
 use serde::Serialize;
 use sorted::Map;
 use std::collections::BTreeMap;
@@ -67,6 +67,9 @@ pub struct Coverage {
     /// serve while it fails over, so the required share of operations is lower by as much.
     #[serde(skip)]
     pub(crate) stretched: f64,
+    /// How many writing transactions were sent, and how many of them succeeded.
+    #[serde(skip)]
+    pub(crate) writing_txns: (u64, u64),
 }
 
 /// What became of the operations of a load, which are added one at a time.
@@ -76,6 +79,7 @@ pub(crate) struct Served {
     deadline: u64,
     /// By kind: how many were asked, succeeded and were refused.
     counts: BTreeMap<String, [u64; 3]>,
+    writing_txns: (u64, u64),
     /// From when to when successes followed each other too closely for an outage.
     busy: BTreeMap<u64, u64>,
     /// Those of the first successes.
@@ -91,7 +95,7 @@ impl Served {
         let (start, end) = (record.load_start_ns, record.deadline_ns.unwrap_or(record.load_end_ns));
         let (deadline, (counts, busy, latencies)) =
             (record.deadline_ns.unwrap_or(u64::MAX), Default::default());
-        let mut served = Served { start, end, deadline, counts, busy, latencies };
+        let mut served = Served { start, end, deadline, counts, writing_txns: (0, 0), busy, latencies };
         served.note_success(start);
         served.note_success(end);
         served
@@ -109,6 +113,10 @@ impl Served {
         *asked += 1;
         *refused += u64::from(operation.outcome == OpOutcome::Fail);
         *ok += u64::from(matches!(operation.outcome, OpOutcome::Ok(_)));
+        if operation.op.class() == Op::WRITING_TXN {
+            self.writing_txns.0 += 1;
+            self.writing_txns.1 += u64::from(matches!(operation.outcome, OpOutcome::Ok(_)));
+        }
         if let (OpOutcome::Ok(_), Some(ret)) = (&operation.outcome, operation.ret) {
             self.latencies.extend((self.latencies.len() < Self::LATENCIES).then(|| ret - operation.call));
             self.note_success(ret.min(self.end));
@@ -204,8 +212,9 @@ impl Coverage {
         }
         all.answered = answered(&all);
         let refuses_by_design = record.refuses_by_design.clone();
+        let writing_txns = load.writing_txns;
         let outage = load.outage(record, all.planned);
-        Some(Coverage { all, by_operation, clients, refuses_by_design, outage, stretched: 0.0 })
+        Some(Coverage { all, by_operation, clients, refuses_by_design, outage, stretched: 0.0, writing_txns })
     }
 
     /// Why so little was tested that a pass would mean nothing; empty if enough was.
@@ -239,6 +248,13 @@ impl Coverage {
                 let reason = demand(&format!("`{kind}` operations"), part)?;
                 Some(Guard::new(GuardKind::LowCoverage, reason).of_operation(kind))
             })),
+        }
+        // Conflicts abort writing transactions, so only the floor applies to them.
+        let (sent, ok) = self.writing_txns;
+        if reasons.is_empty() && (ok as f64) < ENOUGH_AT_LEAST * sent as f64 {
+            let least = percent(ENOUGH_AT_LEAST);
+            let reason = format!("{ok} of the {sent} writing transactions succeeded; a pass needs {least}");
+            reasons.push(Guard::new(GuardKind::LowCoverage, reason).of_operation(Op::WRITING_TXN));
         }
         if self.outage > LONGEST_OUTAGE {
             let (outage, most) = (percent(self.outage), percent(LONGEST_OUTAGE));
@@ -345,6 +361,14 @@ mod tests {
         assert_eq!(coverage(1000, 230, 770, &[], true).too_little(), Vec::<String>::new());
         let reasons = coverage(1000, 99, 901, &[], true).too_little();
         assert!(reasons[0].contains("9.9 % of the 1000 planned"), "{reasons:?}");
+    }
+
+    #[test]
+    fn reading_transactions_do_not_make_up_for_writing_ones() {
+        let with =
+            |ok| Coverage { writing_txns: (400, ok), ..coverage(1000, 640, 0, &[], false) }.too_little();
+        assert_eq!(with(40), [""; 0]);
+        assert_eq!(with(39), ["39 of the 400 writing transactions succeeded; a pass needs 10 %"]);
     }
 
     #[test]

@@ -130,7 +130,7 @@ impl Sample {
 
     fn offer(&mut self, operation: &Operation) {
         fn keep(all: &mut Vec<Operation>, new: &Operation, replaces: impl Fn(&Operation) -> bool) {
-            match all.iter_mut().find(|old| old.op.f() == new.op.f()) {
+            match all.iter_mut().find(|old| old.op.class() == new.op.class()) {
                 Some(old) if replaces(old) => *old = new.clone(),
                 Some(_) => {}
                 None => all.push(new.clone()),

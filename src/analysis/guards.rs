@@ -194,11 +194,12 @@ fn nothing_succeeded(e: &Evidence<'_>) -> Vec<Guard> {
     let with_majority = union(faults.iter().filter(|f| f.majority).map(|f| (f.start_ns, f.end_ns)).collect());
     let first = in_force.iter().map(|f| f.0).min();
     let last = in_force.iter().map(|f| f.1).max();
-    for kind in &e.kinds {
+    for kind in classes(e) {
         // What the tester samples by itself says nothing about clients.
         let sample = |o: &Operation| o.meta.phase.as_deref() == Some(SAMPLE);
-        let done: Vec<&Operation> =
-            e.operations.iter().filter(|o| o.op.f() == *kind && ok(o) && !sample(o)).collect();
+        let asked =
+            || e.operations.iter().filter(|o| (o.op.f() == kind || o.op.class() == kind) && !sample(o));
+        let done: Vec<&Operation> = asked().filter(|o| ok(o)).collect();
         let any =
             |test: &dyn Fn(u64, u64) -> bool| done.iter().any(|o| o.ret.is_some_and(|ret| test(o.call, ret)));
         let mut trip = |guard: GuardKind, when: String| {
@@ -208,7 +209,10 @@ fn nothing_succeeded(e: &Evidence<'_>) -> Vec<Guard> {
             trip(GuardKind::NoSuccess, String::new());
             continue;
         }
-        if let Some(first) = first.filter(|&first| !any(&|_, ret| ret <= first)) {
+        // Warm-up sends every kind, but not every class of transaction.
+        let was_due =
+            |first: u64| e.kinds.contains(&kind) || asked().any(|o| o.ret.is_some_and(|ret| ret <= first));
+        if let Some(first) = first.filter(|&first| was_due(first) && !any(&|_, ret| ret <= first)) {
             trip(GuardKind::NoSuccessBeforeFaults, format!(" before the first fault, at {}", seconds(first)));
         }
         if let Some(last) = last.filter(|&last| !any(&|call, _| call >= last)) {
@@ -230,6 +234,16 @@ fn nothing_succeeded(e: &Evidence<'_>) -> Vec<Guard> {
         }
     }
     out
+}
+
+/// The workload's kinds of operation, with transactions split if the load has both classes.
+fn classes(e: &Evidence<'_>) -> Vec<&'static str> {
+    let both = [Op::READ_ONLY_TXN, Op::WRITING_TXN];
+    let is_mixed = || both.iter().all(|class| load(e).any(|o| o.op.class() == *class));
+    e.kinds
+        .iter()
+        .flat_map(|&kind| if kind == "txn" && is_mixed() { both.to_vec() } else { vec![kind] })
+        .collect()
 }
 
 fn union(mut intervals: Vec<(u64, u64)>) -> Vec<(u64, u64)> {

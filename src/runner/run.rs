@@ -293,7 +293,10 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
             biased;
             _ = trial.defendant.lost_node() => {}
             () = recovery => {}
-            () = interrupted(&mut interrupt) => record.interrupted = true,
+            () = interrupted(&mut interrupt) => {
+                record.interrupted = true;
+                worker::note_cut_short(&shared);
+            }
         }
     }
     // A replay of selected operations leaves the others out on purpose.
@@ -411,6 +414,7 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
         connect_timeout: start_up.max(load.op_timeout).0,
         spare: Mutex::default(),
         errors: Mutex::default(),
+        catch_up: Mutex::default(),
         lateness: worker::Lateness::default(),
     }
 }

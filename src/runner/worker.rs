@@ -11,6 +11,7 @@
 
 mod arrivals;
 pub(crate) mod declared;
+mod final_reads;
 
 use crate::{
     adapter::{Adapter, Node, Session, exchange, retry},
@@ -21,7 +22,9 @@ use crate::{
     time::{sleep, timeout},
 };
 pub use arrivals::Arrivals;
-use checkers::{Kind, Meta, Op, Process, Ret, Value, convergence::NO_COPY};
+use checkers::{Kind, Meta, Op, Process, Ret, Value, convergence::NO_COPY, properties::CatchUp};
+pub use final_reads::final_reads;
+pub(crate) use final_reads::note_cut_short;
 use nemesis::Timeline;
 use parking_lot::Mutex;
 use std::{
@@ -148,6 +151,8 @@ pub struct Shared {
     pub(crate) connect_timeout: Duration,
     /// An open connection, and the index of its node, for [`each_kind`] to go on with.
     pub(crate) spare: Mutex<Option<(usize, Connection)>>,
+    /// What the final reads of all nodes have returned so far.
+    pub(crate) catch_up: Mutex<CatchUp>,
     /// The last error outside the load, by operation, by phase, and of [`CONNECT`].
     pub(crate) errors: Mutex<BTreeMap<String, (u64, String)>>,
 }
@@ -231,6 +236,9 @@ impl Shared {
                 }
                 meta.error = Some(why.as_str().into());
                 let kind = if matches!(outcome, Outcome::Fail(_)) { Kind::Fail } else { Kind::Info };
+                if kind == Kind::Info {
+                    self.arrivals.indeterminate(&op);
+                }
                 self.journal.record(who, kind, op, None, meta);
             }
         }
@@ -417,9 +425,8 @@ pub async fn each_kind(
             let op = shared.arrivals.any(process, &session.home.name);
             let meta =
                 Meta { node: Some(session.home.name.clone()), phase: Some(phase.into()), ..Meta::default() };
-            let f = op.f().to_owned();
-            match shared.ask(&mut *client, process, op, meta).await {
-                Outcome::Ok(..) => missing.retain(|m| *m != f),
+            match shared.ask(&mut *client, process, op.clone(), meta).await {
+                Outcome::Ok(..) => missing.retain(|m| *m != op.f() && *m != op.class()),
                 _ => {
                     home = (home + 1) % shared.voters;
                     process = shared.new_process();
@@ -435,43 +442,6 @@ pub async fn each_kind(
 /// Whether a node has said what it holds, or that it is no replica.
 fn is_told(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Ok(..)) || matches!(outcome, Outcome::Fail(why) if why == NO_COPY)
-}
-
-/// Asks each operation through one node until it is answered, or the time is up. Returns how many
-/// stayed unanswered.
-pub async fn final_reads(shared: Arc<Shared>, node: usize, ops: Vec<Op>, until: u64) -> usize {
-    let mut ops = ops.into_iter();
-    let mut current = ops.next();
-    // A replica that lags gets a third of the time to catch up.
-    let catch_up = shared.clock.now() + until.saturating_sub(shared.clock.now()) / 3;
-    let mut process = shared.new_process();
-    while current.is_some() && shared.clock.now() < until {
-        let session = shared.session(process, node, false);
-        let Ok(mut client) = shared.connect(&session).await else {
-            sleep(HOLD_BACK).await;
-            continue;
-        };
-        while let Some(op) = current.take() {
-            let meta =
-                Meta { node: Some(session.home.name.clone()), phase: Some(FINAL.into()), ..Meta::default() };
-            let outcome = shared.ask(&mut *client, process, op.clone(), meta).await;
-            let lags = matches!(&outcome, Outcome::Ok(ret, _) if shared.arrivals.lags(&op, ret));
-            if lags && shared.clock.now() < catch_up {
-                current = Some(op);
-                sleep(5 * HOLD_BACK).await;
-                continue;
-            }
-            if is_told(&outcome) {
-                current = ops.next();
-                continue;
-            }
-            current = Some(op);
-            process = shared.new_process();
-            sleep(HOLD_BACK).await;
-            break;
-        }
-    }
-    usize::from(current.is_some()) + ops.len()
 }
 
 /// Looks at one replica again and again, under the phase that `phase` says at the time, until that

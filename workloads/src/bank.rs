@@ -80,4 +80,10 @@ impl Generator for Transfers {
     fn final_ops(&self) -> Vec<Op> {
         vec![self.read()]
     }
+
+    fn lags(&self, _: &Op, ret: &Ret) -> bool {
+        let Ret::Txn(balances) = ret else { return false };
+        let amount = |balance: &Value| if let Value::Int(amount) = balance { i128::from(*amount) } else { 0 };
+        balances.iter().map(amount).sum::<i128>() != i128::from(TOTAL)
+    }
 }

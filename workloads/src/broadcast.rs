@@ -6,7 +6,7 @@
 //!
 //! Judged by `set-full`.
 
-use crate::{Generator, Workload, WorkloadSpec, set::Additions};
+use crate::{Generator, Workload, WorkloadSpec, set::Sets};
 use std::time::Duration;
 
 /// The broadcast workload.
@@ -42,7 +42,7 @@ impl Workload for Broadcast {
 
     fn generator(&self, spec: &WorkloadSpec) -> Box<dyn Generator> {
         let spec = WorkloadSpec { keys: 1, ops_per_key: u32::MAX, ..spec.clone() };
-        Box::new(Additions::new(&spec, |keys, _| keys.fresh()))
+        Box::new(Sets::new(&spec))
     }
 
     fn rest(&self) -> Duration {

@@ -23,6 +23,8 @@ pub trait Generator: Send {
     fn next(&mut self, asker: &Asker<'_>, rng: &mut dyn Rng) -> Op;
     /// An operation of this process was completed with `Ok`.
     fn completed(&mut self, _process: u64, _op: &Op, _ret: &Ret) {}
+    /// An operation ended with an unknown outcome: it may or may not take effect.
+    fn indeterminate(&mut self, _op: &Op) {}
     /// What a process still does before it goes: it gives back what it holds.
     fn parting(&mut self, _process: u64) -> Option<Op> {
         None
@@ -30,8 +32,8 @@ pub trait Generator: Send {
     /// What is to be asked through every node once the cluster is healed: reads of all that was
     /// ever touched.
     fn final_ops(&self) -> Vec<Op>;
-    /// Whether the response to one of [`Generator::final_ops`] lacks an acknowledged write. The
-    /// replica may only be lagging, so the read is then repeated for a while.
+    /// Whether the response to one of [`Generator::final_ops`] lacks a write that must be there. The
+    /// system may only be lagging, so the read is repeated until the final reads stop changing.
     fn lags(&self, _op: &Op, _ret: &Ret) -> bool {
         false
     }

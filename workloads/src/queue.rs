@@ -8,7 +8,7 @@
 use crate::{Asker, Generator, Workload, WorkloadSpec, keys::Keys};
 use checkers::{Key, Op, Ret, Value};
 use rand::{Rng, RngExt};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The queue workload.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ impl Workload for Queue {
     }
 
     fn generator(&self, spec: &WorkloadSpec) -> Box<dyn Generator> {
-        Box::new(Elements { keys: Keys::new(spec), inside: BTreeMap::new() })
+        Box::new(Elements { keys: Keys::new(spec), inside: BTreeMap::new(), owed: BTreeMap::new() })
     }
 }
 
@@ -40,6 +40,18 @@ struct Elements {
     keys: Keys,
     /// How many elements may be in each queue.
     inside: BTreeMap<Key, u32>,
+    owed: BTreeMap<Key, Owed>,
+}
+
+/// What one queue has yet to deliver.
+#[derive(Default)]
+struct Owed {
+    /// Acknowledged, and not dequeued.
+    missing: BTreeSet<Value>,
+    /// Dequeued. That can come before the acknowledgement.
+    taken: BTreeSet<Value>,
+    /// Each may have taken an element.
+    indeterminate_dequeues: usize,
 }
 
 impl Generator for Elements {
@@ -57,12 +69,29 @@ impl Generator for Elements {
     }
 
     fn completed(&mut self, _: u64, op: &Op, ret: &Ret) {
-        if let (Op::Dequeue { key }, Ret::Value(value)) = (op, ret)
-            && *value != Value::Nil
-            && let Some(inside) = self.inside.get_mut(key)
-        {
-            *inside = inside.saturating_sub(1);
+        let Some(owed) = op.key().map(|key| self.owed.entry(key.clone()).or_default()) else { return };
+        match (op, ret) {
+            (Op::Enqueue { value, .. }, _) if !owed.taken.contains(value) => {
+                owed.missing.insert(value.clone());
+            }
+            (Op::Dequeue { key }, Ret::Value(value)) if *value != Value::Nil => {
+                owed.missing.remove(value);
+                owed.taken.insert(value.clone());
+                self.inside.entry(key.clone()).and_modify(|inside| *inside = inside.saturating_sub(1));
+            }
+            _ => {}
         }
+    }
+
+    fn indeterminate(&mut self, op: &Op) {
+        if let Op::Dequeue { key } = op {
+            self.owed.entry(key.clone()).or_default().indeterminate_dequeues += 1;
+        }
+    }
+
+    fn lags(&self, op: &Op, ret: &Ret) -> bool {
+        let owed = op.key().and_then(|key| self.owed.get(key)).filter(|_| *ret == Ret::Value(Value::Nil));
+        owed.is_some_and(|owed| owed.missing.len() > owed.indeterminate_dequeues)
     }
 
     fn final_ops(&self) -> Vec<Op> {

@@ -33,15 +33,24 @@ impl Workload for Set {
     }
 
     fn generator(&self, spec: &WorkloadSpec) -> Box<dyn Generator> {
-        let additions = Additions::new(spec, |keys, _| keys.fresh());
-        Box::new(Sets { additions, acknowledged: BTreeMap::new() })
+        Box::new(Sets::new(spec))
     }
 }
 
 /// Additions to sets, with a record of what the final reads must contain.
-struct Sets {
+pub(crate) struct Sets {
     additions: Additions,
-    acknowledged: BTreeMap<Key, Vec<Value>>,
+    /// The elements that were acknowledged, or that a read returned.
+    known: BTreeMap<Key, Vec<Value>>,
+    /// The others that were drawn.
+    unconfirmed: BTreeSet<Value>,
+}
+
+impl Sets {
+    pub(crate) fn new(spec: &WorkloadSpec) -> Self {
+        let additions = Additions::new(spec, |keys, _| keys.fresh());
+        Sets { additions, known: BTreeMap::new(), unconfirmed: BTreeSet::new() }
+    }
 }
 
 impl Generator for Sets {
@@ -50,12 +59,21 @@ impl Generator for Sets {
     }
 
     fn next(&mut self, asker: &Asker<'_>, rng: &mut dyn Rng) -> Op {
-        self.additions.next(asker, rng)
+        let op = self.additions.next(asker, rng);
+        if let Op::Add { value, .. } = &op {
+            self.unconfirmed.insert(value.clone());
+        }
+        op
     }
 
-    fn completed(&mut self, _: u64, op: &Op, _: &Ret) {
-        if let Op::Add { key, value } = op {
-            self.acknowledged.entry(key.clone()).or_default().push(value.clone());
+    fn completed(&mut self, _: u64, op: &Op, ret: &Ret) {
+        let (key, elements) = match (op, ret) {
+            (Op::Add { key, value }, _) => (key, std::slice::from_ref(value)),
+            (Op::Read { key, .. }, Ret::Value(Value::List(elements))) => (key, &elements[..]),
+            _ => return,
+        };
+        for element in elements.iter().filter_map(|element| self.unconfirmed.take(element)) {
+            self.known.entry(key.clone()).or_default().push(element);
         }
     }
 
@@ -68,8 +86,8 @@ impl Generator for Sets {
             Ret::Value(Value::List(elements)) => elements.iter().collect(),
             _ => BTreeSet::new(),
         };
-        let acknowledged = op.key().and_then(|key| self.acknowledged.get(key));
-        acknowledged.into_iter().flatten().any(|element| !read.contains(element))
+        let known = op.key().and_then(|key| self.known.get(key));
+        known.into_iter().flatten().any(|element| !read.contains(element))
     }
 }
 

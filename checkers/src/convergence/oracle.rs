@@ -245,7 +245,9 @@ impl Naive {
             a.0 != b.0 && self.for_good(&both)
         };
         let lost = |a: &(Value, Vec<bool>)| !self.reflects_all(key, &a.0) && self.for_good(&a.1);
-        self.healed && (all.iter().any(|a| all.iter().any(|b| pair(a, b))) || all.iter().any(lost))
+        self.healed
+            && (all.iter().any(|a| all.iter().any(|b| pair(a, b)))
+                || all.len() == self.nodes && all.iter().any(lost))
     }
 
     fn converged(&self, key: &Value) -> bool {

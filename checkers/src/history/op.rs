@@ -293,6 +293,22 @@ impl Op {
         }
     }
 
+    /// What is counted apart when asking whether operations succeed: [`Op::f`], except that a
+    /// transaction is a [`Op::READ_ONLY_TXN`] or a [`Op::WRITING_TXN`]. A database that refuses all
+    /// writes still commits the former.
+    pub fn class(&self) -> &str {
+        match self {
+            Op::Txn { mops } if mops.iter().all(|mop| matches!(mop, Mop::Read { .. })) => Op::READ_ONLY_TXN,
+            Op::Txn { .. } => Op::WRITING_TXN,
+            _ => self.f(),
+        }
+    }
+
+    /// The [`Op::class`] of a transaction without writes.
+    pub const READ_ONLY_TXN: &str = "read-only txn";
+    /// The [`Op::class`] of any other transaction.
+    pub const WRITING_TXN: &str = "writing txn";
+
     /// The key it is about. Transfers and transactions have none, since they are about several, and
     /// custom operations may have none.
     pub fn key(&self) -> Option<&Key> {

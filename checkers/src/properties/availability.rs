@@ -298,7 +298,7 @@ impl Healing {
         // The last heal before the call.
         let last = self.heals.partition_point(|heal| heal.at <= operation.call).checked_sub(1);
         if let Some(at) = last.filter(|at| operation.call < self.heals[*at].until) {
-            note(self.after[at].entry(operation.op.f().to_owned()).or_default(), operation);
+            note(self.after[at].entry(operation.op.class().to_owned()).or_default(), operation);
         }
     }
 }

@@ -10,7 +10,7 @@
 
 use serde_json::json;
 
-use super::checker_for;
+use super::{final_reads::is_final, loss_checker};
 use crate::{Checker, Mop, Op, OpOutcome, Operations, Ret, Value, registry::Entry};
 
 const NAME: &str = "bank";
@@ -43,87 +43,104 @@ pub struct BankOptions {
 /// told.
 pub fn bank(options: BankOptions) -> impl Checker {
     let known = &["read", "transfer", "txn", "cas"];
-    checker_for(if options.end { FINAL_NAME } else { NAME }, known, move |operations, findings| {
-        let put = if options.end { put_in(operations) } else { None };
-        let mut total = options.total.or(put).map(|total| (i128::from(total), None));
-        let (mut wrong, mut looked) = (0, 0);
-        let mut accounts: Option<Vec<Value>> = None;
-        let mut reads = 0;
-        let opened = opened(operations);
-        for operation in operations.iter() {
-            let read = match (&operation.op, &operation.outcome) {
-                (Op::Read { .. }, OpOutcome::Ok(Ret::Value(read))) => read.clone(),
-                (Op::Txn { mops }, OpOutcome::Ok(Ret::Txn(found))) if found.len() == mops.len() => {
-                    // Before the bank is opened there is nothing.
-                    if found.iter().all(|balance| *balance == Value::Nil) && operation.call <= opened {
-                        continue;
+    loss_checker(
+        if options.end { FINAL_NAME } else { NAME },
+        known,
+        move |operations, mut finals, findings| {
+            if options.end {
+                operations.iter().for_each(|operation| finals.note(&operation));
+            }
+            let put = if options.end { put_in(operations) } else { None };
+            let mut total = options.total.or(put).map(|total| (i128::from(total), None));
+            let (mut wrong, mut looked) = (0, 0);
+            let mut accounts: Option<Vec<Value>> = None;
+            let mut reads = 0;
+            let opened = opened(operations);
+            for operation in operations.iter() {
+                let read = match (&operation.op, &operation.outcome) {
+                    (Op::Read { .. }, OpOutcome::Ok(Ret::Value(read))) => read.clone(),
+                    (Op::Txn { mops }, OpOutcome::Ok(Ret::Txn(found))) if found.len() == mops.len() => {
+                        // Before the bank is opened there is nothing.
+                        if found.iter().all(|balance| *balance == Value::Nil) && operation.call <= opened {
+                            continue;
+                        }
+                        let balance =
+                            |found: &Value| if *found == Value::Nil { 0.into() } else { found.clone() };
+                        let pair =
+                            |(mop, found): (&Mop, _)| Value::from(vec![mop.key().clone(), balance(found)]);
+                        mops.iter().zip(&found[..]).map(pair).collect()
                     }
-                    let balance = |found: &Value| if *found == Value::Nil { 0.into() } else { found.clone() };
-                    let pair = |(mop, found): (&Mop, _)| Value::from(vec![mop.key().clone(), balance(found)]);
-                    mops.iter().zip(&found[..]).map(pair).collect()
+                    _ => continue,
+                };
+                let read = &read;
+                let Some(balances) = balances(read) else {
+                    findings.doubt(format!(
+                        "operation {} read {read}, which is not a list of pairs of account and balance",
+                        operation.id
+                    ));
+                    continue;
+                };
+                let key = operation.op.key().cloned().unwrap_or_default();
+                // A final read is repeated while money is on its way.
+                if options.end
+                    && !(is_final(&operation) && finals.last(&key).any(|last| last.id == operation.id))
+                {
+                    let sum: i128 =
+                        balances.iter().map(|(_, balance)| i128::from(balance.unwrap_or(0))).sum();
+                    looked += 1;
+                    wrong += u64::from(total.is_some_and(|(total, _)| total != sum));
+                    continue;
                 }
-                _ => continue,
-            };
-            let read = &read;
-            let Some(balances) = balances(read) else {
-                findings.doubt(format!(
-                    "operation {} read {read}, which is not a list of pairs of account and balance",
-                    operation.id
-                ));
-                continue;
-            };
-            if options.end && operation.meta.phase.as_deref() != Some("final") {
+                reads += 1;
+                let says = |what: String| {
+                    format!("operation {} of process {} read {read}: {what}", operation.id, operation.process)
+                };
+                let details = || json!({"read": read});
+                let names: Vec<Value> = balances.iter().map(|(account, _)| account.clone()).collect();
+                match &accounts {
+                    None => accounts = Some(names),
+                    Some(known) if *known != names => findings.guilty(
+                        "wrong-accounts",
+                        vec![operation.id],
+                        says(format!("the accounts are {}", known.iter().cloned().collect::<Value>())),
+                        details(),
+                    ),
+                    Some(_) => {}
+                }
+                if let Some((account, _)) = balances.iter().find(|(_, balance)| balance.is_none()) {
+                    let message = says(format!("account {account} has no balance"));
+                    findings.guilty("nil-balance", vec![operation.id], message, details());
+                    continue;
+                }
                 let sum: i128 = balances.iter().map(|(_, balance)| i128::from(balance.unwrap_or(0))).sum();
-                looked += 1;
-                wrong += u64::from(total.is_some_and(|(total, _)| total != sum));
-                continue;
-            }
-            reads += 1;
-            let says = |what: String| {
-                format!("operation {} of process {} read {read}: {what}", operation.id, operation.process)
-            };
-            let details = || json!({"read": read});
-            let names: Vec<Value> = balances.iter().map(|(account, _)| account.clone()).collect();
-            match &accounts {
-                None => accounts = Some(names),
-                Some(known) if *known != names => findings.guilty(
-                    "wrong-accounts",
-                    vec![operation.id],
-                    says(format!("the accounts are {}", known.iter().cloned().collect::<Value>())),
-                    details(),
-                ),
-                Some(_) => {}
-            }
-            if let Some((account, _)) = balances.iter().find(|(_, balance)| balance.is_none()) {
-                let message = says(format!("account {account} has no balance"));
-                findings.guilty("nil-balance", vec![operation.id], message, details());
-                continue;
-            }
-            let sum: i128 = balances.iter().map(|(_, balance)| i128::from(balance.unwrap_or(0))).sum();
-            match total {
-                None => total = Some((sum, Some(operation.id))),
-                Some((total, first)) if total != sum => {
-                    let message = says(format!("the total is {sum} instead of {total}"));
-                    let evidence = first.into_iter().chain([operation.id]).collect();
-                    findings.guilty("wrong-total", evidence, message, details());
+                match total {
+                    None => total = Some((sum, Some(operation.id))),
+                    Some((total, first))
+                        if total != sum && (!options.end || finals.prove_loss(&key, findings)) =>
+                    {
+                        let message = says(format!("the total is {sum} instead of {total}"));
+                        let evidence = first.into_iter().chain([operation.id]).collect();
+                        findings.guilty("wrong-total", evidence, message, details());
+                    }
+                    Some(_) => {}
                 }
-                Some(_) => {}
+                let overdrawn =
+                    balances.iter().find(|(_, balance)| balance.is_some_and(|balance| balance < 0));
+                if let Some((account, _)) = overdrawn.filter(|_| !options.negative) {
+                    let message = says(format!("account {account} is overdrawn"));
+                    findings.guilty("negative-value", vec![operation.id], message, details());
+                }
             }
-            let overdrawn = balances.iter().find(|(_, balance)| balance.is_some_and(|balance| balance < 0));
-            if let Some((account, _)) = overdrawn.filter(|_| !options.negative) {
-                let message = says(format!("account {account} is overdrawn"));
-                findings.guilty("negative-value", vec![operation.id], message, details());
+            findings.stat("reads", reads);
+            if options.end {
+                findings.stat("reads_before", looked);
+                findings.stat("wrong_before", wrong);
             }
-        }
-        findings.stat("reads", reads);
-        if options.end {
-            findings.stat("reads_before", looked);
-            findings.stat("wrong_before", wrong);
-        }
-        if reads == 0 || reads == 1 && options.total.or(put).is_none() {
-            findings.doubt("the accounts were not read often enough to compare anything");
-        }
-    })
+            if reads == 0 || reads == 1 && options.total.or(put).is_none() {
+                findings.doubt("the accounts were not read often enough to compare anything");
+            }
+        },
+    )
 }
 
 /// What the bank was opened with, if that was acknowledged.

@@ -10,7 +10,7 @@
 use serde_json::json;
 use std::collections::BTreeSet;
 
-use super::{Keyed, checker_for, final_reads::FinalReads};
+use super::{Keyed, loss_checker};
 use crate::{Checker, Op, OpOutcome, Ret, Value, registry::Entry};
 
 const NAME: &str = "final-counter";
@@ -29,20 +29,26 @@ struct Counter {
     certain: i128,
     /// What may have been added.
     possible: Vec<i128>,
-    /// What the last reads saw, and which they are.
-    reads: Vec<(i128, usize)>,
+    /// The range of a replica that has only some of the additions.
+    lowest: i128,
+    highest: i128,
 }
 
-/// Judges `add` and the reads of the phase `final`. Unknown if there is none.
+/// Judges `add` and the last read of the phase `final` by each node. Unknown if there is none.
 pub fn final_counter() -> impl Checker {
     let known = &["add", "read"];
-    checker_for(NAME, known, |operations, findings| {
+    loss_checker(NAME, known, |operations, mut finals, findings| {
         let mut counters: Keyed<Counter> = Keyed::default();
-        let mut finals = FinalReads::default();
         for operation in operations.iter() {
             finals.note(&operation);
             let Some(key) = operation.op.key() else { continue };
             let counter = counters.entry(key.clone()).or_default();
+            if let (Op::Add { value: Value::Int(more), .. }, false) =
+                (&operation.op, operation.outcome == OpOutcome::Fail)
+            {
+                counter.lowest += i128::from(*more).min(0);
+                counter.highest += i128::from(*more).max(0);
+            }
             match (&operation.op, &operation.outcome) {
                 (Op::Add { value: Value::Int(more), .. }, OpOutcome::Ok(_)) => {
                     counter.certain += i128::from(*more)
@@ -54,24 +60,23 @@ pub fn final_counter() -> impl Checker {
                     return findings
                         .doubt(format!("operation {} adds {value}, which is not an integer", operation.id));
                 }
-                (Op::Read { .. }, OpOutcome::Ok(Ret::Value(read)))
-                    if operation.meta.phase.as_deref() == Some("final") =>
-                {
-                    match read {
-                        Value::Int(value) => counter.reads.push(((*value).into(), operation.id)),
-                        Value::Nil => counter.reads.push((0, operation.id)),
-                        _ => findings
-                            .doubt(format!("operation {} read {read}, which is not a number", operation.id)),
-                    }
-                }
                 _ => {}
             }
         }
         let mut reads = 0;
         for (key, counter) in &counters {
-            reads += counter.reads.len();
             let sums = sums(&counter.possible);
-            for (value, id) in &counter.reads {
+            for read in finals.last(key) {
+                let (id, OpOutcome::Ok(Ret::Value(read))) = (read.id, &read.outcome) else { continue };
+                let value = match read {
+                    Value::Int(value) => i128::from(*value),
+                    Value::Nil => 0,
+                    _ => {
+                        findings.doubt(format!("operation {id} read {read}, which is not a number"));
+                        continue;
+                    }
+                };
+                reads += 1;
                 let more = value - counter.certain;
                 let possible = match &sums {
                     Some(sums) => sums.contains(&more),
@@ -81,13 +86,14 @@ pub fn final_counter() -> impl Checker {
                         (of(-1)..=of(1)).contains(&more)
                     }
                 };
-                if !possible {
+                let may_lag = (counter.lowest..=counter.highest).contains(&value);
+                if !possible && (!may_lag || finals.prove_loss(key, findings)) {
                     let message = format!(
                         "operation {id} read {value} from key {key} in the end, but {} was added for certain, and perhaps some of {:?}",
                         counter.certain, counter.possible
                     );
-                    let details = json!({"key": key, "value": i64::try_from(*value).ok()});
-                    findings.guilty("wrong-sum", vec![*id], message, details);
+                    let details = json!({"key": key, "value": i64::try_from(value).ok()});
+                    findings.guilty("wrong-sum", vec![id], message, details);
                 }
             }
         }

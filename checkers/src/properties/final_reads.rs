@@ -1,11 +1,16 @@
 //! The reads of the phase `final`, which are taken through every node once the system has healed.
+//! They decide whether a missing write is lost, or may only be late.
 
 use indexmap::IndexMap;
 use rustc_hash::FxHashSet;
 use std::sync::Arc;
 
-use super::{Findings, Keyed};
-use crate::{Key, Op, OpOutcome, Operation, Ret, Value, convergence::NO_COPY};
+use super::{CatchUp, Findings, Keyed, total_queue::found_nothing};
+use crate::{History, Key, Op, OpOutcome, Operation, Process, Ret, Value, convergence::NO_COPY};
+
+/// The name of the observer's event which says that the final reads were interrupted, or reached their
+/// bound.
+pub const FINAL_READS_CUT_SHORT: &str = "final-reads-cut-short";
 
 /// Whose view a read shows: its node's, or its process's where the history names no nodes.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -36,7 +41,22 @@ pub(super) fn is_final(operation: &Operation) -> bool {
 /// The last final read of each key by each reader. A read may be repeated while a replica catches
 /// up, so earlier ones do not count.
 #[derive(Default)]
-pub(super) struct FinalReads(Keyed<IndexMap<Reader, Operation>>);
+pub(super) struct FinalReads {
+    reads: Keyed<IndexMap<Reader, Attempts>>,
+    catch_up: CatchUp,
+    /// The first call and the last return.
+    span: Option<(u64, u64)>,
+    /// Tribunal's own runs begin with a warm-up, and end with final reads unless they are cut short.
+    are_planned: bool,
+    were_cut_short: bool,
+}
+
+struct Attempts {
+    /// The last that succeeded, or else the last.
+    read: Operation,
+    /// Whether a failure followed that success.
+    then_failed: bool,
+}
 
 /// A final read of a set, and its elements.
 pub(super) struct FinalSet<'a> {
@@ -45,6 +65,10 @@ pub(super) struct FinalSet<'a> {
 }
 
 impl FinalSet<'_> {
+    pub(super) fn has(&self, element: &Value) -> bool {
+        self.elements.contains(element)
+    }
+
     /// Whether it lacks an element that was acknowledged, at this time, before it was called.
     pub(super) fn lacks(&self, element: &Value, acknowledged: u64) -> bool {
         acknowledged < self.read.call && !self.elements.contains(element)
@@ -63,26 +87,105 @@ impl FinalSet<'_> {
 }
 
 fn succeeded(operation: &Operation) -> bool {
-    matches!(operation.outcome, OpOutcome::Ok(_))
+    match (&operation.op, &operation.outcome) {
+        (Op::Dequeue { .. }, OpOutcome::Fail) => found_nothing(operation.meta.error.as_deref()),
+        (_, outcome) => matches!(outcome, OpOutcome::Ok(_)),
+    }
+}
+
+/// The readers of a key whose final state was asked for and never seen.
+fn unseen(readers: &IndexMap<Reader, Attempts>) -> impl Iterator<Item = &Reader> {
+    let reads = || readers.iter().map(|(reader, attempts)| (reader, &attempts.read));
+    let last_success = reads().filter(|(_, read)| succeeded(read)).map(|(_, read)| read.call_index).max();
+    // After a timeout a client retries under another process number.
+    let was_retried = move |reader: &Reader, read: &Operation| {
+        matches!(reader, Reader::Process(_))
+            && read.outcome == OpOutcome::Info
+            && read.ret_index.is_some_and(|end| Some(end) < last_success)
+    };
+    reads()
+        .filter(move |(reader, read)| !succeeded(read) && !was_retried(reader, read))
+        .map(|(reader, _)| reader)
 }
 
 impl FinalReads {
+    /// Before any operation of this history is noted.
+    pub(super) fn of(history: &History) -> FinalReads {
+        // Only requests that were already under way follow the event.
+        const STRAGGLERS: usize = 1000;
+        let mut clients = 0;
+        let events = (0..history.events.len()).rev().map(|at| history.events.get(at));
+        let mut end = events.take_while(|event| {
+            clients += usize::from(matches!(event.process, Process::Client(_)));
+            clients <= STRAGGLERS
+        });
+        let were_cut_short =
+            end.any(|event| event.process == Process::Observer && event.op.f() == FINAL_READS_CUT_SHORT);
+        FinalReads { were_cut_short, ..FinalReads::default() }
+    }
+
     /// Takes note of any operation, in the order of invocation.
     pub(super) fn note(&mut self, operation: &Operation) {
-        let Op::Read { key, .. } = &operation.op else { return };
-        if !is_final(operation) || operation.meta.error.as_deref() == Some(NO_COPY) {
+        self.are_planned |= operation.meta.phase.as_deref() == Some("warm-up");
+        if !is_final(operation)
+            || !matches!(operation.op.f(), "read" | "dequeue" | "drain" | "poll" | "txn")
+            || operation.meta.error.as_deref() == Some(NO_COPY)
+        {
             return;
         }
-        let reads = self.0.entry(key.clone()).or_default();
-        let reader = Reader::of(operation);
-        if succeeded(operation) || !reads.get(&reader).is_some_and(succeeded) {
-            reads.insert(reader, operation.clone());
+        let (reader, end) = (Reader::of(operation), operation.ret.unwrap_or(operation.call));
+        let span = self.span.get_or_insert((operation.call, end));
+        span.1 = span.1.max(end);
+        if let OpOutcome::Ok(ret) = &operation.outcome {
+            self.catch_up.note(&reader, &operation.op, ret, end);
+        }
+        let readers = self.reads.entry(operation.op.key().cloned().unwrap_or_default()).or_default();
+        match readers.get_mut(&reader) {
+            Some(earlier) if succeeded(&earlier.read) && !succeeded(operation) => earlier.then_failed = true,
+            _ => drop(readers.insert(reader, Attempts { read: operation.clone(), then_failed: false })),
         }
     }
 
-    /// The successful final reads of a set.
+    /// Whether a write that is missing from a key is lost. If it may only be late, this makes the
+    /// verdict unknown instead.
+    pub(super) fn prove_loss(&self, key: &Key, findings: &mut Findings) -> bool {
+        let Some(why) = self.why_no_proof(key) else { return true };
+        findings.doubt(format!("key {key} lacks writes, which may be lost or only late: {why}"));
+        false
+    }
+
+    /// Why the final reads of a key do not show its final state.
+    pub(super) fn why_no_proof(&self, key: &Key) -> Option<String> {
+        let Some(readers) = self.reads.get(key) else {
+            // In a history without final reads, the last read stands for them, as in Jepsen.
+            return (self.are_planned || !self.reads.is_empty()).then(|| "it has no final read".to_owned());
+        };
+        let is_down = |(reader, attempts): &(&Reader, &Attempts)| {
+            attempts.then_failed && matches!(reader, Reader::Node(_))
+        };
+        if let Some(reader) =
+            unseen(readers).next().or(readers.iter().find(is_down).map(|(reader, _)| reader))
+        {
+            return Some(format!("the final read by {reader} did not succeed"));
+        }
+        // The tester stops after a third of its bound without a change, or else at the bound.
+        let changes = self.span.zip(self.catch_up.last_change());
+        if changes.is_some_and(|((start, end), changed)| end - changed < changed.saturating_sub(start) / 2) {
+            return Some("the final reads were still changing; raise `bounds.final-reads`".to_owned());
+        }
+        self.were_cut_short
+            .then(|| "the final reads were interrupted, or reached `bounds.final-reads`".to_owned())
+    }
+
+    /// The last successful final read of a key by each reader.
+    pub(super) fn last(&self, key: &Key) -> impl Iterator<Item = &Operation> {
+        let readers = self.reads.get(key).into_iter().flat_map(IndexMap::values);
+        readers.map(|attempts| &attempts.read).filter(|read| succeeded(read))
+    }
+
+    /// The same, of a set.
     pub(super) fn sets(&self, key: &Key) -> Vec<FinalSet<'_>> {
-        let reads = self.0.get(key).into_iter().flat_map(IndexMap::values);
+        let reads = self.last(key);
         reads
             .filter_map(|read| match &read.outcome {
                 OpOutcome::Ok(Ret::Value(Value::List(all))) => {
@@ -98,17 +201,9 @@ impl FinalReads {
 
     /// Makes the verdict unknown if the final state of a reader was asked for and never seen.
     pub(super) fn doubt_missing(&self, findings: &mut Findings) {
-        for (key, reads) in &self.0 {
-            let last_success =
-                reads.values().filter(|read| succeeded(read)).map(|read| read.call_index).max();
-            for (reader, read) in reads.iter().filter(|(_, read)| !succeeded(read)) {
-                // After a timeout a client retries under another process number.
-                let retried = matches!(reader, Reader::Process(_))
-                    && read.outcome == OpOutcome::Info
-                    && read.ret_index.is_some_and(|end| Some(end) < last_success);
-                if !retried {
-                    findings.doubt(format!("the final read of key {key} by {reader} did not succeed"));
-                }
+        for (key, readers) in &self.reads {
+            for reader in unseen(readers) {
+                findings.doubt(format!("the final read of key {key} by {reader} did not succeed"));
             }
         }
     }

@@ -12,7 +12,7 @@
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::{Keyed, checker_for, final_reads::FinalReads};
+use super::{Keyed, loss_checker};
 use crate::{Checker, Op, OpOutcome, Operation, Ret, Value, registry::Entry};
 
 const NAME: &str = "set";
@@ -36,9 +36,8 @@ struct Set {
 /// every node. Unknown if a set was added to and never read, or removed from.
 pub fn set() -> impl Checker {
     let known = &["add", "read"];
-    checker_for(NAME, known, |operations, findings| {
+    loss_checker(NAME, known, |operations, mut finals, findings| {
         let mut sets: Keyed<Set> = Keyed::default();
-        let mut finals = FinalReads::default();
         for operation in operations.iter() {
             finals.note(&operation);
             let Some(key) = operation.op.key() else { continue };
@@ -80,11 +79,11 @@ pub fn set() -> impl Checker {
                         *known = true;
                         let lacking =
                             add.ret.and_then(|time| final_sets.iter().find(|set| set.lacks(value, time)));
-                        if let Some(lacking) = lacking {
+                        if let Some(lacking) = lacking.filter(|_| finals.prove_loss(key, findings)) {
                             lacking.report(key, value, add.id, findings);
                         }
                     }
-                    None if before => findings.guilty(
+                    None if before && finals.prove_loss(key, findings) => findings.guilty(
                         "lost",
                         vec![add.id, last.id],
                         format!(

@@ -19,8 +19,9 @@ use std::{
 
 use self::accesses::{Access, Consumers};
 use super::{
-    Findings, Keyed, checker_for,
-    final_reads::{Reader, is_final},
+    Findings, Keyed,
+    final_reads::{FinalReads, Reader, is_final},
+    loss_checker,
 };
 use crate::{Checker, Key, Operation, registry::Entry};
 
@@ -37,6 +38,8 @@ struct Poll {
     call: u64,
     /// Who polled, if it is a final poll.
     last: Option<Reader>,
+    /// The key of its operation, which is nil if that polled several logs.
+    request: Key,
 }
 
 #[derive(Default)]
@@ -58,10 +61,11 @@ struct Log {
 /// Polls of several logs, and the operations of Jepsen's `kafka` workload, are understood too.
 pub fn log() -> impl Checker {
     let known = &["send", "poll", "assign", "subscribe", "crash", "debug-topic-partitions"];
-    checker_for(NAME, known, |operations, findings| {
+    loss_checker(NAME, known, |operations, mut finals, findings| {
         let mut logs: Keyed<Log> = Keyed::default();
         let mut consumers = Consumers::default();
         for operation in operations.iter() {
+            finals.note(&operation);
             let Some(accesses) = consumers.accesses(&operation) else {
                 let (id, f) = (operation.id, operation.op.f());
                 findings
@@ -87,7 +91,7 @@ pub fn log() -> impl Checker {
             shown += log.polls.iter().map(|poll| poll.shown.len()).sum::<usize>();
             log.values_that_moved(key, findings);
             log.values_passed_by(key, findings);
-            log.values_lost(key, findings);
+            log.values_lost(key, &finals, findings);
             log.refused_values_shown(key, findings);
             if consumers.are_used() {
                 log.values_never_polled(key, consumers.drained_at(), findings);
@@ -141,7 +145,8 @@ impl Log {
             self.place(key, *offset, value, id, findings);
         }
         let last = is_final(operation).then(|| Reader::of(operation));
-        self.polls.push(Poll { from, shown, id, call: operation.call, last });
+        let request = operation.op.key().cloned().unwrap_or_default();
+        self.polls.push(Poll { from, shown, id, call: operation.call, last, request });
     }
 
     /// A value that is at two offsets.
@@ -179,7 +184,7 @@ impl Log {
     }
 
     /// What was acknowledged, and is not there at the end.
-    fn values_lost(&self, key: &Key, findings: &mut Findings) {
+    fn values_lost(&self, key: &Key, finals: &FinalReads, findings: &mut Findings) {
         // A final poll is repeated while a replica catches up: the last attempt counts.
         let mut seen = FxHashSet::default();
         let last = self
@@ -189,7 +194,8 @@ impl Log {
             .filter(|poll| poll.last.is_some() && seen.insert((&poll.last, poll.from)));
         for poll in last.filter(|poll| poll.shown.is_empty()) {
             let lost = self.sent.iter().filter(|(offset, ret, ..)| *offset >= poll.from && *ret < poll.call);
-            if let Some((offset, .., id)) = lost.min() {
+            if let Some((offset, .., id)) = lost.min().filter(|_| finals.prove_loss(&poll.request, findings))
+            {
                 let message = format!(
                     "key {key}: operation {id} was given offset {offset}, but operation {} found nothing from {} on at the end",
                     poll.id, poll.from

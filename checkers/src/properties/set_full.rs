@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::{Keyed, checker_for, final_reads::FinalReads};
+use super::{Keyed, loss_checker};
 use crate::{Checker, Op, OpOutcome, Operation, Ret, Value, registry::Entry};
 
 const NAME: &str = "set-full";
@@ -92,15 +92,16 @@ impl Set {
 /// An element is *known* from when its add returned, or from when a read returned that had it. It
 /// is:
 /// * *lost* if a read that was called after that does not have it, and no read that was called
-///   later has it again; or if it was acknowledged and the last final read of any node lacks it;
+///   later has it again; or if it was acknowledged and the last final read of any node lacks it.
+///   Final reads that failed or were still changing prove no loss, and an unacknowledged element
+///   is not lost while any node has it;
 /// * *stale* if a later read has it again, which is a fault with `linearizable` only;
 /// * *never read* if no read was called after it was known, or if it was never seen and never
 ///   acknowledged.
 pub fn set_full(linearizable: bool) -> impl Checker {
     let known = &["add", "read"];
-    checker_for(NAME, known, move |operations, findings| {
+    loss_checker(NAME, known, move |operations, mut finals, findings| {
         let mut sets: Keyed<Set> = Keyed::default();
-        let mut finals = FinalReads::default();
         for operation in operations.iter() {
             finals.note(&operation);
             let Some(key) = operation.op.key() else { continue };
@@ -149,13 +150,10 @@ pub fn set_full(linearizable: bool) -> impl Checker {
         let (mut stable, mut stale, mut lost, mut never) = (0_u64, 0_u64, 0_u64, 0_u64);
         let mut unacknowledged = 0_u64;
         let mut latencies: Vec<u64> = Vec::new();
-        // Our own runs begin with a warm-up, and end with final reads unless they are cut short.
-        let plans_final_reads =
-            operations.iter().next().is_some_and(|first| first.meta.phase.as_deref() == Some("warm-up"));
         for (key, mut set) in sets {
             set.look();
             let final_sets = finals.sets(&key);
-            let cut_short = plans_final_reads && final_sets.is_empty() && !linearizable;
+            let is_settled = finals.why_no_proof(&key).is_none();
             for element in &set.elements {
                 let value = &element.value;
                 let details = || json!({"key": key, "value": value});
@@ -176,19 +174,23 @@ pub fn set_full(linearizable: bool) -> impl Checker {
                 };
                 if let Some((time, add)) = element.acknowledged
                     && let Some(lacking) = final_sets.iter().find(|set| set.lacks(value, time))
+                    && (is_settled || !linearizable)
                 {
-                    lost += 1;
-                    lacking.report(&key, value, add, findings);
+                    if finals.prove_loss(&key, findings) {
+                        lost += 1;
+                        lacking.report(&key, value, add, findings);
+                    }
                     continue;
                 }
+                // Under linearizability, what may only be late is a stale read.
+                let is_late = linearizable && !is_settled || final_sets.iter().any(|set| set.has(value));
                 // What was called when it became known may have come before.
                 let absent = element.absent.filter(|(call, _)| *call > known);
                 match (element.present, absent) {
-                    (present, Some((call, read))) if present.is_none_or(|present| present < (call, read)) => {
-                        if cut_short {
-                            findings.doubt(format!(
-                                "key {key} has no final read, so {value} may be lost or only late"
-                            ));
+                    (present, Some((call, read)))
+                        if !is_late && present.is_none_or(|present| present < (call, read)) =>
+                    {
+                        if !finals.prove_loss(&key, findings) {
                             continue;
                         }
                         lost += 1;
@@ -207,12 +209,12 @@ pub fn set_full(linearizable: bool) -> impl Checker {
                         }
                         findings.guilty("lost", evidence, message, details);
                     }
-                    (None, _) => never += 1,
+                    (None, None) => never += 1,
                     (Some(_), None) => {
                         stable += 1;
                         latencies.push(0);
                     }
-                    (Some(_), Some((call, read))) => {
+                    (_, Some((call, read))) => {
                         stable += 1;
                         stale += 1;
                         latencies.push(call - known);

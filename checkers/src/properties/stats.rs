@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::checker;
-use crate::{Checker, OpOutcome, registry::Entry};
+use crate::{Checker, Op, OpOutcome, registry::Entry};
 
 const NAME: &str = "stats";
 
@@ -33,7 +33,11 @@ struct Kind {
 pub fn stats() -> impl Checker {
     checker(NAME, |operations, findings| {
         let mut kinds: BTreeMap<String, Kind> = BTreeMap::new();
+        let mut has_written = None;
         for operation in operations.iter() {
+            if operation.op.class() == Op::WRITING_TXN {
+                has_written = has_written.max(Some(matches!(operation.outcome, OpOutcome::Ok(_))));
+            }
             let kind = kinds.entry(operation.op.f().to_owned()).or_default();
             kind.asked += 1;
             match operation.outcome {
@@ -58,6 +62,8 @@ pub fn stats() -> impl Checker {
             findings.stat(f, told);
             if kind.ok == 0 {
                 findings.doubt(format!("no {f} succeeded ({} invoked)", kind.asked));
+            } else if f == "txn" && has_written == Some(false) {
+                findings.doubt(format!("no {} succeeded", Op::WRITING_TXN));
             }
         }
     })

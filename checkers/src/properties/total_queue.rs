@@ -11,7 +11,7 @@
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::{Keyed, checker_for};
+use super::{Keyed, loss_checker};
 use crate::{Checker, Op, OpOutcome, Ret, Value, registry::Entry};
 
 const NAME: &str = "total-queue";
@@ -49,7 +49,7 @@ impl Queue {
 
 /// Whether a dequeue that failed with this error found the queue empty: it says so, or gives no
 /// other reason.
-fn found_nothing(error: Option<&str>) -> bool {
+pub(super) fn found_nothing(error: Option<&str>) -> bool {
     let Some(error) = error.map(str::to_lowercase) else { return true };
     ["empty", "exhausted", "no message", "nothing"].iter().any(|word| error.contains(word))
 }
@@ -64,9 +64,10 @@ fn found_nothing(error: Option<&str>) -> bool {
 /// doubt and no proof.
 pub fn total_queue() -> impl Checker {
     let known = &["enqueue", "dequeue", "drain"];
-    checker_for(NAME, known, |operations, findings| {
+    loss_checker(NAME, known, |operations, mut finals, findings| {
         let mut queues: Keyed<Queue> = Keyed::default();
         for operation in operations.iter() {
+            finals.note(&operation);
             let Some(key) = operation.op.key() else { continue };
             let queue = queues.entry(key.clone()).or_default();
             match (&operation.op, &operation.outcome) {
@@ -122,6 +123,9 @@ pub fn total_queue() -> impl Checker {
             let (count, open) = (missing_here.len(), queue.open_dequeues);
             missing += count as u64;
             if is_empty && queue.open_drains == 0 && count > open {
+                if !finals.prove_loss(key, findings) {
+                    continue;
+                }
                 let more = match open {
                     0 => String::new(),
                     _ => {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::systems::FAILOVER;
-use checkers::{Event, Header, History, Kind, Meta, Process, ReadMode, Ret, Validity, Value};
+use checkers::{Event, Header, History, Kind, Meta, Mop, Process, ReadMode, Ret, Validity, Value};
 use nemesis::{Effect, FaultKind, Receipt};
 use serde_json::json;
 
@@ -82,8 +82,16 @@ fn judged(ops: &[(u64, char, u64, u64)], record: &Record, planned: &[&str], draw
         fault: serde_yaml::from_str(&format!("{{fault: {}}}", f.kind)).unwrap(),
         choice: 0,
     });
-    let verdict = guards(&Evidence {
-        operations: &history(ops),
+    let (operations, schedule) = (history(ops), Schedule { steps: steps.collect(), ..Schedule::default() });
+    let planned = planned.iter().map(|name| serde_yaml::from_str(name).unwrap()).collect();
+    let verdict = guards(&Evidence { planned, drawn, ..evidence(&operations, record, &schedule) });
+    assert_eq!(verdict.validity == Validity::Valid, verdict.reason.is_none());
+    verdict
+}
+
+fn evidence<'a>(operations: &'a [Operation], record: &'a Record, schedule: &'a Schedule) -> Evidence<'a> {
+    Evidence {
+        operations,
         record,
         coverage: None,
         failover_ns: FAILOVER,
@@ -92,12 +100,10 @@ fn judged(ops: &[(u64, char, u64, u64)], record: &Record, planned: &[&str], draw
         kinds: KINDS.to_vec(),
         replicas: false,
         needs_overlap: true,
-        planned: planned.iter().map(|name| serde_yaml::from_str(name).unwrap()).collect(),
-        drawn,
-        schedule: &Schedule { steps: steps.collect(), ..Schedule::default() },
-    });
-    assert_eq!(verdict.validity == Validity::Valid, verdict.reason.is_none());
-    verdict
+        planned: Set::new(),
+        drawn: false,
+        schedule,
+    }
 }
 
 fn with(fault: Receipt) -> Record {
@@ -172,20 +178,7 @@ fn clients_that_never_meet_test_nothing() {
     }
     let alone: Vec<Operation> = history(&turns).into_iter().chain(final_reads).collect();
     let (record, schedule) = (Record::default(), Schedule::default());
-    let evidence = Evidence {
-        operations: &alone,
-        record: &record,
-        coverage: None,
-        failover_ns: FAILOVER,
-        left_out: vec![],
-        custom: BTreeMap::new(),
-        kinds: KINDS.to_vec(),
-        replicas: false,
-        needs_overlap: true,
-        planned: Set::new(),
-        drawn: false,
-        schedule: &schedule,
-    };
+    let evidence = evidence(&alone, &record, &schedule);
     let reason = guards(&evidence).reason.unwrap_or_default();
     assert!(reason.contains("overlapped"), "overlapping final reads do not count: {reason}");
 }
@@ -200,20 +193,7 @@ fn reads_that_came_before_every_write_saw_nothing() {
 fn stale_reads_count_where_replicas_are_watched_and_samples_are_no_load() {
     let (record, schedule) = (Record::default(), Schedule::default());
     let why = |operations: &[Operation], replicas: bool| {
-        let evidence = Evidence {
-            operations,
-            record: &record,
-            coverage: None,
-            failover_ns: FAILOVER,
-            left_out: vec![],
-            custom: BTreeMap::new(),
-            kinds: KINDS.to_vec(),
-            replicas,
-            needs_overlap: true,
-            planned: Set::new(),
-            drawn: false,
-            schedule: &schedule,
-        };
+        let evidence = Evidence { replicas, ..evidence(operations, &record, &schedule) };
         guards(&evidence).reason.unwrap_or_default()
     };
     let mut stale = history(&busy());
@@ -274,4 +254,28 @@ fn troubles_and_interruptions_are_no_pass() {
     assert!(judge(&busy(), &record, &[]).contains("disk full"));
     let links = Some(crate::runner::record::LinkDelay { asked_ns: 10, measured_ns: 3 });
     assert!(judge(&busy(), &Record { links, ..Record::default() }, &[]).contains("configured delay"));
+}
+
+#[test]
+fn transactions_that_read_and_that_write_must_both_succeed() {
+    let (record, schedule) = (with(fault(FaultKind::DiskError, 30, 40, true)), Schedule::default());
+    let tripped_if_writes_end_at = |end: u64| {
+        let mut operations = history(&busy());
+        for o in &mut operations {
+            let mop = match o.op.clone() {
+                Op::Write { key, value } => Mop::Write { key, value },
+                _ => Mop::Read { key: 1.into() },
+            };
+            if matches!(mop, Mop::Write { .. }) && o.call >= end * UNIT {
+                o.outcome = OpOutcome::Fail;
+            }
+            o.op = Op::Txn { mops: [mop].into() };
+        }
+        let evidence = Evidence { kinds: vec!["txn"], ..evidence(&operations, &record, &schedule) };
+        Vec::from_iter(tripped(&evidence, vec![]).into_iter().map(|guard| (guard.kind, guard.operation)))
+    };
+    let writing = Some(Op::WRITING_TXN.to_owned());
+    assert_eq!(tripped_if_writes_end_at(100), []);
+    assert_eq!(tripped_if_writes_end_at(30), [(GuardKind::NoSuccessAfterFaults, writing.clone())]);
+    assert_eq!(tripped_if_writes_end_at(0), [(GuardKind::NoSuccess, writing)]);
 }

@@ -9,6 +9,7 @@ use crate::{
     },
     time,
 };
+use checkers::Op;
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::watch, task::JoinSet};
 
@@ -31,6 +32,7 @@ pub(super) async fn aftermath(
     progress.phase("settling");
     let until = shared.clock.now() + bounds.heal.ns();
     let mut kinds = trial.plan.scenario.operations();
+    kinds.extend(shared.arrivals.has_writing_txns().then_some(Op::WRITING_TXN));
     if let Some((_, last_fault)) = watched {
         // What is written now puts off the moment from which on replicas are left alone.
         kinds.retain(|kind| !shared.arrivals.succeeded(kind, last_fault));
@@ -90,10 +92,12 @@ async fn final_reads(shared: &Arc<Shared>, limit: u64) -> usize {
     let connections = if shared.client_programs { 2 } else { 8 };
     let ops = shared.arrivals.final_ops();
     let until = shared.clock.now() + limit;
+    // The reads of one key stay together, since they are repeated together.
+    let keys: Vec<&[Op]> = ops.chunk_by(|a, b| a.key().is_some() && a.key() == b.key()).collect();
     let mut readers = JoinSet::new();
     for node in 0..shared.voters {
-        for part in ops.chunks(ops.len().div_ceil(connections).max(1)) {
-            readers.spawn(worker::final_reads(shared.clone(), node, part.to_vec(), until));
+        for part in keys.chunks(keys.len().div_ceil(connections).max(1)) {
+            readers.spawn(worker::final_reads(shared.clone(), node, part.concat(), until));
         }
     }
     readers.join_all().await.into_iter().sum()

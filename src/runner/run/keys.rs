@@ -145,6 +145,10 @@ impl Generator for Shifted {
         self.inner.completed(process, &shift(op.clone(), -self.first), ret);
     }
 
+    fn indeterminate(&mut self, op: &Op) {
+        self.inner.indeterminate(&shift(op.clone(), -self.first));
+    }
+
     fn parting(&mut self, process: u64) -> Option<Op> {
         self.inner.parting(process).map(|op| shift(op, self.first))
     }

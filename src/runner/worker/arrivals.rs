@@ -33,6 +33,8 @@ struct Source {
     arrived: u64,
     /// How many operations of each kind were due so far.
     planned: Map<String, u64>,
+    /// Whether a writing transaction was among them.
+    has_writing_txns: bool,
     /// When the last operation of each kind that succeeded was called; samples left out.
     succeeded: BTreeMap<String, u64>,
 }
@@ -42,6 +44,7 @@ impl Source {
     fn draw(&mut self, process: u64, node: &str) -> Op {
         let asker = Asker { process, node, due_ns: self.due - self.start };
         let op = self.generator.next(&asker, &mut self.ops);
+        self.has_writing_txns |= op.class() == Op::WRITING_TXN;
         match self.planned.get_mut(op.f()) {
             Some(count) => *count += 1,
             None => drop(self.planned.insert(op.f().to_owned(), 1)),
@@ -75,6 +78,7 @@ impl Arrivals {
             max_wait,
             arrived,
             planned,
+            has_writing_txns: false,
             succeeded,
         };
         Arrivals { source: Mutex::new(source), dropped: AtomicU64::new(0), only }
@@ -147,6 +151,16 @@ impl Arrivals {
                 None => drop(source.succeeded.insert(op.f().to_owned(), call)),
             }
         }
+    }
+
+    /// See [`Generator::indeterminate`].
+    pub(super) fn indeterminate(&self, op: &Op) {
+        self.lock().generator.indeterminate(op);
+    }
+
+    /// Whether the load had a writing transaction.
+    pub(crate) fn has_writing_txns(&self) -> bool {
+        self.lock().has_writing_txns
     }
 
     /// Whether an operation of this kind succeeded that was called at `since` or later.
