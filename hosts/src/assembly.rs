@@ -22,12 +22,18 @@ use sorted::Map;
 use std::{
     path::{Path, PathBuf},
     process::Command,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
 /// How long a kill has to reach a node whose syncs are held before the power goes.
 const STRIKE: Duration = Duration::from_millis(300);
+
+const UNSEEN_SYNCS: &str = "a power failure undid writes of a node that was not calling fsync. If it uses sync(2) or \
+    syncfs(2) instead, the loss is not its fault: those count only with `--on process` and `--on netns`";
 
 /// What a cluster is assembled from.
 pub struct Parts {
@@ -57,6 +63,8 @@ pub struct Assembly {
     /// The nodes with their own addresses, if `Parts::members` has those of forwarded ports.
     behind: Option<Vec<Node>>,
     away: members::Away,
+    /// Whether a power failure undid writes that a call unknown to the disk may have synced.
+    may_miss_syncs: AtomicBool,
     p: Parts,
 }
 
@@ -68,6 +76,7 @@ impl Assembly {
             faces: None,
             behind: None,
             away: Default::default(),
+            may_miss_syncs: AtomicBool::new(false),
             p: parts,
         }
     }
@@ -301,6 +310,8 @@ impl Cluster for Assembly {
         self.p.processes.excuse(i, false);
         on(WHAT, node, gone)?;
         let (held, lost) = (on(WHAT, node, held)?, on(WHAT, node, lost)?);
+        self.may_miss_syncs
+            .fetch_or(!held && lost.lost_bytes > 0 && !self.p.processes.traps_syncs(i), Relaxed);
         let under_way = if held { "" } else { " (no sync was under way)" };
         Ok((lost.lost_bytes, format!("{}{under_way}", lost.words(torn.is_some()))))
     }
@@ -388,8 +399,13 @@ impl TestedCluster for Assembly {
         self.p.processes.deaths().await
     }
 
+    fn death_of(&self, node: &NodeName) -> Option<String> {
+        self.p.processes.death_of(node)
+    }
+
     fn warnings(&self) -> Vec<String> {
-        [self.p.processes.warnings(), self.p.network.warnings()].concat()
+        let unseen_syncs = Vec::from_iter(self.may_miss_syncs.load(Relaxed).then(|| UNSEEN_SYNCS.to_owned()));
+        [self.p.processes.warnings(), self.p.network.warnings(), unseen_syncs].concat()
     }
 
     async fn lost_node(&self) -> NodeName {

@@ -12,6 +12,7 @@ use crate::{
     file_watch::FileWatch,
     interrupt::Interrupt,
     machine,
+    node_traps::NodeTraps,
     owner::Record,
     store::Store,
     system::{Node, Peer, System},
@@ -110,14 +111,24 @@ impl Blueprint {
         Blueprint { interrupt: Interrupt(Some(interrupt)), ..self }
     }
 
-    /// One for each node, or none without a tripwire.
-    pub(crate) fn file_watches(&self, nodes: &[Node]) -> Result<Vec<FileWatch>> {
-        let Some(tripwire) = &self.tripwire else { return Ok(vec![]) };
-        let watch = |node: &Node| {
-            FileWatch::new(node.name.clone(), &node.data, tripwire.clone())
-                .with_context(|| format!("cannot resolve {}", node.data.display()))
+    /// One for each node, if the nodes are processes on this machine.
+    pub(crate) fn node_traps(&self, nodes: &[Node]) -> Result<Vec<NodeTraps>> {
+        let traps_syncs = self.needs_faulty_disks() && crate::trap::possible_for_files().is_ok();
+        let traps = |node: &Node| {
+            let watch = |tripwire| FileWatch::new(node.name.clone(), &node.data, tripwire);
+            let files = self.tripwire.clone().map(watch).transpose();
+            Ok(NodeTraps {
+                files: files.with_context(|| format!("cannot resolve {}", node.data.display()))?,
+                faulty_disk: traps_syncs.then(|| node.data.clone()),
+                may_trace: !self.needs.contains(&Capability::Clock),
+                is_interruptible: Arc::default(),
+            })
         };
-        nodes.iter().map(watch).collect()
+        nodes.iter().map(traps).collect()
+    }
+
+    fn needs_faulty_disks(&self) -> bool {
+        [Capability::Disk, Capability::PowerFailure].iter().any(|need| self.needs.contains(need))
     }
 
     pub(crate) fn roles(&self) -> &[Role] {
@@ -225,7 +236,7 @@ impl Blueprint {
     /// Data folders on this machine, with a file system that can fail on top if the plan asks for
     /// one.
     pub async fn local_disks(&self) -> Result<Disks> {
-        let faulty = [Capability::Disk, Capability::PowerFailure].iter().any(|c| self.needs.contains(c));
+        let faulty = self.needs_faulty_disks();
         // Tried only if it is needed: that mounts something.
         let why_not = if faulty { machine::fuse().err() } else { None };
         let agent = match (faulty && why_not.is_none()) || self.needs.contains(&Capability::Damage) {

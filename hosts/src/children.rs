@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     deaths::Deaths,
-    file_watch::FileWatch,
+    node_traps::NodeTraps,
     process_tree::{self, ProcessTree},
     program::ended,
     proxy::Detours,
@@ -37,6 +37,10 @@ const GRACE: Duration = Duration::from_secs(5);
 
 /// How long the kernel may take to tear down a node that was killed.
 const REAP: Duration = Duration::from_secs(30);
+
+/// Added to the exit of a node whose trapped calls a signal can interrupt.
+const INTERRUPTIBLE: &str =
+    "; perhaps because crash points let a signal make its file system calls fail with EINTR";
 
 /// One child.
 #[derive(Debug)]
@@ -64,7 +68,7 @@ pub struct Children {
     /// What a second process of a node needs, if there may be one.
     twins: Option<Twins>,
     /// One for each node, or none if file system calls are not trapped.
-    watches: Vec<FileWatch>,
+    traps: Vec<NodeTraps>,
 }
 
 #[derive(Debug)]
@@ -84,7 +88,7 @@ impl Children {
             asked: places.iter().map(|_| AtomicBool::new(false)).collect(),
             deaths: Deaths::default(),
             twins: None,
-            watches: vec![],
+            traps: vec![],
             places,
         }
     }
@@ -96,8 +100,8 @@ impl Children {
         self
     }
 
-    pub(crate) fn with_watches(mut self, watches: Vec<FileWatch>) -> Self {
-        self.watches = watches;
+    pub(crate) fn with_traps(mut self, traps: Vec<NodeTraps>) -> Self {
+        self.traps = traps;
         self
     }
 
@@ -110,7 +114,9 @@ impl Children {
             let how = ended(status);
             if !self.excused[i].load(Relaxed) && !self.asked[i].load(Relaxed) {
                 let place = &self.places[i];
-                self.deaths.exited(&place.name, &how, &place.log);
+                let is_interruptible = self.traps.get(i).is_some_and(|it| it.is_interruptible.load(Relaxed));
+                let cause = if is_interruptible { INTERRUPTIBLE } else { "" };
+                self.deaths.exited(&place.name, &format!("{how}{cause}"), &place.log);
             }
             *slot = Slot::Dead(how);
         }
@@ -190,8 +196,8 @@ impl Processes for Children {
         let program = command.get_program().to_string_lossy().into_owned();
         let mut command = prefixed(command, &self.places[i].prefix);
         let log = process_tree::prepare(&mut command, &self.run, &self.places[i].log)?;
-        let child = match (&self.places[i].detours, self.watches.get(i)) {
-            (detours, Some(watch)) => trap::spawn_watched(command, detours.clone(), watch.clone()).await,
+        let child = match (&self.places[i].detours, self.traps.get(i).filter(|traps| !traps.is_empty())) {
+            (detours, Some(traps)) => trap::spawn_watched(command, detours.clone(), traps.clone()).await,
             (Some(detours), None) => trap::spawn(command, detours).await,
             (None, None) => spawner::spawn(command).await,
         };
@@ -283,6 +289,14 @@ impl Processes for Children {
             drop(self.slot(i));
         }
         self.deaths.all()
+    }
+
+    fn death_of(&self, node: &NodeName) -> Option<String> {
+        self.deaths.of(node)
+    }
+
+    fn traps_syncs(&self, i: usize) -> bool {
+        self.traps.get(i).is_some_and(|traps| traps.faulty_disk.is_some())
     }
 
     async fn pid(&self, i: usize) -> Option<i32> {

@@ -20,6 +20,10 @@ impl Deaths {
         self.0.lock().push((node.clone(), description));
     }
 
+    pub(crate) fn of(&self, node: &NodeName) -> Option<String> {
+        self.0.lock().iter().find(|(known, _)| known == node).map(|(_, description)| description.clone())
+    }
+
     pub(crate) fn all(&self) -> Vec<String> {
         self.0.lock().iter().map(|(_, description)| description.clone()).collect()
     }

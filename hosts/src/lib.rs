@@ -37,6 +37,7 @@ pub mod kubernetes;
 pub mod machine;
 pub mod netns;
 pub mod network;
+mod node_traps;
 pub mod owner;
 pub mod ports;
 pub mod process;
@@ -110,6 +111,10 @@ pub trait TestedCluster: Cluster {
     async fn tear_down(&self) -> Vec<String>;
     /// Nodes that ended by themselves, in words.
     async fn deaths(&self) -> Vec<String>;
+    /// The entry of the last [`TestedCluster::deaths`] that is about this node.
+    fn death_of(&self, _node: &nemesis::NodeName) -> Option<String> {
+        None
+    }
     /// What happened differently from the plan without making the run inconclusive.
     fn warnings(&self) -> Vec<String> {
         vec![]

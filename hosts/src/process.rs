@@ -130,7 +130,7 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
     };
     let faces = members.iter().zip(&doors).map(face).collect::<Vec<_>>();
     let children = Children::new(&around.run, names.iter().map(place).collect());
-    let children = children.with_twins(twins).with_watches(around.file_watches(&members)?);
+    let children = children.with_twins(twins).with_traps(around.node_traps(&members)?);
     let assembly = Assembly::new(Parts {
         adapter: adapter.clone(),
         members,

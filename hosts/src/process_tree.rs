@@ -10,7 +10,7 @@ use crate::{
 };
 use rustix::{
     io::Errno,
-    process::{Pid, Signal, kill_process, kill_process_group},
+    process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, kill_process_group, waitid},
 };
 use std::{
     collections::BTreeSet,
@@ -50,6 +50,8 @@ pub(crate) struct ProcessTree {
     /// Pid and start time of the members at the last scan. They stay members when orphaned.
     known: BTreeSet<(i32, u64)>,
     phase: Phase,
+    /// How the root exited, once it is reaped.
+    status: Option<ExitStatus>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -69,7 +71,7 @@ impl ProcessTree {
         let entry = |pid: u32| process_table::entry(pid as i32);
         // The root may have exited already.
         let started = entry(root.id()).or_else(|| entry(std::process::id())).map_or(0, |e| e.started);
-        ProcessTree { root, started, log, known: BTreeSet::new(), phase: Phase::Running }
+        ProcessTree { root, started, log, known: BTreeSet::new(), phase: Phase::Running, status: None }
     }
 
     /// The pid of the first process.
@@ -149,13 +151,25 @@ impl ProcessTree {
             && self.members().iter().all(|entry| matches!(entry.state, 'T' | 't' | 'D' | 'Z'))
     }
 
+    /// `Child::try_wait` alone would take a stop of a traced root from its tracer, and call it an exit.
+    fn reap_root(&mut self) -> io::Result<Option<ExitStatus>> {
+        if self.status.is_none() {
+            let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+            let seen = waitid(WaitId::Pid(Pid::from_child(&self.root)), peek)?;
+            if seen.is_some_and(|seen| seen.exited() || seen.killed() || seen.dumped()) {
+                self.status = self.root.try_wait()?;
+            }
+        }
+        Ok(self.status)
+    }
+
     /// The root's exit status, once every process is gone. If the root exits unasked, the node has
     /// failed and the rest is killed.
     pub(crate) fn try_wait(&mut self) -> io::Result<Option<ExitStatus>> {
         if let Phase::Exited(status) = self.phase {
             return Ok(Some(status));
         }
-        let Some(status) = self.root.try_wait()? else { return Ok(None) };
+        let Some(status) = self.reap_root()? else { return Ok(None) };
         let mut rest = self.members();
         if self.phase == Phase::Running {
             // Waits a moment, so that the first call after a crash reports it.

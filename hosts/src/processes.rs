@@ -46,6 +46,14 @@ pub trait Processes: Part {
     fn excuse(&self, i: usize, excused: bool);
     /// Nodes that ended by themselves, in words.
     async fn deaths(&self) -> Vec<String>;
+    /// The entry of the last [`Processes::deaths`] that is about this node.
+    fn death_of(&self, _node: &nemesis::NodeName) -> Option<String> {
+        None
+    }
+    /// Whether the node's calls of `sync` and `syncfs` reach its disk.
+    fn traps_syncs(&self, _i: usize) -> bool {
+        false
+    }
     /// Whether Kubernetes or the like restarts the nodes.
     fn is_orchestrated(&self) -> bool {
         false

@@ -8,17 +8,20 @@
 //! `getpeername` and `bind` are looked at (see [`twins`](crate::twins)); data never comes here.
 //!
 //! A process can have only one such filter, so the same one traps the calls that change files, if
-//! a plan has a trigger for those.
+//! a plan has a trigger for those, and `sync` and `syncfs`, if it has disk faults.
 
 mod files;
 mod redirect;
+#[cfg(target_arch = "x86_64")]
+mod restart;
 mod rules;
 mod sockaddr;
+mod syncs;
 mod watched;
 
 pub(crate) use watched::spawn_watched;
 
-use crate::{proxy::Detours, spawner};
+use crate::{node_traps::NodeTraps, proxy::Detours, spawner};
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     fd::{AsFd, AsRawFd, FromRawFd, OwnedFd, RawFd},
@@ -47,7 +50,7 @@ use tokio::{
 /// # Errors
 /// If it cannot be started, or its connections cannot be trapped.
 pub async fn spawn(mut command: Command, detours: &Arc<Detours>) -> io::Result<Child> {
-    let trap = Trap::set(&mut command, rules::program(true, false))?;
+    let trap = Trap::set(&mut command, rules::program(true, &NodeTraps::default()))?;
     let mut child = spawner::spawn(command).await?;
     let served = trap.filter(RecvFlags::DONTWAIT).and_then(|filter| filter.serve(detours.clone()));
     if let Err(error) = served {
@@ -118,7 +121,8 @@ fn filter(rules: &mut [libc::sock_filter]) -> io::Result<OwnedFd> {
         }
     };
     let listener = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
-    // Signals, as Go sends itself many, must not start the call anew (since Linux 5.19).
+    // Signals, as Go sends itself many, must not interrupt a call that was received (since Linux 5.19).
+    // For the time before that, see `restart`.
     match load(listener | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV) {
         Err(error) if error.raw_os_error() == Some(libc::EINVAL) => load(listener),
         loaded => loaded,
@@ -218,6 +222,7 @@ impl Filter {
 }
 
 /// One call that waits.
+#[derive(Clone, Copy)]
 struct Call {
     id: u64,
     thread: u32,
@@ -285,7 +290,7 @@ fn probe() -> io::Result<()> {
     // The child has a copy of our end, so it would not notice our death.
     theirs.set_read_timeout(Some(std::time::Duration::from_secs(60)))?;
     let mut command = Command::new("/");
-    let trap = Trap::set(&mut command, rules::program(true, false))?;
+    let trap = Trap::set(&mut command, rules::program(true, &NodeTraps::default()))?;
     // SAFETY: the closure runs in the child after the fork. It makes system calls only, and allocates nothing.
     unsafe {
         command.pre_exec(move || {

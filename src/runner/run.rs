@@ -129,9 +129,8 @@ pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     record.troubles.extend(deaths);
     record.warnings.extend(trial.defendant.warnings());
     // The finding already quotes the log of such a node.
-    for failed in &record.failed_restarts {
-        let death = format!("{} exited unexpectedly", failed.node);
-        record.troubles.retain(|trouble| !trouble.trim_start_matches("after healing: ").starts_with(&death));
+    for death in record.failed_restarts.iter().filter_map(|failed| trial.defendant.death_of(&failed.node)) {
+        record.troubles.retain(|trouble| !trouble.contains(&death));
     }
     record.troubles.extend(left);
     Ok(record)

@@ -196,3 +196,53 @@ fn triggers_that_cannot_be_served_are_refused() {
         assert!(code == 254 && joined(&stderr).contains(why), "{cluster} {nemesis}: {stderr}");
     }
 }
+
+/// One node of `file_store.py`, with these steps.
+fn file_store(how: &str, steps: Json) -> Run {
+    let store = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/systems/file_store.py");
+    run_test(&json!({
+        "workload": {"name": "register", "mix": {"cas": 0}},
+        "cluster": {"nodes": 1},
+        "load": {"clients": 4, "rate": 40, "time-limit": "4s", "op-timeout": "5s"},
+        "nemesis": {"steps": steps},
+        "system": {
+            "name": "files",
+            "start": ["python3", store, "{{ node.main }}", "{{ node.data }}", how],
+            "read": {"get": "/k{{ key }}", "value": "body"},
+            "write": {"put": "/k{{ key }}", "json": "{{ value }}"},
+        },
+    }))
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn a_signal_does_not_make_a_trapped_call_fail() {
+    if !is_possible() {
+        return;
+    }
+    let pause = json!({"at": "500ms", "for": "400ms", "do": {"fault": "pause"}});
+    let kill = json!({"at": "2500ms", "for": "200ms", "do": {"fault": "kill", "when": {"call": "rename"}}});
+    let run = file_store("signals", json!([pause, kill]));
+    assert_eq!(run.code, 0, "{}", run.report);
+}
+
+#[test]
+fn syncfs_makes_writes_survive_a_power_failure() {
+    if !is_possible() || !super::common::can("FUSE", hosts::machine::fuse()) {
+        return;
+    }
+    for (how, code) in [("syncfs", 0), ("not-at-all", 1)] {
+        let run = file_store(how, json!([{"at": "1s", "for": "700ms", "do": {"fault": "power-failure"}}]));
+        assert_eq!(run.code, code, "{how}: {}", run.report);
+    }
+}
+
+#[test]
+fn a_reset_of_clients_takes_effect_without_a_readiness_probe() {
+    if !can("python3") {
+        return;
+    }
+    let cut = json!({"fault": "partition", "shape": "clients", "target": "n1", "reset": true});
+    let run = file_store("fsync", json!([{"at": "1s", "for": "1s", "do": cut}]));
+    assert_eq!(run.code, 0, "{}", run.report);
+}

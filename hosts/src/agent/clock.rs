@@ -21,7 +21,7 @@ mod proc;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod raw;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-mod sys;
+pub(crate) mod sys;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod tracee;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]

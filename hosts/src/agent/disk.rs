@@ -109,7 +109,8 @@ pub struct Loss {
 /// ```
 ///
 /// fsync, fdatasync and writes with `O_SYNC`/`O_DSYNC`/`RWF_DSYNC` count as syncs; close,
-/// sync_file_range, sync and syncfs do not.
+/// sync_file_range, sync and syncfs do not. The last two never reach FUSE; where the tester can trap
+/// them, it turns them into an fsync of every file.
 ///
 /// Not modelled:
 ///

@@ -353,6 +353,10 @@ impl Processes for Containers {
         self.deaths.all()
     }
 
+    fn death_of(&self, node: &nemesis::NodeName) -> Option<String> {
+        self.deaths.of(node)
+    }
+
     async fn fetch_log(&self, i: usize) {
         self.collect_log(i).await;
     }

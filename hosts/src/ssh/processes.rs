@@ -249,6 +249,10 @@ impl Processes for RemoteProcesses {
         self.deaths.all()
     }
 
+    fn death_of(&self, node: &nemesis::NodeName) -> Option<String> {
+        self.deaths.of(node)
+    }
+
     async fn fetch_log(&self, i: usize) {
         self.collect_log(i).await;
     }

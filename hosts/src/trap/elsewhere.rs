@@ -1,6 +1,6 @@
 //! Where there is no seccomp, connections are not led anywhere.
 
-use crate::{file_watch::FileWatch, proxy::Detours};
+use crate::{node_traps::NodeTraps, proxy::Detours};
 use std::{
     io,
     process::{Child, Command},
@@ -33,6 +33,6 @@ pub fn possible_for_files() -> Result<(), String> {
     Err(NO_FILES.to_owned())
 }
 
-pub(crate) async fn spawn_watched(_: Command, _: Option<Arc<Detours>>, _: FileWatch) -> io::Result<Child> {
+pub(crate) async fn spawn_watched(_: Command, _: Option<Arc<Detours>>, _: NodeTraps) -> io::Result<Child> {
     Err(io::Error::other(NO_FILES))
 }

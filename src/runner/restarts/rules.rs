@@ -64,7 +64,8 @@ pub(super) fn fatal_crash<'a>(
 /// What a failed start may be due to, other than the node's data. `how` is how it exited, and
 /// `output` the last lines that it logged.
 pub(super) fn other_cause(how: &str, output: &str) -> Option<&'static str> {
-    const CAUSES: [(&str, &str); 3] = [
+    const CAUSES: [(&str, &str); 4] = [
+        ("trapping its calls may have made one fail with EINTR", r"interrupted system call|\bEINTR\b"),
         ("a port may be in use", r"already in use|addr(ess)? ?in ?use|BindException|(not|to) bind"),
         (
             "it may have found a stale lock or pid file",
@@ -75,7 +76,7 @@ pub(super) fn other_cause(how: &str, output: &str) -> Option<&'static str> {
             r"no space left|too many open files|cannot allocate|out of ?memory|temporarily unavailable",
         ),
     ];
-    static PATTERNS: LazyLock<[Regex; 3]> = LazyLock::new(|| {
+    static PATTERNS: LazyLock<[Regex; 4]> = LazyLock::new(|| {
         let build = |pattern| RegexBuilder::new(pattern).unicode(false).case_insensitive(true).build();
         CAUSES.map(|(_, pattern)| build(pattern).expect("the pattern is valid"))
     });
@@ -168,6 +169,7 @@ mod tests {
             ("exit code 1", "Error: Os { code: 98, kind: AddrInUse }", false),
             ("exit code 1", "FATAL:  lock file \"postmaster.pid\" already exists", false),
             ("exit code 1", "write: No space left on device", false),
+            ("exit code 1", "InterruptedError: [Errno 4] Interrupted system call", false),
             ("killed by signal 9", "", false),
             ("exit code 127", "", false),
         ] {

@@ -11,6 +11,7 @@ const SEIZE: c_long = 0x4206;
 const INTERRUPT: c_long = 0x4207;
 const LISTEN: c_long = 0x4208;
 const CONT_TO_SYSCALL: c_long = 24;
+const CONT: c_long = 7;
 const SINGLESTEP: c_long = 9;
 const GETREGS: c_long = 12;
 const SETREGS: c_long = 13;
@@ -27,12 +28,12 @@ const GET_RSEQ_CONFIGURATION: c_long = 0x420f;
 pub(super) const TRACE_SYSCALLS_AND_THREADS: usize = 0x01 | 0x08;
 
 /// An errno.
-pub(super) type Errno = i32;
-pub(super) type Regs = user_regs_struct;
+pub(crate) type Errno = i32;
+pub(crate) type Regs = user_regs_struct;
 
 /// Why a thread is stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stop {
+pub(crate) enum Stop {
     /// By `interrupt`, or newly attached.
     Trap,
     /// Its whole process is stopped (SIGSTOP and the like).
@@ -47,7 +48,7 @@ pub(super) enum Stop {
 
 /// What `wait` saw.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Seen {
+pub(crate) enum Seen {
     Stopped(i32, Stop),
     Nothing,
     Gone,
@@ -66,7 +67,7 @@ fn ptrace(request: c_long, tid: i32, addr: usize, data: usize) -> Result<c_long,
     if done == -1 { Err(errno()) } else { Ok(done) }
 }
 
-pub(super) fn seize(tid: i32, options: usize) -> Result<(), Errno> {
+pub(crate) fn seize(tid: i32, options: usize) -> Result<(), Errno> {
     ptrace(SEIZE, tid, 0, options).map(drop)
 }
 
@@ -75,12 +76,16 @@ pub(super) fn interrupt(tid: i32) -> Result<(), Errno> {
 }
 
 /// Lets a stopped thread of a stopped process be, until SIGCONT.
-pub(super) fn listen(tid: i32) -> Result<(), Errno> {
+pub(crate) fn listen(tid: i32) -> Result<(), Errno> {
     ptrace(LISTEN, tid, 0, 0).map(drop)
 }
 
 pub(super) fn step(tid: i32) -> Result<(), Errno> {
     ptrace(SINGLESTEP, tid, 0, 0).map(drop)
+}
+
+pub(crate) fn resume(tid: i32, signal: i32) -> Result<(), Errno> {
+    ptrace(CONT, tid, 0, signal as usize).map(drop)
 }
 
 pub(super) fn run_to_syscall(tid: i32, signal: i32) -> Result<(), Errno> {
@@ -92,13 +97,13 @@ pub(super) fn detach(tid: i32, signal: i32) -> Result<(), Errno> {
 }
 
 #[allow(unsafe_code)]
-pub(super) fn regs(tid: i32) -> Result<Regs, Errno> {
+pub(crate) fn regs(tid: i32) -> Result<Regs, Errno> {
     // SAFETY: plain numbers, for which all zeros are valid.
     let mut regs: Regs = unsafe { std::mem::zeroed() };
     ptrace(GETREGS, tid, 0, &raw mut regs as usize).map(|_| regs)
 }
 
-pub(super) fn set_regs(tid: i32, regs: &Regs) -> Result<(), Errno> {
+pub(crate) fn set_regs(tid: i32, regs: &Regs) -> Result<(), Errno> {
     ptrace(SETREGS, tid, 0, std::ptr::from_ref(regs) as usize).map(drop)
 }
 
@@ -156,7 +161,7 @@ pub(super) fn signal_thread(pid: i32, tid: i32, signal: i32) {
 /// Looks, without blocking, whether `tid` (or any traced thread, for `None`) has stopped. Never
 /// collects an exit: if the process is our child, that belongs to the code that started it.
 #[allow(unsafe_code)]
-pub(super) fn wait(tid: Option<i32>) -> Result<Seen, Errno> {
+pub(crate) fn wait(tid: Option<i32>) -> Result<Seen, Errno> {
     let (kind, id) = tid.map_or((libc::P_ALL, 0), |tid| (libc::P_PID, tid as libc::id_t));
     let flags = libc::WSTOPPED | libc::WNOHANG | libc::__WALL | libc::__WNOTHREAD;
     // SAFETY: plain numbers, for which all zeros are valid.
@@ -184,10 +189,26 @@ fn stop(status: c_int) -> Stop {
     }
 }
 
-/// Collects a thread that is known to be dead (never a process: pass no thread-group leader). A
+/// Waits until a thread that this one traces stops or ends, and collects neither event. Returns its
+/// number, and whether it has ended.
+#[allow(unsafe_code)]
+pub(crate) fn peek() -> Result<(i32, bool), Errno> {
+    let flags = libc::WEXITED | libc::WSTOPPED | libc::WNOWAIT | libc::__WALL | libc::__WNOTHREAD;
+    // SAFETY: plain numbers, for which all zeros are valid; the pointer is live, and a successful
+    // waitid sets the pid.
+    unsafe {
+        let mut info: siginfo_t = std::mem::zeroed();
+        match libc::waitid(libc::P_ALL, 0, &raw mut info, flags) {
+            -1 => Err(errno()),
+            _ => Ok((info.si_pid(), !matches!(info.si_code, libc::CLD_TRAPPED | libc::CLD_STOPPED))),
+        }
+    }
+}
+
+/// Collects a thread that is known to be dead (never a child of ours: that is for its starter). A
 /// traced dead thread would hold up an `exec` of its process.
 #[allow(unsafe_code)]
-pub(super) fn bury(tid: i32) {
+pub(crate) fn bury(tid: i32) {
     let flags = libc::WEXITED | libc::WNOHANG | libc::__WALL | libc::__WNOTHREAD;
     // SAFETY: plain numbers, for which all zeros are valid; the pointer is live.
     unsafe {
