@@ -288,14 +288,17 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
                 restarts::examine(trial, clock, record).await;
             }
         };
-        tokio::select! {
+        let has_finished = tokio::select! {
             biased;
-            _ = trial.defendant.lost_node() => {}
-            () = recovery => {}
+            _ = trial.defendant.lost_node() => false,
+            () = recovery => true,
             () = interrupted(&mut interrupt) => {
                 record.interrupted = true;
-                worker::note_cut_short(&shared);
+                false
             }
+        };
+        if !has_finished {
+            worker::note_cut_short(&shared);
         }
     }
     // A replay of selected operations leaves the others out on purpose.

@@ -67,14 +67,17 @@ impl Generator for Sets {
     }
 
     fn completed(&mut self, _: u64, op: &Op, ret: &Ret) {
-        let (key, elements) = match (op, ret) {
-            (Op::Add { key, value }, _) => (key, std::slice::from_ref(value)),
-            (Op::Read { key, .. }, Ret::Value(Value::List(elements))) => (key, &elements[..]),
+        let (key, confirmed) = match (op, ret) {
+            (Op::Add { key, value }, _) => {
+                self.unconfirmed.remove(value);
+                (key, vec![value.clone()])
+            }
+            (Op::Read { key, .. }, Ret::Value(Value::List(all))) => {
+                (key, all.iter().filter_map(|element| self.unconfirmed.take(element)).collect())
+            }
             _ => return,
         };
-        for element in elements.iter().filter_map(|element| self.unconfirmed.take(element)) {
-            self.known.entry(key.clone()).or_default().push(element);
-        }
+        self.known.entry(key.clone()).or_default().extend(confirmed);
     }
 
     fn final_ops(&self) -> Vec<Op> {

@@ -133,6 +133,7 @@ pub fn bank(options: BankOptions) -> impl Checker {
             }
             findings.stat("reads", reads);
             if options.end {
+                finals.doubt_missing(findings);
                 findings.stat("reads_before", looked);
                 findings.stat("wrong_before", wrong);
             }

@@ -98,6 +98,10 @@ pub fn log() -> impl Checker {
             }
             log.sends_that_went_back(key, findings);
         }
+        // Jepsen's consumers poll until they run dry, and may fail on the way.
+        if !consumers.are_used() {
+            finals.doubt_missing(findings);
+        }
         findings.stat("sent", sent);
         findings.stat("shown", shown);
         if shown == 0 {
