@@ -29,12 +29,11 @@ pub(crate) async fn failure(
     if is_permanent(why) {
         return Some(why.to_owned());
     }
-    for death in cluster.deaths().await {
-        let name = death.split([' ', ':']).next().unwrap_or_default();
+    let has_deaths = !cluster.deaths().await.is_empty();
+    for other in cluster.uncut().iter().filter(|_| has_deaths) {
+        let Some(death) = cluster.death_of(&other.name) else { continue };
         // This node may be waiting for the one that exited.
-        if name == &*node.name
-            || !cluster.is_simulated() && matches!(cluster.state(&name.into()).await, NodeState::Dead(_))
-        {
+        if other.name == node.name || matches!(cluster.state(&other.name).await, NodeState::Dead(_)) {
             return Some(death);
         }
     }

@@ -52,6 +52,11 @@ pub(super) struct Attached {
 }
 
 impl Attached {
+    /// Why a node cannot be followed any more, if so.
+    fn loss(&self, i: usize) -> Option<String> {
+        Some(format!("{}: {}", self.followers[i].first.node, self.account(i).lost?))
+    }
+
     pub(super) fn new(
         &Deployment { heal, extends_heal, .. }: &Deployment,
         interrupt: Interrupt,
@@ -266,9 +271,13 @@ impl Processes for Attached {
     }
 
     async fn deaths(&self) -> Vec<String> {
-        let lost = |i: usize| Some(format!("{}: {}", self.followers[i].first.node, self.account(i).lost?));
-        let lost: Vec<String> = (0..self.followers.len()).filter_map(lost).collect();
+        let lost: Vec<String> = (0..self.followers.len()).filter_map(|i| self.loss(i)).collect();
         [self.deaths.all(), lost].concat()
+    }
+
+    fn death_of(&self, node: &nemesis::NodeName) -> Option<String> {
+        let i = self.followers.iter().position(|follower| *follower.first.node == **node)?;
+        self.deaths.of(node).or_else(|| self.loss(i))
     }
 
     fn is_orchestrated(&self) -> bool {
