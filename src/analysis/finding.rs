@@ -3,6 +3,7 @@
 
 mod circumstances;
 mod name;
+mod shorten;
 
 use crate::{
     adapter::exchange::Exchange,
@@ -75,7 +76,7 @@ pub(crate) struct Run<'a> {
     pub(crate) faults: Vec<Interval>,
 }
 
-/// Adds findings to the anomalies of a verdict.
+/// Adds findings to the anomalies of a verdict, and shortens its long values.
 pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<'_>>) {
     // A user's checker may name operations that do not exist.
     let get = |id: usize| (id < all.len()).then(|| all.get(id));
@@ -83,13 +84,14 @@ pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<
     let lost: Vec<Operation> =
         lost.into_iter().flatten().filter_map(get).filter(name::is_acknowledged_write).collect();
     let related = name::related(verdict, all);
+    let crashes: Vec<u64> = run.iter().flat_map(|run| &run.faults).filter_map(Interval::crash).collect();
     let mut cases = Vec::new();
     for (index, anomaly) in verdict.anomalies.iter().enumerate().take(EXPLAINED) {
         let origin = anomaly.details["origin"].as_u64().map(|id| id as usize);
         let ids: BTreeSet<usize> = anomaly.operations.iter().copied().chain(origin).collect();
         let omitted = ids.len().saturating_sub(ROWS);
         let operations: Vec<Operation> = ids.into_iter().skip(omitted).filter_map(get).collect();
-        cases.push((name::of(verdict, anomaly, &operations, &related), operations, omitted, index));
+        cases.push((name::of(verdict, anomaly, &operations, &related, &crashes), operations, omitted, index));
     }
     cases.sort_by_key(|(name, operations, ..)| (name.clarity, operations.len()));
     let wanted: BTreeSet<Invocation> =
@@ -129,6 +131,7 @@ pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<
             details[FIELD] = json!(finding);
         }
     }
+    shorten::verdict(verdict);
 }
 
 fn row(o: &Operation, exchanges: &BTreeMap<Invocation, Exchange>) -> Row {

@@ -38,6 +38,13 @@ impl Interval {
         self.end_ns > self.start_ns && self.error.is_none()
     }
 
+    /// When it began, if it ends a node's process.
+    pub(super) fn crash(&self) -> Option<u64> {
+        const CRASHES: [&str; 7] =
+            ["kill", "stop", "restart", "power-failure", "torn-write", "wipe", "delete-pod"];
+        (self.error.is_none() && CRASHES.contains(&self.kind.as_str())).then_some(self.start_ns)
+    }
+
     /// A clause such as `n1 was isolated`.
     fn state(&self) -> String {
         let Interval { kind, on, .. } = self;

@@ -14,12 +14,19 @@ pub(super) struct Name {
     pub(super) clarity: u8,
 }
 
-pub(super) fn of(verdict: &Verdict, anomaly: &Anomaly, shown: &[Operation], related: &[Operation]) -> Name {
+/// `crashes` are the times at which faults ended processes.
+pub(super) fn of(
+    verdict: &Verdict,
+    anomaly: &Anomaly,
+    shown: &[Operation],
+    related: &[Operation],
+    crashes: &[u64],
+) -> Name {
     let name = anomaly.name.as_str();
     let model = verdict.stats.get("model").and_then(Json::as_str);
     let usual = match name {
         "not-linearizable" if matches!(model, Some("register" | "cas-register" | "kv")) => {
-            of_register(anomaly, shown, related)
+            of_register(anomaly, shown, related, crashes)
         }
         "lost" if anomaly.details["acknowledged"] == false => Some("Lost unacknowledged write"),
         "lost" if shown.iter().any(is_acknowledged_write) => Some(LOST_WRITE),
@@ -99,7 +106,7 @@ fn written(o: &Operation) -> Option<&Value> {
 }
 
 /// The operations outside the counterexamples that decide their names: writes of the values that
-/// were observed, appends, and final reads. One pass, since a history may be huge.
+/// were observed, appends, final reads, and what was observed after an empty key. One pass, since a history may be huge.
 pub(super) fn related(verdict: &Verdict, all: Operations<'_>) -> Vec<Operation> {
     let ids = verdict.anomalies.iter().filter(|anomaly| anomaly.name == "not-linearizable");
     let ids = ids
@@ -113,13 +120,19 @@ pub(super) fn related(verdict: &Verdict, all: Operations<'_>) -> Vec<Operation> 
         offenders.iter().filter(|offender| offender.op.key() == o.op.key()).any(|offender| {
             written(o) == observed(offender)
                 || matches!(o.op, Op::Append { .. })
+                || observed(offender) == Some(&Value::Nil) && observed(o).is_some() && o.call > offender.call
                 || o.meta.phase.as_deref() == Some("final")
         })
     };
     all.iter().filter(matters).collect()
 }
 
-fn of_register(anomaly: &Anomaly, shown: &[Operation], related: &[Operation]) -> Option<&'static str> {
+fn of_register(
+    anomaly: &Anomaly,
+    shown: &[Operation],
+    related: &[Operation],
+    crashes: &[u64],
+) -> Option<&'static str> {
     let offender = shown.iter().find(|o| anomaly.details["operation"] == o.id)?;
     let (seen, end) = (observed(offender)?, offender.ret?);
     let of_key: Vec<Operation> =
@@ -158,23 +171,33 @@ fn of_register(anomaly: &Anomaly, shown: &[Operation], related: &[Operation]) ->
         .peekable();
     let rewritten = of_key.iter().any(|o| written(o) == Some(seen) && o.call > end);
     let permanent = finals.peek().is_some() && finals.all(|value| value == seen) && !rewritten;
+    // A crash emptied the key, and its value never came back. Later writes may hide that from the final reads.
+    let value = written(newer).or(observed(newer));
+    let is_wiped = *seen == Value::Nil
+        && crashes.iter().any(|crash| (newer.call..end).contains(crash))
+        && !of_key.iter().any(|o| o.call > offender.call && observed(o) == value);
     Some(match written(newer) {
         Some(_) if replaces(offender) => LOST_UPDATE,
         Some(_) if permanent => LOST_WRITE,
+        _ if is_wiped => LOST_WRITE,
         _ => STALE_READ,
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::analysis::finding::{Finding, note, ranked};
+    use crate::analysis::finding::{Finding, Run, note, ranked};
     use checkers::{Budget, Entry, Settings, edn, formats};
 
     fn title(checker: &str, text: &str) -> String {
+        title_in(None, checker, text)
+    }
+
+    fn title_in(run: Option<&Run<'_>>, checker: &str, text: &str) -> String {
         let history = edn::read(text.as_bytes(), &formats::Options::default()).unwrap();
         let checker = Entry::find(checker).unwrap().build(&Settings::default()).unwrap();
         let mut verdict = checker.check(&history, &Budget::unlimited());
-        note(&mut verdict, history.paired().unwrap(), None);
+        note(&mut verdict, history.paired().unwrap(), run);
         Finding::of(ranked(&verdict)[0]).unwrap().title
     }
 
@@ -197,6 +220,24 @@ mod tests {
         ] {
             assert_eq!(title("linearizable", &history.join(" ")), expected, "{history:?}");
         }
+    }
+
+    #[test]
+    fn a_key_that_a_crash_emptied_for_good_is_a_lost_write() {
+        let under = |kind: &str, last_read: &str| {
+            let fault = serde_json::json!({"kind": kind, "on": "n1", "start_ns": 15, "end_ns": 18});
+            let run =
+                Run { directory: None, nodes: &[], faults: vec![serde_json::from_value(fault).unwrap()] };
+            let events =
+                [(0, "write", "1"), (20, "read", "nil"), (30, "read", last_read)].map(|(at, f, value)| {
+                    let event =
+                        |kind, at| format!("{{:process 0 :type :{kind} :f :{f} :value {value} :time {at}}}");
+                    [event("invoke", at + 1), event("ok", at + 5)].join("\n")
+                });
+            title_in(Some(&run), "linearizable", &events.join("\n"))
+        };
+        assert_eq!(under("delete-pod", "nil"), "Lost write");
+        assert_eq!([under("delete-pod", "1"), under("partition", "nil")], ["Stale read"; 2]);
     }
 
     #[test]
