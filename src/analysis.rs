@@ -1,8 +1,10 @@
 //! Turns a recorded run into a verdict: checkers, guards and objectives. Start with [`judge`].
 
+pub(crate) mod anomalies;
 pub(crate) mod coverage;
 mod declared_guards;
 mod digest;
+pub(crate) mod errors;
 pub(crate) mod fault_warnings;
 pub(crate) mod finding;
 pub mod guards;

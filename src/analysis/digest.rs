@@ -6,6 +6,7 @@
 
 use super::{
     coverage::Served,
+    errors::ErrorCounts,
     judge::{Tallies, bounded, read_history},
     stream::{self, Stream},
 };
@@ -35,12 +36,13 @@ pub(super) struct Figures {
     pub(super) by_operation: Map<String, Tallies>,
     pub(super) served: Served,
     pub(super) performance: Analyser,
+    pub(super) errors: ErrorCounts,
 }
 
 impl Figures {
     fn new(record: &Record) -> Figures {
-        let (all, by_operation, performance) = Default::default();
-        Figures { all, by_operation, served: Served::new(record), performance }
+        let (all, by_operation, performance, errors) = Default::default();
+        Figures { all, by_operation, served: Served::new(record), performance, errors }
     }
 
     fn add(&mut self, operation: &Operation) {
@@ -54,6 +56,7 @@ impl Figures {
         // Warming up and final reads are no load.
         if operation.meta.phase.is_none() {
             self.performance.add(operation);
+            self.errors.add(operation);
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::{
     analysis::{
         coverage::Coverage,
         digest::Contents,
-        finding,
+        errors, finding,
         guards::{Guard, GuardKind, leader_never_replaced},
         objectives,
         program::Program,
@@ -319,6 +319,9 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
     }
     let all = verdicts.into_iter().chain(assessed).chain([Guard::verdict(&guards)]);
     let mut checkers: Map<String, Verdict> = all.map(|verdict| (verdict.checker.clone(), verdict)).collect();
+    if let Some(verdict) = checkers.get_mut(errors::CHECKER) {
+        figures.errors.store(verdict);
+    }
     if let Some(command) = plan.scenario.check_command() {
         let verdict =
             Program { command, history: file, limit: bounds.check.0 }.check(&history, &Budget::unlimited());

@@ -8,14 +8,21 @@ use std::str::FromStr;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Goal {
-    pub(crate) latency: Vec<LatencyObjective>,
+    pub(crate) latency: Vec<Bound>,
     /// In operations per second.
     pub(crate) rate: Option<f64>,
 }
 
-/// One objective as a flag gives it: `p99=50ms` or `write:p99.9=1s`.
+/// A limit on one percentile. A flag gives it as `p99=50ms` or `write:p99.9=1s`.
 #[derive(Clone, Debug)]
-pub(crate) struct Bound(pub(crate) LatencyObjective);
+pub(crate) struct Bound {
+    pub(super) operation: Option<String>,
+    path: Option<String>,
+    from: LatencyFrom,
+    /// 100 for the maximum.
+    percentile: f64,
+    limit: Span,
+}
 
 impl FromStr for Bound {
     type Err = String;
@@ -23,35 +30,38 @@ impl FromStr for Bound {
     fn from_str(text: &str) -> Result<Bound, String> {
         let wrong = || {
             format!(
-                "`{text}` is not a latency objective; write p99=50ms or write:p99=50ms, with p50, p90, p99, p99.9 or max"
+                "`{text}` is not a latency objective; write p99=50ms or write:p99=50ms, with any percentile or max"
             )
         };
         let (name, limit) = text.split_once(['=', '<']).ok_or_else(wrong)?;
         let (operation, name) = name.rsplit_once(':').map_or((None, name), |(f, name)| (Some(f), name));
-        let mut objective =
-            LatencyObjective { operation: operation.map(str::to_owned), ..Default::default() };
-        *match name.trim() {
-            "p50" => &mut objective.p50,
-            "p90" => &mut objective.p90,
-            "p99" => &mut objective.p99,
-            "p99.9" | "p999" => &mut objective.p999,
-            "max" => &mut objective.max,
-            _ => return Err(wrong()),
-        } = Some(limit.trim_start_matches('=').parse()?);
-        Ok(Bound(objective))
+        let percentile = match name.trim() {
+            "max" => Some(100.0),
+            "p999" => Some(99.9),
+            name => name.strip_prefix('p').and_then(|number| number.parse().ok()),
+        };
+        Ok(Bound {
+            operation: operation.map(str::to_owned),
+            path: None,
+            from: LatencyFrom::default(),
+            percentile: percentile.filter(|at| *at > 0.0 && *at <= 100.0).ok_or_else(wrong)?,
+            limit: limit.trim_start_matches('=').parse()?,
+        })
     }
 }
 
-/// The name, the quantile and the limit of each bound.
-pub(super) fn bounds(o: &LatencyObjective) -> impl Iterator<Item = (&'static str, f64, Span)> {
-    let all = [
-        ("p50", 0.5, o.p50),
-        ("p90", 0.9, o.p90),
-        ("p99", 0.99, o.p99),
-        ("p99.9", 0.999, o.p999),
-        ("max", 1.0, o.max),
-    ];
-    all.into_iter().filter_map(|(name, quantile, limit)| Some((name, quantile, limit?)))
+/// The bounds of an objective in a test file.
+pub(super) fn bounds(o: &LatencyObjective) -> impl Iterator<Item = Bound> {
+    let all = [(50.0, o.p50), (90.0, o.p90), (99.0, o.p99), (99.9, o.p999), (100.0, o.max)];
+    all.into_iter().filter_map(|(percentile, limit)| {
+        Some(Bound {
+            operation: o.operation.clone(),
+            path: o.path.clone(),
+            from: o.from,
+            percentile,
+            limit: limit?,
+        })
+    })
 }
 
 /// A quantile over all requests, of which the `unserved` ones rank last. `None` if it is among those.
@@ -64,15 +74,11 @@ impl Goal {
     /// Whether the latency objectives hold for these series, each with its unserved requests. `None` if
     /// there are no objectives, or one has no operations and no other is missed.
     pub(super) fn is_met_by(&self, measured: &[(&Series, u64)]) -> Option<bool> {
-        let holds = |objective: &LatencyObjective| {
-            let is_meant = |series: &Series| series.f == objective.operation && series.path == objective.path;
+        let holds = |bound: &Bound| {
+            let is_meant = |series: &Series| series.f == bound.operation && series.path == bound.path;
             let (series, unserved) = measured.iter().find(|(series, _)| is_meant(series))?;
-            let latency =
-                if objective.from == LatencyFrom::Call { &series.service } else { &series.response };
-            let within = |(_, at, limit): (_, f64, Span)| {
-                quantile(latency, *unserved, at).is_some_and(|ns| ns <= limit.0)
-            };
-            Some(bounds(objective).all(within))
+            let latency = if bound.from == LatencyFrom::Call { &series.service } else { &series.response };
+            Some(quantile(latency, *unserved, bound.percentile / 100.0).is_some_and(|ns| ns <= bound.limit.0))
         };
         let all: Vec<Option<bool>> = self.latency.iter().map(holds).collect();
         if all.contains(&Some(false)) { Some(false) } else { all.into_iter().min()? }
@@ -80,16 +86,13 @@ impl Goal {
 
     /// The latency objectives in words.
     pub(super) fn words(&self) -> Option<String> {
-        let each = |objective: &LatencyObjective| {
-            let of: String =
-                objective.operation.iter().chain(&objective.path).map(|part| format!("{part} ")).collect();
-            let service = if objective.from == LatencyFrom::Call { "service time " } else { "" };
-            bounds(objective)
-                .map(|(name, _, limit)| format!("{of}{service}{name} ≤ {limit}"))
-                .collect::<Vec<_>>()
+        let each = |Bound { operation, path, from, percentile, limit }: &Bound| {
+            let of: String = operation.iter().chain(path).map(|part| format!("{part} ")).collect();
+            let service = if *from == LatencyFrom::Call { "service time " } else { "" };
+            let name = if *percentile < 100.0 { format!("p{percentile}") } else { "max".to_owned() };
+            format!("{of}{service}{name} ≤ {limit}")
         };
-        Some(self.latency.iter().flat_map(each).collect::<Vec<_>>().join(", "))
-            .filter(|words| !words.is_empty())
+        Some(self.latency.iter().map(each).collect::<Vec<_>>().join(", ")).filter(|words| !words.is_empty())
     }
 }
 
@@ -99,10 +102,11 @@ mod tests {
 
     #[test]
     fn objectives_are_read_or_refused() {
-        let words = |text: &str| Goal { latency: vec![text.parse::<Bound>().ok()?.0], rate: None }.words();
+        let words = |text: &str| Goal { latency: vec![text.parse::<Bound>().ok()?], rate: None }.words();
         assert_eq!(words("p99=50ms").unwrap(), "p99 ≤ 50ms");
         assert_eq!(words("write:p99.9<=1s").unwrap(), "write p99.9 ≤ 1s");
-        assert_eq!(["p98=1s", "p99", "p99=50", "50ms"].map(words), [None, None, None, None]);
+        assert_eq!(words("p95=1s").unwrap(), "p95 ≤ 1s");
+        assert_eq!(["p101=1s", "p99", "p99=50", "50ms"].map(words), [None, None, None, None]);
     }
 
     #[test]

@@ -39,6 +39,7 @@ fn outcome(step: &Step) -> String {
     let outcome = match (step.valid, step.sustained, step.meets_objective) {
         (Validity::Invalid, ..) => "INVALID",
         (Validity::Unknown, ..) => "unknown",
+        (_, false, _) if step.limited_by_errors => "errors",
         (_, false, _) => "saturated",
         (_, _, Some(false)) => "too slow",
         _ => "ok",
@@ -72,6 +73,11 @@ fn findings(curve: &Curve) -> Vec<String> {
         all.extend((!curve.saturated).then(|| "The system was not saturated.".to_owned()));
     }
     all.extend(
+        curve.steps.iter().find(|step| step.limited_by_errors).map(|step| {
+            format!("Errors kept {}/s from being sustained{}", per_second(step.rate), errors(step))
+        }),
+    );
+    all.extend(
         curve
             .tester_limit
             .iter()
@@ -82,6 +88,12 @@ fn findings(curve: &Curve) -> Vec<String> {
         all.push(format!("Highest sustained rate{within}: {best} per second."));
     }
     all
+}
+
+/// The end of a sentence, with the most frequent errors of a step.
+fn errors(step: &Step) -> String {
+    let all: Vec<String> = step.errors.iter().take(3).map(ToString::to_string).collect();
+    if all.is_empty() { ".".to_owned() } else { format!(". Most frequent: {}", all.join("; ")) }
 }
 
 fn footnotes(curve: &Curve) -> Vec<String> {
@@ -95,7 +107,11 @@ fn footnotes(curve: &Curve) -> Vec<String> {
             step.reason.as_deref().unwrap_or_default()
         )
     });
-    limited.into_iter().chain(unknown).collect()
+    // The findings name the errors of a step that they limited.
+    let with_errors = curve.steps.iter().rfind(|step| !step.errors.is_empty() && !step.limited_by_errors);
+    let with_errors =
+        with_errors.map(|step| format!("At {}/s there were errors{}", per_second(step.rate), errors(step)));
+    limited.into_iter().chain(unknown).chain(with_errors).collect()
 }
 
 fn percentiles(of: &Percentiles) -> impl Iterator<Item = String> {
@@ -230,7 +246,7 @@ pub(crate) fn page(s: &Summary) -> String {
         section {
             h2 { "Latency against throughput" }
             (latencies(&all))
-            p.quiet { "Each point is a run whose history passed the checkers; hollow ones are beyond saturation. " (METHOD.replace('`', "")) }
+            p.quiet { "Each point is a run whose history passed the checkers; hollow ones were not sustained. " (METHOD.replace('`', "")) }
         }
         @for curve in &s.curves { (details(curve)) }
         details open { summary { "Files" } ul.files { @for file in [FILE, "junit.xml", HISTOGRAMS] { li { a href=(file) { (file) } } } } }
@@ -260,7 +276,21 @@ pub(crate) fn junit(s: &Summary) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::{Goal, summary::tests::summary};
+    use crate::{
+        analysis::errors::FrequentError,
+        bench::{Goal, summary::tests::summary},
+    };
+
+    #[test]
+    fn errors_are_named_and_are_neither_saturation_nor_a_capacity() {
+        let errors = vec![FrequentError { error: "503 quota".to_owned(), count: 5 }];
+        let step = Step { limited_by_errors: true, errors, ..Step::example(100.0, 95.0, 0.001) };
+        let s = summary(&[step], Goal::default());
+        for report in [text(&s, Path::new("store")), page(&s)] {
+            assert!(report.contains("5 × 503 quota"), "{report}");
+            assert!(!report.contains("saturated") && !report.contains("Capacity"), "{report}");
+        }
+    }
 
     #[test]
     fn text_page_and_junit_report_a_missed_goal() {

@@ -69,7 +69,7 @@ pub(super) fn next(steps: &[Step], rates: &Rates, limits: &Limits) -> Option<Loa
     let repeats = || steps.windows(2).filter(|pair| pair[0].rate == pair[1].rate);
     let helped = |pair: &[Step]| pair[1].sustained || pair[1].throughput > GAIN * pair[0].throughput;
     let most = *limits.clients.end();
-    if let Some(last) = steps.last().filter(|last| !last.sustained && last.clients < most)
+    if let Some(last) = steps.last().filter(|last| last.is_saturated() && last.clients < most)
         && repeats().all(helped)
     {
         return Some(Load { rate: last.rate, clients: most.min(4 * last.clients) });

@@ -2,7 +2,12 @@
 
 use super::{goal::quantile, search::Load, subject::Subject};
 use crate::{
-    analysis::{judge::Results, stream::Stream, verdict},
+    analysis::{
+        errors::{ErrorCounts, FrequentError},
+        judge::Results,
+        stream::Stream,
+        verdict,
+    },
     report::summary,
     runner::resources::{CLIENTS, Resources, TESTER},
 };
@@ -35,6 +40,12 @@ pub(crate) struct Step {
     /// Successful operations per second.
     pub(crate) throughput: f64,
     pub(crate) sustained: bool,
+    /// Whether errors kept it from being sustained, without a backlog.
+    #[serde(default)]
+    pub(crate) limited_by_errors: bool,
+    /// The most frequent ones.
+    #[serde(default)]
+    pub(crate) errors: Vec<FrequentError>,
     /// `None` without a latency objective, or without operations that it applies to.
     pub(crate) meets_objective: Option<bool>,
     /// Why the tester may have limited it.
@@ -99,6 +110,7 @@ struct Window {
     from: u64,
     to: u64,
     analyser: Analyser,
+    errors: ErrorCounts,
     /// Successes that were completed between those times, whenever they were due.
     completed: u64,
     /// The latencies of the first and of the last third.
@@ -113,6 +125,7 @@ impl Window {
             from,
             to,
             analyser: Analyser::default(),
+            errors: ErrorCounts::default(),
             completed: 0,
             ends: Default::default(),
             waits: Vec::new(),
@@ -125,6 +138,7 @@ impl Window {
         self.completed += u64::from(ret.is_some_and(|ret| (self.from..self.to).contains(&ret)));
         if (self.from..self.to).contains(&due) {
             self.analyser.add(operation);
+            self.errors.add(operation);
             if let third @ (0 | 2) = 3 * (due - self.from) / (self.to - self.from) {
                 self.ends[third as usize / 2].extend(ret.map(|ret| ret.saturating_sub(due)));
                 self.waits.extend((third == 2).then(|| operation.call.saturating_sub(due)));
@@ -177,6 +191,9 @@ impl Step {
         let (total, seconds) = (&performance.total, subject.step_time.0.as_secs_f64());
         let due = asked(total) + record.dropped_arrivals;
         let sustained = !is_behind && unserved(total) as f64 <= UNSERVED * due as f64;
+        // Under overload requests time out or wait. Without any success in the end, no backlog shows.
+        let is_refused = window.ends[1].is_empty() && total.fail > total.info;
+        let limited_by_errors = !sustained && (is_refused || !is_behind && record.dropped_arrivals == 0);
         // Overload is what a benchmark looks for.
         let valid = verdict::validity(results.checkers.values(), |guard| guard.kind.is_underserved());
         let step = Step {
@@ -187,6 +204,8 @@ impl Step {
             offered: due as f64 / seconds,
             throughput: window.completed as f64 / seconds,
             sustained,
+            limited_by_errors,
+            errors: window.errors.most_frequent(),
             meets_objective: subject.goal.is_met_by(&series),
             tester_limit: tester_limit(
                 &record.resources,
@@ -203,6 +222,11 @@ impl Step {
     /// Whether its figures may be used.
     pub(super) fn counts(&self) -> bool {
         self.valid == Validity::Valid
+    }
+
+    /// Whether more was offered than the system could work off.
+    pub(super) fn is_saturated(&self) -> bool {
+        !self.sustained && !self.limited_by_errors
     }
 
     /// Whether it counts, was sustained and missed no objective.
@@ -234,6 +258,8 @@ impl Step {
             offered: rate,
             throughput,
             sustained: throughput >= rate,
+            limited_by_errors: false,
+            errors: vec![],
             meets_objective: None,
             tester_limit: None,
             latency: vec![all],

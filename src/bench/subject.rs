@@ -187,18 +187,19 @@ fn goal_of(test: &Scenario, flags: &Goal, has_fault: bool) -> Result<Goal> {
     let Objectives { latency, answers_per_second, .. } = test.objectives.clone();
     let others =
         Objectives { latency: Default::default(), answers_per_second: None, ..test.objectives.clone() };
-    let mut latency = if flags.latency.is_empty() { latency.0 } else { flags.latency.clone() };
+    let of_test = if flags.latency.is_empty() { latency.0 } else { vec![] };
     let applies = |objective: &LatencyObjective| {
         objective.operation.as_deref() != Some(LatencyObjective::STABLE)
             && objective.faults.is_none_or(|faults| has_fault == (faults == LatencyFaults::InForce))
             && goal::bounds(objective).next().is_some()
     };
-    if !others.is_none() || !latency.iter().all(applies) {
+    if !others.is_none() || !of_test.iter().all(applies) {
         notice(
             "of `objectives`, only throughput and the latencies of a step's requests are checked".to_owned(),
         );
     }
-    latency.retain(applies);
+    let of_test = of_test.iter().filter(|objective| applies(objective)).flat_map(goal::bounds);
+    let latency: Vec<_> = of_test.chain(flags.latency.iter().cloned()).collect();
     let sent = test.operations();
     match latency.iter().flat_map(|objective| &objective.operation).find(|f| !sent.contains(&f.as_str())) {
         Some(f) => Err(anyhow!("an objective is for `{f}`, but the workload sends only {}", sent.join(", "))),

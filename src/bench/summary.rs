@@ -30,7 +30,7 @@ pub(crate) struct Curve {
     /// The latency objectives, in words.
     pub(crate) objective: Option<String>,
     pub(crate) required_rate: Option<f64>,
-    /// The highest throughput of a valid step.
+    /// The highest throughput of a valid step, unless errors limited all of them.
     pub(crate) capacity: Option<f64>,
     /// The median service time at the lowest rate.
     pub(crate) service_time_ns: Option<u64>,
@@ -114,9 +114,10 @@ impl Curve {
             (None, None) => Validity::Valid,
         };
         let overloaded =
-            counted().filter(|step| !step.sustained).max_by(|a, b| a.throughput.total_cmp(&b.throughput));
+            counted().filter(|step| step.is_saturated()).max_by(|a, b| a.throughput.total_cmp(&b.throughput));
         // A system that gives wrong answers has no capacity.
         let is_correct = valid != Validity::Invalid;
+        let only_errors = counted().all(|step| step.limited_by_errors);
         Curve {
             name: subject.name.clone(),
             valid,
@@ -125,10 +126,10 @@ impl Curve {
             conditions: subject.words(),
             objective,
             required_rate,
-            capacity: peak.map(|step| step.throughput).filter(|_| is_correct),
+            capacity: peak.map(|step| step.throughput).filter(|_| is_correct && !only_errors),
             service_time_ns,
             best_rate: best_rate.filter(|_| is_correct),
-            saturated: steps.last().is_some_and(|step| !step.sustained),
+            saturated: steps.last().is_some_and(|step| step.is_saturated()),
             tester_limit: overloaded.and_then(|step| tester_limit(step, service_time_ns)),
             superseded: all
                 .iter()

@@ -105,10 +105,7 @@ impl Args {
             warm_up: self.warm_up,
             link_delay: self.link_delay,
             fault: self.fault.clone(),
-            goal: Goal {
-                latency: self.objective.iter().map(|bound| bound.0.clone()).collect(),
-                rate: self.min_rate,
-            },
+            goal: Goal { latency: self.objective.clone(), rate: self.min_rate },
             seed: self.seed.or(first.scenario.seed).unwrap_or_else(fresh_seed),
         };
         let highest = self.rates.iter().copied().reduce(f64::max).or(self.max_rate);

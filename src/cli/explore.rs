@@ -9,7 +9,8 @@ use super::{
     runtime,
 };
 use crate::{
-    diagnostic::{Diagnostic, notice},
+    analysis::anomalies,
+    diagnostic::{Diagnostic, did_you_mean, notice},
     exit,
     explore::{
         Settings, Subject, explore, report,
@@ -91,6 +92,12 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         Subject::new(&load, args.selection.test.is_some(), &args.workload, &args.faults).or_arguments()?;
     if let Some(why) = subject.test().shares_nodes().filter(|_| args.jobs.get() > 1) {
         return Err(anyhow!("`--jobs` must be 1: {why}")).or_arguments();
+    }
+    if let Some(known) = anomalies::names(subject.test())
+        && let Some(name) = args.ignore.iter().find(|name| !known.contains(&name.as_str()))
+    {
+        let hint = did_you_mean(name, &known);
+        return Err(anyhow!("`--ignore {name}` names no anomaly and no checker{hint}")).or_arguments();
     }
     let settings = Settings {
         budget: args.budget.0,

@@ -9,6 +9,7 @@
 
 use super::{columns::Table, count, ms, points, replicas, seconds, words};
 use crate::analysis::{
+    errors::{self, FrequentError},
     finding::{Finding, ranked},
     judge::{Results, Tallies},
     restarts,
@@ -180,6 +181,10 @@ fn reasons(r: &Results) -> Vec<String> {
     if let Some(coverage) = &r.coverage {
         all.push(format!("{}.", coverage.words()));
     }
+    // Under faults, errors are expected unless they have cost the verdict.
+    if r.valid == Validity::Unknown || r.record.all_faults().is_empty() {
+        all.extend(frequent_errors(r).first().map(|error| format!("Most frequent error: {error}")));
+    }
     let passed = r.checkers.values().filter(|verdict| verdict.validity == Validity::Valid);
     let weaker = passed.filter_map(|verdict| verdict.stats.get("still_holds")?["words"].as_str()).next();
     all.extend(weaker.map(|words| format!("The system does not claim linearizability: {words}.")));
@@ -297,6 +302,10 @@ fn replicas(r: &Results) -> Vec<Part<'static>> {
     parts
 }
 
+fn frequent_errors(r: &Results) -> Vec<FrequentError> {
+    r.checkers.get(errors::CHECKER).map(errors::stored).unwrap_or_default()
+}
+
 fn operations(r: &Results) -> Vec<Part<'static>> {
     let row = |name: &str, t: &Tallies| {
         let mut row = vec![name.to_owned()];
@@ -323,6 +332,11 @@ fn operations(r: &Results) -> Vec<Part<'static>> {
     if let Some(links) = record.links {
         let (asked, measured) = (ms(links.asked_ns), ms(links.measured_ns));
         say(format!("One-way link delay: {asked} ms configured, {measured} ms measured."));
+    }
+    let rows: Vec<_> = frequent_errors(r).into_iter().map(|it| vec![it.error, count(it.count)]).collect();
+    if !rows.is_empty() {
+        say("The most frequent errors of the load:".to_owned());
+        parts.push(Part::Table(Table { header: vec!["error", "count"], rows, numbers: 1 }));
     }
     parts
 }
