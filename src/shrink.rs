@@ -55,7 +55,10 @@ pub(crate) struct Rate {
 
 impl fmt::Display for Rate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {} runs", self.failures, self.runs)
+        match self.runs {
+            0 => f.write_str("not confirmed"),
+            runs => write!(f, "reproduced in {} of {runs} runs", self.failures),
+        }
     }
 }
 
@@ -101,7 +104,9 @@ impl Shrunk {
     /// The test as a file, below a comment that says what it shows and how often.
     pub(crate) fn file(&self) -> Result<String, serde_yaml::Error> {
         let Sighting { title, symptom, .. } = self.last.as_ref().unwrap_or(&self.original);
-        self.test.brief(&format!("{title} ({symptom}). Reproduced in {}.", self.reproduced))
+        let mut rate = self.reproduced.to_string();
+        rate[..1].make_ascii_uppercase();
+        self.test.brief(&format!("{title} ({symptom}). {rate}."))
     }
 
     /// What limits the result.

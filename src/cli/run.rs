@@ -153,6 +153,9 @@ impl FromStr for Shard {
         let wrong = || format!("`{text}` is not a shard; write for example 2/5, the second of five");
         let (number, of) = text.split_once('/').ok_or_else(wrong)?;
         let (number, of) = (number.parse().map_err(|_| wrong())?, of.parse().map_err(|_| wrong())?);
+        if of as u64 > limits::RUNS {
+            return Err(format!("`{text}` exceeds the limit of {} shards", limits::RUNS));
+        }
         if (1..=of).contains(&number) { Ok(Shard { number, of }) } else { Err(wrong()) }
     }
 }

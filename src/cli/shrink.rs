@@ -168,7 +168,7 @@ fn summary(shrunk: &Shrunk) -> String {
         row("anomaly", &original.symptom, &last.symptom),
         row("evidence", &original.headline, &last.headline),
     ];
-    let mut out = format!("SHRUNK in {} runs; reproduced in {}\n\n", shrunk.search_runs, shrunk.reproduced);
+    let mut out = format!("SHRUNK in {} runs; {}\n\n", shrunk.search_runs, shrunk.reproduced);
     out += &fitted(&["", "original", "shrunk"], &rows, 0, WIDTH);
     for caveat in shrunk.caveats() {
         out += &format!("\n{}", paragraph(caveat, "  ", "  "));

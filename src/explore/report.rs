@@ -46,7 +46,9 @@ fn facts(f: &Reported) -> Vec<String> {
         f.workload,
         count(f.nodes, "node")
     )];
-    let rate = (f.reproduced.runs > 0).then(|| format!(" Its test file reproduced it in {}.", f.reproduced));
+    let rate = (f.reproduced.runs > 0).then(|| {
+        format!(" Its test file reproduced it in {} of {} runs.", f.reproduced.failures, f.reproduced.runs)
+    });
     facts.push(format!(
         "First seen after {}, and in {} of the search.{}",
         minutes(Duration::from_secs(f.found_after_seconds)),

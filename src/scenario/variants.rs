@@ -21,8 +21,12 @@ impl Scenario {
         Some(test)
     }
 
-    /// The test without one kind of operation, if others are left.
+    /// The test without one kind of operation, if others are left. `None` with a checker program, which
+    /// may check nothing but that operation.
     pub(crate) fn without_operation(&self, name: &str) -> Option<Scenario> {
+        if self.check_command().is_some() {
+            return None;
+        }
         let before = self.operations();
         let is_without = |test: &Scenario| {
             test.is_runnable() && test.operations().iter().eq(before.iter().filter(|other| **other != name))
@@ -69,5 +73,20 @@ impl Scenario {
     pub(crate) fn is_runnable(&self) -> bool {
         let of_load = |key: &str| key.starts_with("workload.") || key.starts_with("load.");
         self.mistake().or_else(|| self.bundled_mistake()).or_else(|| unused::key(self, &of_load)).is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_operation_is_hidden_from_a_checker_program() {
+        let without_reads = |more: &str| {
+            Scenario::parse("t", &format!("workload: {{name: register{more}}}"))
+                .unwrap()
+                .without_operation("read")
+        };
+        assert!(without_reads("").is_some() && without_reads(", check: [cat]").is_none());
     }
 }
