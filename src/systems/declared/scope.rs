@@ -9,7 +9,10 @@ use minijinja::Value;
 use nemesis::NodeName;
 use serde_json::{Value as Json, json};
 use sorted::Map;
-use std::net::SocketAddr;
+use std::{
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
 
 /// A node's place in its system.
 struct Place {
@@ -18,6 +21,17 @@ struct Place {
     /// Its number within its role, from 1.
     id: u32,
     ports: Vec<String>,
+}
+
+/// The data directory of the node `other`, given that of `node`. Those on one file system are named
+/// after their nodes; in containers all have the same path.
+fn data_of(other: &str, node: &str, data: &Path) -> PathBuf {
+    let twin = format!("{node}{}", hosts::TWIN_SUFFIX);
+    let mut parts: Vec<_> = data.iter().collect();
+    if let Some(part) = parts.iter_mut().rfind(|part| **part == node || **part == &*twin) {
+        *part = other.as_ref();
+    }
+    parts.into_iter().collect()
 }
 
 impl Declared {
@@ -67,7 +81,11 @@ impl Declared {
         };
         let mut nodes: Vec<Json> = places.iter().enumerate().map(one).collect();
         let at = (node.id as usize - 1).min(nodes.len() - 1);
-        nodes[at]["data"] = json!(std::path::absolute(&node.data).unwrap_or_else(|_| node.data.clone()));
+        let data = std::path::absolute(&node.data).unwrap_or_else(|_| node.data.clone());
+        for (i, (other, place)) in nodes.iter_mut().zip(&places).enumerate() {
+            other["data"] =
+                json!(if i == at { data.clone() } else { data_of(&place.name, &node.name, &data) });
+        }
         let of_role = |role: &Option<String>, except: Option<usize>| -> Vec<&Json> {
             (0..nodes.len())
                 .filter(|i| places[*i].role == *role && Some(*i) != except)
@@ -102,5 +120,17 @@ impl Declared {
         let Peer { name, host, id, ports, .. } =
             peers.remove(places.iter().position(|p| p.role == role).unwrap_or(0));
         Node { data: format!("data/{name}").into(), name, host, id, ports, peers }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_node_has_a_data_directory() {
+        let of_n2 = |data: &str| data_of("n2", "n1", data.as_ref());
+        let all = ["/store/n1/data/n1", "/run/data/n1-twin", "/data"].map(of_n2);
+        assert_eq!(all, ["/store/n1/data/n2", "/run/data/n2", "/data"].map(PathBuf::from));
     }
 }
