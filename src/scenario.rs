@@ -34,6 +34,7 @@ pub(crate) mod system_spec;
 pub(crate) mod triggers;
 mod unused;
 mod variants;
+mod working_directory;
 mod written;
 mod yaml;
 mod yaml_scan;

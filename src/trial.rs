@@ -283,7 +283,7 @@ pub async fn drive_null(scenario: &Scenario, options: &Options) -> Result<f64> {
 fn open_store(plan: &TestPlan, options: &Options) -> Result<(Store, String)> {
     let now = time_of_day();
     let store = Store::create(&options.store, &plan.scenario.slug(), &folder_name(&now))?;
-    store.write("test.yaml", serde_yaml::to_string(&plan.scenario)?)?;
+    store.write("test.yaml", serde_yaml::to_string(&plan.scenario.to_stored()?)?)?;
     Ok((store, now))
 }
 
@@ -378,7 +378,11 @@ async fn carry_out(
     let program = tokio::task::spawn_blocking(move || program(&test, &with)).await??;
     let scrubber = store.scrubber();
     let needs_prefix = plan.scenario.system.is_bundled() && plan.scenario.may_hold_user_data();
-    let guarded = Arc::new(Guarded::new(adapter).with_key_prefix(needs_prefix.then(existing::key_prefix)));
+    let guarded = Arc::new(
+        Guarded::new(adapter)
+            .starting_in(plan.scenario.node_directory())
+            .with_key_prefix(needs_prefix.then(existing::key_prefix)),
+    );
     let adapter: Arc<dyn Adapter> = guarded.clone();
     let fired = plan.scenario.system.extensions.fired_points.clone().unwrap_or_default();
     let tripwire = plan.full_plan.traps_files().then(|| Arc::new(Tripwire::new(fired)));

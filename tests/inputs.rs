@@ -104,6 +104,7 @@ const TABLE: &str = "
                           | objectives.messages-per-operation | 5.0      | m
                           | fail-fast                | true              | bemhpa
                           | drawn-plan               | true              | bemhpa
+                          | working-directory        | /usr              | bemhpa
 --online                  | online                   | true              | bemhpa
 --seed 9                  | seed                     | 9                 | bemhpa
                           | bounds.set-up            | 5s                | bemhpa

@@ -68,17 +68,23 @@ pub struct Guarded {
     adapter: Arc<dyn Adapter>,
     panics: Panics,
     key_prefix: Option<String>,
+    /// Where nodes start whose command names no directory.
+    directory: Option<std::path::PathBuf>,
 }
 
 impl Guarded {
     /// Takes an adapter into care.
     pub fn new(adapter: Arc<dyn Adapter>) -> Self {
-        Guarded { adapter, panics: Panics::default(), key_prefix: None }
+        Guarded { adapter, panics: Panics::default(), key_prefix: None, directory: None }
     }
 
     /// Puts this before every key, for clients that have no prefix of their own.
     pub(crate) fn with_key_prefix(self, key_prefix: Option<String>) -> Self {
         Guarded { key_prefix, ..self }
+    }
+
+    pub(crate) fn starting_in(self, directory: Option<std::path::PathBuf>) -> Self {
+        Guarded { directory, ..self }
     }
 
     /// What stands in the way of a pass: that the adapter panicked.
@@ -120,7 +126,11 @@ impl Adapter for Guarded {
     }
 
     fn command(&self, node: &Node) -> Option<Command> {
-        self.panics.catch("command", || self.adapter.command(node)).ok().flatten()
+        let mut command = self.panics.catch("command", || self.adapter.command(node)).ok().flatten()?;
+        if let Some(directory) = self.directory.as_ref().filter(|_| command.get_current_dir().is_none()) {
+            command.current_dir(directory);
+        }
+        Some(command)
     }
 
     async fn ready(&self, node: &Node) -> Result<(), String> {

@@ -17,7 +17,7 @@ const WIDTH: usize = 110;
 impl Scenario {
     /// The shortest file that reads back as this test. `comment` goes above it.
     pub(crate) fn brief(&self, comment: &str) -> Result<String, serde_yaml::Error> {
-        let whole = serde_yaml::to_value(self)?;
+        let whole = self.to_stored()?;
         let means_the_same = |text: &str| {
             let read = TestFile::parse_with(text, self.registry()).and_then(|mut file| {
                 file.use_default_system();

@@ -30,6 +30,8 @@ pub(crate) struct Extensions {
     /// Its `nemesis`, if that was drawn at random. A plan that replaces it is not.
     pub(crate) drawn_plan: Option<NemesisSpec>,
     pub(crate) names_bounds: NamedBounds,
+    /// Where a stored test was run from.
+    pub(super) working_directory: Option<std::path::PathBuf>,
     /// How often each crash point has fired in the runs that share this handle. Without one, a run
     /// counts by itself.
     pub(crate) fired_points: Option<nemesis::FiredPoints>,

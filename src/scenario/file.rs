@@ -8,7 +8,7 @@ use super::{
     registry::Registry,
     system::Given,
     system_spec::SystemSpec,
-    unused,
+    unused, working_directory,
     yaml::{self, Document},
 };
 use crate::diagnostic::{self, Diagnostic};
@@ -104,7 +104,8 @@ impl TestFile {
         }
         let path = Some(Path::new(name)).filter(|path| path.is_file());
         let directory = path.and_then(Path::parent).map(Path::to_owned);
-        if let Some(directory) = &directory {
+        let recorded = working_directory::resolve(&mut document.root);
+        for directory in directory.iter().chain(&recorded) {
             locate_files(&mut document.root, directory);
         }
         let mut file = TestFile { directory, ..TestFile::of_user(document, registry)? };
@@ -158,7 +159,8 @@ impl TestFile {
 
     /// The absolute path of a file that is next to the one that declares the system.
     pub(crate) fn locate(&self, path: &str) -> Option<String> {
-        beside(self.directory.as_ref()?, path).filter(|path| Path::new(path).is_file())
+        let directories = self.directory.iter().chain(&self.scenario.system.extensions.working_directory);
+        directories.filter_map(|directory| beside(directory, path)).find(|path| Path::new(path).is_file())
     }
 
     /// The same for a directory.
@@ -374,9 +376,20 @@ fn locate_files(root: &mut Mapping, directory: &Path) {
         let may_be_name = ["nemesis", "matrix"].contains(&path[0]);
         for value in values {
             let written = value.as_str().filter(|word| !may_be_name || yaml::is_path(word));
-            if let Some(found) = written.and_then(|word| beside(directory, word)) {
-                *value = found.into();
-            }
+            // Several plans are stored as one text.
+            let Some(words) = written.map(|text| text.split(|c| c == ',' && path == ["nemesis"])) else {
+                continue;
+            };
+            let locate = |word: &str| {
+                Some(word)
+                    .filter(|word| !may_be_name || yaml::is_path(word))
+                    .and_then(|word| beside(directory, word))
+            };
+            *value = words
+                .map(|word| locate(word).unwrap_or(word.to_owned()))
+                .collect::<Vec<_>>()
+                .join(",")
+                .into();
         }
     }
 }

@@ -32,6 +32,8 @@ pub(super) struct Written {
     #[serde(skip_serializing_if = "Option::is_none")]
     seed: Option<u64>,
     bounds: Bounds,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    working_directory: Option<std::path::PathBuf>,
 }
 
 impl From<Written> for Scenario {
@@ -52,12 +54,14 @@ impl From<Written> for Scenario {
             logs,
             seed,
             bounds,
+            working_directory,
         } = written;
         let (workload, extras) = workload.split();
         system.extensions.declared = super::operations::compile(&workload.name, &extras);
         system.extensions.workload = extras;
         let (cluster, kubernetes) = cluster.split();
         system.extensions.kubernetes = kubernetes;
+        system.extensions.working_directory = working_directory;
         system.extensions.drawn_plan = drawn_plan.then(|| nemesis.clone());
         Scenario {
             workload,
@@ -101,6 +105,7 @@ impl From<Scenario> for Written {
             bounds,
         } = scenario;
         Written {
+            working_directory: system.extensions.working_directory.clone(),
             workload: Section::new(workload, extras),
             drawn_plan,
             system,

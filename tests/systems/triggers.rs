@@ -197,21 +197,31 @@ fn triggers_that_cannot_be_served_are_refused() {
     }
 }
 
-/// One node of `file_store.py`, with these steps.
+/// Runs one node of `file_store.py`, with these steps.
 fn file_store(how: &str, steps: Json) -> Run {
     let store = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/systems/file_store.py");
-    run_test(&json!({
-        "workload": {"name": "register", "mix": {"cas": 0}},
+    let start = json!(["python3", store, "{{ node.main }}", "{{ node.data }}", how]);
+    let mut test = file_store_test(start, json!({"steps": steps}));
+    if how == "not-at-all" {
+        // No later write hides the loss of a retired key.
+        test["workload"]["ops-per-key"] = 4.into();
+    }
+    run_test(&test)
+}
+
+fn file_store_test(start: Json, nemesis: Json) -> Json {
+    json!({
+        "workload": {"name": "register", "keys": 2, "mix": {"cas": 0}},
         "cluster": {"nodes": 1},
-        "load": {"clients": 4, "rate": 40, "time-limit": "4s", "op-timeout": "5s"},
-        "nemesis": {"steps": steps},
+        "load": {"clients": 4, "rate": 25, "time-limit": "5s", "op-timeout": "5s"},
+        "nemesis": nemesis,
         "system": {
             "name": "files",
-            "start": ["python3", store, "{{ node.main }}", "{{ node.data }}", how],
+            "start": start,
             "read": {"get": "/k{{ key }}", "value": "body"},
             "write": {"put": "/k{{ key }}", "json": "{{ value }}"},
         },
-    }))
+    })
 }
 
 #[test]
@@ -245,4 +255,24 @@ fn a_reset_of_clients_takes_effect_without_a_readiness_probe() {
     let cut = json!({"fault": "partition", "shape": "clients", "target": "n1", "reset": true});
     let run = file_store("fsync", json!([{"at": "1s", "for": "1s", "do": cut}]));
     assert_eq!(run.code, 0, "{}", run.report);
+}
+
+#[test]
+fn a_stored_test_runs_from_another_directory() {
+    if !can("python3") {
+        return;
+    }
+    let [home, elsewhere] = [0; 2].map(|_| tempfile::tempdir().unwrap());
+    let write = |file: &str, text: &str| std::fs::write(home.path().join(file), text).unwrap();
+    write("file_store.py", include_str!("file_store.py"));
+    write("quiet.yaml", "{}");
+    let start = json!(["python3", "-m", "file_store", "{{ node.main }}", "{{ node.data }}", "fsync"]);
+    let mut test = file_store_test(start, json!(["./quiet.yaml", "none"]));
+    test["load"] = json!({"clients": 4, "rate": 200, "time-limit": "1s", "op-timeout": "5s"});
+    write("test.yaml", &test.to_string());
+    let stored = home.path().join("store/latest/test.yaml");
+    for (directory, file) in [(&home, "test.yaml"), (&elsewhere, stored.to_str().unwrap())] {
+        let (code, stdout, stderr) = run(tribunal(directory.path()).args(["run", file]));
+        assert_eq!(code, 0, "{stdout}{stderr}");
+    }
 }

@@ -37,6 +37,9 @@ test:
     drawn-plan:
       description: "The plan was drawn at random, so a pass needs only one of its faults to take effect. Stored runs of `any` have it."
       type: boolean
+    working-directory:
+      description: Where a stored test was run from. Its files are looked up there if the current directory has none of them.
+      type: [string, "null"]
     objectives:
       description: Performance and availability objectives. A missed one gives exit code 3.
       anyOf: [{$ref: "#/definitions/objectives"}, {type: "null"}]
