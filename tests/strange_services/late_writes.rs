@@ -90,14 +90,12 @@ impl Client for Connection {
 fn run(store: Store, workload: &str, final_reads: &str) -> Results {
     let folder = tempfile::tempdir().unwrap();
     let options = Options { quiet: true, ..Options::new(folder.path()).unwrap() };
+    let claims = if workload.contains("counter") { "claims: eventual" } else { "" };
     let test = format!(
-        "{{nemesis: none, seed: 1, workload: {workload}, cluster: {{nodes: 1}}, load: {{rate: 200, time-limit: 1s}}, \
+        "{{name: late, system: {{{claims}}}, nemesis: none, seed: 1, workload: {workload}, cluster: {{nodes: 1}}, load: {{rate: 200, time-limit: 1s}}, \
          bounds: {{heal: 1s, final-reads: {final_reads}}}}}"
     );
-    let mut scenario = Scenario::parse("test", &test).unwrap();
-    if scenario.workload.name == "counter" {
-        scenario.system.claims = Some("eventual".to_owned());
-    }
+    let scenario: Scenario = serde_yaml::from_str(&test).unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(put_on_trial(&scenario, Arc::new(store), &options)).unwrap()
 }
@@ -127,7 +125,7 @@ fn a_backlog_that_outlasts_the_final_reads_is_unknown() {
 #[test]
 fn writes_that_never_arrive_are_lost() {
     let fate = |write| if write % 10 == 0 { Fate::Dropped } else { Fate::Late };
-    for workload in [&without_reads("set"), &without_reads("counter"), "queue"] {
+    for workload in [&without_reads("set"), &without_reads("counter"), "{name: queue}"] {
         let results = run(Store { fate: Some(fate), pace: 500, ..Store::default() }, workload, "3s");
         assert_eq!(results.valid, Validity::Invalid, "{workload}: {results}");
     }
@@ -136,7 +134,7 @@ fn writes_that_never_arrive_are_lost() {
 #[test]
 fn a_database_that_turns_read_only_is_no_pass_and_its_error_is_shown() {
     let fate = |write| if write > 110 { Fate::Refused } else { Fate::Late };
-    let results = run(Store { fate: Some(fate), ..Store::default() }, "append", "3s");
+    let results = run(Store { fate: Some(fate), ..Store::default() }, "{name: append}", "3s");
     unknown(&results, "no writing txn succeeded within 1s");
     assert!(results.to_string().contains("× read-only since write 111"), "{results}");
 }
