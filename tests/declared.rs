@@ -108,6 +108,20 @@ fn later_runs_take_keys_of_their_own_and_check_the_claim() {
 }
 
 #[test]
+fn a_users_key_beyond_the_first_few_is_not_overwritten() {
+    let address = serve();
+    let ask = |line: &str| {
+        let mut stream = TcpStream::connect(&address).unwrap();
+        write!(stream, "{line} HTTP/1.0\r\naccept-encoding: identity\r\ncontent-length: 0\r\n\r\n").unwrap();
+        std::io::read_to_string(stream).unwrap()
+    };
+    ask("PUT /w/12/4711");
+    let (code, output, _) = test(&http(&address, "plain", "body.v"), &["--keys", "20"]);
+    assert!(code == 0 && output.contains("held earlier data"), "{output}");
+    assert!(ask("GET /plain/12").ends_with(r#"{"v":4711.0}"#));
+}
+
+#[test]
 fn a_client_program_may_start_slowly_and_its_errors_are_kept() {
     let client = |script: &str| {
         serde_json::json!({"name": "ids", "at": [serve()], "operations": ["generate"], "client": ["sh", "{{ ['-e', '-c'] }}", script]})

@@ -49,3 +49,25 @@ pub(crate) fn with_keys(mut op: Op, change: impl Fn(&mut Key)) -> Op {
     }
     op
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Echo;
+
+    #[async_trait]
+    impl Client for Echo {
+        async fn invoke(&mut self, op: &Op) -> Outcome {
+            Outcome::Fail(op.to_string())
+        }
+    }
+
+    #[tokio::test]
+    async fn every_key_of_an_operation_gets_the_prefix() {
+        let mut client = Prefixed { client: Box::new(Echo), prefix: "p:".to_owned() };
+        let transfer = |from: Key, to: Key| Op::Transfer { from, to, amount: 3 };
+        let expected = transfer("p:1".to_owned().into(), "p:2".to_owned().into());
+        assert_eq!(client.invoke(&transfer(1.into(), 2.into())).await, Outcome::Fail(expected.to_string()));
+    }
+}

@@ -351,6 +351,12 @@ mod tests {
     }
 
     #[test]
+    fn the_keys_of_a_run_with_a_prefix_have_a_stream_of_their_own() {
+        let keys = Keys::new("tribunal:5f:");
+        assert_eq!((keys.stream, &*keys.subject("7")), ("TRIBUNAL", "tribunal.5f.7"));
+    }
+
+    #[test]
     fn with_direct_reads_the_claim_is_said_to_be_the_tests() {
         for (reads, warns) in [("direct", true), ("leader", false)] {
             let test = format!("system: {{name: nats, settings: {{reads: {reads}}}}}");

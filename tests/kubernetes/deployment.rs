@@ -43,7 +43,9 @@ pub(crate) fn rollout(cluster: &Cluster) {
 }
 
 fn never_replaced(cluster: &Cluster, folder: &Path, heal: &str) -> Command {
-    let script = format!("{KUBECTL} scale deployment/gateway --replicas=0; {KUBECTL} wait --for=delete pods --selector=app=gateway || true");
+    let script = format!(
+        "{KUBECTL} scale deployment/gateway --replicas=0; {KUBECTL} wait --for=delete pods --selector=app=gateway || true"
+    );
     with_fault(
         cluster,
         folder,

@@ -31,7 +31,7 @@ enum Found {
     Empty,
     /// The read that returned data.
     Data(String),
-    /// The workload has no read without side effects, or no node served one.
+    /// The workload has no read without side effects, or no node served one, or there are too many keys to read.
     Unknown,
 }
 
@@ -86,7 +86,8 @@ async fn probe(shared: &Shared, scenario: &Scenario, first: i64) -> Found {
         && !scenario.profile().any_workload
         && workload.generator(spec).keys().is_some();
     let keys = match () {
-        () if is_exposed && first == 0 => reached.min(PROBED_EXISTING),
+        () if is_exposed && first == 0 && reached > PROBED_EXISTING => return Found::Unknown,
+        () if is_exposed && first == 0 => reached,
         () if declared.is_some() => reached.min(PROBED_DECLARED),
         () => spec.keys.min(PROBED),
     };
