@@ -3,7 +3,7 @@
 
 use super::{Options, Refused, blueprint, defendant, doctor, open_store, trial};
 use crate::{
-    adapter::{Adapter, Node, Session, exchange, hooks::RunHooks},
+    adapter::{Adapter, Node, Session, exchange, hooks::RunHooks, keys::shift},
     analysis::{judge::read_history, program::Program},
     runner::{
         clock::Clock,
@@ -56,12 +56,15 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<T
     let system = scenario.system.declared().context("the system is not declared in a file")?;
     let trace = Trace::default();
     let adapter = DeclaredAdapter::new(system.clone(), plan.run_name(), Some(trace.clone()));
-    let ops = match scenario.own_operations() {
-        None => adapter.samples(rand::random_range(1_000_000..2_000_000_000)),
+    // Low keys may hold a user's data, and what this command writes may outlive it.
+    let outlives = scenario.is_deployed() || scenario.profile().data == Data::Persistent;
+    let unused = || rand::random_range(1_000_000..1_000_000_000);
+    let key = if outlives { unused() } else { 0 };
+    let ops: Vec<_> = match scenario.own_operations() {
+        None => {
+            adapter.samples(unused()).into_iter().map(|(workload, op)| (workload, shift(op, key))).collect()
+        }
         Some(declared) => {
-            // Data may outlive this command, and runs begin with key 0.
-            let outlives = scenario.is_deployed() || scenario.profile().data == Data::Persistent;
-            let key = if outlives { rand::random_range(1_000_000..2_000_000_000) } else { 0 };
             let workload = scenario.workload().name();
             adapter.state.mapping.start(workload);
             declared.script(key).into_iter().map(|op| (workload, op)).collect()

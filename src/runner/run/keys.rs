@@ -5,14 +5,14 @@
 
 use super::Trial;
 use crate::{
-    adapter::{hooks::is_read, keys::with_keys},
+    adapter::{hooks::is_read, keys::shift},
     exit::Refused,
     operations::normalized,
     runner::worker::Shared,
     scenario::{Scenario, system::Data},
     time::timeout,
 };
-use checkers::{Key, Op, Ret, Value};
+use checkers::{Op, Ret, Value};
 use rand::{Rng, RngExt};
 use workloads::{Asker, Generator, Outcome, WorkloadSpec};
 
@@ -165,14 +165,6 @@ impl Generator for Shifted {
     fn samples(&self) -> Vec<Op> {
         self.inner.samples().into_iter().map(|op| shift(op, self.first)).collect()
     }
-}
-
-fn shift(op: Op, by: i64) -> Op {
-    with_keys(op, |key| {
-        if let Key::Int(key) = key {
-            *key += by;
-        }
-    })
 }
 
 #[cfg(test)]
