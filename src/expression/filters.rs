@@ -14,8 +14,11 @@ pub(super) fn add(engine: &mut Environment<'static>) {
         check_size(&value, LARGEST_VALUE).map(|()| STANDARD.encode(plain(&value)))
     });
     engine.add_filter("unb64", |value: Value| -> Result<Value, Error> {
-        let Some(text) = value.as_str() else { return Ok(Value::UNDEFINED) };
+        if value.is_undefined() || value.is_none() {
+            return Ok(Value::UNDEFINED);
+        }
         let wrong = |e: String| invalid(format!("invalid base64: {e}"));
+        let text = value.as_str().ok_or_else(|| wrong(format!("a {} is not text", value.kind())))?;
         let bytes = STANDARD.decode(text).map_err(|e| wrong(e.to_string()))?;
         Ok(String::from_utf8(bytes).map_err(|e| wrong(e.to_string()))?.into())
     });

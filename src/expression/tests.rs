@@ -72,6 +72,12 @@ fn int_converts_as_in_jinja_and_keeps_nil() {
 }
 
 #[test]
+fn only_nil_decodes_to_nil() {
+    assert_eq!(evaluate("[none|unb64, 'Nw=='|unb64]", &json!({})), Ok(json!([null, "7"])));
+    assert!(evaluate("{'value': 'Nw=='}|unb64", &json!({})).unwrap_err().contains("not text"));
+}
+
+#[test]
 fn what_would_exhaust_memory_is_refused_with_its_limit() {
     for source in [
         "'%99999999999d'|format(1)",

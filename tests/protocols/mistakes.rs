@@ -50,6 +50,7 @@ fn run_refuses_a_wrong_mapping_and_try_finds_it() {
             "never uses `expected`",
             "never uses `expected`",
         ),
+        (&[&cas(&format!("{sent}, swapped: body.written, found: new"))], "`found` is", "but `found` is 2"),
         (&misspelt, "returns what was written to key 0", "a missing key reads as 1"),
         (&[&cas(&format!("{sent}, swapped: true"))], "a `cas` that changed nothing", "`swapped` is true"),
         (

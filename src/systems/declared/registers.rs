@@ -39,7 +39,27 @@ impl Registers {
         }
     }
 
-    pub(super) fn observe(&mut self, op: &Op, ret: &Ret) -> Option<Evidence> {
+    pub(super) fn observe(&mut self, op: &Op, ret: &Ret) -> impl Iterator<Item = Evidence> + use<> {
+        [self.of_found(ret), self.advance(op, ret)].into_iter().flatten()
+    }
+
+    /// What the previous value that a `cas` reports says about `found`.
+    fn of_found(&self, ret: &Ret) -> Option<Evidence> {
+        let Ret::Swapped { swapped, found: Some(found) } = ret else { return None };
+        let (aspect, held) = match &self.before {
+            Register::Untouched => ("found missing", &Value::Nil),
+            Register::Read(held) => (if *swapped { "found replaced" } else { "found kept" }, held),
+            _ => return None,
+        };
+        let why = || {
+            format!(
+                "`found` is {found} where the key held {held}; it must be the value before the `cas`, or be left out"
+            )
+        };
+        Some((aspect, (found != held).then(why)))
+    }
+
+    fn advance(&mut self, op: &Op, ret: &Ret) -> Option<Evidence> {
         use Register::{Doubtful, Read, Unknown, Untouched, Written};
         let (key, before) = (op.key()?, std::mem::take(&mut self.before));
         let (after, evidence) = match (op, ret, &before) {
