@@ -46,7 +46,7 @@ fn script(folder: &Path, faults: &[&str], seconds: u32) -> [String; 6] {
     let steps = faults.iter().zip(0..).map(step).collect::<Vec<_>>().join(", ");
     // What overlaps is not proven to be healed, so a slow machine may delay the later steps.
     std::fs::write(folder.join("plan.yaml"), format!("{{one-at-a-time: true, steps: [{steps}]}}")).unwrap();
-    let limit = format!("{}ms", 4000 + faults.len() as u32 * (period + 700));
+    let limit = format!("{}ms", 5000 + faults.len() as u32 * (period + 1500));
     ["--nemesis", "./plan.yaml", "--time-limit", &limit, "--seed", "1"].map(str::to_owned)
 }
 
@@ -84,7 +84,7 @@ fn the_rest_is_survived(on: &str, rot: &str) {
     assert!(script.contains("fault: bit-flip"));
     let script = script.replace("fault: bit-flip", &format!("fault: {rot}"));
     std::fs::write(folder.path().join("rest.yaml"), script).unwrap();
-    let args = ["register", "--on", on, "--nemesis", "./rest.yaml", "--time-limit", "30s", "--seed", "7"];
+    let args = ["register", "--on", on, "--nemesis", "./rest.yaml", "--time-limit", "36s", "--seed", "7"];
     trial(folder.path(), &args);
     assert_seen(
         folder.path(),

@@ -5,7 +5,7 @@
 mod grpc;
 mod http;
 
-use crate::common::{joined, run, tribunal};
+use crate::common::{joined, run_until_served, tribunal};
 use rand::{SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
@@ -33,7 +33,8 @@ fn verdict(example: &Json, address: &str, proto: &str, seed: u64) -> (i32, Strin
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("test.yaml"), test.to_string()).unwrap();
     fs::write(directory.path().join("kv.proto"), proto).unwrap();
-    let (code, stdout, stderr) = run(tribunal(directory.path()).args(["run", "test.yaml"]));
+    let (code, stdout, stderr) =
+        run_until_served(tribunal(directory.path()).args(["run", "test.yaml"]), directory.path());
     (code, format!("{test}\n{stdout}{stderr}"))
 }
 
