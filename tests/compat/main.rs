@@ -100,7 +100,10 @@ fn a_stored_run_is_read_whole_and_can_be_repeated() {
         assert_eq!(events("again.jsonl"), events("run/history.jsonl"));
         let (old, new) = (read(&dir.join("run/results.json")), results(dir));
         for at in ["", "/operations", "/performance", "/performance/total", "/faults/0", "/checkers/guards"] {
-            for field in old.pointer(at).unwrap().as_object().unwrap().keys() {
+            // A simulation has no processes to measure.
+            for field in
+                old.pointer(at).unwrap().as_object().unwrap().keys().filter(|field| *field != "resources")
+            {
                 assert!(new.pointer(&format!("{at}/{field}")).is_some(), "results.json lost {at}/{field}");
             }
         }
