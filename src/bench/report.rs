@@ -93,7 +93,7 @@ fn findings(curve: &Curve) -> Vec<String> {
 /// The end of a sentence, with the most frequent errors of a step.
 fn errors(step: &Step) -> String {
     let all: Vec<String> = step.errors.iter().take(3).map(ToString::to_string).collect();
-    if all.is_empty() { ".".to_owned() } else { format!(". Most frequent: {}", all.join("; ")) }
+    if all.is_empty() { ".".to_owned() } else { format!(". Most frequent: {}.", all.join("; ")) }
 }
 
 fn footnotes(curve: &Curve) -> Vec<String> {

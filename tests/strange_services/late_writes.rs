@@ -65,11 +65,11 @@ impl Client for Connection {
             (Op::Txn { mops }, _) => {
                 let step = |mop: &Mop| {
                     let list = state.applied.entry(mop.key().clone()).or_default();
-                    let Mop::Append { value, .. } = mop else { return list.clone().into() };
+                    let Mop::Append { value, .. } = mop else { return Some(list.clone().into()) };
                     list.push(value.clone());
-                    value.clone()
+                    None
                 };
-                Outcome::ok(Ret::Txn(mops.iter().map(step).collect()))
+                Outcome::ok(Ret::Txn(mops.iter().filter_map(step).collect()))
             }
             _ => {
                 for (key, value) in state.backlog.drain(..state.backlog.len().min(*pace)) {

@@ -44,6 +44,8 @@ struct Seen {
     wrong: u64,
     /// Runs whose money is not right in the end.
     lost: usize,
+    /// Runs whose final reads do not tell.
+    unknown: usize,
 }
 
 pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
@@ -56,8 +58,13 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
         let mut calm = run(&args, *style, "none").or_arguments()?;
         calm.done.sort_unstable();
         let share = |part: usize, of: usize| format!("{:.0} %", 100.0 * part as f64 / of.max(1) as f64);
-        let lost = calm.lost + cut.lost;
-        codes.push(if lost > 0 { exit::INVALID } else { exit::VALID });
+        let (lost, unknown) = (calm.lost + cut.lost, calm.unknown + cut.unknown);
+        let (code, end) = match (lost, unknown) {
+            (0, 0) => (exit::VALID, "right".to_owned()),
+            (0, _) => (exit::UNKNOWN, format!("unknown in {unknown} runs")),
+            _ => (exit::INVALID, format!("wrong in {lost} runs")),
+        };
+        codes.push(code);
         rows.push(vec![
             name,
             calm.done
@@ -66,7 +73,7 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
             share(calm.done.len(), calm.asked),
             share(cut.done.len(), cut.asked),
             format!("{} of {}", calm.wrong + cut.wrong, calm.reads + cut.reads),
-            if lost == 0 { "right".to_owned() } else { format!("wrong in {lost} runs") },
+            end,
         ]);
     }
     let under = format!("done under {}", args.plan);
@@ -88,7 +95,8 @@ fn run(args: &Args, style: Style, plan: &str) -> Result<Seen> {
         let mut seen = Seen {
             reads: count("reads_before"),
             wrong: count("wrong_before"),
-            lost: usize::from(verdict.validity != Validity::Valid),
+            lost: usize::from(verdict.validity == Validity::Invalid),
+            unknown: usize::from(verdict.validity == Validity::Unknown),
             ..Seen::default()
         };
         for operation in run.history.operations()?.iter().filter(|o| matches!(o.op, Op::Transfer { .. })) {
@@ -107,6 +115,7 @@ fn run(args: &Args, style: Style, plan: &str) -> Result<Seen> {
             reads: all.reads + one.reads,
             wrong: all.wrong + one.wrong,
             lost: all.lost + one.lost,
+            unknown: all.unknown + one.unknown,
         }
     }))
 }
