@@ -59,7 +59,7 @@ pub(crate) fn interrupted_healing(cluster: &Cluster) {
     let tester = Tester::start(&mut never_replaced(cluster, folder.path(), "10m"));
     eventually("the pods are gone", Duration::from_secs(90), || cluster.pods("app=gateway").is_empty());
     let results = tester.interrupt(folder.path());
-    assert!(results["faults"][0]["healed"]["what"].as_str().unwrap().contains("interrupted"), "{results}");
+    assert_eq!(results["faults"][0]["healed"]["seen"], false, "{}", results["faults"]);
     scale(cluster, 2);
 }
 
