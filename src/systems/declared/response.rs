@@ -321,6 +321,7 @@ mod tests {
             ("ok: status in [200, 404]\nvalue: body|int", 404, "<html>", nil()),
             ("ok: status in [200, 404]\nvalue: body|int", 404, r#"{"error":"no key"}"#, nil()),
             ("value: body.value|int", 200, r#"{"value":"five"}"#, None),
+            ("value: body.value", 200, r#"{"value":57.019999999999996}"#, Some(json!(57.019999999999996))),
             ("ok: \"'v=' in body\"\nvalue: body[2:]|int", 200, "v=7", Some(json!(7))),
         ] {
             assert_eq!(read(request, status, body, |_| {}), expected, "{request} of {status} {body}");
