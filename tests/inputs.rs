@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 use std::{fs, io::Write, process::Stdio};
 use tempfile::TempDir;
 
-const REQUESTS: &str = r#"read: {get: "/{{ key }}", value: body.v}, write: {put: "/{{ key }}"}, cas: {post: /, swapped: body.ok}"#;
+const REQUESTS: &str = r#"read: {get: "/{{ key }}", value: body.v}, write: {put: "/{{ key }}/{{ value }}"}, cas: {post: "/{{ key }}", json: "{{ value }}", swapped: body.ok}"#;
 
 /// The `system` section of a kind: bundled, etcd, Maelstrom, HTTP, client program, `at`.
 fn system(kind: char) -> Json {

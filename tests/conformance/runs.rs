@@ -127,7 +127,7 @@ nemesis: {steps: [{at: 2s, for: 3s, do: {fault: partition, shape: halves}}]}
 system:
   name: sockets
   start: [python3, "ROOT/tests/conformance/sockets.py", "{{ node.main|port }}", "{{ peers[0].main|port }}"]
-  write: {get: /}
+  write: {get: "/{{ key }}/{{ value }}"}
 "#;
     let (mut isolated, directory) = (Command::new("unshare"), directory());
     isolated.args([
