@@ -117,8 +117,14 @@ pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
         return Err(crate::exit::Refused([why].into_iter().chain(left).collect::<Vec<_>>().join("\n")).into());
     }
     let ended = ended.unwrap_or_else(|panic| Err(anyhow!("the tester panicked: {panic}")));
-    if let Err(error) = ended {
+    if let Err(mut error) = ended {
         if record.load_start_ns == 0 {
+            if let Some(NoProgress(why)) = error.downcast_mut() {
+                // A node that exited during warm-up explains why nothing succeeded.
+                let mut deaths = trial.defendant.deaths().await;
+                deaths.retain(|death| !why.contains(death));
+                why.extend(deaths.iter().map(|death| format!("\n{death}")));
+            }
             return Err(error);
         }
         record.load_end_ns = record.load_end_ns.max(record.load_start_ns);
