@@ -103,7 +103,7 @@ const TABLE: &str = "
                           | objectives.answers-per-second | 5.0          | bemhpa
                           | objectives.messages-per-operation | 5.0      | m
                           | fail-fast                | true              | bemhpa
-                          | drawn-plan               | true              | bemhpa
+                          | drawn-plan               | true              |
                           | working-directory        | /usr              | bemhpa
 --online                  | online                   | true              | bemhpa
 --seed 9                  | seed                     | 9                 | bemhpa

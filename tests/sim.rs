@@ -186,8 +186,10 @@ fn only_a_drawn_plan_passes_without_some_of_its_faults() {
     let (tripped, stored) = guards("drawn.yaml");
     assert!(tripped.is_empty() && guards(&stored).0.is_empty(), "{tripped:?}");
 
+    write("named.yaml", "nemesis: kill\ndrawn-plan: true\n");
     let is_drawn = |args: &str| std::fs::read_to_string(guards(args).1).unwrap().contains("drawn-plan: true");
     assert!(is_drawn("any --time-limit 3s") && !is_drawn("any --time-limit 3s --nemesis kill"));
+    assert!(is_drawn("named.yaml --time-limit 3s"));
 }
 
 #[test]

@@ -86,6 +86,12 @@ impl Scenario {
         self.system.extensions.drawn_plan.as_ref() == Some(&self.nemesis)
     }
 
+    /// Replaces `nemesis` by another form of the same plan, which is drawn if that was.
+    pub(crate) fn restate_plan(&mut self, nemesis: NemesisSpec) {
+        self.system.extensions.drawn_plan = self.has_drawn_plan().then(|| nemesis.clone());
+        self.nemesis = nemesis;
+    }
+
     /// Replaces the system and nothing else.
     pub(crate) fn set_system(&mut self, system: SystemSpec) {
         self.system = SystemSpec { extensions: std::mem::take(&mut self.system.extensions), ..system };

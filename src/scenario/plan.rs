@@ -133,12 +133,12 @@ impl TestPlan {
             plan.schedule = schedule.built_in();
             (plan.full_schedule, plan.stretched) = (schedule, length);
             // A plan that is written out is not stretched, so the stored test keeps the name.
-            plan.scenario.nemesis = scenario.nemesis.clone();
+            plan.scenario.restate_plan(scenario.nemesis.clone());
         }
         if turns::applies(scenario) {
             turns::take(scenario, &plan.full_plan, &mut plan.full_schedule);
             plan.schedule = plan.full_schedule.built_in();
-            plan.scenario.nemesis = scenario.nemesis.clone();
+            plan.scenario.restate_plan(scenario.nemesis.clone());
         }
         Ok(plan)
     }
@@ -156,7 +156,8 @@ impl TestPlan {
         cut_some_link(&mut schedule, &faults, &nodes[..voters]);
         let mut clients = seat(scenario.load.clients as usize, scenario.client_nodes().len());
         clients.iter_mut().for_each(|client| client.fails_over |= scenario.system.extensions.all_fail_over);
-        let scenario = Scenario { seed: Some(seed), nemesis: NemesisSpec::of(&faults), ..scenario.clone() };
+        let mut scenario = Scenario { seed: Some(seed), ..scenario.clone() };
+        scenario.restate_plan(NemesisSpec::of(&faults));
         TestPlan {
             scenario,
             seed,

@@ -62,6 +62,11 @@ pub(super) fn key(s: &Scenario, set: &dyn Fn(&str) -> bool) -> Option<String> {
             s.online && !claims::is_checked_online(s),
             "only linearizability can be checked during a run",
         ),
+        (
+            "drawn-plan",
+            s.system.extensions.drawn_plan.is_some() && !set("nemesis"),
+            "it describes the file's `nemesis`, and there is none",
+        ),
         ("logs", not_started && !s.logs.is_default(), no_nodes),
         ("cluster.on", running && on != On::Process, no_nodes),
         ("cluster.base-port", not_started && s.cluster.base_port.is_some(), no_nodes),
