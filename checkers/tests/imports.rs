@@ -102,21 +102,26 @@ fn a_set_is_valid_exactly_if_the_last_final_read_of_every_node_is_complete() {
     for seed in 0..500 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut text: String = ["0", "1", "2"].map(|element| op(0, "add", element, element)).concat();
-        let mut complete = [true; 3];
+        let mut last = std::collections::BTreeMap::new();
+        let line = |process: i32, node: i32, read: &[i32]| {
+            op(process, &format!("read :final? true :node \"n{node}\""), "nil", &format!("{read:?}"))
+        };
         for process in 1..rng.random_range(2..8) {
             let node = rng.random_range(0..3);
             let read: Vec<i32> = (0..3).filter(|_| rng.random_bool(0.9)).collect();
-            complete[node] = read.len() == 3;
-            text +=
-                &op(process, &format!("read :final? true :node \"n{node}\""), "nil", &format!("{read:?}"));
+            text += &line(process, node, &read);
+            last.insert(node, read);
         }
-        let expected = if complete == [true; 3] { Valid } else { Invalid };
+        // An element is lost only once the reads have stopped changing.
+        text.extend(last.iter().cycle().take(8).map(|(node, read)| line(8, *node, read)));
+        let expected = if last.values().all(|read| read.len() == 3) { Valid } else { Invalid };
         outcomes[usize::from(expected == Valid)] += 1;
         for checker in ["set", "set-full"] {
             assert_eq!(verdict(&text, Some(checker)).validity, expected, "{checker}, seed {seed}");
         }
         text += "{:process 9 :type :invoke :f :read :final? true :node \"silent\"}";
-        assert_eq!(validity(&text), expected.max(Unknown), "seed {seed}");
+        // The silent node may still deliver what the others lack.
+        assert_eq!(validity(&text), Unknown, "seed {seed}");
     }
     assert!(outcomes.iter().all(|count| *count > 100), "{outcomes:?}");
 }
