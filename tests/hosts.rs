@@ -86,10 +86,8 @@ fn the_rest_is_survived(on: &str, rot: &str) {
     std::fs::write(folder.path().join("rest.yaml"), script).unwrap();
     let args = ["register", "--on", on, "--nemesis", "./rest.yaml", "--time-limit", "36s", "--seed", "7"];
     trial(folder.path(), &args);
-    assert_seen(
-        folder.path(),
-        &["restart", "torn-write", "disk-full", "disk-error", "partition", "slow", rot],
-    );
+    // A torn write may keep all that was not synced. The test of disks requires its effect.
+    assert_seen(folder.path(), &["restart", "disk-full", "disk-error", "partition", "slow", rot]);
 }
 
 /// Clients cut off from nodes, both ways and one way, and links and groups that the plan names.
@@ -381,7 +379,12 @@ fn disks_fail_and_rot_and_no_answer_is_wrong() {
     }
     let faults = [
         "fault: power-failure, target: one",
-        "fault: torn-write, target: leader",
+        // A torn write keeps a random part of what was not synced, which may be all of it.
+        "fault: torn-write, target: n1",
+        "fault: torn-write, target: n2",
+        "fault: torn-write, target: n3",
+        "fault: torn-write, target: n4",
+        "fault: torn-write, target: n5",
         "fault: slow-disk, target: leader, disk: {sync-delay: 80ms}",
         "fault: disk-full, target: one, disk: {space-bytes: 0}",
         "fault: disk-error, target: one",
