@@ -3,8 +3,12 @@
 HOW is how it makes a write durable: fsync, syncfs, sync or not-at-all. With `signals` it uses fsync, and has
 an interval timer whose handler lacks SA_RESTART. Like most databases, it exits after a disk error.
 """
-import ctypes, os, signal, sys
+import ctypes
+import os
+import signal
+import sys
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 
 address, directory, how = sys.argv[1:]
 libc = ctypes.CDLL(None, use_errno=True)
@@ -27,7 +31,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_GET(self):
         path = directory + self.path
-        self.reply(os.path.exists(path) and open(path, "rb").read() or b"null")
+        self.reply(os.path.exists(path) and Path(path).read_bytes() or b"null")
 
     def do_PUT(self):
         value, new = self.rfile.read(int(self.headers["Content-Length"])), (directory + "/new").encode()
