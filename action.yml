@@ -2,7 +2,7 @@ name: Tribunal
 description: Tests a distributed system under faults, and fails the job unless the verdict is valid
 inputs:
   version:
-    description: The release, such as 0.1.0
+    description: The release, such as 0.2.0
     required: true
   args:
     description: Arguments of `tribunal run`; quotes group words, as in a shell

@@ -27,7 +27,7 @@ fn tribunal(directory: &Path, args: &str) -> (Option<i32>, String) {
 fn the_main_commands_of_the_readme_work() {
     let (_, blocks) = pages::read(&pages::root().join("README.md"));
     let commands: Vec<_> = blocks.iter().flat_map(pages::Block::commands).collect();
-    assert_eq!(commands[..2], ["cargo run --release -- run", "cargo test --workspace"]);
+    assert_eq!(commands[..2], ["cargo run -- run", "cargo test --workspace"]);
     let directory = tempfile::tempdir().unwrap();
     // Simulated, to be quick; `main_job` does it on real processes.
     let (code, output) = tribunal(directory.path(), "run --on sim --seed 1");

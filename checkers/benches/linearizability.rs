@@ -1,7 +1,7 @@
 //! Measures what judging linearizability costs, on histories of the kinds that hurt.
 //!
 //! ```console
-//! $ cargo bench -p checkers --bench linearizability
+//! $ cargo bench -p tribunal-checkers --bench linearizability
 //! ```
 //!
 //! `whole-process.sh` has the large histories.

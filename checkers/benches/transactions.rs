@@ -1,6 +1,6 @@
 //! What judging a million transactions costs.
 //!
-//! `cargo bench -p checkers --bench transactions` prints, for each history, how long recording and
+//! `cargo bench -p tribunal-checkers --bench transactions` prints, for each history, how long recording and
 //! loading took and then, by criterion, the judging alone. `TXNS=100000` makes it smaller.
 //! Histories come from the simulator of the tests: 20 processes, 1 to 4 micro-operations, seeded.
 

@@ -7,7 +7,7 @@
 # of judging. Needs about 2 GB of disk in $TMPDIR and 5 minutes.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-cargo build --release --quiet --locked -p checkers --example whole-process
+cargo build --release --quiet --locked -p tribunal-checkers --example whole-process
 program=target/release/examples/whole-process
 if [ "${1:-}" = list ]; then exec "$program" list; fi
 folder=$(mktemp -d)

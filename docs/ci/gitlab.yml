@@ -1,7 +1,7 @@
 # Include this file, and set the variables in a job that extends `.tribunal`.
 .tribunal:
   variables:
-    VERSION: 0.1.0
+    VERSION: 0.2.0
     ARGS: ""
     # The URL under which you host the files from .ci/release.
     RELEASES: ""

@@ -16,7 +16,7 @@ etcd=$(command -v etcd) || {
   echo "etcd is not installed. On Debian: apt-get install etcd-server" >&2
   exit 2
 }
-cargo build --release --locked --quiet -p paxos-kv --bin paxos-kv --example load
+cargo build --release --locked --quiet -p tribunal-paxos-kv --bin paxos-kv --example load
 ours=target/release/paxos-kv load=target/release/examples/load
 mkdir -p "$folder"
 if [ "$(stat -f -c %T "$folder")" = tmpfs ]; then

@@ -2,7 +2,7 @@
 //! around it.
 //!
 //! ```text
-//! $ cargo run --release -p paxos-kv --example simulate -- 5 20 600      nodes, operations a second, simulated seconds
+//! $ cargo run --release -p tribunal-paxos-kv --example simulate -- 5 20 600      nodes, operations a second, simulated seconds
 //! 600 s of 5 nodes under 20 operations/s in 0.06 s: 9500 simulated seconds and 4200000 events a second
 //! ```
 //!

@@ -6,7 +6,7 @@
 //! sometimes  something is chosen; a later leader takes a value over, or fills a gap; something is chosen after a crash; a snapshot is installed
 //! ```
 //! The core is the one that the server drives. Leases have a model of their own
-//! (`model/leases.rs`). `cargo test --release -p paxos-kv --lib model` says how many states there
+//! (`model/leases.rs`). `cargo test --release -p tribunal-paxos-kv --lib model` says how many states there
 //! are.
 
 mod bounds;

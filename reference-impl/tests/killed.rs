@@ -1,7 +1,7 @@
 //! A loaded cluster of three real processes, which are killed and power-failed at random moments.
 //!
 //! ```text
-//! $ PAXOS_KILLS=200 cargo test --release -p paxos-kv --test killed -- --nocapture     200 kills, then 200 power failures
+//! $ PAXOS_KILLS=200 cargo test --release -p tribunal-paxos-kv --test killed -- --nocapture     200 kills, then 200 power failures
 //! ```
 //!
 //! Every node starts again each time, and nothing that was acknowledged is lost or applied twice.

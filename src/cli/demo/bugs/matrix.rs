@@ -47,7 +47,7 @@ impl Matrix {
             (
                 "--judge stateright",
                 self.judge.contains(&Part::Stateright),
-                "`cargo test --release -p paxos-kv --lib model`",
+                "`cargo test --release -p tribunal-paxos-kv --lib model`",
             ),
             ("--data", self.data.is_some(), table),
         ];
