@@ -54,7 +54,8 @@ use tokio::sync::watch;
 /// A Jepsen-style tester for distributed systems: runs concurrent clients under faults, and checks
 /// the recorded history for consistency violations
 #[derive(Debug, Parser)]
-#[command(version, after_help = EXIT_CODES, max_term_width = 100, mut_subcommands = hide_internal)]
+#[command(version = crate::version::VERSION)]
+#[command(after_help = EXIT_CODES, max_term_width = 100, mut_subcommands = hide_internal)]
 struct Cli {
     #[command(subcommand)]
     command: Command,

@@ -54,6 +54,7 @@ mod runner;
 mod shards;
 mod shrink;
 mod time;
+mod version;
 
 pub use adapter::{Adapter, Claim, Looker, Node, Session, Wanted};
 pub use analysis::judge::Results;

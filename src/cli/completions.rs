@@ -15,7 +15,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     // The generators would offer hidden commands too.
     let all = Cli::command();
     let shown = all.get_subcommands().filter(|command| !command.is_hide_set()).cloned();
-    let mut command = clap::Command::new("tribunal").version(env!("CARGO_PKG_VERSION")).subcommands(shown);
+    let mut command = clap::Command::new("tribunal").version(crate::version::VERSION).subcommands(shown);
     // A program that embeds the tester has a name of its own.
     let program = std::path::PathBuf::from(std::env::args_os().next().unwrap_or_default());
     let name = program.file_name().and_then(|name| name.to_str()).unwrap_or("tribunal");

@@ -129,7 +129,7 @@ impl Pods {
         let arguments = inputs.of_arguments(&arguments, request.named);
         let seed = request.seed.map(|seed| format!("--seed={seed}"));
         let order = Order {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: crate::version::VERSION.to_owned(),
             arguments: [command].into_iter().chain(seed).chain(arguments).collect(),
             directory,
             environment: variables(&serde_yaml::to_string(request.tests)?, |name| std::env::var(name).ok()),

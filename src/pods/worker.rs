@@ -10,6 +10,7 @@ use crate::{
         gather::escape_for,
         record::{self, Record},
     },
+    version::{VERSION, may_be_same},
 };
 use anyhow::{Context, Result, bail, ensure};
 use std::{
@@ -93,10 +94,9 @@ fn start(input: &mut (impl BufRead + Send), output: &mut Sender<impl Write>) -> 
     // An error of the parser could quote a secret.
     let order: Order =
         serde_json::from_str(&line).ok().context("the tester is another version of Tribunal")?;
-    let version = env!("CARGO_PKG_VERSION");
     ensure!(
-        order.version == version,
-        "the image has Tribunal {version}, and the tester is {}",
+        may_be_same(&order.version, VERSION),
+        "the image has Tribunal {VERSION}, and the tester is {}",
         order.version
     );
     let directory = Path::new(INPUTS).join(order.directory.strip_prefix("/")?);

@@ -106,11 +106,13 @@ impl Record {
         all
     }
 
-    /// Serializes it with [`Record::all_faults`] as `faults`.
+    /// Serializes it with [`Record::all_faults`] as `faults`, and this build as `tribunal`.
     pub(crate) fn serialize_merged<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Unlike JSON's, a YAML value keeps the order of the fields.
         let mut fields = serde_yaml::to_value(self).map_err(S::Error::custom)?;
         fields["faults"] = serde_yaml::to_value(self.all_faults()).map_err(S::Error::custom)?;
+        fields["tribunal"] =
+            serde_yaml::to_value(crate::version::Build::current()).map_err(S::Error::custom)?;
         fields.serialize(serializer)
     }
 
