@@ -81,6 +81,11 @@ fn compare(base: &Summary, new: &Summary) -> Result<(String, bool)> {
     for curve in base.curves.iter().chain(&new.curves).filter(|curve| !is_paired(curve)) {
         out += &format!("Only one side has the curve {}.\n", curve.name);
     }
+    for (side, summary) in [("base", base), ("new", new)] {
+        if summary.tribunal.as_ref().is_some_and(|build| build.speed_warning().is_some()) {
+            out += &format!("The {side} benchmark was measured by an unoptimised build of Tribunal.\n");
+        }
+    }
     Ok((out, slower))
 }
 

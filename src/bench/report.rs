@@ -160,6 +160,7 @@ pub(crate) fn text(s: &Summary, folder: &Path) -> String {
             invalid.map(|step| format!("\n  {}\n", folder.join(&step.run).join("report.html").display())),
         );
     }
+    out.extend(s.warnings.iter().map(|warning| words(warning)));
     out + &format!("{}\n{} {} (seed {}): {}\n", words(METHOD), word(s), s.name, s.seed, folder.display())
 }
 
@@ -237,6 +238,7 @@ fn details(curve: &Curve) -> Markup {
 
 pub(crate) fn page(s: &Summary) -> String {
     let header = html! {
+        @for warning in &s.warnings { p.summary { b { (warning.replace('`', "")) } } }
         @for curve in &s.curves {
             p.summary { @if s.curves.len() > 1 { b { (curve.name) } ". " } (findings(curve).join(" ")) }
         }
@@ -265,7 +267,8 @@ pub(crate) fn junit(s: &Summary) -> String {
         };
         status.set_message(junit::text(curve.reason.as_deref().unwrap_or_default()));
         let mut case = TestCase::new(junit::text(&curve.name), status);
-        case.set_classname(junit::text(&s.name)).set_system_out(junit::text(&findings(curve).join("\n")));
+        let said = [findings(curve), s.warnings.clone()].concat().join("\n");
+        case.set_classname(junit::text(&s.name)).set_system_out(junit::text(&said));
         suite.add_test_case(case);
     }
     let mut report = Report::new("tribunal");
@@ -289,6 +292,15 @@ mod tests {
         for report in [text(&s, Path::new("store")), page(&s)] {
             assert!(report.contains("5 × 503 quota"), "{report}");
             assert!(!report.contains("saturated") && !report.contains("Capacity"), "{report}");
+        }
+    }
+
+    #[test]
+    fn every_report_has_the_warnings() {
+        let mut s = summary(&[Step::example(100.0, 100.0, 0.001)], Goal::default());
+        s.warnings = vec!["It is slow.".to_owned()];
+        for report in [text(&s, Path::new("store")), page(&s), junit(&s)] {
+            assert!(report.contains("It is slow."), "{report}");
         }
     }
 

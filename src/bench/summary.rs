@@ -1,7 +1,7 @@
 //! The results of a benchmark, as `bench.json` has them. Pure.
 
 use super::{search::points, step::Step, subject::Subject};
-use crate::exit;
+use crate::{exit, version::Build};
 use checkers::Validity;
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +14,11 @@ pub(crate) struct Summary {
     pub(crate) schema: u32,
     pub(crate) name: String,
     pub(crate) seed: u64,
+    /// Absent before 0.2.0.
+    pub(crate) tribunal: Option<Build>,
+    /// What limits the meaning of the figures.
+    #[serde(default)]
+    pub(crate) warnings: Vec<String>,
     pub(crate) curves: Vec<Curve>,
 }
 
@@ -51,7 +56,17 @@ impl Summary {
     pub(crate) fn new(name: &str, seed: u64, curves: Vec<Curve>, expected: usize) -> Summary {
         let unfinished = (curves.len() < expected).then_some(Validity::Unknown);
         let valid = Validity::merge(curves.iter().map(|curve| curve.valid).chain(unfinished));
-        Summary { valid, schema: SCHEMA, name: name.to_owned(), seed, curves }
+        let build = Build::current();
+        let warnings = build.speed_warning().into_iter().map(str::to_owned).collect();
+        Summary {
+            valid,
+            schema: SCHEMA,
+            name: name.to_owned(),
+            seed,
+            tribunal: Some(build),
+            warnings,
+            curves,
+        }
     }
 
     pub(crate) fn exit_code(&self) -> u8 {

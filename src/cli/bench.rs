@@ -141,6 +141,9 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         }
         summary
     };
+    if let Some(warning) = crate::version::Build::current().speed_warning() {
+        notice(warning.to_owned());
+    }
     let mut curves: Vec<Curve> = Vec::new();
     let measured = runtime()?.block_on(async {
         let options = Options { quiet: true, interrupt: interrupts(), ..Options::new(store.file("runs"))? };
