@@ -48,3 +48,7 @@ pub mod server;
 pub mod sim;
 pub mod transport;
 pub mod wal;
+
+/// The version of this library, which the binary of the old package name reports too.
+#[doc(hidden)]
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -8,7 +8,7 @@ use paxos_kv::node::{NodeArgs, run};
 
 /// A replicated key-value store over Multi-Paxos.
 #[derive(Parser)]
-#[command(version, about)]
+#[command(name = "paxos-kv", version = paxos_kv::VERSION)]
 struct Cli {
     #[command(flatten)]
     node: NodeArgs,

@@ -1,0 +1,3 @@
+//! Re-exports a `tribunal-*` package under its old name.
+
+pub use current::*;
