@@ -13,6 +13,7 @@ pub(crate) mod exchange;
 pub mod guarded;
 pub(crate) mod hooks;
 pub(crate) mod keys;
+mod nodes;
 mod program;
 pub(crate) mod readiness;
 pub(crate) mod retry;
@@ -21,8 +22,9 @@ pub(crate) mod retry;
 pub use crate::systems::{null, paxos_kv_grpc, paxos_kv_http};
 use async_trait::async_trait;
 use checkers::node_state::NodeState;
-use hosts::System;
+use hosts::capabilities::Capabilities;
 pub use hosts::{Claim, Node, Peer, system::Membership};
+pub use nodes::Nodes;
 pub use program::Program;
 use std::{process::Command, sync::Arc, time::Duration};
 use workloads::{Client, Config};
@@ -87,14 +89,20 @@ pub trait Adapter: Send + Sync {
         None
     }
 
+    /// Its optional abilities. `promotes`, `promote`, `initializes`, `init` and `reconfigure` default
+    /// to these, so implement either.
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities::default()
+    }
+
     /// Whether a node can be told to lead, which the fault `promote` does.
     fn promotes(&self) -> bool {
-        false
+        self.capabilities().promotion.is_some()
     }
 
     /// Tells a node to lead.
     async fn promote(&self, node: &Node) -> Result<(), String> {
-        Err(format!("{} does not define how to promote {}", self.name(), node.name))
+        self.capabilities().promote(self.name(), node).await
     }
 
     /// Whether [`Adapter::ready`] only opens a connection to this node, which succeeds even while it is paused.
@@ -115,7 +123,7 @@ pub trait Adapter: Send + Sync {
 
     /// Whether [`Adapter::init`] is to be called.
     fn initializes(&self) -> bool {
-        false
+        self.capabilities().initialization.is_some()
     }
 
     /// Whether a node accepts connections, even if it cannot serve before [`Adapter::init`].
@@ -124,14 +132,15 @@ pub trait Adapter: Send + Sync {
     }
 
     /// Runs once when all nodes listen, for at most `limit`: to form a cluster or create a schema.
-    async fn init(&self, _nodes: &[Node], _limit: Duration) -> Result<(), String> {
-        Ok(())
+    async fn init(&self, nodes: &[Node], limit: Duration) -> Result<(), String> {
+        self.capabilities().init(nodes, limit).await
     }
 
     /// Changes the settings behind a node's [`Adapter::command`], just before a `restart` with `set`.
     /// Returns the change in a few words, for the timeline.
-    async fn reconfigure(&self, node: &Node, _settings: &Config) -> Result<String, String> {
-        Err(format!("{} does not define how to reconfigure {}", self.name(), node.name))
+    async fn reconfigure(&self, node: &Node, settings: &Config) -> Result<String, String> {
+        let settings = settings.iter().map(|(name, value)| (name.to_owned(), value.clone())).collect();
+        self.capabilities().reconfigure(self.name(), node, settings).await
     }
 
     /// How the members of the cluster are changed, which the fault `remove-member` does.
@@ -172,52 +181,6 @@ pub struct Wanted {
     pub limit: u64,
     /// Checkpoints after this slot.
     pub checkpoints_after: u64,
-}
-
-/// An adapter as the hosts of its nodes see it.
-pub struct Nodes(pub Arc<dyn Adapter>);
-
-#[async_trait]
-impl System for Nodes {
-    fn name(&self) -> &str {
-        self.0.name()
-    }
-    fn ports(&self) -> &[&'static str] {
-        self.0.ports()
-    }
-    fn usual_ports(&self) -> &[(&'static str, u16)] {
-        self.0.usual_ports()
-    }
-    fn heeds_peers(&self) -> bool {
-        self.0.heeds_peers()
-    }
-    fn command(&self, node: &Node) -> Option<Command> {
-        self.0.command(node)
-    }
-    fn environment(&self, node: &Node) -> Result<Vec<(String, String)>, String> {
-        self.0.environment(node)
-    }
-    fn probe_time(&self) -> Duration {
-        self.0.probe_time()
-    }
-    fn only_connects(&self, node: &Node) -> bool {
-        self.0.only_connects(node)
-    }
-    async fn ready(&self, node: &Node) -> Result<(), String> {
-        self.0.ready(node).await
-    }
-    async fn leader_claim(&self, node: &Node) -> Option<Claim> {
-        self.0.leader_claim(node).await
-    }
-    fn membership(&self) -> Option<&dyn Membership> {
-        self.0.membership()
-    }
-    fn promotes(&self) -> bool {
-        self.0.promotes()
-    }
-    async fn promote(&self, node: &Node) -> Result<(), String> {
-        self.0.promote(node).await
-    }
 }
 
 /// What a client is connected for.

@@ -20,6 +20,7 @@ pub mod agent;
 pub mod agents;
 pub mod assembly;
 pub mod blueprint;
+pub mod capabilities;
 pub mod children;
 pub mod clean;
 pub mod clocks;

@@ -1,5 +1,6 @@
 //! What a cluster must know of the system whose nodes it starts.
 
+use crate::capabilities::Capabilities;
 use async_trait::async_trait;
 use nemesis::NodeName;
 use sorted::Map;
@@ -42,10 +43,18 @@ pub trait System: Send + Sync {
     fn membership(&self) -> Option<&dyn Membership> {
         None
     }
+    /// Its optional abilities.
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities::default()
+    }
     /// Whether a node can be told to lead.
-    fn promotes(&self) -> bool;
+    fn promotes(&self) -> bool {
+        self.capabilities().promotion.is_some()
+    }
     /// Tells a node to lead.
-    async fn promote(&self, node: &Node) -> Result<(), String>;
+    async fn promote(&self, node: &Node) -> Result<(), String> {
+        self.capabilities().promote(self.name(), node).await
+    }
 }
 
 /// Removes nodes from a running cluster, and adds them again.

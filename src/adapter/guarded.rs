@@ -5,9 +5,10 @@
 //! connect, ready   ─▶ Err("the adapter panicked: …")          invoke ─▶ Info("the client panicked: …")
 //! ```
 
-use super::{Adapter, Claim, Looker, Membership, Node, Session, keys::Prefixed};
+use super::{Adapter, Claim, Looker, Membership, Node, Nodes, Session, keys::Prefixed};
 use async_trait::async_trait;
 use checkers::Op;
+use hosts::capabilities::{Capabilities, PanicHandler};
 use nemesis::NodeName;
 use parking_lot::Mutex;
 use std::{
@@ -19,7 +20,7 @@ use std::{
     task::Poll,
     time::Duration,
 };
-use workloads::{Client, Config, Outcome};
+use workloads::{Client, Outcome};
 
 /// What a future comes to.
 ///
@@ -59,13 +60,20 @@ impl Panics {
     }
 
     fn catch<T>(&self, method: &str, work: impl FnOnce() -> T) -> Result<T, String> {
-        catch_unwind(AssertUnwindSafe(work)).map_err(|panic| self.note(method, &said(&*panic)))
+        catch_unwind(AssertUnwindSafe(work)).map_err(|panic| self.panicked(method, &*panic))
+    }
+}
+
+impl PanicHandler for Panics {
+    fn panicked(&self, method: &str, panic: &(dyn Any + Send)) -> String {
+        self.note(method, &said(panic))
     }
 }
 
 /// An adapter in the tester's care.
 pub struct Guarded {
     adapter: Arc<dyn Adapter>,
+    nodes: Nodes,
     panics: Panics,
     key_prefix: Option<String>,
     /// Where nodes start whose command names no directory.
@@ -75,7 +83,8 @@ pub struct Guarded {
 impl Guarded {
     /// Takes an adapter into care.
     pub fn new(adapter: Arc<dyn Adapter>) -> Self {
-        Guarded { adapter, panics: Panics::default(), key_prefix: None, directory: None }
+        let nodes = Nodes(adapter.clone());
+        Guarded { adapter, nodes, panics: Panics::default(), key_prefix: None, directory: None }
     }
 
     /// Puts this before every key, for clients that have no prefix of their own.
@@ -146,13 +155,8 @@ impl Adapter for Guarded {
         })
     }
 
-    fn promotes(&self) -> bool {
-        self.adapter.promotes()
-    }
-
-    async fn promote(&self, node: &Node) -> Result<(), String> {
-        let promoted = caught(async { self.adapter.promote(node).await }).await;
-        promoted.unwrap_or_else(|panic| Err(self.panics.note("promote", &panic)))
+    fn capabilities(&self) -> Capabilities<'_> {
+        hosts::System::capabilities(&self.nodes).guarded(&self.panics)
     }
 
     fn only_connects(&self, node: &Node) -> bool {
@@ -167,23 +171,9 @@ impl Adapter for Guarded {
         self.panics.catch("environment", || self.adapter.environment(node))?
     }
 
-    fn initializes(&self) -> bool {
-        self.adapter.initializes()
-    }
-
     async fn listens(&self, node: &Node) -> Result<(), String> {
         let listens = caught(async { self.adapter.listens(node).await }).await;
         listens.unwrap_or_else(|panic| Err(self.panics.note("listens", &panic)))
-    }
-
-    async fn init(&self, nodes: &[Node], limit: Duration) -> Result<(), String> {
-        let done = caught(async { self.adapter.init(nodes, limit).await }).await;
-        done.unwrap_or_else(|panic| Err(self.panics.note("init", &panic)))
-    }
-
-    async fn reconfigure(&self, node: &Node, settings: &Config) -> Result<String, String> {
-        let changed = caught(async { self.adapter.reconfigure(node, settings).await }).await;
-        changed.unwrap_or_else(|panic| Err(self.panics.note("reconfigure", &panic)))
     }
 
     fn membership(&self) -> Option<&dyn Membership> {
@@ -250,6 +240,74 @@ impl Client for GuardedClient {
                 ))
             }
             answer => answer.unwrap_or_else(|panic| Outcome::Info(self.panics.note("invoke", &panic))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hosts::{System, capabilities::Promotion};
+
+    /// Panics when it is told to promote: through the released methods, or through a capability.
+    struct Panicking<const RELEASED: bool>;
+
+    #[async_trait]
+    impl Adapter for Panicking<true> {
+        fn name(&self) -> &str {
+            "released"
+        }
+        fn operations(&self) -> &[&str] {
+            &[]
+        }
+        fn promotes(&self) -> bool {
+            true
+        }
+        async fn promote(&self, node: &Node) -> Result<(), String> {
+            panic!("not {}", node.name)
+        }
+        async fn connect(&self, _: &Session) -> Result<Box<dyn Client>, String> {
+            Err("no clients".to_owned())
+        }
+    }
+
+    #[async_trait]
+    impl Adapter for Panicking<false> {
+        fn name(&self) -> &str {
+            "capable"
+        }
+        fn operations(&self) -> &[&str] {
+            &[]
+        }
+        fn capabilities(&self) -> Capabilities<'_> {
+            let mut all = Capabilities::default();
+            all.promotion = Some(self);
+            all
+        }
+        async fn connect(&self, _: &Session) -> Result<Box<dyn Client>, String> {
+            Err("no clients".to_owned())
+        }
+    }
+
+    #[async_trait]
+    impl Promotion for Panicking<false> {
+        async fn promote(&self, node: &Node) -> Result<(), String> {
+            panic!("not {}", node.name)
+        }
+    }
+
+    #[tokio::test]
+    async fn capabilities_pass_through_both_wrappers_and_their_panics_become_errors() {
+        let (ports, data) = Default::default();
+        let node = Node { name: "n1".into(), host: None, id: 1, ports, peers: vec![], data };
+        for adapter in [Arc::new(Panicking::<true>) as Arc<dyn Adapter>, Arc::new(Panicking::<false>)] {
+            let guarded = Arc::new(Guarded::new(adapter));
+            let nodes = Nodes(guarded.clone());
+            assert!(nodes.promotes() && !guarded.initializes());
+            assert_eq!(System::promote(&nodes, &node).await.unwrap_err(), "`promote` panicked: not n1");
+            assert!(guarded.trouble().unwrap().contains("once, first in `promote`"));
+            let refusal = guarded.reconfigure(&node, &Default::default()).await.unwrap_err();
+            assert!(refusal.ends_with("does not define how to reconfigure n1"), "{refusal}");
         }
     }
 }

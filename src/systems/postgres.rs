@@ -5,7 +5,7 @@ mod connection;
 
 use self::connection::{Answer, Connection};
 use super::{
-    shipped::{Reached, Shipped, Speaker},
+    shipped::{Promoter, Reached, Shipped, Speaker},
     support::{access::Access, encoding::from_bytes},
 };
 use crate::adapter::readiness::{MISCONFIGURED, is_permanent};
@@ -115,6 +115,25 @@ fn streaming(access: &Access) -> String {
 }
 
 #[async_trait]
+impl Promoter for Postgres {
+    async fn promote(&self, at: &Reached<'_>) -> Result<(), String> {
+        let mut connection = Connection::open(at.access, &at.address("main")).await?;
+        // Its own standbys are still those of the old primary.
+        for query in [
+            "ALTER SYSTEM SET synchronous_standby_names = ''",
+            "SELECT pg_reload_conf()",
+            "SELECT pg_promote()",
+        ] {
+            let answer = connection.ask(query).await?;
+            if let Some(error) = answer.error {
+                return Err(error.to_string());
+            }
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
 impl Speaker for Postgres {
     fn operations(&self) -> &'static [&'static str] {
         &["read", "write", "cas", "add", "txn", "generate", "transfer"]
@@ -182,24 +201,8 @@ impl Speaker for Postgres {
         timeline
     }
 
-    fn promotes(&self) -> bool {
-        true
-    }
-
-    async fn promote(&self, at: &Reached<'_>) -> Result<(), String> {
-        let mut connection = Connection::open(at.access, &at.address("main")).await?;
-        // Its own standbys are still those of the old primary.
-        for query in [
-            "ALTER SYSTEM SET synchronous_standby_names = ''",
-            "SELECT pg_reload_conf()",
-            "SELECT pg_promote()",
-        ] {
-            let answer = connection.ask(query).await?;
-            if let Some(error) = answer.error {
-                return Err(error.to_string());
-            }
-        }
-        Ok(())
+    fn promotion(&self) -> Option<&dyn Promoter> {
+        Some(self)
     }
 
     async fn connect(&self, at: &Reached<'_>) -> Result<Box<dyn Client>, String> {

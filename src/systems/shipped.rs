@@ -76,14 +76,9 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
     /// The term of a node that claims to lead.
     async fn leads(&self, at: &Reached<'_>) -> Option<u64>;
 
-    /// Whether a node can be told to lead.
-    fn promotes(&self) -> bool {
-        false
-    }
-
-    /// Tells a node to lead.
-    async fn promote(&self, at: &Reached<'_>) -> Result<(), String> {
-        Err(format!("{} cannot be promoted", at.node.name))
+    /// How a node is told to lead, if it can be.
+    fn promotion(&self) -> Option<&dyn Promoter> {
+        None
     }
 
     /// Whether members can be removed and added.
@@ -113,6 +108,12 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
 
     /// Connects a client. An error means that nothing was sent.
     async fn connect(&self, at: &Reached<'_>) -> Result<Box<dyn Client>, String>;
+}
+
+/// The part of a protocol that makes a node the leader.
+#[async_trait]
+pub(crate) trait Promoter: Sync {
+    async fn promote(&self, at: &Reached<'_>) -> Result<(), String>;
 }
 
 /// A node, as a speaker reaches it.

@@ -18,6 +18,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use checkers::{Op, ReadMode, jsonl};
+use hosts::capabilities::{Capabilities, Initialization, Promotion, Reconfiguration, Settings};
 use nemesis::NodeName;
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
@@ -28,7 +29,7 @@ use std::{
     sync::{Arc, OnceLock},
     time::Duration,
 };
-use workloads::{Client, Config};
+use workloads::Client;
 
 /// What was sent, what came back, and what it was taken for: for people who write such a file.
 pub(crate) type Trace = Arc<Mutex<Vec<String>>>;
@@ -272,19 +273,14 @@ impl Adapter for DeclaredAdapter {
         self.prober.patience(self.slow_probes)
     }
 
-    fn promotes(&self) -> bool {
-        self.spec.parts().iter().any(|part| part.promote.is_some())
-            || self.spec.speaker().is_some_and(Speaker::promotes)
-    }
-
-    async fn promote(&self, node: &Node) -> Result<(), String> {
-        if let Some(speaker) = self.spec.speaker() {
-            return speaker.promote(&self.reached(node, None)?).await;
-        }
-        let view = self.view(node);
-        self.ask("promote", view.promote.as_ref().ok_or("the system does not define `promote`")?, node)
-            .await
-            .map(drop)
+    fn capabilities(&self) -> Capabilities<'_> {
+        let declares_promote = self.spec.parts().iter().any(|part| part.promote.is_some());
+        let promotes = declares_promote || self.spec.speaker().and_then(Speaker::promotion).is_some();
+        let mut all = Capabilities::default();
+        all.promotion = promotes.then_some(self);
+        all.initialization = self.spec.init.is_some().then_some(self);
+        all.reconfiguration = Some(self);
+        all
     }
 
     fn environment(&self, node: &Node) -> Result<Vec<(String, String)>, String> {
@@ -300,20 +296,8 @@ impl Adapter for DeclaredAdapter {
         view.env.iter().map(variable).collect()
     }
 
-    fn initializes(&self) -> bool {
-        self.spec.init.is_some()
-    }
-
     async fn listens(&self, node: &Node) -> Result<(), String> {
         ready::listens(self, node).await
-    }
-
-    async fn init(&self, nodes: &[Node], limit: Duration) -> Result<(), String> {
-        self.run_init(nodes, limit).await.map_err(|why| self.redact(why))
-    }
-
-    async fn reconfigure(&self, node: &Node, settings: &Config) -> Result<String, String> {
-        self.reconfigure_node(node, settings).await
     }
 
     fn membership(&self) -> Option<&dyn Membership> {
@@ -332,5 +316,32 @@ impl Adapter for DeclaredAdapter {
             true => client::connect(self, session).await,
             false => program::connect(self, session).await,
         }
+    }
+}
+
+#[async_trait]
+impl Promotion for DeclaredAdapter {
+    async fn promote(&self, node: &Node) -> Result<(), String> {
+        if let Some(promotion) = self.spec.speaker().and_then(Speaker::promotion) {
+            return promotion.promote(&self.reached(node, None)?).await;
+        }
+        let view = self.view(node);
+        self.ask("promote", view.promote.as_ref().ok_or("the system does not define `promote`")?, node)
+            .await
+            .map(drop)
+    }
+}
+
+#[async_trait]
+impl Initialization for DeclaredAdapter {
+    async fn init(&self, nodes: &[Node], limit: Duration) -> Result<(), String> {
+        self.run_init(nodes, limit).await.map_err(|why| self.redact(why))
+    }
+}
+
+#[async_trait]
+impl Reconfiguration for DeclaredAdapter {
+    async fn reconfigure(&self, node: &Node, settings: Settings) -> Result<String, String> {
+        self.reconfigure_node(node, &settings.into_iter().collect()).await
     }
 }

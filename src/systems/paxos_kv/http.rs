@@ -16,6 +16,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use checkers::{Op, ReadMode, Ret, Value};
+use hosts::capabilities::Capabilities;
 use http::Request;
 use serde::Deserialize;
 use serde_json::json;
@@ -54,6 +55,9 @@ impl Adapter for PaxosKvHttp {
     }
     async fn leader_claim(&self, node: &Node) -> Option<Claim> {
         self.nodes.leader_claim(node).await
+    }
+    fn capabilities(&self) -> Capabilities<'_> {
+        self.nodes.capabilities()
     }
     fn membership(&self) -> Option<&dyn Membership> {
         self.nodes.membership()
