@@ -1,203 +1,81 @@
-//! The invariants of the architecture, phrased as absences, checked on the source itself. See
-//! `docs/development/architecture.md`.
+//! Checks the rules of `docs/development/architecture.md` on the source, and each rule on a violation.
 
+#[path = "tidy/source.rs"]
+mod source;
+
+use source::Source;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    path::{Path, PathBuf},
+    path::Path,
+    sync::LazyLock,
 };
 
-fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+
+static SOURCES: LazyLock<Vec<Source>> = LazyLock::new(|| {
+    let mut all = Vec::new();
+    source::read_all(ROOT.as_ref(), ROOT.as_ref(), &mut all);
+    source::parse(all.iter().map(|(path, text)| (&**path, &**text)))
+});
+
+/// Code that some files must not contain. Patterns are written as in [`Source::code`].
+struct Ban {
+    rule: &'static str,
+    /// Directories, modules or files.
+    within: &'static [&'static str],
+    except: &'static [&'static str],
+    banned: &'static [&'static str],
+    /// Longer patterns that are allowed all the same.
+    allowed: &'static [&'static str],
 }
 
-/// Every Rust file below a folder, with its path from the root and its text.
-fn sources(folder: &str) -> Vec<(String, String)> {
-    fn walk(at: &Path, out: &mut Vec<PathBuf>) {
-        for entry in fs::read_dir(at).unwrap_or_else(|e| panic!("{}: {e}", at.display())) {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                walk(&path, out);
-            } else if path.extension().is_some_and(|e| e == "rs") {
-                out.push(path);
-            }
-        }
-    }
-    let mut paths = Vec::new();
-    walk(&root().join(folder), &mut paths);
-    paths.sort();
-    let read = |p: PathBuf| {
-        let name = p.strip_prefix(root()).unwrap().to_string_lossy().into_owned();
-        (name, fs::read_to_string(p).unwrap())
-    };
-    let all: Vec<_> = paths.into_iter().map(read).collect();
-    assert!(!all.is_empty(), "no Rust files in {folder}: this test would check nothing");
-    all
-}
+/// The parts of the bundled cluster that do no I/O.
+const CORE: &[&str] =
+    &["reference-impl/src/core", "reference-impl/src/eventual", "reference-impl/src/groups"];
 
-const FOLDERS: [&str; 10] = [
-    "src",
-    "hosts/src",
-    "workloads/src",
-    "nemesis/src",
-    "checkers/src",
-    "reference-impl/src",
-    "reference-impl/sorted/src",
-    "tests",
-    "examples",
-    "benches",
-];
-
-fn everything() -> Vec<(String, String)> {
-    FOLDERS.iter().flat_map(|f| sources(f)).collect()
-}
-
-/// A file without the items that only tests compile. It relies on rustfmt: an item ends with its first
-/// line that is at the attribute's indentation and ends in `;`, `,` or `}`.
-fn code(text: &str) -> String {
-    let (mut kept, mut skipping) = (String::new(), None);
-    for line in text.lines() {
-        let indent = line.len() - line.trim_start().len();
-        if skipping.is_none()
-            && ["#[cfg(test)]", "#[cfg(all(test,"].iter().any(|it| line[indent..].starts_with(it))
-        {
-            skipping = Some(indent);
-        } else if skipping.is_none() {
-            kept.extend([line, "\n"]);
-        } else if skipping == Some(indent)
-            && line.ends_with([';', ',', '}'])
-            && !line[indent..].starts_with("//")
-        {
-            skipping = None;
-        }
-    }
-    kept
-}
-
-#[test]
-fn code_after_a_test_item_is_checked_too() {
-    let text = "#[cfg(test)]\nmod tests;\nimpl A {\n    #[cfg(test)]\n    fn example(\n        a: u8,\n    ) {\n        \
-        hidden();\n    }\n    fn shown() {}\n}\n#[cfg(test)]\nmod more {\n    fn hidden() {}\n}\nfn last() {}\n";
-    assert_eq!(code(text), "impl A {\n    fn shown() {}\n}\nfn last() {}\n");
-}
-
-/// Whether a whole file is unit tests.
-fn is_tests(path: &str) -> bool {
-    path.ends_with("/tests.rs")
-}
-
-fn dependencies(manifest: &str) -> String {
-    let text = fs::read_to_string(root().join(manifest)).unwrap();
-    let start = text.find("[dependencies]").expect("a manifest has dependencies");
-    let rest = &text[start..];
-    rest[..rest[1..].find("\n[").map_or(rest.len(), |i| i + 1)].to_owned()
-}
-
-#[test]
-fn every_file_says_what_it_is() {
-    let silent: Vec<_> =
-        everything().into_iter().filter(|(_, t)| !t.starts_with("//!")).map(|f| f.0).collect();
-    assert!(silent.is_empty(), "files that do not open with `//!`: {silent:?}");
-}
-
-#[test]
-fn nothing_is_left_undone() {
-    // Written in two parts so that this file does not find itself.
-    let words =
-        [concat!("todo", "!("), concat!("unimplemented", "!("), concat!("TO", "DO"), concat!("FIX", "ME")];
-    let words: Vec<&str> = words.into_iter().chain([concat!("#[ign", "ore")]).collect();
-    for (name, text) in everything() {
-        for word in &words {
-            assert!(!text.contains(word), "{name} contains {word}");
-        }
-    }
-}
-
-#[test]
-fn checkers_are_pure() {
-    let deps = dependencies("checkers/Cargo.toml");
-    for banned in ["tokio", "async", "rand", "tonic", "reqwest", "nemesis", "workloads", "paxos"] {
-        assert!(!deps.contains(banned), "checkers depends on {banned}");
-    }
-    for (name, text) in sources("checkers/src") {
-        for banned in
-            ["std::fs", "std::net", "std::process", "Instant::now", "SystemTime", "async fn", "println!"]
-        {
-            assert!(!code(&text).contains(banned), "{name} uses {banned}");
-        }
-    }
-}
-
-#[test]
-fn the_nemesis_knows_no_operations() {
-    let deps = dependencies("nemesis/Cargo.toml");
-    for banned in ["checkers", "workloads", "paxos"] {
-        assert!(!deps.contains(banned), "nemesis depends on {banned}");
-    }
-}
-
-#[test]
-fn hosts_know_no_operations_and_only_they_know_the_operating_system() {
-    let deps = dependencies("hosts/Cargo.toml");
-    for banned in ["checkers", "workloads", "paxos", "tribunal"] {
-        assert!(!deps.contains(banned), "hosts depends on {banned}");
-    }
-    let deps = dependencies("Cargo.toml");
-    for banned in ["rustix", "libc", "fuser"] {
-        assert!(
-            !deps[..deps.find("[build-dependencies]").unwrap_or(deps.len())].contains(banned),
-            "src calls {banned}"
-        );
-    }
-}
-
-#[test]
-fn the_bundled_cluster_knows_no_tester() {
-    let deps = dependencies("reference-impl/Cargo.toml");
-    for banned in ["checkers", "workloads", "nemesis", "tribunal"] {
-        assert!(!deps.contains(banned), "paxos-kv depends on {banned}");
-    }
-}
-
-#[test]
-fn the_tester_reaches_the_bundled_cluster_by_its_protocol_only() {
-    let allowed = [
-        "src/trial/helper.rs",
-        "src/sim/bugs.rs",
-        "src/systems.rs",
-        "src/systems/paxos_kv/settings.rs",
-        "src/scenario/system_spec.rs",
-        "src/sim/cluster.rs",
-    ];
-    for (name, text) in sources("src") {
-        // The crate, not the module `systems::paxos_kv`.
-        let names_crate = |l: &str| l.contains("use paxos_kv::") && !l.contains("paxos_kv::proto::");
-        let imports = code(&text).lines().any(names_crate);
-        assert!(!imports || allowed.contains(&name.as_str()), "{name} imports paxos_kv");
-    }
-}
-
-#[test]
-fn runner_analysis_and_reports_know_systems_by_their_interface_only() {
-    let all = ["src/runner", "src/analysis", "src/report"].into_iter().flat_map(sources);
-    for (name, text) in all.filter(|(name, _)| !is_tests(name)) {
-        for banned in ["systems::", "is_bundled", "BUNDLED", ".declared()", "system.protocol"] {
-            assert!(!code(&text).contains(banned), "{name} uses {banned}");
-        }
-    }
-}
-
-/// The parts of the bundled cluster that are told everything, and do nothing by themselves.
-fn is_core(path: &str) -> bool {
-    ["/core", "/eventual", "/groups"].iter().any(|part| path.contains(part))
-}
-
-#[test]
-fn the_consensus_core_is_sans_io() {
-    let core: Vec<_> = sources("reference-impl/src").into_iter().filter(|f| is_core(&f.0)).collect();
-    assert!(core.len() > 3, "the core was not found");
-    for (name, text) in core {
-        for banned in [
+const BANS: &[Ban] = &[
+    Ban {
+        rule: "checkers are pure",
+        within: &["checkers/src"],
+        except: &[],
+        banned: &[
+            "std::fs",
+            "std::net",
+            "std::process",
+            "Instant::now",
+            "SystemTime",
+            "async fn",
+            "println!",
+        ],
+        allowed: &[],
+    },
+    Ban {
+        rule: "the tester reaches the bundled cluster by its protocol only",
+        within: &["src"],
+        except: &[
+            "src/scenario/system_spec.rs",
+            "src/sim/bugs.rs",
+            "src/sim/cluster.rs",
+            "src/systems.rs",
+            "src/systems/paxos_kv/settings.rs",
+            "src/trial/helper.rs",
+        ],
+        banned: &["use paxos_kv::"],
+        allowed: &["use paxos_kv::proto::"],
+    },
+    Ban {
+        rule: "systems are known by their traits only",
+        within: &["src/runner", "src/analysis", "src/report"],
+        except: &[],
+        banned: &["systems::", "is_bundled", "BUNDLED", ".declared()", "system.protocol"],
+        allowed: &[],
+    },
+    Ban {
+        rule: "the consensus core is sans-IO and deterministic",
+        within: CORE,
+        except: &[],
+        banned: &[
             "std::time::Instant",
             "SystemTime",
             "std::fs",
@@ -208,136 +86,181 @@ fn the_consensus_core_is_sans_io() {
             "HashMap",
             "HashSet",
             "rand::rng",
-        ] {
-            assert!(!code(&text).contains(banned), "{name} uses {banned}");
+        ],
+        allowed: &[],
+    },
+    Ban {
+        rule: "a run takes its time from src/time.rs and has no random choices, so that it can be simulated",
+        within: &["src/runner"],
+        except: &[],
+        banned: &["tokio::time", "spawn_blocking", "SystemTime", "select!"],
+        allowed: &["select!{biased;"],
+    },
+    Ban {
+        rule: "one clock makes events",
+        within: &["src", "hosts/src", "nemesis/src", "workloads/src"],
+        except: &[
+            // The run's time, the timer behind it, and links.
+            "src/time.rs",
+            "hosts/src/timer.rs",
+            "hosts/src/proxy.rs",
+            // These measure their own speed.
+            "src/cli/demo/paths/measure.rs",
+            "src/cli/demo/bugs.rs",
+            "src/cli/sim.rs",
+            // These only bound how long they wait.
+            "hosts/src/agent",
+            "hosts/src/children.rs",
+            "hosts/src/clean.rs",
+            "hosts/src/ssh/processes.rs",
+            "src/systems/postgres.rs",
+        ],
+        banned: &["Instant::now"],
+        allowed: &[],
+    },
+    Ban {
+        rule: "only the journal makes numbered events",
+        within: &["src"],
+        except: &["src/runner/journal.rs"],
+        banned: &["Event{"],
+        allowed: &[],
+    },
+];
+
+impl Ban {
+    fn violations(&self, sources: &[Source]) -> Vec<String> {
+        let is_in = |file: &Source, places: &[&str]| places.iter().any(|place| file.is_in(place));
+        let mut all = Vec::new();
+        for file in sources.iter().filter(|file| is_in(file, self.within) && !is_in(file, self.except)) {
+            let code =
+                self.allowed.iter().fold(file.code.clone(), |code, allowed| code.replace(allowed, " "));
+            let found = self.banned.iter().filter(|banned| code.contains(**banned));
+            all.extend(found.map(|banned| format!("{} has `{banned}`, but {}", file.path, self.rule)));
         }
+        all
     }
 }
 
-/// The core reads like the paper: planted bugs leave it alone but for one question a function.
 #[test]
-fn a_function_of_the_core_asks_about_one_planted_bug_at_most() {
-    let mut asked = 0;
-    for (name, text) in sources("reference-impl/src").into_iter().filter(|f| is_core(&f.0)) {
-        for function in code(&text).split("fn ").skip(1) {
-            let questions = function.matches("hooks.").count();
-            assert!(questions <= 1, "{name}: {}", function.lines().next().unwrap_or_default());
-            asked += questions;
-        }
+fn no_file_has_what_is_banned_there() {
+    let found: Vec<String> = BANS.iter().flat_map(|ban| ban.violations(&SOURCES)).collect();
+    assert!(found.is_empty(), "{found:#?}");
+    for place in BANS.iter().flat_map(|ban| ban.within.iter().chain(ban.except)) {
+        assert!(SOURCES.iter().any(|file| file.is_in(place)), "there is no {place}");
     }
-    assert!(asked > 20, "the questions were not found");
-}
-
-/// The modules of the crate that a text imports: `a` and `b` of `crate::{a::x, b::{y, z}}`.
-fn imports(text: &str) -> BTreeSet<String> {
-    // A hidden re-export only keeps a released path alive.
-    let text = text.replace("#[doc(hidden)]\npub use crate::", "");
-    let text: String = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
-    let mut found = BTreeSet::new();
-    for rest in text.split("crate::").skip(1) {
-        let (mut depth, mut at_name) = (0, true);
-        for part in rest.split_inclusive(|c: char| !c.is_alphanumeric() && c != '_') {
-            let name = part.trim_end_matches(|c: char| !c.is_alphanumeric() && c != '_');
-            if at_name && !name.is_empty() {
-                found.insert(name.to_owned());
-                at_name = false;
-            }
-            match part.chars().last() {
-                Some('{') => depth += 1,
-                Some('}') => depth -= 1,
-                Some(',') if depth == 1 => at_name = true,
-                _ => {}
-            }
-            if depth == 0 {
-                break;
-            }
-        }
-    }
-    found
 }
 
 #[test]
-fn modules_of_the_controller_do_not_import_in_circles() {
+fn each_ban_finds_a_violation_in_a_new_file_and_after_a_test_item() {
+    for ban in BANS {
+        for (place, banned) in
+            ban.within.iter().flat_map(|place| ban.banned.iter().map(move |it| (place, it)))
+        {
+            let close = if banned.ends_with('{') { "}" } else { "" };
+            let found = |attribute: &str| {
+                let text = format!("#[cfg(test)]\nmod tests;\n{attribute} fn f() {{ m!({banned}{close}) }}");
+                ban.violations(&[Source::new(&format!("{place}/new.rs"), &text)]).len()
+            };
+            assert_eq!((found(""), found("#[cfg(test)]")), (1, 0), "{banned} in {place}");
+        }
+    }
+    assert_eq!(BANS[0].violations(&[Source::new("checkers/src/a.rs", "use std::{fmt, fs};")]).len(), 1);
+}
+
+/// The files that lack their opening comment, or leave something undone.
+fn unfinished(sources: &[Source]) -> Vec<&str> {
+    // In two parts, so that this file does not find itself.
+    let words = [["todo", "!("], ["unimplemented", "!("], ["TO", "DO"], ["FIX", "ME"], ["#[ign", "ore"]];
+    let is_unfinished =
+        |text: &str| !text.starts_with("//!") || words.iter().any(|word| text.contains(&word.concat()));
+    sources.iter().filter(|file| is_unfinished(&file.text)).map(|file| &*file.path).collect()
+}
+
+#[test]
+fn every_file_says_what_it_is_and_leaves_nothing_undone() {
+    let undone = concat!("//! B.\n// FIX", "ME");
     assert_eq!(
-        imports("use crate::{a::{x, y}, b};\nuse crate::c::d;"),
-        ["a", "b", "c"].map(str::to_owned).into()
+        unfinished(&source::parse([("a.rs", ""), ("b.rs", undone), ("c.rs", "//! C.")])),
+        ["a.rs", "b.rs"]
     );
-    let module = |path: &str| path.split(['/', '.']).nth(1).unwrap_or_default().to_owned();
-    let mut left: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for (name, text) in sources("src").into_iter().filter(|(name, _)| name != "src/lib.rs" && !is_tests(name))
-    {
-        left.entry(module(&name)).or_default().extend(imports(&code(&text)));
-    }
-    assert!(left["trial"].contains("runner"), "the imports were not found");
-    // Takes away modules that import none of those left, until there is no such module.
-    while let Some(lowest) =
-        left.iter().find(|(name, imports)| !imports.iter().any(|i| i != *name && left.contains_key(i)))
-    {
-        let lowest = lowest.0.clone();
-        left.remove(&lowest);
-    }
-    assert!(left.is_empty(), "these import each other in a circle, or stand above one: {:?}", left.keys());
+    assert_eq!(unfinished(&SOURCES), [""; 0]);
 }
 
-/// What carries out a run takes its time from `src/time.rs`, so that it runs in virtual time, too.
-#[test]
-fn a_run_knows_no_time_but_its_own() {
-    let parts =
-        ["run/aftermath", "run/keys", "run/warm_up", "run/watchers", "worker/arrivals", "worker/final_reads"];
-    for name in ["clock", "journal", "node_watch", "progress", "run", "worker"].into_iter().chain(parts) {
-        let text = fs::read_to_string(root().join(format!("src/runner/{name}.rs"))).unwrap();
-        let text = code(&text);
-        for other in ["tokio::time", "spawn_blocking", "SystemTime"] {
-            assert!(!text.contains(other), "src/runner/{name}.rs names {other}");
-        }
-        // The order in which its branches are looked at would be random.
-        assert_eq!(
-            text.matches("select! {").count(),
-            text.matches("biased;").count(),
-            "src/runner/{name}.rs"
-        );
-    }
+/// The dependencies of a manifest, for any target, whose names contain a banned word.
+fn banned_dependencies<'a>(manifest: &'a str, banned: &[&str]) -> Vec<&'a str> {
+    let is_normal =
+        |section: &&str| section.starts_with("dependencies]") || section.contains("'.dependencies]");
+    let lines = manifest.split("\n[").filter(is_normal).flat_map(|section| section.lines().skip(1));
+    let names = lines.filter(|line| !line.starts_with('#')).filter_map(|line| line.split(['.', ' ']).next());
+    names.filter(|name| banned.iter().any(|word| name.contains(word))).collect()
 }
 
 #[test]
-fn one_clock_makes_events() {
-    // Who may look at a clock at all: the run's time, the timer behind it, links, and what
-    // measures itself.
-    let allowed = [
-        "src/time.rs",
-        "src/cli/demo/paths/measure.rs",
-        "src/cli/demo/bugs.rs",
-        "src/cli/sim.rs",
-        "hosts/src/timer.rs",
-        "hosts/src/proxy.rs",
-        // These bound how long they wait for processes to end.
-        "hosts/src/clean.rs",
-        "hosts/src/children.rs",
-        "hosts/src/ssh/processes.rs",
-        // A connection deadline, which never becomes the time of an event.
-        "src/systems/postgres.rs",
+fn crates_depend_on_lower_layers_only() {
+    let sample = "\n[dependencies]\na1 = 1\n[dev-dependencies]\na2 = 1\n[target.'x'.dependencies]\na3.b = 1";
+    assert_eq!(banned_dependencies(sample, &["a"]), ["a1", "a3"]);
+    for (directory, banned) in [
+        ("checkers", &["tokio", "async", "rand", "tonic", "reqwest", "nemesis", "workloads", "paxos"][..]),
+        ("nemesis", &["checkers", "workloads", "paxos"]),
+        ("hosts", &["checkers", "workloads", "paxos", "tribunal"]),
+        ("reference-impl", &["checkers", "workloads", "nemesis", "tribunal"]),
+        // Only `hosts` calls the operating system.
+        (".", &["rustix", "libc", "fuser"]),
+    ] {
+        let manifest = fs::read_to_string(Path::new(ROOT).join(directory).join("Cargo.toml")).unwrap();
+        assert_eq!(banned_dependencies(&manifest, banned), [""; 0], "{directory}");
+        assert_eq!(banned_dependencies(&manifest, &["serde_json"]).len(), 1, "{directory}");
+    }
+}
+
+/// The most injected-bug hooks in one function of a file.
+fn most_hooks(file: &Source) -> usize {
+    file.code.split("fn ").map(|function| function.matches("hooks.").count()).max().unwrap_or(0)
+}
+
+/// This keeps the core as readable as the paper.
+#[test]
+fn a_function_of_the_core_has_at_most_one_injected_bug() {
+    assert_eq!(most_hooks(&Source::new("a.rs", "fn a() { hooks.x(); hooks\n.y() } fn b() { hooks.z() }")), 2);
+    let core = || SOURCES.iter().filter(|file| CORE.iter().any(|place| file.is_in(place)));
+    assert_eq!(core().find(|file| most_hooks(file) > 1).map(|file| &file.path), None);
+    assert!(core().map(most_hooks).sum::<usize>() > 5, "the hooks were not found");
+}
+
+/// The top-level modules of `src` that each one imports.
+fn imports(sources: &[Source]) -> BTreeMap<&str, BTreeSet<String>> {
+    let mut all: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for file in sources.iter().filter(|file| file.is_in("src") && file.path != "src/lib.rs") {
+        // A hidden re-export only keeps a released path alive.
+        let code = file.code.replace("hidden use crate::", "");
+        let names = code.split("crate::").skip(1);
+        let names = names.filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric() && c != '_').next());
+        all.entry(file.path.split(['/', '.']).nth(1).unwrap()).or_default().extend(names.map(str::to_owned));
+    }
+    all
+}
+
+/// The modules that import each other in a cycle, or stand above one.
+fn cyclic(sources: &[Source]) -> Vec<&str> {
+    let mut left = imports(sources);
+    while let Some((&lowest, _)) =
+        left.iter().find(|(name, imports)| !imports.iter().any(|it| it != *name && left.contains_key(&**it)))
+    {
+        left.remove(lowest);
+    }
+    left.into_keys().collect()
+}
+
+#[test]
+fn modules_have_no_import_cycles() {
+    let sample = [
+        ("src/a.rs", "use crate::{c::{x, y}, b};"),
+        ("src/b/d.rs", "fn f() { crate::a::g() }"),
+        ("src/c.rs", ""),
     ];
-    // Agents make no events: they time what they do to a machine.
-    let all = sources("src").into_iter().chain(sources("hosts/src"));
-    for (name, text) in all.filter(|(name, _)| !name.starts_with("hosts/src/agent/")) {
-        assert!(
-            !code(&text).contains("Instant::now") || allowed.contains(&name.as_str()),
-            "{name} reads a clock"
-        );
-    }
-    for folder in ["nemesis/src", "workloads/src"] {
-        for (name, text) in sources(folder) {
-            assert!(!code(&text).contains("Instant::now"), "{name} reads a clock");
-        }
-    }
-}
-
-#[test]
-fn only_the_journal_makes_numbered_events() {
-    for (name, text) in sources("src").into_iter().filter(|(name, _)| !is_tests(name)) {
-        let makes = code(&text).contains("Event {");
-        assert!(!makes || name == "src/runner/journal.rs", "{name} makes events");
-    }
+    assert_eq!(cyclic(&source::parse(sample)), ["a", "b"]);
+    assert!(imports(&SOURCES)["trial"].contains("runner"), "the imports were not found");
+    assert_eq!(cyclic(&SOURCES), [""; 0]);
 }
 
 #[test]
