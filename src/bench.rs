@@ -19,7 +19,7 @@ use crate::{
     exit::Refused,
     report::file_name,
     time,
-    trial::{Options, run_test},
+    trial::{Options, execute},
 };
 use anyhow::{Context, Result};
 use checkers::{Validity, performance::Performance};
@@ -71,7 +71,7 @@ pub(crate) async fn measure(
 }
 
 async fn run_step(subject: &Subject, load: search::Load, store: &Store, options: &Options) -> Result<Step> {
-    let results = run_test(&subject.test_at(load), options).await?;
+    let results = execute(&subject.test_at(load), options).await?;
     let (subject, store) = (subject.clone(), store.clone());
     let measure = move || {
         let folder = Path::new(&results.folder);

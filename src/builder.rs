@@ -4,17 +4,18 @@ use crate::{
     adapter::Adapter,
     analysis::judge::Results,
     cli,
+    compat::scenario::Scenario,
     diagnostic::Diagnostic,
     exit::{self, Refused},
     fault::Fault,
+    installed,
     scenario::{
-        Scenario, TestFile,
+        SystemSection, Test, TestFile,
         registry::{CheckerFactory, FaultImpl, Registry, RegistryError},
-        system::System,
-        system_spec::{Registered, SystemSpec},
     },
-    systems::adapted::Adapted,
+    systems::{adapted::Adapted, declared::Declared},
     trial::{self, Options},
+    user_system::{System, UserSystem},
 };
 use checkers::{Checker, DynModel, Model};
 use std::{path::PathBuf, process::ExitCode, sync::Arc};
@@ -73,7 +74,7 @@ impl Default for Tribunal {
 impl Tribunal {
     /// The tester with its built-in parts.
     pub fn new() -> Self {
-        Tribunal { registry: Ok(Registry::built_in().clone()), store: None }
+        Tribunal { registry: Ok(installed::built_in().clone()), store: None }
     }
 
     /// Keeps the first error, which is reported when the tester is used.
@@ -85,12 +86,12 @@ impl Tribunal {
 
     /// Adds a system under test.
     pub fn system(self, system: impl System) -> Self {
-        self.register(|registry| registry.add_system(Arc::new(system)))
+        self.register(|registry| registry.add_system(Arc::new(UserSystem(Arc::new(system)))))
     }
 
     /// Adds a system that has no settings. All runs share this one adapter.
     pub fn adapter(self, adapter: impl Adapter + 'static) -> Self {
-        self.system(Adapted(Arc::new(adapter)))
+        self.register(|registry| registry.add_system(Arc::new(Adapted(Arc::new(adapter)))))
     }
 
     /// Adds a workload.
@@ -201,7 +202,7 @@ impl Tribunal {
     pub fn main(self) -> ExitCode {
         let why = match (self.registry, self.store) {
             (Ok(registry), None) => {
-                registry.install();
+                installed::install(registry);
                 return cli::main();
             }
             (Ok(_), Some(_)) => {
@@ -226,7 +227,7 @@ impl Tribunal {
     /// # Errors
     /// As for [`Tribunal::parse`].
     pub fn load(&self, name_or_file: &str) -> Result<Scenario, Error> {
-        finish(TestFile::load_with(name_or_file, &self.registry.clone()?)?)
+        finish(TestFile::load(name_or_file, &self.registry.clone()?)?)
     }
 
     /// Runs a test, checks its history, and writes the reports to [`Results::folder`].
@@ -239,8 +240,8 @@ impl Tribunal {
             Err(error) => Error::Tester(format!("{error:#}").into()),
         };
         let options = Options::new(self.store.clone().unwrap_or_else(|| "store".into())).map_err(failed)?;
-        let test = bind(test.clone(), self.registry.clone()?).map_err(Diagnostic::plain)?;
-        trial::run_test(&test, &Options { quiet: true, ..options }).await.map_err(failed)
+        let test = bind(test.into(), self.registry.clone()?).map_err(Diagnostic::plain)?;
+        trial::execute(&test, &Options { quiet: true, ..options }).await.map_err(failed)
     }
 }
 
@@ -249,22 +250,20 @@ fn finish(mut test: TestFile) -> Result<Scenario, Error> {
     if test.scenario.name.is_empty() {
         test.scenario.name = test.scenario.workload.name.clone();
     }
-    Ok(test.finish()?)
+    Ok((&test.finish()?).into())
 }
 
 /// Validates a test that may have been changed, or read without these parts, and makes it use them.
-fn bind(mut test: Scenario, registry: Arc<Registry>) -> Result<Scenario, String> {
-    let spec = &test.system;
-    let named = !spec.is_bundled() || spec.extensions.names_system || spec.has_changed_settings();
-    let own = registry.systems.own().find(|own| !named || own.name == spec.name && spec.declared().is_none());
-    if let Some(own) = own {
-        let mut section = Registered::of(spec);
-        section.settings = spec.other.as_ref().map(|other| other.changed.clone()).unwrap_or_default();
-        test.set_system(section.configure(own.part.clone())?);
-    } else if let (None, false) = (&spec.other, spec.is_bundled()) {
-        test.set_system(SystemSpec::of(registry.systems.find(&spec.name)?.part.clone()));
+fn bind(mut test: Test, registry: Arc<Registry>) -> Result<Test, String> {
+    let system = &test.system;
+    let named = !system.is_bundled() || test.context.names_system || system.has_changed_settings();
+    let is_declared = system.get::<Declared>().is_some();
+    if let Some(own) = registry.systems.own().find(|own| !named || own.name == system.name && !is_declared) {
+        test.system = system.rebound(own.part.clone())?;
+    } else if system.is_unregistered() {
+        test.system = SystemSection::of(registry.systems.find(&system.name)?.part.clone());
     }
-    test.system.extensions.registry = Some(registry);
+    test.context.registry = registry;
     test.mistake().or_else(|| test.bundled_mistake()).map_or(Ok(test), Err)
 }
 

@@ -1,4 +1,10 @@
-//! Module paths of release `9abe0e2` whose items have moved.
+//! What earlier releases made public, and the crate no longer uses: moved modules, and the released
+//! description of a test.
+
+pub(crate) mod functions;
+pub(crate) mod plan;
+pub(crate) mod scenario;
+pub(crate) mod sections;
 
 pub use hosts::{agent, clean, owner, store};
 
@@ -39,6 +45,7 @@ pub(crate) mod judge {
         path::{Path, PathBuf},
     };
 
+    pub use super::functions::{bounded, checker, judge};
     pub use crate::cli::check::input::note_torn;
 
     /// Reads a history in any format, and says which it was.

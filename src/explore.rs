@@ -23,7 +23,7 @@ mod tests;
 use crate::{
     exit::Refused,
     lab::{Lab, Observed, Outcome, Sighting, in_parallel},
-    scenario::{Scenario, claims},
+    scenario::{Test, claims},
     shrink::{Limits, Original, faults_in_words, shrink},
 };
 use agenda::{Agenda, Health, MAIN};
@@ -122,7 +122,7 @@ impl Campaign<'_> {
     }
 
     /// Runs a test without faults, at a lower rate if the system cannot keep up.
-    fn calibrate(&self, test: &mut Scenario, deferred: bool) -> Option<(Observed, Health)> {
+    fn calibrate(&self, test: &mut Test, deferred: bool) -> Option<(Observed, Health)> {
         let mut last = None;
         for attempt in 0..3 {
             let mut short =
@@ -173,7 +173,7 @@ impl Campaign<'_> {
         let is_main = at < MAIN.max(self.subject.demanded.0.len());
         for _ in (0..2).filter(|_| is_main && !self.subject.is_fixed("workload.mix")) {
             // Conditional writes first, and plain writes last: without them little is tested.
-            let fewer = |test: &Scenario| {
+            let fewer = |test: &Test| {
                 let mut operations = test.operations();
                 operations
                     .sort_by_key(|op| ["cas", "read"].iter().position(|first| first == op).unwrap_or(2));
@@ -207,7 +207,7 @@ impl Campaign<'_> {
             if self.investigate(deferred_too) {
                 continue;
             }
-            let fits = |test: &Scenario| self.lab.fits(test, self.settings.budget);
+            let fits = |test: &Test| self.lab.fits(test, self.settings.budget);
             let next = self.agenda.lock().next(self.left().as_millis() as u64, &fits);
             match next {
                 Some((phase, experiment)) => drop(self.run(phase, experiment, false)),
@@ -233,7 +233,7 @@ impl Campaign<'_> {
             .any(|(known, health)| known.workload.name == *workload && *health == Health::Fails);
         let is_ignored = self.settings.ignore.iter().any(|name| name.ends_with(claims::LINEARIZABLE));
         let fail_fast = phase != Phase::Baseline && !is_known && !is_ignored;
-        let run = self.lab.run(&Scenario { fail_fast, ..test.clone() }, &label);
+        let run = self.lab.run(&Test { fail_fast, ..test.clone() }, &label);
         let (heeded, exposure) = (self.heeded(&run), Exposure::of(&test, Some(&run)));
         let mut agenda = self.agenda.lock();
         agenda.pace.learn(&run);

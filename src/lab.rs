@@ -7,7 +7,7 @@ mod real;
 #[cfg(test)]
 pub(crate) mod scripted;
 
-use crate::scenario::Scenario;
+use crate::scenario::Test;
 pub(crate) use observed::{Moment, Observed, Outcome, Sighting, Symptom};
 pub(crate) use real::RealLab;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use std::time::Duration;
 pub(crate) trait Lab: Sync {
     /// Runs a test. `label` says in the progress output what it is for. Only an invalid run keeps
     /// its nodes' data.
-    fn run(&self, test: &Scenario, label: &str) -> Observed;
+    fn run(&self, test: &Test, label: &str) -> Observed;
     /// Deletes the nodes' data of a run.
     fn delete_data(&self, run: &Observed);
     /// The time since it was opened.
@@ -29,12 +29,12 @@ pub(crate) trait Lab: Sync {
     fn say(&self, text: &str);
 
     /// How long a test is expected to take.
-    fn estimate(&self, test: &Scenario) -> Duration {
+    fn estimate(&self, test: &Test) -> Duration {
         test.load.time_limit.0 + self.overhead()
     }
 
     /// Whether a test that starts now is expected to end by `deadline`.
-    fn fits(&self, test: &Scenario, deadline: Duration) -> bool {
+    fn fits(&self, test: &Test, deadline: Duration) -> bool {
         !self.is_interrupted() && self.elapsed() + self.estimate(test) <= deadline
     }
 }

@@ -45,6 +45,7 @@ mod explore;
 mod expression;
 mod fault;
 mod idempotency;
+mod installed;
 mod lab;
 mod operations;
 mod padding;
@@ -54,6 +55,7 @@ mod runner;
 mod shards;
 mod shrink;
 mod time;
+mod user_system;
 mod version;
 
 pub use adapter::{Adapter, Claim, Looker, Node, Session, Wanted};
@@ -66,18 +68,19 @@ pub use checkers::{
 };
 #[doc(hidden)]
 pub use compat::{agent, clean, cluster, machine, owner, store};
+pub use compat::{functions::put_on_trial, scenario::Scenario};
 pub use diagnostic::Diagnostic;
 pub use fault::{Fault, FaultContext, FaultError, FaultOptions, Observation};
 pub use hosts::Role;
 pub use idempotency::idempotency_key;
 pub use nemesis::{self, FaultKind, Span};
 pub use scenario::{
-    Scenario,
     registry::RegistryError,
-    system::{Data, Given, Profile, RunContext, System},
+    system::{Data, Given, Profile, RunContext},
 };
+pub use trial::Options;
 pub use trial::helper::serve_if_asked;
-pub use trial::{Options, put_on_trial};
+pub use user_system::System;
 pub use workloads::{
     self, Asker, Client, Config, ConfigError, Generator, Outcome, Served, SharedWorkload, Workload,
     WorkloadSpec,
@@ -100,7 +103,7 @@ pub fn main(adapter: impl Adapter + 'static) -> std::process::ExitCode {
     let system = std::sync::Arc::new(systems::adapted::Adapted(std::sync::Arc::new(adapter)));
     // Unlike `Tribunal::system`, this accepts any name, including that of a built-in system.
     let tribunal = Tribunal::new().register(|registry| {
-        registry.systems.replace(system.name(), "", system.clone());
+        registry.systems.replace(system.0.name(), "", system.clone());
         Ok(())
     });
     tribunal.main()

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! Results ── content::of ─┬─ text::render     stdout
-//!                         ├─ html::render     report.html
+//!                         ├─ html::of_run     report.html
 //!          ├─ junit::render    junit.xml
 //!          └─ latency-*.hgrm   HdrHistogram's percentile format
 //! ```
@@ -26,7 +26,8 @@ pub mod text;
 mod timeline;
 mod words;
 
-use crate::{analysis::judge::Results, exit, scenario::plan::TestPlan};
+pub use crate::compat::functions::draw;
+use crate::{analysis::judge::Results, exit, scenario::plan::RunPlan};
 use anyhow::Result;
 use content::Content;
 use hosts::store::Store;
@@ -45,9 +46,9 @@ pub(crate) fn summary(results: &Results) -> String {
 }
 
 /// Writes every face but the text into the run's folder. Returns what could not be drawn.
-pub fn draw(results: &Results, plan: &TestPlan, store: &Store) -> Vec<String> {
+pub(crate) fn write_all(results: &Results, plan: &RunPlan, store: &Store) -> Vec<String> {
     let faces: [(&str, Result<()>); 3] = [
-        ("report.html", html::render(results, plan, store).and_then(|page| store.write("report.html", page))),
+        ("report.html", html::of_run(results, plan, store).and_then(|page| store.write("report.html", page))),
         ("junit.xml", store.write("junit.xml", junit::render(&[Ok(results)]))),
         ("latency histograms", histograms(results, store)),
     ];
@@ -136,7 +137,7 @@ pub(crate) mod sample {
     use crate::{
         analysis::judge::{self, Results},
         runner::record::{Leader, Record},
-        scenario::{Scenario, plan::TestPlan},
+        scenario::plan::RunPlan,
     };
     use checkers::{Event, Header, Kind, Meta, Op, Process, ReadMode, Ret, Value, jsonl};
     use hosts::store::Store;
@@ -147,7 +148,7 @@ pub(crate) mod sample {
 
     /// Two clients, a write that is acknowledged and a read that does not see it; a pause that was
     /// observed.
-    pub(crate) fn run(folder: &Path) -> (Results, TestPlan, Store) {
+    pub(crate) fn run(folder: &Path) -> (Results, RunPlan, Store) {
         let store = Store::create(folder, "sample", "20260101T000000Z").expect("a folder");
         let mut file = Vec::new();
         let nodes = vec!["n1".to_owned(), "n2".to_owned()];
@@ -167,8 +168,9 @@ pub(crate) mod sample {
                 .expect("an event");
         }
         store.write("history.jsonl", file).expect("a history");
-        let scenario = Scenario::parse("sample", "{name: sample, nemesis: none}").expect("a scenario");
-        let plan = TestPlan::new(&scenario, 7).expect("a plan");
+        let scenario =
+            crate::installed::parse("sample", "{name: sample, nemesis: none}").expect("a scenario");
+        let plan = RunPlan::new(&scenario, 7).expect("a plan");
         let leader = |ms: u64, node: &str| Leader { since_ns: ms * MS, node: node.to_owned() };
         let record = Record {
             faults: vec![pause()],
@@ -178,7 +180,8 @@ pub(crate) mod sample {
             ..Record::default()
         };
         let folder = Path::new("store/sample/20260101T000000Z");
-        let results = judge::judge(&store.file("history.jsonl"), &plan, record, folder).expect("a verdict");
+        let results =
+            judge::check_stored(&store.file("history.jsonl"), &plan, record, folder).expect("a verdict");
         (results, plan, store)
     }
 
@@ -208,8 +211,8 @@ pub(crate) mod sample {
         store.write("history.jsonl", HISTORY).expect("a history");
         let test =
             "{name: sample, nemesis: none, workload: {name: convergence}, objectives: {converge-within: 1s}}";
-        let scenario = Scenario::parse("sample", test).expect("a scenario");
-        let plan = TestPlan::new(&scenario, 7).expect("a plan");
+        let scenario = crate::installed::parse("sample", test).expect("a scenario");
+        let plan = RunPlan::new(&scenario, 7).expect("a plan");
         let cut = Receipt {
             kind: FaultKind::Partition,
             fault: "partition isolate-one".to_owned(),
@@ -220,7 +223,7 @@ pub(crate) mod sample {
         };
         let record = Record { faults: vec![cut], load_end_ns: 4000 * MS, ..Record::default() };
         let folder = Path::new("store/sample/20260101T000000Z");
-        judge::judge(&store.file("history.jsonl"), &plan, record, folder).expect("a verdict")
+        judge::check_stored(&store.file("history.jsonl"), &plan, record, folder).expect("a verdict")
     }
 
     const EVENTS: [(u64, u64, Kind, Option<i64>); 6] = [

@@ -16,7 +16,7 @@ mod trials;
 use crate::{
     lab::{Lab, Observed, Sighting, Symptom},
     reduce::reduce,
-    scenario::{On, Scenario},
+    scenario::{Environment, Test},
 };
 use candidate::Candidate;
 pub(crate) use candidate::Original;
@@ -75,7 +75,7 @@ pub(crate) struct Size {
 pub(crate) struct Shrunk {
     /// The smallest test that failed; the original, if none did.
     #[serde(skip)]
-    pub(crate) test: Scenario,
+    pub(crate) test: Test,
     /// Its latest failed run.
     #[serde(skip)]
     pub(crate) run: Option<Observed>,
@@ -145,8 +145,8 @@ pub(crate) fn shrink(lab: &dyn Lab, original: &Original, limits: &Limits) -> Shr
 }
 
 /// The faults of a test in words, one for each step.
-pub(crate) fn faults_in_words(test: &Scenario) -> Vec<String> {
-    let Ok(plan) = test.full_plan() else { return vec![] };
+pub(crate) fn faults_in_words(test: &Test) -> Vec<String> {
+    let Ok(plan) = test.plan() else { return vec![] };
     let links =
         (plan.links != LinkShape::default()).then(|| format!("links with a delay of {}", plan.links.delay));
     let steps =
@@ -161,8 +161,8 @@ pub(crate) fn faults_in_words(test: &Scenario) -> Vec<String> {
 }
 
 /// A test in a few words, for the progress output.
-fn outline(test: &Scenario) -> String {
-    let steps = test.full_plan().map(|plan| plan.steps).unwrap_or_default();
+fn outline(test: &Test) -> String {
+    let steps = test.plan().map(|plan| plan.steps).unwrap_or_default();
     let faults = match &steps[..] {
         [] => "no faults".to_owned(),
         few @ ([_] | [_, _]) => few.iter().map(|step| step.fault.describe()).collect::<Vec<_>>().join(" + "),
@@ -411,9 +411,13 @@ impl Search<'_> {
         let rate = if reproduced.is_some() { tally.rate() } else { Rate { failures: 0, runs: tally.misses } };
         let mut test = reproduced.unwrap_or_else(|| original.test.clone());
         // A simulation repeats exactly.
-        test.seed =
-            tally.last.as_ref().filter(|_| test.cluster.on == On::Sim).map(|run| run.seed).or(test.seed);
-        let size = |test: &Scenario, faults| Size {
+        test.seed = tally
+            .last
+            .as_ref()
+            .filter(|_| test.cluster.on == Environment::Sim)
+            .map(|run| run.seed)
+            .or(test.seed);
+        let size = |test: &Test, faults| Size {
             faults,
             nodes: test.node_names().len(),
             time_limit: test.load.time_limit,

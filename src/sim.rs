@@ -2,7 +2,7 @@
 //! against the simulated cluster.
 //!
 //! ```text
-//! TestPlan ─▶ simulate ─▶ Run { history, record, broken } ─▶ judge ─▶ Judged
+//! RunPlan ─▶ simulate ─▶ Run { history, record, broken } ─▶ judge ─▶ Judged
 //! ```
 //! A run is a pure function of its plan: the same seed gives the same history, byte for byte. It
 //! does not test what surrounds the nodes' core: sockets, files and processes.
@@ -15,6 +15,8 @@ pub mod seeds;
 pub mod shrink;
 mod world;
 
+#[doc(hidden)]
+pub use crate::compat::functions::{carry_out, judge_simulated as judge, refusal, simulate};
 use crate::{
     analysis::{
         coverage::{Coverage, Served},
@@ -28,8 +30,8 @@ use crate::{
         record::Record,
         run::{self, Trial},
     },
-    scenario::plan::TestPlan,
-    systems::{Fsync, paxos_kv::words::OPERATIONS},
+    scenario::plan::RunPlan,
+    systems::{Bundled, Fsync, paxos_kv::words::OPERATIONS},
     time,
 };
 use anyhow::Result;
@@ -112,17 +114,17 @@ pub(crate) fn only_bundled(name: &str) -> String {
 }
 
 /// Why a test cannot be simulated, if so.
-pub fn refusal(plan: &TestPlan) -> Option<String> {
+pub(crate) fn unsupported(plan: &RunPlan) -> Option<String> {
     if !plan.scenario.profile().embedded {
         return Some(only_bundled(&plan.scenario.system.name));
     }
-    if let Some(custom) = plan.full_plan.custom().next() {
+    if let Some(custom) = plan.faults.custom().next() {
         return Some(format!(
             "the user-defined fault `{}` cannot be simulated: use `run --on process`",
             custom.fault
         ));
     }
-    if let Some(why) = plan.unsupported_trigger(crate::scenario::On::Sim) {
+    if let Some(why) = plan.unsupported_trigger(crate::scenario::Environment::Sim) {
         return Some(why);
     }
     let workload = &plan.scenario.workload;
@@ -133,15 +135,16 @@ pub fn refusal(plan: &TestPlan) -> Option<String> {
             OPERATIONS.join(", ")
         ));
     }
-    if plan.scenario.system.fsync != Fsync::Group {
+    let (system, faults) = (Bundled::of(&plan.scenario), plan.faults.built_in());
+    if system.fsync != Fsync::Group {
         return Some("the disks of a simulated cluster sync as with `fsync: group`".to_owned());
     }
-    let protocol = plan.scenario.system.protocol;
-    let fixed = !protocol.changes_members() || plan.scenario.system.groups.is_some();
-    if fixed && plan.faults.kinds().contains(&FaultKind::RemoveMember) {
+    let protocol = system.protocol;
+    let fixed = !protocol.changes_members() || system.groups.is_some();
+    if fixed && faults.kinds().contains(&FaultKind::RemoveMember) {
         return Some(format!("under {protocol} the members of a cluster cannot be changed"));
     }
-    unsimulated(&plan.faults)
+    unsimulated(&faults)
 }
 
 /// Why a plan cannot be carried out by a simulator, if so: the fault by its name, and the reason.
@@ -180,13 +183,13 @@ pub struct Means<'a> {
 }
 
 /// Runs a test; `only` names the arrivals that are really asked, in ascending order.
-pub fn simulate(plan: &TestPlan, only: Option<Arc<[u64]>>) -> Run {
+pub(crate) fn execute(plan: &RunPlan, only: Option<Arc<[u64]>>) -> Run {
     let (progress, interrupt) = (&Progress::none(), watch::channel(false).1);
-    carry_out(plan, Means { progress, interrupt, fail_fast: false, online: false, only })
+    execute_with(plan, Means { progress, interrupt, fail_fast: false, online: false, only })
 }
 
 /// Runs a test, on this thread.
-pub fn carry_out(plan: &TestPlan, means: Means<'_>) -> Run {
+pub(crate) fn execute_with(plan: &RunPlan, means: Means<'_>) -> Run {
     let world = Arc::new(World::new(plan));
     let kept = Kept::default();
     let trial = Trial {
@@ -249,7 +252,7 @@ pub(crate) fn budget() -> Budget {
 ///
 /// # Errors
 /// A history that breaks the rules, which is a mistake of the tester.
-pub fn judge(run: &Run, plan: &TestPlan) -> Result<Judged> {
+pub(crate) fn check(run: &Run, plan: &RunPlan) -> Result<Judged> {
     let operations = run.history.operations()?;
     let mut served = Served::new(&run.record);
     operations.iter().for_each(|operation| served.add(operation));
@@ -277,6 +280,7 @@ pub fn bytes(history: &History) -> std::io::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::installed;
     use crate::systems::Protocol;
     use checkers::Op;
     use clap::ValueEnum;
@@ -284,14 +288,14 @@ mod tests {
     #[test]
     fn learners_come_to_hold_what_the_members_have_decided() {
         for protocol in Protocol::value_variants().iter().copied().filter(|p| p.has_learners()) {
-            let mut scenario = crate::scenario::Scenario::load("convergence").unwrap();
-            (scenario.cluster.nodes, scenario.system.learners) = (3, 2);
-            scenario.system.protocol = protocol;
+            let mut scenario = installed::load("convergence").unwrap();
+            scenario.cluster.nodes = 3;
+            scenario.system.edit(|system: &mut Bundled| (system.learners, system.protocol) = (2, protocol));
             scenario.load.rate = if protocol.has_leader() { 60.0 } else { 16.0 };
             scenario.load.time_limit = nemesis::Span::ms(8_000);
-            let plan = TestPlan::new(&scenario, 1).unwrap();
-            let run = simulate(&plan, None);
-            let judged = judge(&run, &plan).unwrap();
+            let plan = RunPlan::new(&scenario, 1).unwrap();
+            let run = execute(&plan, None);
+            let judged = check(&run, &plan).unwrap();
             assert_eq!(judged.validity(), Validity::Valid, "{protocol}: {judged:?}");
             let seen = |node: &str| {
                 let read = |o: &checkers::Operation| {

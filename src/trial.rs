@@ -1,7 +1,7 @@
 //! One trial from end to end: plan, cluster, run, verdict, reports.
 //!
 //! ```text
-//! put_on_trial(scenario, adapter, options) ─▶ Results        (and the run's folder)
+//! execute(test, options) ─▶ Results        (and the run's folder)
 //! ```
 
 pub(crate) mod ask;
@@ -10,6 +10,8 @@ pub(crate) mod helper;
 pub(crate) mod kubernetes;
 pub(crate) mod swarm;
 
+#[doc(hidden)]
+pub use crate::compat::functions::{drive_null, put_on_trial, run_test, run_test as try_bundled};
 pub use crate::exit::Refused;
 use crate::{
     adapter::{Adapter, Nodes, Program, guarded::Guarded},
@@ -25,12 +27,12 @@ use crate::{
         run::{self, Trial},
     },
     scenario::{
-        On, Scenario, compose, existing,
-        plan::TestPlan,
+        Environment, Test, compose, existing,
+        plan::RunPlan,
         system::{Prepared, RunContext},
     },
     sim,
-    systems::{SystemSpec, adapted::Adapted, null::Null},
+    systems::null::Null,
     trial::helper::serve_if_asked,
 };
 use anyhow::{Context, Result};
@@ -85,9 +87,9 @@ impl Options {
 const ONLY_BUNDLED: &str = "only the bundled cluster can be simulated: use `on: process`";
 
 /// Refuses what no machine could do, for `--dry-run`.
-pub(crate) fn refuse_anywhere(plan: &TestPlan) -> Result<()> {
-    if plan.scenario.cluster.on == On::Sim {
-        return sim::refusal(plan).map_or(Ok(()), |why| Err(Refused(why).into()));
+pub(crate) fn refuse_anywhere(plan: &RunPlan) -> Result<()> {
+    if plan.scenario.cluster.on == Environment::Sim {
+        return sim::unsupported(plan).map_or(Ok(()), |why| Err(Refused(why).into()));
     }
     refuse_unsupported(
         plan,
@@ -96,8 +98,8 @@ pub(crate) fn refuse_anywhere(plan: &TestPlan) -> Result<()> {
 }
 
 /// Refuses what the system does not support on real nodes.
-fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
-    run::refuse_unspoken(plan, adapter)?;
+fn refuse_unsupported(plan: &RunPlan, adapter: &dyn Adapter) -> Result<()> {
+    run::refuse_unsupported_operations(plan, adapter)?;
     let (needs, name) = (plan.faults.needs(), adapter.name());
     let why = if adapter.ports().is_empty() && !needs.is_empty() {
         let own = if plan.scenario.faults(&RunContext::default()).is_ok_and(|all| all.own().next().is_some())
@@ -109,13 +111,12 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
         format!(
             "the plan has faults, but the tester does not start the nodes of {name}: use `nemesis: none`{own}"
         )
-    } else if adapter.ports().is_empty() && plan.scenario.cluster.on != On::Process {
+    } else if adapter.ports().is_empty() && plan.scenario.cluster.on != Environment::Process {
         format!(
             "`on: {}` would have no effect: the tester does not start the nodes of {name}",
-            plan.scenario.environment()
+            plan.scenario.cluster.on
         )
-    } else if adapter.ports().is_empty()
-        && plan.full_plan.triggers().any(|when| *when != Trigger::LeaderChange)
+    } else if adapter.ports().is_empty() && plan.faults.triggers().any(|when| *when != Trigger::LeaderChange)
     {
         format!("`when: {{log: …}}` needs the nodes' logs, but the tester does not start the nodes of {name}")
     } else if let Some(why) = plan.unsupported_trigger(plan.scenario.cluster.on) {
@@ -137,7 +138,7 @@ fn refuse_unsupported(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
 }
 
 /// Why the members of a real cluster cannot be changed, if so.
-fn fixed_members(plan: &TestPlan, adapter: &dyn Adapter) -> Option<String> {
+fn fixed_members(plan: &RunPlan, adapter: &dyn Adapter) -> Option<String> {
     let system = &plan.scenario.system;
     match adapter.membership() {
         None if system.is_bundled() => {
@@ -148,16 +149,18 @@ fn fixed_members(plan: &TestPlan, adapter: &dyn Adapter) -> Option<String> {
             system.name
         )),
         Some(_) if plan.voters < 2 => Some("the only member cannot be removed".to_owned()),
-        Some(members) if members.rejoins_empty() && plan.scenario.cluster.on == On::Docker => Some(format!(
-            "a node of {} rejoins with another command, which a container cannot: use process, netns or ssh",
-            system.name
-        )),
+        Some(members) if members.rejoins_empty() && plan.scenario.cluster.on == Environment::Docker => {
+            Some(format!(
+                "a node of {} rejoins with another command, which a container cannot: use process, netns or ssh",
+                system.name
+            ))
+        }
         Some(_) => None,
     }
 }
 
 /// The program that the nodes will run.
-fn program(s: &Scenario, options: &Options) -> Result<Option<Program>> {
+fn program(s: &Test, options: &Options) -> Result<Option<Program>> {
     let c = &s.cluster;
     let services: Vec<String> =
         s.roles().into_iter().map(|role| role.name).chain(c.services.clone()).collect();
@@ -165,7 +168,7 @@ fn program(s: &Scenario, options: &Options) -> Result<Option<Program>> {
     let image =
         s.roles().into_iter().find(|role| role.clients).and_then(|role| role.image).or(c.image.clone());
     let image = image.or(s.tribunal_image().map(str::to_owned));
-    let hosts = (c.on == On::Ssh && !s.profile().embedded)
+    let hosts = (c.on == Environment::Ssh && !s.profile().embedded)
         .then(|| format!("{} on {}", s.system.name, c.hosts.join(", ")));
     if let Some(path) =
         compose.or(kubernetes::attached(s)).or(image.map(|image| format!("image {image}"))).or(hosts)
@@ -177,7 +180,7 @@ fn program(s: &Scenario, options: &Options) -> Result<Option<Program>> {
 }
 
 /// Refuses what this machine cannot do, before anything is made.
-async fn refuse_the_impossible(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
+async fn refuse_the_impossible(plan: &RunPlan, adapter: &dyn Adapter) -> Result<()> {
     refuse_unsupported(plan, adapter)?;
     if adapter.ports().is_empty() {
         return Ok(());
@@ -186,13 +189,13 @@ async fn refuse_the_impossible(plan: &TestPlan, adapter: &dyn Adapter) -> Result
         return Ok(kubernetes::check(plan).await.map(drop)?);
     }
     let (cluster, needs) = (plan.scenario.cluster.clone(), plan.faults.needs());
-    let traps = plan.full_plan.traps_files();
+    let traps = plan.faults.traps_files();
     let untrapped = move |on| {
         let why = traps.then(|| doctor::traps_files(on))?.err()?;
         Some(format!("the plan has a fault that is triggered by file system calls, and {why}"))
     };
     // Trying takes its time, on a thread that serves no tasks.
-    let refusal = move || doctor::refusal(&cluster, &needs).or_else(|| untrapped(cluster.on));
+    let refusal = move || doctor::cluster_refusal(&cluster, &needs).or_else(|| untrapped(cluster.on));
     match tokio::task::spawn_blocking(refusal).await? {
         Some(why) => Err(Refused(why).into()),
         None => Ok(()),
@@ -205,19 +208,17 @@ pub fn fresh_seed() -> u64 {
     u64::from(rand::rng().random::<u32>())
 }
 
-pub use run_test as try_bundled;
-
 /// Runs a test against the system that it names.
-pub async fn run_test(scenario: &Scenario, options: &Options) -> Result<Results> {
-    let plan = TestPlan::new(scenario, scenario.seed.unwrap_or_else(fresh_seed))?;
+pub(crate) async fn execute(scenario: &Test, options: &Options) -> Result<Results> {
+    let plan = RunPlan::new(scenario, scenario.seed.unwrap_or_else(fresh_seed))?;
     let on = plan.scenario.cluster.on;
-    if on == On::Sim {
+    if on == Environment::Sim {
         return simulate(plan, options).await;
     }
     let program = match on {
-        On::Docker => docker::PROGRAM.into(),
+        Environment::Docker => docker::PROGRAM.into(),
         // The agent's own program.
-        On::Ssh => "tribunal".into(),
+        Environment::Ssh | Environment::Kubernetes => "tribunal".into(),
         _ => options.program.clone(),
     };
     let run = RunContext { name: plan.run_name(), seed: plan.seed, nodes: plan.nodes.clone(), program };
@@ -242,34 +243,13 @@ fn without_secrets(error: anyhow::Error) -> anyhow::Error {
     }
 }
 
-/// Puts a system on trial that is reached through an adapter. If the adapter starts nodes, they are
-/// child processes; otherwise nothing can be broken, and the scenario's `nemesis` must be `none`.
-///
-/// # Errors
-/// If the scenario has a mistake, the cluster cannot be set up, or the results cannot be written.
-pub async fn put_on_trial(
-    scenario: &Scenario,
-    adapter: Arc<dyn Adapter>,
-    options: &Options,
-) -> Result<Results> {
-    serve_if_asked();
-    if let Some(mistake) = scenario.mistake() {
-        anyhow::bail!("in the scenario: {mistake}");
-    }
-    // What was run must not be taken for a run of the bundled cluster.
-    let mut scenario = scenario.clone();
-    let claims = scenario.system.claims.take();
-    scenario.set_system(SystemSpec { claims, ..SystemSpec::of(Arc::new(Adapted(adapter))) });
-    run_test(&scenario, options).await
-}
-
 /// Drives the in-process store that answers at once, writes the history down and does not judge it.
 /// Returns operations per second of the load: what the tester itself costs.
 ///
 /// # Errors
 /// If the run cannot be carried out or written down.
-pub async fn drive_null(scenario: &Scenario, options: &Options) -> Result<f64> {
-    let plan = TestPlan::new(scenario, scenario.seed.unwrap_or_else(fresh_seed))?;
+pub(crate) async fn measure_tester(scenario: &Test, options: &Options) -> Result<f64> {
+    let plan = RunPlan::new(scenario, scenario.seed.unwrap_or_else(fresh_seed))?;
     let (store, started) = open_store(&plan, options)?;
     let progress = Progress::new(options.quiet, &store.file("tribunal.log"));
     let adapter: Arc<dyn Adapter> = Arc::new(Null::default());
@@ -280,7 +260,7 @@ pub async fn drive_null(scenario: &Scenario, options: &Options) -> Result<f64> {
     Ok(record.load_operations as f64 / seconds)
 }
 
-fn open_store(plan: &TestPlan, options: &Options) -> Result<(Store, String)> {
+fn open_store(plan: &RunPlan, options: &Options) -> Result<(Store, String)> {
     let now = time_of_day();
     let store = Store::create(&options.store, &plan.scenario.slug(), &folder_name(&now))?;
     store.write("test.yaml", serde_yaml::to_string(&plan.scenario.to_stored()?)?)?;
@@ -298,7 +278,7 @@ pub(crate) fn folder_name(time: &str) -> String {
 }
 
 fn trial(
-    plan: TestPlan,
+    plan: RunPlan,
     adapter: Arc<dyn Adapter>,
     defendant: Arc<dyn TestedCluster>,
     store: &Store,
@@ -323,7 +303,7 @@ fn trial(
 }
 
 /// Says what is known to stand in the way of a pass.
-fn warn(plan: &TestPlan, options: &Options) {
+fn warn(plan: &RunPlan, options: &Options) {
     static SHOWN: parking_lot::Mutex<std::collections::BTreeSet<String>> =
         parking_lot::Mutex::new(std::collections::BTreeSet::new());
     // Without progress output, nothing tells to which of many runs a repeated warning belongs.
@@ -337,8 +317,8 @@ fn warn(plan: &TestPlan, options: &Options) {
 }
 
 /// Puts the simulated cluster on trial, in virtual time.
-async fn simulate(plan: TestPlan, options: &Options) -> Result<Results> {
-    if let Some(why) = sim::refusal(&plan) {
+async fn simulate(plan: RunPlan, options: &Options) -> Result<Results> {
+    if let Some(why) = sim::unsupported(&plan) {
         return Err(Refused(why).into());
     }
     warn(&plan, options);
@@ -350,7 +330,7 @@ async fn simulate(plan: TestPlan, options: &Options) -> Result<Results> {
     let ran = tokio::task::spawn_blocking(move || {
         let Options { interrupt, fail_fast, online, .. } = options;
         let means = sim::Means { progress: &progress, interrupt, fail_fast, online, only: None };
-        let run = sim::carry_out(&test, means);
+        let run = sim::execute_with(&test, means);
         let written = sim::bytes(&run.history).and_then(|bytes| std::fs::write(&history, bytes));
         written.with_context(|| format!("cannot write {}", history.display()))?;
         anyhow::Ok((run, progress))
@@ -366,7 +346,7 @@ async fn simulate(plan: TestPlan, options: &Options) -> Result<Results> {
 }
 
 async fn carry_out(
-    plan: TestPlan,
+    plan: RunPlan,
     Prepared { adapter, hooks }: Prepared,
     store: Store,
     started: String,
@@ -384,14 +364,14 @@ async fn carry_out(
             .with_key_prefix(needs_prefix.then(existing::key_prefix)),
     );
     let adapter: Arc<dyn Adapter> = guarded.clone();
-    let fired = plan.scenario.system.extensions.fired_points.clone().unwrap_or_default();
-    let tripwire = plan.full_plan.traps_files().then(|| Arc::new(Tripwire::new(fired)));
+    let fired = plan.scenario.context.fired_points.clone().unwrap_or_default();
+    let tripwire = plan.faults.traps_files().then(|| Arc::new(Tripwire::new(fired)));
     let around =
         blueprint(&plan, &adapter, &store, options)?.map(|around| around.with_tripwire(tripwire.clone()));
     let on = plan.scenario.cluster.on;
     if let Some(around) = &around {
         // Whatever is made from here on carries this name.
-        progress.phase(&format!("preparing run {} on {}", around.run, plan.scenario.environment()));
+        progress.phase(&format!("preparing run {} on {}", around.run, plan.scenario.cluster.on));
     }
     let is_interrupted = || *options.interrupt.borrow();
     let prepared =
@@ -417,7 +397,7 @@ async fn carry_out(
         let nodes: Vec<String> = plan.nodes.iter().map(ToString::to_string).collect();
         let (store, patterns) = (store.clone(), plan.scenario.logs.clone());
         let quiet = plan.scenario.profile().logs_may_be_empty;
-        let looked = move || logs::record(&store, &nodes, &patterns, quiet);
+        let looked = move || logs::record_findings(&store, &nodes, &patterns, quiet);
         let looked = tokio::task::spawn_blocking(looked).await?;
         let trouble = |error| format!("the nodes' logs could not be scanned: {error:#}");
         record.troubles.extend(looked.err().map(trouble));
@@ -431,7 +411,7 @@ async fn carry_out(
 
 /// What the cluster of a plan is prepared from; `None` if its nodes are not started here.
 fn blueprint(
-    plan: &TestPlan,
+    plan: &RunPlan,
     adapter: &Arc<dyn Adapter>,
     store: &Store,
     options: &Options,
@@ -454,39 +434,39 @@ fn blueprint(
 
 /// The cluster on trial. Its nodes are not started yet.
 async fn defendant(
-    on: On,
+    on: Environment,
     around: Option<Blueprint>,
     adapter: Arc<dyn Adapter>,
-    plan: &TestPlan,
+    plan: &RunPlan,
 ) -> Result<Arc<dyn TestedCluster>> {
     let Some(around) = around else {
         let external = External::new(Arc::new(Nodes(adapter)), plan.nodes.clone());
         let asks = |fault: &AnyFault| fault.needs_leader() || fault.trigger() == Some(&Trigger::LeaderChange);
-        return Ok(Arc::new(external.probing_leader(plan.full_plan.faults().any(asks))));
+        return Ok(Arc::new(external.probing_leader(plan.faults.faults().any(asks))));
     };
-    if plan.scenario.kubernetes().is_some() {
-        let deployment =
-            kubernetes::deployment(plan).context("the context, namespace or image is not named")?;
-        return Ok(Arc::new(deployment.prepare(around).await.map_err(kubernetes::as_refusal)?));
-    }
-    if matches!(on, On::Netns | On::Docker) {
+    if matches!(on, Environment::Netns | Environment::Docker) {
         clean::sweep().await;
     }
     Ok(Arc::new(match on {
-        On::Process => process::prepare(around).await?,
-        On::Netns => netns::prepare(around).await?,
-        On::Docker => docker::prepare(around).await?,
-        On::Ssh => ssh::prepare(around).await?,
-        On::Sim => return Err(Refused(ONLY_BUNDLED.to_owned()).into()),
+        Environment::Process => process::prepare(around).await?,
+        Environment::Netns => netns::prepare(around).await?,
+        Environment::Docker => docker::prepare(around).await?,
+        Environment::Ssh => ssh::prepare(around).await?,
+        Environment::Kubernetes => {
+            let deployment =
+                kubernetes::deployment(plan).context("the context, namespace or image is not named")?;
+            return Ok(Arc::new(deployment.prepare(around).await.map_err(kubernetes::as_refusal)?));
+        }
+        Environment::Sim => return Err(Refused(ONLY_BUNDLED.to_owned()).into()),
     }))
 }
 
 /// Judges a run that is over, and writes down what came of it.
-async fn conclude(plan: TestPlan, store: Store, record: Record, progress: &Progress) -> Result<Results> {
+async fn conclude(plan: RunPlan, store: Store, record: Record, progress: &Progress) -> Result<Results> {
     progress.phase("checking");
     // The checkers keep a core busy for as long as they like: not on a thread that serves tasks.
     let (results, plan, store) = tokio::task::spawn_blocking(move || {
-        let results = judge::judge(&store.file("history.jsonl"), &plan, record, store.folder());
+        let results = judge::check_stored(&store.file("history.jsonl"), &plan, record, store.folder());
         (results, plan, store)
     })
     .await?;
@@ -498,7 +478,7 @@ async fn conclude(plan: TestPlan, store: Store, record: Record, progress: &Progr
     let saved = serde_json::to_vec_pretty(&results).map_err(Into::into);
     let saved = saved.and_then(|json| store.write("results.json", json));
     progress.done();
-    let undrawn = report::draw(&results, &plan, &store);
+    let undrawn = report::write_all(&results, &plan, &store);
     for trouble in saved.err().map(|error| format!("{error:#}")).into_iter().chain(undrawn) {
         errln!("warning: {trouble}");
     }

@@ -1,7 +1,7 @@
 //! The names that the anomalies of a test can have, so that a misspelt one can be refused.
 
 use super::restarts;
-use crate::scenario::Scenario;
+use crate::scenario::Test;
 use checkers::transactions::PHENOMENA;
 
 /// Those of the built-in checkers, apart from the phenomena of transactions and those that are named
@@ -16,7 +16,7 @@ const BUILT_IN: &str = "aborted-read acquired-twice another-echo applied-went-ba
     went-back-in-process wrong-accounts wrong-sum wrong-total";
 
 /// The names of all checkers and anomalies. `None` if a user's checker may report any name.
-pub(crate) fn names(test: &Scenario) -> Option<Vec<&str>> {
+pub(crate) fn names(test: &Test) -> Option<Vec<&str>> {
     let checkers = &test.registry().checkers;
     if test.check_command().is_some() || checkers.own().next().is_some() {
         return None;
@@ -30,10 +30,11 @@ pub(crate) fn names(test: &Scenario) -> Option<Vec<&str>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::installed;
 
     #[test]
     fn every_anomaly_of_the_manual_is_known() {
-        let (test, page) = (Scenario::default(), include_str!("../../docs/reference/checking.md"));
+        let (test, page) = (installed::default_test(), include_str!("../../docs/reference/checking.md"));
         let known = names(&test).unwrap();
         let rows = page.lines().skip_while(|line| !line.starts_with("| Checker | Anomalies |"));
         let cells =

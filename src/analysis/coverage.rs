@@ -13,7 +13,7 @@
 use super::guards::{Guard, GuardKind};
 use crate::{
     runner::record::{Record, Stint},
-    scenario::plan::TestPlan,
+    scenario::plan::RunPlan,
 };
 use checkers::{Op, OpOutcome, Operation};
 use serde::Serialize;
@@ -164,7 +164,7 @@ impl Coverage {
     }
 
     /// The coverage that the guards hold a run of this plan to.
-    pub(crate) fn of_run(plan: &TestPlan, record: &Record, load: Served) -> Option<Coverage> {
+    pub(crate) fn of_run(plan: &RunPlan, record: &Record, load: Served) -> Option<Coverage> {
         Coverage::of_load(record, load).map(|all| Coverage { stretched: plan.stretched_share(), ..all })
     }
 

@@ -7,13 +7,13 @@
 use super::{
     coverage::Served,
     errors::ErrorCounts,
-    judge::{Tallies, bounded, read_history},
+    judge::{Tallies, check_within, read_history},
     stream::{self, Stream},
 };
 use crate::{
     fault::event_name,
     runner::{record::Record, worker::FINAL},
-    scenario::plan::TestPlan,
+    scenario::plan::RunPlan,
 };
 use anyhow::{Context, Result};
 use checkers::{
@@ -71,7 +71,7 @@ pub(super) struct Contents {
     pub(super) verdicts: Vec<Verdict>,
 }
 
-fn availability(plan: &TestPlan) -> AvailabilityOptions {
+fn availability(plan: &RunPlan) -> AvailabilityOptions {
     let mut options = plan.scenario.objectives.availability.clone();
     options.recover_after =
         options.recover_after.iter().map(|(fault, limit)| (event_name(fault), *limit)).collect();
@@ -79,19 +79,20 @@ fn availability(plan: &TestPlan) -> AvailabilityOptions {
 }
 
 impl Contents {
-    pub(super) fn whole(file: &Path, plan: &TestPlan, record: &Record) -> Result<Contents> {
+    pub(super) fn whole(file: &Path, plan: &RunPlan, record: &Record) -> Result<Contents> {
         let (history, bounds) = (read_history(file)?, &plan.scenario.bounds);
         let operations = history.operations().context("the recorded history is malformed")?;
         let mut figures = Figures::new(record);
         operations.iter().for_each(|operation| figures.add(operation));
-        let mut verdicts = vec![bounded(&properties::availability(availability(plan)), &history, bounds)];
+        let mut verdicts =
+            vec![check_within(&properties::availability(availability(plan)), &history, bounds)];
         if node_state::were_looked_at(&history) {
-            verdicts.push(bounded(&properties::node_invariants(), &history, bounds));
+            verdicts.push(check_within(&properties::node_invariants(), &history, bounds));
         }
         Ok(Contents { history, operations, figures, verdicts })
     }
 
-    pub(super) fn digest(file: &Path, plan: &TestPlan, record: &Record) -> Result<Contents> {
+    pub(super) fn digest(file: &Path, plan: &RunPlan, record: &Record) -> Result<Contents> {
         let (mut reader, mut nodes, mut kept) =
             (stream::events(file)?, NodeInvariants::default(), Vec::new());
         while let Some(event) = reader.next()? {
@@ -167,25 +168,26 @@ impl Sample {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::installed;
     use crate::{
         analysis::{coverage::Coverage, guards},
         runner::progress::Progress,
-        scenario::Scenario,
         sim,
     };
 
     #[test]
     fn a_digest_has_the_figures_and_verdicts_of_the_whole_history() {
-        let test = Scenario::parse("t", "{cluster: {on: sim, nodes: 3}, load: {rate: 700, time-limit: 14s}}");
+        let test =
+            installed::parse("t", "{cluster: {on: sim, nodes: 3}, load: {rate: 700, time-limit: 14s}}");
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("history.jsonl");
         for seed in 1..=2 {
-            let plan = TestPlan::new(test.as_ref().unwrap(), seed).unwrap();
+            let plan = RunPlan::new(test.as_ref().unwrap(), seed).unwrap();
             let progress = Progress::new(true, &folder.path().join("log"));
             let interrupt = tokio::sync::watch::channel(false).1;
             let means =
                 sim::Means { progress: &progress, interrupt, fail_fast: false, online: true, only: None };
-            let run = sim::carry_out(&plan, means);
+            let run = sim::execute_with(&plan, means);
             std::fs::write(&file, sim::bytes(&run.history).unwrap()).unwrap();
             let whole = Contents::whole(&file, &plan, &run.record).unwrap();
             let digest = Contents::digest(&file, &plan, &run.record).unwrap();
@@ -196,6 +198,7 @@ mod tests {
                     let coverage = Coverage::of_load(&run.record, figures.served);
                     let guards = guards::guards(&guards::Evidence::of(
                         &plan,
+                        &plan.schedule.built_in(),
                         &operations,
                         &run.record,
                         coverage.as_ref(),

@@ -14,7 +14,7 @@ mod tests;
 use crate::{
     analysis::coverage::{Coverage, STANDSTILL},
     runner::{record::Record, worker::SAMPLE},
-    scenario::{faults::removes_leader, plan::TestPlan},
+    scenario::{faults::removes_leader, plan::RunPlan},
 };
 use checkers::{Op, OpOutcome, Operation, Verdict};
 pub(crate) use guard::{Guard, GuardKind, NAME};
@@ -59,15 +59,16 @@ pub struct Evidence<'a> {
 }
 
 impl<'a> Evidence<'a> {
-    /// The evidence of a run of this plan.
+    /// The evidence of a run of this plan. `built_in` are the built-in faults of its schedule.
     pub(crate) fn of(
-        plan: &'a TestPlan,
+        plan: &RunPlan,
+        built_in: &'a Schedule,
         operations: &'a [Operation],
         record: &'a Record,
         coverage: Option<&'a Coverage>,
     ) -> Evidence<'a> {
         let scheduled =
-            |kind: AnyKind| plan.full_schedule.steps.iter().filter(|step| step.fault.kind() == kind).count();
+            |kind: AnyKind| plan.schedule.steps.iter().filter(|step| step.fault.kind() == kind).count();
         Evidence {
             operations,
             record,
@@ -83,10 +84,10 @@ impl<'a> Evidence<'a> {
             kinds: plan.scenario.operations(),
             replicas: plan.scenario.samples_replicas(),
             needs_overlap: plan.scenario.profile().needs_overlap,
-            planned: plan.faults.kinds(),
+            planned: plan.faults.built_in().kinds(),
             drawn: plan.scenario.has_drawn_plan(),
-            schedule: &plan.schedule,
-            custom: plan.full_plan.custom().map(|fault| (fault.kind(), scheduled(fault.kind()))).collect(),
+            schedule: built_in,
+            custom: plan.faults.custom().map(|fault| (fault.kind(), scheduled(fault.kind()))).collect(),
         }
     }
 }
@@ -145,10 +146,9 @@ fn custom_faults_that_failed(record: &Record) -> impl Iterator<Item = Guard> {
 }
 
 /// A warning if faults were aimed at the leader and no other node was ever seen to lead.
-pub(crate) fn leader_never_replaced(plan: &TestPlan, record: &Record) -> Option<String> {
+pub(crate) fn leader_never_replaced(plan: &RunPlan, record: &Record) -> Option<String> {
     let [leader] = &record.leaders[..] else { return None };
-    let aimed =
-        |step: usize| plan.full_schedule.steps.get(step).is_some_and(|step| removes_leader(&step.fault));
+    let aimed = |step: usize| plan.schedule.steps.get(step).is_some_and(|step| removes_leader(&step.fault));
     let lengths = record.faults.iter().filter(|f| aimed(f.step)).map(|f| f.end_ns.saturating_sub(f.start_ns));
     let (longest, failover) =
         (lengths.max().filter(|_| plan.voters > 1)?, plan.scenario.system.failover_ns());

@@ -18,9 +18,9 @@ use crate::{
     operations::anchor::Anchored,
     runner::{executed, journal::Book, record::Record},
     scenario::{
-        Bounds,
+        BoundsSection,
         claims::{self, EVENTUAL},
-        plan::TestPlan,
+        plan::RunPlan,
     },
 };
 use anyhow::{Context, Result};
@@ -158,7 +158,7 @@ pub fn read_history(path: &Path) -> Result<History> {
 }
 
 /// Lets a checker work for a bounded time and with bounded memory. Both bounds end in `Unknown`.
-pub fn bounded(checker: &dyn Checker, history: &History, bounds: &Bounds) -> Verdict {
+pub(crate) fn check_within(checker: &dyn Checker, history: &History, bounds: &BoundsSection) -> Verdict {
     let limit = bounds.check.0;
     with_alarm(limit, bounds.check_memory_mb << 20, |budget| {
         let mut verdict = checker.check(history, budget);
@@ -203,7 +203,7 @@ pub fn note_what_still_holds(verdict: &mut Verdict, history: &History, initial: 
 
 /// The checkers that judge a run: those of its workload, as far as the system claims what they ask
 /// for.
-fn names(plan: &TestPlan) -> impl Iterator<Item = &'static str> {
+fn names(plan: &RunPlan) -> impl Iterator<Item = &'static str> {
     let later = plan.scenario.system.claims().as_deref() == Some(EVENTUAL);
     let replicas = plan.scenario.samples_replicas();
     plan.scenario.workload().checkers().iter().filter_map(move |name| match *name {
@@ -218,7 +218,7 @@ fn names(plan: &TestPlan) -> impl Iterator<Item = &'static str> {
 ///
 /// # Errors
 /// If there is none of that name.
-pub fn checker(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
+pub(crate) fn named_checker(name: &str, plan: &RunPlan) -> Result<Box<dyn Checker>> {
     let claims = plan.scenario.system.claims();
     let claimed = claims.as_deref().and_then(|claim| claims::checker_for(name, claim));
     if claimed == Some("set-full") && claims.as_deref() != Some(EVENTUAL) {
@@ -228,7 +228,7 @@ pub fn checker(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
     build(claimed.unwrap_or(name), plan)
 }
 
-fn build(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
+fn build(name: &str, plan: &RunPlan) -> Result<Box<dyn Checker>> {
     let own_model = plan.scenario.model().filter(|model| !model.built_in);
     let entry = plan.scenario.registry().checkers.find(name);
     let checker = entry
@@ -241,8 +241,8 @@ fn build(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
 }
 
 /// All checkers of a run's operations: the workload's, and those that the test or the program adds.
-pub(crate) fn checkers(plan: &TestPlan) -> Result<Vec<Box<dyn Checker>>> {
-    let mut all: Vec<_> = names(plan).map(|name| checker(name, plan)).collect::<Result<_>>()?;
+pub(crate) fn checkers(plan: &RunPlan) -> Result<Vec<Box<dyn Checker>>> {
+    let mut all: Vec<_> = names(plan).map(|name| named_checker(name, plan)).collect::<Result<_>>()?;
     for name in plan.scenario.extra_checkers() {
         if all.iter().all(|checker| checker.name() != name) {
             all.push(build(&name, plan)?);
@@ -252,7 +252,7 @@ pub(crate) fn checkers(plan: &TestPlan) -> Result<Vec<Box<dyn Checker>>> {
 }
 
 /// What the checkers of this plan are told.
-pub(crate) fn settings(plan: &TestPlan) -> Settings {
+pub(crate) fn settings(plan: &RunPlan) -> Settings {
     Settings {
         model: plan.scenario.model().and_then(|model| model.name.parse().ok()),
         stand_still_ns: Some(plan.scenario.bounds.stand_still.ns()),
@@ -262,10 +262,10 @@ pub(crate) fn settings(plan: &TestPlan) -> Settings {
 }
 
 /// Whether replicas have converged, by the history recorded so far.
-pub(crate) fn convergence_so_far(plan: &TestPlan, book: &Book) -> Option<Validity> {
-    let checker = checker("convergence", plan).ok()?;
+pub(crate) fn convergence_so_far(plan: &RunPlan, book: &Book) -> Option<Validity> {
+    let checker = named_checker("convergence", plan).ok()?;
     let verdict = match book {
-        Book::File(path) => bounded(&*checker, &read_history(path).ok()?, &plan.scenario.bounds),
+        Book::File(path) => check_within(&*checker, &read_history(path).ok()?, &plan.scenario.bounds),
         // Without an alarm: by time, the same run would not always end the same.
         Book::Memory(kept) => {
             let events = kept.lock().clone();
@@ -277,7 +277,7 @@ pub(crate) fn convergence_so_far(plan: &TestPlan, book: &Book) -> Option<Validit
 }
 
 /// What in a test needs all operations at once, even if linearizability is checked online.
-pub(crate) fn needs_whole_history(plan: &TestPlan) -> Option<&'static str> {
+pub(crate) fn needs_whole_history(plan: &RunPlan) -> Option<&'static str> {
     let test = &plan.scenario;
     let others = checkers(plan).is_ok_and(|all| all.iter().any(|one| one.name() != claims::LINEARIZABLE));
     let all = [
@@ -290,7 +290,12 @@ pub(crate) fn needs_whole_history(plan: &TestPlan) -> Option<&'static str> {
 }
 
 /// Judges a run from what is in its folder.
-pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path) -> Result<Results> {
+pub(crate) fn check_stored(
+    history: &Path,
+    plan: &RunPlan,
+    mut record: Record,
+    folder: &Path,
+) -> Result<Results> {
     let (file, directory) = (history, history.parent());
     let passed_online = record.online.as_ref().is_some_and(|seen| seen.validity == Validity::Valid);
     let digest = (passed_online && needs_whole_history(plan).is_none())
@@ -303,12 +308,12 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
         digest.map_or_else(|| Contents::whole(file, plan, &record), Ok)?;
     let (bounds, profile) = (&plan.scenario.bounds, plan.scenario.profile());
     let coverage = Coverage::of_run(plan, &record, figures.served);
-    let check = |checker: &dyn Checker| bounded(checker, &history, bounds);
+    let check = |checker: &dyn Checker| check_within(checker, &history, bounds);
     let Assessment { verdicts: mut assessed, guards } =
         verdict::assess(plan, &record, &operations, coverage.as_ref(), &check)?;
     (record.online, record.inside) = (None, None);
     // The weaker models are those of registers.
-    let registers = plan.scenario.has_built_in_workload() && plan.scenario.extras().model.is_none();
+    let registers = plan.scenario.has_built_in_workload() && plan.scenario.workload.model.is_none();
     let of_test = self::checkers(plan)?.len();
     for verdict in assessed.iter_mut().take(of_test).filter(|_| registers) {
         let violated = matches!(&*verdict.checker, "linearizable" | "sequential")
@@ -334,12 +339,12 @@ pub fn judge(history: &Path, plan: &TestPlan, mut record: Record, folder: &Path)
     };
     record.troubles.extend(guards.into_iter().filter(is_trouble).map(|guard| guard.message));
     if logs_were_looked_through(&history) {
-        let verdict = bounded(&properties::log_patterns(), &history, bounds);
+        let verdict = check_within(&properties::log_patterns(), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);
     }
     let wanted = &plan.scenario.objectives;
     if !wanted.latency.0.is_empty() {
-        let verdict = bounded(&properties::latency(wanted.latency.clone()), &history, bounds);
+        let verdict = check_within(&properties::latency(wanted.latency.clone()), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);
     }
     record.warnings.extend(crate::analysis::fault_warnings::of(&record.all_faults()));
@@ -389,7 +394,7 @@ fn logs_were_looked_through(history: &History) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::Scenario;
+    use crate::installed;
 
     #[test]
     fn results_are_as_their_schema_says() {
@@ -413,12 +418,12 @@ mod tests {
     #[test]
     fn every_workload_is_judged_by_checkers_that_exist() {
         for workload in workloads::WORKLOADS {
-            let mut scenario = Scenario::default();
+            let mut scenario = installed::default_test();
             scenario.workload.name = workload.name().to_owned();
-            let plan = TestPlan::new(&scenario, 1).unwrap();
+            let plan = RunPlan::new(&scenario, 1).unwrap();
             assert!(!workload.checkers().is_empty(), "{} is not judged", workload.name());
             for name in workload.checkers() {
-                assert_eq!(checker(name, &plan).unwrap().name(), *name);
+                assert_eq!(named_checker(name, &plan).unwrap().name(), *name);
             }
         }
     }

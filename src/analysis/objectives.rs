@@ -8,9 +8,11 @@
 //! ```
 //! Availability and latencies have checkers of their own, which are told what is demanded.
 
+#[doc(hidden)]
+pub use crate::compat::functions::objectives;
 use crate::{
     runner::record::Record,
-    scenario::{Objectives, Scenario},
+    scenario::{ObjectivesSection, Test},
 };
 use checkers::{Anomaly, Validity, Verdict, properties::DOUBTS};
 use nemesis::Span;
@@ -20,20 +22,15 @@ use sorted::Map;
 /// The name of the verdict.
 pub const NAME: &str = "objectives";
 
-/// All objectives as one verdict; `None` if nothing was demanded, or of what was demanded others
-/// have said that it failed.
-pub fn objectives(wanted: &Objectives, verdicts: &Map<String, Verdict>, record: &Record) -> Option<Verdict> {
-    together_with(None, wanted, verdicts, record)
-}
-
-/// The same, with the objective that Maelstrom nodes have among their settings.
-pub(crate) fn of_test(test: &Scenario, verdicts: &Map<String, Verdict>, record: &Record) -> Option<Verdict> {
+/// All objectives of a test as one verdict; `None` if there are none, or other verdicts explain why they
+/// were missed.
+pub(crate) fn of_test(test: &Test, verdicts: &Map<String, Verdict>, record: &Record) -> Option<Verdict> {
     together_with(ok_fraction(test, record), &test.objectives, verdicts, record)
 }
 
-fn together_with(
+pub(crate) fn together_with(
     other: Option<Verdict>,
-    wanted: &Objectives,
+    wanted: &ObjectivesSection,
     verdicts: &Map<String, Verdict>,
     record: &Record,
 ) -> Option<Verdict> {
@@ -81,7 +78,7 @@ fn bounded(field: &str, figures: Json, missed: Option<String>) -> Verdict {
 }
 
 /// Maelstrom's `--availability`: the fraction of the load's operations that must succeed.
-fn ok_fraction(scenario: &Scenario, record: &Record) -> Option<Verdict> {
+fn ok_fraction(scenario: &Test, record: &Record) -> Option<Verdict> {
     const FIELD: &str = "availability";
     let limit = scenario.profile().availability?;
     let ok: u64 = record.clients.iter().map(|client| client.ok).sum();
@@ -92,7 +89,7 @@ fn ok_fraction(scenario: &Scenario, record: &Record) -> Option<Verdict> {
     Some(bounded(FIELD, json!({"limit": limit, "reached": reached}), missed))
 }
 
-fn answers_per_second(wanted: &Objectives, record: &Record) -> Option<Verdict> {
+fn answers_per_second(wanted: &ObjectivesSection, record: &Record) -> Option<Verdict> {
     const FIELD: &str = "answers-per-second";
     let limit = wanted.answers_per_second?;
     let answers: u64 = record.clients.iter().map(|client| client.ok).sum();
@@ -103,7 +100,7 @@ fn answers_per_second(wanted: &Objectives, record: &Record) -> Option<Verdict> {
     Some(bounded(FIELD, json!({"limit": limit, "reached": rate}), missed))
 }
 
-fn messages_per_operation(wanted: &Objectives, record: &Record) -> Option<Verdict> {
+fn messages_per_operation(wanted: &ObjectivesSection, record: &Record) -> Option<Verdict> {
     const FIELD: &str = "messages-per-operation";
     let limit = wanted.messages_per_operation?;
     let Some(needed) = record.messages_per_operation() else {
@@ -117,7 +114,7 @@ fn messages_per_operation(wanted: &Objectives, record: &Record) -> Option<Verdic
     Some(bounded(FIELD, json!({"limit": limit, "needed": needed}), missed))
 }
 
-fn converge_within(wanted: &Objectives, verdicts: &Map<String, Verdict>) -> Option<Verdict> {
+fn converge_within(wanted: &ObjectivesSection, verdicts: &Map<String, Verdict>) -> Option<Verdict> {
     let limit = wanted.converge_within?;
     let converged = &verdicts.get("convergence")?.stats.get("converged")?;
     let ns = |field: &str| converged.get(field).and_then(serde_json::Value::as_u64);
@@ -148,9 +145,10 @@ mod tests {
         let mut convergence = Verdict::unknown("convergence", "still converging");
         let time = |(a, b): (u64, u64)| json!({"at_least_ns": a * 1_000_000, "at_most_ns": b * 1_000_000});
         convergence.stats.insert("converged".to_owned(), converged.map_or(serde_json::Value::Null, time));
-        let wanted = Objectives { converge_within: limit_ms.map(Span::ms), ..Objectives::default() };
+        let wanted =
+            ObjectivesSection { converge_within: limit_ms.map(Span::ms), ..ObjectivesSection::default() };
         let verdicts = Map::from([("convergence".to_owned(), convergence)]);
-        objectives(&wanted, &verdicts, &Record::default()).map(|v| {
+        together_with(None, &wanted, &verdicts, &Record::default()).map(|v| {
             assert_eq!(v.checker, NAME);
             assert_eq!(v.validity == Validity::Invalid, !v.anomalies.is_empty());
             (v.validity, v.reason.unwrap_or_default())
@@ -168,10 +166,10 @@ mod tests {
 
     #[test]
     fn messages_are_held_against_their_bound() {
-        let wanted = Objectives { messages_per_operation: Some(2.5), ..Objectives::default() };
+        let wanted = ObjectivesSection { messages_per_operation: Some(2.5), ..ObjectivesSection::default() };
         let judge = |messages| {
             let record = Record { messages, load_operations: 10, ..Record::default() };
-            objectives(&wanted, &Map::new(), &record).map(|verdict| verdict.validity)
+            together_with(None, &wanted, &Map::new(), &record).map(|verdict| verdict.validity)
         };
         let [few, many, none] = [Some(25), Some(26), None].map(judge);
         assert_eq!(
@@ -182,11 +180,11 @@ mod tests {
 
     #[test]
     fn answers_are_counted_over_the_load() {
-        let wanted = Objectives { answers_per_second: Some(100.0), ..Objectives::default() };
+        let wanted = ObjectivesSection { answers_per_second: Some(100.0), ..ObjectivesSection::default() };
         let judge = |ok| {
             let clients = vec![crate::runner::record::Stint { ok, ..Default::default() }; 2];
             let record = Record { clients, load_end_ns: 2_000_000_000, ..Record::default() };
-            objectives(&wanted, &Map::new(), &record).map(|verdict| verdict.validity)
+            together_with(None, &wanted, &Map::new(), &record).map(|verdict| verdict.validity)
         };
         assert_eq!((judge(100), judge(99)), (Some(Validity::Valid), Some(Validity::Invalid)));
     }

@@ -1,23 +1,22 @@
 //! When a pass would mean nothing because a trigger did not fire.
 
 use super::guards::{Guard, GuardKind};
-use crate::{runner::record::Record, scenario::plan::TestPlan};
+use crate::{runner::record::Record, scenario::plan::RunPlan};
 use nemesis::{AnyFault, Planned};
 
 /// A guard for each triggered fault of the plan that fired less often than it has explicit steps, or
 /// never. Another fault of the same kind does not make up for it.
-pub(super) fn unfired(plan: &TestPlan, record: &Record) -> Vec<Guard> {
+pub(super) fn unfired(plan: &RunPlan, record: &Record) -> Vec<Guard> {
     let mut faults: Vec<&AnyFault> = Vec::new();
-    for fault in plan.full_plan.faults().filter(|fault| fault.trigger().is_some()) {
+    for fault in plan.faults.faults().filter(|fault| fault.trigger().is_some()) {
         if !faults.contains(&fault) {
             faults.push(fault);
         }
     }
     let reason = |fault: &AnyFault| {
-        let is_its =
-            |step: usize| plan.full_schedule.steps.get(step).is_some_and(|step| step.fault == *fault);
+        let is_its = |step: usize| plan.schedule.steps.get(step).is_some_and(|step| step.fault == *fault);
         let fired = record.triggers.fired.iter().filter(|firing| is_its(firing.step)).count();
-        let wanted = plan.full_plan.steps.iter().filter(|step| step.fault == *fault).count();
+        let wanted = plan.faults.steps.iter().filter(|step| step.fault == *fault).count();
         let no_calls = fault.trigger()?.traps_files() && record.triggers.points.is_empty();
         let hint =
             if no_calls { ": no node changed a file in its data directory during the load" } else { "" };

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     runner::record::Record,
-    scenario::{claims::LINEARIZABLE, plan::TestPlan},
+    scenario::{claims::LINEARIZABLE, plan::RunPlan},
 };
 use anyhow::Result;
 use checkers::{Checker, Operation, Validity, Verdict, properties::DOUBTS};
@@ -23,7 +23,7 @@ pub(crate) struct Assessment {
 /// Applies the test's checkers and all guards. `check` runs a checker on the history, within the
 /// caller's limits.
 pub(crate) fn assess(
-    plan: &TestPlan,
+    plan: &RunPlan,
     record: &Record,
     operations: &[Operation],
     coverage: Option<&Coverage>,
@@ -41,7 +41,10 @@ pub(crate) fn assess(
     verdicts.extend(restarts::verdict(&record.failed_restarts));
     let declared = plan.scenario.own_operations().map(|all| declared_guards::untested(all, operations));
     let of_test = declared.into_iter().flatten().chain(triggers::unfired(plan, record)).collect();
-    let guards = guards::tripped(&Evidence::of(plan, operations, record, coverage), of_test);
+    let guards = guards::tripped(
+        &Evidence::of(plan, &plan.schedule.built_in(), operations, record, coverage),
+        of_test,
+    );
     Ok(Assessment { verdicts, guards })
 }
 

@@ -6,7 +6,9 @@ use super::{
 };
 use crate::{
     diagnostic::notice,
-    scenario::{Matrix, NemesisSpec, Objectives, On, Scenario, TestFile, plan::TestPlan},
+    scenario::{
+        Environment, MatrixSection, NemesisSection, ObjectivesSection, Test, TestFile, plan::RunPlan,
+    },
     trial::refuse_anywhere,
 };
 use anyhow::{Result, anyhow, bail};
@@ -57,7 +59,7 @@ pub(crate) struct Subject {
     /// The curve's name.
     pub(crate) name: String,
     /// The test of every step, apart from its rate and its clients.
-    pub(crate) test: Scenario,
+    pub(crate) test: Test,
     pub(crate) goal: Goal,
     /// The load before the measurement.
     pub(super) warm_up: Span,
@@ -68,11 +70,10 @@ pub(crate) struct Subject {
 impl Subject {
     pub(crate) fn new(name: String, mut file: TestFile, conditions: &Conditions) -> Result<Subject> {
         let written = file.with_defaults();
-        if written.cluster.on == On::Sim {
+        if written.cluster.on == Environment::Sim {
             bail!("a simulated cluster has no capacity to measure: use `--on process`");
         }
-        let own =
-            file.sets("nemesis").then(|| written.full_plan()).transpose().map_err(anyhow::Error::msg)?;
+        let own = file.sets("nemesis").then(|| written.plan()).transpose().map_err(anyhow::Error::msg)?;
         if file.user_sets("nemesis") && own.iter().any(|plan| plan.faults().next().is_some()) {
             notice("the faults of `nemesis` are not injected; --fault holds one throughout".to_owned());
         }
@@ -98,19 +99,19 @@ impl Subject {
             ..Plan::empty()
         };
         let nemesis = if plan == Plan::empty() {
-            NemesisSpec::Named("none".to_owned())
+            NemesisSection::Named("none".to_owned())
         } else {
-            NemesisSpec::of(&plan)
+            NemesisSection::of(&plan)
         };
         file.set("nemesis", Some(nemesis), |test| &mut test.nemesis);
         file.set("load.time-limit", Some(limit), |test| &mut test.load.time_limit);
         // Any rate but 0, with which the keys of an open loop would be refused.
         file.set("load.rate", Some(1.0), |test| &mut test.load.rate);
         let mut test = file.finish()?;
-        if test.full_plan().is_ok_and(|kept| kept.kinds() != plan.kinds()) {
+        if test.plan().is_ok_and(|kept| kept.kinds() != plan.kinds()) {
             bail!("{} does not claim to tolerate the fault of --fault", test.system.name);
         }
-        let mut vary = |key: &str, change: &dyn Fn(&mut Scenario)| {
+        let mut vary = |key: &str, change: &dyn Fn(&mut Test)| {
             let mut changed = test.clone();
             change(&mut changed);
             if !file.user_sets(key) && changed.is_runnable() {
@@ -127,10 +128,10 @@ impl Subject {
             }
         });
         let goal = goal_of(&test, &conditions.goal, fault.is_some())?;
-        test.system.extensions.all_fail_over = fault.is_some();
+        test.context.all_fail_over = fault.is_some();
         (test.objectives, test.matrix, test.seed) =
-            (Objectives::default(), Matrix::default(), Some(conditions.seed));
-        refuse_anywhere(&TestPlan::new(&test, 0)?)?;
+            (ObjectivesSection::default(), MatrixSection::default(), Some(conditions.seed));
+        refuse_anywhere(&RunPlan::new(&test, 0)?)?;
         Ok(Subject {
             name,
             test,
@@ -152,25 +153,25 @@ impl Subject {
         }
     }
 
-    pub(super) fn test_at(&self, Load { rate, clients }: Load) -> Scenario {
-        let mut test = Scenario { name: format!("{}-{rate}", self.name), ..self.test.clone() };
+    pub(super) fn test_at(&self, Load { rate, clients }: Load) -> Test {
+        let mut test = Test { name: format!("{}-{rate}", self.name), ..self.test.clone() };
         (test.load.rate, test.load.clients) = (rate, clients);
         test
     }
 
     /// The conditions of the measurement, in words.
     pub(super) fn words(&self) -> String {
-        let (test, extras) = (&self.test, self.test.extras());
+        let (test, workload) = (&self.test, &self.test.workload);
         let nodes = test.node_names().len();
         let mut parts = vec![
             format!("{nodes} node{} of {}", if nodes == 1 { "" } else { "s" }, test.profile().title),
             format!("workload {} ({})", test.workload.name, test.operations().join(", ")),
         ];
         if test.generator().keys().is_some() {
-            parts.push(format!("{} keys, {}", test.workload.keys, String::from(extras.distribution)));
+            parts.push(format!("{} keys, {}", test.workload.keys, String::from(workload.distribution)));
         }
-        parts.extend(extras.value_size.map(|size| format!("values of {} bytes", size.bytes())));
-        if let Ok(plan) = test.full_plan() {
+        parts.extend(workload.value_size.map(|size| format!("values of {} bytes", size.bytes())));
+        if let Ok(plan) = test.plan() {
             parts.extend(
                 (!plan.links.delay.is_zero())
                     .then(|| format!("a one-way link delay of {}", plan.links.delay)),
@@ -183,10 +184,13 @@ impl Subject {
 }
 
 /// The objectives of the flags, or else those of the test.
-fn goal_of(test: &Scenario, flags: &Goal, has_fault: bool) -> Result<Goal> {
-    let Objectives { latency, answers_per_second, .. } = test.objectives.clone();
-    let others =
-        Objectives { latency: Default::default(), answers_per_second: None, ..test.objectives.clone() };
+fn goal_of(test: &Test, flags: &Goal, has_fault: bool) -> Result<Goal> {
+    let ObjectivesSection { latency, answers_per_second, .. } = test.objectives.clone();
+    let others = ObjectivesSection {
+        latency: Default::default(),
+        answers_per_second: None,
+        ..test.objectives.clone()
+    };
     let of_test = if flags.latency.is_empty() { latency.0 } else { vec![] };
     let applies = |objective: &LatencyObjective| {
         objective.operation.as_deref() != Some(LatencyObjective::STABLE)

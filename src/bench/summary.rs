@@ -159,13 +159,11 @@ impl Curve {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::{
-        bench::{Conditions, Goal},
-        scenario::TestFile,
-    };
+    use crate::bench::{Conditions, Goal};
+    use crate::installed;
 
     pub(in crate::bench) fn summary(steps: &[Step], goal: Goal) -> Summary {
-        let file = TestFile::parse("t", "{cluster: {nodes: 3}}").unwrap();
+        let file = installed::file("t", "{cluster: {nodes: 3}}").unwrap();
         let subject =
             Subject::new("<t>".to_owned(), file, &Conditions { goal, ..Conditions::default() }).unwrap();
         Summary::new("t", 1, vec![Curve::of(&subject, steps, None)], 1)

@@ -7,7 +7,7 @@ use crate::{
         summary::{self, Curve, Summary},
     },
     diagnostic::notice,
-    scenario::{On, Scenario, limits},
+    scenario::{Environment, Test, limits},
     trial::{Options, folder_name, fresh_seed, time_of_day},
 };
 use anyhow::{Result, anyhow, bail};
@@ -127,10 +127,10 @@ impl Args {
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let (name, seed, subjects) = args.subjects().or_arguments()?;
-    if subjects.iter().any(|subject| subject.test.cluster.on == On::Netns) {
+    if subjects.iter().any(|subject| subject.test.cluster.on == Environment::Netns) {
         hosts::machine::become_root().map_err(|why| anyhow!("`--on netns`: {why}")).or_arguments()?;
     }
-    let slug = Scenario { name: format!("{name}-bench"), ..Scenario::default() }.slug();
+    let slug = Test { name: format!("{name}-bench"), ..Test::default() }.slug();
     let store = Store::create(&args.store, &slug, &folder_name(&time_of_day()))?;
     fs::remove_dir(store.file("nodes"))?;
     // The verdict stands, whatever becomes of the files.

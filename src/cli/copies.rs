@@ -2,7 +2,7 @@
 
 use crate::{
     scenario::TestFile,
-    systems::{Level, Protocol, Repair, Stamps},
+    systems::{Bundled, Level, Protocol, Repair, Stamps},
 };
 use clap::ValueEnum;
 
@@ -30,11 +30,11 @@ pub(super) struct Copies {
 impl Copies {
     /// Lays the flags that were given over a test's settings.
     pub(super) fn lay_over(&self, test: &mut TestFile) {
-        test.set("system.copies", self.copies.map(Some), |s| &mut s.system.copies);
-        test.set("system.repair", self.repair.clone().map(Some), |s| &mut s.system.repair);
-        test.set("system.stamps", self.stamps.map(Some), |s| &mut s.system.stamps);
-        test.set("system.write-level", self.write_level.map(Some), |s| &mut s.system.write_level);
-        test.set("system.read-level", self.read_level.map(Some), |s| &mut s.system.read_level);
+        test.set_in("system.copies", self.copies.map(Some), |s: &mut Bundled| &mut s.copies);
+        test.set_in("system.repair", self.repair.clone().map(Some), |s: &mut Bundled| &mut s.repair);
+        test.set_in("system.stamps", self.stamps.map(Some), |s: &mut Bundled| &mut s.stamps);
+        test.set_in("system.write-level", self.write_level.map(Some), |s: &mut Bundled| &mut s.write_level);
+        test.set_in("system.read-level", self.read_level.map(Some), |s: &mut Bundled| &mut s.read_level);
     }
 
     /// The flags that were given, with their values.

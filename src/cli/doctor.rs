@@ -1,7 +1,7 @@
 //! `tribunal doctor`: what this machine, or a Kubernetes namespace, can do.
 
 use super::{Failure, OrArguments, kubernetes::Namespace, runtime};
-use crate::{exit, scenario::On, trial::doctor};
+use crate::{exit, scenario::Environment, trial::doctor};
 use hosts::kubernetes::{
     Kubectl,
     access::{self, Use},
@@ -56,7 +56,7 @@ fn machine() {
         Err(why) => outln!("{systems}: no, {why}"),
     }
     let triggers = "on process and netns, crash points";
-    match doctor::traps_files(On::Process) {
+    match doctor::traps_files(Environment::Process) {
         Ok(()) => outln!("{triggers}: yes"),
         Err(why) => outln!("{triggers}: no, {why}"),
     }

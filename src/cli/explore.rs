@@ -17,7 +17,7 @@ use crate::{
         summary::{FINDINGS, Summary},
     },
     lab::{Lab, RealLab},
-    scenario::{Environment, Scenario},
+    scenario::{Environment, Test},
     shards::{
         campaign::{Campaign, Kind},
         record::{Entry, Recorder, within_store},
@@ -82,7 +82,7 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         file.set("load.rate", args.rate, |test| &mut test.load.rate);
         Ok::<_, Diagnostic>(file)
     };
-    let on = load(args.workload.first().map(String::as_str)).or_arguments()?.scenario.environment();
+    let on = load(args.workload.first().map(String::as_str)).or_arguments()?.scenario.cluster.on;
     if pods.is_some() {
         Pods::admit(on).or_arguments()?;
     } else if on == Environment::Netns {
@@ -107,7 +107,7 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         ignore: args.ignore.clone(),
         fail_fast: args.fail_fast,
     };
-    let tests = [Scenario { name: subject.name.clone(), ..subject.as_given().clone() }];
+    let tests = [Test { name: subject.name.clone(), ..subject.as_given().clone() }];
     let campaign = |shards| {
         let flags = format!("{} {:?} {:?} {:?}", args.budget, args.workload, args.faults, args.ignore);
         Campaign::new(Kind::Explore, shards, &tests, &(settings.seed..=settings.seed), &flags)
@@ -131,7 +131,7 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     let recorder =
         args.shard.map(|shard| Recorder::start(&args.store, campaign(shard.of), shard.number)).transpose()?;
     let runtime = runtime()?;
-    let slug = Scenario { name: format!("{}-explore", subject.name), ..Scenario::default() }.slug();
+    let slug = Test { name: format!("{}-explore", subject.name), ..Test::default() }.slug();
     let store = Store::create(&args.store, &slug, &folder_name(&time_of_day()))?;
     fs::rename(store.file("nodes"), store.file(FINDINGS))?;
     let options =

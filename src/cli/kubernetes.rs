@@ -4,6 +4,7 @@ use super::heading;
 use crate::{
     diagnostic::Diagnostic,
     scenario::{TestFile, kubernetes::PerRole},
+    systems::declared::Declared,
 };
 use hosts::kubernetes::{self, Kubectl};
 use std::collections::BTreeMap;
@@ -35,18 +36,14 @@ impl Flags {
     /// Overrides the test's keys. Unless the test says how many nodes it attaches to, the cluster is asked.
     pub(super) fn apply(&self, test: &mut TestFile) -> Result<(), Diagnostic> {
         let given = |value: &Option<String>| value.clone().map(Some);
-        test.set("cluster.context", given(&self.context), |s| &mut s.system.extensions.kubernetes.context);
-        test.set("cluster.namespace", given(&self.namespace), |s| {
-            &mut s.system.extensions.kubernetes.namespace
-        });
-        test.set("cluster.tribunal-image", given(&self.image), |s| {
-            &mut s.system.extensions.kubernetes.tribunal_image
-        });
+        test.set("cluster.context", given(&self.context), |s| &mut s.cluster.context);
+        test.set("cluster.namespace", given(&self.namespace), |s| &mut s.cluster.namespace);
+        test.set("cluster.tribunal-image", given(&self.image), |s| &mut s.cluster.tribunal_image);
         test.set("cluster.image", given(&self.node_image), |s| &mut s.cluster.image);
         let (attach, container) =
             (per_role("attach", &self.attach)?, per_role("container", &self.container)?);
-        test.set("cluster.attach", attach.map(Some), |s| &mut s.system.extensions.kubernetes.attach);
-        test.set("cluster.container", container.map(Some), |s| &mut s.system.extensions.kubernetes.container);
+        test.set("cluster.attach", attach.map(Some), |s| &mut s.cluster.attach);
+        test.set("cluster.container", container.map(Some), |s| &mut s.cluster.container);
         let Some((kubectl, attach)) =
             test.scenario.kubernetes().and_then(|keys| keys.kubectl().zip(keys.attach.clone()))
         else {
@@ -61,7 +58,7 @@ impl Flags {
                 let pods =
                     |role: &str| attach.of(Some(role)).map(|selector| count(&kubectl, selector)).transpose();
                 let mut counted = Ok(());
-                test.scenario.system.edit_declared(|system| counted = system.count_roles(pods));
+                test.scenario.system.edit::<Declared, _>(|system| counted = system.count_roles(pods));
                 counted.map_err(Diagnostic::plain)?;
             }
             _ => {}

@@ -3,11 +3,11 @@
 
 use super::Failure;
 use crate::{
-    exit,
+    exit, installed,
     scenario::{
-        ANY, Scenario, TESTS,
-        registry::{Entry, Parts, Registry},
-        system::{RunContext, System},
+        ANY, TESTS,
+        registry::{Entry, Parts},
+        system::{Definition, RunContext},
         zoo::ZOO,
     },
     sim::bugs,
@@ -65,7 +65,7 @@ fn hunts(name: &str) -> bool {
 
 pub(super) fn tests(hunting: bool) -> impl Iterator<Item = (&'static str, String)> {
     let names = TESTS.iter().map(|test| test.0).filter(move |name| hunts(name) == hunting);
-    names.map(|name| (name, Scenario::load(name).map(|scenario| scenario.doc).unwrap_or_default()))
+    names.map(|name| (name, installed::load(name).map(|scenario| scenario.doc).unwrap_or_default()))
 }
 
 pub(super) fn plans(hunting: bool) -> impl Iterator<Item = (&'static str, String)> {
@@ -76,16 +76,16 @@ pub(super) fn plans(hunting: bool) -> impl Iterator<Item = (&'static str, String
 }
 
 /// The workloads for which a system has the operations, and which it does not refuse.
-pub(super) fn workloads_of(system: &dyn System) -> Vec<&'static str> {
+pub(super) fn workloads_of(system: &dyn Definition) -> Vec<&'static str> {
     let adapter = system.adapter(&RunContext::default());
-    let spoken = Registry::installed().workloads.iter().map(|entry| &entry.part).filter(|workload| {
+    let spoken = installed::registry().workloads.iter().map(|entry| &entry.part).filter(|workload| {
         let spec = workloads::WorkloadSpec { name: workload.name().to_owned(), ..Default::default() };
         workload.operations(&spec).iter().all(|op| adapter.operations().contains(op))
             && (!workload.checkers().contains(&"convergence") || adapter.shows_replicas())
     });
     // A program's own system or workload may need settings, without which every test is refused.
     let is_built_in = |workload: &str| {
-        let registry = Registry::installed();
+        let registry = installed::registry();
         registry.systems.get(system.name()).is_some_and(|entry| entry.built_in)
             && registry.workloads.get(workload).is_some_and(|entry| entry.built_in)
     };
@@ -93,12 +93,12 @@ pub(super) fn workloads_of(system: &dyn System) -> Vec<&'static str> {
     let is_accepted = |workload: &str| {
         let test =
             format!("workload: {workload}\nsystem: {{name: {}, settings: {{{settings}}}}}", system.name());
-        Scenario::parse("test", &test).is_ok()
+        installed::parse("test", &test).is_ok()
     };
     spoken.map(|workload| workload.name()).filter(|name| !is_built_in(name) || is_accepted(name)).collect()
 }
 
-fn system(system: &dyn System) -> (&str, String) {
+fn system(system: &dyn Definition) -> (&str, String) {
     (system.name(), format!("{} [{}]", system.doc(), workloads_of(system).join(", ")))
 }
 
@@ -114,7 +114,7 @@ pub(super) fn described<T>(parts: &Parts<T>) -> impl Iterator<Item = (&str, Stri
 
 fn render() -> String {
     let mut out = Listing::default();
-    let registry = Registry::installed();
+    let registry = installed::registry();
     let any = (ANY, "a randomised (swarm) test: the seed chooses settings, load and faults".to_owned());
     out.section("Tests (tribunal run NAME)", tests(false).chain([any]));
     out.section("Workloads (tribunal run NAME --system SYSTEM)", registry.workloads.iter().map(workload));
@@ -122,7 +122,7 @@ fn render() -> String {
         "Systems, with the workloads that each supports",
         registry.systems.iter().map(|entry| system(&*entry.part)),
     );
-    let doc = |name| Scenario::load(name).map(|scenario| scenario.doc).unwrap_or_default();
+    let doc = |name| installed::load(name).map(|scenario| scenario.doc).unwrap_or_default();
     out.section(
         "Known violations of real systems (tribunal run NAME)",
         ZOO.iter().map(|exhibit| (exhibit.name, doc(exhibit.name))),

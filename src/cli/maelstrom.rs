@@ -3,7 +3,7 @@
 use super::batch::quoted;
 use crate::{
     diagnostic::{Diagnostic, notice},
-    scenario::{NemesisSpec, TestFile},
+    scenario::{NemesisSection, TestFile},
     systems::maelstrom::{
         settings::{Distribution, Topology},
         test as maelstrom,
@@ -152,14 +152,14 @@ impl MaelstromFlags {
         if interval.is_zero() {
             return Err("`--nemesis-interval` must be more than 0".to_owned());
         }
-        let mut plan = test.finish().map_err(|error| error.to_string())?.full_plan()?;
+        let mut plan = test.finish().map_err(|error| error.to_string())?.plan()?;
         if plan.lanes.is_empty() {
             return Err("`--nemesis-interval` needs random faults, such as `--nemesis partition`".to_owned());
         }
         for lane in &mut plan.lanes {
             [lane.every, lane.lasts] = [maelstrom::around(interval.0); 2];
         }
-        test.set("nemesis", Some(NemesisSpec::of(&plan)), |s| &mut s.nemesis);
+        test.set("nemesis", Some(NemesisSection::of(&plan)), |s| &mut s.nemesis);
         Ok(())
     }
 }

@@ -16,7 +16,7 @@ use crate::{
         wire::Order,
         worker,
     },
-    scenario::{Environment, Scenario, plan::TestPlan},
+    scenario::{Environment, Test, plan::RunPlan},
     shards::campaign::Campaign,
     trial::refuse_anywhere,
 };
@@ -73,7 +73,7 @@ impl PodFlags {
 pub(super) struct Request<'a> {
     pub(super) campaign: Campaign,
     /// The first test of each cell.
-    pub(super) tests: &'a [Scenario],
+    pub(super) tests: &'a [Test],
     /// The argument that names the test.
     pub(super) named: Option<&'a str>,
     /// The value of `--seed` for all shards, unless `--seeds` is given.
@@ -108,7 +108,7 @@ impl Pods {
         if let Some(why) = Kubectl::new(&self.context, &self.namespace).mistake() {
             return Err(anyhow!(why));
         }
-        request.tests.iter().try_for_each(|test| Pods::admit(test.environment()))?;
+        request.tests.iter().try_for_each(|test| Pods::admit(test.cluster.on))?;
         let runs = request.campaign.runs();
         ensure!(
             self.count as u64 <= runs,
@@ -119,7 +119,7 @@ impl Pods {
             return Err(anyhow!(why));
         }
         for test in request.tests {
-            refuse_anywhere(&TestPlan::new(test, request.campaign.first_seed)?)?;
+            refuse_anywhere(&RunPlan::new(test, request.campaign.first_seed)?)?;
         }
         let own = ["--pods", "--copy", "--context", "--namespace", "--image", "--store", "--seed"];
         let mut arguments = without(program_arguments()?, &own, &["--json"]);

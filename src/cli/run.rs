@@ -19,10 +19,10 @@ use crate::{
     analysis::judge::Results,
     diagnostic::Diagnostic,
     exit::{self, Refused},
-    report,
-    scenario::{ANY, Environment, Matrix, On, Scenario, limits, plan::TestPlan},
+    installed, report,
+    scenario::{ANY, Environment, MatrixSection, Test, limits, plan::RunPlan},
     systems::{BUNDLED, Fsync, Protocol},
-    trial::{Options, fresh_seed, refuse_anywhere, run_test},
+    trial::{Options, execute, fresh_seed, refuse_anywhere},
 };
 use anyhow::Result;
 use nemesis::Span;
@@ -162,7 +162,7 @@ impl FromStr for Shard {
 
 impl Args {
     /// These arguments for each cell of a test's matrix. What a flag says does not vary.
-    fn cells(&self, matrix: &Matrix) -> Vec<Args> {
+    fn cells(&self, matrix: &MatrixSection) -> Vec<Args> {
         fn vary<T: Clone>(all: Vec<Args>, values: &[T], of: fn(&mut Args) -> &mut Option<T>) -> Vec<Args> {
             let each = |mut args: Args| {
                 if values.is_empty() || of(&mut args).is_some() {
@@ -188,7 +188,7 @@ impl Args {
     }
 
     /// The flags that make this cell, for the command that runs it again.
-    fn of_cell(&self, matrix: &Matrix) -> Vec<(&'static str, String)> {
+    fn of_cell(&self, matrix: &MatrixSection) -> Vec<(&'static str, String)> {
         let system = self.system.clone().filter(|_| !matrix.system.is_empty());
         let protocol = self.protocol.filter(|_| !matrix.protocol.is_empty());
         let nemesis = self.nemesis.clone().filter(|_| !matrix.nemesis.is_empty());
@@ -203,10 +203,10 @@ impl Args {
     }
 
     /// The test of a seed in this cell, under the cell's name.
-    fn test(&self, suffix: &str, seed: u64) -> Result<Scenario, Diagnostic> {
+    fn test(&self, suffix: &str, seed: u64) -> Result<Test, Diagnostic> {
         let mut test = resolve(self, seed)?;
         test.name += suffix;
-        test.matrix = Matrix::default();
+        test.matrix = MatrixSection::default();
         test.seed = Some(seed);
         Ok(test)
     }
@@ -222,8 +222,8 @@ struct Cell {
 }
 
 impl Cell {
-    fn all(args: &Args, matrix: &Matrix) -> Result<Vec<Cell>, Diagnostic> {
-        let Matrix { system, protocol, nemesis, nodes } = matrix;
+    fn all(args: &Args, matrix: &MatrixSection) -> Result<Vec<Cell>, Diagnostic> {
+        let MatrixSection { system, protocol, nemesis, nodes } = matrix;
         if !protocol.is_empty() && !system.is_empty() && !system.iter().any(|name| name == BUNDLED) {
             return Err(Diagnostic::plain(format!(
                 "`matrix.protocol` is for {BUNDLED}, which is not in `matrix.system`"
@@ -269,7 +269,7 @@ impl Runs {
     fn new(args: &Args) -> Result<Runs, Diagnostic> {
         let drawn = args.seed.unwrap_or_else(fresh_seed);
         // Without flags: they may be meant for the systems of the matrix.
-        let test = resolve::load(args, Scenario::default)?.scenario;
+        let test = resolve::load(args, installed::default_test)?.scenario;
         let first = args.seed.or(test.seed).unwrap_or(drawn);
         let seeds = match (&args.seeds, args.repeat) {
             (Some(Seeds(seeds)), _) => seeds.clone(),
@@ -305,7 +305,7 @@ impl Runs {
         all.saturating_sub(self.shard.number as u64 - 1).div_ceil(self.shard.of as u64)
     }
 
-    fn test(&self, (cell, seed): (usize, u64)) -> Result<Scenario, Diagnostic> {
+    fn test(&self, (cell, seed): (usize, u64)) -> Result<Test, Diagnostic> {
         let Cell { args, suffix, .. } = &self.cells[cell];
         args.test(suffix, seed)
     }
@@ -333,8 +333,8 @@ impl Runs {
 pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     let pods = args.pods.take(&mut args.kubernetes).or_arguments()?;
     if pods.is_some() {
-        let test = resolve::load(&args, Scenario::default).or_arguments()?.scenario;
-        Pods::admit(args.on.unwrap_or(test.environment())).or_arguments()?;
+        let test = resolve::load(&args, installed::default_test).or_arguments()?.scenario;
+        Pods::admit(args.on.unwrap_or(test.cluster.on)).or_arguments()?;
     }
     let runs = Runs::new(&args).or_arguments()?;
     let tests = runs.first_tests().or_arguments()?;
@@ -348,11 +348,11 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         let runtime = runtime()?;
         for run in runs.all() {
             let test = runs.test(run).or_arguments()?;
-            let plan = TestPlan::new(&test, run.1).or_arguments()?;
+            let plan = RunPlan::new(&test, run.1).or_arguments()?;
             refuse_anywhere(&plan)?;
             let pods = runtime.block_on(crate::trial::kubernetes::check(&plan))?;
             if args.json {
-                let mut json = serde_json::json!({"test": plan.scenario, "schedule": plan.full_schedule, "warnings": plan.warnings()});
+                let mut json = serde_json::json!({"test": plan.scenario, "schedule": plan.schedule, "warnings": plan.warnings()});
                 if !pods.is_empty() {
                     json["pods"] = pods.into();
                 }
@@ -367,7 +367,7 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     if let Some(pods) = pods {
         return pods.run();
     }
-    if tests.iter().any(|test| test.cluster.on == On::Netns) {
+    if tests.iter().any(|test| test.cluster.on == Environment::Netns) {
         hosts::machine::become_root()
             .map_err(|why| Diagnostic::plain(format!("`--on netns`: {why}")))
             .or_arguments()?;
@@ -406,7 +406,7 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
                 }
                 let name = test.name.clone();
                 // A panic is the end of one run, not of all.
-                let results = tokio::spawn(async move { run_test(&test, &options).await }).await;
+                let results = tokio::spawn(async move { execute(&test, &options).await }).await;
                 match results.map_err(anyhow::Error::from).flatten() {
                     Ok(results) => Ended::judged(results),
                     Err(error) => Ended::without_results(name, run.1, error, again),

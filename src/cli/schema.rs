@@ -4,11 +4,11 @@
 
 use super::{Failure, list::described};
 use crate::{
-    exit,
-    scenario::{Environment, aliases::ALIASES, legacy, registry::Registry},
+    exit, installed,
+    scenario::{Environment, SystemSection, aliases::ALIASES, legacy, registry::Registry},
     sim::bugs,
     systems::{
-        BUNDLED, EVENTUAL, Fsync, Level, Lie, Protocol, Repair, Stamps, Style, SystemSpec,
+        BUNDLED, EVENTUAL, Fsync, Level, Lie, Protocol, Repair, Stamps, Style, declared::Declared,
         declared::OPERATIONS,
     },
 };
@@ -34,7 +34,7 @@ const EXTENSIBLE: [&str; 12] = [
 ];
 
 pub(super) fn main() -> Result<u8, Failure> {
-    out!("{:#}\n", schema(Registry::installed()));
+    out!("{:#}\n", schema(installed::registry()));
     Ok(exit::VALID)
 }
 
@@ -147,10 +147,12 @@ fn system_section(registry: &Registry) -> Json {
         }),
     ];
     for system in registry.systems.iter() {
-        let (spec, defaults) = (SystemSpec::of(system.part.clone()), system.part.settings());
+        let (spec, defaults) = (SystemSection::of(system.part.clone()), system.part.settings());
         let mut settings = config(&defaults, system.built_in);
         for (name, _) in defaults.iter() {
-            let Some(words) = spec.declared().and_then(|declared| declared.choices(name)) else { continue };
+            let Some(words) = spec.get::<Declared>().and_then(|declared| declared.choices(name)) else {
+                continue;
+            };
             // YAML 1.1 tools read `on` and `off` as booleans.
             let booleans = [true, false].into_iter().filter(|_| words.contains(&"on")).map(Json::from);
             settings["properties"][name]["enum"] =

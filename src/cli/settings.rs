@@ -3,8 +3,8 @@
 use super::heading;
 use crate::{
     diagnostic::Diagnostic,
-    scenario::{Protocol, Scenario, TestFile, aliases, ambiguous_duration, claims},
-    systems::declared::PASSWORD_VARIABLE,
+    scenario::{Protocol, Test, TestFile, aliases, ambiguous_duration, claims},
+    systems::{declared::Declared, declared::PASSWORD_VARIABLE},
 };
 use checkers::transactions::ConsistencyModel;
 
@@ -23,7 +23,7 @@ impl Settings {
         apply(&self.set, test)?;
         if let Some(bin) = &self.bin {
             let system = &mut test.scenario.system;
-            let changed = system.edit_declared(|declared| declared.run(bin));
+            let changed = system.edit::<Declared, _>(|declared| declared.run(bin));
             let refusal = || Err(format!("`--bin` needs `--system`: {} is this program itself", system.name));
             changed.unwrap_or_else(refusal).map_err(Diagnostic::plain)?;
             test.mark("system.path");
@@ -71,7 +71,7 @@ pub(super) fn protocol(set: &[(String, serde_json::Value)]) -> Option<Protocol> 
 }
 
 /// Of several models, one must imply the others.
-pub(super) fn apply_claim(models: &[String], s: &mut Scenario) -> Result<(), String> {
+pub(super) fn apply_claim(models: &[String], s: &mut Test) -> Result<(), String> {
     if models.is_empty() {
         return Ok(());
     }

@@ -20,11 +20,7 @@ pub(super) struct Shape {
 impl Shape {
     pub(super) fn apply(&self, test: &mut TestFile) {
         test.set("workload.keys", self.keys, |s| &mut s.workload.keys);
-        test.set("workload.distribution", self.distribution, |s| {
-            &mut s.system.extensions.workload.distribution
-        });
-        test.set("workload.value-size", self.value_size.map(Some), |s| {
-            &mut s.system.extensions.workload.value_size
-        });
+        test.set("workload.distribution", self.distribution, |s| &mut s.workload.distribution);
+        test.set("workload.value-size", self.value_size.map(Some), |s| &mut s.workload.value_size);
     }
 }

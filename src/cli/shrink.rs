@@ -2,10 +2,10 @@
 
 use super::{Failure, OrArguments, batch::quoted, budget, interrupts, runtime};
 use crate::{
-    exit,
+    exit, installed,
     lab::{Lab, Observed, Outcome, RealLab, Sighting},
     report::columns::{WIDTH, fitted, paragraph},
-    scenario::{On, Scenario},
+    scenario::{Environment, Test},
     shrink::{Limits, Original, Shrunk, shrink},
     trial::{Options, fresh_seed},
 };
@@ -59,7 +59,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     if let Some(why) = test.shares_nodes().filter(|_| args.jobs.get() > 1) {
         return Err(anyhow!("`--jobs` must be 1: {why}")).or_arguments();
     }
-    if test.cluster.on == On::Netns {
+    if test.cluster.on == Environment::Netns {
         hosts::machine::become_root().map_err(|why| anyhow!("`on: netns`: {why}")).or_arguments()?;
     }
     let runtime = runtime()?;
@@ -106,7 +106,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
 }
 
 /// The directory, the test and the results of a run.
-fn read(path: &Path) -> Result<(PathBuf, Scenario, Observed)> {
+fn read(path: &Path) -> Result<(PathBuf, Test, Observed)> {
     let found = path.canonicalize().with_context(|| format!("there is no run at {}", path.display()))?;
     let folder = found.parent().filter(|_| found.is_file()).unwrap_or(&found).to_owned();
     let file = folder.join("results.json");
@@ -121,7 +121,7 @@ fn read(path: &Path) -> Result<(PathBuf, Scenario, Observed)> {
     if run.outcome != Outcome::Invalid {
         bail!("the run in {} found no violation, so there is nothing to shrink", folder.display());
     }
-    Ok((folder.clone(), Scenario::load(&folder.join("test.yaml").to_string_lossy())?, run))
+    Ok((folder.clone(), installed::load(&folder.join("test.yaml").to_string_lossy())?, run))
 }
 
 fn choose(run: &Observed, name: Option<&str>) -> Result<Sighting> {

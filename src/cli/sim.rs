@@ -17,13 +17,13 @@ use crate::{
     diagnostic::{Diagnostic, notice},
     exit::{self, Refused},
     report,
-    scenario::{ANY, NemesisSpec, On, Scenario, limits, plan::TestPlan},
+    scenario::{ANY, Environment, NemesisSection, Test, limits, plan::RunPlan},
     sim::{
         self, bugs,
         seeds::{self, Summary},
-        shrink::{self, Case, Shrunk},
+        shrink::{self, Minimised, Replay},
     },
-    systems::Protocol,
+    systems::{Bundled, Protocol},
     trial::swarm,
 };
 use anyhow::{Context, anyhow};
@@ -174,8 +174,8 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     if !scenario.objectives.is_none() {
         errln!("note: objectives are checked by `tribunal run --on sim`, not here");
     }
-    let plan = TestPlan::new(&scenario, *seeds.start()).or_arguments()?;
-    if let Some(why) = sim::refusal(&plan) {
+    let plan = RunPlan::new(&scenario, *seeds.start()).or_arguments()?;
+    if let Some(why) = sim::unsupported(&plan) {
         return Err(Failure::Arguments(anyhow!(why)));
     }
     if args.history.is_some() && seeds.start() != seeds.end() {
@@ -186,7 +186,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     }
     let only = args.operations.as_ref().map(|Numbers(only)| only.clone());
     if let Some(file) = &args.history {
-        write(file, &sim::bytes(&sim::simulate(&plan, only.clone()).history)?)?;
+        write(file, &sim::bytes(&sim::execute(&plan, only.clone()).history)?)?;
     }
     let all = seeds.end() - seeds.start() + 1;
     let every = (all / 10).max(1);
@@ -196,7 +196,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             errln!("{done}/{all} seeds, {:.1} s", started.elapsed().as_secs_f64());
         }
     };
-    let summary = seeds::run(
+    let summary = seeds::summarise(
         &|seed| resolve(&args, seed).map_err(Into::into),
         seeds.clone(),
         args.jobs.get(),
@@ -207,14 +207,14 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     out!("{}", totals(&seeds, &scenario, &summary));
     plan.caveats.iter().for_each(|caveat| outln!("warning: {caveat}"));
     if let Some((seed, judged)) = &summary.first {
-        let case = Case { scenario: resolve(&args, *seed)?, seed: *seed, only };
+        let case = Replay { scenario: resolve(&args, *seed)?, seed: *seed, only };
         match judged.wrong() {
             Some(wrong) if !args.no_shrink => {
-                let shrunk = shrink::shrink(&case, wrong, shrink::TRIALS_MAX)?;
+                let shrunk = shrink::minimise(&case, wrong, shrink::TRIALS_MAX)?;
                 out!("{}", shrunken(&args, &shrunk)?);
             }
             _ => {
-                let run = sim::simulate(&TestPlan::new(&case.scenario, *seed)?, case.only.clone());
+                let run = sim::execute(&RunPlan::new(&case.scenario, *seed)?, case.only.clone());
                 out!("{}", verdicts(judged, &run));
                 if let Some(folder) = &args.out {
                     save(folder, &case, &run)?;
@@ -227,13 +227,13 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
 }
 
 /// Refuses a test that cannot be simulated, and says what is dropped from its plan.
-pub(super) fn simulable(test: Scenario) -> anyhow::Result<Scenario> {
+pub(super) fn simulable(test: Test) -> anyhow::Result<Test> {
     if let Some(mistake) = test.mistake().or_else(|| test.bundled_mistake()) {
         return Err(Refused(mistake).into());
     }
-    let plan = TestPlan::new(&test, 1)?;
+    let plan = RunPlan::new(&test, 1)?;
     plan.caveats.iter().cloned().for_each(notice);
-    sim::refusal(&plan).map_or(Ok(test), |why| Err(Refused(why).into()))
+    sim::unsupported(&plan).map_or(Ok(test), |why| Err(Refused(why).into()))
 }
 
 fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
@@ -241,10 +241,10 @@ fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
 }
 
 /// Writes the plan and the history of a failure into a directory. Returns the plan's path.
-fn save(folder: &Path, case: &Case, run: &sim::Run) -> anyhow::Result<PathBuf> {
+fn save(folder: &Path, case: &Replay, run: &sim::Run) -> anyhow::Result<PathBuf> {
     std::fs::create_dir_all(folder).with_context(|| format!("cannot make {}", folder.display()))?;
     let file = folder.join(format!("seed-{}.yaml", case.seed));
-    write(&file, shrink::yaml(&case.scenario.plan().map_err(anyhow::Error::msg)?)?.as_bytes())?;
+    write(&file, shrink::yaml(&case.scenario.plan().map_err(anyhow::Error::msg)?.built_in())?.as_bytes())?;
     write(&file.with_extension("jsonl"), &sim::bytes(&run.history)?)?;
     Ok(file)
 }
@@ -259,7 +259,7 @@ fn speed(summary: &Summary, took: f64, jobs: usize) -> String {
     )
 }
 
-fn totals(seeds: &RangeInclusive<u64>, scenario: &Scenario, summary: &Summary) -> String {
+fn totals(seeds: &RangeInclusive<u64>, scenario: &Test, summary: &Summary) -> String {
     let word = report::text::word(summary.validity());
     let mut out = match &summary.first {
         Some((seed, _)) => format!(
@@ -272,7 +272,7 @@ fn totals(seeds: &RangeInclusive<u64>, scenario: &Scenario, summary: &Summary) -
     };
     let who = match scenario.is_drawn() {
         true => "randomised tests".to_owned(),
-        false => format!("{} nodes, {}", scenario.cluster.nodes, scenario.system.protocol),
+        false => format!("{} nodes, {}", scenario.cluster.nodes, Bundled::of(scenario).protocol),
     };
     let _ = write!(
         out,
@@ -314,9 +314,9 @@ fn verdicts(judged: &sim::Judged, run: &sim::Run) -> String {
     out
 }
 
-fn shrunken(args: &Args, shrunk: &Shrunk) -> anyhow::Result<String> {
+fn shrunken(args: &Args, shrunk: &Minimised) -> anyhow::Result<String> {
     let case = &shrunk.case;
-    let plan = case.scenario.plan().map_err(anyhow::Error::msg)?;
+    let plan = case.scenario.plan().map_err(anyhow::Error::msg)?.built_in();
     let yaml = shrink::yaml(&plan)?;
     let place = match &args.out {
         Some(folder) => save(folder, case, &shrunk.run)?.display().to_string(),
@@ -324,8 +324,8 @@ fn shrunken(args: &Args, shrunk: &Shrunk) -> anyhow::Result<String> {
     };
     let [before, after] = shrunk.sizes;
     let mut out = verdicts(&shrunk.judged, &shrunk.run);
-    let scenario = Scenario { load: load(args, case), ..case.scenario.clone() };
-    let first = Case { scenario, seed: shrunk.seed, only: None };
+    let scenario = Test { load: load(args, case), ..case.scenario.clone() };
+    let first = Replay { scenario, seed: shrunk.seed, only: None };
     let _ = write!(
         out,
         "\nshrunk in {} runs: from {} faults to {}, from {} operations to {}, from {} to {}\nminimal \
@@ -341,7 +341,7 @@ fn shrunken(args: &Args, shrunk: &Shrunk) -> anyhow::Result<String> {
         replay(args, case, Some(&place)),
         replay(
             args,
-            &Case { only: args.operations.as_ref().map(|Numbers(only)| only.clone()), ..first },
+            &Replay { only: args.operations.as_ref().map(|Numbers(only)| only.clone()), ..first },
             None
         )
     );
@@ -349,7 +349,7 @@ fn shrunken(args: &Args, shrunk: &Shrunk) -> anyhow::Result<String> {
 }
 
 /// The load as the arguments have it.
-fn load(args: &Args, case: &Case) -> crate::scenario::Load {
+fn load(args: &Args, case: &Replay) -> crate::scenario::LoadSection {
     let mut load = case.scenario.load.clone();
     load.time_limit = args.time_limit.unwrap_or(load.time_limit);
     load
@@ -357,7 +357,7 @@ fn load(args: &Args, case: &Case) -> crate::scenario::Load {
 
 /// The command that makes a run again, with the plan in this file, if it is another than that of
 /// the arguments.
-fn replay(args: &Args, case: &Case, plan: Option<&str>) -> String {
+fn replay(args: &Args, case: &Replay, plan: Option<&str>) -> String {
     let mut words = vec![format!("{} sim", super::program())];
     words.extend(args.test.clone());
     let mut flag = |name: &str, value: Option<String>| {
@@ -381,8 +381,8 @@ fn replay(args: &Args, case: &Case, plan: Option<&str>) -> String {
 }
 
 /// The test of a seed with the flags laid over it.
-fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagnostic> {
-    let draw = || swarm::draw(seed, On::Sim);
+fn resolve(args: &Args, seed: u64) -> Result<Test, Diagnostic> {
+    let draw = || swarm::draw(seed, Environment::Sim);
     let mut test = bugs::file_of(
         args.test.as_deref(),
         args.bug.as_deref(),
@@ -393,22 +393,22 @@ fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagnostic> {
     if !test.scenario.profile().embedded {
         return Err(Diagnostic::plain(sim::only_bundled(&test.scenario.system.name)));
     }
-    if !matches!(test.scenario.cluster.on, On::Process | On::Sim) {
-        let on = test.scenario.environment();
-        test.scenario.system.extensions.kubernetes = Default::default();
+    if !matches!(test.scenario.cluster.on, Environment::Process | Environment::Sim) {
+        let on = test.scenario.cluster.on;
+        test.scenario.cluster.forget_kubernetes();
         notice(format!("the test says `on: {on}`, and `tribunal sim` simulates the cluster instead"));
     }
-    test.set("cluster.on", Some(On::Sim), |s| &mut s.cluster.on);
+    test.set("cluster.on", Some(Environment::Sim), |s| &mut s.cluster.on);
     test.set("cluster.nodes", args.nodes, |s| &mut s.cluster.nodes);
-    test.set("system.learners", args.learners, |s| &mut s.system.learners);
-    test.set("system.protocol", args.protocol, |s| &mut s.system.protocol);
+    test.set_in("system.learners", args.learners, |s: &mut Bundled| &mut s.learners);
+    test.set_in("system.protocol", args.protocol, |s: &mut Bundled| &mut s.protocol);
     args.eventual.lay_over(&mut test);
     settings::apply(&args.set, &mut test)?;
     settings::apply_claim(args.claims.as_slice(), &mut test.scenario).map_err(Diagnostic::plain)?;
     test.set("load.clients", args.clients, |s| &mut s.load.clients);
     test.set("load.rate", args.rate, |s| &mut s.load.rate);
     test.set("load.time-limit", args.time_limit, |s| &mut s.load.time_limit);
-    test.set("nemesis", args.plan.clone().map(NemesisSpec::Named), |s| &mut s.nemesis);
+    test.set("nemesis", args.plan.clone().map(NemesisSection::Named), |s| &mut s.nemesis);
     test.finish()
 }
 

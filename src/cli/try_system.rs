@@ -13,8 +13,9 @@ mod render;
 use super::{Failure, OrArguments, batch::quoted, heading, runtime, settings::Settings};
 use crate::{
     diagnostic::Diagnostic,
-    exit,
-    scenario::{Environment, NemesisSpec, On, Scenario, TestFile, system::RunContext},
+    exit, installed,
+    scenario::{Environment, NemesisSection, Test, TestFile, system::RunContext},
+    systems::declared::Declared,
     trial::{Options, ask::ask_once},
 };
 use render::render;
@@ -44,13 +45,13 @@ pub(super) struct Args {
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let scenario = resolve(&args).or_arguments()?;
-    let Some(declared) = scenario.system.declared() else {
+    let Some(declared) = scenario.system.get::<Declared>() else {
         return Err(Failure::Arguments(anyhow::anyhow!(
             "`try` does not apply to {}, since no file declares its requests: use `run`",
             scenario.system.name
         )));
     };
-    if scenario.cluster.on == On::Netns {
+    if scenario.cluster.on == Environment::Netns {
         hosts::machine::become_root().map_err(|why| anyhow::anyhow!("`--on netns`: {why}")).or_arguments()?;
     }
     let tried = runtime()?.block_on(async {
@@ -65,10 +66,10 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     Ok(if understood { exit::VALID } else { exit::UNKNOWN })
 }
 
-fn resolve(args: &Args) -> Result<Scenario, Diagnostic> {
-    let mut test = TestFile::of_system(&args.system)?;
+fn resolve(args: &Args) -> Result<Test, Diagnostic> {
+    let mut test = TestFile::of_system(&args.system, installed::registry())?;
     test.scenario.name = "try".to_owned();
-    test.set_environment(args.on);
+    test.set("cluster.on", args.on, |s| &mut s.cluster.on);
     test.set("cluster.nodes", args.nodes, |s| &mut s.cluster.nodes);
     args.kubernetes.apply(&mut test)?;
     args.settings.apply(&mut test)?;
@@ -76,7 +77,7 @@ fn resolve(args: &Args) -> Result<Scenario, Diagnostic> {
     test.set("load.time-limit", faults.is_some().then_some(nemesis::Span::ms(60_000)), |s| {
         &mut s.load.time_limit
     });
-    test.set("nemesis", Some(NemesisSpec::Named(faults.unwrap_or("none".to_owned()))), |s| &mut s.nemesis);
+    test.set("nemesis", Some(NemesisSection::Named(faults.unwrap_or("none".to_owned()))), |s| &mut s.nemesis);
     let mut single = test.clone();
     if !test.sets("cluster.nodes") {
         single.scenario.cluster.nodes = 1;
@@ -86,9 +87,8 @@ fn resolve(args: &Args) -> Result<Scenario, Diagnostic> {
 
 /// A plan with one short step for each of `system.faults`, aimed as the test's plan aims it, or else
 /// at the first node with clients.
-fn each_declared_fault(test: &Scenario) -> Option<String> {
-    let (mut declared, plan) =
-        (test.system.definition().faults(&RunContext::default()), test.full_plan().ok());
+fn each_declared_fault(test: &Test) -> Option<String> {
+    let (mut declared, plan) = (test.system.definition().faults(&RunContext::default()), test.plan().ok());
     declared.retain(|fault| {
         let kind = nemesis::AnyKind::Custom(fault.name().to_owned());
         let is_tried =
@@ -114,7 +114,7 @@ fn each_declared_fault(test: &Scenario) -> Option<String> {
 }
 
 /// Names a workload whose operations the system supports: that of its file, if possible.
-fn next_step(scenario: &Scenario, speaks: &[&str], system: &str) -> String {
+fn next_step(scenario: &Test, speaks: &[&str], system: &str) -> String {
     if scenario.own_operations().is_some() || scenario.check_command().is_some() {
         return format!("Next: {} run {system}", super::program());
     }

@@ -11,7 +11,7 @@ use super::{
     terrain::{Experiment, Pace, Terrain},
 };
 use crate::{
-    scenario::{Scenario, plan::stream},
+    scenario::{Test, plan::stream},
     trial::swarm::one_of,
 };
 use rand::{RngExt, seq::SliceRandom};
@@ -36,12 +36,12 @@ pub(super) struct Agenda<'a> {
     subject: &'a Subject,
     settings: &'a Settings,
     /// With the rate and the operations under which each passes without faults.
-    pub(super) workloads: Vec<(Scenario, Health)>,
+    pub(super) workloads: Vec<(Test, Health)>,
     pub(super) pace: Pace,
     pub(super) findings: Findings,
     pub(super) log: Log,
     pub(super) skipped: Vec<Skipped>,
-    as_written: Option<Scenario>,
+    as_written: Option<Test>,
     /// With their positions in the list, which decide their seeds and shards.
     probes: VecDeque<(usize, Probe)>,
     swarm_turn: u64,
@@ -64,14 +64,14 @@ impl<'a> Agenda<'a> {
     }
 
     /// The workloads to use under faults. One that fails without them can still show other anomalies.
-    pub(super) fn usable(&self) -> Vec<&Scenario> {
+    pub(super) fn usable(&self) -> Vec<&Test> {
         let with =
             |wanted| self.workloads.iter().filter(move |(_, health)| *health == wanted).map(|(test, _)| test);
-        let passing: Vec<&Scenario> = with(Health::Passes).collect();
+        let passing: Vec<&Test> = with(Health::Passes).collect();
         if passing.is_empty() { with(Health::Fails).take(1).collect() } else { passing }
     }
 
-    fn terrain(&self, test: &Scenario) -> Terrain<'a> {
+    fn terrain(&self, test: &Test) -> Terrain<'a> {
         Terrain { subject: self.subject, test: test.clone(), pace: self.pace }
     }
 
@@ -91,11 +91,7 @@ impl<'a> Agenda<'a> {
     }
 
     /// The next experiment that `fits` into the `left` milliseconds.
-    pub(super) fn next(
-        &mut self,
-        left: u64,
-        fits: &dyn Fn(&Scenario) -> bool,
-    ) -> Option<(Phase, Experiment)> {
+    pub(super) fn next(&mut self, left: u64, fits: &dyn Fn(&Test) -> bool) -> Option<(Phase, Experiment)> {
         self.usable().first()?;
         if let Some(test) = self.as_written.take_if(|test| fits(test)) {
             let test = self.seeded(test, "as written");
@@ -126,7 +122,7 @@ impl<'a> Agenda<'a> {
         found.map(|experiment| (Phase::Swarm, experiment))
     }
 
-    fn swarm(&mut self, novel: bool, fits: &dyn Fn(&Scenario) -> bool) -> Option<Experiment> {
+    fn swarm(&mut self, novel: bool, fits: &dyn Fn(&Test) -> bool) -> Option<Experiment> {
         let (seed, number) = (self.settings.seed, self.swarm_turn);
         self.swarm_turn += self.settings.shard.1 as u64;
         // Each round has every turn once, so that a short campaign misses no pattern by chance.
@@ -145,9 +141,9 @@ impl<'a> Agenda<'a> {
     }
 
     /// A test with the seed that its role has in this campaign.
-    pub(super) fn seeded(&self, test: Scenario, role: &str) -> Scenario {
+    pub(super) fn seeded(&self, test: Test, role: &str) -> Test {
         let seed: u32 = stream(self.settings.seed, &format!("seed of {role}")).random();
-        Scenario { seed: Some(seed.into()), ..test }
+        Test { seed: Some(seed.into()), ..test }
     }
 
     /// What was left out, and what has not had its turn.

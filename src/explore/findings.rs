@@ -2,7 +2,7 @@
 
 use crate::{
     lab::{Observed, Sighting, Symptom},
-    scenario::Scenario,
+    scenario::Test,
     shrink::Shrunk,
 };
 use nemesis::{AnyFault, AnyKind, FaultKind, LinkShape, Planned, Target};
@@ -18,7 +18,7 @@ struct Cause {
 }
 
 impl Cause {
-    fn of(fault: &AnyFault, test: &Scenario) -> Cause {
+    fn of(fault: &AnyFault, test: &Test) -> Cause {
         let (roles, nodes) = (test.roles(), test.node_names().len());
         let on = match fault.target() {
             _ if fault.kind() == FaultKind::Partition || fault.kind() == FaultKind::Slow => vec![],
@@ -55,8 +55,8 @@ pub(super) struct Exposure {
 
 impl Exposure {
     /// By what a run did, or else by its plan.
-    pub(super) fn of(test: &Scenario, run: Option<&Observed>) -> Exposure {
-        let plan = test.full_plan().unwrap_or_else(|_| nemesis::Plan::empty());
+    pub(super) fn of(test: &Test, run: Option<&Observed>) -> Exposure {
+        let plan = test.plan().unwrap_or_else(|_| nemesis::Plan::empty());
         let mut causes: BTreeSet<Cause> = match run.and_then(|run| run.executed.as_ref()) {
             Some(steps) => steps.iter().map(|step| Cause::of(&step.done, test)).collect(),
             None => plan.faults().map(|fault| Cause::of(fault, test)).collect(),
@@ -102,7 +102,7 @@ pub(super) struct Finding {
     pub(super) symptoms: BTreeSet<Symptom>,
     pub(super) exposure: Exposure,
     /// The test and the run in which it was first seen, and when.
-    pub(super) test: Scenario,
+    pub(super) test: Test,
     pub(super) run: Observed,
     pub(super) found_after: Duration,
     /// The smallest test file so far.
@@ -142,7 +142,7 @@ impl Findings {
     }
 
     /// Whether a known finding would end a run of this test, and so hide others.
-    pub(super) fn would_mask(&self, test: &Scenario) -> bool {
+    pub(super) fn would_mask(&self, test: &Test) -> bool {
         let exposure = Exposure::of(test, None);
         let masks = |known: &Finding| {
             known.exposure.workload == exposure.workload && exposure.includes(&known.exposure)

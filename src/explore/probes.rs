@@ -2,7 +2,7 @@
 
 use super::terrain::{LEAD, Terrain, Victim, fault, step};
 use crate::{
-    scenario::Scenario,
+    scenario::Test,
     trial::swarm::{MIXES, retry},
 };
 use nemesis::{AnyKind, FaultKind};
@@ -121,7 +121,7 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
 
 impl Probe {
     /// Its test, which is cut to `most` milliseconds of load if that keeps its meaning.
-    pub(super) fn test(&self, mut terrain: Terrain<'_>, most: u64) -> Option<Scenario> {
+    pub(super) fn test(&self, mut terrain: Terrain<'_>, most: u64) -> Option<Test> {
         self.shape_load(&mut terrain);
         let pace = terrain.pace;
         let lengths = match self.times {

@@ -4,7 +4,7 @@
 use super::summary::Skipped;
 use crate::{
     diagnostic::did_you_mean,
-    scenario::{Scenario, system::RunContext},
+    scenario::{Test, system::RunContext},
     trial::{doctor, swarm::shipped_faults},
 };
 use nemesis::{AnyFault, AnyKind, Capability, FaultKind, LinkShape, Plan, Span};
@@ -32,7 +32,7 @@ pub(super) struct Repertoire {
 
 impl Repertoire {
     /// The repertoire, and what is left out of it. A kind that is `asked` for must be possible.
-    pub(super) fn new(test: &Scenario, asked: &[String]) -> Result<(Repertoire, Vec<Skipped>), String> {
+    pub(super) fn new(test: &Test, asked: &[String]) -> Result<(Repertoire, Vec<Skipped>), String> {
         let (system, own) = (test.system.definition(), test.faults(&RunContext::default())?);
         let own: Vec<&str> = own.own().map(|fault| &*fault.name).collect();
         let known: Vec<&str> =
@@ -87,7 +87,7 @@ impl Repertoire {
 }
 
 /// Why a kind of fault cannot be used in a test.
-fn obstacle(kind: FaultKind, test: &Scenario) -> Option<String> {
+fn obstacle(kind: FaultKind, test: &Test) -> Option<String> {
     let adapter = test.system.inspect();
     let alone = test.node_names().len() == 1;
     let why = match kind {

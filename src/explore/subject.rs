@@ -3,7 +3,7 @@
 use super::{repertoire::Repertoire, summary::Skipped};
 use crate::{
     diagnostic::{Diagnostic, notice},
-    scenario::{NemesisSpec, Objectives, Scenario, TestFile, claims, plan::TestPlan},
+    scenario::{NemesisSection, ObjectivesSection, Test, TestFile, claims, plan::RunPlan},
     trial::refuse_anywhere,
 };
 use anyhow::{Result, bail};
@@ -32,9 +32,9 @@ pub(crate) struct Subject {
     /// The test's name, or the system's.
     pub(crate) name: String,
     /// A test without faults for each workload. The first is the main one.
-    pub(super) workloads: Vec<Scenario>,
+    pub(super) workloads: Vec<Test>,
     /// The test as the user wrote it, if it has a fault plan.
-    pub(super) as_written: Option<Scenario>,
+    pub(super) as_written: Option<Test>,
     pub(super) repertoire: Repertoire,
     pub(super) skipped: Vec<Skipped>,
     /// The workloads and kinds of faults that flags ask for. A pass needs each to have been tested.
@@ -85,7 +85,7 @@ impl Subject {
             }
         }
         let mut as_written = file.user_sets("nemesis").then(|| file.finish()).transpose()?;
-        let own_plan = as_written.as_ref().and_then(|test| test.full_plan().ok());
+        let own_plan = as_written.as_ref().and_then(|test| test.plan().ok());
         let is_empty = |plan: &Plan<_>| plan.faults().next().is_none() && plan.links == LinkShape::default();
         as_written.take_if(|_| own_plan.as_ref().is_none_or(is_empty));
         if !file.scenario.objectives.is_none() {
@@ -100,12 +100,12 @@ impl Subject {
             skipped.push(Skipped::new("the test's own plan", "it has faults that are not among --faults"));
         }
         let points = FiredPoints::default();
-        let explored = |mut test: Scenario| {
-            test.system.extensions.fired_points = Some(points.clone());
-            Scenario {
+        let explored = |mut test: Test| {
+            test.context.fired_points = Some(points.clone());
+            Test {
                 name: format!("{name}-explored"),
                 doc: String::new(),
-                objectives: Objectives::default(),
+                objectives: ObjectivesSection::default(),
                 fail_fast: false,
                 ..test
             }
@@ -123,12 +123,12 @@ impl Subject {
     }
 
     /// The main test.
-    pub(crate) fn test(&self) -> &Scenario {
+    pub(crate) fn test(&self) -> &Test {
         &self.workloads[0]
     }
 
     /// The main test, with the user's fault plan if there is one.
-    pub(crate) fn as_given(&self) -> &Scenario {
+    pub(crate) fn as_given(&self) -> &Test {
         self.as_written.as_ref().unwrap_or(self.test())
     }
 
@@ -138,7 +138,7 @@ impl Subject {
     }
 
     /// Makes a change to these keys, unless the user has set one or the test would not be valid.
-    pub(super) fn vary(&self, test: &mut Scenario, keys: &[&str], change: impl FnOnce(&mut Scenario)) {
+    pub(super) fn vary(&self, test: &mut Test, keys: &[&str], change: impl FnOnce(&mut Test)) {
         if keys.iter().any(|key| self.is_fixed(key)) {
             return;
         }
@@ -151,13 +151,12 @@ impl Subject {
 }
 
 /// The test without faults, on three nodes unless it says otherwise or cannot run on so few.
-fn without_faults(file: &TestFile) -> Result<Scenario> {
+fn without_faults(file: &TestFile) -> Result<Test> {
     let mut file = file.clone();
-    file.set("nemesis", Some(NemesisSpec::Named("none".to_owned())), |test| &mut test.nemesis);
+    file.set("nemesis", Some(NemesisSection::Named("none".to_owned())), |test| &mut test.nemesis);
     let test = file.finish()?;
     let may_shrink = !file.sets("cluster.nodes") && test.roles().is_empty() && test.cluster.nodes > 3;
-    let test =
-        may_shrink.then(|| test.with_nodes(&[3])).flatten().filter(Scenario::is_runnable).unwrap_or(test);
-    refuse_anywhere(&TestPlan::new(&test, 0)?)?;
+    let test = may_shrink.then(|| test.with_nodes(&[3])).flatten().filter(Test::is_runnable).unwrap_or(test);
+    refuse_anywhere(&RunPlan::new(&test, 0)?)?;
     Ok(test)
 }

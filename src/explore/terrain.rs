@@ -3,7 +3,7 @@
 use super::subject::Subject;
 use crate::{
     lab::Observed,
-    scenario::{NemesisSpec, Scenario, plan::TestPlan},
+    scenario::{NemesisSection, Test, plan::RunPlan},
     trial::swarm::shipped_faults,
 };
 use nemesis::{AnyFault, AnyKind, Capability, FaultKind, Plan, Span, Target};
@@ -25,7 +25,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    pub(super) fn new(test: &Scenario) -> Pace {
+    pub(super) fn new(test: &Test) -> Pace {
         Pace {
             quiet: 1_500,
             election: None,
@@ -61,7 +61,7 @@ impl Pace {
 /// A test to run, and what it is for.
 pub(super) struct Experiment {
     pub(super) name: String,
-    pub(super) test: Scenario,
+    pub(super) test: Test,
 }
 
 /// Nodes that a fault can single out. Successive faults take the targets in turn.
@@ -73,7 +73,7 @@ pub(super) struct Victim {
 /// A test without faults, to which some are to be added.
 pub(super) struct Terrain<'a> {
     pub(super) subject: &'a Subject,
-    pub(super) test: Scenario,
+    pub(super) test: Test,
     pub(super) pace: Pace,
 }
 
@@ -139,18 +139,18 @@ impl Terrain<'_> {
     }
 
     /// The test under a plan, if the system and this machine allow it.
-    pub(super) fn with_plan(&self, plan: &Json, limit: u64) -> Option<Scenario> {
+    pub(super) fn with_plan(&self, plan: &Json, limit: u64) -> Option<Test> {
         let plan: Plan<AnyFault> = serde_json::from_value(plan.clone()).ok()?;
-        let mut test = Scenario { nemesis: NemesisSpec::of(&plan), ..self.test.clone() };
+        let mut test = Test { nemesis: NemesisSection::of(&plan), ..self.test.clone() };
         // A system that writes many files at its first start is much slower on a trapped or simulated disk.
         if plan.traps_files() || plan.needs().contains(&Capability::PowerFailure) {
             self.subject.vary(&mut test, &["bounds.set-up"], |test| test.bounds.set_up = Span::ms(120_000));
         }
         test.load.time_limit = Span::ms(limit.div_ceil(1_000) * 1_000);
-        let planned = TestPlan::new(&test, 0)
+        let planned = RunPlan::new(&test, 0)
             .ok()
             .filter(|_| self.subject.repertoire.permits(&plan) && test.is_runnable())?;
-        (planned.full_plan.kinds() == plan.kinds() && planned.left_out().is_empty()).then_some(test)
+        (planned.faults.kinds() == plan.kinds() && planned.left_out().is_empty()).then_some(test)
     }
 }
 

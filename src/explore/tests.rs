@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::{
+    installed,
     lab::scripted::{Attempt, Scripted},
     scenario::TestFile,
 };
@@ -15,7 +16,7 @@ const REGISTER: &str = "{workload: register}";
 
 fn subject(test: &str, faults: &[&str]) -> Result<Subject> {
     let load = |workload: Option<&str>| {
-        let mut file = TestFile::parse_with(test, crate::scenario::registry::Registry::installed())?;
+        let mut file = TestFile::parse_with(test, installed::registry())?;
         file.scenario.name = "t".to_owned();
         workload.inspect(|name| file.set_workload(name));
         Ok(file)
@@ -65,7 +66,7 @@ fn only_tolerated_faults_are_drawn_and_settings_are_kept() {
     assert_eq!(summary.log.faults.keys().collect::<Vec<_>>(), ["partition", "pause"]);
     assert!(summary.not_tried.iter().any(|row| row.what.starts_with("kill, ")));
     let tests = lab.tests.lock();
-    let is_kept = |test: &Scenario| {
+    let is_kept = |test: &Test| {
         test.load.rate == 70.0 && test.system == tests[0].system && test.workload.name == "register"
     };
     assert!(
@@ -93,8 +94,8 @@ fn a_bug_that_needs_overlapping_faults_is_found_once() {
         "{finding:?}"
     );
     assert_eq!((finding.faults.len(), finding.reproduced.failures, summary.valid), (2, 5, Validity::Invalid));
-    let file = Scenario::parse("file", &finding.test).unwrap();
-    assert_eq!(file.full_plan().unwrap().steps.len(), 2);
+    let file = installed::parse("file", &finding.test).unwrap();
+    assert_eq!(file.plan().unwrap().steps.len(), 2);
 
     let (page, junit) = (report::page(&summary), report::junit(&summary));
     assert!(page.contains("&lt;lost&gt;") && !page.contains("<lost>") && page.contains("fault: kill"));

@@ -5,9 +5,9 @@ use crate::{
     diagnostic::notice,
     exit::Refused,
     runner::progress,
-    scenario::Scenario,
+    scenario::Test,
     time,
-    trial::{Options, run_test},
+    trial::{Options, execute},
 };
 use anyhow::Result;
 use indicatif::ProgressBar;
@@ -53,11 +53,11 @@ impl RealLab {
         }
     }
 
-    fn observe(&self, test: &Scenario) -> Result<Observed> {
+    fn observe(&self, test: &Test) -> Result<Observed> {
         let (test, options) = (test.clone(), self.options.clone());
         // A panic is the end of one run, not of all.
         let results =
-            self.runtime.block_on(self.runtime.spawn(async move { run_test(&test, &options).await }))??;
+            self.runtime.block_on(self.runtime.spawn(async move { execute(&test, &options).await }))??;
         let mut run = Observed::of(&results);
         if run.outcome == Outcome::CutShort {
             // The guards of a partial run say nothing about the system.
@@ -75,7 +75,7 @@ impl RealLab {
 }
 
 impl Lab for RealLab {
-    fn run(&self, test: &Scenario, label: &str) -> Observed {
+    fn run(&self, test: &Test, label: &str) -> Observed {
         self.show(|running| running.push(label.to_owned()));
         let began = self.elapsed();
         let run = self.observe(test).unwrap_or_else(|error| Observed {

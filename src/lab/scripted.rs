@@ -4,8 +4,8 @@ use super::{Lab, Moment, Observed, Outcome, Sighting, Symptom};
 use crate::{
     runner::{executed, record::Record},
     scenario::{
-        Scenario,
-        plan::{TestPlan, stream},
+        Test,
+        plan::{RunPlan, stream},
     },
 };
 use nemesis::{AnyFault, Effect, FaultKind, NodeName, Planned, Receipt, Span, Step};
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// What a scripted system is asked about.
 pub(crate) struct Attempt<'a> {
-    pub(crate) test: &'a Scenario,
+    pub(crate) test: &'a Test,
     /// The leader is always n1.
     pub(crate) faults: &'a [executed::Executed],
     /// From 0 to 1, by the run's seed.
@@ -30,7 +30,7 @@ pub(crate) struct Scripted {
     /// How runs end that show no anomaly.
     pub(crate) otherwise: Outcome,
     pub(crate) interrupted_at: Duration,
-    pub(crate) tests: Mutex<Vec<Scenario>>,
+    pub(crate) tests: Mutex<Vec<Test>>,
 }
 
 impl Scripted {
@@ -47,9 +47,9 @@ impl Scripted {
 }
 
 impl Lab for Scripted {
-    fn run(&self, test: &Scenario, _: &str) -> Observed {
+    fn run(&self, test: &Test, _: &str) -> Observed {
         assert_eq!(test.mistake().or_else(|| test.bundled_mistake()), None);
-        let plan = TestPlan::new(test, test.seed.unwrap()).unwrap();
+        let plan = RunPlan::new(test, test.seed.unwrap()).unwrap();
         assert_eq!(plan.left_out(), Vec::<String>::new());
         self.tests.lock().push(test.clone());
         let (leader, mut record) = (NodeName::from("n1"), Record::default());
@@ -74,7 +74,7 @@ impl Lab for Scripted {
             error: None,
             unhealed: false,
         };
-        plan.full_schedule.steps.iter().for_each(|step| record.add_fault(receipt(step)));
+        plan.schedule.steps.iter().for_each(|step| record.add_fault(receipt(step)));
         let faults = executed::of(&plan, &record);
         let shown =
             (self.script)(&Attempt { test, faults: &faults, luck: stream(plan.seed, "luck").random() });

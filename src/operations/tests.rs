@@ -1,7 +1,7 @@
 //! Declared models against the built-in ones, and against themselves without pruning.
 
 use super::*;
-use crate::scenario::TestFile;
+use crate::installed;
 use checkers::{
     Budget, Checker, Event, Header, History, Kind, Meta, Model, ModelName, Process, Ret, Validity, Value,
     Verdict, jsonl, linearizable, linearizable_by,
@@ -21,7 +21,7 @@ const SEATS: &str = "
 
 fn declare(operations: &str) -> Declared {
     let text = format!("workload:\n  operations:{operations}");
-    let test = TestFile::parse("test", &text).unwrap_or_else(|error| panic!("{error}")).scenario;
+    let test = installed::file("test", &text).unwrap_or_else(|error| panic!("{error}")).scenario;
     test.try_workload().map(drop).unwrap();
     test.own_operations().unwrap().clone()
 }
@@ -216,7 +216,7 @@ workload:
       next: >-
         state|with(value.from, state[value.from] - value.amount)|with(value.to, state[value.to] + value.amount)
         if value.from != value.to and state[value.from] >= value.amount else state";
-    let test = TestFile::parse("test", text).unwrap().scenario;
+    let test = installed::file("test", text).unwrap().scenario;
     let declared = test.own_operations().unwrap();
     let op = Op::Custom {
         f: "transfer".into(),

@@ -1,7 +1,7 @@
 //! The Indexed Job of a campaign. Its pods satisfy the Pod Security standard `restricted`.
 
 use super::HOME;
-use crate::scenario::{On, Scenario};
+use crate::scenario::{Environment, Test};
 use nemesis::Capability;
 use serde_json::{Value as Json, json};
 use std::time::Duration;
@@ -21,14 +21,14 @@ pub(crate) struct Shape {
 }
 
 /// Why so many of these pods cannot run a test, if they cannot.
-pub(crate) fn refusal(test: &Scenario, pods: usize) -> Option<String> {
+pub(crate) fn refusal(test: &Test, pods: usize) -> Option<String> {
     use Capability::{Cpu, Disk, Loss, Memory, PowerFailure, Scramble};
     let on = test.cluster.on;
     if pods > 1 && !test.system.addresses().is_empty() {
         return Some("`--pods` must be 1: all runs use the same servers".to_owned());
     }
     // A drawn test has only the faults that are possible where it is drawn.
-    let needs = test.full_plan().ok().filter(|_| on == On::Process && !test.has_drawn_plan())?.needs();
+    let needs = test.plan().ok().filter(|_| on == Environment::Process && !test.has_drawn_plan())?.needs();
     let is_lacking = |need: &Capability| matches!(need, Cpu | Disk | Loss | Memory | PowerFailure | Scramble);
     let (_, what) = Capability::ALL.iter().find(|(need, _)| is_lacking(need) && needs.contains(need))?;
     Some(format!("the plan needs `{what}`, which the unprivileged pods of `--pods` cannot do"))

@@ -16,12 +16,13 @@ use super::{
     overview::{self, Mark, Palette},
     replicas, text, timeline, words,
 };
+pub use crate::compat::functions::render;
 use crate::{
     analysis::{
         finding::{Finding, ranked},
         judge::{self, Results},
     },
-    scenario::plan::TestPlan,
+    scenario::plan::RunPlan,
 };
 use anyhow::Result;
 use checkers::{Anomaly, Operation, Verdict};
@@ -36,7 +37,7 @@ const SCRIPTS: [&str; 2] = [include_str!("timeline.js"), include_str!("overview.
 const SHOWN: usize = 5;
 
 /// The page. Reads the operations back from the run's history, for the charts.
-pub fn render(results: &Results, plan: &TestPlan, store: &Store) -> Result<String> {
+pub(crate) fn of_run(results: &Results, plan: &RunPlan, store: &Store) -> Result<String> {
     if let Some(sample) = &results.record.sample {
         return Ok(page(results, plan, store, sample).into_string());
     }
@@ -85,7 +86,7 @@ struct Evidence<'a> {
     first: usize,
 }
 
-fn page(r: &Results, plan: &TestPlan, store: &Store, operations: &[Operation]) -> Markup {
+fn page(r: &Results, plan: &RunPlan, store: &Store, operations: &[Operation]) -> Markup {
     let Content { headline, summary, reasons, sections } = content::of(r);
     // With a violation the header stays short, so that its operations are on the first screen.
     let (reasons, later): (Vec<_>, Vec<_>) =
@@ -302,7 +303,7 @@ mod tests {
     fn page() -> (String, String) {
         let folder = tempfile::tempdir().unwrap();
         let (results, plan, store) = sample::run(folder.path());
-        (super::render(&results, &plan, &store).unwrap(), text::render(&results))
+        (super::of_run(&results, &plan, &store).unwrap(), text::render(&results))
     }
 
     #[test]
@@ -342,7 +343,7 @@ mod tests {
     fn text_and_page_make_the_same_claims() {
         let folder = tempfile::tempdir().unwrap();
         let (results, plan, store) = sample::run(folder.path());
-        let page = words(&super::render(&results, &plan, &store).unwrap());
+        let page = words(&super::of_run(&results, &plan, &store).unwrap());
         let report = text::render(&results).split_whitespace().collect::<Vec<_>>().join(" ");
         let content = super::content::of(&results);
         let mut claims = vec![content.summary];

@@ -1,7 +1,7 @@
 //! The fault plan as it was executed: actual times, and the nodes and links that were hit.
 
 use super::record::Record;
-use crate::scenario::plan::TestPlan;
+use crate::scenario::plan::RunPlan;
 use nemesis::{AnyFault, AnyKind, FaultKind, Link, Receipt, Span, Step};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json, json};
@@ -40,7 +40,7 @@ impl Executed {
 }
 
 /// The faults of a run that hit something, in the order in which they began.
-pub(crate) fn of(plan: &TestPlan, record: &Record) -> Vec<Executed> {
+pub(crate) fn of(plan: &RunPlan, record: &Record) -> Vec<Executed> {
     let receipts = record.all_faults();
     let between = |from_ns: u64, to_ns: u64| Span::ms(to_ns.saturating_sub(from_ns) / 1_000_000);
     let executed = |step: &Step<AnyFault>| {
@@ -52,7 +52,7 @@ pub(crate) fn of(plan: &TestPlan, record: &Record) -> Vec<Executed> {
             step: step.id,
             at: match firing {
                 Some(firing) => between(record.load_start_ns, firing.armed_ns),
-                None if plan.full_schedule.one_at_a_time => between(record.load_start_ns, receipt.start_ns),
+                None if plan.schedule.one_at_a_time => between(record.load_start_ns, receipt.start_ns),
                 // The receipt's time would include that of the injection.
                 None => step.at,
             },
@@ -62,7 +62,7 @@ pub(crate) fn of(plan: &TestPlan, record: &Record) -> Vec<Executed> {
             planned,
         })
     };
-    let mut all: Vec<Executed> = plan.full_schedule.steps.iter().filter_map(executed).collect();
+    let mut all: Vec<Executed> = plan.schedule.steps.iter().filter_map(executed).collect();
     all.sort_by_key(|step| step.at);
     all
 }

@@ -7,7 +7,9 @@
 //! No verdict here: the checker `log-patterns` reads it off the history, as everything else is
 //! judged.
 
-pub use crate::scenario::logs::LogsSpec;
+#[doc(hidden)]
+pub use crate::compat::{functions::record_logs as record, sections::LogsSpec};
+use crate::scenario::logs::LogsSection;
 use crate::{runner::journal, scenario::logs::set};
 use anyhow::Result;
 use checkers::{
@@ -33,7 +35,12 @@ const LONGEST: usize = 500;
 ///
 /// # Errors
 /// If a pattern is wrong or the history cannot be written.
-pub fn record(store: &Store, nodes: &[String], spec: &LogsSpec, quiet: bool) -> Result<()> {
+pub(crate) fn record_findings(
+    store: &Store,
+    nodes: &[String],
+    spec: &LogsSection,
+    quiet: bool,
+) -> Result<()> {
     if spec.patterns.is_empty() {
         return Ok(());
     }
@@ -126,10 +133,11 @@ fn cut(text: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::installed;
     use crate::{
         analysis::judge,
         runner::{clock::Clock, record::Record},
-        scenario::{Scenario, plan::TestPlan},
+        scenario::plan::RunPlan,
     };
     use checkers::{Budget, Checker, Header, Kind, Meta, Process, Validity, Verdict, properties};
 
@@ -137,7 +145,7 @@ mod tests {
                          the log has a hole\nnote: run with `RUST_BACKTRACE=1`\nthread 'main";
 
     /// Puts a run with these logs into a folder, and looks through them.
-    fn looked_through(folder: &Path, logs: &[(&str, &[u8])], spec: &LogsSpec) -> Store {
+    fn looked_through(folder: &Path, logs: &[(&str, &[u8])], spec: &LogsSection) -> Store {
         let store = Store::create(folder, "logs", "20260101T000000Z").unwrap();
         let path = store.file("history.jsonl");
         let header = Header::new("logs", 1, "", vec![]);
@@ -151,12 +159,12 @@ mod tests {
             std::fs::write(store.node_log(node), text).unwrap();
         }
         let nodes: Vec<String> = ["n1", "n2"].map(String::from).to_vec();
-        record(&store, &nodes, spec, false).unwrap();
+        record_findings(&store, &nodes, spec, false).unwrap();
         store
     }
 
     /// What the checker says of the history of such a run.
-    fn judged(logs: &[(&str, &[u8])], spec: &LogsSpec) -> Verdict {
+    fn judged(logs: &[(&str, &[u8])], spec: &LogsSection) -> Verdict {
         let folder = tempfile::tempdir().unwrap();
         let store = looked_through(folder.path(), logs, spec);
         let history = judge::read_history(&store.file("history.jsonl")).unwrap();
@@ -166,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_panic_in_a_nodes_log_is_a_finding_with_its_place() {
-        let verdict = judged(&[("n1", b"ready\n"), ("n2", PANIC.as_bytes())], &LogsSpec::default());
+        let verdict = judged(&[("n1", b"ready\n"), ("n2", PANIC.as_bytes())], &LogsSection::default());
         assert_eq!(verdict.validity, Validity::Invalid);
         let messages: Vec<&str> = verdict.anomalies.iter().map(|anomaly| anomaly.message.as_str()).collect();
         let expected = "the log of n2 matches in line 3: thread 'tokio-rt-worker' (71) panicked at src/wal.rs:7:5: / the log has a hole";
@@ -177,12 +185,12 @@ mod tests {
     #[test]
     fn a_run_with_a_panic_in_a_log_is_invalid() {
         let folder = tempfile::tempdir().unwrap();
-        let scenario = Scenario::parse("logs", "{name: logs, nemesis: none}").unwrap();
-        let plan = TestPlan::new(&scenario, 1).unwrap();
+        let scenario = installed::parse("logs", "{name: logs, nemesis: none}").unwrap();
+        let plan = RunPlan::new(&scenario, 1).unwrap();
         let judge = |text: &str| {
             let store = looked_through(folder.path(), &[("n2", text.as_bytes())], &scenario.logs);
             let history = store.file("history.jsonl");
-            judge::judge(&history, &plan, Record::default(), store.folder()).unwrap()
+            judge::check_stored(&history, &plan, Record::default(), store.folder()).unwrap()
         };
         let results = judge(PANIC);
         assert_eq!(results.valid, Validity::Invalid);
@@ -196,32 +204,32 @@ mod tests {
     #[test]
     fn what_is_ignored_or_not_looked_for_is_none() {
         let logs: [(&str, &[u8]); 1] = [("n1", PANIC.as_bytes())];
-        let ignoring = LogsSpec { ignore: vec![r"src/wal\.rs".to_owned()], ..LogsSpec::default() };
+        let ignoring = LogsSection { ignore: vec![r"src/wal\.rs".to_owned()], ..LogsSection::default() };
         assert_eq!(judged(&logs, &ignoring).validity, Validity::Valid);
-        let other = LogsSpec { patterns: vec!["ready$".to_owned()], ignore: vec![] };
+        let other = LogsSection { patterns: vec!["ready$".to_owned()], ignore: vec![] };
         assert_eq!(judged(&logs, &other).anomalies[0].details["line"], 2);
         // Then the logs were not looked through.
-        let none = LogsSpec { patterns: vec![], ignore: vec![] };
+        let none = LogsSection { patterns: vec![], ignore: vec![] };
         assert_eq!(judged(&logs, &none).validity, Validity::Unknown);
-        assert_eq!(judged(&[], &LogsSpec::default()).validity, Validity::Unknown);
+        assert_eq!(judged(&[], &LogsSection::default()).validity, Validity::Unknown);
     }
 
     #[test]
     fn strange_logs_are_read_to_their_end() {
         let long = [vec![b'x'; 1 << 20], b"\nSIGSEGV\n".to_vec()].concat();
         let verdict =
-            judged(&[("n1", &long), ("n2", b"\xff\xfe\0\r\nSegmentation fault")], &LogsSpec::default());
+            judged(&[("n1", &long), ("n2", b"\xff\xfe\0\r\nSegmentation fault")], &LogsSection::default());
         let lines: Vec<_> = verdict.anomalies.iter().map(|anomaly| anomaly.details["line"].clone()).collect();
         assert_eq!(lines, [json!(2), json!(2)]);
         let many = "panic: no\n".repeat(5000);
-        let verdict = judged(&[("n1", many.as_bytes())], &LogsSpec::default());
+        let verdict = judged(&[("n1", many.as_bytes())], &LogsSection::default());
         assert_eq!(verdict.stats["findings"], json!(MOST));
     }
 
     #[test]
     fn a_wrong_pattern_is_a_mistake() {
-        assert_eq!(LogsSpec::default().mistake(), None);
-        let wrong = LogsSpec { patterns: vec!["(".to_owned()], ..LogsSpec::default() };
+        assert_eq!(LogsSection::default().mistake(), None);
+        let wrong = LogsSection { patterns: vec!["(".to_owned()], ..LogsSection::default() };
         assert_eq!(wrong.mistake().unwrap(), "`(` is not a regular expression: unclosed group");
     }
 }

@@ -44,7 +44,7 @@ pub struct FailedRestart {
 /// it was the only node, or triggers wait for it. Otherwise never returns.
 pub(super) async fn exit_after_crash(trial: &Trial, nemesis: &Nemesis) -> NodeName {
     let in_vain = trial.plan.nodes.len() == 1 || trial.tripwire.is_some();
-    if !in_vain || trial.defendant.is_simulated() || !rules::excuses_nobody(&trial.plan.full_schedule) {
+    if !in_vain || trial.defendant.is_simulated() || !rules::excuses_nobody(&trial.plan.schedule) {
         return std::future::pending().await;
     }
     loop {
@@ -86,7 +86,7 @@ pub(super) async fn examine(trial: &Trial, clock: Clock, record: &mut Record) {
     let firing = |step: usize| record.triggers.fired.iter().find(|firing| firing.step == step);
     let mut suspects = Vec::new();
     for (at, node) in cluster.uncut().iter().enumerate() {
-        let (schedule, only_connects) = (&trial.plan.full_schedule, cluster.only_connects(&node.name));
+        let (schedule, only_connects) = (&trial.plan.schedule, cluster.only_connects(&node.name));
         let crash =
             rules::fatal_crash(&node.name, only_connects, schedule, &faults, |step| firing(step).is_some());
         suspects.extend(crash.map(|crash| Suspect { at, node, crash, failures: 0, outcome: Outcome::Runs }));

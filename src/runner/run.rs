@@ -16,6 +16,8 @@ mod start;
 mod warm_up;
 mod watchers;
 
+#[doc(hidden)]
+pub use crate::compat::functions::refuse_unspoken;
 pub use crate::runner::record::{Leader, LinkDelay, Record};
 use crate::{
     adapter::{Adapter, guarded::caught, hooks::RunHooks},
@@ -35,8 +37,8 @@ use crate::{
         worker::{self, Arrivals, Shared, declared::Sender},
     },
     scenario::{
-        On,
-        plan::{TestPlan, stream},
+        Environment,
+        plan::{RunPlan, stream},
         system::RunContext,
     },
     time,
@@ -50,7 +52,7 @@ use nemesis::{AnyKind, Nemesis, Notice, Planned};
 use parking_lot::Mutex;
 use rand::RngExt;
 use refusal::refuse_the_impossible;
-pub use refusal::refuse_unspoken;
+pub(crate) use refusal::refuse_unsupported_operations;
 pub(crate) use start::start;
 use std::{
     path::PathBuf,
@@ -73,13 +75,13 @@ pub struct NoProgress(pub String);
 /// What a run needs from outside.
 pub struct Trial {
     /// What is to be done.
-    pub plan: TestPlan,
+    pub(crate) plan: RunPlan,
     /// How to speak to the system.
     pub adapter: Arc<dyn Adapter>,
     /// What else the system observes and contributes.
     pub(crate) hooks: Arc<dyn RunHooks>,
     /// Checks the history so far for convergence.
-    pub(crate) check_convergence: fn(&TestPlan, &Book) -> Option<checkers::Validity>,
+    pub(crate) check_convergence: fn(&RunPlan, &Book) -> Option<checkers::Validity>,
     /// Receives the nodes' file system calls, if the plan has a trigger for those.
     pub(crate) tripwire: Option<Arc<nemesis::Tripwire>>,
     /// The system.
@@ -157,7 +159,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     progress.starts(clock);
     let mut log_watch = JoinSet::new();
     if !trial.logs.is_empty() {
-        let live = matches!(scenario.cluster.on, On::Process | On::Netns);
+        let live = matches!(scenario.cluster.on, Environment::Process | Environment::Netns);
         log_watch.spawn(log_times::watch(trial.logs.clone(), clock, live));
     }
     // The convergence checker expects samples from every node of the header.
@@ -226,7 +228,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     let resources = Sampler::new(trial.defendant.clone(), client_log.cloned(), clock);
     let sampling = matches!(trial.book, Book::File(_)).then(|| watching.spawn(resources.clone().watch()));
     let faults = {
-        let (nemesis, schedule, stopped) = (nemesis.clone(), trial.plan.full_schedule.clone(), stop.clone());
+        let (nemesis, schedule, stopped) = (nemesis.clone(), trial.plan.schedule.clone(), stop.clone());
         tokio::spawn(async move { nemesis.run_any(&schedule, start, stopped).await })
     };
     record.clients = vec![Stint::default(); trial.plan.clients.len()];
@@ -267,7 +269,7 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     faults.iter().for_each(|fault| record.add_fault(fault.clone()));
     record.triggers = Triggers::of(trial, &nemesis);
     // Unlike a random fault, each of these was asked for.
-    for step in trial.plan.full_schedule.steps.iter().filter(|step| whole && step.fault.restart().is_some()) {
+    for step in trial.plan.schedule.steps.iter().filter(|step| whole && step.fault.restart().is_some()) {
         if !faults.iter().any(|fault| fault.step == step.id && fault.effect.seen) {
             record
                 .troubles
@@ -418,7 +420,7 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
             Book::Memory(_) => None,
         },
         deduplicates: system.deduplicates(),
-        value_size: trial.plan.scenario.extras().value_size,
+        value_size: trial.plan.scenario.workload.value_size,
         connect_timeout: start_up.max(load.op_timeout).0,
         spare: Mutex::default(),
         errors: Mutex::default(),
@@ -460,7 +462,7 @@ pub(crate) fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: 
 
 fn custom_faults(trial: &Trial) -> CustomFaults {
     let (test, nodes) = (&trial.plan.scenario, trial.defendant.uncut());
-    let planned = trial.plan.full_plan.custom();
+    let planned = trial.plan.faults.custom();
     let (name, seed) = (trial.plan.run_name(), trial.plan.seed);
     let known =
         test.faults(&RunContext { name, seed, nodes: trial.plan.nodes.clone(), ..RunContext::default() });

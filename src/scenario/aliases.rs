@@ -30,10 +30,11 @@ pub(super) fn get<'a>(
 
 #[cfg(test)]
 mod tests {
-    use crate::scenario::{TestFile, registry::Registry};
+    use crate::installed;
+    use crate::scenario::TestFile;
 
     fn file(text: &str) -> TestFile {
-        TestFile::parse_with(text, Registry::built_in()).unwrap()
+        TestFile::parse_with(text, installed::built_in()).unwrap()
     }
 
     #[test]

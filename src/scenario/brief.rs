@@ -1,6 +1,6 @@
 //! A test as a short file, without the keys that are at their defaults.
 
-use super::{Scenario, TestFile};
+use super::{Test, TestFile};
 use serde_yaml::Value;
 
 /// Written even at their defaults: a reader looks for them.
@@ -14,7 +14,7 @@ const KEPT: [&[&str]; 6] = [
 ];
 const WIDTH: usize = 110;
 
-impl Scenario {
+impl Test {
     /// The shortest file that reads back as this test. `comment` goes above it.
     pub(crate) fn brief(&self, comment: &str) -> Result<String, serde_yaml::Error> {
         let whole = self.to_stored()?;
@@ -119,21 +119,22 @@ fn flow(value: &Value) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::installed;
 
     #[test]
     fn only_what_differs_from_the_defaults_is_written() {
         let text = "# two\n# lines\nname: small\nworkload: {name: set, mix: {read: 0}}\n\
             system: {name: redis, settings: {wait: 1}}\ncluster: {nodes: 3}\nload: {rate: 200.0, time-limit: 9s}\n\
             nemesis:\n  steps:\n    - {at: 2s, for: 3s, do: {fault: kill, target: \"n1,n2\"}}\n";
-        assert_eq!(Scenario::parse("test", text).unwrap().brief("two\nlines").unwrap(), text);
+        assert_eq!(installed::parse("test", text).unwrap().brief("two\nlines").unwrap(), text);
     }
 
     #[test]
     fn a_declared_system_reads_back_the_same() {
-        let test = Scenario::load(concat!(env!("CARGO_MANIFEST_DIR"), "/examples/seats/seats.yaml")).unwrap();
+        let test =
+            installed::load(concat!(env!("CARGO_MANIFEST_DIR"), "/examples/seats/seats.yaml")).unwrap();
         let text = test.brief("").unwrap();
-        assert_eq!(Scenario::parse("test", &text).unwrap(), test);
+        assert_eq!(installed::parse("test", &text).unwrap(), test);
         assert!(text.lines().count() < 60, "{text}");
     }
 }

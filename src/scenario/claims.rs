@@ -1,6 +1,6 @@
 //! Which checker verifies the consistency model that a system claims.
 
-use super::Scenario;
+use super::Test;
 use checkers::transactions::ConsistencyModel;
 
 /// The claim of a system whose copies agree later.
@@ -36,7 +36,7 @@ pub(crate) fn checker_for<'a>(checker: &'a str, claim: &str) -> Option<&'a str> 
 }
 
 /// Whether the test is checked for linearizability, the one check that can follow a run.
-pub(crate) fn is_checked_online(s: &Scenario) -> bool {
+pub(crate) fn is_checked_online(s: &Test) -> bool {
     let weaker = |claim: String| {
         claim == EVENTUAL || checker_for(LINEARIZABLE, &claim).is_some_and(|c| c != LINEARIZABLE)
     };
@@ -44,7 +44,7 @@ pub(crate) fn is_checked_online(s: &Scenario) -> bool {
 }
 
 /// Says so if the workload cannot verify the claim of the system.
-pub(crate) fn unverified(s: &Scenario) -> Option<String> {
+pub(crate) fn unverified(s: &Test) -> Option<String> {
     let claim = s.system.claims()?;
     let checkers = s.workload().checkers();
     // Samples of replicas belong to no session.
@@ -65,7 +65,7 @@ pub(crate) fn unverified(s: &Scenario) -> Option<String> {
 
 /// Refuses a claim in a test file if the workload would hold the system to more than it claims. One
 /// file serves several workloads, so an isolation level is accepted from a system with transactions.
-pub(super) fn mistake(s: &Scenario) -> Option<String> {
+pub(super) fn mistake(s: &Test) -> Option<String> {
     let claim = s.system.claims().filter(|_| s.system.has_own_claim())?;
     if claim != EVENTUAL && claim.parse::<ConsistencyModel>().is_err() {
         return Some(format!("`{claim}` is not a consistency model: see `tribunal check --help`"));

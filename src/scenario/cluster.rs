@@ -1,6 +1,6 @@
 //! The section `cluster` of a test file: where the nodes live, and how many there are.
 
-use super::Environment;
+use super::kubernetes::PerRole;
 use hosts::HostSpec;
 use serde::{Deserialize, Serialize};
 use sorted::Map;
@@ -8,44 +8,62 @@ use std::{fmt, path::PathBuf};
 
 /// Where the nodes live, and how many there are.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub struct ClusterSpec {
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "struct ClusterSpec")]
+pub(crate) struct ClusterSection {
     /// Where the nodes live.
-    pub on: On,
+    pub(crate) on: Environment,
     /// How many nodes.
-    pub nodes: u32,
+    pub(crate) nodes: u32,
     /// The first of the ports that the nodes listen on. Free ones are found if it is left out.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub base_port: Option<u16>,
+    pub(crate) base_port: Option<u16>,
     /// The image of the nodes (docker). Built from this program if it is left out.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub image: Option<String>,
+    pub(crate) image: Option<String>,
     /// A compose file whose services are put on trial instead of nodes of our own (docker).
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub compose: Option<PathBuf>,
+    pub(crate) compose: Option<PathBuf>,
     /// Which services of the compose file are the nodes, in their order. A scaled service is as
     /// many nodes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub services: Vec<String>,
+    pub(crate) services: Vec<String>,
     /// On which ports the nodes listen, by the adapter's names for them, where that is not ours to
     /// say (docker, compose).
     #[serde(skip_serializing_if = "Map::is_empty")]
-    pub ports: Map<String, u16>,
+    pub(crate) ports: Map<String, u16>,
     /// The hosts of the nodes (ssh): `user@host:port`, one for each node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub hosts: Vec<String>,
+    pub(crate) hosts: Vec<String>,
     /// The private key (ssh). Whatever OpenSSH finds by itself if it is left out.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub ssh_key: Option<PathBuf>,
+    pub(crate) ssh_key: Option<PathBuf>,
     /// More options of OpenSSH, as for `-o`: `UserKnownHostsFile=hosts`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub ssh_options: Vec<String>,
+    pub(crate) ssh_options: Vec<String>,
+    /// The context of kubectl (kubernetes).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) context: Option<String>,
+    /// The namespace of the pods (kubernetes).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) namespace: Option<String>,
+    /// The image of the agents (kubernetes).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tribunal_image: Option<String>,
+    /// The label selectors of pods that exist already (kubernetes).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) attach: Option<PerRole>,
+    /// The container of those pods that runs the node (kubernetes).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) container: Option<PerRole>,
+    /// Whether clients reach the pods through an agent (kubernetes).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) relay: Option<bool>,
 }
 
-impl Default for ClusterSpec {
+impl Default for ClusterSection {
     fn default() -> Self {
-        ClusterSpec {
-            on: On::Process,
+        ClusterSection {
+            on: Environment::Process,
             nodes: 5,
             base_port: None,
             image: None,
@@ -55,13 +73,19 @@ impl Default for ClusterSpec {
             hosts: vec![],
             ssh_key: None,
             ssh_options: vec![],
+            context: None,
+            namespace: None,
+            tribunal_image: None,
+            attach: None,
+            container: None,
+            relay: None,
         }
     }
 }
 
-impl ClusterSpec {
+impl ClusterSection {
     /// The part that is about the places where nodes live.
-    pub fn hosts(&self) -> HostSpec {
+    pub(crate) fn hosts(&self) -> HostSpec {
         let c = self.clone();
         HostSpec {
             base_port: c.base_port,
@@ -76,17 +100,17 @@ impl ClusterSpec {
     }
 
     /// What does not fit together, if anything. So many nodes there are, learners included.
-    pub(super) fn mistake(&self, on: Environment, nodes: usize, has_roles: bool) -> Option<String> {
+    pub(super) fn mistake(&self, nodes: usize, has_roles: bool) -> Option<String> {
+        let on = self.on;
         let belongs = [
-            ("image", self.image.is_some() && on != Environment::Kubernetes, On::Docker),
-            ("compose", self.compose.is_some(), On::Docker),
-            ("services", !self.services.is_empty(), On::Docker),
-            ("hosts", !self.hosts.is_empty(), On::Ssh),
-            ("ssh-key", self.ssh_key.is_some(), On::Ssh),
-            ("ssh-options", !self.ssh_options.is_empty(), On::Ssh),
+            ("image", self.image.is_some() && on != Environment::Kubernetes, Environment::Docker),
+            ("compose", self.compose.is_some(), Environment::Docker),
+            ("services", !self.services.is_empty(), Environment::Docker),
+            ("hosts", !self.hosts.is_empty(), Environment::Ssh),
+            ("ssh-key", self.ssh_key.is_some(), Environment::Ssh),
+            ("ssh-options", !self.ssh_options.is_empty(), Environment::Ssh),
         ];
-        if let Some((field, _, whose)) =
-            belongs.into_iter().find(|(_, given, whose)| *given && on != (*whose).into())
+        if let Some((field, _, whose)) = belongs.into_iter().find(|(_, given, whose)| *given && on != *whose)
         {
             return Some(format!("`{field}` is for `on: {whose}`, and this is `on: {on}`"));
         }
@@ -112,10 +136,10 @@ impl ClusterSpec {
     }
 }
 
-/// Where the nodes live.
+/// Where the nodes run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-pub enum On {
+pub(crate) enum Environment {
     /// Child processes on loopback.
     #[default]
     Process,
@@ -125,18 +149,14 @@ pub enum On {
     Docker,
     /// Hosts reached over OpenSSH.
     Ssh,
+    /// Pods, new or existing.
+    Kubernetes,
     /// Deterministic simulation (the bundled cluster only).
     Sim,
 }
 
-impl fmt::Display for On {
+impl fmt::Display for Environment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            On::Process => "process",
-            On::Netns => "netns",
-            On::Docker => "docker",
-            On::Ssh => "ssh",
-            On::Sim => "sim",
-        })
+        f.write_str(clap::ValueEnum::to_possible_value(self).ok_or(fmt::Error)?.get_name())
     }
 }

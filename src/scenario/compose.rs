@@ -1,6 +1,6 @@
 //! Checks the services that a test names against its Compose file.
 
-use super::Scenario;
+use super::Test;
 use crate::diagnostic::did_you_mean;
 use hosts::docker::services::{self, Service};
 use std::path::Path;
@@ -23,7 +23,7 @@ pub(crate) fn node<'a>(all: &'a [Service], name: &str, file: &Path) -> Result<&'
 }
 
 /// What is wrong with `cluster.compose` or `cluster.services`. This runs Compose.
-pub(crate) fn mistake(test: &Scenario) -> Option<String> {
+pub(crate) fn mistake(test: &Test) -> Option<String> {
     let file = test.cluster.compose.as_ref()?;
     let check = |all: Vec<Service>| {
         test.cluster.services.iter().try_for_each(|name| node(&all, name, file).map(drop))

@@ -3,10 +3,10 @@
 //! Built-in clients write only under the run's key prefix, and a fault that cannot be undone runs only if
 //! the user names it. Whatever chooses keys or faults by itself asks here.
 
-use super::{Scenario, system::RunContext};
+use super::{Test, system::RunContext};
 use nemesis::{AnyFault, AnyKind, FaultKind, Plan};
 
-impl Scenario {
+impl Test {
     /// Whether its nodes ran before the test, and go on afterwards.
     pub(crate) fn has_existing_nodes(&self) -> bool {
         self.is_attached() || !self.system.addresses().is_empty()
@@ -59,11 +59,12 @@ pub(crate) fn key_prefix() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::installed;
 
     const ATTACHED: &str = "on: kubernetes, context: c, namespace: n, tribunal-image: t, attach: a=b";
 
-    fn test(system: &str, cluster: &str) -> Scenario {
-        Scenario::parse("test", &format!("{{system: {system}, cluster: {{{cluster}}}, nemesis: none}}"))
+    fn test(system: &str, cluster: &str) -> Test {
+        installed::parse("test", &format!("{{system: {system}, cluster: {{{cluster}}}, nemesis: none}}"))
             .unwrap()
     }
 
@@ -71,7 +72,7 @@ mod tests {
     fn explore_chooses_no_fault_that_lasts() {
         let faults = "{drain: {do: [a], undo: [b]}, purge: {do: [a]}}";
         let system = format!("{{name: kv, client: [cat], start: [cat], faults: {faults}}}");
-        let left_out = |test: &Scenario, named| {
+        let left_out = |test: &Test, named| {
             let mut kinds = vec!["kill", "drain", "promote", "purge"];
             kinds.extend(test.is_attached().then_some("delete-pod"));
             kinds.retain(|kind| test.not_explored(&(*kind).to_owned().into(), named).is_some());
@@ -98,7 +99,9 @@ mod tests {
     #[test]
     fn every_built_in_client_has_a_prefix_where_there_may_be_user_data() {
         for system in ["etcd", "redis", "postgres", "nats", "zookeeper"] {
-            let prefix = |cluster| test(system, cluster).system.declared().unwrap().key_prefix();
+            let prefix = |cluster| {
+                test(system, cluster).system.get::<crate::systems::declared::Declared>().unwrap().key_prefix()
+            };
             assert!(prefix(ATTACHED).starts_with("tribunal:") && prefix("").is_empty(), "{system}");
             assert!(
                 prefix("on: docker, compose: compose.yaml, services: [db]").starts_with("tribunal:"),

@@ -1,7 +1,7 @@
 //! From the `nemesis` of a test to its fault plan, adapted to the system under test.
 
 use super::{
-    Load, NemesisSpec, On, Scenario, limits,
+    Environment, LoadSection, NemesisSection, Test, limits,
     plan::turns,
     registry::{FaultImpl, Parts},
     system::RunContext,
@@ -31,7 +31,7 @@ const NOT_ATTACHED: &str = "`delete-pod` is for pods that exist already: use `on
 
 /// The plan without the faults that the system does not claim to survive, and a warning for each
 /// kind that was removed.
-pub(crate) fn resolve(s: &Scenario) -> Result<(Plan, Vec<String>), String> {
+pub(crate) fn resolve(s: &Test) -> Result<(Plan, Vec<String>), String> {
     let (mut plan, known) = (written(s)?, s.faults(&RunContext::default())?);
     s.name_nodes(&mut plan)?;
     let names: Vec<NodeName> = s.node_names().into_iter().map(NodeName::from).collect();
@@ -64,17 +64,17 @@ pub(crate) fn resolve(s: &Scenario) -> Result<(Plan, Vec<String>), String> {
 }
 
 /// The plan as the test states it.
-fn written(s: &Scenario) -> Result<Plan, String> {
+fn written(s: &Test) -> Result<Plan, String> {
     match &s.nemesis {
-        NemesisSpec::Inline(plan) => Ok(plan.clone().into_any()),
-        NemesisSpec::Named(names) => literal(names).unwrap_or_else(|| named(names, s)),
+        NemesisSection::Inline(plan) => Ok(Plan::clone(plan)),
+        NemesisSection::Named(names) => literal(names).unwrap_or_else(|| named(names, s)),
     }
 }
 
 /// Refuses settings that a restart could not apply to each of its possible targets.
-fn validate_restarts(s: &Scenario, plan: &Plan, nodes: &[NodeName]) -> Result<(), String> {
+fn validate_restarts(s: &Test, plan: &Plan, nodes: &[NodeName]) -> Result<(), String> {
     for restart in plan.restarts().filter(|restart| !restart.set.is_empty()) {
-        if s.cluster.on == On::Docker || s.is_attached() {
+        if s.cluster.on == Environment::Docker || s.is_attached() {
             return Err("`set` cannot change a container: use `on: process`, `netns` or `ssh`".to_owned());
         }
         let targets = if let Target::Named(names) = &restart.fault.target { names } else { nodes };
@@ -87,7 +87,7 @@ fn validate_restarts(s: &Scenario, plan: &Plan, nodes: &[NodeName]) -> Result<()
     Ok(())
 }
 
-impl Scenario {
+impl Test {
     /// The faults that its plan may name: the program's and its system's.
     pub(crate) fn faults(&self, run: &RunContext) -> Result<Parts<FaultImpl>, String> {
         let mut all = self.registry().faults.clone();
@@ -118,12 +118,12 @@ impl Scenario {
 }
 
 /// A warning if the program has its own faults and the test has fallen back to a default plan.
-pub(super) fn not_injected(s: &Scenario) -> Option<String> {
-    let default = matches!(&s.nemesis, NemesisSpec::Named(name) if name == "chaos" || name == "none");
+pub(super) fn not_injected(s: &Test) -> Option<String> {
+    let default = matches!(&s.nemesis, NemesisSection::Named(name) if name == "chaos" || name == "none");
     let known = s.faults(&RunContext::default()).ok()?;
     let own: Vec<&str> =
         known.own().map(|fault| fault.name.as_str()).filter(|name| !s.deletes_pods_as(name)).collect();
-    (default && !s.system.extensions.names_nemesis && !own.is_empty()).then(|| {
+    (default && !s.context.names_nemesis && !own.is_empty()).then(|| {
         format!("registered faults are not injected unless the test names them: use `--nemesis {0}` or `nemesis: {0}`", own.join(","))
     })
 }
@@ -145,7 +145,7 @@ fn default_plan(name: &str, doc: &str, load: Span) -> Plan {
 }
 
 /// The plan of a name, a file, or a comma-separated list of them.
-fn named(names: &str, s: &Scenario) -> Result<Plan, String> {
+fn named(names: &str, s: &Test) -> Result<Plan, String> {
     match names.rsplit_once(',').filter(|_| !Path::new(names).exists()) {
         Some((others, last)) => others.rsplit(',').try_fold(one(last.trim(), s)?, |plan, name| {
             combine(one(name.trim(), s)?, plan).map_err(|key| {
@@ -158,7 +158,7 @@ fn named(names: &str, s: &Scenario) -> Result<Plan, String> {
     }
 }
 
-fn one(name: &str, s: &Scenario) -> Result<Plan, String> {
+fn one(name: &str, s: &Test) -> Result<Plan, String> {
     if let Some((_, text)) = nemesis::all_plans().find(|plan| plan.0 == name) {
         return serde_yaml::from_str(text).map(|plan| turns::aim(s, plan)).map_err(|e| e.to_string());
     }
@@ -225,7 +225,7 @@ pub(crate) fn removes_leader(fault: &impl Planned) -> bool {
 
 /// How long a leader fault must last to outlast a failover, if the test's plan is to be stretched.
 /// Built-in plans are timed for the bundled cluster.
-pub(crate) fn long_fault(s: &Scenario) -> Option<Duration> {
+pub(crate) fn long_fault(s: &Test) -> Option<Duration> {
     let fails_over = s.cluster.nodes > 1 && s.profile().stretches_faults;
     let applies =
         fails_over && built_in_plan(s)?.lanes.iter().flat_map(|lane| &lane.faults).any(removes_leader);
@@ -234,18 +234,18 @@ pub(crate) fn long_fault(s: &Scenario) -> Option<Duration> {
 }
 
 /// The time limit of a test that gives none: the usual one, plus room for a long leader fault.
-pub(super) fn default_time_limit(s: &Scenario) -> Span {
+pub(super) fn default_time_limit(s: &Test) -> Span {
     Span(unpaced_time_limit(s).0 + super::plan::pace::extra_time(s))
 }
 
 /// The plan of a test that names only built-in plans. A plan that the user wrote keeps its times.
-pub(super) fn built_in_plan(s: &Scenario) -> Option<Plan> {
-    let NemesisSpec::Named(names) = &s.nemesis else { return None };
+pub(super) fn built_in_plan(s: &Test) -> Option<Plan> {
+    let NemesisSection::Named(names) = &s.nemesis else { return None };
     (!yaml::is_path(names) && literal(names).is_none()).then(|| named(names, s).ok())?
 }
 
-fn unpaced_time_limit(s: &Scenario) -> Span {
-    let usual = Load::default().time_limit;
+fn unpaced_time_limit(s: &Test) -> Span {
+    let usual = LoadSection::default().time_limit;
     let Some(long) = long_fault(s) else { return s.load.time_limit };
     let needed = (usual.0 + 2 * Duration::from_nanos(s.system.failover_ns())).max(long.div_f64(LONG_SHARE));
     Span::ms(needed.as_secs_f64().ceil() as u64 * 1000)

@@ -1,13 +1,12 @@
-//! From a name or a file to a [`Scenario`]. A [`TestFile`] remembers which keys were written, so
+//! From a name or a file to a [`Test`]. A [`TestFile`] remembers which keys were written, so
 //! that defaults can depend on the system and flags can be applied before validation.
 
 mod sections;
 
 use super::{
-    NemesisSpec, Scenario, TESTS, aliases, faults, legacy,
+    NemesisSection, SystemSection, TESTS, Test, aliases, faults, legacy,
     registry::Registry,
-    system::Given,
-    system_spec::SystemSpec,
+    system::{Definition, Given},
     unused, working_directory,
     yaml::{self, Document},
 };
@@ -23,7 +22,7 @@ use workloads::WorkloadSpec;
 /// A test that has been read but not validated.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TestFile {
-    pub(crate) scenario: Scenario,
+    pub(crate) scenario: Test,
     document: Document,
     /// The keys that flags have set.
     flags: Vec<String>,
@@ -35,12 +34,7 @@ pub(crate) struct TestFile {
 
 impl TestFile {
     /// A file, a built-in test, or a workload with all defaults: the first that exists.
-    pub(crate) fn load(name: &str) -> Result<TestFile, Diagnostic> {
-        TestFile::load_with(name, Registry::installed())
-    }
-
-    /// The same with the parts of a program.
-    pub(crate) fn load_with(name: &str, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
+    pub(crate) fn load(name: &str, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
         if Path::new(name).is_file() {
             return TestFile::read(name, registry);
         }
@@ -69,10 +63,10 @@ impl TestFile {
     }
 
     /// The default test of a built-in system, or the file that declares a system.
-    pub(crate) fn of_system(name: &str) -> Result<TestFile, Diagnostic> {
-        let names = Registry::installed().systems.names();
+    pub(crate) fn of_system(name: &str, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
+        let names = registry.systems.names();
         if names.contains(&name) {
-            return TestFile::parse(name, &serde_json::json!({"system": name}).to_string());
+            return TestFile::of_text(name, &serde_json::json!({"system": name}).to_string(), registry);
         }
         if !yaml::is_path(name) {
             return Err(Diagnostic::plain(format!(
@@ -81,7 +75,7 @@ impl TestFile {
                 names.join(", ")
             )));
         }
-        let file = TestFile::load(name)?;
+        let file = TestFile::load(name, registry)?;
         if !file.sets("system") {
             return Err(Diagnostic::plain(format!("{name} declares no system: it has no section `system`")));
         }
@@ -89,7 +83,7 @@ impl TestFile {
     }
 
     /// A test that was generated, with every value chosen.
-    pub(crate) fn drawn(scenario: Scenario) -> TestFile {
+    pub(crate) fn drawn(scenario: Test) -> TestFile {
         TestFile { scenario, flags: vec!["nemesis".into(), "load.time-limit".into()], ..TestFile::default() }
     }
 
@@ -119,8 +113,8 @@ impl TestFile {
     }
 
     /// Reads a test from text. `file` is for messages.
-    pub(crate) fn parse(file: &str, text: &str) -> Result<TestFile, Diagnostic> {
-        TestFile::new(Document::parse(file, text)?, Registry::installed())
+    pub(crate) fn of_text(file: &str, text: &str, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
+        TestFile::new(Document::parse(file, text)?, registry)
     }
 
     /// Reads a test that the author of a program wrote.
@@ -147,9 +141,9 @@ impl TestFile {
 
     /// Turns a test that names no system to the program's own, if it has one. Returns whether it did.
     pub(crate) fn use_default_system(&mut self) -> bool {
-        let named = self.scenario.system.other.is_some() || self.chooses_system();
+        let named = !self.scenario.system.is_bundled() || self.chooses_system();
         let own = self.scenario.registry().default_system().filter(|_| !named).cloned();
-        own.map(|own| self.scenario.set_system(SystemSpec::of(own))).is_some()
+        own.map(|own| self.scenario.system = SystemSection::of(own)).is_some()
     }
 
     /// Whether the user wrote it.
@@ -159,7 +153,7 @@ impl TestFile {
 
     /// The absolute path of a file that is next to the one that declares the system.
     pub(crate) fn locate(&self, path: &str) -> Option<String> {
-        let directories = self.directory.iter().chain(&self.scenario.system.extensions.working_directory);
+        let directories = self.directory.iter().chain(&self.scenario.working_directory);
         directories.filter_map(|directory| beside(directory, path)).find(|path| Path::new(path).is_file())
     }
 
@@ -168,7 +162,7 @@ impl TestFile {
         beside(self.directory.as_ref()?, path).filter(|path| Path::new(path).is_dir())
     }
 
-    fn new(mut document: Document, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
+    pub(crate) fn new(mut document: Document, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
         let migrated = normalize(&mut document.root).and_then(|()| legacy::migrate(&mut document.root));
         if let Some(notice) = migrated.map_err(|why| document.error(why))? {
             diagnostic::notice(format!("{}: {notice}", document.file));
@@ -186,7 +180,7 @@ impl TestFile {
                 || system.sets("name")
                 || system.scenario.system.name != self.scenario.system.name
             {
-                self.scenario.set_system(system.scenario.system);
+                self.scenario.system = system.scenario.system;
                 self.directory = system.directory;
             }
             return Ok(self);
@@ -194,13 +188,8 @@ impl TestFile {
         let registry = self.scenario.registry().clone();
         // Its paths are relative to its own file.
         let same_workload = system.scenario.workload.name == self.scenario.workload.name;
-        let check = self.scenario.extras().check.clone().or(system
-            .scenario
-            .extras()
-            .check
-            .clone()
-            .filter(|_| same_workload));
-        let Scenario { name, doc, workload, .. } = self.scenario;
+        let their_check = system.scenario.workload.check.clone().filter(|_| same_workload);
+        let Test { name, doc, workload, .. } = self.scenario;
         let (mine, theirs) = (&mut self.document.root, &mut system.document.root);
         mine.remove("system");
         theirs.remove("matrix");
@@ -225,9 +214,9 @@ impl TestFile {
             }
         }
         system.document.root = first;
-        system.scenario = Scenario { name, doc, ..deserialize(&system.document, &registry)? };
+        system.scenario = Test { name, doc, ..deserialize(&system.document, &registry)? };
         system.scenario.workload.name = workload.name;
-        system.scenario.system.extensions.workload.check = check;
+        system.scenario.workload.check = workload.check.or(their_check);
         Ok(system)
     }
 
@@ -250,18 +239,23 @@ impl TestFile {
     }
 
     /// Overrides a key with the value of a flag, if the flag was given.
-    pub(crate) fn set<T>(&mut self, key: &'static str, flag: Option<T>, field: fn(&mut Scenario) -> &mut T) {
+    pub(crate) fn set<T>(&mut self, key: &'static str, flag: Option<T>, field: fn(&mut Test) -> &mut T) {
         if let Some(value) = flag {
             *field(&mut self.scenario) = value;
             self.mark(key);
         }
     }
 
-    /// Applies `--on`, if it was given.
-    pub(crate) fn set_environment(&mut self, flag: Option<super::Environment>) {
-        if let Some(environment) = flag {
-            self.scenario.set_environment(environment);
-            self.mark("cluster.on");
+    /// The same for a setting of the system, if that is a `D`.
+    pub(crate) fn set_in<D: Definition + Clone, T>(
+        &mut self,
+        key: &str,
+        flag: Option<T>,
+        field: fn(&mut D) -> &mut T,
+    ) {
+        if let Some(value) = flag {
+            self.scenario.system.edit(|system| *field(system) = value);
+            self.mark(key);
         }
     }
 
@@ -279,7 +273,7 @@ impl TestFile {
     pub(crate) fn set_workload(&mut self, name: &str) {
         let name = workload_name(name).to_owned();
         if !self.from_user && name != self.scenario.workload.name {
-            self.scenario.workload = WorkloadSpec::default();
+            self.scenario.workload.set_spec(WorkloadSpec::default());
         }
         if name != self.scenario.workload.name {
             self.scenario.forget_operations();
@@ -288,20 +282,17 @@ impl TestFile {
     }
 
     /// The test with the defaults that depend on its system.
-    pub(crate) fn with_defaults(&self) -> Scenario {
+    pub(crate) fn with_defaults(&self) -> Test {
         let mut s = self.scenario.clone();
-        s.system.extensions.names_nemesis = self.user_sets("nemesis");
-        s.system.extensions.names_bounds.set_up = self.user_sets("bounds.set-up");
-        s.system.extensions.names_bounds.heal = self.user_sets("bounds.heal");
+        s.context.names_nemesis = self.user_sets("nemesis");
+        s.context.names_bounds.set_up = self.user_sets("bounds.set-up");
+        s.context.names_bounds.heal = self.user_sets("bounds.heal");
         if s.cluster.services.len() > 1 && !self.sets("cluster.nodes") {
             s.cluster.nodes = s.cluster.services.len() as u32;
         }
         // Nodes that are not started here are not the tester's to break.
         if !self.sets("nemesis") && s.system.inspect().ports().is_empty() {
-            s.nemesis = NemesisSpec::Named("none".to_owned());
-        }
-        if let Some(names) = s.own_operations().map(|_| s.all_operations()) {
-            s.system.edit_declared(|system| system.assume_operations(&names));
+            s.nemesis = NemesisSection::Named("none".to_owned());
         }
         s.system.definition().apply_defaults(&mut s, &Given(self));
         if let (total @ 1.., false) =
@@ -319,7 +310,7 @@ impl TestFile {
     }
 
     /// Applies the defaults and validates.
-    pub(crate) fn finish(&self) -> Result<Scenario, Diagnostic> {
+    pub(crate) fn finish(&self) -> Result<Test, Diagnostic> {
         let scenario = self.with_defaults();
         let Some(mistake) = self.mistake(&scenario) else { return Ok(scenario) };
         // The error points into the file only if it is there without the flags too.
@@ -334,7 +325,7 @@ impl TestFile {
         }
     }
 
-    fn mistake(&self, scenario: &Scenario) -> Option<String> {
+    fn mistake(&self, scenario: &Test) -> Option<String> {
         let mistake = scenario.mistake().or_else(|| scenario.bundled_mistake());
         mistake.or_else(|| unused::key(scenario, &|key| self.user_sets(key)))
     }

@@ -1,64 +1,9 @@
 //! `on: kubernetes` and its keys.
-//!
-//! [`On`] and [`ClusterSpec`](super::ClusterSpec) are exhaustive in a release and cannot grow. Such a test
-//! has [`On::Ssh`] there, which it resembles most, and the rest in its extensions.
 
-use super::{On, Scenario};
+use super::{ClusterSection, Environment, Test};
 use hosts::kubernetes::Kubectl;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, fmt};
-
-/// Where the nodes run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Environment {
-    /// Child processes on loopback.
-    #[default]
-    Process,
-    /// Processes in network namespaces (Linux, root).
-    Netns,
-    /// Containers.
-    Docker,
-    /// Hosts reached over OpenSSH.
-    Ssh,
-    /// Pods, new or existing.
-    Kubernetes,
-    /// Deterministic simulation (the bundled cluster only).
-    Sim,
-}
-
-impl From<On> for Environment {
-    fn from(on: On) -> Self {
-        match on {
-            On::Process => Environment::Process,
-            On::Netns => Environment::Netns,
-            On::Docker => Environment::Docker,
-            On::Ssh => Environment::Ssh,
-            On::Sim => Environment::Sim,
-        }
-    }
-}
-
-impl From<Environment> for On {
-    fn from(environment: Environment) -> Self {
-        match environment {
-            Environment::Process => On::Process,
-            Environment::Netns => On::Netns,
-            Environment::Docker => On::Docker,
-            Environment::Ssh | Environment::Kubernetes => On::Ssh,
-            Environment::Sim => On::Sim,
-        }
-    }
-}
-
-impl fmt::Display for Environment {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Environment::Kubernetes => f.write_str("kubernetes"),
-            other => On::from(*other).fmt(f),
-        }
-    }
-}
+use std::collections::BTreeMap;
 
 /// One value for all nodes, or one for each role.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -77,39 +22,23 @@ impl PerRole {
     }
 }
 
-/// The keys of the section `cluster` that only Kubernetes has.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Keys {
-    /// Whether `on` is `kubernetes`.
-    pub(super) selected: bool,
-    pub(crate) context: Option<String>,
-    pub(crate) namespace: Option<String>,
-    pub(crate) tribunal_image: Option<String>,
-    pub(crate) attach: Option<PerRole>,
-    pub(crate) container: Option<PerRole>,
-    pub(crate) relay: Option<bool>,
-}
+impl ClusterSection {
+    /// Drops the keys that only Kubernetes has.
+    pub(crate) fn forget_kubernetes(&mut self) {
+        (self.context, self.namespace, self.tribunal_image) = (None, None, None);
+        (self.attach, self.container, self.relay) = (None, None, None);
+    }
 
-impl Keys {
     /// `None` unless both the context and the namespace are named.
     pub(crate) fn kubectl(&self) -> Option<Kubectl> {
         Some(Kubectl::new(self.context.as_ref()?, self.namespace.as_ref()?))
     }
 }
 
-impl Scenario {
-    pub(crate) fn environment(&self) -> Environment {
-        if self.kubernetes().is_some() { Environment::Kubernetes } else { self.cluster.on.into() }
-    }
-
-    pub(crate) fn set_environment(&mut self, environment: Environment) {
-        self.cluster.on = environment.into();
-        self.system.extensions.kubernetes.selected = environment == Environment::Kubernetes;
-    }
-
-    /// Its Kubernetes keys, if it runs there.
-    pub(crate) fn kubernetes(&self) -> Option<&Keys> {
-        Some(&self.system.extensions.kubernetes).filter(|keys| keys.selected && self.cluster.on == On::Ssh)
+impl Test {
+    /// Its section `cluster`, if it runs on Kubernetes.
+    pub(crate) fn kubernetes(&self) -> Option<&ClusterSection> {
+        (self.cluster.on == Environment::Kubernetes).then_some(&self.cluster)
     }
 
     /// Whether its nodes are pods that exist already.
@@ -130,7 +59,7 @@ impl Scenario {
     /// What is wrong with its Kubernetes keys.
     pub(super) fn kubernetes_mistake(&self) -> Option<String> {
         let Some(keys) = self.kubernetes() else {
-            let keys = &self.system.extensions.kubernetes;
+            let keys = &self.cluster;
             let given = [
                 ("context", keys.context.is_some()),
                 ("namespace", keys.namespace.is_some()),
@@ -162,7 +91,7 @@ impl Scenario {
         kubectl.mistake().or_else(|| self.attachment_mistake(keys))
     }
 
-    fn attachment_mistake(&self, keys: &Keys) -> Option<String> {
+    fn attachment_mistake(&self, keys: &ClusterSection) -> Option<String> {
         let Some(attach) = &keys.attach else {
             return keys.container.as_ref().map(|_| "`container` needs `attach`".to_owned());
         };
@@ -198,7 +127,7 @@ impl Scenario {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::installed;
 
     const NAMED: &str = "on: kubernetes, context: c, namespace: test, tribunal-image: t";
 
@@ -206,10 +135,10 @@ mod tests {
     fn a_stored_test_keeps_its_cluster() {
         let text =
             format!("{{system: etcd, cluster: {{{NAMED}, attach: app=etcd, container: etcd, relay: true}}}}");
-        let test = Scenario::parse("test", &text).unwrap();
+        let test = installed::parse("test", &text).unwrap();
         assert!(test.is_attached());
         let stored = serde_yaml::to_string(&test).unwrap();
-        assert_eq!(Scenario::parse("test", &stored).unwrap().kubernetes(), test.kubernetes());
+        assert_eq!(installed::parse("test", &stored).unwrap().kubernetes(), test.kubernetes());
     }
 
     #[test]
@@ -218,7 +147,7 @@ mod tests {
             let system = format!("{{name: kv, client: [cat], {keys}}}");
             let text = format!("{{system: {system}, nemesis: none, cluster: {{{NAMED}, {attach}}}}}");
             let plan =
-                crate::scenario::plan::TestPlan::new(&Scenario::parse("test", &text).unwrap(), 1).unwrap();
+                crate::scenario::plan::RunPlan::new(&installed::parse("test", &text).unwrap(), 1).unwrap();
             plan.warnings().iter().any(|warning| warning.contains("are not applied"))
         };
         assert!(warns("start: [cat]", "attach: a=b") && warns("user: nobody", "attach: a=b"));
@@ -240,7 +169,7 @@ mod tests {
             ("etcd", &format!("{NAMED}, attach: a=b, image: i"), "no effect"),
             ("paxos-kv", &format!("{NAMED}, image: i"), "no effect"),
         ] {
-            let error = Scenario::parse("test", &format!("{{system: {system}, cluster: {{{cluster}}}}}"))
+            let error = installed::parse("test", &format!("{{system: {system}, cluster: {{{cluster}}}}}"))
                 .unwrap_err();
             assert!(error.to_string().contains(why), "{cluster}: {error}");
         }

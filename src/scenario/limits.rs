@@ -1,7 +1,7 @@
 //! Upper bounds on what a test may ask for, listed in `docs/reference/limits.md`. They are checked before
 //! anything is allocated.
 
-use super::Scenario;
+use super::Test;
 use nemesis::{Plan, Planned, Range, Span};
 
 /// Runs or simulated seeds in one command.
@@ -18,13 +18,12 @@ const FAULTS: u128 = 1_000_000;
 const WEIGHT: u32 = 10_000;
 
 /// The first limit that a test exceeds, apart from those of its fault plan.
-pub(super) fn exceeded(s: &Scenario) -> Option<String> {
+pub(super) fn exceeded(s: &Test) -> Option<String> {
     let mix = s.workload.mix;
-    let numbers: [(&str, u64, u64, u64); 6] = [
+    let numbers: [(&str, u64, u64, u64); 5] = [
         ("nodes", s.cluster.nodes.into(), 1, s.profile().max_nodes.into()),
         ("keys", s.workload.keys.into(), 1, 1_000_000),
         ("mix", mix.read.max(mix.write).max(mix.cas).max(mix.delete).into(), 0, 1_000_000),
-        ("groups", s.system.groups.unwrap_or(1).into(), 1, 1_000),
         ("check-memory-mb", s.bounds.check_memory_mb, 0, 1 << 30),
         ("store-mb", s.bounds.store_mb, 0, 1 << 30),
     ];

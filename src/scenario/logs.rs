@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 
 /// What must not be in a node's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub struct LogsSpec {
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "struct LogsSpec")]
+pub(crate) struct LogsSection {
     /// Lines that match one of these regular expressions are findings. None at all: the logs are
     /// left alone.
-    pub patterns: Vec<String>,
+    pub(crate) patterns: Vec<String>,
     /// Unless they match one of these.
-    pub ignore: Vec<String>,
+    pub(crate) ignore: Vec<String>,
 }
 
 /// What no program says that is well, in the languages that databases are written in. Each is the
@@ -30,20 +30,20 @@ const DEFAULT_PATTERNS: [&str; 8] = [
     r"Assertion [`'].*' failed",
 ];
 
-impl Default for LogsSpec {
+impl Default for LogsSection {
     fn default() -> Self {
-        LogsSpec { patterns: DEFAULT_PATTERNS.map(String::from).to_vec(), ignore: vec![] }
+        LogsSection { patterns: DEFAULT_PATTERNS.map(String::from).to_vec(), ignore: vec![] }
     }
 }
 
-impl LogsSpec {
+impl LogsSection {
     /// Whether it is what is done when nothing is asked for.
-    pub fn is_default(&self) -> bool {
-        *self == LogsSpec::default()
+    pub(crate) fn is_default(&self) -> bool {
+        *self == LogsSection::default()
     }
 
     /// What is wrong with it, if anything.
-    pub fn mistake(&self) -> Option<String> {
+    pub(crate) fn mistake(&self) -> Option<String> {
         let wrong = |pattern: &String| {
             let error = set(std::slice::from_ref(pattern)).err()?.to_string();
             let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();

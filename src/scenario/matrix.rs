@@ -10,21 +10,21 @@ use serde::{Deserialize, Serialize};
 
 /// What varies; nothing by default.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Matrix {
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "struct Matrix")]
+pub(crate) struct MatrixSection {
     /// Who is on trial: names or files, as for `--system`.
-    pub system: Vec<String>,
+    pub(crate) system: Vec<String>,
     /// How the bundled cluster agrees.
-    pub protocol: Vec<Protocol>,
+    pub(crate) protocol: Vec<Protocol>,
     /// Fault plans: names or files.
-    pub nemesis: Vec<String>,
+    pub(crate) nemesis: Vec<String>,
     /// Numbers of nodes.
-    pub nodes: Vec<u32>,
+    pub(crate) nodes: Vec<u32>,
 }
 
-impl Matrix {
+impl MatrixSection {
     /// Whether nothing varies.
-    pub fn is_empty(&self) -> bool {
-        *self == Matrix::default()
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == MatrixSection::default()
     }
 }

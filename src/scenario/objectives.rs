@@ -15,39 +15,39 @@ use serde::{Deserialize, Serialize};
 
 /// What is demanded; nothing by default.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Objectives {
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "struct Objectives")]
+pub(crate) struct ObjectivesSection {
     /// How soon all replicas must have come to the same state once faults are healed and writing
     /// has stopped.
     #[serde(alias = "converge_within", skip_serializing_if = "Option::is_none")]
-    pub converge_within: Option<Span>,
+    pub(crate) converge_within: Option<Span>,
     /// The longest time without a success, and how soon after a heal all must be served again.
     #[serde(skip_serializing_if = "is_default")]
-    pub availability: AvailabilityOptions,
+    pub(crate) availability: AvailabilityOptions,
     /// How fast operations must be.
     #[serde(skip_serializing_if = "is_default")]
-    pub latency: LatencyObjectives,
+    pub(crate) latency: LatencyObjectives,
     /// The least operations that must succeed each second, on average over the load.
     #[serde(alias = "answers_per_second", skip_serializing_if = "Option::is_none")]
     #[serde(alias = "throughput")]
-    pub answers_per_second: Option<f64>,
+    pub(crate) answers_per_second: Option<f64>,
     /// The most messages between nodes for each operation, on average.
     #[serde(alias = "messages_per_operation", skip_serializing_if = "Option::is_none")]
-    pub messages_per_operation: Option<f64>,
+    pub(crate) messages_per_operation: Option<f64>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-impl Objectives {
+impl ObjectivesSection {
     /// Whether nothing is demanded.
-    pub fn is_none(&self) -> bool {
-        *self == Objectives::default()
+    pub(crate) fn is_none(&self) -> bool {
+        *self == ObjectivesSection::default()
     }
 
     /// What cannot be demanded of such a workload, if anything.
-    pub(super) fn mistake(&self, test: &super::Scenario) -> Option<String> {
+    pub(super) fn mistake(&self, test: &super::Test) -> Option<String> {
         if self.converge_within.is_some() && !test.samples_replicas() {
             let with = workloads::WORKLOADS.iter().filter(|w| w.checkers().contains(&"convergence"));
             let with: Vec<&str> = with.map(|w| w.name()).collect();
@@ -92,13 +92,13 @@ impl Objectives {
 
 #[cfg(test)]
 mod tests {
-    use crate::scenario::Scenario;
+    use crate::installed;
 
     #[test]
     fn either_spelling_is_read_and_mistakes_are_shown_where_they_stand() {
         for spelling in ["converge-within", "converge_within"] {
             let text = format!("{{workload: {{name: convergence}}, objectives: {{{spelling}: 5s}}}}");
-            let scenario = Scenario::parse("test.yaml", &text).unwrap();
+            let scenario = installed::parse("test.yaml", &text).unwrap();
             assert_eq!(scenario.objectives.converge_within, Some(nemesis::Span::ms(5000)));
         }
         let wrong = [
@@ -112,7 +112,7 @@ mod tests {
             "workload: {name: convergence}\nload: {retries: 1}",
             "workload: {name: convergence, read-mode: lease}",
         ];
-        let told = wrong.map(|text| Scenario::parse("test.yaml", text).unwrap_err().to_string());
+        let told = wrong.map(|text| installed::parse("test.yaml", text).unwrap_err().to_string());
         insta::assert_snapshot!(told.join("\n\n"));
     }
 }

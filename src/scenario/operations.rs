@@ -1,22 +1,23 @@
 //! `workload.operations` and `workload.check` in their test.
 
-use super::{Scenario, claims};
+use super::{Test, claims};
 use crate::operations::Declared;
 use std::path::Path;
-use workloads::Extras;
 
 /// Extensions by which an argument of `check` is taken for a script.
 const SCRIPTS: [&str; 9] = ["py", "sh", "js", "mjs", "ts", "rb", "pl", "jar", "go"];
 
-/// The operations of a `workload` section, if it declares any.
-pub(super) fn compile(name: &str, extras: &Extras) -> Option<Result<Declared, String>> {
-    Some(Declared::new(name, extras.operations.as_ref()?, &extras.initial))
-}
+impl Test {
+    /// Call it after changing `workload.operations` or `workload.initial`.
+    pub(super) fn compile_operations(&mut self) {
+        let workload = &self.workload;
+        self.context.declared =
+            workload.operations.as_ref().map(|all| Declared::new(&workload.name, all, &workload.initial));
+    }
 
-impl Scenario {
     /// The operations that the test declares.
     pub(crate) fn own_operations(&self) -> Option<&Declared> {
-        self.system.extensions.declared.as_ref()?.as_ref().ok()
+        self.context.declared.as_ref()?.as_ref().ok()
     }
 
     /// The operations of the load, and those that are only sent as final reads.
@@ -27,19 +28,18 @@ impl Scenario {
 
     /// The command of `workload.check`.
     pub(crate) fn check_command(&self) -> Option<&[String]> {
-        self.extras().check.as_ref().map(|command| &command.0[..])
+        self.workload.check.as_ref().map(|command| &command.0[..])
     }
 
     /// Drops the declaration, when a flag chooses another workload.
     pub(super) fn forget_operations(&mut self) {
-        let extensions = &mut self.system.extensions;
-        (extensions.declared, extensions.workload.operations) = (None, None);
-        extensions.workload.initial = serde_json::Value::Null;
+        (self.workload.operations, self.workload.initial) = (None, serde_json::Value::Null);
+        self.compile_operations();
     }
 
     /// Makes the files that `check` names absolute, so that a stored run finds them from anywhere.
     pub(super) fn locate_check(&mut self, locate: &dyn Fn(&str) -> Option<String>) {
-        let words = self.system.extensions.workload.check.iter_mut().flat_map(|command| &mut command.0);
+        let words = self.workload.check.iter_mut().flat_map(|command| &mut command.0);
         for word in words.filter(|word| word.contains(['/', '.'])) {
             let here = || {
                 std::path::absolute(&*word).ok().filter(|path| path.is_file())?.to_str().map(str::to_owned)
@@ -52,17 +52,17 @@ impl Scenario {
 
     /// A key that contradicts the declaration, or that needs one.
     pub(super) fn declaration_mistake(&self) -> Option<String> {
-        let (extras, modelled) = (self.extras(), self.own_operations().is_some_and(Declared::has_model));
-        if !extras.initial.is_null() && self.own_operations().is_none() {
+        let (workload, modelled) = (&self.workload, self.own_operations().is_some_and(Declared::has_model));
+        if !workload.initial.is_null() && self.own_operations().is_none() {
             return Some(
                 "`initial` is the first state of the model in `operations`, and there is none".to_owned(),
             );
         }
         let declared = self.own_operations()?;
-        if extras.model.is_some() {
+        if workload.model.is_some() {
             return Some("`model` would replace the model that `operations` declares; remove one".to_owned());
         }
-        if !modelled && extras.check.is_none() && self.extra_checkers().is_empty() {
+        if !modelled && workload.check.is_none() && self.extra_checkers().is_empty() {
             return Some(
                 "`operations` has no `returns` and there is no `check`, so nothing would be checked"
                     .to_owned(),
@@ -74,7 +74,7 @@ impl Scenario {
             ));
         }
         let unseen =
-            |rule: &&crate::operations::Rule| rule.idempotent && !rule.writes() && extras.check.is_none();
+            |rule: &&crate::operations::Rule| rule.idempotent && !rule.writes() && workload.check.is_none();
         if let Some(rule) = declared.rules().iter().find(unseen) {
             return Some(format!(
                 "`idempotent` would test nothing: `{}` has no `next` that could apply twice",
@@ -95,14 +95,9 @@ impl Scenario {
                 self.system.name
             ));
         }
-        if let Some(mistake) =
-            self.system.declared().zip(self.own_operations()).and_then(|(system, all)| system.unmapped(all))
-        {
-            return Some(mistake);
-        }
         self.own_operations()
             .and_then(Declared::failing_expression)
-            .or_else(|| self.system.declared()?.unsent_argument(self))
+            .or_else(|| self.system.definition().run_mistake(self))
             .or_else(|| missing_program(self.check_command()?))
     }
 }

@@ -1,7 +1,7 @@
 //! From a test file and a seed to everything that is decided before the run. Pure.
 //!
 //! ```text
-//! Scenario + seed ──▶ TestPlan { nodes, clients, schedule }      `--dry-run` prints it
+//! Test + seed ──▶ RunPlan { nodes, clients, schedule }      `--dry-run` prints it
 //! ```
 //! A black-box run is not deterministic: when operations meet and what they return depends on the
 //! machine. The plan is: same seed, same faults at the same times, same stream of requests.
@@ -10,7 +10,9 @@ pub(super) mod pace;
 mod stretch;
 pub(super) mod turns;
 
-use crate::scenario::{NemesisSpec, On, Scenario, claims, faults, triggers};
+#[doc(hidden)]
+pub use crate::compat::plan::TestPlan;
+use crate::scenario::{Environment, NemesisSection, Test, claims, faults, triggers};
 use anyhow::Result;
 use nemesis::{AnyFault, FaultKind, NodeName, Plan, Planned, Schedule, Span, Step};
 use rand::SeedableRng;
@@ -20,29 +22,25 @@ use std::fmt::Write;
 
 /// A run, decided.
 #[derive(Clone, Debug)]
-pub struct TestPlan {
+pub(crate) struct RunPlan {
     /// The test file, fully resolved: seed and fault plan included.
-    pub scenario: Scenario,
+    pub(crate) scenario: Test,
     /// The seed.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// The nodes' names.
-    pub nodes: Vec<NodeName>,
+    pub(crate) nodes: Vec<NodeName>,
     /// How many of them, the first, decide and serve clients. Those behind them are learners.
-    pub voters: usize,
+    pub(crate) voters: usize,
     /// The fault plan.
-    pub full_plan: Plan<AnyFault>,
-    /// The built-in faults of `full_plan`.
-    pub faults: Plan,
+    pub(crate) faults: Plan<AnyFault>,
     /// The faults of this run with their times, counted from the beginning of the load.
-    pub full_schedule: Schedule<AnyFault>,
-    /// The built-in faults of `full_schedule`.
-    pub schedule: Schedule,
+    pub(crate) schedule: Schedule<AnyFault>,
     /// The clients.
-    pub clients: Vec<ClientPlan>,
+    pub(crate) clients: Vec<ClientPlan>,
     /// The length of the leader faults that were stretched to outlast a failover, if any were.
-    pub stretched: Option<Span>,
+    pub(crate) stretched: Option<Span>,
     /// Where the run differs from what was asked. Shown before the run and next to its verdict.
-    pub caveats: Vec<String>,
+    pub(crate) caveats: Vec<String>,
 }
 
 /// One client.
@@ -96,9 +94,9 @@ fn cut_some_link(schedule: &mut Schedule<AnyFault>, plan: &Plan<AnyFault>, nodes
     }
 }
 
-impl TestPlan {
+impl RunPlan {
     /// Decides a run.
-    pub fn new(scenario: &Scenario, seed: u64) -> Result<TestPlan> {
+    pub(crate) fn new(scenario: &Test, seed: u64) -> Result<RunPlan> {
         scenario.try_workload().map_err(anyhow::Error::msg)?;
         let (faults, mut caveats) = faults::resolve(scenario).map_err(anyhow::Error::msg)?;
         if scenario.system.has_own_claim() {
@@ -110,7 +108,7 @@ impl TestPlan {
             );
         } else if scenario.cluster.compose.is_some()
             && scenario.system.has_changed_settings()
-            && !scenario.system.declared().is_some_and(|system| system.configures_nodes_by_env())
+            && !scenario.profile().configures_nodes_by_env
         {
             caveats.push(
                 "the compose file starts the nodes, so the system's settings apply to its clients only"
@@ -120,57 +118,42 @@ impl TestPlan {
         caveats.extend(scenario.system.definition().warnings(scenario));
         caveats.extend(faults::not_injected(scenario));
         caveats.extend(scenario.lasting_changes(&faults));
-        let mut plan = TestPlan { caveats, ..TestPlan::with_any(scenario, faults, seed) };
+        let mut plan = RunPlan { caveats, ..RunPlan::with_any(scenario, faults, seed) };
         let failover = std::time::Duration::from_nanos(scenario.system.failover_ns());
         let stretch =
-            |wanted| stretch::schedule(&plan.full_plan, scenario.load.time_limit, failover, wanted, seed);
+            |wanted| stretch::schedule(&plan.faults, scenario.load.time_limit, failover, wanted, seed);
         let stretched =
             || faults::long_fault(scenario).and_then(stretch).map(|(it, length)| (it, Some(length)));
-        if let Some((mut schedule, length)) =
-            pace::schedule(scenario, &plan.full_plan, seed).or_else(stretched)
+        if let Some((mut schedule, length)) = pace::schedule(scenario, &plan.faults, seed).or_else(stretched)
         {
-            cut_some_link(&mut schedule, &plan.full_plan, plan.voters());
-            plan.schedule = schedule.built_in();
-            (plan.full_schedule, plan.stretched) = (schedule, length);
+            cut_some_link(&mut schedule, &plan.faults, plan.voters());
+            (plan.schedule, plan.stretched) = (schedule, length);
             // A plan that is written out is not stretched, so the stored test keeps the name.
             plan.scenario.restate_plan(scenario.nemesis.clone());
         }
         if turns::applies(scenario) {
-            turns::take(scenario, &plan.full_plan, &mut plan.full_schedule);
-            plan.schedule = plan.full_schedule.built_in();
+            turns::take(scenario, &plan.faults, &mut plan.schedule);
             plan.scenario.restate_plan(scenario.nemesis.clone());
         }
         Ok(plan)
     }
 
     /// Decides a run under faults that the system may not claim to survive.
-    pub(crate) fn with(scenario: &Scenario, faults: Plan, seed: u64) -> TestPlan {
-        TestPlan::with_any(scenario, faults.into_any(), seed)
+    pub(crate) fn with(scenario: &Test, faults: Plan, seed: u64) -> RunPlan {
+        RunPlan::with_any(scenario, faults.into_any(), seed)
     }
 
-    fn with_any(scenario: &Scenario, faults: Plan<AnyFault>, seed: u64) -> TestPlan {
+    fn with_any(scenario: &Test, faults: Plan<AnyFault>, seed: u64) -> RunPlan {
         let nodes: Vec<NodeName> = scenario.node_names().into_iter().map(NodeName::from).collect();
         let mut schedule =
             nemesis::schedule_any(&faults, scenario.load.time_limit, &mut stream(seed, "nemesis"));
-        let voters = nodes.len() - scenario.system.learners as usize;
+        let voters = nodes.len() - scenario.system.learners() as usize;
         cut_some_link(&mut schedule, &faults, &nodes[..voters]);
         let mut clients = seat(scenario.load.clients as usize, scenario.client_nodes().len());
-        clients.iter_mut().for_each(|client| client.fails_over |= scenario.system.extensions.all_fail_over);
-        let mut scenario = Scenario { seed: Some(seed), ..scenario.clone() };
-        scenario.restate_plan(NemesisSpec::of(&faults));
-        TestPlan {
-            scenario,
-            seed,
-            nodes,
-            voters,
-            faults: faults.built_in(),
-            schedule: schedule.built_in(),
-            full_plan: faults,
-            full_schedule: schedule,
-            clients,
-            stretched: None,
-            caveats: vec![],
-        }
+        clients.iter_mut().for_each(|client| client.fails_over |= scenario.context.all_fail_over);
+        let mut scenario = Test { seed: Some(seed), ..scenario.clone() };
+        scenario.restate_plan(NemesisSection::of(&faults));
+        RunPlan { scenario, seed, nodes, voters, faults, schedule, clients, stretched: None, caveats: vec![] }
     }
 
     /// A name that tells this run from others on the same machine.
@@ -179,13 +162,13 @@ impl TestPlan {
     }
 
     /// The nodes that decide and serve clients: faults are drawn among them.
-    pub fn voters(&self) -> &[NodeName] {
+    pub(crate) fn voters(&self) -> &[NodeName] {
         &self.nodes[..self.voters]
     }
 
     /// Why no machine can serve the plan's triggers for this kind of cluster, if so.
-    pub(crate) fn unsupported_trigger(&self, on: On) -> Option<String> {
-        self.full_plan.faults().find_map(|fault| {
+    pub(crate) fn unsupported_trigger(&self, on: Environment) -> Option<String> {
+        self.faults.faults().find_map(|fault| {
             let why = triggers::unsupported(fault.trigger()?, on)?;
             Some(format!("the plan has `{}`, and {why}", fault.describe()))
         })
@@ -193,7 +176,7 @@ impl TestPlan {
 
     /// The share of the load that the stretched faults take.
     pub(crate) fn stretched_share(&self) -> f64 {
-        let lengths = self.full_schedule.steps.iter().map(|step| Span(step.until.0 - step.at.0));
+        let lengths = self.schedule.steps.iter().map(|step| Span(step.until.0 - step.at.0));
         let long: u64 = lengths.filter(|length| Some(*length) == self.stretched).map(Span::ns).sum();
         long as f64 / self.scenario.load.time_limit.ns() as f64
     }
@@ -202,7 +185,7 @@ impl TestPlan {
     pub(crate) fn left_out(&self) -> Vec<String> {
         let limit = self.scenario.load.time_limit;
         // A script that is repeated is done whole or not at all.
-        let late = self.full_plan.steps.iter().filter(|step| step.at.0 + step.lasts.0 >= limit.0);
+        let late = self.faults.steps.iter().filter(|step| step.at.0 + step.lasts.0 >= limit.0);
         late.map(|step| {
             format!(
                 "the fault `{}` at {} for {} does not end before the load does, at {limit}: it is left out",
@@ -215,11 +198,11 @@ impl TestPlan {
     }
 
     /// What is known to stand in the way of a pass, or to be in vain, before anything is started.
-    pub fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<String> {
         let s = &self.scenario;
         let mut all = self.caveats.clone();
-        for kind in self.full_plan.kinds() {
-            if !self.full_schedule.steps.iter().any(|step| step.fault.kind() == kind) {
+        for kind in self.faults.kinds() {
+            if !self.schedule.steps.iter().any(|step| step.fault.kind() == kind) {
                 all.push(format!(
                     "the plan names the fault `{kind}`, but a load of {} is too short for one: this run cannot pass",
                     s.load.time_limit
@@ -228,7 +211,7 @@ impl TestPlan {
         }
         all.extend(self.left_out());
         all.extend(s.own_operations().and_then(|declared| declared.caveat()));
-        let vain = self.full_schedule.steps.iter().filter(|step| {
+        let vain = self.schedule.steps.iter().filter(|step| {
             step.fault.kind() == FaultKind::Partition && step.cut(self.voters(), None).is_empty()
         });
         let vain: BTreeSet<String> = vain.map(|step| step.fault.describe()).collect();
@@ -249,7 +232,7 @@ impl TestPlan {
     }
 
     /// The plan for people, as `--dry-run` prints it.
-    pub fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let s = &self.scenario;
         let mut out = String::new();
         let mut line = |text: String| {
@@ -277,14 +260,14 @@ impl TestPlan {
                 serving.len()
             ));
         }
-        if self.full_plan.links != nemesis::LinkShape::default() {
-            let l = self.full_plan.links;
+        if self.faults.links != nemesis::LinkShape::default() {
+            let l = self.faults.links;
             line(format!("links     delay {}, jitter {}, throughout", l.delay, l.jitter));
         }
-        if self.full_schedule.steps.is_empty() {
+        if self.schedule.steps.is_empty() {
             line("faults    none".to_owned());
         }
-        for step in &self.full_schedule.steps {
+        for step in &self.schedule.steps {
             line(format!("fault     {:>7} .. {:>7}  {}", step.at, step.until, step.preview(self.voters())));
         }
         for warning in self.warnings() {
@@ -297,13 +280,14 @@ impl TestPlan {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::installed;
 
     #[test]
     fn a_seed_fixes_the_plan_and_half_of_the_clients_stick() {
-        let scenario = Scenario::load("register").unwrap();
-        let plan = TestPlan::new(&scenario, 42).unwrap();
-        assert_eq!(plan.describe(), TestPlan::new(&scenario, 42).unwrap().describe());
-        assert_ne!(plan.describe(), TestPlan::new(&scenario, 43).unwrap().describe());
+        let scenario = installed::load("register").unwrap();
+        let plan = RunPlan::new(&scenario, 42).unwrap();
+        assert_eq!(plan.describe(), RunPlan::new(&scenario, 42).unwrap().describe());
+        assert_ne!(plan.describe(), RunPlan::new(&scenario, 43).unwrap().describe());
         assert_eq!(plan.clients.iter().filter(|c| c.fails_over).count() * 2, plan.clients.len());
         for node in 0..plan.nodes.len() {
             assert!(
@@ -317,8 +301,8 @@ mod tests {
     #[test]
     fn what_cannot_pass_is_said_before_the_run() {
         let warnings = |test: &str| {
-            let scenario = Scenario::parse("test", test).unwrap();
-            TestPlan::new(&scenario, 1).unwrap().warnings()
+            let scenario = installed::parse("test", test).unwrap();
+            RunPlan::new(&scenario, 1).unwrap().warnings()
         };
         assert_eq!(warnings("{}"), Vec::<String>::new());
         assert_eq!(warnings("{nemesis: none, load: {time-limit: 1s}}"), Vec::<String>::new());
@@ -358,9 +342,9 @@ mod tests {
 
     #[test]
     fn a_short_run_of_three_nodes_always_cuts_a_link() {
-        let scenario = Scenario::parse("test", "{cluster: {nodes: 3}, load: {time-limit: 10s}}").unwrap();
+        let scenario = installed::parse("test", "{cluster: {nodes: 3}, load: {time-limit: 10s}}").unwrap();
         for seed in 0..200 {
-            let plan = TestPlan::new(&scenario, seed).unwrap();
+            let plan = RunPlan::new(&scenario, seed).unwrap();
             assert!(
                 plan.schedule.steps.iter().any(|step| !step.cut(&plan.nodes, None).is_empty()),
                 "seed {seed}"

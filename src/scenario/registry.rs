@@ -2,19 +2,19 @@
 
 mod supervised;
 
-use super::system::System;
-use crate::{diagnostic::did_you_mean, fault::Fault};
+use super::{Document, SystemSection, system::Definition};
+use crate::{
+    diagnostic::{Diagnostic, did_you_mean},
+    fault::Fault,
+};
 use checkers::{CHECKERS, Checker, DynModel, ModelName, Setting, Settings};
 use nemesis::FaultKind;
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::Arc;
 use supervised::Supervised;
 use workloads::{ALIASES, BuiltIn, SharedWorkload};
 
 /// Names of verdicts that the tester adds itself.
 const RESERVED_CHECKERS: [&str; 4] = ["guards", "objectives", "invariants", "progress"];
-
-/// The registry of the command line, which a process has only one of.
-static INSTALLED: OnceLock<Arc<Registry>> = OnceLock::new();
 
 /// Why a part cannot be registered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -164,32 +164,42 @@ impl FaultImpl {
 /// All parts of a program.
 #[derive(Clone)]
 pub(crate) struct Registry {
-    pub(crate) systems: Parts<Arc<dyn System>>,
+    pub(crate) systems: Parts<Arc<dyn Definition>>,
     pub(crate) workloads: Parts<SharedWorkload>,
     pub(crate) models: Parts<DynModel>,
     pub(crate) checkers: Parts<CheckerFactory>,
     pub(crate) faults: Parts<FaultImpl>,
+    /// Reads the section `system` of a document that names none of the program's own systems.
+    pub(crate) read_system: ReadSystem,
 }
 
-impl Registry {
-    /// The parts that every program has.
-    pub(crate) fn built_in() -> &'static Arc<Registry> {
-        static BUILT_IN: LazyLock<Arc<Registry>> =
-            LazyLock::new(|| Arc::new(Registry::register_built_ins().expect("built-in names are distinct")));
-        &BUILT_IN
-    }
+type ReadSystem = fn(&Document) -> Result<SystemSection, Diagnostic>;
 
-    fn register_built_ins() -> Result<Registry, RegistryError> {
-        let tests = workloads::files::TESTS.iter().chain(ALIASES).map(|(name, _)| *name);
-        let tests = tests.filter(|name| workloads::WORKLOADS.iter().all(|workload| workload.name() != *name));
-        let mut all = Registry {
+/// No parts at all.
+impl Default for Registry {
+    fn default() -> Self {
+        Registry {
             systems: Parts::new("system", []),
-            workloads: Parts::new("workload", tests.chain([super::ANY])),
+            workloads: Parts::new("workload", []),
             models: Parts::new("model", []),
             checkers: Parts::new("checker", RESERVED_CHECKERS),
             faults: Parts::new("fault", []),
-        };
-        for system in Registry::built_in_systems() {
+            read_system: |_| Err(Diagnostic::plain("this program has no systems".to_owned())),
+        }
+    }
+}
+
+impl Registry {
+    /// These systems, and the built-in parts of all other kinds.
+    pub(crate) fn new(
+        systems: Vec<Arc<dyn Definition>>,
+        read_system: ReadSystem,
+    ) -> Result<Registry, RegistryError> {
+        let tests = workloads::files::TESTS.iter().chain(ALIASES).map(|(name, _)| *name);
+        let tests = tests.filter(|name| workloads::WORKLOADS.iter().all(|workload| workload.name() != *name));
+        let mut all = Registry { read_system, ..Registry::default() };
+        all.workloads.reserved.extend(tests.chain([super::ANY]));
+        for system in systems {
             all.add_system(system)?;
         }
         for workload in BuiltIn::all() {
@@ -218,17 +228,7 @@ impl Registry {
         Ok(all)
     }
 
-    /// The parts that the command line knows.
-    pub(crate) fn installed() -> &'static Arc<Registry> {
-        INSTALLED.get().unwrap_or_else(|| Registry::built_in())
-    }
-
-    /// Makes these the parts of the command line. The first call wins: a program has one `main`.
-    pub(crate) fn install(self: Arc<Self>) {
-        let _ = INSTALLED.set(self);
-    }
-
-    pub(crate) fn add_system(&mut self, system: Arc<dyn System>) -> Result<(), RegistryError> {
+    pub(crate) fn add_system(&mut self, system: Arc<dyn Definition>) -> Result<(), RegistryError> {
         self.systems.add(system.name(), system.doc(), system.clone())
     }
 
@@ -237,7 +237,7 @@ impl Registry {
     }
 
     /// The system of tests that name none, if the program has registered any.
-    pub(crate) fn default_system(&self) -> Option<&Arc<dyn System>> {
+    pub(crate) fn default_system(&self) -> Option<&Arc<dyn Definition>> {
         self.systems.own().next().map(|entry| &entry.part)
     }
 

@@ -1,15 +1,14 @@
 //! The nodes of a test whose system has roles, and the names that its fault plan may use.
 
-use super::{On, Scenario};
+use super::{Environment, Test};
 use crate::diagnostic::did_you_mean;
 use hosts::Role;
 use nemesis::{AnyFault, NodeName, Plan, Planned, Target, grudge::CLIENTS};
 
-impl Scenario {
+impl Test {
     /// Advice for when some node of a user's system serves no client, as a database or a worker does not.
     pub(crate) fn roles_advice(&self) -> Option<&'static str> {
-        let is_own = self.system.declared().is_some_and(|system| system.speaker().is_none());
-        is_own.then_some(
+        self.profile().users_may_add_roles.then_some(
             "clients go to every node that `roles` does not exempt; give a database or a worker a role of its own \
              in `roles`, without `clients`",
         )
@@ -43,7 +42,7 @@ impl Scenario {
         if !roles.is_empty() && !roles.iter().any(|role| role.clients) {
             return Some("`roles` must say which of them clients talk to: add `clients: true`".to_owned());
         }
-        let own_images = cluster.on == On::Docker && cluster.compose.is_none();
+        let own_images = cluster.on == Environment::Docker && cluster.compose.is_none();
         roles.iter().find_map(|role| match &role.image {
             Some(image) if image.starts_with('-') => {
                 Some(format!("`{image}` is not a valid name for an image"))

@@ -1,6 +1,6 @@
-//! [`System`]: the one interface behind every system under test.
+//! [`Definition`]: the one interface behind every system under test.
 
-use super::Scenario;
+use super::Test;
 use crate::{
     adapter::{Adapter, Program, hooks::RunHooks},
     fault::Fault,
@@ -10,182 +10,170 @@ use nemesis::{FaultKind, NodeName};
 use std::{any::Any, path::PathBuf, sync::Arc, time::Duration};
 use workloads::{Config, ConfigError, Generator};
 
-/// A system under test with its settings: what it claims, what it tolerates, and how to reach it.
-///
-/// A system without settings needs only an [`Adapter`]: see [`Tribunal::adapter`](crate::Tribunal::adapter).
-///
-/// ```
-/// use std::sync::Arc;
-/// use tribunal::{Adapter, Config, ConfigError, RunContext, System, Tribunal};
-/// # use tribunal::systems::null::Null as StoreAdapter;
-///
-/// struct Store {
-///     local_reads: bool,
-/// }
-///
-/// impl System for Store {
-///     fn name(&self) -> &str {
-///         "store"
-///     }
-///     fn settings(&self) -> Config {
-///         Config::new().with("local-reads", self.local_reads)
-///     }
-///     fn with_settings(&self, settings: &Config) -> Result<Arc<dyn System>, ConfigError> {
-///         Ok(Arc::new(Store { local_reads: settings.get("local-reads")? }))
-///     }
-///     fn claims(&self) -> Option<String> {
-///         self.local_reads.then(|| "sequential".to_owned())
-///     }
-///     fn adapter(&self, _: &RunContext) -> Arc<dyn Adapter> {
-///         Arc::new(StoreAdapter::default())
-///     }
-/// }
-///
-/// let tribunal = Tribunal::new().system(Store { local_reads: false });
-/// assert!(tribunal.parse("system: {name: store, settings: {local-reads: true}}").is_ok());
-/// assert!(tribunal.parse("system: {name: store, settings: {local-reads: 7}}").is_err());
-/// ```
-#[diagnostic::on_unimplemented(note = "to add a plain `Adapter`, use `Tribunal::adapter`")]
-pub trait System: Any + Send + Sync {
-    /// Its name in test files, in `--system` and in reports.
+/// The default of [`Definition::failover`].
+pub(crate) const FAILOVER: Duration = Duration::from_secs(10);
+
+/// A system under test with its settings. A method without a comment is that of the public trait
+/// [`System`](crate::System), which `user_system` converts to this one.
+pub(crate) trait Definition: Any + Send + Sync {
     fn name(&self) -> &str;
 
-    /// What it is, in one line, for `tribunal list`.
     fn doc(&self) -> &str {
         ""
     }
 
-    /// The names that `--set` and `system.settings` may change, with their current values. They are
-    /// stored with each run.
     fn settings(&self) -> Config {
         Config::new()
     }
 
-    /// This system with other settings. `settings` has exactly the names of [`System::settings`].
-    ///
-    /// # Errors
-    /// If a value is not valid.
-    fn with_settings(&self, _settings: &Config) -> Result<Arc<dyn System>, ConfigError> {
-        Err(ConfigError::Unsupported("it does not implement `with_settings`".to_owned()))
+    fn with_settings(&self, _settings: &Config) -> Result<Arc<dyn Definition>, ConfigError> {
+        Err(without_settings())
     }
 
-    /// Refuses a test that it cannot run, before anything starts.
-    ///
-    /// # Errors
-    /// What is wrong with the test.
-    fn validate(&self, _test: &Scenario) -> Result<(), ConfigError> {
+    fn validate(&self, _test: &Test) -> Result<(), ConfigError> {
         Ok(())
     }
 
-    /// Changes the defaults of a test. Keys that are `given` must be left alone.
-    fn apply_defaults(&self, _test: &mut Scenario, _given: &Given<'_>) {}
+    fn apply_defaults(&self, _test: &mut Test, _given: &Given<'_>) {}
 
-    /// Its roles, if its nodes run different programs. They decide the nodes' number, names and ports.
     fn roles(&self) -> Vec<Role> {
         Vec::new()
     }
 
-    /// Faults of its own, which plans can name. It is also called to inspect them.
     fn faults(&self, _run: &RunContext) -> Vec<Arc<dyn Fault>> {
         Vec::new()
     }
 
-    /// Checks the `set` of a restart before the run. [`Adapter::reconfigure`] applies it.
-    ///
-    /// # Errors
-    /// If the node cannot be restarted with these settings.
     fn validate_restart(&self, _node: &NodeName, _settings: &Config) -> Result<(), ConfigError> {
-        Err(ConfigError::Unsupported(format!("the settings of {} cannot change during a run", self.name())))
+        Err(fixed_settings(self.name()))
     }
 
-    /// What is wrong with its roles in this test. Asked before the fault plan, which depends on them.
-    #[doc(hidden)]
-    fn deployment_mistake(&self, _test: &Scenario) -> Option<String> {
+    fn deployment_mistake(&self, _test: &Test) -> Option<String> {
         None
     }
 
-    /// The consistency model that it guarantees with these settings, as `--claims` names it. `None`
-    /// is the strictest model that the workload can check.
     fn claims(&self) -> Option<String> {
         None
     }
 
-    /// How long it may take to serve again after losing its leader.
     fn failover(&self) -> Duration {
-        Duration::from_secs(10)
+        FAILOVER
     }
 
-    /// Whether its guarantees hold under a kind of fault. Other kinds are removed from the plan with
-    /// a warning, and a plan with none left is refused.
-    ///
-    /// # Errors
-    /// Why they do not hold.
-    fn tolerates(&self, _fault: FaultKind, _test: &Scenario) -> Result<(), ConfigError> {
+    fn tolerates(&self, _fault: FaultKind, _test: &Test) -> Result<(), ConfigError> {
         Ok(())
     }
 
-    /// The names of the faults that `explore` draws from. `None` is kills, pauses, restarts, power
-    /// failures, partitions, slow links, promotions and its own faults. Kinds that it does not
-    /// [tolerate](System::tolerates) are left out either way.
-    fn explored_faults(&self, _test: &Scenario) -> Option<Vec<String>> {
+    fn explored_faults(&self, _test: &Test) -> Option<Vec<String>> {
         None
     }
 
-    /// How many nodes may lose synced data in one run.
-    fn max_damaged_nodes(&self, _test: &Scenario) -> usize {
+    fn max_damaged_nodes(&self, _test: &Test) -> usize {
         1
     }
 
-    /// Whether its clients apply [`Session::retries`](crate::Session::retries) themselves, under a
-    /// request id that the system deduplicates. Otherwise the tester retries, and only operations
-    /// that definitely did not happen.
     fn deduplicates(&self) -> bool {
         false
     }
 
-    /// What limits the meaning of this test's verdict. Shown next to it.
-    fn warnings(&self, _test: &Scenario) -> Vec<String> {
+    fn warnings(&self, _test: &Test) -> Vec<String> {
         Vec::new()
     }
 
-    /// The adapter for one run, which also lists the supported operations. It is also called to
-    /// inspect the system, so it must not start anything.
     fn adapter(&self, run: &RunContext) -> Arc<dyn Adapter>;
 
-    /// Details that most systems leave at their defaults.
-    fn profile(&self, _test: &Scenario) -> Profile {
+    fn profile(&self, _test: &Test) -> Profile {
         Profile::new(self.name())
     }
 
-    /// The program that its nodes run on this machine, for reports.
-    #[doc(hidden)]
     fn program(&self, _run: &RunContext) -> Result<Option<Program>, ConfigError> {
         Ok(None)
     }
 
-    /// The workload's operations as its clients issue them.
-    #[doc(hidden)]
-    fn generator(&self, test: &Scenario) -> Box<dyn Generator> {
-        test.workload().generator(&test.workload)
+    fn generator(&self, test: &Test) -> Box<dyn Generator> {
+        test.workload().generator(&test.workload.spec())
     }
 
-    /// Keys that would have no effect in this test, each with the reason.
-    #[doc(hidden)]
-    fn unused_keys(&self, _test: &Scenario) -> Vec<(&'static str, &'static str)> {
+    fn unused_keys(&self, _test: &Test) -> Vec<(&'static str, &'static str)> {
         Vec::new()
     }
 
-    /// What a run needs of it.
-    #[doc(hidden)]
-    fn prepare(&self, _test: &Scenario, run: &RunContext) -> Result<Prepared, ConfigError> {
-        Ok(Prepared { adapter: self.adapter(run), hooks: Arc::new(()) })
+    fn prepare(&self, _test: &Test, run: &RunContext) -> Result<Prepared, ConfigError> {
+        Ok(Prepared::of(self.adapter(run)))
     }
+
+    /// Its section in a stored test, if it has keys of its own.
+    fn section(&self) -> Option<Result<serde_yaml::Value, serde_yaml::Error>> {
+        None
+    }
+
+    /// What is wrong with its section, whatever the rest of the test is.
+    fn mistake(&self) -> Option<String> {
+        None
+    }
+
+    /// What would go wrong in a run, and does not keep a stored one from being checked.
+    fn run_mistake(&self, _test: &Test) -> Option<String> {
+        None
+    }
+
+    /// Whether it is the bundled cluster, and not another system of that name.
+    fn is_bundled(&self) -> bool {
+        false
+    }
+
+    /// How many nodes it has in addition to `cluster.nodes`. They neither vote nor serve clients.
+    fn learners(&self) -> u32 {
+        0
+    }
+
+    /// The `host:port` of each node, if the servers already run.
+    fn addresses(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    /// Whether its settings differ from those of the built-in system that it started from.
+    fn has_changed_settings(&self) -> bool {
+        false
+    }
+
+    /// Whether its claim is the user's rather than that of a built-in system.
+    fn has_own_claim(&self) -> bool {
+        true
+    }
+
+    /// This system with another claim, if the claim is one of its own keys.
+    fn with_claim(&self, _model: &str) -> Option<Result<Arc<dyn Definition>, String>> {
+        None
+    }
+
+    /// This system with so many nodes in each role, if they can be changed.
+    fn with_role_sizes(&self, _sizes: &[usize]) -> Option<Arc<dyn Definition>> {
+        None
+    }
+}
+
+/// The default error of [`Definition::with_settings`].
+pub(crate) fn without_settings() -> ConfigError {
+    ConfigError::Unsupported("it does not implement `with_settings`".to_owned())
+}
+
+/// The default error of [`Definition::validate_restart`].
+pub(crate) fn fixed_settings(system: &str) -> ConfigError {
+    ConfigError::Unsupported(format!("the settings of {system} cannot change during a run"))
 }
 
 /// A system that is ready for one run.
 pub struct Prepared {
     pub(crate) adapter: Arc<dyn Adapter>,
     pub(crate) hooks: Arc<dyn RunHooks>,
+}
+
+impl Prepared {
+    /// For a system that needs nothing but its adapter.
+    pub(crate) fn of(adapter: Arc<dyn Adapter>) -> Self {
+        Prepared { adapter, hooks: Arc::new(()) }
+    }
 }
 
 /// The run that an adapter is made for. Empty if the system is only inspected.
@@ -224,7 +212,7 @@ pub struct Profile {
     pub max_nodes: u32,
     /// How long it is left idle before the final reads.
     pub rest: Duration,
-    /// Whether built-in fault plans are lengthened to outlast [`System::failover`].
+    /// Whether built-in fault plans are lengthened to outlast [`System::failover`](crate::System::failover).
     pub stretches_faults: bool,
     /// Whether a pass needs operations that overlap in time.
     pub needs_overlap: bool,
@@ -242,6 +230,12 @@ pub struct Profile {
     pub(crate) client_programs: bool,
     /// The fraction of operations that must succeed.
     pub(crate) availability: Option<f64>,
+    /// Whether its settings reach nodes that Compose starts.
+    pub(crate) configures_nodes_by_env: bool,
+    /// Whether a file declares it, and names no way to find its leader.
+    pub(crate) declared_without_leader: bool,
+    /// Whether the user's own file declares it.
+    pub(crate) users_may_add_roles: bool,
 }
 
 /// Whether a run may find data from an earlier one.
@@ -273,6 +267,9 @@ impl Profile {
             any_workload: false,
             client_programs: false,
             availability: None,
+            configures_nodes_by_env: false,
+            declared_without_leader: false,
+            users_may_add_roles: false,
         }
     }
 }

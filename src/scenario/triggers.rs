@@ -1,6 +1,6 @@
 //! What a test's triggers ask of its cluster.
 
-use super::{On, logs::LogsSpec};
+use super::{Environment, logs::LogsSection};
 use nemesis::{AnyFault, Plan, Trigger};
 
 /// The first log pattern of a plan that is not a regular expression.
@@ -9,14 +9,17 @@ pub(super) fn mistake(plan: &Plan<AnyFault>) -> Option<String> {
         Trigger::Log { log } => Some(log.clone()),
         _ => None,
     });
-    LogsSpec { patterns: patterns.collect(), ignore: vec![] }.mistake().map(|why| format!("in `when`: {why}"))
+    LogsSection { patterns: patterns.collect(), ignore: vec![] }
+        .mistake()
+        .map(|why| format!("in `when`: {why}"))
 }
 
 /// Why no machine can serve a trigger for this kind of cluster, if so.
-pub(crate) fn unsupported(trigger: &Trigger, on: On) -> Option<&'static str> {
+pub(crate) fn unsupported(trigger: &Trigger, on: Environment) -> Option<&'static str> {
     match (on, trigger) {
-        (On::Process | On::Netns, _) | (On::Docker | On::Ssh, Trigger::LeaderChange) => None,
-        (On::Sim, _) => Some("triggers cannot be simulated: use `run --on process`"),
+        (Environment::Process | Environment::Netns, _)
+        | (Environment::Docker | Environment::Ssh | Environment::Kubernetes, Trigger::LeaderChange) => None,
+        (Environment::Sim, _) => Some("triggers cannot be simulated: use `run --on process`"),
         (_, Trigger::Log { .. }) => Some(
             "the logs of containers, pods and ssh hosts are not read during a run: use `--on process` or `netns`",
         ),

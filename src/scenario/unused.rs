@@ -1,12 +1,12 @@
 //! Keys that would have no effect in their test. They are refused, since a pass would suggest that
 //! they had been applied. A key at its default value asks for nothing and is accepted.
 
-use super::{On, Scenario, claims, system::Data};
+use super::{Environment, Test, claims, system::Data};
 use checkers::ReadMode;
 
 /// The first key without effect among those that the user has `set`, with the reason.
-pub(super) fn key(s: &Scenario, set: &dyn Fn(&str) -> bool) -> Option<String> {
-    let usual = Scenario::default();
+pub(super) fn key(s: &Test, set: &dyn Fn(&str) -> bool) -> Option<String> {
+    let usual = Test::default();
     let (w, on, load) = (&s.workload, s.cluster.on, &s.load);
     let declared = s.own_operations().is_some();
     let is = |names: &[&str]| !declared && names.contains(&w.name.as_str());
@@ -18,7 +18,7 @@ pub(super) fn key(s: &Scenario, set: &dyn Fn(&str) -> bool) -> Option<String> {
     let reads = registers || is(&["set", "counter", "broadcast", "g-set", "pn-counter", "g-counter"]);
     let mode = w.read_mode != ReadMode::Default;
     let running = s.profile().data == Data::Persistent && s.system.inspect().ports().is_empty();
-    let not_started = running || on == On::Sim;
+    let not_started = running || on == Environment::Sim;
     let short_attempts =
         load.attempt_timeout < load.op_timeout && load.attempt_timeout != usual.load.attempt_timeout;
     let compose = s.cluster.compose.is_some();
@@ -64,15 +64,15 @@ pub(super) fn key(s: &Scenario, set: &dyn Fn(&str) -> bool) -> Option<String> {
         ),
         (
             "drawn-plan",
-            s.system.extensions.drawn_plan.is_some() && !set("nemesis"),
+            s.context.drawn_plan.is_some() && !set("nemesis"),
             "it describes the file's `nemesis`, and there is none",
         ),
         ("logs", not_started && !s.logs.is_default(), no_nodes),
-        ("cluster.on", running && on != On::Process, no_nodes),
+        ("cluster.on", running && on != Environment::Process, no_nodes),
         ("cluster.base-port", not_started && s.cluster.base_port.is_some(), no_nodes),
         (
             "cluster.ports",
-            matches!(on, On::Process | On::Sim) && !s.cluster.ports.is_empty(),
+            matches!(on, Environment::Process | Environment::Sim) && !s.cluster.ports.is_empty(),
             "nodes share one address here; use `base-port`",
         ),
         (

@@ -1,21 +1,21 @@
 //! The changes that `shrink` and `explore` make to a test.
 
-use super::{Scenario, operations, unused};
+use super::{Test, unused};
 use workloads::Mix;
 
-impl Scenario {
+impl Test {
     /// The test with this many nodes in each role, or in all. `None` if its nodes are given by
     /// address, host or service.
-    pub(crate) fn with_nodes(&self, sizes: &[usize]) -> Option<Scenario> {
+    pub(crate) fn with_nodes(&self, sizes: &[usize]) -> Option<Test> {
         let (mut test, has_roles) = (self.clone(), !self.roles().is_empty());
         let listed = self.cluster.compose.is_some() && !has_roles
             || !self.cluster.hosts.is_empty()
             || self.is_attached();
-        if listed || !self.system.addresses().is_empty() || self.system.learners > 0 {
+        if listed || !self.system.addresses().is_empty() || self.system.learners() > 0 {
             return None;
         }
         if has_roles {
-            test.system.edit_declared(|system| system.resize_roles(sizes))?;
+            test.system.replace(self.system.definition().with_role_sizes(sizes)?);
         }
         test.cluster.nodes = sizes.iter().sum::<usize>() as u32;
         Some(test)
@@ -23,19 +23,18 @@ impl Scenario {
 
     /// The test without one kind of operation, if others are left. `None` with a checker program, which
     /// may check nothing but that operation.
-    pub(crate) fn without_operation(&self, name: &str) -> Option<Scenario> {
+    pub(crate) fn without_operation(&self, name: &str) -> Option<Test> {
         if self.check_command().is_some() {
             return None;
         }
         let before = self.operations();
-        let is_without = |test: &Scenario| {
+        let is_without = |test: &Test| {
             test.is_runnable() && test.operations().iter().eq(before.iter().filter(|other| **other != name))
         };
         let mut test = self.clone();
-        let extensions = &mut test.system.extensions;
-        if let Some(declared) = &mut extensions.workload.operations {
+        if let Some(declared) = &mut test.workload.operations {
             declared.get_mut(name)?.weight = 0;
-            extensions.declared = operations::compile(&test.workload.name, &extensions.workload);
+            test.compile_operations();
         } else {
             let mix = &mut test.workload.mix;
             *match name {
@@ -78,12 +77,12 @@ impl Scenario {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::installed;
 
     #[test]
     fn no_operation_is_hidden_from_a_checker_program() {
         let without_reads = |more: &str| {
-            Scenario::parse("t", &format!("workload: {{name: register{more}}}"))
+            installed::parse("t", &format!("workload: {{name: register{more}}}"))
                 .unwrap()
                 .without_operation("read")
         };

@@ -4,14 +4,14 @@
 //! `uvicorn app:app` does. It would also tie the test to one machine. So its paths stay as they
 //! are, and it records where it was run from.
 
-use super::Scenario;
+use super::Test;
 use crate::diagnostic::notice;
 use serde_yaml::{Mapping, Value};
 use std::path::{Path, PathBuf};
 
 const KEY: &str = "working-directory";
 
-impl Scenario {
+impl Test {
     /// The test as it is stored: with the working directory, if it may depend on that.
     pub(crate) fn to_stored(&self) -> Result<Value, serde_yaml::Error> {
         let mut stored = serde_yaml::to_value(self)?;
@@ -27,8 +27,8 @@ impl Scenario {
 
     /// Where its nodes start, if not in the working directory.
     pub(crate) fn node_directory(&self) -> Option<PathBuf> {
-        let is_local = matches!(self.cluster.on, super::On::Process | super::On::Netns);
-        self.system.extensions.working_directory.clone().filter(|directory| is_local && directory.is_dir())
+        let is_local = matches!(self.cluster.on, super::Environment::Process | super::Environment::Netns);
+        self.working_directory.clone().filter(|directory| is_local && directory.is_dir())
     }
 }
 

@@ -58,7 +58,7 @@ fn decode(bytes: Vec<u8>) -> Option<String> {
 
 /// A YAML mapping that can be edited before it is deserialized. Errors point into the original text.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Document {
+pub(crate) struct Document {
     pub(super) file: String,
     text: String,
     pub(super) root: Mapping,
@@ -102,6 +102,11 @@ impl Document {
         }
     }
 
+    /// A document that was not read from text.
+    pub(crate) fn of(root: Mapping) -> Document {
+        Document { file: "test".to_owned(), root, ..Document::default() }
+    }
+
     /// Whether the text has nothing but comments. `{}` is not blank.
     pub(super) fn is_blank(&self) -> bool {
         self.root.is_empty() && self.unedited.trim() != "{}"
@@ -125,7 +130,7 @@ impl Document {
         Diagnostic::at_mention(&self.file, &self.text, message)
     }
 
-    pub(super) fn deserialize<T: DeserializeOwned>(&self) -> Result<T, Diagnostic> {
+    pub(crate) fn deserialize<T: DeserializeOwned>(&self) -> Result<T, Diagnostic> {
         let edited = serde_yaml::to_string(&self.root).map_err(|e| self.error(e.to_string()))?;
         if edited == self.unedited {
             serde_yaml::from_str(&self.text).map_err(|e| Diagnostic::of_yaml(&self.file, &self.text, &e))

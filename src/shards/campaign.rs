@@ -1,6 +1,6 @@
 //! What all shards of a campaign have in common, and which runs belong to each.
 
-use crate::scenario::{Scenario, limits, plan::TestPlan};
+use crate::scenario::{Test, limits, plan::RunPlan};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::ops::RangeInclusive;
@@ -42,7 +42,7 @@ impl Campaign {
     pub(crate) fn new(
         command: Kind,
         shards: usize,
-        tests: &[Scenario],
+        tests: &[Test],
         seeds: &RangeInclusive<u64>,
         settings: &str,
     ) -> Campaign {
@@ -52,7 +52,7 @@ impl Campaign {
         let mut hash = Sha256::new_with_prefix(settings);
         for test in tests {
             // A plan has the contents of the fault plan's file in place of its name.
-            let plan = TestPlan::new(test, *seeds.start());
+            let plan = RunPlan::new(test, *seeds.start());
             let text = serde_yaml::to_string(plan.as_ref().map_or(test, |plan| &plan.scenario));
             hash.update(text.unwrap_or_default().replace(&here, "./"));
         }
@@ -133,10 +133,11 @@ impl Campaign {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
+    use crate::installed;
 
     /// Seeds 1 to 4 of one test.
     pub(in crate::shards) fn campaign(shards: usize) -> Campaign {
-        Campaign::new(Kind::Run, shards, &[Scenario::load("register").unwrap()], &(1..=4), "")
+        Campaign::new(Kind::Run, shards, &[installed::load("register").unwrap()], &(1..=4), "")
     }
 
     #[test]
@@ -151,7 +152,7 @@ pub(super) mod tests {
 
     #[test]
     fn any_setting_makes_another_campaign() {
-        let mut test = Scenario::load("register").unwrap();
+        let mut test = installed::load("register").unwrap();
         test.load.rate += 1.0;
         let faster = Campaign::new(Kind::Run, 2, &[test], &(1..=4), "");
         assert_eq!(campaign(2).differs(&campaign(2)), None);

@@ -3,7 +3,7 @@
 use crate::{
     lab::{Moment, Observed, Sighting},
     runner::executed::{Executed, edited},
-    scenario::{NemesisSpec, Objectives, Scenario, plan::TestPlan},
+    scenario::{NemesisSection, ObjectivesSection, Test, plan::RunPlan},
 };
 use nemesis::{
     AnyFault, FaultKind, Link, LinkShape, NodeName, Plan, Planned, Span, Target, grudge::CLIENTS,
@@ -20,7 +20,7 @@ const CALM: Duration = Duration::from_secs(6);
 
 /// A failed run.
 pub(crate) struct Original {
-    pub(super) test: Scenario,
+    pub(super) test: Test,
     pub(super) steps: Vec<Executed>,
     pub(super) sighting: Sighting,
     links: LinkShape,
@@ -55,14 +55,14 @@ pub(super) struct Candidate {
 
 impl Original {
     /// The run of a test, in which `sighting` is to be kept.
-    pub(crate) fn new(test: &Scenario, run: &Observed, sighting: &Sighting) -> Result<Original, String> {
-        let plan = test.full_plan()?;
+    pub(crate) fn new(test: &Test, run: &Observed, sighting: &Sighting) -> Result<Original, String> {
+        let plan = test.plan()?;
         let mut groups: Vec<Vec<NodeName>> = test.roles().iter().map(hosts::Role::node_names).collect();
         if groups.is_empty() {
             groups.push(test.node_names().into_iter().map(NodeName::from).collect());
         }
         Ok(Original {
-            test: Scenario { seed: Some(run.seed), objectives: Objectives::default(), ..test.clone() },
+            test: Test { seed: Some(run.seed), objectives: ObjectivesSection::default(), ..test.clone() },
             steps: run.executed.clone().ok_or("the run does not have its executed plan")?,
             sighting: sighting.clone(),
             links: plan.links,
@@ -112,24 +112,24 @@ impl Original {
     }
 
     /// The test of a candidate, if it can be run.
-    pub(super) fn test(&self, c: &Candidate) -> Option<Scenario> {
+    pub(super) fn test(&self, c: &Candidate) -> Option<Test> {
         let (mut plan, limit) = self.lay_out(c)?;
-        let mut test = Scenario { seed: None, ..self.test.clone() };
+        let mut test = Test { seed: None, ..self.test.clone() };
         if c.nodes != self.whole().nodes {
             test = test.with_nodes(&c.nodes)?;
             self.rename(&mut plan, &test)?;
         }
         test.load.time_limit = Span(limit);
         test.nemesis = if plan == Plan::empty() {
-            NemesisSpec::Named("none".to_owned())
+            NemesisSection::Named("none".to_owned())
         } else {
-            NemesisSpec::of(&plan)
+            NemesisSection::of(&plan)
         };
-        let planned = TestPlan::new(&test, 0)
+        let planned = RunPlan::new(&test, 0)
             .ok()
             .filter(|_| test.mistake().or_else(|| test.bundled_mistake()).is_none())?;
         // A kind that the system does not tolerate in this form has been dropped.
-        (planned.full_plan.kinds() == plan.kinds()).then_some(test)
+        (planned.faults.kinds() == plan.kinds()).then_some(test)
     }
 
     fn lay_out(&self, c: &Candidate) -> Option<(Plan<AnyFault>, Duration)> {
@@ -224,7 +224,7 @@ impl Original {
     }
 
     /// Moves a plan to the fewer nodes of `test`. The nodes that faults single out stay.
-    fn rename(&self, plan: &mut Plan<AnyFault>, test: &Scenario) -> Option<()> {
+    fn rename(&self, plan: &mut Plan<AnyFault>, test: &Test) -> Option<()> {
         let singled = |fault: &AnyFault| match (fault.target(), fault.built_in()) {
             (Target::Named(names), _) if !self.groups.contains(names) => names.clone(),
             (_, built_in) => built_in.and_then(|fault| centre(&fault.cut)).into_iter().cloned().collect(),

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::{
+    installed,
     lab::scripted::{Attempt, Scripted},
     runner::executed::Executed,
 };
@@ -22,8 +23,8 @@ fn limits(seed: u64) -> Limits {
 
 /// The first run from this seed on that fails.
 fn failed(test: &str, script: Script, seed: u64) -> Original {
-    let (lab, test) = (Scripted::new(script), Scenario::parse("test", test).unwrap());
-    let mut runs = (seed * 100..).map(|seed| lab.run(&Scenario { seed: Some(seed), ..test.clone() }, ""));
+    let (lab, test) = (Scripted::new(script), installed::parse("test", test).unwrap());
+    let mut runs = (seed * 100..).map(|seed| lab.run(&Test { seed: Some(seed), ..test.clone() }, ""));
     let run = runs.find(|run| !run.sightings.is_empty()).unwrap();
     Original::new(&test, &run, &run.sightings[0]).unwrap()
 }
@@ -35,7 +36,7 @@ fn shrunk(script: Script, seed: u64) -> Shrunk {
 }
 
 fn kinds(shrunk: &Shrunk) -> Vec<String> {
-    shrunk.test.full_plan().unwrap().steps.iter().map(|step| step.fault.kind().to_string()).collect()
+    shrunk.test.plan().unwrap().steps.iter().map(|step| step.fault.kind().to_string()).collect()
 }
 
 fn killed_leader(attempt: &Attempt<'_>) -> Option<(&'static str, Span)> {

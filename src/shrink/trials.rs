@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     lab::{Lab, Observed, Outcome, Symptom, in_parallel},
-    scenario::{Scenario, claims},
+    scenario::{Test, claims},
 };
 use std::{collections::BTreeSet, time::Duration};
 
@@ -40,7 +40,7 @@ pub(super) struct Trials<'a> {
     original: &'a Original,
     limits: &'a Limits,
     /// Candidates that differ may be the same test, so these are by test.
-    tallies: Vec<(Scenario, Tally)>,
+    tallies: Vec<(Test, Tally)>,
     pub(super) runs: u32,
     /// Whether a run was not made for lack of time.
     pub(super) out_of_time: bool,
@@ -93,7 +93,7 @@ impl<'a> Trials<'a> {
                 .seed
                 .filter(|_| is_first && i == 0)
                 .unwrap_or(first_seed.wrapping_add(i as u64));
-            let run = lab.run(&Scenario { seed: Some(seed), ..test.clone() }, &label);
+            let run = lab.run(&Test { seed: Some(seed), ..test.clone() }, &label);
             lab.delete_data(&run);
             run
         });

@@ -8,7 +8,7 @@
 //! No decisions: what is asked is the clients' affair, what is broken that of the faults. At the
 //! end stands what a single command costs.
 
-use crate::scenario::Scenario;
+use crate::{scenario::Test, systems::Bundled};
 use nemesis::{Cut, DiskStats, DiskTrouble, Link, LinkShape, LinkStats, NodeName, grudge::CLIENTS};
 use paxos_kv::{
     bugs::{Hooks, find},
@@ -55,8 +55,8 @@ pub(super) struct Simulated {
 
 impl Simulated {
     /// A cluster as the test file wants it; nothing runs yet.
-    pub(super) fn new(scenario: &Scenario, seed: u64, nodes: &[NodeName]) -> Self {
-        let c = &scenario.system;
+    pub(super) fn new(scenario: &Test, seed: u64, nodes: &[NodeName]) -> Self {
+        let c = &Bundled::of(scenario);
         let mut cluster = Cluster::new(seed, nodes.len() as u32, c.protocol);
         cluster.members -= c.learners;
         cluster.timing = Timing {

@@ -8,8 +8,8 @@
 //! A tester that cries wolf is found out here, and so is a control in which nothing happens: each
 //! says what must be seen. The list is in `docs/paxos-kv/injected-bugs.md`.
 
-use super::{Judged, Run, judge, simulate};
-use crate::scenario::{NemesisSpec, Scenario, plan::TestPlan};
+use super::{Judged, Run, check, execute};
+use crate::scenario::{NemesisSection, Test, plan::RunPlan};
 use checkers::{Kind, Op, OpOutcome, Operation, Process, ReadMode, Ret, Validity, Value};
 use nemesis::{FaultKind, Plan};
 
@@ -221,15 +221,16 @@ fn carry_out(control: &Control, seed: u64) -> (Run, Judged) {
 }
 
 /// With a test that is changed first.
-fn carry_out_as(control: &Control, seed: u64, change: impl Fn(&mut Scenario)) -> (Run, Judged) {
-    let mut scenario: Scenario =
-        serde_yaml::from_str(control.test).unwrap_or_else(|e| panic!("{}: {e}", control.name));
+fn carry_out_as(control: &Control, seed: u64, change: impl Fn(&mut Test)) -> (Run, Judged) {
+    let mut scenario = crate::installed::file("test", control.test)
+        .unwrap_or_else(|e| panic!("{}: {e}", control.name))
+        .scenario;
     let plan: Plan = serde_yaml::from_str(control.plan).unwrap_or_else(|e| panic!("{}: {e}", control.name));
-    scenario.nemesis = NemesisSpec::Inline(Box::new(plan));
+    scenario.nemesis = NemesisSection::of(&plan.into_any());
     change(&mut scenario);
-    let plan = TestPlan::new(&scenario, seed).unwrap_or_else(|e| panic!("{}: {e}", control.name));
-    let run = simulate(&plan, None);
-    let judged = judge(&run, &plan).unwrap();
+    let plan = RunPlan::new(&scenario, seed).unwrap_or_else(|e| panic!("{}: {e}", control.name));
+    let run = execute(&plan, None);
+    let judged = check(&run, &plan).unwrap();
     (run, judged)
 }
 
@@ -265,10 +266,11 @@ fn the_stale_reads_of_the_control_would_be_reported_if_they_claimed_more() {
         }
     }
     let history = checkers::History::new(run.history.header.clone(), events);
-    let scenario: Scenario = serde_yaml::from_str(control.test).unwrap();
-    let plan = TestPlan::new(&scenario, 1).unwrap();
-    let verdict =
-        crate::analysis::judge::checker("linearizable", &plan).unwrap().check(&history, &super::budget());
+    let scenario = crate::installed::file("test", control.test).unwrap().scenario;
+    let plan = RunPlan::new(&scenario, 1).unwrap();
+    let verdict = crate::analysis::judge::named_checker("linearizable", &plan)
+        .unwrap()
+        .check(&history, &super::budget());
     assert_eq!(verdict.validity, Validity::Invalid, "{verdict:?}");
 }
 

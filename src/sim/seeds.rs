@@ -8,10 +8,12 @@
 //! The answer does not depend on the number of jobs: seeds are taken in ascending order, and after
 //! a failing one those before it are finished.
 
-use super::{Judged, Run, judge, simulate};
+use super::{Judged, Run, check, execute};
+#[doc(hidden)]
+pub use crate::compat::functions::run_seeds as run;
 use crate::{
     analysis::guards::{Guard, GuardKind},
-    scenario::{Scenario, plan::TestPlan},
+    scenario::{Test, plan::RunPlan},
 };
 use anyhow::{Result, anyhow};
 use checkers::Validity;
@@ -52,7 +54,7 @@ pub struct Summary {
 /// Simulates the plans of the seeds from 1 to `seeds`, and returns what was made of each run, in any
 /// order.
 pub(crate) fn each<T: Send>(
-    plan: &(dyn Fn(u64) -> Result<TestPlan> + Sync),
+    plan: &(dyn Fn(u64) -> Result<RunPlan> + Sync),
     seeds: u64,
     jobs: usize,
     make: &(dyn Fn(&Run) -> Result<T> + Sync),
@@ -65,7 +67,7 @@ pub(crate) fn each<T: Send>(
             if seed > seeds {
                 return Ok(all);
             }
-            all.push(make(&simulate(&plan(seed)?, None))?);
+            all.push(make(&execute(&plan(seed)?, None))?);
         }
     };
     std::thread::scope(|scope| {
@@ -119,8 +121,8 @@ struct One {
 ///
 /// # Errors
 /// If the tester made a mistake.
-pub fn run(
-    test: &(dyn Fn(u64) -> Result<Scenario> + Sync),
+pub(crate) fn summarise(
+    test: &(dyn Fn(u64) -> Result<Test> + Sync),
     seeds: RangeInclusive<u64>,
     jobs: usize,
     only: Option<Arc<[u64]>>,
@@ -192,10 +194,10 @@ fn without_effect(fault: &str) -> String {
     format!("no `{fault}` took effect")
 }
 
-fn one(scenario: &Scenario, seed: u64, only: Option<Arc<[u64]>>) -> Result<One> {
-    let plan = TestPlan::new(scenario, seed)?;
-    let run = simulate(&plan, only);
-    let judged = judge(&run, &plan)?;
+fn one(scenario: &Test, seed: u64, only: Option<Arc<[u64]>>) -> Result<One> {
+    let plan = RunPlan::new(scenario, seed)?;
+    let run = execute(&plan, only);
+    let judged = check(&run, &plan)?;
     Ok(One {
         planned: plan.faults.kinds().iter().map(|kind| kind.name().to_owned()).collect(),
         simulated_ns: run.simulated_ns,

@@ -8,14 +8,16 @@
 //! What is left is a plan that can be run again. The number of trials is bounded, not the time: the
 //! same failure shrinks to the same plan everywhere.
 
-use super::{Judged, Run, judge, simulate};
+use super::{Judged, Run, check, execute};
+#[doc(hidden)]
+pub use crate::compat::functions::{Case, Shrunk, shrink};
 use crate::{
     reduce::reduce,
     runner::{
         executed::{self, Executed},
         record::Record,
     },
-    scenario::{NemesisSpec, Scenario, plan::TestPlan},
+    scenario::{NemesisSection, Test, plan::RunPlan},
 };
 use anyhow::{Context, Result};
 use nemesis::{LinkShape, Plan, Planned, Span, plan::Explicit};
@@ -31,30 +33,30 @@ const OTHER_SEEDS: u64 = 4;
 
 /// A run that can be made again.
 #[derive(Clone, Debug)]
-pub struct Case {
+pub(crate) struct Replay {
     /// The test, its fault plan written out.
-    pub scenario: Scenario,
+    pub(crate) scenario: Test,
     /// Its seed.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// The arrivals that are really asked; all if there is no list.
-    pub only: Option<Arc<[u64]>>,
+    pub(crate) only: Option<Arc<[u64]>>,
 }
 
 /// A run that was shrunk.
 #[derive(Debug)]
-pub struct Shrunk {
+pub(crate) struct Minimised {
     /// What is left.
-    pub case: Case,
+    pub(crate) case: Replay,
     /// What it does.
-    pub run: Run,
+    pub(crate) run: Run,
     /// What is found in it.
-    pub judged: Judged,
+    pub(crate) judged: Judged,
     /// The seed of the first run. That of what is left may be another.
-    pub seed: u64,
+    pub(crate) seed: u64,
     /// Runs that were made to find it.
-    pub trials: u32,
+    pub(crate) trials: u32,
     /// Faults, operations and length of the load: of the first run, and of what is left.
-    pub sizes: [Size; 2],
+    pub(crate) sizes: [Size; 2],
 }
 
 /// How large a run is.
@@ -74,7 +76,7 @@ struct Shrinking<'a> {
     most: u32,
     /// How many more seeds each case is tried with.
     others: u64,
-    best: Case,
+    best: Replay,
 }
 
 /// Shrinks a run in which something is `wrong`, as [`Judged::wrong`] says it, by at most `most`
@@ -82,11 +84,11 @@ struct Shrinking<'a> {
 ///
 /// # Errors
 /// If the run does not fail when it is made again, or the tester made a mistake.
-pub fn shrink(case: &Case, wrong: &str, most: u32) -> Result<Shrunk> {
-    let plan = TestPlan::new(&case.scenario, case.seed)?;
-    let first = simulate(&plan, case.only.clone());
+pub(crate) fn minimise(case: &Replay, wrong: &str, most: u32) -> Result<Minimised> {
+    let plan = RunPlan::new(&case.scenario, case.seed)?;
+    let first = execute(&plan, case.only.clone());
     let all: Arc<[u64]> = case.only.clone().unwrap_or_else(|| (0..first.record.arrived).collect());
-    let of = |case: &Case, faults: usize, asked: &[u64]| Size {
+    let of = |case: &Replay, faults: usize, asked: &[u64]| Size {
         faults,
         operations: asked.len(),
         load: case.scenario.load.time_limit,
@@ -95,7 +97,7 @@ pub fn shrink(case: &Case, wrong: &str, most: u32) -> Result<Shrunk> {
     let mut shrinking = Shrinking { wrong, trials: 0, most: most / 2, others: 0, best: case.clone() };
     let explicit = as_carried_out(&plan, &first.record);
     // With the arrivals that there were: where fewer faults hold clients up there would be more.
-    shrinking.attempt(Case { only: Some(all.clone()), ..with_plan(case, explicit) });
+    shrinking.attempt(Replay { only: Some(all.clone()), ..with_plan(case, explicit) });
     shrinking.rounds()?;
     shrinking.most = most;
     // Another seed is another test there.
@@ -104,13 +106,13 @@ pub fn shrink(case: &Case, wrong: &str, most: u32) -> Result<Shrunk> {
     }
     shrinking.rounds()?;
     let Shrinking { best, trials, .. } = shrinking;
-    let plan = TestPlan::new(&best.scenario, best.seed)?;
-    let run = simulate(&plan, best.only.clone());
-    let judged = judge(&run, &plan)?;
+    let plan = RunPlan::new(&best.scenario, best.seed)?;
+    let run = execute(&plan, best.only.clone());
+    let judged = check(&run, &plan)?;
     let kept = best.only.clone().unwrap_or_else(|| (0..run.record.arrived).collect());
     let asked: Vec<u64> = kept.iter().copied().filter(|at| *at < run.record.arrived).collect();
     let after = of(&best, plan.schedule.steps.len(), &asked);
-    Ok(Shrunk { case: best, run, judged, seed: case.seed, trials, sizes: [before, after] })
+    Ok(Minimised { case: best, run, judged, seed: case.seed, trials, sizes: [before, after] })
 }
 
 impl Shrinking<'_> {
@@ -134,8 +136,8 @@ impl Shrinking<'_> {
 
     /// How many operations are really asked.
     fn asked(&self) -> Result<usize> {
-        let plan = TestPlan::new(&self.best.scenario, self.best.seed)?;
-        let arrived = simulate(&plan, self.best.only.clone()).record.arrived;
+        let plan = RunPlan::new(&self.best.scenario, self.best.seed)?;
+        let arrived = execute(&plan, self.best.only.clone()).record.arrived;
         let asked = |only: &Arc<[u64]>| only.iter().filter(|at| **at < arrived).count();
         Ok(self.best.only.as_ref().map_or(arrived as usize, asked))
     }
@@ -146,20 +148,20 @@ impl Shrinking<'_> {
     /// and an operation that is left out is drawn and not asked. But every message draws its delay,
     /// so that one message less moves all that come after it, and a failure that depends on exact
     /// times is gone. Where that leaves much of a run, other seeds are tried as well.
-    fn attempt(&mut self, case: Case) -> bool {
+    fn attempt(&mut self, case: Replay) -> bool {
         let others = (1..=self.others).map(|more| case.seed.wrapping_add(more));
         let seeds: Vec<u64> = std::iter::once(case.seed).chain(others).collect();
-        seeds.into_iter().any(|seed| self.attempt_one(Case { seed, ..case.clone() }))
+        seeds.into_iter().any(|seed| self.attempt_one(Replay { seed, ..case.clone() }))
     }
 
-    fn attempt_one(&mut self, case: Case) -> bool {
+    fn attempt_one(&mut self, case: Replay) -> bool {
         if self.trials >= self.most {
             return false;
         }
         self.trials += 1;
         let fails = || -> Result<bool> {
-            let plan = TestPlan::new(&case.scenario, case.seed)?;
-            let judged = judge(&simulate(&plan, case.only.clone()), &plan)?;
+            let plan = RunPlan::new(&case.scenario, case.seed)?;
+            let judged = check(&execute(&plan, case.only.clone()), &plan)?;
             Ok(judged.shows(self.wrong))
         };
         // A case that cannot be run is none.
@@ -186,12 +188,12 @@ impl Shrinking<'_> {
     }
 
     fn fewer_operations(&mut self) -> Result<()> {
-        let plan = TestPlan::new(&self.best.scenario, self.best.seed)?;
-        let arrived = simulate(&plan, self.best.only.clone()).record.arrived;
+        let plan = RunPlan::new(&self.best.scenario, self.best.seed)?;
+        let arrived = execute(&plan, self.best.only.clone()).record.arrived;
         let only = self.best.only.clone().unwrap_or_else(|| (0..arrived).collect());
         let asked: Vec<u64> = only.iter().copied().filter(|at| *at < arrived).collect();
         reduce(asked, |left| {
-            let case = Case { only: Some(left.into()), ..self.best.clone() };
+            let case = Replay { only: Some(left.into()), ..self.best.clone() };
             self.attempt(case)
         });
         Ok(())
@@ -215,22 +217,22 @@ impl Shrinking<'_> {
     }
 }
 
-fn plan_of(scenario: &Scenario) -> Plan {
+fn plan_of(scenario: &Test) -> Plan {
     // It was carried out, so that it can be read.
-    scenario.plan().unwrap_or_default()
+    scenario.plan().map(|plan| plan.built_in()).unwrap_or_default()
 }
 
-fn steps(scenario: &Scenario) -> Vec<Explicit> {
+fn steps(scenario: &Test) -> Vec<Explicit> {
     plan_of(scenario).steps
 }
 
-fn with_plan(case: &Case, plan: Plan) -> Case {
-    let scenario = Scenario { nemesis: NemesisSpec::Inline(Box::new(plan)), ..case.scenario.clone() };
-    Case { scenario, ..case.clone() }
+fn with_plan(case: &Replay, plan: Plan) -> Replay {
+    let scenario = Test { nemesis: NemesisSection::of(&plan.into_any()), ..case.scenario.clone() };
+    Replay { scenario, ..case.clone() }
 }
 
 /// The same for a shorter time: faults that would begin later are left out, others end before.
-fn within(case: &Case, limit: Span) -> Case {
+fn within(case: &Replay, limit: Span) -> Replay {
     let mut plan = plan_of(&case.scenario);
     let last = limit.0.saturating_sub(Duration::from_millis(1));
     plan.steps.retain(|step| step.at.0 < last);
@@ -244,7 +246,7 @@ fn within(case: &Case, limit: Span) -> Case {
 }
 
 /// The plan that says what was really done: fixed times, and the nodes and links that were hit.
-fn as_carried_out(plan: &TestPlan, record: &Record) -> Plan {
+fn as_carried_out(plan: &RunPlan, record: &Record) -> Plan {
     let explicit = |step: Executed| {
         Some(Explicit { at: step.at, lasts: step.lasts, fault: step.done.built_in()?.clone() })
     };
@@ -272,22 +274,24 @@ pub fn yaml(plan: &Plan) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::installed;
+    use crate::systems::Bundled;
 
     /// Where faults that held clients up are left out, more operations arrive; and one that is left
     /// out may move the failure away.
     #[test]
     fn what_is_left_is_never_more_than_there_was() {
-        let mut scenario = Scenario::load("hunt").unwrap();
-        scenario.nemesis = NemesisSpec::Named("kill-all".to_owned());
-        scenario.system.bug = Some("accept-not-synced".to_owned());
+        let mut scenario = installed::load("hunt").unwrap();
+        scenario.nemesis = NemesisSection::Named("kill-all".to_owned());
+        scenario.system.edit(|s: &mut Bundled| s.bug = Some("accept-not-synced".to_owned()));
         (scenario.load.rate, scenario.load.time_limit) = (60.0, Span::ms(8_000));
         let fails = |seed: &u64| {
-            let plan = TestPlan::new(&scenario, *seed).unwrap();
-            judge(&simulate(&plan, None), &plan).unwrap().findings().contains(&super::super::INVARIANTS)
+            let plan = RunPlan::new(&scenario, *seed).unwrap();
+            check(&execute(&plan, None), &plan).unwrap().findings().contains(&super::super::INVARIANTS)
         };
         let seed = (1..100).find(fails).expect("the bug is found");
-        let case = Case { scenario, seed, only: None };
-        let shrunk = shrink(&case, super::super::INVARIANTS, TRIALS_MAX).unwrap();
+        let case = Replay { scenario, seed, only: None };
+        let shrunk = minimise(&case, super::super::INVARIANTS, TRIALS_MAX).unwrap();
         let [before, after] = shrunk.sizes;
         assert!(
             after.faults <= before.faults && after.operations <= before.operations,
@@ -303,16 +307,16 @@ mod tests {
     /// Nothing is found in its history, and it is shrunk all the same.
     #[test]
     fn a_cluster_that_stands_still_is_shrunk_too() {
-        let mut scenario = Scenario::load("hunt-wide").unwrap();
-        scenario.nemesis = NemesisSpec::Named("flaky".to_owned());
-        scenario.system.bug = Some("gaps-not-filled".to_owned());
+        let mut scenario = installed::load("hunt-wide").unwrap();
+        scenario.nemesis = NemesisSection::Named("flaky".to_owned());
+        scenario.system.edit(|s: &mut Bundled| s.bug = Some("gaps-not-filled".to_owned()));
         (scenario.load.rate, scenario.load.time_limit) = (60.0, Span::ms(8_000));
         let stands_still = |seed: &u64| {
-            let plan = TestPlan::new(&scenario, *seed).unwrap();
-            judge(&simulate(&plan, None), &plan).unwrap().wrong() == Some(super::super::PROGRESS)
+            let plan = RunPlan::new(&scenario, *seed).unwrap();
+            check(&execute(&plan, None), &plan).unwrap().wrong() == Some(super::super::PROGRESS)
         };
         let seed = (1..200).find(stands_still).expect("the bug is found");
-        let shrunk = shrink(&Case { scenario, seed, only: None }, super::super::PROGRESS, 30).unwrap();
+        let shrunk = minimise(&Replay { scenario, seed, only: None }, super::super::PROGRESS, 30).unwrap();
         let [before, after] = shrunk.sizes;
         assert!(!shrunk.judged.troubles.is_empty());
         assert!(after.faults < before.faults && after.operations < before.operations, "{before:?} {after:?}");
@@ -320,18 +324,18 @@ mod tests {
 
     #[test]
     fn the_plan_as_carried_out_gives_the_same_run() {
-        let mut scenario = Scenario::load("hunt").unwrap();
-        scenario.nemesis = NemesisSpec::Named("storm".to_owned());
+        let mut scenario = installed::load("hunt").unwrap();
+        scenario.nemesis = NemesisSection::Named("storm".to_owned());
         (scenario.load.rate, scenario.load.time_limit) = (40.0, Span::ms(8_000));
         for seed in 1..6 {
-            let plan = TestPlan::new(&scenario, seed).unwrap();
-            let first = simulate(&plan, None);
+            let plan = RunPlan::new(&scenario, seed).unwrap();
+            let first = execute(&plan, None);
             let explicit = as_carried_out(&plan, &first.record);
             let text = yaml(&explicit).unwrap();
             let read: Plan = serde_yaml::from_str(&text).unwrap();
-            let case = Case { scenario: scenario.clone(), seed, only: None };
-            let again = TestPlan::new(&with_plan(&case, read).scenario, seed).unwrap();
-            let again = simulate(&again, None);
+            let case = Replay { scenario: scenario.clone(), seed, only: None };
+            let again = RunPlan::new(&with_plan(&case, read).scenario, seed).unwrap();
+            let again = execute(&again, None);
             let seen = |run: &Run| run.history.operations().unwrap();
             assert_eq!(seen(&first), seen(&again), "seed {seed}: {text}");
         }

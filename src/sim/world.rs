@@ -12,9 +12,9 @@ use crate::{
         agreed::agreed,
         attempts::{Attempt, Attempts, PAUSE},
     },
-    scenario::plan::TestPlan,
+    scenario::plan::RunPlan,
     systems::{
-        Protocol,
+        Bundled, Protocol,
         paxos_kv::{
             signed::is_of_one_node,
             words::{self, OPERATIONS, Terms, encode},
@@ -79,7 +79,8 @@ struct State {
 }
 
 impl World {
-    pub(super) fn new(plan: &TestPlan) -> Self {
+    pub(super) fn new(plan: &RunPlan) -> Self {
+        let system = Bundled::of(&plan.scenario);
         let member = |(id, name): (u32, &NodeName)| Node {
             name: name.clone(),
             host: None,
@@ -102,9 +103,9 @@ impl World {
             members: (1..).zip(&plan.nodes).map(member).collect(),
             names: plan.nodes.clone().into(),
             seed: plan.seed,
-            believes_one: plan.scenario.system.protocol.trusts(),
-            terms: plan.scenario.system.terms(),
-            refuses: plan.scenario.system.refuses_by_design(plan.nodes.len()),
+            believes_one: system.protocol.trusts(),
+            terms: system.terms(),
+            refuses: system.refuses_by_design(plan.nodes.len()),
         }
     }
 

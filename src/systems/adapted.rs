@@ -1,39 +1,19 @@
-//! A plain [`Adapter`] as a [`System`] without settings.
+//! A plain [`Adapter`] as a [`Definition`] without settings.
 
 use crate::{
-    adapter::{Adapter, Session},
-    scenario::system::{RunContext, System},
+    adapter::Adapter,
+    scenario::system::{Definition, RunContext},
 };
-use async_trait::async_trait;
 use std::sync::Arc;
-use workloads::Client;
 
 pub(crate) struct Adapted(pub(crate) Arc<dyn Adapter>);
 
-impl System for Adapted {
+impl Definition for Adapted {
     fn name(&self) -> &str {
         self.0.name()
     }
 
     fn adapter(&self, _: &RunContext) -> Arc<dyn Adapter> {
         self.0.clone()
-    }
-}
-
-/// A system that is known by name only, as in a run that another program stored. It supports nothing.
-pub(super) struct Unregistered(pub(super) String);
-
-#[async_trait]
-impl Adapter for Unregistered {
-    fn name(&self) -> &str {
-        &self.0
-    }
-
-    fn operations(&self) -> &[&str] {
-        &[]
-    }
-
-    async fn connect(&self, _: &Session) -> Result<Box<dyn Client>, String> {
-        Err(format!("there is no system `{}`", self.0))
     }
 }

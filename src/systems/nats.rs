@@ -326,6 +326,7 @@ fn of_the_leader(message: &Json) -> Result<Held, Outcome> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::installed;
 
     #[tokio::test]
     async fn both_wrong_sequence_errors_mean_that_nothing_was_written() {
@@ -360,8 +361,8 @@ mod tests {
     fn with_direct_reads_the_claim_is_said_to_be_the_tests() {
         for (reads, warns) in [("direct", true), ("leader", false)] {
             let test = format!("system: {{name: nats, settings: {{reads: {reads}}}}}");
-            let scenario = crate::scenario::Scenario::parse("test.yaml", &test).unwrap();
-            let caveats = crate::scenario::plan::TestPlan::new(&scenario, 1).unwrap().caveats;
+            let scenario = installed::parse("test.yaml", &test).unwrap();
+            let caveats = crate::scenario::plan::RunPlan::new(&scenario, 1).unwrap().caveats;
             assert_eq!(caveats.iter().any(|caveat| caveat.contains("is this test's")), warns, "{caveats:?}");
         }
     }

@@ -5,6 +5,7 @@ pub mod http;
 mod look;
 mod members;
 mod rules;
+mod section;
 mod settings;
 pub(crate) mod signed;
 pub(crate) mod words;
@@ -12,13 +13,15 @@ pub(crate) mod words;
 use crate::{
     adapter::{Adapter, Program},
     scenario::{
-        Scenario,
+        Test,
         claims::EVENTUAL,
-        system::{Data, Profile, RunContext, System},
-        system_spec::{BUNDLED, Fsync, Interface, SystemSpec},
+        system::{Data, Definition, Profile, RunContext},
+        system_section::BUNDLED,
     },
 };
 use nemesis::FaultKind;
+pub(crate) use section::Bundled;
+pub use section::{Fsync, Interface};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use std::{sync::Arc, time::Duration};
@@ -28,34 +31,7 @@ use workloads::{Config, ConfigError};
 /// fault that lasts: it elects a leader, and waits until the lease of the last one is over.
 pub const FAILOVER: u64 = 2_000_000_000;
 
-const SETTINGS: [&str; 21] = [
-    "interface",
-    "protocol",
-    "fsync",
-    "bug",
-    "learners",
-    "lies",
-    "heartbeat",
-    "lease",
-    "election",
-    "snapshot-every",
-    "keep",
-    "groups",
-    "style",
-    "copies",
-    "repair",
-    "sync",
-    "stamps",
-    "write-level",
-    "read-level",
-    "roaming",
-    "forgetful",
-];
-
-/// The bundled cluster with its settings.
-pub(crate) struct Bundled(pub(crate) SystemSpec);
-
-impl System for Bundled {
+impl Definition for Bundled {
     fn name(&self) -> &str {
         BUNDLED
     }
@@ -65,42 +41,43 @@ impl System for Bundled {
     }
 
     fn settings(&self) -> Config {
-        let written = json!(self.0);
-        let all: Config = SETTINGS.into_iter().map(|name| (name.to_owned(), written[name].clone())).collect();
-        all.with("learners", self.0.learners).with("lies", json!(self.0.lies))
+        let written = json!(self);
+        let all: Config =
+            Bundled::setting_names().map(|name| (name.to_owned(), written[name].clone())).collect();
+        all.with("learners", self.learners).with("lies", json!(self.lies))
     }
 
-    fn with_settings(&self, settings: &Config) -> Result<Arc<dyn System>, ConfigError> {
+    fn with_settings(&self, settings: &Config) -> Result<Arc<dyn Definition>, ConfigError> {
         // One at a time, so that an error names its setting.
-        let (mut written, mut spec) = (Json::Null, SystemSpec::default());
+        let (mut written, mut spec) = (Json::Null, Bundled::default());
         for (name, value) in settings.iter() {
             written[name] = value.clone();
-            spec = SystemSpec::deserialize(&written).map_err(|error| ConfigError::invalid(name, error))?;
+            spec = Bundled::deserialize(&written).map_err(|error| ConfigError::invalid(name, error))?;
         }
-        Ok(Arc::new(Bundled(spec)))
+        Ok(Arc::new(spec))
     }
 
-    fn validate(&self, test: &Scenario) -> Result<(), ConfigError> {
-        let mistake = self.0.settings_mistake().or_else(|| rules::mistake(test));
+    fn validate(&self, test: &Test) -> Result<(), ConfigError> {
+        let mistake = self.settings_mistake().or_else(|| rules::mistake(self, test));
         mistake.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why)))
     }
 
     fn claims(&self) -> Option<String> {
-        let spec = &self.0;
+        let spec = self;
         let eventual =
             if spec.protocol.decides() { spec.is_flexible() } else { !spec.copies_are_linearizable() };
         eventual.then(|| EVENTUAL.to_owned())
     }
 
     fn failover(&self) -> Duration {
-        Duration::from_nanos(FAILOVER.max(self.0.lease.ns() + self.0.election.max.ns() + 1_000_000_000))
+        Duration::from_nanos(FAILOVER.max(self.lease.ns() + self.election.max.ns() + 1_000_000_000))
     }
 
-    fn tolerates(&self, fault: FaultKind, test: &Scenario) -> Result<(), ConfigError> {
+    fn tolerates(&self, fault: FaultKind, test: &Test) -> Result<(), ConfigError> {
         let why = match fault {
-            FaultKind::Wipe => rules::bears_no_wipe(test),
+            FaultKind::Wipe => rules::bears_no_wipe(self, test),
             FaultKind::ClockBump | FaultKind::ClockStrobe | FaultKind::ClockDrift
-                if self.0.goes_by_clocks() =>
+                if self.goes_by_clocks() =>
             {
                 Some(
                     "its timestamps come from clocks, so skew loses writes by design; `--timestamps ordered` tolerates it",
@@ -111,36 +88,36 @@ impl System for Bundled {
         why.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why.to_owned())))
     }
 
-    fn explored_faults(&self, _: &Scenario) -> Option<Vec<String>> {
+    fn explored_faults(&self, _: &Test) -> Option<Vec<String>> {
         use FaultKind::{ClockBump, Kill, Partition, Pause, PowerFailure, Restart, Slow};
         let kinds = [Kill, Pause, Restart, PowerFailure, Partition, Slow, ClockBump].into_iter();
         Some(
             kinds
-                .filter(|kind| *kind != PowerFailure || self.0.fsync != Fsync::None)
+                .filter(|kind| *kind != PowerFailure || self.fsync != Fsync::None)
                 .map(|kind| kind.to_string())
                 .collect(),
         )
     }
 
     fn deduplicates(&self) -> bool {
-        self.0.interface == Interface::Grpc
+        self.interface == Interface::Grpc
     }
 
     fn adapter(&self, run: &RunContext) -> Arc<dyn Adapter> {
-        self.0.bundled_adapter(run.program.clone(), run.name.clone(), run.seed, &run.nodes)
+        self.bundled_adapter(run.program.clone(), run.name.clone(), run.seed, &run.nodes)
     }
 
-    fn profile(&self, _: &Scenario) -> Profile {
+    fn profile(&self, _: &Test) -> Profile {
         Profile {
-            title: format!("{BUNDLED} ({})", self.0.protocol),
-            summary: self.0.describe(),
+            title: format!("{BUNDLED} ({})", self.protocol),
+            summary: self.describe(),
             max_nodes: 15,
             // Transactions that were begun must have ended.
-            rest: Duration::from_secs(if self.0.is_flexible() { 5 } else { 0 }),
+            rest: Duration::from_secs(if self.is_flexible() { 5 } else { 0 }),
             // The built-in plans are timed for it.
             stretches_faults: false,
             logs_may_be_empty: false,
-            reports_weaker_models: !self.0.protocol.decides(),
+            reports_weaker_models: !self.protocol.decides(),
             data: Data::Fresh,
             embedded: true,
             any_workload: true,
@@ -153,23 +130,47 @@ impl System for Bundled {
         Ok(Some(Program { path: run.program.display().to_string(), version, crc32: None }))
     }
 
-    fn unused_keys(&self, test: &Scenario) -> Vec<(&'static str, &'static str)> {
+    fn section(&self) -> Option<Result<serde_yaml::Value, serde_yaml::Error>> {
+        Some(serde_yaml::to_value(self))
+    }
+
+    fn mistake(&self) -> Option<String> {
+        self.settings_mistake()
+    }
+
+    fn is_bundled(&self) -> bool {
+        true
+    }
+
+    fn learners(&self) -> u32 {
+        self.learners
+    }
+
+    fn has_changed_settings(&self) -> bool {
+        *self != Bundled { interface: self.interface, ..Bundled::default() }
+    }
+
+    fn has_own_claim(&self) -> bool {
+        false
+    }
+
+    fn unused_keys(&self, test: &Test) -> Vec<(&'static str, &'static str)> {
         let (compose, by_compose) = match test.is_attached() {
             true => (true, "the pods exist already"),
             false => (test.cluster.compose.is_some(), "the compose file starts the nodes"),
         };
         let keys = [
             ("objectives.messages-per-operation", true, "only the messages of Maelstrom nodes are counted"),
-            ("system.bug", compose && self.0.bug.is_some(), by_compose),
+            ("system.bug", compose && self.bug.is_some(), by_compose),
             (
                 "system.bug",
-                rules::bug_is_dormant(test),
+                rules::bug_is_dormant(self, test),
                 "it is in code that this cluster does not run; `--bug` alone picks a test that reveals it",
             ),
-            ("system.fsync", compose && self.0.fsync != Fsync::default(), by_compose),
+            ("system.fsync", compose && self.fsync != Fsync::default(), by_compose),
             (
                 "system.copies",
-                self.0.copies.is_some_and(|copies| copies > test.cluster.nodes),
+                self.copies.is_some_and(|copies| copies > test.cluster.nodes),
                 "there are fewer nodes than that",
             ),
         ];

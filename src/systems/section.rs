@@ -7,28 +7,45 @@
 //! {name: my-kv, settings: …}                        a system that the program has registered
 //! ```
 
-mod edit;
-
-use super::{BUNDLED, SystemSpec, declared::Declared, shipped::Shipped};
-use crate::scenario::system_spec::Registered;
+use super::{
+    BUNDLED, Bundled,
+    declared::Declared,
+    shipped::{SYSTEMS, Shipped},
+};
+use crate::{
+    diagnostic::Diagnostic,
+    scenario::{Document, SystemSection, system::Definition},
+};
 use serde::{
-    Deserialize, Deserializer, Serialize, Serializer,
+    Deserialize, Deserializer,
     de::{self, DeserializeSeed, IntoDeserializer, MapAccess, value::MapAccessDeserializer},
 };
 use std::{fmt, sync::Arc};
 
-impl SystemSpec {
-    pub(crate) fn write_section<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
-        match self.declared() {
-            Some(declared) => declared.serialize(s),
-            None if self.is_bundled() => self.serialize(s),
-            None => Registered::of(self).serialize(s),
-        }
+/// The section of a document; the bundled cluster if it has none.
+pub(crate) fn read(document: &Document) -> Result<SystemSection, Diagnostic> {
+    #[derive(Deserialize)]
+    struct OnlySystem {
+        #[serde(default = "bundled", deserialize_with = "deserialize")]
+        system: SystemSection,
     }
+    fn bundled() -> SystemSection {
+        Bundled::default().into()
+    }
+    document.deserialize().map(|OnlySystem { system }| system)
+}
 
-    pub(crate) fn read_section<'de, D: Deserializer<'de>>(d: D) -> Result<SystemSpec, D::Error> {
-        d.deserialize_map(Section)
-    }
+pub(crate) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<SystemSection, D::Error> {
+    d.deserialize_map(Section)
+}
+
+/// The systems that every program has.
+pub(crate) fn all_built_in() -> Vec<Arc<dyn Definition>> {
+    let named = |name: &str| {
+        deserialize(serde_json::json!({"name": name})).expect("built-in systems are well-formed")
+    };
+    let names = [BUNDLED].into_iter().chain(SYSTEMS.iter().map(|system| system.name));
+    names.map(|name| named(name).definition()).collect()
 }
 
 /// The definition of a built-in system.
@@ -39,23 +56,23 @@ pub(super) fn built_in(name: &str) -> Option<Result<Declared, serde_yaml::Error>
 struct Section;
 
 impl<'de> de::Visitor<'de> for Section {
-    type Value = SystemSpec;
+    type Value = SystemSection;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the settings of a system")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<SystemSpec, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<SystemSection, A::Error> {
         let first = map.next_key::<String>()?;
         if first.as_deref() != Some("name") {
-            return SystemSpec::deserialize(MapAccessDeserializer::new(Rest { first, map }));
+            return Bundled::deserialize(MapAccessDeserializer::new(Rest { first, map })).map(Into::into);
         }
         let name: String = map.next_value()?;
         if name == BUNDLED {
-            return SystemSpec::deserialize(MapAccessDeserializer::new(map));
+            return Bundled::deserialize(MapAccessDeserializer::new(map)).map(Into::into);
         }
         let base = built_in(&name).transpose().map_err(de::Error::custom)?.unwrap_or_default();
-        Ok(SystemSpec::of(Arc::new(base.read(name, map)?)))
+        Ok(SystemSection::of(Arc::new(base.read(name, map)?)))
     }
 }
 

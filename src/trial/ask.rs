@@ -12,8 +12,11 @@ use crate::{
         run::{self, Trial},
         worker::declared::Sender,
     },
-    scenario::{Scenario, plan::TestPlan, system::Data},
-    systems::declared::{DeclaredAdapter, Trace},
+    scenario::{Test, plan::RunPlan, system::Data},
+    systems::{
+        declared::Declared,
+        declared::{DeclaredAdapter, Trace},
+    },
 };
 use anyhow::{Context, Result};
 use checkers::{Budget, Checker, Header, Kind, Meta, Op, Process, Verdict};
@@ -51,9 +54,9 @@ pub(crate) struct Tried {
 ///
 /// # Errors
 /// If a node does not serve in time, or no client can be connected.
-pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<Tried> {
-    let plan = TestPlan::new(scenario, 0)?;
-    let system = scenario.system.declared().context("the system is not declared in a file")?;
+pub(crate) async fn ask_once(scenario: &Test, options: &Options) -> Result<Tried> {
+    let plan = RunPlan::new(scenario, 0)?;
+    let system = scenario.system.get::<Declared>().context("the system is not declared in a file")?;
     let trace = Trace::default();
     let adapter = DeclaredAdapter::new(system.clone(), plan.run_name(), Some(trace.clone()));
     // Low keys may hold a user's data, and what this command writes may outlive it.
@@ -73,7 +76,7 @@ pub(crate) async fn ask_once(scenario: &Scenario, options: &Options) -> Result<T
     let state = adapter.state.clone();
     let adapter: Arc<dyn Adapter> = Arc::new(adapter);
     if scenario.own_operations().is_some() {
-        run::refuse_unspoken(&plan, &*adapter)?;
+        run::refuse_unsupported_operations(&plan, &*adapter)?;
     }
     if let Some(why) = doctor::test_refusal(scenario, &plan.faults.needs()) {
         return Err(Refused(why).into());
@@ -175,7 +178,7 @@ async fn ask(
 /// Injects and heals the faults one after the other. The nodes must be ready again after each.
 async fn inject(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress, tried: &mut Tried) {
     let nemesis = run::nemesis(trial, journal, clock, progress);
-    for step in &trial.plan.full_schedule.steps {
+    for step in &trial.plan.schedule.steps {
         let schedule = Schedule { steps: vec![step.clone()], one_at_a_time: true };
         tried.faults.extend(nemesis.run_any(&schedule, clock.now(), CancellationToken::new()).await);
         let ready = run::all_ready(&trial.defendant, &trial.adapter, trial.plan.scenario.bounds.heal.0).await;

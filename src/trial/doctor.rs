@@ -7,8 +7,10 @@
 //! ```
 //! The same answers, in the same words, refuse a plan that asks for more.
 
+#[doc(hidden)]
+pub use crate::compat::functions::machine_refusal as refusal;
 use crate::{
-    scenario::{ClusterSpec, On, Scenario, triggers},
+    scenario::{ClusterSection, Environment, Test, triggers},
     sim,
 };
 use hosts::{docker::compose::DATA_IS_ITS_OWN, kubernetes, machine, processes::NO_TWINS, trap};
@@ -47,22 +49,22 @@ pub struct Kind {
 /// Looks at this machine, trying what has to be tried.
 pub fn examine() -> Vec<Kind> {
     let here = Here::default();
-    let kind = |on: On| Kind {
+    let kind = |on: Environment| Kind {
         name: on.to_string(),
         answers: Capability::ALL.iter().map(|(capability, _)| here.answer(on, *capability)).collect(),
     };
-    [On::Process, On::Netns, On::Docker, On::Ssh].map(kind).into()
+    [Environment::Process, Environment::Netns, Environment::Docker, Environment::Ssh].map(kind).into()
 }
 
 /// What a cluster can do here, as far as that is known before anything is made.
-pub(crate) fn abilities(on: On) -> Set<Capability> {
+pub(crate) fn abilities(on: Environment) -> Set<Capability> {
     let here = Here::default();
     let can = |capability: &Capability| !matches!(here.answer(on, *capability), Answer::No(_));
     Capability::ALL.iter().map(|(capability, _)| *capability).filter(can).collect()
 }
 
 /// [`abilities`] for the cluster of a test.
-pub(crate) fn test_abilities(test: &Scenario) -> Set<Capability> {
+pub(crate) fn test_abilities(test: &Test) -> Set<Capability> {
     if test.kubernetes().is_none() {
         return abilities(test.cluster.on);
     }
@@ -70,22 +72,22 @@ pub(crate) fn test_abilities(test: &Scenario) -> Set<Capability> {
     all.filter(|capability| kubernetes::unsupported(*capability, test.is_attached()).is_none()).collect()
 }
 
-/// [`refusal`] for the cluster of a test.
-pub(crate) fn test_refusal(test: &Scenario, needs: &Set<Capability>) -> Option<String> {
+/// [`cluster_refusal`] for the cluster of a test.
+pub(crate) fn test_refusal(test: &Test, needs: &Set<Capability>) -> Option<String> {
     match test.kubernetes() {
         Some(_) => super::kubernetes::refusal(test, needs),
-        None => refusal(&test.cluster, needs),
+        None => cluster_refusal(&test.cluster, needs),
     }
 }
 
 /// Whether faults can be triggered by file system calls here, and if not, why.
-pub(crate) fn traps_files(on: On) -> Result<(), String> {
+pub(crate) fn traps_files(on: Environment) -> Result<(), String> {
     triggers::unsupported(&Trigger::CrashPoint, on)
         .map_or_else(trap::possible_for_files, |why| Err(why.to_owned()))
 }
 
 /// Why this machine cannot carry out a test, if that is known before anything is made.
-pub fn refusal(cluster: &ClusterSpec, needs: &Set<Capability>) -> Option<String> {
+pub(crate) fn cluster_refusal(cluster: &ClusterSection, needs: &Set<Capability>) -> Option<String> {
     let (here, on) = (Here::default(), cluster.on);
     if let Answer::No(why) = here.answer(on, Capability::Processes) {
         return Some(format!("`--on {on}` cannot be used here: {why}"));
@@ -119,13 +121,13 @@ impl Here {
         })
     }
 
-    fn answer(&self, on: On, capability: Capability) -> Answer {
+    fn answer(&self, on: Environment, capability: Capability) -> Answer {
         let limits = || Answer::No("CPU and memory limits need the Docker engine: use docker".to_owned());
-        if capability == Capability::Twin && !matches!(on, On::Process | On::Sim) {
+        if capability == Capability::Twin && !matches!(on, Environment::Process | Environment::Sim) {
             return Answer::No(NO_TWINS.to_owned());
         }
         match on {
-            On::Process => match capability {
+            Environment::Process => match capability {
                 // Members are stored with one address each, so all nodes must use the same.
                 Capability::Twin | Capability::Members => trap::possible().into(),
                 Capability::Loss | Capability::Scramble => Answer::No(
@@ -136,19 +138,19 @@ impl Here {
                 Capability::Cpu | Capability::Memory => limits(),
                 _ => self.data(capability).into(),
             },
-            On::Netns => match (self.tried("netns", machine::namespaces), capability) {
+            Environment::Netns => match (self.tried("netns", machine::namespaces), capability) {
                 (Err(why), _) => Answer::No(why),
                 (Ok(()), Capability::Cpu | Capability::Memory) => limits(),
                 (Ok(()), _) => self.packets_or_data(capability),
             },
-            On::Docker => match (self.tried("docker", machine::docker_nodes), capability) {
+            Environment::Docker => match (self.tried("docker", machine::docker_nodes), capability) {
                 (Err(why), _) => Answer::No(why),
                 // Clocks are set from a container that may trace, so that the tester need not be
                 // root.
                 (Ok(()), Capability::Clock) => machine::clocks_are_known().into(),
                 (Ok(()), _) => self.packets_or_data(capability),
             },
-            On::Ssh => match machine::ssh() {
+            Environment::Ssh => match machine::ssh() {
                 Err(why) => Answer::No(why),
                 Ok(()) => match capability {
                     Capability::Processes => Answer::Yes,
@@ -156,7 +158,8 @@ impl Here {
                     _ => Answer::Theirs,
                 },
             },
-            On::Sim => sim::supports(capability).into(),
+            Environment::Kubernetes => kubernetes::unsupported(capability, false).map_or(Answer::Theirs, |why| Answer::No(why.to_owned())),
+            Environment::Sim => sim::supports(capability).into(),
         }
     }
 
@@ -256,9 +259,9 @@ mod tests {
 
     #[test]
     fn what_a_kind_never_can_is_refused_with_a_reason() {
-        let cluster = ClusterSpec::default();
-        assert_eq!(refusal(&cluster, &[Capability::Cut].into()), None);
-        let why = refusal(&cluster, &[Capability::Cut, Capability::Loss].into()).unwrap();
+        let cluster = ClusterSection::default();
+        assert_eq!(cluster_refusal(&cluster, &[Capability::Cut].into()), None);
+        let why = cluster_refusal(&cluster, &[Capability::Cut, Capability::Loss].into()).unwrap();
         assert!(why.contains("packet loss") && why.contains("TCP proxies"), "{why}");
     }
 

@@ -2,7 +2,7 @@
 
 use crate::{
     exit::Refused,
-    scenario::{Scenario, plan::TestPlan, system::RunContext},
+    scenario::{Test, plan::RunPlan, system::RunContext},
 };
 use hosts::kubernetes::{self, Deployment, Nodes, Selection};
 use nemesis::{Capability, NodeName};
@@ -13,7 +13,7 @@ use std::time::Duration;
 const MARGIN: Duration = Duration::from_secs(1800);
 
 /// Why no pod can do what a test needs.
-pub(super) fn refusal(test: &Scenario, needs: &Set<Capability>) -> Option<String> {
+pub(super) fn refusal(test: &Test, needs: &Set<Capability>) -> Option<String> {
     Capability::ALL.iter().filter(|(capability, _)| needs.contains(capability)).find_map(
         |(capability, what)| {
             let why = kubernetes::unsupported(*capability, test.is_attached())?;
@@ -23,7 +23,7 @@ pub(super) fn refusal(test: &Scenario, needs: &Set<Capability>) -> Option<String
 }
 
 /// `None` if the plan runs elsewhere.
-pub(super) fn deployment(plan: &TestPlan) -> Option<Deployment> {
+pub(super) fn deployment(plan: &RunPlan) -> Option<Deployment> {
     let test = &plan.scenario;
     let (keys, image, roles) = (test.kubernetes()?, test.tribunal_image()?, test.roles());
     let groups: Vec<(Option<&hosts::Role>, Vec<NodeName>)> = match &roles[..] {
@@ -51,23 +51,23 @@ pub(super) fn deployment(plan: &TestPlan) -> Option<Deployment> {
     let lifetime = bounds.iter().map(|bound| bound.0).sum::<Duration>() + MARGIN;
     let mut deployment = Deployment::new(keys.kubectl()?, image.to_owned(), nodes, lifetime);
     deployment.relay = keys.relay;
-    let bounds = test.system.extensions.names_bounds;
+    let bounds = test.context.names_bounds;
     if bounds.set_up {
         deployment.start = test.bounds.set_up.0;
     }
     (deployment.heal, deployment.extends_heal) = (test.bounds.heal.0, !bounds.heal);
-    deployment.faults = plan.faults.kinds().into_iter().collect();
+    deployment.faults = plan.faults.built_in().kinds().into_iter().collect();
     deployment.needs = plan.faults.needs();
-    deployment.deletes_pods = plan.full_plan.custom().any(|fault| test.deletes_pods_as(&fault.fault));
+    deployment.deletes_pods = plan.faults.custom().any(|fault| test.deletes_pods_as(&fault.fault));
     let known = test.faults(&RunContext::default()).ok()?;
-    let mut custom = plan.full_plan.custom().filter_map(|planned| known.get(&planned.fault)?.part.custom());
+    let mut custom = plan.faults.custom().filter_map(|planned| known.get(&planned.fault)?.part.custom());
     deployment.replaces_pods = custom.any(|fault| fault.takes_down());
     Some(deployment)
 }
 
 /// Asks the cluster whether it would allow a plan, and changes nothing. Returns a line for each pod that
 /// the run would create or touch: none if it runs elsewhere.
-pub(crate) async fn check(plan: &TestPlan) -> Result<Vec<String>, Refused> {
+pub(crate) async fn check(plan: &RunPlan) -> Result<Vec<String>, Refused> {
     let Some(deployment) = deployment(plan) else { return Ok(vec![]) };
     refusal(&plan.scenario, &deployment.needs).map_or(Ok(()), |why| Err(Refused(why)))?;
     deployment.check().await.map_err(Refused)
@@ -79,7 +79,7 @@ pub(super) fn as_refusal(error: anyhow::Error) -> anyhow::Error {
 }
 
 /// The existing pods of a test, for its report.
-pub(super) fn attached(test: &Scenario) -> Option<String> {
+pub(super) fn attached(test: &Test) -> Option<String> {
     let keys = test.kubernetes()?;
     let role = test.roles().into_iter().find(|role| role.clients).map(|role| role.name);
     Some(format!("pods `{}` of {}", keys.attach.as_ref()?.of(role.as_deref())?, keys.kubectl()?))

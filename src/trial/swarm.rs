@@ -9,9 +9,13 @@
 //! always there hides what only others show.
 
 use crate::{
-    scenario::{ANY, Bounds, ClusterSpec, Load, NemesisSpec, On, Scenario, plan::stream},
+    installed,
+    scenario::{
+        ANY, BoundsSection, ClusterSection, Environment, LoadSection, NemesisSection, Test, WorkloadSection,
+        plan::stream,
+    },
     sim,
-    systems::{Protocol, SystemSpec},
+    systems::{Bundled, Protocol},
     trial::doctor,
 };
 use checkers::ReadMode;
@@ -19,7 +23,7 @@ use nemesis::{Capability, Fault, FaultKind, Lane, LinkShape, Plan, Range, Span};
 use rand::{RngExt, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
 use std::sync::LazyLock;
-use workloads::{Mix, WorkloadSpec};
+use workloads::Mix;
 
 /// The fault plans that ship with the program.
 static PLANS: LazyLock<Vec<Plan>> =
@@ -52,7 +56,7 @@ pub(crate) fn shipped_faults() -> impl Iterator<Item = &'static Fault> {
 }
 
 /// Makes clients repeat unanswered operations, early and often.
-pub(crate) fn retry(load: &mut Load) {
+pub(crate) fn retry(load: &mut LoadSection) {
     (load.op_timeout, load.attempt_timeout, load.retries) = (Span::ms(3_000), Span::ms(200), 12);
 }
 
@@ -77,8 +81,8 @@ pub(crate) fn one_of<T: Clone>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
 /// The test of a seed, with a plan that can be carried out there. Real nodes need seconds to come
 /// back: there a random fault waits until the one before it is healed, so that a majority serves
 /// most of the time.
-pub(crate) fn draw(seed: u64, on: On) -> Scenario {
-    let able = (on != On::Sim).then(|| doctor::abilities(on));
+pub(crate) fn draw(seed: u64, on: Environment) -> Test {
+    let able = (on != Environment::Sim).then(|| doctor::abilities(on));
     let can = |plan: &Plan| match &able {
         Some(able) => plan.needs().is_subset(able),
         None => sim::unsimulated(plan).is_none(),
@@ -86,50 +90,50 @@ pub(crate) fn draw(seed: u64, on: On) -> Scenario {
     let rng = &mut stream(seed, ANY);
     let protocol = one_of(rng, &PROTOCOLS);
     let basic = protocol == Protocol::BasicPaxos;
-    let cluster = ClusterSpec { on, nodes: one_of(rng, &[3, 5, 5]), ..ClusterSpec::default() };
-    let system = SystemSpec {
+    let cluster = ClusterSection { on, nodes: one_of(rng, &[3, 5, 5]), ..ClusterSection::default() };
+    let system = Bundled {
         protocol,
         lease: one_of(rng, &[300, 600, 600, 1500].map(Span::ms)),
         learners: u32::from(protocol.has_learners() && rng.random_ratio(1, 6)),
-        ..SystemSpec::default()
+        ..Bundled::default()
     };
     let (snapshot_every, keep) = one_of(rng, &[(40, 5), (40, 5), (system.snapshot_every, system.keep)]);
     let modes = [ReadMode::Default, ReadMode::Default, ReadMode::ReadIndex, ReadMode::Quorum];
-    let workload = WorkloadSpec {
+    let workload = WorkloadSection {
         keys: rng.random_range(3..=6),
         // Each key is read at each node in the end, and five proposers that meet are slow.
         ops_per_key: one_of(rng, if basic { &[50, 120][..] } else { &[4, 50, 120, 200] }),
         mix: one_of(rng, &MIXES),
         read_mode: one_of(rng, &modes),
-        ..WorkloadSpec::default()
+        ..WorkloadSection::default()
     };
     // Five proposers that meet on slow links answer none of those who ask again each second.
     let repeats = !basic && rng.random_ratio(1, 3);
-    let mut load = Load {
+    let mut load = LoadSection {
         clients: one_of(rng, &[6, 10, 20]),
         rate: if basic { 16.0 } else { one_of(rng, &[60.0, 200.0, 300.0, 500.0]) },
         time_limit: Span::ms(12_000),
         op_timeout: if basic || repeats { Span::ms(3_000) } else { one_of(rng, &[700, 1_000].map(Span::ms)) },
         attempt_timeout: Span::ms(200),
-        ..Load::default()
+        ..LoadSection::default()
     };
     if repeats {
         retry(&mut load);
     }
     // On slow links thousands of final reads take minutes if each needs a slot of the log.
     let logs_reads = basic || matches!(protocol, Protocol::FastPaxos | Protocol::Bft);
-    let mut scenario = Scenario {
+    let mut scenario = Test {
         name: ANY.to_owned(),
         fail_fast: true,
         cluster,
-        system: SystemSpec { snapshot_every, keep, ..system },
+        system: Bundled { snapshot_every, keep, ..system }.into(),
         workload,
         load,
-        bounds: Bounds {
+        bounds: BoundsSection {
             final_reads: Span::ms(if logs_reads { 600_000 } else { 30_000 }),
-            ..Bounds::default()
+            ..BoundsSection::default()
         },
-        ..Scenario::default()
+        ..installed::default_test()
     };
     let mut plan = faults(rng, &|plan| {
         can(plan)
@@ -137,10 +141,10 @@ pub(crate) fn draw(seed: u64, on: On) -> Scenario {
             && (scenario.system.definition().tolerates(nemesis::FaultKind::Wipe, &scenario).is_ok()
                 || !plan.kinds().contains(&FaultKind::Wipe))
     });
-    plan.one_at_a_time |= on != On::Sim && !plan.lanes.is_empty();
-    scenario.nemesis = NemesisSpec::Inline(Box::new(plan));
-    scenario.system.extensions.drawn = true;
-    scenario.system.extensions.drawn_plan = Some(scenario.nemesis.clone());
+    plan.one_at_a_time |= on != Environment::Sim && !plan.lanes.is_empty();
+    scenario.nemesis = NemesisSection::of(&plan.into_any());
+    scenario.context.drawn = true;
+    scenario.context.drawn_plan = Some(scenario.nemesis.clone());
     scenario
 }
 
@@ -174,17 +178,17 @@ fn faults(rng: &mut ChaCha8Rng, can: &dyn Fn(&Plan) -> bool) -> Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::plan::TestPlan;
+    use crate::scenario::plan::RunPlan;
 
     #[test]
     fn whatever_is_drawn_can_be_run_and_is_drawn_again() {
         let mut kinds = std::collections::BTreeSet::new();
         for seed in 0..500 {
-            let drawn = draw(seed, On::Sim);
-            assert_eq!(drawn, draw(seed, On::Sim));
+            let drawn = draw(seed, Environment::Sim);
+            assert_eq!(drawn, draw(seed, Environment::Sim));
             assert_eq!(drawn.mistake().or_else(|| drawn.bundled_mistake()), None, "seed {seed}");
-            let plan = TestPlan::new(&drawn, seed).unwrap_or_else(|e| panic!("seed {seed}: {e}"));
-            assert_eq!(sim::refusal(&plan), None, "seed {seed}");
+            let plan = RunPlan::new(&drawn, seed).unwrap_or_else(|e| panic!("seed {seed}: {e}"));
+            assert_eq!(sim::unsupported(&plan), None, "seed {seed}");
             kinds.extend(plan.faults.kinds());
         }
         assert!(kinds.len() >= 18, "{kinds:?}");

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     analysis::{finding, judge, program::Program},
     runner::progress,
-    scenario::Bounds,
+    scenario::BoundsSection,
 };
 use anyhow::{Context, Result, anyhow};
 use checkers::{
@@ -38,7 +38,8 @@ pub(super) fn check(
         Some(run) => request.for_run(run)?,
         None => request.for_history(&loaded, &test)?,
     };
-    let bounds = Bounds { check: args.time_limit, check_memory_mb: args.memory, ..Bounds::default() };
+    let bounds =
+        BoundsSection { check: args.time_limit, check_memory_mb: args.memory, ..BoundsSection::default() };
     let context = run.as_ref().and_then(|run| run.context(&history.header.nodes));
     let mut verdicts = Vec::new();
     for choice in &choices {
@@ -48,7 +49,7 @@ pub(super) fn check(
             continue;
         }
         let bar = progress::of_work(&format!("checking {} operations", operations.len()), None);
-        let mut verdict = judge::bounded(&*checker, history, &bounds);
+        let mut verdict = judge::check_within(&*checker, history, &bounds);
         bar.finish_and_clear();
         if foreign && !request.has_initial && verdict.validity == Validity::Invalid {
             match valid_from_zero(choice, history, &bounds) {
@@ -91,7 +92,7 @@ pub(super) fn check(
     if test.passed == Some(false) && verdicts.iter().all(|verdict| verdict.validity == Validity::Valid) {
         errln!("note: according to results.edn the test did not pass; Jepsen may have run further checkers");
         // Jepsen fails a test in which some kind of operation never succeeded.
-        let stats = judge::bounded(&properties::stats(), history, &bounds);
+        let stats = judge::check_within(&properties::stats(), history, &bounds);
         if request.entry.is_none() && stats.stats.iter().any(|(f, counts)| f != "crash" && counts["ok"] == 0)
         {
             verdicts.push(stats);
@@ -108,7 +109,7 @@ fn is_vacuous(choice: &Choice, operations: Operations<'_>) -> bool {
 }
 
 /// The verdict for keys that start at 0, if 0 is read and that verdict is valid.
-fn valid_from_zero(choice: &Choice, history: &History, bounds: &Bounds) -> Option<Verdict> {
+fn valid_from_zero(choice: &Choice, history: &History, bounds: &BoundsSection) -> Option<Verdict> {
     let zero = Value::Int(0);
     let reads_zero = |outcome| match outcome {
         OpOutcome::Ok(Ret::Value(value)) => value == zero,
@@ -123,8 +124,8 @@ fn valid_from_zero(choice: &Choice, history: &History, bounds: &Bounds) -> Optio
     let mut choice = choice.clone();
     choice.settings.initial = zero;
     // A hint must not hold up the verdict.
-    let bounds = Bounds { check: bounds.check.min(nemesis::Span::ms(5_000)), ..bounds.clone() };
-    Some(judge::bounded(&*choice.build().ok()?, history, &bounds))
+    let bounds = BoundsSection { check: bounds.check.min(nemesis::Span::ms(5_000)), ..bounds.clone() };
+    Some(judge::check_within(&*choice.build().ok()?, history, &bounds))
         .filter(|verdict| verdict.validity == Validity::Valid)
 }
 

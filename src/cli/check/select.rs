@@ -5,6 +5,7 @@ use super::{jepsen::JepsenTest, stored::StoredRun};
 use crate::{
     analysis::judge,
     diagnostic::did_you_mean,
+    installed,
     scenario::registry::{self, CheckerFactory, Registry},
 };
 use anyhow::{Result, anyhow, bail};
@@ -122,7 +123,7 @@ fn not_found(what: &str, name: &str, known: &[&str]) -> anyhow::Error {
 }
 
 pub(super) fn entry(name: &str) -> Result<&'static Entry> {
-    Registry::installed().checkers.find(name).map_err(anyhow::Error::msg)
+    installed::registry().checkers.find(name).map_err(anyhow::Error::msg)
 }
 
 impl Flags {
@@ -164,7 +165,7 @@ impl Flags {
     fn checker_and_model(&self) -> Result<(Option<&'static Entry>, Option<&'static Model>)> {
         let checker = self.checker.as_deref().map(entry).transpose()?;
         let Some(name) = self.model.as_deref() else { return Ok((checker, None)) };
-        let Registry { models, checkers, .. } = &**Registry::installed();
+        let Registry { models, checkers, .. } = &**installed::registry();
         if let Some(model) = models.get(name) {
             return Ok((checker.or(checkers.get(LINEARIZABLE)), Some(model)));
         }

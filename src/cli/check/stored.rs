@@ -3,8 +3,9 @@
 use super::input::Input;
 use crate::{
     analysis::finding,
-    scenario::{Scenario, TestFile, plan::TestPlan},
-    systems::EVENTUAL,
+    installed,
+    scenario::{Test, plan::RunPlan},
+    systems::{Bundled, EVENTUAL, declared::Declared},
 };
 use anyhow::{Context, Result, bail};
 use checkers::{Header, Validity, Verdict, transactions::ConsistencyModel};
@@ -14,7 +15,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 /// A stored run.
 pub(super) struct StoredRun {
     /// The parts of its test that choose checkers: workload, system and bounds.
-    pub(super) plan: TestPlan,
+    pub(super) plan: RunPlan,
     results: PathBuf,
 }
 
@@ -35,7 +36,7 @@ impl StoredRun {
         let text =
             std::fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
         // Not validated as a whole: the programs and files that it names may be gone.
-        let scenario = TestFile::parse(&file.to_string_lossy(), &text).map(|test| test.scenario);
+        let scenario = installed::file(&file.to_string_lossy(), &text).map(|test| test.scenario);
         // Next to a single file there may be an unrelated test.
         if !input.whole_run && !scenario.as_ref().is_ok_and(|scenario| scenario.seed == Some(header.seed)) {
             return Ok(None);
@@ -43,16 +44,18 @@ impl StoredRun {
         let scenario = scenario
             .with_context(|| format!("cannot tell what the run tested (to ignore that, check {input})"))?;
         let mistake = scenario.workload_mistake();
-        let Scenario { workload, mut system, bounds, .. } = scenario;
-        let claim =
-            system.declared().map_or(system.claims().map(Ok), |declared| declared.claims()).transpose();
+        let Test { workload, mut system, bounds, context, .. } = scenario;
+        let claim = system
+            .get::<Declared>()
+            .map_or(system.claims().map(Ok), |declared| declared.claims())
+            .transpose();
         let unknown = |claim: String| (claim != EVENTUAL).then(|| claim.parse::<ConsistencyModel>().err())?;
         if let Some(mistake) = mistake.or(claim.map_or_else(Some, |claim| unknown(claim?))) {
             bail!("in {}: {mistake}", file.display());
         }
-        system.learners = 0;
-        let scenario = Scenario { workload, system, bounds, ..Scenario::default() };
-        let plan = TestPlan::with(&scenario, nemesis::Plan::default(), header.seed);
+        system.edit(|bundled: &mut Bundled| bundled.learners = 0);
+        let scenario = Test { workload, system, bounds, context, ..Test::default() };
+        let plan = RunPlan::with(&scenario, nemesis::Plan::default(), header.seed);
         Ok(Some(StoredRun { plan, results: file.with_file_name("results.json") }))
     }
 

@@ -10,13 +10,17 @@ mod matrix;
 
 use crate::{
     cli::{Failure, OrArguments, batch, interrupts, runtime},
-    exit,
-    scenario::{NemesisSpec, On, Scenario, TESTS, limits::SEEDS_EACH},
-    sim::bugs::{BugInfo, catalogue, find, scenario},
-    trial::{Options, run_test},
+    exit, installed,
+    scenario::{Environment, NemesisSection, TESTS, Test, limits::SEEDS_EACH},
+    sim::bugs::{BugInfo, catalogue, find, revealing_test},
+    trial::{Options, execute},
 };
 use anyhow::Result;
 use checkers::Validity;
+use clap::{
+    ValueEnum,
+    builder::{PossibleValuesParser, TypedValueParser},
+};
 use std::{collections::BTreeSet, num::NonZeroUsize, path::PathBuf, time::Instant};
 
 /// Which bugs, and how often.
@@ -25,8 +29,8 @@ pub(in crate::cli) struct Args {
     /// Only these bugs (all if none is named)
     bugs: Vec<String>,
     /// Where the nodes run
-    #[arg(long)]
-    on: Option<On>,
+    #[arg(long, value_parser = without_kubernetes())]
+    on: Option<Environment>,
     /// Seeds per bug [default: 30; 10 with --matrix]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=SEEDS_EACH))]
     seeds: Option<u64>,
@@ -51,7 +55,7 @@ pub(in crate::cli) struct Args {
 struct Job {
     row: String,
     bug: bool,
-    scenario: Scenario,
+    scenario: Test,
     /// How many seeds it may take to find a violation: under its own plan, then under `storm`.
     tries: [u64; 2],
 }
@@ -87,7 +91,7 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
             jobs.push(Job {
                 row: bug.name.to_owned(),
                 bug: true,
-                scenario: scenario(bug, true, seed)?,
+                scenario: revealing_test(bug, true, seed)?,
                 tries,
             });
         }
@@ -97,13 +101,18 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
         let row = format!("{} + {}", bug.workload, bug.plan);
         if plans.insert(row.clone()) {
             for seed in seeds(controls) {
-                jobs.push(Job { row: row.clone(), bug: false, scenario: scenario(bug, false, seed)?, tries });
+                jobs.push(Job {
+                    row: row.clone(),
+                    bug: false,
+                    scenario: revealing_test(bug, false, seed)?,
+                    tries,
+                });
             }
         }
     }
     if args.bugs.is_empty() {
         for seed in seeds(controls) {
-            let scenario = Scenario { seed: Some(seed), ..Scenario::load(TESTS[0].0)? };
+            let scenario = Test { seed: Some(seed), ..installed::load(TESTS[0].0)? };
             jobs.push(Job { row: "default".to_owned(), bug: false, scenario, tries });
         }
     }
@@ -135,6 +144,13 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
     Ok(if right { exit::VALID } else { exit::INVALID })
 }
 
+/// Kubernetes needs flags that this command does not have.
+fn without_kubernetes() -> impl TypedValueParser<Value = Environment> {
+    let others = Environment::value_variants().iter().filter(|on| **on != Environment::Kubernetes);
+    PossibleValuesParser::new(others.filter_map(ValueEnum::to_possible_value))
+        .try_map(|name| Environment::from_str(&name, false))
+}
+
 async fn run_all(jobs: Vec<Job>, options: &Options, at_once: usize) -> Result<Vec<Outcome>> {
     let total = jobs.len();
     let work = |job| {
@@ -159,7 +175,7 @@ async fn run_all(jobs: Vec<Job>, options: &Options, at_once: usize) -> Result<Ve
 
 async fn one(mut job: Job, options: &Options) -> Outcome {
     let start = Instant::now();
-    let mut result = run_test(&job.scenario, options).await;
+    let mut result = execute(&job.scenario, options).await;
     for tried in 1..job.tries.iter().sum() {
         if *options.interrupt.borrow()
             || result.as_ref().is_ok_and(|results| results.valid == Validity::Invalid)
@@ -167,10 +183,10 @@ async fn one(mut job: Job, options: &Options) -> Outcome {
             break;
         }
         if tried == job.tries[0] {
-            job.scenario.nemesis = NemesisSpec::Named("storm".to_owned());
+            job.scenario.nemesis = NemesisSection::Named("storm".to_owned());
         }
         job.scenario.seed = job.scenario.seed.map(|seed| seed.wrapping_add(1));
-        result = run_test(&job.scenario, options).await;
+        result = execute(&job.scenario, options).await;
     }
     let seconds = start.elapsed().as_secs_f64();
     let (validity, note) = match result {

@@ -10,11 +10,11 @@
 use super::paths::{Protocols, protocols};
 use crate::{
     cli::{Failure, OrArguments},
-    exit,
+    exit, installed,
     report::columns::table,
-    scenario::{NemesisSpec, Scenario},
+    scenario::{NemesisSection, Test},
     sim::seeds,
-    systems::{Lie, Protocol},
+    systems::{Bundled, Lie, Protocol},
 };
 use anyhow::Result;
 use checkers::Validity;
@@ -101,12 +101,11 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
     Ok(exit::worst(codes))
 }
 
-fn test(args: &Args, lie: Lie, protocol: Protocol) -> Result<Scenario> {
-    let mut test = Scenario::load("hunt")?;
-    test.system.protocol = protocol;
-    test.system.lies = [("n1".to_owned(), lie)].into();
+fn test(args: &Args, lie: Lie, protocol: Protocol) -> Result<Test> {
+    let mut test = installed::load("hunt")?;
+    test.system.edit(|s: &mut Bundled| (s.protocol, s.lies) = (protocol, [("n1".to_owned(), lie)].into()));
     test.cluster.nodes = args.nodes;
-    test.nemesis = NemesisSpec::Named(args.plan.clone());
+    test.nemesis = NemesisSection::Named(args.plan.clone());
     (test.load.rate, test.load.time_limit) = (100.0, nemesis::Span::ms(10_000));
     crate::cli::sim::simulable(test)
 }
@@ -116,7 +115,7 @@ fn judge(args: &Args, lie: Lie, protocol: Protocol) -> Result<Cell, Failure> {
     let test = test(args, lie, protocol).or_arguments()?;
     let (mut next, mut stood_still, mut told) = (1, 0, 0);
     while next <= args.seeds {
-        let all = seeds::run(&|_| Ok(test.clone()), next..=args.seeds, args.jobs.get(), None, &|_| ())?;
+        let all = seeds::summarise(&|_| Ok(test.clone()), next..=args.seeds, args.jobs.get(), None, &|_| ())?;
         told += all.lies;
         let Some((seed, judged)) = all.first else { break };
         if judged.validity() == Validity::Invalid {

@@ -9,15 +9,15 @@
 
 use crate::{
     cli::{Failure, OrArguments},
-    exit,
+    exit, installed,
     report::columns::{paragraph, table},
-    scenario::{NemesisSpec, Scenario, plan::TestPlan},
+    scenario::{NemesisSection, Test, plan::RunPlan},
     sim::{
         self,
         cluster::{self, Outage},
         seeds,
     },
-    systems::{Level, Repair, Stamps},
+    systems::{Bundled, Level, Repair, Stamps},
 };
 use anyhow::Result;
 use checkers::{Entry, Settings, Validity, Verdict};
@@ -122,10 +122,10 @@ fn calm() -> String {
 }
 
 /// A test of three copies.
-fn test(args: &Args, name: &str, repairs: &[Repair]) -> Result<Scenario> {
-    let mut test = Scenario::load(name)?;
-    test.system.repair = Some(repairs.to_vec());
-    test.nemesis = NemesisSpec::Named(args.plan.clone());
+fn test(args: &Args, name: &str, repairs: &[Repair]) -> Result<Test> {
+    let mut test = installed::load(name)?;
+    test.system.edit(|s: &mut Bundled| s.repair = Some(repairs.to_vec()));
+    test.nemesis = NemesisSection::Named(args.plan.clone());
     test.fail_fast = false;
     (test.load.rate, test.load.time_limit) = (100.0, nemesis::Span::ms(8_000));
     Ok(test)
@@ -134,14 +134,12 @@ fn test(args: &Args, name: &str, repairs: &[Repair]) -> Result<Scenario> {
 /// What checkers say of each run.
 fn judged(
     args: &Args,
-    test: &Scenario,
-    plan: &(dyn Fn(u64) -> Result<TestPlan> + Sync),
+    test: &Test,
+    plan: &(dyn Fn(u64) -> Result<RunPlan> + Sync),
     names: &[&str],
 ) -> Result<Vec<Vec<Verdict>>> {
-    let settings = Settings {
-        stand_still_ns: Some(test.bounds.stand_still.ns()),
-        ..test.workload.workload().settings()
-    };
+    let settings =
+        Settings { stand_still_ns: Some(test.bounds.stand_still.ns()), ..test.workload().settings() };
     let checker = |name: &&str| Entry::find(name).expect("it is one of the registry").build(&settings);
     let checkers = names.iter().map(checker).collect::<Result<Vec<_>, _>>().map_err(anyhow::Error::msg)?;
     seeds::each(plan, args.seeds, args.jobs.get(), &|run| {
@@ -158,7 +156,7 @@ fn agreement(args: &Args) -> Result<String> {
     let mut rows = Vec::new();
     for (name, repairs) in [("none", &[][..])].into_iter().chain(KINDS) {
         let test = test(args, "eventual-notes", repairs)?;
-        let runs = judged(args, &test, &|seed| TestPlan::new(&test, seed), &["convergence"])?;
+        let runs = judged(args, &test, &|seed| RunPlan::new(&test, seed), &["convergence"])?;
         let verdicts: Vec<&Verdict> = runs.iter().flatten().collect();
         let differ = verdicts.iter().filter(|verdict| verdict.validity != Validity::Valid).count();
         let took = |verdict: &&&Verdict| verdict.stats.get("converged")?["since_healed_at_most_ns"].as_u64();
@@ -213,15 +211,15 @@ fn guarantees(args: &Args) -> Result<String> {
         let mut row = vec![name.to_owned()];
         for (test_name, checkers) in [("hunt-eventual", &REGISTER[..]), ("eventual", &COPIES)] {
             let mut test = test(args, test_name, &repairs)?;
-            test.system.stamps = None;
-            let mut faults = test.plan().map_err(anyhow::Error::msg)?;
+            test.system.edit(|s: &mut Bundled| s.stamps = None);
+            let mut faults = test.plan().map_err(anyhow::Error::msg)?.built_in();
             faults.steps.extend(serde_yaml::from_str::<Option<Vec<_>>>(clocks)?.unwrap_or_default());
-            test.system.stamps = Some(stamps);
             (test.load.clients, test.load.rate) = (6, 300.0);
-            (test.system.write_level, test.system.read_level) = (Some(write), Some(read));
-            test.system.roaming = Some(true);
-            test.system.forgetful = Some(name.ends_with("forget timestamps"));
-            let plan = |seed| Ok(TestPlan::with(&test, faults.clone(), seed));
+            test.system.edit(|s: &mut Bundled| {
+                (s.stamps, s.write_level, s.read_level) = (Some(stamps), Some(write), Some(read));
+                (s.roaming, s.forgetful) = (Some(true), Some(name.ends_with("forget timestamps")));
+            });
+            let plan = |seed| Ok(RunPlan::with(&test, faults.clone(), seed));
             let runs = judged(args, &test, &plan, checkers)?;
             let invalid = |i: usize| runs.iter().filter(|run| run[i].validity == Validity::Invalid).count();
             row.extend((0..checkers.len()).map(|i| invalid(i).to_string()));

@@ -9,11 +9,11 @@
 
 use crate::{
     cli::{Failure, OrArguments},
-    exit,
+    exit, installed,
     report::columns::table,
-    scenario::{NemesisSpec, Scenario, plan::TestPlan},
+    scenario::{NemesisSection, plan::RunPlan},
     sim::{self, seeds},
-    systems::Style,
+    systems::{Bundled, Style},
 };
 use anyhow::Result;
 use checkers::{Entry, Op, OpOutcome, Settings, Validity};
@@ -83,13 +83,13 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
 
 /// Six accounts in three groups, eight clients: they meet all the time.
 fn run(args: &Args, style: Style, plan: &str) -> Result<Seen> {
-    let mut test = Scenario::load("bank-saga")?;
-    test.system.style = Some(style);
-    test.nemesis = NemesisSpec::Named(plan.to_owned());
+    let mut test = installed::load("bank-saga")?;
+    test.system.edit(|s: &mut Bundled| s.style = Some(style));
+    test.nemesis = NemesisSection::Named(plan.to_owned());
     let test = crate::cli::sim::simulable(test)?;
     let judge = Entry::find("final-bank").expect("it is one of the registry");
     let judge = judge.build(&Settings::default()).map_err(anyhow::Error::msg)?;
-    let runs = seeds::each(&|seed| TestPlan::new(&test, seed), args.seeds, args.jobs.get(), &|run| {
+    let runs = seeds::each(&|seed| RunPlan::new(&test, seed), args.seeds, args.jobs.get(), &|run| {
         let verdict = judge.check(&run.history, &sim::budget());
         let count = |field: &str| verdict.stats.get(field).and_then(serde_json::Value::as_u64).unwrap_or(0);
         let mut seen = Seen {

@@ -6,10 +6,10 @@ use crate::{
     diagnostic::Diagnostic,
     exit,
     scenario::{
-        Scenario,
+        Test,
         zoo::{Exhibit, ZOO},
     },
-    trial::{Options, run_test},
+    trial::{Options, execute},
 };
 use anyhow::Result;
 use checkers::Validity;
@@ -98,9 +98,9 @@ async fn verdicts(
         let line = ["run", exhibit.name, "--seed", &number].into_iter().chain(flags.iter().copied());
         tests.push(run::resolve(&Run::try_parse_from(line)?.args, seed).or_arguments()?);
     }
-    let work = |test: Scenario| {
+    let work = |test: Test| {
         let options = options.clone();
-        async move { run_test(&test, &options).await }
+        async move { execute(&test, &options).await }
     };
     let told = |results: &anyhow::Result<Results>| {
         if let Ok(r) = results {

@@ -1,6 +1,6 @@
 //! A test file for the services of a Compose file.
 
-use crate::scenario::{TestFile, compose};
+use crate::{installed, scenario::compose};
 use anyhow::{Context, Result, bail};
 use hosts::docker::{
     compose::{USUAL_NAMES, files},
@@ -74,7 +74,7 @@ pub(super) fn test_file(
         );
     }
     let text = |path: &Path| [workload, &sections(path, &names, &clients), requests].concat();
-    let test = TestFile::parse("the test file", &text(file))?.with_defaults();
+    let test = installed::file("the test file", &text(file))?.with_defaults();
     if let Some(why) = test.mistake().or_else(|| test.bundled_mistake()) {
         bail!("the services of {} cannot be the nodes of a test: {why}", file.display());
     }

@@ -7,11 +7,10 @@ use crate::{
         settings::{self, apply_claim},
     },
     diagnostic::{Diagnostic, notice},
-    scenario::{
-        ANY, Environment, NemesisSpec, On, Scenario, TestFile, claims, legacy::STAND_INS, registry::Registry,
-    },
+    installed,
+    scenario::{ANY, Environment, NemesisSection, Test, TestFile, claims, legacy::STAND_INS},
     sim::bugs,
-    systems::BUNDLED,
+    systems::{BUNDLED, Bundled},
     trial::swarm,
 };
 use std::{path::Path, str::FromStr};
@@ -34,7 +33,7 @@ impl FromStr for Clients {
 
 /// The test that is taken if none is named.
 pub(super) fn default(args: &Args) -> &str {
-    let registry = Registry::installed();
+    let registry = installed::registry();
     // A drawn test varies the settings of the bundled cluster, so it suits no other system.
     let bundled =
         args.system.as_ref().map_or(registry.default_system().is_none(), |system| system == BUNDLED)
@@ -47,21 +46,21 @@ pub(super) fn default(args: &Args) -> &str {
 }
 
 /// The test that the arguments name, against the system that they name.
-pub(super) fn load(args: &Args, any: impl FnOnce() -> Scenario) -> Result<TestFile, Diagnostic> {
+pub(super) fn load(args: &Args, any: impl FnOnce() -> Test) -> Result<TestFile, Diagnostic> {
     let mut test = bugs::file_of(args.test.as_deref(), args.bug.as_deref(), default(args), any)?;
     let chosen = !test.scenario.system.is_bundled() || test.chooses_system();
     if let Some(system) = &args.system {
-        let system = TestFile::of_system(system)?;
+        let system = TestFile::of_system(system, installed::registry())?;
         let whole =
             args.test.is_none() && args.workload.is_none() && args.bug.is_none() && system.chooses_system();
         test = if whole { system } else { test.against(system)? };
     } else if test.use_default_system() {
         // Nodes that are not started here are not the tester's to break.
         if test.scenario.system.inspect().ports().is_empty() && args.test.is_none() {
-            test.scenario.nemesis = NemesisSpec::Named("none".to_owned());
+            test.scenario.nemesis = NemesisSection::Named("none".to_owned());
         }
     } else if !chosen && args.settings.bin.as_ref().is_some_and(|bin| !Path::new(bin).is_dir()) {
-        test = test.against(TestFile::of_system("maelstrom")?)?;
+        test = test.against(TestFile::of_system("maelstrom", installed::registry())?)?;
     }
     if let Some(workload) = &args.workload {
         test.set_workload(workload);
@@ -75,17 +74,17 @@ pub(super) fn configure(args: &Args, seed: u64) -> Result<TestFile, Diagnostic> 
     if let Some(file) = &args.compose {
         let c = &mut test.scenario.cluster;
         (c.compose, c.services) = (Some(file.clone()), args.service.clone());
-        test.set("cluster.on", Some(On::Docker), |s| &mut s.cluster.on);
+        test.set("cluster.on", Some(Environment::Docker), |s| &mut s.cluster.on);
         let alike = test.scenario.roles().is_empty();
         test.set("cluster.nodes", Some(args.service.len() as u32).filter(|n| alike && *n > 1), |s| {
             &mut s.cluster.nodes
         });
     }
-    test.set_environment(args.on);
+    test.set("cluster.on", args.on, |s| &mut s.cluster.on);
     test.set("cluster.nodes", args.nodes, |s| &mut s.cluster.nodes);
     args.kubernetes.apply(&mut test)?;
     for (name, value) in &args.option {
-        let options = &mut test.scenario.system.extensions.workload.options;
+        let options = &mut test.scenario.workload.options;
         *options = options.clone().with(name, value.clone());
     }
     apply_bundled(args, &mut test)?;
@@ -97,7 +96,7 @@ pub(super) fn configure(args: &Args, seed: u64) -> Result<TestFile, Diagnostic> 
     test.set("load.rate", args.rate, |s| &mut s.load.rate);
     test.set("load.time-limit", args.time_limit, |s| &mut s.load.time_limit);
     args.shape.apply(&mut test);
-    test.set("nemesis", args.nemesis.clone().map(NemesisSpec::Named), |s| &mut s.nemesis);
+    test.set("nemesis", args.nemesis.clone().map(NemesisSection::Named), |s| &mut s.nemesis);
     test.set("online", args.online.then_some(true), |s| &mut s.online);
     test.set("seed", args.seed.map(Some), |s| &mut s.seed);
     args.maelstrom.apply(&mut test)?;
@@ -105,7 +104,7 @@ pub(super) fn configure(args: &Args, seed: u64) -> Result<TestFile, Diagnostic> 
 }
 
 /// The test of a seed with the flags laid over it.
-pub(in crate::cli) fn resolve(args: &Args, seed: u64) -> Result<Scenario, Diagnostic> {
+pub(in crate::cli) fn resolve(args: &Args, seed: u64) -> Result<Test, Diagnostic> {
     let test = configure(args, seed)?;
     let scenario = test.finish()?;
     if args.stand_ins {
@@ -137,10 +136,10 @@ fn apply_bundled(args: &Args, test: &mut TestFile) -> Result<(), Diagnostic> {
             system.name
         )));
     }
-    test.set("system.protocol", args.protocol, |s| &mut s.system.protocol);
-    test.set("system.fsync", args.fsync, |s| &mut s.system.fsync);
-    test.set("system.bug", args.bug.clone().map(Some), |s| &mut s.system.bug);
-    test.set("system.learners", args.learners, |s| &mut s.system.learners);
+    test.set_in("system.protocol", args.protocol, |s: &mut Bundled| &mut s.protocol);
+    test.set_in("system.fsync", args.fsync, |s: &mut Bundled| &mut s.fsync);
+    test.set_in("system.bug", args.bug.clone().map(Some), |s: &mut Bundled| &mut s.bug);
+    test.set_in("system.learners", args.learners, |s: &mut Bundled| &mut s.learners);
     args.eventual.lay_over(test);
     Ok(())
 }

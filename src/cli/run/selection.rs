@@ -4,7 +4,8 @@ use super::{Args, Cell, resolve};
 use crate::{
     cli::{heading, settings::Settings},
     diagnostic::Diagnostic,
-    scenario::{ANY, Environment, Scenario, TestFile},
+    installed,
+    scenario::{ANY, Environment, TestFile},
     systems::Protocol,
 };
 use clap::{Args as _, FromArgMatches};
@@ -57,7 +58,7 @@ impl Selection {
         workload: Option<&str>,
     ) -> Result<Vec<(String, TestFile)>, Diagnostic> {
         let args = self.args(workload)?;
-        let matrix = resolve::load(&args, Scenario::default)?.scenario.matrix;
+        let matrix = resolve::load(&args, installed::default_test)?.scenario.matrix;
         let load = |cell: Cell| {
             Ok((cell.suffix.trim_start_matches('-').to_owned(), resolve::configure(&cell.args, 0)?))
         };

@@ -7,7 +7,7 @@ use crate::{
         pods::{Pods, Prepared, Request},
     },
     diagnostic::Diagnostic,
-    scenario::Scenario,
+    scenario::Test,
     shards::{
         campaign::{Campaign, Kind},
         record::{Entry, Recorder, within_store},
@@ -18,24 +18,19 @@ use std::time::Duration;
 
 impl Runs {
     /// The test of each cell with the first seed.
-    pub(super) fn first_tests(&self) -> Result<Vec<Scenario>, Diagnostic> {
+    pub(super) fn first_tests(&self) -> Result<Vec<Test>, Diagnostic> {
         (0..self.cells.len()).map(|cell| self.test((cell, *self.seeds.start()))).collect()
     }
 
     /// Starts the record of `--shard`.
-    pub(super) fn recorder(&self, args: &Args, tests: &[Scenario]) -> Result<Option<Recorder>> {
+    pub(super) fn recorder(&self, args: &Args, tests: &[Test]) -> Result<Option<Recorder>> {
         let Some(shard) = args.shard else { return Ok(None) };
         let campaign = Campaign::new(Kind::Run, shard.of, tests, &self.seeds, "");
         Recorder::start(&args.store, campaign, shard.number).map(Some)
     }
 
-    pub(super) fn for_pods<'a>(
-        &self,
-        pods: Pods,
-        args: &'a Args,
-        tests: &'a [Scenario],
-    ) -> Result<Prepared<'a>> {
-        let longest = |test: &Scenario| {
+    pub(super) fn for_pods<'a>(&self, pods: Pods, args: &'a Args, tests: &'a [Test]) -> Result<Prepared<'a>> {
+        let longest = |test: &Test| {
             let b = &test.bounds;
             let phases = [b.set_up, test.load.time_limit, b.heal, b.final_reads, b.check];
             phases.iter().fold(Duration::ZERO, |sum, phase| sum.saturating_add(phase.0))

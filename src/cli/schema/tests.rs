@@ -1,11 +1,14 @@
 //! The schema agrees with the parser.
 
 use super::*;
-use crate::scenario::{Scenario, TESTS, TestFile};
+use crate::{
+    installed,
+    scenario::{SystemSection, TESTS, Test},
+};
 use std::{collections::BTreeSet, sync::LazyLock};
 
 static VALIDATOR: LazyLock<jsonschema::Validator> =
-    LazyLock::new(|| jsonschema::draft7::new(&schema(Registry::built_in())).unwrap());
+    LazyLock::new(|| jsonschema::draft7::new(&schema(installed::built_in())).unwrap());
 
 fn errors(text: &str) -> Vec<String> {
     VALIDATOR.iter_errors(&serde_yaml::from_str(text).unwrap()).map(|error| error.to_string()).collect()
@@ -13,7 +16,7 @@ fn errors(text: &str) -> Vec<String> {
 
 /// Both the text and its stored form.
 fn assert_accepted(text: &str) {
-    let test = TestFile::parse("test", text).unwrap_or_else(|error| panic!("{text}: {error}"));
+    let test = installed::file("test", text).unwrap_or_else(|error| panic!("{text}: {error}"));
     for form in [text, &serde_yaml::to_string(&test.with_defaults()).unwrap()] {
         assert_eq!(errors(form), [""; 0], "{form}");
     }
@@ -25,7 +28,7 @@ fn all_known_tests_plans_and_systems_are_accepted() {
     for (_, plan) in nemesis::all_plans() {
         assert_accepted(&json!({"nemesis": serde_yaml::from_str::<Json>(plan).unwrap()}).to_string());
     }
-    for name in Registry::built_in().systems.names() {
+    for name in installed::built_in().systems.names() {
         assert_accepted(&format!("system: {name}"));
     }
     let mut pending = ["examples", "tests/compat"].map(std::path::PathBuf::from).to_vec();
@@ -103,7 +106,7 @@ fn schema_and_parser_reject_the_same_errors() {
         "objectives: {availability: {recover-after: {kil: 1s}}}",
     ] {
         assert!(!errors(text).is_empty(), "the schema accepts {text}");
-        assert!(Scenario::parse("test", text).is_err(), "the parser accepts {text}");
+        assert!(installed::parse("test", text).is_err(), "the parser accepts {text}");
     }
 }
 
@@ -136,8 +139,14 @@ fn each_section_has_the_keys_that_the_parser_lists() {
         };
         assert!(!errors(&text).is_empty(), "{text}");
         let error = match name.as_str() {
-            "registered" => serde_yaml::from_str::<crate::scenario::system_spec::Registered>("zzz: 1").err(),
-            _ => serde_yaml::from_str::<Scenario>(&text).err(),
+            "registered" => {
+                serde_yaml::from_str::<crate::scenario::system_section::Registered>("zzz: 1").err()
+            }
+            _ if text.starts_with("system: ") => crate::systems::section::deserialize(
+                serde_yaml::Deserializer::from_str(&text["system: ".len()..]),
+            )
+            .err(),
+            _ => Test::deserialize(serde_yaml::Deserializer::from_str(&text)).err(),
         };
         let error = error.unwrap().to_string();
         let mut listed: BTreeSet<&str> = error.split('`').skip(3).step_by(2).collect();
@@ -160,8 +169,8 @@ fn shapes_and_targets_are_those_of_the_parser() {
 
 #[test]
 fn the_parts_of_a_program_are_included() {
-    let mut registry = Registry::clone(Registry::built_in());
-    registry.add_system(SystemSpec::named("mine").definition()).unwrap();
+    let mut registry = Registry::clone(installed::built_in());
+    registry.add_system(SystemSection::unregistered("mine").definition()).unwrap();
     registry.models.add("seats", "", checkers::ModelName::CasRegister.into()).unwrap();
     let own = jsonschema::draft7::new(&schema(&registry)).unwrap();
     for test in [

@@ -9,7 +9,7 @@ use crate::{
     exit::Refused,
     operations::normalized,
     runner::worker::Shared,
-    scenario::{Scenario, system::Data},
+    scenario::{Test, system::Data},
     time::timeout,
 };
 use checkers::{Op, Ret, Value};
@@ -76,8 +76,9 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
 }
 
 /// Reads the keys from `first` on, through the first node that serves them.
-async fn probe(shared: &Shared, scenario: &Scenario, first: i64) -> Found {
-    let (workload, spec, declared) = (scenario.workload(), &scenario.workload, scenario.own_operations());
+async fn probe(shared: &Shared, scenario: &Test, first: i64) -> Found {
+    let (workload, spec, declared) =
+        (scenario.workload(), &scenario.workload.spec(), scenario.own_operations());
     // Keys that the run cannot reach need not exist.
     let load = &scenario.load;
     let operations = if load.rate > 0.0 { load.rate } else { 10_000.0 } * load.time_limit.0.as_secs_f64();

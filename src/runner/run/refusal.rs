@@ -5,7 +5,7 @@ use crate::{
     adapter::Adapter,
     exit::Refused,
     runner::{record::Stint, worker::Shared},
-    scenario::plan::TestPlan,
+    scenario::plan::RunPlan,
 };
 use anyhow::Result;
 
@@ -13,7 +13,7 @@ pub(super) fn refuse_the_impossible(trial: &Trial) -> Result<()> {
     // What only the cluster itself knows: its hosts' kernels, its compose file.
     let supported = trial.plan.faults.supported_by(&*trial.defendant.clone().as_cluster());
     supported.map_err(|e| Refused(e.to_string()))?;
-    refuse_unspoken(&trial.plan, &*trial.adapter)
+    refuse_unsupported_operations(&trial.plan, &*trial.adapter)
 }
 
 /// A warning about a node whose clients were never served while others were.
@@ -29,7 +29,7 @@ pub(super) fn unserved_node(trial: &Trial, shared: &Shared, stints: &[Stint]) ->
 }
 
 /// Refuses a workload that asks for operations which an adapter does not speak.
-pub fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
+pub(crate) fn refuse_unsupported_operations(plan: &RunPlan, adapter: &dyn Adapter) -> Result<()> {
     let (speaks, workload) = (adapter.operations(), &plan.scenario.workload);
     if plan.scenario.samples_replicas() && !adapter.shows_replicas() {
         return Err(Refused(format!(

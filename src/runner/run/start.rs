@@ -3,7 +3,7 @@
 use super::all_ready;
 use crate::{
     adapter::{Adapter, Node, readiness},
-    scenario::Scenario,
+    scenario::Test,
     time,
 };
 use anyhow::{Result, anyhow};
@@ -16,7 +16,7 @@ const GRACE: Duration = Duration::from_secs(2);
 
 /// Starts every node, and returns when all can serve clients.
 pub(crate) async fn start(
-    test: &Scenario,
+    test: &Test,
     cluster: &Arc<dyn TestedCluster>,
     adapter: &Arc<dyn Adapter>,
 ) -> Result<()> {

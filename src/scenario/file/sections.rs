@@ -4,40 +4,53 @@ use super::workload_name;
 use crate::{
     diagnostic::Diagnostic,
     scenario::{
-        Scenario,
+        SystemSection, Test, WorkloadSection,
         registry::Registry,
-        system_spec::{BUNDLED, Registered},
+        system_section::{BUNDLED, Registered},
         yaml::{self, Document},
     },
 };
+use serde::Deserialize;
 use serde_yaml::{Mapping, Value};
 use std::sync::Arc;
 
 /// The test in a normalized document, bound to a program's parts.
-pub(super) fn deserialize(document: &Document, registry: &Arc<Registry>) -> Result<Scenario, Diagnostic> {
-    #[derive(serde::Deserialize)]
+pub(super) fn deserialize(document: &Document, registry: &Arc<Registry>) -> Result<Test, Diagnostic> {
+    #[derive(Deserialize)]
+    struct Keys(#[serde(with = "Test")] Test);
+    let Keys(mut test) = document.deserialize()?;
+    test.system = system(document, registry)?;
+    if document.get("workload.name").is_none_or(Value::is_null) {
+        let is_declared = test.workload.operations.is_some();
+        test.workload.name =
+            if is_declared { "declared".to_owned() } else { WorkloadSection::default().name };
+    }
+    test.compile_operations();
+    test.workload.name = workload_name(&test.workload.name).to_owned();
+    test.context.drawn_plan = std::mem::take(&mut test.drawn_plan).then(|| test.nemesis.clone());
+    test.context.registry = registry.clone();
+    test.context.names_system = document.get("system").is_some();
+    Ok(test)
+}
+
+/// The section `system`, which names a system of the program, or else a built-in or declared one.
+fn system(document: &Document, registry: &Registry) -> Result<SystemSection, Diagnostic> {
+    #[derive(Deserialize)]
     struct OnlySystem {
         system: Registered,
     }
     let name = document.get("system.name").and_then(Value::as_str);
-    let own = registry.systems.own().find(|system| Some(system.name.as_str()) == name);
-    let mut rest = document.clone();
-    if own.is_some() {
-        rest.root.shift_remove("system");
-    } else if let Some(Value::Mapping(section)) = rest.root.get_mut("system")
+    if let Some(own) = registry.systems.own().find(|system| Some(system.name.as_str()) == name) {
+        let OnlySystem { system } = document.deserialize()?;
+        return system.configure(own.part.clone()).map_err(|why| document.error(why));
+    }
+    let mut document = document.clone();
+    if let Some(Value::Mapping(section)) = document.root.get_mut("system")
         && let Some(claim) = section.shift_remove("own-claim")
     {
         section.entry("claims".into()).or_insert(claim);
     }
-    let mut scenario: Scenario = rest.deserialize()?;
-    if let Some(own) = own {
-        let OnlySystem { system } = document.deserialize()?;
-        scenario.set_system(system.configure(own.part.clone()).map_err(|why| document.error(why))?);
-    }
-    scenario.workload.name = workload_name(&scenario.workload.name).to_owned();
-    scenario.system.extensions.registry = Some(registry.clone());
-    scenario.system.extensions.names_system = document.get("system").is_some();
-    Ok(scenario)
+    (registry.read_system)(&document)
 }
 
 /// The bundled cluster's settings are keys of its section. Accepts them under `settings` as well.

@@ -7,7 +7,7 @@
 use super::{stream, stretch, turns};
 use crate::{
     fault::delete_pod::DELETE_POD,
-    scenario::{Scenario, faults},
+    scenario::{Test, faults},
 };
 use nemesis::{AnyFault, AnyKind, FaultKind, Plan, Planned, Schedule, Span, Step};
 use rand::{RngExt, seq::IndexedRandom};
@@ -26,18 +26,18 @@ fn slow_kinds(plan: &Plan<AnyFault>) -> Vec<AnyKind> {
 }
 
 /// Whether a test's plan is to be paced.
-fn applies(test: &Scenario) -> Option<Plan<AnyFault>> {
+fn applies(test: &Test) -> Option<Plan<AnyFault>> {
     test.is_attached().then(|| faults::built_in_plan(test))?.filter(|plan| plan.steps.is_empty())
 }
 
 /// What pacing adds to the default time limit.
-pub(in crate::scenario) fn extra_time(test: &Scenario) -> Duration {
+pub(in crate::scenario) fn extra_time(test: &Test) -> Duration {
     applies(test).map_or(Duration::ZERO, |plan| SLOT * slow_kinds(&plan).len() as u32 * turns::count(test))
 }
 
 /// The paced schedule, with the length of its stretched faults. `None` if the usual one will do.
 pub(super) fn schedule(
-    test: &Scenario,
+    test: &Test,
     plan: &Plan<AnyFault>,
     seed: u64,
 ) -> Option<(Schedule<AnyFault>, Option<Span>)> {
@@ -79,36 +79,36 @@ pub(super) fn schedule(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::plan::TestPlan;
+    use crate::installed;
+    use crate::scenario::plan::RunPlan;
 
-    fn plan(nemesis: &str, seed: u64) -> TestPlan {
+    fn plan(nemesis: &str, seed: u64) -> RunPlan {
         let cluster = "{on: kubernetes, context: c, namespace: n, tribunal-image: t, attach: a=b, nodes: 3}";
         let text = format!("{{system: etcd, cluster: {cluster}, nemesis: {nemesis}}}");
-        TestPlan::new(&Scenario::parse("test", &text).unwrap(), seed).unwrap()
+        RunPlan::new(&installed::parse("test", &text).unwrap(), seed).unwrap()
     }
 
     #[test]
     fn containers_end_last_and_a_stored_test_repeats_the_schedule() {
         for seed in 0..20 {
             let run = plan("[partition, kill, delete-pod]", seed);
-            let steps = &run.full_schedule.steps;
+            let steps = &run.schedule.steps;
             let kinds: Vec<String> = steps.iter().map(|step| step.fault.kind().to_string()).collect();
             let (quick, slow) = kinds.split_at(kinds.len() - 2);
             assert!(!quick.is_empty() && quick.iter().all(|kind| kind == "partition"), "{kinds:?}");
             assert_eq!(slow, ["delete-pod", "kill"]);
             assert!(run.stretched.is_some() && steps.windows(2).all(|pair| pair[0].until <= pair[1].at));
             assert!(steps.last().unwrap().until < run.scenario.load.time_limit);
-            let stored = Scenario::parse("test", &serde_yaml::to_string(&run.scenario).unwrap()).unwrap();
-            assert_eq!(TestPlan::new(&stored, seed).unwrap().full_schedule, run.full_schedule);
+            let stored = installed::parse("test", &serde_yaml::to_string(&run.scenario).unwrap()).unwrap();
+            assert_eq!(RunPlan::new(&stored, seed).unwrap().schedule, run.schedule);
         }
     }
 
     #[test]
     fn kills_alone_are_few_and_a_written_plan_keeps_its_times() {
-        assert_eq!(plan("kill", 1).full_schedule.steps.len(), MOST as usize);
+        assert_eq!(plan("kill", 1).schedule.steps.len(), MOST as usize);
         assert!(
-            plan("{lanes: [{every: 1s, for: 1s, faults: [{fault: kill}]}]}", 1).full_schedule.steps.len()
-                > 10
+            plan("{lanes: [{every: 1s, for: 1s, faults: [{fault: kill}]}]}", 1).schedule.steps.len() > 10
         );
     }
 }

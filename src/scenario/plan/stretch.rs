@@ -55,13 +55,14 @@ pub(super) fn schedule(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::{Scenario, plan::TestPlan};
+    use crate::installed;
+    use crate::scenario::plan::RunPlan;
 
-    fn plan(test: &str, seed: u64) -> TestPlan {
-        TestPlan::new(&Scenario::parse("test", test).unwrap(), seed).unwrap()
+    fn plan(test: &str, seed: u64) -> RunPlan {
+        RunPlan::new(&installed::parse("test", test).unwrap(), seed).unwrap()
     }
 
-    fn longest_leader_fault(plan: &TestPlan) -> Duration {
+    fn longest_leader_fault(plan: &RunPlan) -> Duration {
         let steps = plan.schedule.steps.iter().filter(|step| removes_leader(&step.fault));
         steps.map(|step| step.until.0 - step.at.0).max().unwrap()
     }

@@ -5,32 +5,32 @@
 
 use crate::{
     fault::delete_pod::DELETE_POD,
-    scenario::{Scenario, faults},
+    scenario::{Test, faults},
 };
 use hosts::Role;
 use nemesis::{AnyFault, CustomFault, Fault, FaultKind, NodeName, Plan, Planned, Schedule, Target};
 
 /// The roles in the order of their turns, backing roles first. None if plans stay as they are.
-fn roles(test: &Scenario) -> Vec<Role> {
+fn roles(test: &Test) -> Vec<Role> {
     let mut roles = test.roles();
-    if roles.len() < 2 || test.system.declared().is_none_or(|system| system.has_leader_probe()) {
+    if roles.len() < 2 || !test.profile().declared_without_leader {
         return vec![];
     }
     roles.sort_by_key(|role| role.clients);
     roles
 }
 
-pub(super) fn applies(test: &Scenario) -> bool {
+pub(super) fn applies(test: &Test) -> bool {
     !roles(test).is_empty() && faults::built_in_plan(test).is_some_and(|plan| !plan.lanes.is_empty())
 }
 
 /// How many steps of one kind it takes to reach every role.
-pub(super) fn count(test: &Scenario) -> u32 {
+pub(super) fn count(test: &Test) -> u32 {
     roles(test).len().max(1) as u32
 }
 
 /// Replaces the random faults of a built-in plan by one for each node. A plan that is only about the leader stays.
-pub(in crate::scenario) fn aim(test: &Scenario, mut plan: Plan<AnyFault>) -> Plan<AnyFault> {
+pub(in crate::scenario) fn aim(test: &Test, mut plan: Plan<AnyFault>) -> Plan<AnyFault> {
     let roles = roles(test);
     if roles.is_empty() || plan.faults().all(Planned::needs_leader) {
         return plan;
@@ -99,7 +99,7 @@ fn victim(fault: &AnyFault) -> Option<&NodeName> {
 }
 
 /// Gives the first steps of each kind to the roles in turn, so that no seed spares one.
-pub(super) fn take(test: &Scenario, plan: &Plan<AnyFault>, schedule: &mut Schedule<AnyFault>) {
+pub(super) fn take(test: &Test, plan: &Plan<AnyFault>, schedule: &mut Schedule<AnyFault>) {
     let roles = roles(test);
     for kind in plan.kinds() {
         let steps = schedule
@@ -120,7 +120,8 @@ pub(super) fn take(test: &Scenario, plan: &Plan<AnyFault>, schedule: &mut Schedu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::plan::TestPlan;
+    use crate::installed;
+    use crate::scenario::plan::RunPlan;
 
     #[test]
     fn every_seed_reaches_every_role_and_a_stored_test_repeats_the_schedule() {
@@ -131,10 +132,10 @@ mod tests {
             let system = format!("{{name: kv, client: [cat], roles: {roles}}}");
             let text = format!("{{system: {system}, cluster: {{{cluster}}}, nemesis: [partition, kill]}}");
             for seed in 0..20 {
-                let plan = TestPlan::new(&Scenario::parse("test", &text).unwrap(), seed).unwrap();
+                let plan = RunPlan::new(&installed::parse("test", &text).unwrap(), seed).unwrap();
                 assert_eq!(plan.warnings(), [""; 0]);
                 for kind in [FaultKind::Kill, FaultKind::Partition] {
-                    let steps = plan.full_schedule.steps.iter().filter(|step| step.fault.kind() == kind);
+                    let steps = plan.schedule.steps.iter().filter(|step| step.fault.kind() == kind);
                     let hit: Vec<&NodeName> = steps.filter_map(|step| victim(&step.fault)).collect();
                     assert!(
                         hit[0].starts_with("db") && hit.get(1).is_none_or(|node| node.starts_with("api")),
@@ -142,8 +143,8 @@ mod tests {
                     );
                 }
                 let stored =
-                    Scenario::parse("test", &serde_yaml::to_string(&plan.scenario).unwrap()).unwrap();
-                assert_eq!(TestPlan::new(&stored, seed).unwrap().full_schedule, plan.full_schedule);
+                    installed::parse("test", &serde_yaml::to_string(&plan.scenario).unwrap()).unwrap();
+                assert_eq!(RunPlan::new(&stored, seed).unwrap().schedule, plan.schedule);
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use super::{Declared, env};
 use crate::{
-    scenario::{Scenario, existing},
+    scenario::{Test, existing},
     systems::support::access::Access,
 };
 use serde_json::Value as Json;
@@ -23,7 +23,7 @@ pub(super) struct Origin {
 }
 
 impl Origin {
-    pub(super) fn of(test: &Scenario) -> Origin {
+    pub(super) fn of(test: &Test) -> Origin {
         Origin { may_hold_user_data: test.may_hold_user_data(), attached: test.is_attached() }
     }
 }

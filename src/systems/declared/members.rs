@@ -3,7 +3,7 @@
 use super::{Commands, Declared, DeclaredAdapter, Template};
 use crate::{
     adapter::{Membership, Node},
-    scenario::Scenario,
+    scenario::Test,
 };
 use async_trait::async_trait;
 use nemesis::{Capability, NodeName};
@@ -11,9 +11,9 @@ use std::process::Command;
 
 impl Declared {
     /// Under membership changes, ignores what the system is known to log when a node is removed.
-    pub(super) fn ignore_removal_noise(&self, test: &mut Scenario) {
+    pub(super) fn ignore_removal_noise(&self, test: &mut Test) {
         if let Some(noise) = self.speaker().and_then(|speaker| speaker.removal_noise())
-            && test.full_plan().is_ok_and(|plan| plan.needs().contains(&Capability::Members))
+            && test.plan().is_ok_and(|plan| plan.needs().contains(&Capability::Members))
             && !test.logs.ignore.iter().any(|known| known == noise)
         {
             test.logs.ignore.push(noise.to_owned());

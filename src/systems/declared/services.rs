@@ -1,7 +1,7 @@
 //! Makes the services of a compose project into the roles of a declared system.
 
 use super::{Commands, Declared, Template, roles::RoleSpec};
-use crate::scenario::{Scenario, compose};
+use crate::scenario::{Test, compose};
 use hosts::docker::services;
 use nemesis::NodeName;
 
@@ -9,7 +9,7 @@ impl Declared {
     /// The system with a role for each service that the test declares, gives clients or names in its
     /// plan; without declared roles, for every service that can be a node and is in one network. `None` if the nodes stay
     /// `n1`, `n2`, …: without Compose, and for a test that is complete without roles.
-    pub(super) fn with_services(&self, test: &Scenario) -> Result<Option<Declared>, String> {
+    pub(super) fn with_services(&self, test: &Test) -> Result<Option<Declared>, String> {
         let Some(file) = test.cluster.compose.as_ref().filter(|_| self.built_in().is_none()) else {
             return Ok(None);
         };

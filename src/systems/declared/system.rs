@@ -1,4 +1,4 @@
-//! A declared system as a [`System`]. The built-in servers and Maelstrom nodes are declared too.
+//! A declared system as a [`Definition`]. The built-in servers and Maelstrom nodes are declared too.
 
 use super::{Declared, DeclaredAdapter, RunState, connection::Origin, mapping::Mapping};
 use crate::{
@@ -8,8 +8,8 @@ use crate::{
     },
     fault::Fault,
     scenario::{
-        On, Scenario,
-        system::{Data, Given, Prepared, Profile, RunContext, System},
+        Environment, Test,
+        system::{Data, Definition, Given, Prepared, Profile, RunContext},
     },
     systems::maelstrom::test as maelstrom,
 };
@@ -24,7 +24,7 @@ use std::{
 };
 use workloads::{Config, ConfigError, Generator};
 
-impl System for Declared {
+impl Definition for Declared {
     fn name(&self) -> &str {
         &self.name
     }
@@ -39,7 +39,7 @@ impl System for Declared {
         unset.chain((*self.settings).clone()).collect()
     }
 
-    fn with_settings(&self, settings: &Config) -> Result<Arc<dyn System>, ConfigError> {
+    fn with_settings(&self, settings: &Config) -> Result<Arc<dyn Definition>, ConfigError> {
         let mut changed = self.clone();
         for (name, value) in
             settings.iter().filter(|(name, value)| self.settings.get(*name).unwrap_or(&Json::Null) != *value)
@@ -49,7 +49,7 @@ impl System for Declared {
         Ok(Arc::new(changed))
     }
 
-    fn validate(&self, test: &Scenario) -> Result<(), ConfigError> {
+    fn validate(&self, test: &Test) -> Result<(), ConfigError> {
         let mistake = self
             .wrong_in(test)
             .or_else(|| self.unknown_operation(test))
@@ -59,33 +59,43 @@ impl System for Declared {
         mistake.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why)))
     }
 
-    fn apply_defaults(&self, test: &mut Scenario, given: &Given<'_>) {
-        test.system.edit_declared(|declared| declared.locate_certificates(&|path| given.0.locate(path)));
-        test.system.edit_declared(|declared| declared.locate_imports(&|path| given.0.locate_directory(path)));
+    fn apply_defaults(&self, test: &mut Test, given: &Given<'_>) {
+        let mut this = self.clone();
+        if test.own_operations().is_some() {
+            this.assume_operations(&test.all_operations());
+            test.system.edit(|declared: &mut Declared| declared.clone_from(&this));
+        }
+        test.system
+            .edit::<Declared, _>(|declared| declared.locate_certificates(&|path| given.0.locate(path)));
+        test.system
+            .edit::<Declared, _>(|declared| declared.locate_imports(&|path| given.0.locate_directory(path)));
         // An error is reported by validation.
-        if let Ok(Some(system)) = self.with_services(test) {
+        if let Ok(Some(system)) = this.with_services(test) {
             let scaled =
-                test.cluster.services.len() == 1 && self.roles.is_empty() && given.contains("cluster.nodes");
-            test.system
-                .edit_declared(|declared| declared.adopt_roles(system, scaled.then_some(test.cluster.nodes)));
+                test.cluster.services.len() == 1 && this.roles.is_empty() && given.contains("cluster.nodes");
+            test.system.edit::<Declared, _>(|declared| {
+                declared.adopt_roles(system, scaled.then_some(test.cluster.nodes))
+            });
             test.cluster.services.clear();
-            if self.roles.is_empty() {
+            if this.roles.is_empty() {
                 test.cluster.nodes = test.roles().iter().map(|role| role.nodes).sum();
             }
         }
-        let here = matches!(test.cluster.on, On::Process | On::Netns);
-        test.system.edit_declared(|declared| declared.locate_files(here, &|word| given.0.locate(word)));
-        let running = self.addresses().len() as u32;
+        let here = matches!(test.cluster.on, Environment::Process | Environment::Netns);
+        test.system.edit::<Declared, _>(|declared| declared.locate_files(here, &|word| given.0.locate(word)));
+        let running = this.addresses().len() as u32;
         if running > 0 && !given.contains("cluster.nodes") {
             test.cluster.nodes = running;
         }
-        let extras = test.extras();
-        let declaration =
-            extras.operations.as_ref().map(|all| serde_json::json!([all, extras.initial]).to_string().into());
-        test.system.edit_declared(|declared| declared.declaration = declaration);
+        let workload = &test.workload;
+        let declaration = workload
+            .operations
+            .as_ref()
+            .map(|all| serde_json::json!([all, workload.initial]).to_string().into());
+        test.system.edit::<Declared, _>(|declared| declared.declaration = declaration);
         let origin = Origin::of(test);
-        test.system.edit_declared(|declared| declared.origin = origin);
-        self.ignore_removal_noise(test);
+        test.system.edit::<Declared, _>(|declared| declared.origin = origin);
+        this.ignore_removal_noise(test);
         maelstrom::apply_defaults(test, given.0);
     }
 
@@ -101,7 +111,7 @@ impl System for Declared {
         self.view_of(node).reconfigured(settings).map(drop).map_err(ConfigError::Unsupported)
     }
 
-    fn deployment_mistake(&self, test: &Scenario) -> Option<String> {
+    fn deployment_mistake(&self, test: &Test) -> Option<String> {
         self.with_services(test).err().or_else(|| self.wrong_roles())
     }
 
@@ -113,23 +123,23 @@ impl System for Declared {
         self.failover.0
     }
 
-    fn tolerates(&self, fault: FaultKind, _: &Scenario) -> Result<(), ConfigError> {
+    fn tolerates(&self, fault: FaultKind, _: &Test) -> Result<(), ConfigError> {
         match self.tolerates.as_ref().is_none_or(|all| all.iter().any(|name| name == fault.name())) {
             true => Ok(()),
             false => Err(ConfigError::Unsupported("it is not among those in `tolerates`".to_owned())),
         }
     }
 
-    fn explored_faults(&self, _: &Scenario) -> Option<Vec<String>> {
+    fn explored_faults(&self, _: &Test) -> Option<Vec<String>> {
         self.tolerates.clone()
     }
 
-    fn max_damaged_nodes(&self, _: &Scenario) -> usize {
+    fn max_damaged_nodes(&self, _: &Test) -> usize {
         self.max_damaged_nodes
     }
 
-    fn warnings(&self, test: &Scenario) -> Vec<String> {
-        let mut all = test.full_plan().map(|plan| self.caveats(&plan)).unwrap_or_default();
+    fn warnings(&self, test: &Test) -> Vec<String> {
+        let mut all = test.plan().map(|plan| self.caveats(&plan)).unwrap_or_default();
         let starts = |part: &Declared| {
             !(part.start.is_empty() && part.before.is_empty() && part.files.is_empty() && part.env.is_empty())
                 || part.user.is_some()
@@ -148,7 +158,7 @@ impl System for Declared {
         Arc::new(DeclaredAdapter::new(self.clone(), run.name.clone(), None))
     }
 
-    fn profile(&self, test: &Scenario) -> Profile {
+    fn profile(&self, test: &Test) -> Profile {
         Profile {
             stretches_faults: !self.speaker().is_some_and(|speaker| speaker.is_for_learning())
                 && (self.roles.is_empty() || self.has_leader_probe()),
@@ -162,6 +172,9 @@ impl System for Declared {
             any_workload: self.speaker().is_some_and(|speaker| !speaker.is_for_learning()),
             client_programs: self.has_client_program(),
             availability: maelstrom::settings(test).and_then(|settings| settings.required_availability()),
+            configures_nodes_by_env: self.configures_nodes_by_env(),
+            declared_without_leader: !self.has_leader_probe(),
+            users_may_add_roles: self.speaker().is_none(),
             ..Profile::new(&self.name)
         }
     }
@@ -172,11 +185,11 @@ impl System for Declared {
             .map_err(ConfigError::Unsupported)
     }
 
-    fn generator(&self, test: &Scenario) -> Box<dyn Generator> {
-        maelstrom::generator(test).unwrap_or_else(|| test.workload().generator(&test.workload))
+    fn generator(&self, test: &Test) -> Box<dyn Generator> {
+        maelstrom::generator(test).unwrap_or_else(|| test.workload().generator(&test.workload.spec()))
     }
 
-    fn unused_keys(&self, test: &Scenario) -> Vec<(&'static str, &'static str)> {
+    fn unused_keys(&self, test: &Test) -> Vec<(&'static str, &'static str)> {
         let (mode, cluster) = (test.workload.read_mode, &test.cluster);
         let keys = [
             (
@@ -201,14 +214,14 @@ impl System for Declared {
             ),
             (
                 "system.path",
-                (cluster.on == On::Docker || test.kubernetes().is_some()) && self.path.is_some(),
+                (cluster.on == Environment::Docker || test.kubernetes().is_some()) && self.path.is_some(),
                 "containers run the programs of their image",
             ),
         ];
         keys.into_iter().filter_map(|(key, unused, why)| unused.then_some((key, why))).collect()
     }
 
-    fn prepare(&self, test: &Scenario, run: &RunContext) -> Result<Prepared, ConfigError> {
+    fn prepare(&self, test: &Test, run: &RunContext) -> Result<Prepared, ConfigError> {
         // A program may have changed the test since its defaults were applied.
         let system = Declared { origin: Origin::of(test), ..self.clone() };
         let adapter = Arc::new(DeclaredAdapter::new(system, run.name.clone(), None));
@@ -219,6 +232,41 @@ impl System for Declared {
                 None => Arc::new(()),
             };
         Ok(Prepared { adapter, hooks })
+    }
+
+    fn section(&self) -> Option<Result<serde_yaml::Value, serde_yaml::Error>> {
+        Some(serde_yaml::to_value(self))
+    }
+
+    fn mistake(&self) -> Option<String> {
+        Declared::mistake(self)
+    }
+
+    fn run_mistake(&self, test: &Test) -> Option<String> {
+        test.own_operations().and_then(|all| self.unmapped(all)).or_else(|| self.unsent_argument(test))
+    }
+
+    fn addresses(&self) -> Vec<&str> {
+        Declared::addresses(self)
+    }
+
+    fn has_changed_settings(&self) -> bool {
+        Declared::has_changed_settings(self)
+    }
+
+    fn has_own_claim(&self) -> bool {
+        Declared::has_own_claim(self)
+    }
+
+    fn with_claim(&self, model: &str) -> Option<Result<Arc<dyn Definition>, String>> {
+        let mut changed = self.clone();
+        Some(changed.claim(model).map(|()| Arc::new(changed) as _))
+    }
+
+    fn with_role_sizes(&self, sizes: &[usize]) -> Option<Arc<dyn Definition>> {
+        let mut changed = self.clone();
+        changed.resize_roles(sizes);
+        Some(Arc::new(changed))
     }
 }
 

@@ -2,7 +2,7 @@
 //! The system would get another operation than the history records, and a checker would blame it.
 
 use super::Declared;
-use crate::scenario::Scenario;
+use crate::scenario::Test;
 use rand::SeedableRng;
 use workloads::Asker;
 
@@ -12,7 +12,7 @@ const KEYLESS: [&str; 6] = ["generate", "acquire", "release", "echo", "txn", "tr
 const DRAWS: f64 = 200_000.0;
 
 impl Declared {
-    pub(crate) fn unsent_argument(&self, test: &Scenario) -> Option<String> {
+    pub(crate) fn unsent_argument(&self, test: &Test) -> Option<String> {
         let own = test.own_operations();
         if own.is_none() && !test.has_built_in_workload() {
             return None;
@@ -42,7 +42,7 @@ impl Declared {
     }
 }
 
-fn has_several_keys(test: &Scenario) -> bool {
+fn has_several_keys(test: &Test) -> bool {
     let load = &test.load;
     let planned = if load.rate > 0.0 { load.rate * load.time_limit.0.as_secs_f64() } else { DRAWS };
     let (mut generator, mut rng) = (test.generator(), rand_chacha::ChaCha8Rng::seed_from_u64(0));

@@ -2,7 +2,7 @@
 
 use super::{Declared, OPERATIONS, probe::Probe};
 use crate::{
-    scenario::{On, Scenario},
+    scenario::{Environment, Test},
     systems::{BUNDLED, EVENTUAL, shipped::SYSTEMS},
 };
 use checkers::transactions::ConsistencyModel;
@@ -121,13 +121,13 @@ impl Declared {
     }
 
     /// An operation that no built-in or registered workload uses, or a mistake in the requests of one.
-    pub(super) fn unknown_operation(&self, test: &Scenario) -> Option<String> {
+    pub(super) fn unknown_operation(&self, test: &Test) -> Option<String> {
         let mut known: BTreeSet<&str> = OPERATIONS.into_iter().chain(["echo"]).collect();
         for workload in test.registry().workloads.own() {
-            known.extend(workload.part.operations(&test.workload));
+            known.extend(workload.part.operations(&test.workload.spec()));
             if workload.name == test.workload.name {
                 // Its options may add operations.
-                known.extend(test.workload().operations(&test.workload));
+                known.extend(test.workload().operations(&test.workload.spec()));
             }
         }
         known.extend(test.all_operations());
@@ -142,8 +142,9 @@ impl Declared {
     }
 
     /// A log probe where logs do not reach this machine as they are written.
-    pub(super) fn unreadable_log(&self, test: &Scenario) -> Option<String> {
-        let is_local = matches!(test.cluster.on, On::Process | On::Netns) && self.at.is_empty();
+    pub(super) fn unreadable_log(&self, test: &Test) -> Option<String> {
+        let is_local =
+            matches!(test.cluster.on, Environment::Process | Environment::Netns) && self.at.is_empty();
         (!is_local && self.parts().iter().any(|part| matches!(part.ready, Some(Probe::Log(_))))).then(|| {
             "`log` needs nodes that start on `process` or `netns`; use a request or a command as `ready`"
                 .to_owned()

@@ -1,7 +1,7 @@
 //! Finds what is wrong with the commands and probes of a declared system before any node starts.
 
 use super::{Declared, Template, init::Init, probe::Probe};
-use crate::{fault::FaultContext, scenario::Scenario};
+use crate::{fault::FaultContext, scenario::Test};
 use minijinja::Value;
 use nemesis::{FaultKind, Planned};
 use serde_json::{Value as Json, json};
@@ -88,7 +88,7 @@ impl Declared {
     }
 
     /// What is wrong with its commands in this test.
-    pub(super) fn wrong_in(&self, test: &Scenario) -> Option<String> {
+    pub(super) fn wrong_in(&self, test: &Test) -> Option<String> {
         let compose = test.is_deployed();
         if let Some(part) =
             self.parts().into_iter().find(|part| part.start.is_empty() && self.at.is_empty() && !compose)
@@ -100,7 +100,7 @@ impl Declared {
         if self.init == Some(Init::Client) && self.client.is_empty() {
             return Some("`init` asks the client program, but there is no `client`".to_owned());
         }
-        let plan = test.full_plan().ok()?;
+        let plan = test.plan().ok()?;
         if self.lacks_leader_program() && plan.faults().any(Planned::needs_leader) {
             return Some(
                 "`leader` asks the client program, but there is no `client`, and the plan targets the leader"

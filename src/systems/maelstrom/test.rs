@@ -5,7 +5,10 @@ use super::{
     MAELSTROM, command, hub,
     settings::{Distribution, Environment, Settings, Topology, is_gossip},
 };
-use crate::scenario::{NemesisSpec, On, Scenario, TestFile};
+use crate::{
+    scenario::{self, NemesisSection, Test, TestFile},
+    systems::declared::Declared,
+};
 use nemesis::{LinkShape, Range, Span};
 use serde_json::json;
 use std::time::Duration;
@@ -17,39 +20,40 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Whether a test is one of Maelstrom nodes.
-pub(crate) fn applies(s: &Scenario) -> bool {
-    s.system.name == MAELSTROM.name && s.system.declared().is_some()
+pub(crate) fn applies(s: &Test) -> bool {
+    s.system.name == MAELSTROM.name && s.system.get::<Declared>().is_some()
 }
 
-fn parse(s: &Scenario) -> Option<serde_json::Result<Settings>> {
-    applies(s).then(|| serde_json::from_value(serde_json::to_value(s.system.declared())?["settings"].take()))
+fn parse(s: &Test) -> Option<serde_json::Result<Settings>> {
+    applies(s)
+        .then(|| serde_json::from_value(serde_json::to_value(s.system.get::<Declared>())?["settings"].take()))
 }
 
 /// The settings of a valid test of Maelstrom nodes.
-pub(crate) fn settings(s: &Scenario) -> Option<Settings> {
+pub(crate) fn settings(s: &Test) -> Option<Settings> {
     parse(s)?.ok()
 }
 
 /// Whether a pass needs operations that overlap. Echo and gossip test what happens between them.
-pub(crate) fn needs_overlap(s: &Scenario) -> bool {
+pub(crate) fn needs_overlap(s: &Test) -> bool {
     !(applies(s) && (is_gossip(&s.workload.name) || s.workload.name == "echo"))
 }
 
 /// The operations of a built-in workload without options, as Maelstrom's clients issue them.
-pub(crate) fn generator(s: &Scenario) -> Option<Box<dyn Generator>> {
-    let settings = settings(s).filter(|_| s.has_built_in_workload() && s.extras().options.is_empty())?;
-    Some(workloads::maelstrom::generator(&s.workload, settings.max_txn_length))
+pub(crate) fn generator(s: &Test) -> Option<Box<dyn Generator>> {
+    let settings = settings(s).filter(|_| s.has_built_in_workload() && s.workload.options.is_empty())?;
+    Some(workloads::maelstrom::generator(&s.workload.spec(), settings.max_txn_length))
 }
 
 /// Applies Maelstrom's defaults to the keys that a test does not set.
-pub(crate) fn apply_defaults(s: &mut Scenario, file: &TestFile) {
+pub(crate) fn apply_defaults(s: &mut Test, file: &TestFile) {
     if !applies(s) {
         return;
     }
     let sets = |key: &str| file.sets(key);
     if !file.is_users() {
         if !sets("nemesis") {
-            s.nemesis = NemesisSpec::Named("none".to_owned());
+            s.nemesis = NemesisSection::Named("none".to_owned());
         }
         if !file.user_sets("load.rate") {
             s.load.rate = 10.0;
@@ -70,13 +74,13 @@ pub(crate) fn apply_defaults(s: &mut Scenario, file: &TestFile) {
         // Messages per operation depend on the share of writes.
         s.workload.mix.read = s.workload.mix.write;
     }
-    if matches!(&s.nemesis, NemesisSpec::Named(name) if name == "partition") {
+    if matches!(&s.nemesis, NemesisSection::Named(name) if name == "partition") {
         let shapes = [("isolate-one", 1), ("majority-minority", 3), ("majorities-ring", 5)];
         let shapes = shapes.into_iter().filter(|(_, nodes)| *nodes <= s.cluster.nodes);
         let faults: Vec<_> = shapes.map(|(shape, _)| json!({"fault": "partition", "shape": shape})).collect();
         let interval = around(INTERVAL.min(s.load.time_limit.0 / 4));
         let plan = json!({"lanes": [{"every": interval, "for": interval, "faults": faults}]});
-        s.nemesis = NemesisSpec::Inline(serde_json::from_value(plan).expect("the plan is well-formed"));
+        s.nemesis = NemesisSection::Inline(serde_json::from_value(plan).expect("the plan is well-formed"));
     }
 }
 
@@ -87,7 +91,7 @@ pub(crate) fn around(mean: Duration) -> Range {
 }
 
 /// The first setting that is malformed or would have no effect.
-pub(crate) fn mistake(s: &Scenario) -> Option<String> {
+pub(crate) fn mistake(s: &Test) -> Option<String> {
     let settings = match parse(s)? {
         Ok(settings) => settings,
         Err(error) => return Some(format!("in the `settings` of maelstrom: {error}")),
@@ -100,7 +104,8 @@ pub(crate) fn mistake(s: &Scenario) -> Option<String> {
             "Maelstrom's sets and counters are `g-set`, `g-counter` and `pn-counter`",
         ),
         (
-            matches!(s.cluster.on, On::Netns | On::Docker) || s.kubernetes().is_some(),
+            matches!(s.cluster.on, scenario::Environment::Netns | scenario::Environment::Docker)
+                || s.kubernetes().is_some(),
             "`on` must be `process`: Maelstrom nodes reach their services over loopback",
         ),
         (settings.latency > 3_600_000, "`latency` is in milliseconds, and at most an hour"),
@@ -117,7 +122,7 @@ pub(crate) fn mistake(s: &Scenario) -> Option<String> {
             "`availability` must be total, or a fraction from 0 to 1",
         ),
         (
-            settings.max_txn_length != 4 && !s.extras().options.is_empty(),
+            settings.max_txn_length != 4 && !s.workload.options.is_empty(),
             "`max-txn-length` is given both as a setting and as a workload option",
         ),
         (!(1..=1000).contains(&settings.max_txn_length), "`max-txn-length` must be 1 to 1000"),
@@ -130,10 +135,10 @@ pub(crate) fn mistake(s: &Scenario) -> Option<String> {
 }
 
 /// Prepares the environment of a run's nodes, if they are Maelstrom's.
-pub(crate) fn prepare(s: &Scenario, run: &str) -> Result<Option<hub::Registration>, String> {
+pub(crate) fn prepare(s: &Test, run: &str) -> Result<Option<hub::Registration>, String> {
     let Some(settings) = settings(s) else { return Ok(None) };
     command::resolve(&settings.bin)?;
-    let faults = s.plan()?;
+    let faults = s.plan()?.built_in();
     let delay = |link: LinkShape| link.delay.0 + link.jitter.0;
     let slowest = faults.faults().filter_map(|fault| fault.link).map(delay).max().unwrap_or_default();
     let environment = Environment {

@@ -1,10 +1,7 @@
-//! What follows from the bundled cluster's settings, which are the public fields of [`SystemSpec`].
+//! What follows from the bundled cluster's settings.
 
-use super::{grpc::PaxosKv, http::PaxosKvHttp, words::Terms};
-use crate::{
-    adapter::Adapter,
-    scenario::system_spec::{Interface, SystemSpec},
-};
+use super::{Bundled, Interface, grpc::PaxosKv, http::PaxosKvHttp, words::Terms};
+use crate::adapter::Adapter;
 use clap::ValueEnum;
 use nemesis::{NodeName, Span};
 use paxos_kv::{
@@ -14,7 +11,7 @@ use paxos_kv::{
 };
 use std::{path::PathBuf, sync::Arc};
 
-impl SystemSpec {
+impl Bundled {
     /// The built-in test that reveals its planted bug.
     pub(crate) fn test_of_bug(&self) -> Option<&'static str> {
         Some(paxos_kv::bugs::find(self.bug.as_ref()?).ok()?.info().workload)
@@ -140,6 +137,9 @@ impl SystemSpec {
     pub(crate) fn settings_mistake(&self) -> Option<String> {
         if let Some(Err(unknown)) = self.bug.as_deref().map(paxos_kv::bugs::find) {
             return Some(unknown.to_string());
+        }
+        if let Some(groups) = self.groups.filter(|groups| !(1..=1_000).contains(groups)) {
+            return Some(format!("`groups` is {groups}; it must be 1 to 1000"));
         }
         if self.learners > 0 && !self.protocol.has_learners() {
             return Some(format!("`learners` are not supported by `{}`", self.protocol));

@@ -1,7 +1,7 @@
 //! `tribunal bugs --matrix` and its flags from release `9abe0e2`, as rows of today's table.
 
 use super::Job;
-use crate::scenario::{NemesisSpec, On, limits::SEEDS_EACH};
+use crate::scenario::{Environment, NemesisSection, limits::SEEDS_EACH};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Matrix {
@@ -63,7 +63,7 @@ impl Matrix {
         let mut jobs = Vec::new();
         if wanted(Part::Simulator) {
             let mut job = part("simulator");
-            job.scenario.cluster.on = On::Sim;
+            job.scenario.cluster.on = Environment::Sim;
             if job.bug {
                 job.tries = [self.sim_seeds, self.storm_seeds];
                 // No two searches share a seed.
@@ -76,7 +76,7 @@ impl Matrix {
         }
         if wanted(Part::Chaos) && job.bug && self.patience.is_none_or(|runs| nth < runs) {
             let mut job = part("chaos");
-            job.scenario.nemesis = NemesisSpec::default();
+            job.scenario.nemesis = NemesisSection::default();
             jobs.push(job);
         }
         jobs

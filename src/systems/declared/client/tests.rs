@@ -1,7 +1,11 @@
 //! What operations come to, against scripted servers on loopback.
 
 use super::*;
-use crate::{adapter::Adapter, scenario::TestFile, systems::support::mock::Mock};
+use crate::{
+    adapter::Adapter,
+    installed,
+    systems::{declared::Declared, support::mock::Mock},
+};
 use serde_json::json;
 use std::{convert::Infallible, task::Poll, time::Duration};
 use tonic::{
@@ -14,7 +18,7 @@ use tonic::{
 /// Asks `reserve` once of a system with these keys, whose only node is at `address`.
 async fn reserve(address: impl ToString, keys: &str) -> Outcome {
     let text = format!("system: {{name: x, at: ['{}'], {keys}}}", address.to_string());
-    let spec = TestFile::parse("test", &text).unwrap().scenario.system.declared().unwrap().clone();
+    let spec = installed::file("test", &text).unwrap().scenario.system.get::<Declared>().unwrap().clone();
     let node = spec.sample(1);
     let node = crate::adapter::Node { ports: Default::default(), ..node };
     let session = Session::first(&[node], "own", Duration::from_secs(60));

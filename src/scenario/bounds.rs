@@ -1,0 +1,41 @@
+//! The section `bounds` of a test file.
+
+use nemesis::Span;
+use serde::{Deserialize, Serialize};
+
+/// How long each phase may take. A bound that is hit is reported, and is never a pass.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "struct Bounds")]
+pub(crate) struct BoundsSection {
+    /// Until every node can serve clients.
+    pub(crate) set_up: Span,
+    /// Until every node can serve clients again after the faults.
+    pub(crate) heal: Span,
+    /// The final reads.
+    pub(crate) final_reads: Span,
+    /// How long replicas must have stood still, and differed, to have diverged for good. Within the
+    /// final reads.
+    #[serde(alias = "stable-for")]
+    pub(crate) stand_still: Span,
+    /// Judging.
+    pub(crate) check: Span,
+    /// What the judges may keep in memory, in mebibytes.
+    pub(crate) check_memory_mb: u64,
+    /// What the history and the nodes' logs may take on the disk, in mebibytes. The load ends when
+    /// they take more.
+    pub(crate) store_mb: u64,
+}
+
+impl Default for BoundsSection {
+    fn default() -> Self {
+        BoundsSection {
+            set_up: Span::ms(30_000),
+            heal: Span::ms(30_000),
+            final_reads: Span::ms(30_000),
+            stand_still: Span::ms(10_000),
+            check: Span::ms(120_000),
+            check_memory_mb: 4096,
+            store_mb: 16_384,
+        }
+    }
+}
