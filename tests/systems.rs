@@ -18,8 +18,10 @@ use std::{fs::Permissions, os::unix::fs::PermissionsExt, path::Path};
 
 /// Whether a program is there. In `.ci/run` it must be.
 fn can(program: &str) -> bool {
-    let folders = std::env::var("PATH").unwrap_or_default() + ":/usr/lib/postgresql/15/bin";
-    let there = folders.split(':').any(|folder| Path::new(folder).join(program).exists());
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let postgres = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let mut folders = std::env::split_paths(&path).chain(postgres.map(|version| version.path().join("bin")));
+    let there = folders.any(|folder| folder.join(program).exists());
     assert!(there || std::env::var_os("TRIBUNAL_REQUIRE_HOSTS").is_none(), "`{program}` is not installed");
     if !there {
         println!("left out: `{program}` is not installed");
