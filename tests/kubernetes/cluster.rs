@@ -27,8 +27,9 @@ pub(crate) struct Cluster(TempDir);
 impl Cluster {
     pub(crate) fn possible() -> Result<(), String> {
         hosts::machine::root()?;
-        if !Path::new("/sys/fs/cgroup/memory/tasks").exists() {
-            return Err("tests/kubernetes/cluster.sh needs cgroup v1".to_owned());
+        let (_, why, _) = run(&mut Command::new(Path::new(ROOT).join("tests/kubernetes/unsupported.sh")));
+        if !why.is_empty() {
+            return Err(why.trim_end().to_owned());
         }
         programs().join("kubelet").exists().then_some(()).ok_or("run `.ci/setup --hosts`".to_owned())
     }
