@@ -4,7 +4,7 @@
 mod common;
 
 use serde_yaml::Value;
-use std::{fs, path::Path, process::Command};
+use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
 /// Runs commands as a CI machine would, with a release in a folder of this machine.
 fn run(script: &str, folder: &Path) -> i32 {
@@ -52,5 +52,32 @@ fn the_template_for_gitlab_leaves_the_artifacts_that_it_names() {
     assert_eq!(run(&lines.collect::<Vec<_>>().join("\n"), folder.path()), 0);
     for kept in [&job["artifacts"]["paths"][0], &job["artifacts"]["reports"]["junit"]] {
         assert!(folder.path().join("work").join(kept.as_str().unwrap()).exists(), "{kept:?}");
+    }
+}
+
+#[test]
+fn the_release_workflow_publishes_the_files_that_the_action_downloads() {
+    let files = |step: &Value| -> BTreeSet<String> {
+        let words = step["run"].as_str().unwrap().split([' ', '\n', '/', '"']);
+        words.filter(|word| word.starts_with("tribunal-x86")).map(str::to_owned).collect()
+    };
+    let release = template(".github/workflows/release.yml");
+    let published = files(release["jobs"]["release"]["steps"].as_sequence().unwrap().last().unwrap());
+    assert_eq!(published.len(), 2);
+    assert_eq!(published, files(&template("action.yml")["runs"]["steps"][0]));
+}
+
+#[test]
+fn the_workflows_run_every_stage() {
+    let (_, list, _) =
+        common::run(Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.ci/run")).arg("--list"));
+    for (file, is_nightly) in [("ci.yml", false), ("nightly.yml", true)] {
+        let lines = list.lines().filter(|line| line.contains("(nightly") == is_nightly);
+        let names = lines.filter_map(|line| line.split(' ').next());
+        // Each job installs and builds what its stage needs.
+        let expected: Vec<&str> = names.filter(|name| !["setup", "build"].contains(name)).collect();
+        let stages =
+            &template(&format!(".github/workflows/{file}"))["jobs"]["stage"]["strategy"]["matrix"]["stage"];
+        assert_eq!(serde_yaml::from_value::<Vec<String>>(stages.clone()).unwrap(), expected, "{file}");
     }
 }

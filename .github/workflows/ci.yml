@@ -1,0 +1,39 @@
+# What a plain .ci/run does, with the stages in parallel.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  stage:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage:
+          - lint
+          - unit
+          - bugs
+          - agents
+          - containers
+          - networks
+          - processes
+          - systems
+          - applications
+          - protocols
+          - servers
+          - manual
+          - kubernetes
+          - leftovers
+    uses: ./.github/workflows/stage.yml
+    with:
+      stage: ${{ matrix.stage }}

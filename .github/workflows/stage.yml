@@ -1,0 +1,54 @@
+# One stage of .ci/run on a machine of its own. The other workflows call this.
+name: Stage
+
+on:
+  workflow_call:
+    inputs:
+      stage:
+        type: string
+        required: true
+      minutes:
+        type: number
+        default: 60
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    name: ${{ inputs.stage }}
+    # GitHub's machines have cgroup v2, where the Kubernetes tests are left out. To run them, set the
+    # repository variable KUBERNETES_RUNNER to the label of a machine with cgroup v1.
+    runs-on: ${{ contains(fromJSON('["kubernetes", "nightly"]'), inputs.stage) && vars.KUBERNETES_RUNNER || 'ubuntu-24.04' }}
+    timeout-minutes: ${{ inputs.minutes }}
+    env:
+      STAGE: ${{ inputs.stage }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The stages `semver` and `install` need the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: rustup toolchain install
+      - uses: Swatinem/rust-cache@v2
+        with:
+          shared-key: ${{ inputs.stage == 'lint' && 'lint' || 'tests' }}
+          save-if: ${{ inputs.stage == 'lint' || inputs.stage == 'unit' }}
+      - name: Run the stage
+        run: |
+          if .ci/run --list | grep "^$STAGE .*root)" >/dev/null; then
+            trap 'sudo chown -R "$(id -u):$(id -g)" . "$HOME/.cargo"' EXIT
+            sudo --preserve-env env "PATH=$PATH" .ci/run --allow-no-kubernetes setup "$STAGE"
+          else
+            .ci/run "$STAGE"
+          fi
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: ${{ inputs.stage }}
+          if-no-files-found: ignore
+          path: |
+            checkers/fuzz/artifacts
+            target/zoo
+            !target/zoo/latest
+            !target/zoo/*/*/data
