@@ -13,6 +13,8 @@
 //!
 //! The crates that these traits mention are re-exported, so one dependency is enough.
 
+// Some helpers serve only the slow tests.
+#![cfg_attr(all(test, not(feature = "slow-tests")), allow(unused))]
 // What is printed goes through `console`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

@@ -22,6 +22,7 @@ jobs:
         stage:
           - lint
           - unit
+          - campaigns
           - bugs
           - agents
           - containers

@@ -9,6 +9,9 @@
 //! Pure: no async, no files, no clock, no randomness. A history goes in, a verdict comes out, the
 //! same one every time; how long a judge may think is decided outside, through a [`Budget`].
 
+// Some helpers serve only the slow tests.
+#![cfg_attr(all(test, not(feature = "slow-tests")), allow(unused))]
+
 mod budget;
 pub mod convergence;
 pub mod detect;

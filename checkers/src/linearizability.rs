@@ -286,6 +286,7 @@ mod tests {
     use std::sync::Arc;
 
     /// Four keys that no engine decides soon, and behind them one that is refuted at once.
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn hard_keys_do_not_starve_an_easy_one() {
         let mut events = Vec::new();

@@ -6,6 +6,9 @@
 //! any bytes, cut and changed files ──> an error, never a panic
 //! ```
 
+// Some helpers serve only the slow tests.
+#![cfg_attr(not(feature = "slow-tests"), allow(unused))]
+
 mod common;
 
 use checkers::{
@@ -307,6 +310,7 @@ fn a_file_longer_than_the_window_is_read() {
     assert_eq!(read(&long).events.len(), 1);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_cut_file_is_never_read_as_a_whole_one() {
     for (name, text) in CORPUS {
@@ -456,6 +460,7 @@ fn a_file_may_begin_with_blanks() {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(400) })]
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn what_is_written_comes_back(events in prop::collection::vec(event(), 1..6)) {
         let history = History::new(header(), events);

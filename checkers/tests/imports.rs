@@ -1,5 +1,8 @@
 //! Histories of other tools get the right checker and the right verdict.
 
+// Some helpers serve only the slow tests.
+#![cfg_attr(not(feature = "slow-tests"), allow(unused))]
+
 use checkers::{
     Budget, CHECKERS, Checker, Entry, Settings,
     Validity::{self, Invalid, Unknown, Valid},
@@ -264,6 +267,7 @@ fn etcd_records_are_checked_by_key_unless_clients_are_missing() {
     assert!(load(&lines(&[put(10, "a", done(2)), put(20, "b", done(9))])).incomplete.is_some());
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn an_endless_event_is_refused() {
     use std::io::{BufReader, Read, repeat};

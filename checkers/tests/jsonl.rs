@@ -6,6 +6,9 @@
 //!                        └─ cut at any byte ──> a prefix of them
 //! ```
 
+// Some helpers serve only the slow tests.
+#![cfg_attr(not(feature = "slow-tests"), allow(unused))]
+
 mod common;
 
 use checkers::{
@@ -31,6 +34,7 @@ fn write(events: &[Event]) -> Vec<u8> {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(300) })]
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn what_is_written_comes_back(events in prop::collection::vec(event(), 0..6)) {
         let file = write(&events);
@@ -43,6 +47,7 @@ proptest! {
         }
     }
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn a_file_cut_at_any_byte_reads_up_to_the_cut(events in prop::collection::vec(event(), 1..3)) {
         let file = write(&events);
@@ -98,6 +103,7 @@ proptest! {
 
     /// A blank at its end makes a line one that we do not write, so that the other decoder looks at
     /// it.
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn lines_of_ours_are_read_like_those_of_others(
         completions in prop::collection::vec(event(), 1..4),
@@ -130,6 +136,7 @@ proptest! {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_long_file_is_read_in_its_order() {
     let value = |number: u64| match number % 3 {

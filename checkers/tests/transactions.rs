@@ -9,6 +9,9 @@
 //!
 //! No large histories: see `transactions_simulated` and `transactions_oracle`.
 
+// Some helpers serve only the slow tests.
+#![cfg_attr(not(feature = "slow-tests"), allow(unused))]
+
 mod simulator;
 
 use std::sync::Arc;
@@ -389,6 +392,7 @@ fn what_may_have_happened_is_no_anomaly() {
 
 /// Each of some thousand readers comes before each of some thousand writers, of whom a few may have
 /// been seen.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn unread_appends_are_told_apart_in_a_crowd() {
     let judge = |seen: usize| {
@@ -475,6 +479,7 @@ fn what_several_have_written_tells_nothing() {
     assert_eq!(registers(NOTHING, twice).validity, Validity::Unknown);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn hostile_input_is_only_slow() {
     use checkers::{Checker, Event, Header, History, Kind, Meta, Mop, Op, Process, Ret, Value};

@@ -10,6 +10,8 @@
 //! ```
 //! An external cluster has no such parts: the tester can neither start nor break it.
 
+// Some helpers serve only the slow tests.
+#![cfg_attr(all(test, not(feature = "slow-tests")), allow(unused))]
 // What is printed goes through `console`.
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 

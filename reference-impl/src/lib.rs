@@ -9,6 +9,9 @@
 //! [`server`] and [`http`], [`node`]; then [`sim`], a cluster in virtual time, and [`bugs`],
 //! planted on purpose.
 
+// Some helpers serve only the slow tests.
+#![cfg_attr(all(test, not(feature = "slow-tests")), allow(unused))]
+
 // Clients may talk to any node; see `proto/paxos_kv.proto` for what may be asked. TLS is missing.
 // Three nodes on one machine, and a client:
 //

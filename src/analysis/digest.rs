@@ -175,6 +175,7 @@ mod tests {
         sim,
     };
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn a_digest_has_the_figures_and_verdicts_of_the_whole_history() {
         let test =

@@ -45,6 +45,7 @@ fn campaign(lab: &Scripted, test: &str, settings: &Settings) -> Summary {
     summary
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_correct_system_gets_baselines_then_probes_then_every_pattern() {
     let summary = campaign(&Scripted::new(|_| None), "{system: {protocol: raft}}", &settings(15));
@@ -58,6 +59,7 @@ fn a_correct_system_gets_baselines_then_probes_then_every_pattern() {
     assert!(summary.tried.iter().filter(|row| row.phase == Phase::Baseline).count() > 5);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn only_tolerated_faults_are_drawn_and_settings_are_kept() {
     let test = format!("{{load: {{rate: 70}}, system: {{{SERVICE}, tolerates: [pause, partition]}}}}");
@@ -85,6 +87,7 @@ fn restart_of_all_during_partition(attempt: &Attempt<'_>) -> Option<(&'static st
     Some(("lost", kill.at))
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_bug_that_needs_overlapping_faults_is_found_once() {
     let summary = campaign(&Scripted::new(restart_of_all_during_partition), REGISTER, &settings(20));
@@ -102,6 +105,7 @@ fn a_bug_that_needs_overlapping_faults_is_found_once() {
     assert!(junit.contains("failures=\"1\"") && junit.contains("fault: kill"), "{junit}");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_failure_without_faults_does_not_hide_one_with_the_same_anomaly() {
     let lab = Scripted::new(|attempt| {
@@ -120,6 +124,7 @@ fn a_failure_without_faults_does_not_hide_one_with_the_same_anomaly() {
     assert!(summary.not_tried.iter().any(|row| row.what.starts_with("cas under faults")));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn what_was_not_tested_is_no_pass() {
     let mut lab = Scripted::new(|_| None);
@@ -148,6 +153,7 @@ fn an_ignored_anomaly_is_counted_and_is_no_finding() {
     );
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn shards_share_only_the_baseline_and_a_seed_repeats_a_campaign() {
     let seeds = |shard| {
@@ -181,6 +187,7 @@ fn a_workload_that_the_system_does_not_support_is_listed_as_not_tried() {
     assert!(row.why.contains("does not support"), "{row:?}");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_mix_that_the_user_sets_is_kept_after_a_failure_without_faults() {
     let lab = Scripted::new(|_| Some(("lost", Span::ms(1_000))));

@@ -91,6 +91,7 @@ fn as_built_in(event: &Event) -> Event {
     Event { op, ret, ..event.clone() }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_declared_register_gets_the_verdicts_of_the_built_in_one() {
     let registers = ["unique", "0..2"].map(|values| declare(&REGISTER.replace("VALUE", values)));
@@ -131,6 +132,7 @@ impl Model for Unpruned {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn derived_effects_change_no_verdict() {
     let models = [
@@ -161,6 +163,7 @@ fn derived_effects_change_no_verdict() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_counterexample_omits_bookings_that_were_cancelled() {
     let declared = declare(SEATS);

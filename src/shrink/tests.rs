@@ -46,6 +46,7 @@ fn killed_leader(attempt: &Attempt<'_>) -> Option<(&'static str, Span)> {
     (attempt.test.cluster.nodes >= 3).then_some(("lost", kill.at))
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn one_fault_is_found_in_few_runs_and_stated_by_role() {
     for seed in 0..5 {
@@ -70,6 +71,7 @@ fn kill_after_partition(attempt: &Attempt<'_>) -> Option<(&'static str, Span)> {
     kill.then_some(("lost", attempt.test.load.time_limit))
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn two_faults_that_are_both_needed_are_kept_in_order() {
     for seed in 0..5 {
@@ -79,6 +81,7 @@ fn two_faults_that_are_both_needed_are_kept_in_order() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_failure_in_one_run_of_three_is_shrunk_and_its_rate_is_measured() {
     let rare: Script = |attempt| kill_after_partition(attempt).filter(|_| attempt.luck < 1.0 / 3.0);
@@ -90,6 +93,7 @@ fn a_failure_in_one_run_of_three_is_shrunk_and_its_rate_is_measured() {
     assert!((0.22..0.45).contains(&(sum(|rate| rate.failures) / sum(|rate| rate.runs))));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn another_anomaly_is_not_accepted_in_place_of_the_original() {
     let script: Script = |attempt| {
@@ -101,6 +105,7 @@ fn another_anomaly_is_not_accepted_in_place_of_the_original() {
     assert_eq!(kinds(&shrunk(script, 1)), ["kill"]);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn faults_that_only_fill_time_are_removed() {
     let script: Script =
@@ -109,6 +114,7 @@ fn faults_that_only_fill_time_are_removed() {
     assert_eq!((shrunk.after.faults, shrunk.reproduced.failures), (0, 10));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_named_node_survives_the_removal_of_others() {
     let script: Script = |attempt| {
@@ -121,6 +127,7 @@ fn a_named_node_survives_the_removal_of_others() {
     assert_eq!(shrunk.faults, ["kill n3 at 2s for 1s"]);
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_failure_that_never_returns_leaves_the_original_test() {
     let original = failed(&format!("{{name: t, nemesis: {PLAN}}}"), killed_leader, 0);
@@ -129,6 +136,7 @@ fn a_failure_that_never_returns_leaves_the_original_test() {
     assert_eq!(shrunk.reproduced, Rate { failures: 0, runs: REPLAYS });
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_budget_and_an_interrupt_end_it_with_the_best_so_far() {
     let original = failed(&format!("{{name: t, nemesis: {PLAN}}}"), killed_leader, 0);

@@ -234,6 +234,7 @@ fn carry_out_as(control: &Control, seed: u64, change: impl Fn(&mut Test)) -> (Ru
     (run, judged)
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn what_looks_wrong_and_is_right_is_not_reported() {
     for control in &CONTROLS {
@@ -275,6 +276,7 @@ fn the_stale_reads_of_the_control_would_be_reported_if_they_claimed_more() {
 }
 
 /// And a pass of clients without sessions, if those with one did not suffer.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn clients_with_sessions_suffer_where_those_without_do_not() {
     let control = CONTROLS.iter().find(|control| control.name.starts_with("clients without")).unwrap();

@@ -305,6 +305,7 @@ mod tests {
     }
 
     /// Nothing is found in its history, and it is shrunk all the same.
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn a_cluster_that_stands_still_is_shrunk_too() {
         let mut scenario = installed::load("hunt-wide").unwrap();

@@ -180,6 +180,7 @@ mod tests {
     use super::*;
     use crate::scenario::plan::RunPlan;
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn whatever_is_drawn_can_be_run_and_is_drawn_again() {
         let mut kinds = std::collections::BTreeSet::new();

@@ -357,6 +357,7 @@ fn found(o: &Operation) -> Value {
 }
 
 /// The same was run once over ten times as many.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn agrees_with_the_definitions_on_random_histories() {
     let mut met = [0_usize; 3];

@@ -341,6 +341,7 @@ fn specialists<M: Model>(model: &M, object: impl Fn() -> Object) {
     );
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn specialists_agree_with_the_frontier() {
     specialists(&FifoQueue::default(), || Object::Fifo(VecDeque::new()));
@@ -424,6 +425,7 @@ fn three_ways<M: Model>(model: &M, object: impl Fn() -> Object, seeds: u64) -> [
     counts
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn engines_and_specialists_agree_with_stateright() {
     let all = [
@@ -443,12 +445,14 @@ fn both_kinds<M: Model>(model: &M, object: impl Fn() -> Object) {
     assert!(invalid > 100, "{}: {valid} valid, {invalid} invalid: there must be both kinds", model.name());
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn numbers_and_registers() {
     both_kinds(&Counter::default(), || Object::Counter(0));
     both_kinds(&MultiRegister { initial: 0.into() }, || Object::Registers([0; 2]));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn collections() {
     both_kinds(&Set::default(), || Object::Set(BTreeSet::new()));
@@ -457,6 +461,7 @@ fn collections() {
     both_kinds(&Nondeterministic(UnorderedQueue::default()), || Object::Bag(Vec::new()));
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn locks() {
     let lock = |most, again| move || Object::Lock(Vec::new(), most, again, 0);

@@ -353,6 +353,7 @@ fn picture(operations: &[Operation]) -> String {
     crate::timeline::draw(&operations.iter().collect::<Vec<_>>(), &[])
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn engines_agree_with_brute_force_and_stateright() {
     let (valid, invalid) = run(0..100_000);

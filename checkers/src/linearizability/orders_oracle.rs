@@ -172,6 +172,7 @@ fn check<M: Model>(model: &M, made: &[Made]) -> usize {
     all.len()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn orders_agree_with_brute_force() {
     let (mut many, mut several, mut one) = (0, 0, 0);

@@ -149,6 +149,7 @@ fn frontier_says(operations: &[crate::Operation]) -> bool {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn zones_agree_with_the_frontier() {
     let (mut valid, mut invalid, mut passed) = (0, 0, 0);

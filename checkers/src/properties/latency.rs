@@ -308,6 +308,7 @@ mod tests {
     }
 
     /// Percentiles by sorting.
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn agrees_with_sorting() {
         use rand::{RngExt, SeedableRng};

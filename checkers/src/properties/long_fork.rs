@@ -196,6 +196,7 @@ pub(super) mod tests {
     }
 
     /// By comparing every two reads.
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn agrees_with_comparing_all_pairs() {
         use rand::{RngExt, SeedableRng};

@@ -130,6 +130,7 @@ impl System {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_loss_is_reported_exactly_if_complete_and_settled_final_reads_show_it() {
     let mut counts = std::collections::BTreeMap::new();

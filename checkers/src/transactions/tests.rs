@@ -90,6 +90,7 @@ fn kind() -> impl Strategy<Value = EdgeKind> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn cycles_are_the_shortest_of_their_class(
         intervals in prop::collection::vec((0u64..12, 0u64..6, 0u64..3), 5),
@@ -161,6 +162,7 @@ fn ring(n: u32) -> Transactions {
     builder.finish().unwrap()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_component_of_twenty_thousand_and_a_chain_of_a_million() {
     let verdict = super::list_append(Options::default()).judge(&ring(20_000), &Budget::unlimited());

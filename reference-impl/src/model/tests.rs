@@ -17,6 +17,7 @@ fn say(what: std::fmt::Arguments) {
 /// So many states that a build with debug assertions takes a minute: left to a release.
 const LARGEST: &str = "basic paxos, two proposers, one crash, prompt disks";
 
+#[cfg(any(feature = "slow-tests", not(debug_assertions)))]
 #[test]
 fn the_correct_core_is_right_in_every_state() {
     let mut explored = 0;
@@ -41,6 +42,7 @@ fn the_correct_core_is_right_in_every_state() {
 }
 
 /// The same models with a bug in every node: exploring them must find it.
+#[cfg(any(feature = "slow-tests", not(debug_assertions)))]
 #[test]
 fn planted_bugs_are_found() {
     let mut found = 0;

@@ -123,6 +123,7 @@ mod tests {
     use crate::installed;
     use crate::scenario::plan::RunPlan;
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn every_seed_reaches_every_role_and_a_stored_test_repeats_the_schedule() {
         let attached =

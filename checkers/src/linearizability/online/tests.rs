@@ -97,6 +97,7 @@ fn watched(history: &History, model: ModelName) -> Verdict {
     judge.finish()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn it_says_what_the_judge_of_whole_histories_says() {
     let mut counts = [0; 2];
@@ -184,6 +185,7 @@ fn many_keys(count: i64) -> impl Iterator<Item = Event> {
     })
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn keys_retire_and_must_not_come_back() {
     let count = 3 * MAX_KEYS as i64;
@@ -229,6 +231,7 @@ fn what_returns_as_its_key_would_retire_is_judged() {
 }
 
 /// As many keys as clients, all of them open: none can retire, and it is not tried each time.
+#[cfg(feature = "slow-tests")]
 #[test]
 fn keys_that_cannot_retire_do_not_slow_it_down() {
     let mut judge = Online::new(ModelName::Register, Budget::unlimited());

@@ -343,6 +343,7 @@ fn names(verdict: &Verdict) -> BTreeSet<String> {
     verdict.stats["anomaly_counts"].as_object().unwrap().keys().cloned().collect()
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn a_cluster_that_keeps_its_promises_is_valid() {
     let mut compared = 0;
@@ -356,6 +357,7 @@ fn a_cluster_that_keeps_its_promises_is_valid() {
     assert!(compared > 1_500, "only {compared} were judged");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn whatever_is_changed_the_checker_agrees_with_the_definitions() {
     let mut found = BTreeMap::new();

@@ -263,6 +263,7 @@ fn compare(seeds: std::ops::Range<u64>, sets: bool, keys: i64) -> [[u64; 2]; 5] 
     told
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn registers_agree_with_the_definitions() {
     let told = compare(0..2500, false, 1);
@@ -272,12 +273,14 @@ fn registers_agree_with_the_definitions() {
     }
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn several_registers_agree_with_the_definitions() {
     let told = compare(10_000..12_000, false, 2);
     assert!(told[4][0] > 100 && told[4][1] > 100, "{told:?}");
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn sets_agree_with_the_definitions() {
     let told = compare(20_000..25_000, true, 1);

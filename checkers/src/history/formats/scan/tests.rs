@@ -182,6 +182,7 @@ fn compare(text: &[u8], dialect: Dialect, rng: &mut ChaCha8Rng) -> Result<Loaded
     general
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn the_fast_path_agrees_with_the_general_path() {
     const FILES: u64 = 600;

@@ -111,6 +111,7 @@ fn sector(file: &[u8], number: usize, len: usize) -> Vec<u8> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..ProptestConfig::default() })]
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn a_power_failure_goes_back_to_the_last_sync(steps in steps()) {
         let mut model = Model::default();
@@ -121,6 +122,7 @@ proptest! {
         prop_assert!(model.log.is_empty() && model.log.bytes() == 0);
     }
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn a_torn_one_leaves_every_sector_old_or_new(steps in steps(), seed: u64) {
         let mut model = Model::default();
@@ -137,6 +139,7 @@ proptest! {
         }
     }
 
+    #[cfg(feature = "slow-tests")]
     #[test]
     fn life_goes_on_after_a_failure(first in steps(), second in steps(), torn: Option<u64>) {
         let mut model = Model::default();
