@@ -54,10 +54,11 @@ const BANS: &[Ban] = &[
         rule: "the tester reaches the bundled cluster by its protocol only",
         within: &["src"],
         except: &[
-            "src/scenario/system_spec.rs",
+            "src/scenario.rs",
             "src/sim/bugs.rs",
             "src/sim/cluster.rs",
             "src/systems.rs",
+            "src/systems/paxos_kv/section.rs",
             "src/systems/paxos_kv/settings.rs",
             "src/trial/helper.rs",
         ],
@@ -68,8 +69,36 @@ const BANS: &[Ban] = &[
         rule: "systems are known by their traits only",
         within: &["src/runner", "src/analysis", "src/report"],
         except: &[],
-        banned: &["systems::", "is_bundled", "BUNDLED", ".declared()", "system.protocol"],
+        banned: &["systems::", "is_bundled", "BUNDLED", "Bundled"],
         allowed: &[],
+    },
+    Ban {
+        rule: "a test is described without the implementations of systems",
+        within: &["src/scenario"],
+        except: &[],
+        banned: &["crate::systems", "crate::installed"],
+        allowed: &["hidden use crate::systems"],
+    },
+    Ban {
+        // A method that another module adds is a dependency that no import shows.
+        rule: "only `scenario` has methods of its types",
+        within: &["src"],
+        except: &["src/scenario"],
+        banned: &["impl Test{", "impl TestFile{", "impl SystemSection{", "impl RunPlan{", "impl Registry{"],
+        allowed: &[],
+    },
+    Ban {
+        rule: "the released description of a test is converted at the boundary",
+        within: &["src"],
+        except: &["src/builder.rs", "src/compat", "src/lib.rs", "src/user_system.rs"],
+        banned: &["Scenario", "TestPlan", "SystemSpec", "ClusterSpec", "NemesisSpec"],
+        allowed: &[
+            "compat::scenario::Scenario;",
+            "compat::plan::TestPlan;",
+            "compat::sections::SystemSpec;",
+            "compat::sections::ClusterSpec;",
+            "compat::sections::NemesisSpec;",
+        ],
     },
     Ban {
         rule: "the consensus core is sans-IO and deterministic",
@@ -231,8 +260,8 @@ fn a_function_of_the_core_has_at_most_one_injected_bug() {
 fn imports(sources: &[Source]) -> BTreeMap<&str, BTreeSet<String>> {
     let mut all: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for file in sources.iter().filter(|file| file.is_in("src") && file.path != "src/lib.rs") {
-        // A hidden re-export only keeps a released path alive.
-        let code = file.code.replace("hidden use crate::", "");
+        // Such a re-export only keeps a released path alive.
+        let code = file.code.replace("hidden use crate::", "").replace("pub use crate::compat::", "");
         let names = code.split("crate::").skip(1);
         let names = names.filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric() && c != '_').next());
         all.entry(file.path.split(['/', '.']).nth(1).unwrap()).or_default().extend(names.map(str::to_owned));
