@@ -132,7 +132,8 @@ impl Default for Scenario {
 
 impl PartialEq for Scenario {
     fn eq(&self, other: &Self) -> bool {
-        Test::from(self) == Test::from(other)
+        let compared = |scenario: &Scenario| Test { working_directory: None, ..scenario.into() };
+        compared(self) == compared(other)
     }
 }
 

@@ -134,7 +134,7 @@ mod tests {
         let test =
             installed::load(concat!(env!("CARGO_MANIFEST_DIR"), "/examples/seats/seats.yaml")).unwrap();
         let text = test.brief("").unwrap();
-        assert_eq!(installed::parse("test", &text).unwrap(), test);
+        assert_eq!(installed::parse("test", &text).unwrap().to_stored().unwrap(), test.to_stored().unwrap());
         assert!(text.lines().count() < 60, "{text}");
     }
 }
