@@ -190,14 +190,25 @@ fn each_flag_and_key_is_honoured_or_refused_by_each_kind_of_system() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
+/// This covers a new key without a row in the table.
 #[test]
-fn every_key_of_a_stored_test_has_a_row() {
+fn no_key_of_a_stored_test_is_dropped() {
     let stored = serde_json::to_value(tribunal::Scenario::default()).unwrap();
+    let mut honoured = 0;
     for (section, keys) in stored.as_object().unwrap() {
-        for key in keys.as_object().into_iter().flatten().map(|(key, _)| format!("{section}.{key}")) {
-            assert!(key == "system.name" || rows().any(|row| row[1].starts_with(&key)), "{key}");
+        for (key, default) in keys.as_object().into_iter().flatten() {
+            let other = match default {
+                Json::Bool(truth) => json!(!truth),
+                Json::Number(number) => number.as_u64().map_or(json!(0.5), |number| json!(number + 1)),
+                _ => json!("7s"),
+            };
+            if let Ok(tests) = planned(&with_file(json!({section: {key: other}}).to_string()), "t.yaml") {
+                assert_eq!(tests[0][section][key], other, "{section}.{key}");
+                honoured += 1;
+            }
         }
     }
+    assert!(honoured > 10, "{honoured}");
 }
 
 #[test]

@@ -82,36 +82,53 @@ use serde::{
 use serde_json::{Value as Json, json};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
-/// What a file may say of such a system, beside its operations.
-const FIELDS: [&str; 27] = [
-    "doc",
-    "roles",
-    "env",
-    "init",
-    "faults",
-    "path",
-    "claims",
-    "user",
-    "failover",
-    "tolerates",
-    "max-damaged-nodes",
-    "settings",
-    "ports",
-    "start",
-    "files",
-    "before",
-    "at",
-    "http",
-    "grpc",
-    "ready",
-    "leader",
-    "promote",
-    "fail",
-    "refuses",
-    "client",
-    "operations",
-    "version",
-];
+/// Declares the keys of the section apart from its operations, each with the field that it replaces.
+macro_rules! keys {
+    ($($key:literal => $field:ident,)*) => {
+        const FIELDS: &[&str] = &[$($key),*];
+
+        impl Declared {
+            /// Reads the value of a key. `false` if it is not one of [`FIELDS`].
+            fn read_key<'de, A: MapAccess<'de>>(&mut self, key: &str, map: &mut A) -> Result<bool, A::Error> {
+                match key {
+                    $($key => self.$field = map.next_value()?,)*
+                    _ => return Ok(false),
+                }
+                Ok(true)
+            }
+        }
+    };
+}
+
+keys! {
+    "doc" => doc,
+    "roles" => roles,
+    "env" => env,
+    "init" => init,
+    "faults" => faults,
+    "path" => path,
+    "claims" => claims,
+    "user" => user,
+    "failover" => failover,
+    "tolerates" => tolerates,
+    "max-damaged-nodes" => max_damaged_nodes,
+    "settings" => settings,
+    "ports" => ports,
+    "start" => start,
+    "files" => files,
+    "before" => before,
+    "at" => at,
+    "http" => http,
+    "grpc" => grpc,
+    "ready" => ready,
+    "leader" => leader,
+    "promote" => promote,
+    "fail" => fail,
+    "refuses" => refuses,
+    "client" => client,
+    "operations" => operations,
+    "version" => version,
+}
 
 /// The operations that a file may declare, by their names in histories; in an order in which each
 /// has something to find.
@@ -273,45 +290,20 @@ impl Declared {
         while let Some(field) = map.next_key::<String>()? {
             given.push(field.clone());
             match field.as_str() {
-                "doc" => it.doc = map.next_value()?,
-                "claims" => it.claims = map.next_value()?,
-                "user" => it.user = map.next_value()?,
-                "failover" => it.failover = map.next_value()?,
                 "tolerates" => it.tolerates = Some(map.next_value()?),
-                "max-damaged-nodes" => it.max_damaged_nodes = map.next_value()?,
-                "path" => it.path = map.next_value()?,
-                "settings" if open => *it.settings = map.next_value()?,
-                "settings" => {
+                "settings" if !open => {
                     for (name, value) in map.next_value::<BTreeMap<String, Json>>()? {
                         it.replace(&name, value).map_err(de::Error::custom)?;
                     }
                 }
-                "ports" => it.ports = map.next_value()?,
-                "start" => it.start = map.next_value()?,
-                "env" => it.env = map.next_value()?,
-                "roles" => it.roles = map.next_value()?,
-                "init" => it.init = map.next_value()?,
-                "faults" => it.faults = map.next_value()?,
-                "files" => it.files = map.next_value()?,
-                "before" => it.before = map.next_value()?,
-                "at" => it.at = map.next_value()?,
-                "http" => it.http = map.next_value()?,
-                "grpc" => it.grpc = map.next_value()?,
-                "ready" => it.ready = map.next_value()?,
-                "leader" => it.leader = map.next_value()?,
-                "promote" => it.promote = map.next_value()?,
-                "fail" => it.fail = map.next_value()?,
-                "refuses" => it.refuses = map.next_value()?,
-                "client" => it.client = map.next_value()?,
-                "version" => it.version = map.next_value()?,
-                "operations" => it.operations = map.next_value()?,
+                key if it.read_key(key, &mut map)? => {}
                 _ if OPERATIONS.contains(&field.as_str()) => {
                     drop(it.requests.insert(field, map.next_value()?))
                 }
                 _ => {
                     // Whether the workload has such an operation is checked later.
                     let Some(requests) = map.next_value().ok().filter(Steps::resembles) else {
-                        let known: Vec<&str> = FIELDS.into_iter().chain(OPERATIONS).collect();
+                        let known: Vec<&str> = FIELDS.iter().copied().chain(OPERATIONS).collect();
                         return Err(de::Error::unknown_field(&field, known.leak()));
                     };
                     it.requests

@@ -28,7 +28,7 @@ impl Declared {
     /// `declared` those that the test file defines.
     pub(super) fn wrong_operation(&self, operations: &BTreeSet<&str>, declared: &[&str]) -> Option<String> {
         if let Some(name) = self.requests.keys().find(|name| !operations.contains(name.as_str())) {
-            let known: Vec<&str> = FIELDS.into_iter().chain(operations.iter().copied()).collect();
+            let known: Vec<&str> = FIELDS.iter().copied().chain(operations.iter().copied()).collect();
             return Some(format!(
                 "`{name}` is neither a key of `system` nor an operation of the workload{}",
                 match did_you_mean(name, &known) {

@@ -13,7 +13,8 @@ use std::{
 pub(crate) const PASSWORD_VARIABLE: &str = "TRIBUNAL_PASSWORD";
 
 /// Settings by name. They are serialized and printed without the password.
-#[derive(Clone, Default, PartialEq)]
+#[derive(Clone, Default, PartialEq, serde::Deserialize)]
+#[serde(transparent)]
 pub(super) struct Settings(BTreeMap<String, Json>);
 
 impl Settings {
