@@ -3,11 +3,13 @@
 
 mod filters;
 mod limits;
+mod lookup;
 mod nil;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use limits::{LARGEST_STATE, LARGEST_VALUE, check_size};
+pub(crate) use lookup::Lookup;
 use minijinja::{
     Environment, Error, Expression, Template, UndefinedBehavior, Value,
     machinery::{parse, parse_expr},

@@ -6,7 +6,7 @@
 //! ```
 
 use super::template::Template;
-use crate::expression::plain;
+use crate::expression::{Lookup, plain};
 use minijinja::{Environment, Error, ErrorKind, Value};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt::Write;
@@ -23,15 +23,42 @@ const AUTHORED: [&str; 6] = ["settings", "node", "nodes", "peers", "roles", "run
 pub(super) struct Path {
     pub(super) written: Template,
     escaping: Template,
+    /// The same as `escaping`, if it has nothing but text and lookups.
+    pieces: Option<Vec<Piece>>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum Piece {
+    Text(String),
+    /// With the arguments of [`in_url`].
+    Value(Lookup, &'static str, bool),
 }
 
 impl Path {
     pub(super) fn render(&self, scope: &Value) -> Result<String, String> {
-        self.escaping.render(scope).map_err(|why| why.replace(self.escaping.source(), self.written.source()))
+        let by_engine = || self.escaping.render(scope);
+        let rendered = self.join_pieces(scope).map_or_else(by_engine, Ok);
+        rendered.map_err(|why| why.replace(self.escaping.source(), self.written.source()))
+    }
+
+    fn join_pieces(&self, scope: &Value) -> Option<String> {
+        let mut path = String::with_capacity(64);
+        for piece in self.pieces.as_ref()? {
+            match piece {
+                Piece::Text(text) => path += text,
+                Piece::Value(lookup, place, is_syntax) => {
+                    path += &in_url(lookup.value(scope)?, place, *is_syntax).ok()?
+                }
+            }
+        }
+        Some(path)
     }
 
     fn new(written: Template) -> Result<Path, String> {
         let (mut rest, mut literal, mut out) = (written.source(), String::new(), String::new());
+        // The engine gives statements, comments and surrounding white space a meaning.
+        let is_plain = rest.trim() == rest && !rest.contains("{%") && !rest.contains("{#");
+        let mut pieces = is_plain.then(Vec::new);
         while let Some((before, after)) = rest.split_once("{{") {
             let Some(end) = closing(after) else { break };
             literal += before;
@@ -53,9 +80,15 @@ impl Path {
                 || authored && place != "value";
             let _ =
                 write!(out, "{before}{{{{{open} ({expression})|_in_url('{place}', {is_syntax}) {close}}}}}");
+            let lookup = Lookup::parse(expression).filter(|_| open.is_empty() && close.is_empty());
+            pieces = pieces.zip(lookup).map(|(mut pieces, lookup)| {
+                pieces.extend([Piece::Text(before.to_owned()), Piece::Value(lookup, place, is_syntax)]);
+                pieces
+            });
             rest = &after[end + 2..];
         }
-        Ok(Path { escaping: Template::text(&(out + rest))?, written })
+        pieces.iter_mut().for_each(|pieces| pieces.push(Piece::Text(rest.to_owned())));
+        Ok(Path { escaping: Template::text(&(out + rest))?, pieces, written })
     }
 }
 
@@ -116,20 +149,20 @@ fn is_url_text(text: &str) -> bool {
 
 pub(super) fn add_filters(engine: &mut Environment<'static>) {
     engine.add_filter("urlencode", |value: Value| Value::from_safe_string(encode(&plain(&value), "")));
-    engine.add_filter("_in_url", |value: Value, place: &str, is_syntax: bool| {
-        let text = plain(&value);
-        if place == "segment" && !is_syntax && [".", ".."].contains(&text.as_str()) {
-            // URL parsers resolve these even when they are encoded.
-            return Err(Error::new(
-                ErrorKind::InvalidOperation,
-                format!("`{text}` cannot be a path segment"),
-            ));
-        }
-        if value.is_safe() || is_syntax && is_url_text(&text) {
-            return Ok(text);
-        }
-        Ok(encode(&text, if place == "name" { KEPT_IN_NAMES } else { KEPT }))
-    });
+    engine.add_filter("_in_url", in_url);
+}
+
+/// A value as it is written at a place of a URL.
+fn in_url(value: Value, place: &str, is_syntax: bool) -> Result<String, Error> {
+    let text = plain(&value);
+    if place == "segment" && !is_syntax && [".", ".."].contains(&text.as_str()) {
+        // URL parsers resolve these even when they are encoded.
+        return Err(Error::new(ErrorKind::InvalidOperation, format!("`{text}` cannot be a path segment")));
+    }
+    if value.is_safe() || is_syntax && is_url_text(&text) {
+        return Ok(text);
+    }
+    Ok(encode(&text, if place == "name" { KEPT_IN_NAMES } else { KEPT }))
 }
 
 impl Serialize for Path {
@@ -175,9 +208,23 @@ mod tests {
             assert_eq!(render(source, "/a?b=&").as_deref(), Ok(expected), "{source}");
         }
         assert!(render("/kv/{{ value }}", "..").is_err());
+        let usual = Path::new(Template::text("/kv/{{ key }}").unwrap()).unwrap();
+        assert_eq!(usual.join_pieces(&known(json!({"key": 1}))).as_deref(), Some("/kv/1"));
     }
 
     proptest! {
+        #[test]
+        fn joined_pieces_are_what_the_engine_renders(
+            source in r"([/?&=k \n]|\{\{-? (key|value|settings\.route|absent) -?\}\}|\{# #\}){0,6}",
+            value in "[./a% é]{0,3}",
+        ) {
+            let scope = known(json!({"key": 1, "value": value, "settings": {"route": "v1/kv"}}));
+            let path = Path::new(Template::text(&source).unwrap_or_else(|_| Template::text("/").unwrap())).unwrap();
+            if let Some(joined) = path.join_pieces(&scope) {
+                prop_assert_eq!(Ok(joined), path.escaping.render(&scope));
+            }
+        }
+
         #[test]
         fn a_server_decodes_the_value_that_was_meant(value in "[ -~\n\té]{3,12}") {
             let path = render("/kv/{{ value }}/x?v={{ value }}&w=1", &value).unwrap();

@@ -9,7 +9,7 @@
 //! not known in its place is a mistake, which [`Names::check`] finds.
 
 use super::{env, path};
-use crate::expression::{self, LARGEST_VALUE, check_size, excerpt, explain, plain};
+use crate::expression::{self, LARGEST_VALUE, Lookup, check_size, excerpt, explain, plain};
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value, value::ValueKind};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value as Json;
@@ -80,6 +80,18 @@ impl Compiled for minijinja::Expression<'static, 'static> {
     }
 }
 
+/// An expression that the engine evaluates only where a lookup finds nothing.
+struct Shortcut(Lookup, minijinja::Expression<'static, 'static>);
+
+impl Compiled for Shortcut {
+    fn value(&self, scope: Value) -> Result<Value, Error> {
+        self.0.value(&scope).map_or_else(|| self.1.value(scope), Ok)
+    }
+    fn names(&self, nested: bool) -> HashSet<String> {
+        self.1.names(nested)
+    }
+}
+
 impl Template {
     fn new(source: &str, compiled: Arc<dyn Compiled>) -> Self {
         Template {
@@ -102,7 +114,10 @@ impl Template {
     /// An expression.
     pub(crate) fn expression(source: &str) -> Result<Self, String> {
         let compiled = expression::compile_expression(&ENGINE, source).map_err(|e| wrong(source, &e))?;
-        Ok(Template::new(source, Arc::new(compiled)))
+        Ok(match Lookup::parse(source) {
+            Some(lookup) => Template::new(source, Arc::new(Shortcut(lookup, compiled))),
+            None => Template::new(source, Arc::new(compiled)),
+        })
     }
 
     /// Its value in a scope.
