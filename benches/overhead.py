@@ -2,7 +2,7 @@
 
     python3 benches/overhead.py target/release/tribunal [http] [grpc] [program] [proxy] [--rounds 5]
 
-Needs nginx and wrk (Debian: nginx-light, wrk), and etcd for `grpc`.
+Needs nginx, hey and wrk (Debian: nginx-light, hey, wrk), and etcd for `grpc`.
 """
 
 import argparse
@@ -98,21 +98,31 @@ class Bench:
         for at, name in enumerate(sides):
             medians = {key: statistics.median(each[at][key] for each in rounds) for key in rounds[0][at]}
             print(f"{name}: " + "; ".join(f"{key} {value:,.1f}" for key, value in medians.items()))
-        ratios = [ours[figure] / peer[figure] for ours, peer in rounds]
-        print(f"ratio of {figure}: {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})\n")
+        for at, peer in list(enumerate(sides))[1:]:
+            ratios = [each[0][figure] / each[at][figure] for each in rounds]
+            spread = f"{min(ratios):.2f} to {max(ratios):.2f}"
+            print(f"ratio of {figure} to {peer}: {statistics.median(ratios):.2f} ({spread})")
+        print()
 
     def http(self) -> None:
         address, config = free_address(), self.directory / "nginx.conf"
         config.write_text(NGINX.replace("ADDRESS", address))
 
-        def wrk() -> Figures:
-            command = ["wrk", "-t1", f"-c{CLIENTS}", f"-d{SECONDS}s", f"http://{address}/kv/1"]
-            output = subprocess.check_output(command, text=True)
-            return {"ops/s": float(re.findall(r"Requests/sec:\s*(\S+)", output)[0])}
+        def peer(*command: str) -> Side:
+            def run() -> Figures:
+                output = subprocess.check_output([*command, f"http://{address}/kv/1"], text=True)
+                return {"ops/s": float(re.findall(r"Requests/sec:\s*(\S+)", output)[0])}
+
+            return run
 
         with server([self.nginx, "-p", str(self.directory), "-c", str(config)], address):
             system = {"name": "nginx", "at": [address], "read": READ}
-            self.alternate("ops/s", {"declared HTTP": lambda: self.tribunal(system), "wrk": wrk})
+            sides: dict[str, Side] = {
+                "declared HTTP": lambda: self.tribunal(system),
+                "hey": peer("hey", "-c", str(CLIENTS), "-z", f"{SECONDS}s"),
+                "wrk": peer("wrk", "-t1", f"-c{CLIENTS}", f"-d{SECONDS}s"),
+            }
+            self.alternate("ops/s", sides)
 
     def grpc(self) -> None:
         address, peer = free_address(), f"http://{free_address()}"

@@ -1,5 +1,6 @@
 //! Executes a plan: drives the clients and the nemesis, and records the history. Start with [`run`].
 
+mod client_threads;
 pub mod clock;
 pub(crate) mod executed;
 pub mod journal;

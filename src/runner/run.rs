@@ -24,6 +24,7 @@ use crate::{
     fault::{Fault, delete_pod::DeletePod, event_name, injector::CustomFaults},
     operations::rehearsal::Rehearsal,
     runner::{
+        client_threads,
         clock::Clock,
         journal::{Book, Journal},
         log_times,
@@ -62,7 +63,7 @@ use std::{
     },
     time::Duration,
 };
-use tokio::{sync::watch, task::JoinSet};
+use tokio::{runtime::Handle, sync::watch, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 pub(crate) use watchers::interrupted;
 use watchers::{Pulse, first_violation, outgrown, watch_leaders, watched};
@@ -206,10 +207,11 @@ async fn phases(trial: &Trial, progress: &Progress, record: &mut Record) -> Resu
     let _stopped = stop.clone().drop_guard();
     progress.load(&journal, clock, start, end);
     let mut workers = JoinSet::new();
+    let scheduler = if scenario.profile().sends_requests { client_threads::next } else { Handle::current };
     for (i, client) in trial.plan.clients.iter().enumerate() {
         let load =
             worker::load_on(connections.next().flatten(), shared.clone(), client.clone(), stop.clone());
-        workers.spawn(async move { (i, load.await) });
+        workers.spawn_on(async move { (i, load.await) }, &scheduler());
     }
     let (phase, sampled) = watch::channel(Some(worker::SAMPLE));
     let mut samplers = JoinSet::new();

@@ -228,6 +228,8 @@ pub struct Profile {
     pub(crate) any_workload: bool,
     /// Whether each client is a process.
     pub(crate) client_programs: bool,
+    /// Whether its clients are Tribunal's own, for HTTP or gRPC. They never block their thread.
+    pub(crate) sends_requests: bool,
     /// The fraction of operations that must succeed.
     pub(crate) availability: Option<f64>,
     /// Whether its settings reach nodes that Compose starts.
@@ -266,6 +268,7 @@ impl Profile {
             embedded: false,
             any_workload: false,
             client_programs: false,
+            sends_requests: false,
             availability: None,
             configures_nodes_by_env: false,
             declared_without_leader: false,

@@ -170,6 +170,7 @@ impl Definition for Declared {
                 None => Data::Unknown,
             },
             any_workload: self.speaker().is_some_and(|speaker| !speaker.is_for_learning()),
+            sends_requests: !self.requests.is_empty() && !self.has_client_program(),
             client_programs: self.has_client_program(),
             availability: maelstrom::settings(test).and_then(|settings| settings.required_availability()),
             configures_nodes_by_env: self.configures_nodes_by_env(),
