@@ -260,8 +260,8 @@ fn a_function_of_the_core_has_at_most_one_injected_bug() {
 fn imports(sources: &[Source]) -> BTreeMap<&str, BTreeSet<String>> {
     let mut all: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for file in sources.iter().filter(|file| file.is_in("src") && file.path != "src/lib.rs") {
-        // Such a re-export only keeps a released path alive.
-        let code = file.code.replace("hidden use crate::", "").replace("pub use crate::compat::", "");
+        // These re-exports only keep released paths alive.
+        let code = file.code.replace("hidden use crate::", "").replace("use crate::compat::functions::", "");
         let names = code.split("crate::").skip(1);
         let names = names.filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric() && c != '_').next());
         all.entry(file.path.split(['/', '.']).nth(1).unwrap()).or_default().extend(names.map(str::to_owned));
