@@ -7,7 +7,7 @@ mod watch;
 
 use super::{
     etcd::watch::Watcher,
-    shipped::{Reached, Shipped, Speaker},
+    shipped::{MemberChanger, Reached, Shipped, Speaker},
     support::{
         access::Access,
         http::{Http, Unanswered},
@@ -58,6 +58,26 @@ start:
 struct Etcd;
 
 #[async_trait]
+impl MemberChanger for Etcd {
+    fn removal_noise(&self) -> Option<&'static str> {
+        // 3.4 panics on a request in the second between its own removal and its exit.
+        Some("^panic: failed to find local ID in cluster members")
+    }
+
+    fn join_flags(&self, at: &Reached<'_>, members: &[NodeName]) -> Vec<String> {
+        let peers = at.node.peers.iter().filter(|peer| members.contains(&peer.name));
+        let all = peers.map(|peer| (&peer.name, peer.ports["peer"])).chain([(&at.node.name, at.own("peer"))]);
+        let all: Vec<String> =
+            all.map(|(name, address)| format!("{name}={}://{address}", at.access.scheme())).collect();
+        vec!["--initial-cluster-state=existing".to_owned(), format!("--initial-cluster={}", all.join(","))]
+    }
+
+    async fn set_member(&self, via: &Reached<'_>, node: &Node, member: bool) -> Result<(), String> {
+        Member::new(via)?.set_member(node, member).await
+    }
+}
+
+#[async_trait]
 impl Speaker for Etcd {
     fn operations(&self) -> &'static [&'static str] {
         versioned::OPERATIONS
@@ -80,25 +100,8 @@ impl Speaker for Etcd {
         vec![("ETCD_STRICT_RECONFIG_CHECK", Some("false".to_owned()))]
     }
 
-    fn changes_members(&self) -> bool {
-        true
-    }
-
-    fn removal_noise(&self) -> Option<&'static str> {
-        // 3.4 panics on a request in the second between its own removal and its exit.
-        Some("^panic: failed to find local ID in cluster members")
-    }
-
-    fn join_flags(&self, at: &Reached<'_>, members: &[NodeName]) -> Vec<String> {
-        let peers = at.node.peers.iter().filter(|peer| members.contains(&peer.name));
-        let all = peers.map(|peer| (&peer.name, peer.ports["peer"])).chain([(&at.node.name, at.own("peer"))]);
-        let all: Vec<String> =
-            all.map(|(name, address)| format!("{name}={}://{address}", at.access.scheme())).collect();
-        vec!["--initial-cluster-state=existing".to_owned(), format!("--initial-cluster={}", all.join(","))]
-    }
-
-    async fn set_member(&self, via: &Reached<'_>, node: &Node, member: bool) -> Result<(), String> {
-        Member::new(via)?.set_member(node, member).await
+    fn membership(&self) -> Option<&dyn MemberChanger> {
+        Some(self)
     }
 
     async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {

@@ -81,24 +81,9 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
         None
     }
 
-    /// Whether members can be removed and added.
-    fn changes_members(&self) -> bool {
-        false
-    }
-
-    /// The pattern of a log line that a node may write when it is removed, and that is no finding.
-    fn removal_noise(&self) -> Option<&'static str> {
+    /// How members are removed and added, if they can be.
+    fn membership(&self) -> Option<&dyn MemberChanger> {
         None
-    }
-
-    /// What is added to the command of a node that joins a running cluster, as one of `members`.
-    fn join_flags(&self, _at: &Reached<'_>, _members: &[NodeName]) -> Vec<String> {
-        vec![]
-    }
-
-    /// See [`Membership::set_member`](crate::adapter::Membership::set_member).
-    async fn set_member(&self, _via: &Reached<'_>, node: &Node, _member: bool) -> Result<(), String> {
-        Err(format!("{} cannot be added or removed", node.name))
     }
 
     /// How many messages the nodes of a run have sent each other so far, where that is counted.
@@ -114,6 +99,19 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
 #[async_trait]
 pub(crate) trait Promoter: Sync {
     async fn promote(&self, at: &Reached<'_>) -> Result<(), String>;
+}
+
+/// The part of a protocol that removes and adds members.
+#[async_trait]
+pub(crate) trait MemberChanger: Sync {
+    /// The pattern of a log line that a node may write when it is removed, and that is no finding.
+    fn removal_noise(&self) -> Option<&'static str>;
+
+    /// What is added to the command of a node that joins a running cluster, as one of `members`.
+    fn join_flags(&self, at: &Reached<'_>, members: &[NodeName]) -> Vec<String>;
+
+    /// See [`Membership::set_member`](crate::adapter::Membership::set_member).
+    async fn set_member(&self, via: &Reached<'_>, node: &Node, member: bool) -> Result<(), String>;
 }
 
 /// A node, as a speaker reaches it.
