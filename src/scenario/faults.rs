@@ -1,5 +1,7 @@
 //! From the `nemesis` of a test to its fault plan, adapted to the system under test.
 
+mod single;
+
 use super::{
     Environment, LoadSection, NemesisSection, Test, limits,
     plan::turns,
@@ -16,9 +18,7 @@ use crate::{
         injector,
     },
 };
-use nemesis::{
-    AnyFault, CustomFault, FaultKind, Lane, LinkShape, NodeName, Planned, Range, Shape, Span, Target,
-};
+use nemesis::{AnyFault, FaultKind, LinkShape, NodeName, Planned, Range, Shape, Span, Target};
 use std::{path::Path, sync::Arc, time::Duration};
 
 type Plan = nemesis::Plan<AnyFault>;
@@ -135,15 +135,6 @@ pub(super) fn literal(text: &str) -> Option<Result<Plan, String>> {
     (text.starts_with('{') && text.trim_end().ends_with('}')).then(|| parse().map_err(|e| e.to_string()))
 }
 
-/// The plan of `--nemesis NAME` for a user-defined fault. At least two steps fit into the load.
-fn default_plan(name: &str, doc: &str, load: Span) -> Plan {
-    let unit = (load.0.as_millis() / 10).clamp(1, 1_000) as u64;
-    let range = |min, max| Range { min: Span::ms(min), max: Span::ms(max) };
-    let faults = vec![AnyFault::Custom(CustomFault::new(name))];
-    let lane = Lane { every: range(unit / 2, unit * 3 / 2), lasts: range(unit, 2 * unit), faults };
-    Plan { doc: doc.to_owned(), start_after: Span::ms(2 * unit), lanes: vec![lane], ..Plan::empty() }
-}
-
 /// The plan of a name, a file, or a comma-separated list of them.
 fn named(names: &str, s: &Test) -> Result<Plan, String> {
     match names.rsplit_once(',').filter(|_| !Path::new(names).exists()) {
@@ -163,16 +154,15 @@ fn one(name: &str, s: &Test) -> Result<Plan, String> {
         return serde_yaml::from_str(text).map(|plan| turns::aim(s, plan)).map_err(|e| e.to_string());
     }
     let known = s.faults(&RunContext::default())?;
-    let own = || known.own();
-    if let Some(fault) = own().find(|fault| fault.name == name) {
-        return Ok(turns::aim(s, default_plan(name, &fault.doc, s.load.time_limit)));
+    if let Some(fault) = known.get(name) {
+        return Ok(turns::aim(s, single::plan(name, &fault.doc, s.load.time_limit)?));
     }
     if name == DELETE_POD {
         return Err(NOT_ATTACHED.to_owned());
     }
     if !yaml::is_path(name) {
-        let names: Vec<&str> =
-            nemesis::all_plans().map(|p| p.0).chain(own().map(|fault| &*fault.name)).collect();
+        let mut names: Vec<&str> = nemesis::all_plans().map(|p| p.0).collect();
+        names.extend(known.names().into_iter().filter(|fault| nemesis::all_plans().all(|p| p.0 != *fault)));
         let hint = diagnostic::did_you_mean(name, &names);
         return Err(format!(
             "there is no fault plan `{name}`{hint} (available: {}, or give the path of a file)",

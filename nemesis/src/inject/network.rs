@@ -45,7 +45,7 @@ pub(crate) const PARTITION: Kind = Kind {
 };
 pub(crate) const SLOW: Kind = Kind {
     name: "slow",
-    doc: "shape the target's links: delay, jitter, bytes-per-second, reset-probability",
+    doc: "shape the target's links: delay, jitter, bytes-per-second, reset-probability (link: {delay: 50ms})",
     // The link says.
     needs: None,
     takes: &[Field::Link, Field::Peers],
