@@ -16,10 +16,10 @@ mod subject;
 pub(crate) mod summary;
 
 use crate::{
+    campaign::{Outcome, Runner},
     exit::Refused,
     report::file_name,
     time,
-    trial::{Options, execute},
 };
 use anyhow::{Context, Result};
 use checkers::{Validity, performance::Performance};
@@ -38,18 +38,18 @@ const HISTOGRAMS: &str = "hgrm";
 ///
 /// # Errors
 /// If its first step cannot be run.
-pub(crate) async fn measure(
+pub(crate) fn measure(
     subject: &Subject,
     rates: &Rates,
     store: &Store,
-    options: &Options,
+    runner: &Runner,
     publish: &mut dyn FnMut(&Curve),
 ) -> Result<Curve> {
     let (mut steps, mut ended) = (Vec::<Step>::new(), None);
     while let Some(load) = search::next(&steps, rates, &subject.limits()) {
-        let step = run_step(subject, load, store, options).await;
+        let step = run_step(subject, load, store, runner);
         let is_invalid = step.as_ref().is_ok_and(|step| step.valid == Validity::Invalid);
-        if *options.interrupt.borrow() && !is_invalid {
+        if runner.is_interrupted() && !is_invalid {
             ended = Some("it was interrupted".to_owned());
             break;
         }
@@ -70,21 +70,25 @@ pub(crate) async fn measure(
     Ok(Curve::of(subject, &steps, ended))
 }
 
-async fn run_step(subject: &Subject, load: search::Load, store: &Store, options: &Options) -> Result<Step> {
-    let results = execute(&subject.test_at(load), options).await?;
+fn run_step(subject: &Subject, load: search::Load, store: &Store, runner: &Runner) -> Result<Step> {
+    let (run, results) = runner.run(&subject.test_at(load));
+    let results = results?;
+    if run.outcome != Outcome::Invalid {
+        run.delete_data();
+    }
     let (subject, store) = (subject.clone(), store.clone());
     let measure = move || {
         let folder = Path::new(&results.folder);
-        if results.valid != Validity::Invalid {
-            let _ = fs::remove_dir_all(folder.join("data"));
-        }
         let (mut step, performance) = Step::measure(&subject, load, &results)?;
         step.run = folder.strip_prefix(store.folder()).unwrap_or(folder).to_owned();
         let name = format!("{}-{}-{}c", file_name(&subject.name), load.rate, load.clients);
         histograms(&performance, &store, &name)?;
         Ok(step)
     };
-    time::busy(measure).await.context("the measurement of a step panicked")?
+    runner
+        .runtime
+        .block_on(async { time::busy(measure).await })
+        .context("the measurement of a step panicked")?
 }
 
 /// Writes the latencies of all operations, of each kind and of each path.

@@ -12,7 +12,9 @@ mod convert;
 mod copies;
 mod demo;
 mod doctor;
+mod dry_run;
 mod explore;
+mod flags;
 mod heading;
 mod image;
 mod init;
@@ -26,7 +28,6 @@ mod run;
 mod schema;
 mod serve;
 mod settings;
-mod shape;
 mod shrink;
 mod sim;
 mod try_system;
@@ -34,9 +35,10 @@ mod words;
 
 use crate::{
     adapter::guarded::said,
+    campaign::Runner,
     exit::{self, Refused},
-    scenario::limits,
-    trial::helper::Helper,
+    scenario::{Environment, limits},
+    trial::{Options, helper::Helper},
 };
 use clap::{Parser, Subcommand, error::ErrorKind};
 use demo::Demo;
@@ -55,17 +57,17 @@ use tokio::sync::watch;
 /// the recorded history for consistency violations
 #[derive(Debug, Parser)]
 #[command(version = crate::version::VERSION)]
-#[command(after_help = EXIT_CODES, max_term_width = 100, mut_subcommands = hide_internal)]
+#[command(after_help = EXIT_CODES, max_term_width = 100, mut_subcommands = arrange)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
 }
 
-/// Hides the helper processes, and the demonstrations outside `demo`.
-fn hide_internal(command: clap::Command) -> clap::Command {
+/// Arranges the help, and hides the helper processes and the demonstrations outside `demo`.
+fn arrange(command: clap::Command) -> clap::Command {
     let hidden = Demo::has_subcommand(command.get_name()) || Helper::has_subcommand(command.get_name());
     let hidden = hidden || command.get_name() == "shard";
-    command.hide(hidden)
+    heading::arrange(command).hide(hidden)
 }
 
 const EXIT_CODES: &str = "Exit codes: 0 valid, 1 invalid, 2 unknown (inconclusive), \
@@ -74,33 +76,37 @@ Set RUST_LOG, for example to tribunal=debug, for a diagnostic log on stderr.";
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a test and check its history. By default: the bundled cluster, five nodes, ten clients, thirty
-    /// seconds of faults
-    #[command(visible_alias = "test")]
-    Run(Box<run::Args>),
-    /// Search for violations without a hand-written plan, and shrink each to a small test file
-    Explore(Box<explore::Args>),
-    /// Combine the stores of shards into one store, one summary and one exit code
-    Merge(merge::Args),
-    /// Reduce a failed run to the fewest faults and nodes that show the same anomaly
-    Shrink(shrink::Args),
-    /// Measure latency against throughput at rising rates, up to saturation
-    Bench(Box<bench::Args>),
+    // Write and run tests.
     /// Write a commented test file to start from, for HTTP, gRPC, a client program or a Compose file
     Init(init::Args),
     /// Invoke each operation and declared fault of a system once, and show how the responses are
     /// interpreted
-    Try(try_system::Args),
+    Try(Box<try_system::Args>),
+    /// Run a test and check its history. By default: the bundled cluster, five nodes, ten clients, thirty
+    /// seconds of faults
+    #[command(visible_alias = "test")]
+    Run(Box<run::Args>),
+    /// Run a test in deterministic simulation over many seeds, and shrink failures
+    Sim(Box<sim::Args>),
+    // Search and measure.
+    /// Search for violations without a hand-written plan, and shrink each to a small test file
+    Explore(Box<explore::Args>),
+    /// Reduce a failed run to the fewest faults and nodes that show the same anomaly
+    Shrink(shrink::Args),
+    /// Measure latency against throughput at rising rates, up to saturation
+    Bench(Box<bench::Args>),
+    // Work with results.
     /// Check a stored history
     Check(check::Args),
-    /// Run a test in deterministic simulation over many seeds, and shrink failures
-    Sim(sim::Args),
     /// Compare the performance of two runs, two directories of runs or two benchmarks
     Compare(compare::Args),
+    /// Combine the stores of shards into one store, one summary and one exit code
+    Merge(merge::Args),
     /// Browse stored runs through a local web server
     Serve(serve::Args),
     /// Convert a history to jsonl, edn (Jepsen's format) or json
     Convert(convert::Args),
+    // Look things up, and maintain this machine.
     /// List tests, workloads, systems, faults, plans, checkers and models, or injected bugs
     List(list::Args),
     /// Show which environments and faults this machine or a Kubernetes namespace supports, and what is missing
@@ -209,8 +215,8 @@ fn carry_out(command: Command) -> Result<u8, Failure> {
         Command::Shrink(args) => shrink::main(args),
         Command::Bench(args) => bench::main(*args),
         Command::Init(args) => init::main(args),
-        Command::Try(args) => try_system::main(args),
-        Command::Sim(args) => sim::main(args),
+        Command::Try(args) => try_system::main(*args),
+        Command::Sim(args) => sim::main(*args),
         Command::Check(args) => check::main(args),
         Command::Compare(args) => compare::main(args),
         Command::Serve(args) => serve::main(args),
@@ -244,6 +250,18 @@ fn budget(text: &str) -> Result<nemesis::Span, String> {
 /// A runtime for commands that run tests.
 fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     Ok(tokio::runtime::Builder::new_multi_thread().enable_all().build()?)
+}
+
+/// Runs tests on `runtime` until the first Ctrl-C.
+fn runner(runtime: &tokio::runtime::Runtime, options: Options) -> Runner {
+    let _entered = runtime.enter();
+    Runner { runtime: runtime.handle().clone(), options: Options { interrupt: interrupts(), ..options } }
+}
+
+/// Gains the privileges that an environment needs. Call it before any thread is started.
+fn gain_privileges(on: Environment) -> Result<(), Failure> {
+    let gained = if on == Environment::Netns { hosts::machine::become_root() } else { Ok(()) };
+    gained.map_err(|why| anyhow::anyhow!("`--on netns`: {why}")).or_arguments()
 }
 
 /// Signals within this time are one wish to end: `timeout` and a closed terminal send two.

@@ -21,8 +21,9 @@ mod terrain;
 mod tests;
 
 use crate::{
+    campaign::{Outcome, RunSummary, Sighting, run_jobs},
     exit::Refused,
-    lab::{Lab, Observed, Outcome, Sighting, in_parallel},
+    lab::Lab,
     scenario::{Test, claims},
     shrink::{Limits, Original, faults_in_words, shrink},
 };
@@ -71,7 +72,7 @@ pub(crate) fn explore(
 ) -> Result<Summary> {
     let agenda = Mutex::new(Agenda::new(subject, settings));
     let campaign = Campaign { lab, subject, settings, publish, agenda, found: AtomicUsize::new(0) };
-    if let Some(Observed { outcome, reason, .. }) = campaign.baseline(0) {
+    if let Some(RunSummary { outcome, objection: reason, .. }) = campaign.baseline(0) {
         match outcome {
             Outcome::Refused => return Err(Refused(reason).into()),
             Outcome::Failed if !lab.is_interrupted() => return Err(anyhow!(reason)),
@@ -79,7 +80,9 @@ pub(crate) fn explore(
         }
     }
     let next = AtomicUsize::new(1);
-    in_parallel(settings.jobs, |_| {
+    let on_all_workers =
+        |work: &(dyn Fn() + Sync)| run_jobs(0..settings.jobs, settings.jobs, |_| work(), |()| true);
+    on_all_workers(&|| {
         // Workloads that were not asked for must leave most of the time to faults.
         let is_due =
             |at: &usize| *at < MAIN.max(subject.demanded.0.len()) || lab.elapsed() < settings.budget / 5;
@@ -90,8 +93,8 @@ pub(crate) fn explore(
     });
     campaign.agenda.lock().pace.starts_within(lab.overhead());
     campaign.agenda.lock().plan_probes();
-    in_parallel(settings.jobs, |_| while campaign.investigate(false) {});
-    in_parallel(settings.jobs, |_| campaign.search());
+    on_all_workers(&|| while campaign.investigate(false) {});
+    on_all_workers(&|| campaign.search());
     Ok(campaign.summary(&campaign.agenda.lock(), true))
 }
 
@@ -115,14 +118,14 @@ impl Campaign<'_> {
     }
 
     /// The anomalies of a run that are not ignored.
-    fn heeded<'r>(&self, run: &'r Observed) -> Vec<&'r Sighting> {
+    fn heeded<'r>(&self, run: &'r RunSummary) -> Vec<&'r Sighting> {
         let is_ignored =
             |seen: &Sighting| self.settings.ignore.iter().any(|name| seen.symptom.is_called(name));
         run.sightings.iter().filter(|seen| !is_ignored(seen)).collect()
     }
 
     /// Runs a test without faults, at a lower rate if the system cannot keep up.
-    fn calibrate(&self, test: &mut Test, deferred: bool) -> Option<(Observed, Health)> {
+    fn calibrate(&self, test: &mut Test, deferred: bool) -> Option<(RunSummary, Health)> {
         let mut last = None;
         for attempt in 0..3 {
             let mut short =
@@ -151,7 +154,7 @@ impl Campaign<'_> {
         last
     }
 
-    fn baseline(&self, at: usize) -> Option<Observed> {
+    fn baseline(&self, at: usize) -> Option<RunSummary> {
         let mut test = self.subject.workloads[at].clone();
         let main_rate = self.agenda.lock().workloads[0].0.load.rate;
         self.subject.vary(&mut test, &["load.rate"], |test| test.load.rate = test.load.rate.min(main_rate));
@@ -218,7 +221,7 @@ impl Campaign<'_> {
     }
 
     /// Runs an experiment, and files its failure if no finding explains it.
-    fn run(&self, phase: Phase, Experiment { name, test }: Experiment, deferred: bool) -> Observed {
+    fn run(&self, phase: Phase, Experiment { name, test }: Experiment, deferred: bool) -> RunSummary {
         let workload = &test.workload.name;
         let label = match phase {
             Phase::Baseline => format!("baseline: {name}"),
@@ -258,7 +261,7 @@ impl Campaign<'_> {
                 occurrences: 1,
             });
         } else {
-            self.lab.delete_data(&run);
+            run.delete_data();
         }
         (self.publish)(&self.summary(&agenda, false));
         run
@@ -295,7 +298,7 @@ impl Campaign<'_> {
         }
         let masked = finding.exposure.is_fault_free().then(|| finding.test.workload.name.clone());
         let mut agenda = self.agenda.lock();
-        agenda.findings.settle(finding).iter().for_each(|merged| self.lab.delete_data(&merged.run));
+        agenda.findings.settle(finding).iter().for_each(|merged| merged.run.delete_data());
         (self.publish)(&self.summary(&agenda, false));
         drop(agenda);
         masked.inspect(|workload| self.unmask(workload));

@@ -1,14 +1,11 @@
 //! Runs many tests within a time budget, for `shrink` and `explore`. Both see only the trait
 //! [`Lab`], so that their search can be tested without a cluster.
 
-mod facts;
-mod observed;
 mod real;
 #[cfg(test)]
 pub(crate) mod scripted;
 
-use crate::scenario::Test;
-pub(crate) use observed::{Moment, Observed, Outcome, Sighting, Symptom};
+use crate::{campaign::RunSummary, scenario::Test};
 pub(crate) use real::RealLab;
 use std::time::Duration;
 
@@ -16,9 +13,7 @@ use std::time::Duration;
 pub(crate) trait Lab: Sync {
     /// Runs a test. `label` says in the progress output what it is for. Only an invalid run keeps
     /// its nodes' data.
-    fn run(&self, test: &Test, label: &str) -> Observed;
-    /// Deletes the nodes' data of a run.
-    fn delete_data(&self, run: &Observed);
+    fn run(&self, test: &Test, label: &str) -> RunSummary;
     /// The time since it was opened.
     fn elapsed(&self) -> Duration;
     /// What a run takes apart from its load: set-up, final reads and checking.
@@ -37,16 +32,6 @@ pub(crate) trait Lab: Sync {
     fn fits(&self, test: &Test, deadline: Duration) -> bool {
         !self.is_interrupted() && self.elapsed() + self.estimate(test) <= deadline
     }
-}
-
-/// Calls `work` with each of `0..count`, each on its own thread.
-pub(crate) fn in_parallel<T: Send>(count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
-    std::thread::scope(|scope| {
-        let work = &work;
-        let threads: Vec<_> = (0..count).map(|i| scope.spawn(move || work(i))).collect();
-        let joined = threads.into_iter().map(|thread| thread.join());
-        joined.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
-    })
 }
 
 /// `12:05`.

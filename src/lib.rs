@@ -41,6 +41,7 @@ pub mod trial;
 mod analysis;
 mod bench;
 mod builder;
+mod campaign;
 mod compat;
 mod diagnostic;
 mod explore;

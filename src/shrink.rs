@@ -14,7 +14,8 @@ mod tests;
 mod trials;
 
 use crate::{
-    lab::{Lab, Observed, Sighting, Symptom},
+    campaign::{RunSummary, Sighting, Symptom},
+    lab::Lab,
     reduce::reduce,
     scenario::{Environment, Test},
 };
@@ -78,7 +79,7 @@ pub(crate) struct Shrunk {
     pub(crate) test: Test,
     /// Its latest failed run.
     #[serde(skip)]
-    pub(crate) run: Option<Observed>,
+    pub(crate) run: Option<RunSummary>,
     /// All that its failed runs showed.
     #[serde(skip)]
     pub(crate) symptoms: BTreeSet<Symptom>,

@@ -11,10 +11,11 @@ pub mod bugs;
 pub(crate) mod cluster;
 #[cfg(test)]
 mod controls;
-pub mod seeds;
 pub mod shrink;
 mod world;
 
+#[doc(hidden)]
+pub use crate::campaign::seeds;
 #[doc(hidden)]
 pub use crate::compat::functions::{carry_out, judge_simulated as judge, refusal, simulate};
 use crate::{
@@ -85,9 +86,14 @@ pub struct Judged {
 impl Judged {
     /// Of the verdicts and troubles; guards are for all seeds together.
     pub fn validity(&self) -> Validity {
+        verdict::validity(self.verdicts.iter().chain([&self.progress()]), |_| false)
+    }
+
+    /// The troubles as a verdict of guards.
+    pub(crate) fn progress(&self) -> Verdict {
         let troubles: Vec<Guard> =
             self.troubles.iter().map(|why| Guard::new(GuardKind::Trouble, why)).collect();
-        verdict::validity(self.verdicts.iter().chain([&Guard::verdict(&troubles)]), |_| false)
+        Guard::verdict(&troubles)
     }
 
     /// The checkers that found something.

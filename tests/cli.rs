@@ -440,3 +440,55 @@ fn rust_log_filters_the_diagnostic_log() {
     assert!(!stderr("other=debug").contains("client configuration"));
     assert!(stderr("tribunal=loud").contains("RUST_LOG is not a valid filter"));
 }
+
+#[test]
+fn short_help_leaves_out_special_flags() {
+    for command in ["run", "explore", "bench", "try"] {
+        let [short, long] = ["-h", "--help"].map(|flag| output(&format!("{command} {flag}"), "").1);
+        assert!(short.contains("--compose") && !short.contains("--attach"), "{short}");
+        assert!(long.contains("--compose") && long.contains("--attach"), "{long}");
+    }
+}
+
+#[test]
+fn list_takes_a_section() {
+    let (all, faults) = (output("list", "").1, output("list faults", "").1);
+    assert!(all.contains(&faults) && all.contains("Checkers") && !faults.contains("Checkers"), "{faults}");
+    assert!(faults.contains("delete-pod") && faults.contains("rolling"), "{faults}");
+    let (code, _, stderr) = output("list falts", "");
+    assert!(code == 254 && stderr.contains("workloads") && stderr.contains("bugs"), "{stderr}");
+}
+
+#[test]
+fn dry_runs_print_what_the_flags_ask_for_and_store_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    for (args, expected, text) in [
+        (
+            "explore -w register,set --faults kill --shard 2/3 --seed 5",
+            0,
+            "workloads register, set\nfaults    kill\n",
+        ),
+        ("explore --faults kill --nodes 5 --clients 2n --json", 0, r#""clients":10"#),
+        ("explore --option size=1", 254, "size"),
+        ("bench --rates 100,200 --fault kill:follower", 0, "rates     100, 200 ops/s"),
+        ("bench --start-rate 70 --max-rate 900 --min-rate 500", 0, "from 70 ops/s"),
+        ("bench --fsync none --json", 0, r#""fsync":"none""#),
+        ("bench --option size=1", 254, "size"),
+        ("bench --system etcd --fsync none", 254, "for the bundled cluster"),
+        ("bench -w set -w register", 254, "multiple times"),
+        ("run --nemesis power-failure,slow,partition", 0, "slow "),
+        ("run --nemesis bit-flip --time-limit 2s", 0, "bit-flip"),
+        ("run --nemesis delete-pod", 254, "`attach`"),
+        ("run --nemesis power-falure", 254, "did you mean `power-failure`"),
+    ] {
+        let (code, stdout, stderr) = run(tribunal(folder.path()).args(args.split(' ')).arg("--dry-run"));
+        assert!(code == expected && format!("{stdout}{stderr}").contains(text), "{args}: {stdout}{stderr}");
+        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0, "{args}");
+    }
+}
+
+#[test]
+fn try_reads_the_compose_file_of_its_flag() {
+    let (code, stderr) = with_test("", &["try", "etcd", "--compose", "absent.yaml", "--service", "a"]);
+    assert!(code == 254 && stderr.contains("absent.yaml"), "{stderr}");
+}

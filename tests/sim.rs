@@ -202,3 +202,24 @@ fn seeds_that_all_serve_too_little_are_no_pass() {
     assert_eq!(code, 2, "{stdout}{stderr}");
     assert!(stdout.contains("of 2 seeds: too little of the load was served"), "{stdout}");
 }
+
+#[test]
+fn json_has_the_verdict_and_a_command_that_repeats_the_failure() {
+    let folder = tempfile::tempdir().unwrap();
+    let json = |args: &str| {
+        let (code, stdout, stderr) = sim(folder.path(), &format!("{args} --json"));
+        (code, serde_json::from_str::<serde_json::Value>(&stdout).expect(&stderr))
+    };
+    let (code, valid) = json("--workload set --nemesis power-failure --time-limit 5s --rate 20 --seeds 1..2");
+    assert_eq!((code, &valid["test"], &valid["seeds"]), (0, &"set".into(), &2.into()), "{valid}");
+    assert!(valid["faults"].as_u64() > Some(1) && valid["failure"].is_null(), "{valid}");
+    let (code, invalid) = json("--bug follower-reads --time-limit 3s --keys 2 --seeds 1..5 --out out");
+    assert_eq!(
+        (code, &invalid["failure"]["anomalies"][0]["checker"]),
+        (1, &"linearizable".into()),
+        "{invalid}"
+    );
+    let again = invalid["failure"]["shrunk"]["again"].as_str().unwrap().strip_prefix("tribunal sim").unwrap();
+    assert!(again.contains("--keys 2"), "{again}");
+    assert_eq!(json(&format!("{again} --no-shrink")).1["valid"], false);
+}

@@ -85,7 +85,7 @@ impl Goal {
     }
 
     /// The latency objectives in words.
-    pub(super) fn words(&self) -> Option<String> {
+    pub(crate) fn words(&self) -> Option<String> {
         let each = |Bound { operation, path, from, percentile, limit }: &Bound| {
             let of: String = operation.iter().chain(path).map(|part| format!("{part} ")).collect();
             let service = if *from == LatencyFrom::Call { "service time " } else { "" };

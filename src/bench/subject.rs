@@ -2,7 +2,7 @@
 
 use super::{
     goal::{self, Goal},
-    search::{Limits, Load},
+    search::{self, Limits, Load, Rates},
 };
 use crate::{
     diagnostic::notice,
@@ -159,8 +159,13 @@ impl Subject {
         test
     }
 
+    /// The test of the first step.
+    pub(crate) fn first_test(&self, rates: &Rates) -> Test {
+        search::next(&[], rates, &self.limits()).map_or(self.test.clone(), |load| self.test_at(load))
+    }
+
     /// The conditions of the measurement, in words.
-    pub(super) fn words(&self) -> String {
+    pub(crate) fn words(&self) -> String {
         let (test, workload) = (&self.test, &self.test.workload);
         let nodes = test.node_names().len();
         let mut parts = vec![

@@ -1,32 +1,40 @@
 //! `tribunal bench`: its flags, and its directory in the store.
 
-use super::{Failure, OrArguments, budget, heading, interrupts, run::Selection, runtime, shape::Shape};
+use super::{
+    Failure, OrArguments, budget, dry_run,
+    flags::{Cell, CommonFlags, OutputFlags, Purpose, SeedFlag, SystemFlags, TestFlags},
+    gain_privileges, heading, runner, runtime,
+};
 use crate::{
     bench::{
         Bound, Conditions, Goal, HeldFault, Rates, Subject, measure, report,
         summary::{self, Curve, Summary},
     },
+    campaign::run_jobs,
     diagnostic::notice,
-    scenario::{Environment, Test, limits},
+    exit, installed,
+    scenario::{Test, limits, plan::RunPlan},
     trial::{Options, folder_name, fresh_seed, time_of_day},
 };
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, bail};
 use hosts::store::Store;
 use nemesis::Span;
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use parking_lot::Mutex;
+use serde_json::json;
+use std::{fs, path::Path};
 
 #[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("test", |arg| arg.help("A test file or a built-in test [default: the bundled cluster]")),
+    mut_arg("clients", |arg| {
+        arg.help("Number of concurrent clients; `2n` is two per node [default: the test's, or as many as each rate needs]")
+    }),
+)]
 pub(super) struct Args {
     #[command(flatten)]
-    selection: Selection,
-    /// The workload, in place of the test's own
-    #[arg(short, long, value_name = "NAME", help_heading = heading::LOAD)]
-    workload: Option<String>,
+    system: SystemFlags,
     #[command(flatten)]
-    shape: Shape,
+    common: CommonFlags,
     /// Run these rates, in operations per second, instead of searching
     #[arg(long, visible_alias = "rate", value_name = "N,…", value_delimiter = ',', value_parser = rate,
         conflicts_with_all = ["start_rate", "max_rate"], help_heading = heading::LOAD)]
@@ -43,9 +51,6 @@ pub(super) struct Args {
     /// The load before each measurement [default: 1s; with --fault, the system's failover time]
     #[arg(long, value_name = "TIME", help_heading = heading::LOAD)]
     warm_up: Option<Span>,
-    /// Number of concurrent clients [default: the test's, or as many as each rate needs]
-    #[arg(long, value_name = "N", help_heading = heading::LOAD)]
-    clients: Option<u32>,
     /// The one-way delay of the links between nodes
     #[arg(long, value_name = "TIME", help_heading = heading::LOAD)]
     link_delay: Option<Span>,
@@ -58,15 +63,10 @@ pub(super) struct Args {
     /// Exit with 3 unless this rate is sustained within the objective [default: the test's throughput objective]
     #[arg(long, value_name = "N", value_parser = rate, help_heading = heading::CHECKING)]
     min_rate: Option<f64>,
-    /// The seed of the operations and their arrival times [default: the test's, or random]
-    #[arg(long, help_heading = heading::RUNS)]
-    seed: Option<u64>,
-    /// The directory in which the report and the runs are stored
-    #[arg(long, default_value = "store", value_name = "DIR", help_heading = heading::OUTPUT)]
-    store: PathBuf,
-    /// Print the results as JSON instead of a report
-    #[arg(long, help_heading = heading::OUTPUT)]
-    json: bool,
+    #[command(flatten)]
+    seed: SeedFlag,
+    #[command(flatten)]
+    output: OutputFlags,
 }
 
 fn rate(text: &str) -> Result<f64, String> {
@@ -88,9 +88,14 @@ impl Args {
 
     /// The benchmark's name, its seed, and a subject for each cell of the test's matrix.
     fn subjects(&self) -> Result<(String, u64, Vec<Subject>)> {
-        let cells = self.selection.cells(self.workload.as_deref())?;
+        let (system, common) = (self.system.clone(), self.common.clone());
+        let flags = TestFlags { purpose: Purpose::Search, system, common, ..TestFlags::default() };
+        let mut cells = Vec::new();
+        for cell in Cell::all(&flags, &flags.load(installed::default_test)?.scenario.matrix)? {
+            cells.push((cell.suffix.trim_start_matches('-').to_owned(), cell.args.configure(0)?));
+        }
         let first = &cells[0].1;
-        let is_named = first.is_users() || self.selection.test.is_some();
+        let is_named = first.is_users() || self.common.test.is_some();
         let name = if is_named { &first.scenario.name } else { &first.scenario.system.name }.clone();
         if !first.scenario.matrix.nemesis.is_empty() {
             bail!(
@@ -106,13 +111,11 @@ impl Args {
             link_delay: self.link_delay,
             fault: self.fault.clone(),
             goal: Goal { latency: self.objective.clone(), rate: self.min_rate },
-            seed: self.seed.or(first.scenario.seed).unwrap_or_else(fresh_seed),
+            seed: self.seed.seed.or(first.scenario.seed).unwrap_or_else(fresh_seed),
         };
         let highest = self.rates.iter().copied().reduce(f64::max).or(self.max_rate);
         let mut subjects = Vec::new();
-        for (cell, mut file) in cells {
-            self.shape.apply(&mut file);
-            file.set("load.clients", self.clients, |test| &mut test.load.clients);
+        for (cell, file) in cells {
             let subject = Subject::new(if cell.is_empty() { name.clone() } else { cell }, file, &conditions)?;
             if let Some((required, highest)) =
                 subject.goal.rate.zip(highest).filter(|(required, highest)| required > highest)
@@ -127,16 +130,19 @@ impl Args {
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let (name, seed, subjects) = args.subjects().or_arguments()?;
-    if subjects.iter().any(|subject| subject.test.cluster.on == Environment::Netns) {
-        hosts::machine::become_root().map_err(|why| anyhow!("`--on netns`: {why}")).or_arguments()?;
+    if args.output.dry_run {
+        subjects.iter().try_for_each(|subject| describe(subject, seed, &args))?;
+        return Ok(exit::VALID);
     }
+    subjects.iter().try_for_each(|subject| gain_privileges(subject.test.cluster.on))?;
+    let root = args.output.store.get();
     let slug = Test { name: format!("{name}-bench"), ..Test::default() }.slug();
-    let store = Store::create(&args.store, &slug, &folder_name(&time_of_day()))?;
+    let store = Store::create(root, &slug, &folder_name(&time_of_day()))?;
     fs::remove_dir(store.file("nodes"))?;
     // The verdict stands, whatever becomes of the files.
     let publish = |curves: Vec<Curve>| {
         let summary = Summary::new(&name, seed, curves, subjects.len());
-        if let Err(error) = write(&summary, &store, &args.store) {
+        if let Err(error) = write(&summary, &store, root) {
             notice(format!("{error:#}"));
         }
         summary
@@ -144,26 +150,27 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     if let Some(warning) = crate::version::Build::current().speed_warning() {
         notice(warning.to_owned());
     }
-    let mut curves: Vec<Curve> = Vec::new();
-    let measured = runtime()?.block_on(async {
-        let options = Options { quiet: true, interrupt: interrupts(), ..Options::new(store.file("runs"))? };
-        errln!("results so far: {}", store.file("report.html").display());
-        for subject in subjects.iter().take_while(|_| !*options.interrupt.borrow()) {
-            let so_far = &mut |curve: &Curve| drop(publish(curves.iter().chain([curve]).cloned().collect()));
-            let curve = measure(subject, &args.rates(), &store, &options, so_far).await?;
-            curves.push(curve);
-        }
-        anyhow::Ok(())
-    });
+    let runtime = runtime()?;
+    let runner = runner(&runtime, Options { quiet: true, ..Options::new(store.file("runs"))? });
+    errln!("results so far: {}", store.file("report.html").display());
+    let curves = Mutex::new(Vec::new());
+    let work = |subject| {
+        let so_far =
+            &mut |curve: &Curve| drop(publish(curves.lock().iter().chain([curve]).cloned().collect()));
+        measure(subject, &args.rates(), &store, &runner, so_far).map(|curve| curves.lock().push(curve))
+    };
+    // One worker: measurements would disturb each other.
+    let measured = run_jobs(subjects.iter().take_while(|_| !runner.is_interrupted()), 1, work, Result::is_ok);
+    let (measured, curves) = (measured.into_iter().collect::<Result<()>>(), curves.into_inner());
     let measured = match measured {
         Err(error) if curves.is_empty() => {
-            store.discard_if_unused(&args.store);
+            store.discard_if_unused(root);
             return Err(error.into());
         }
         measured => measured,
     };
     let summary = publish(curves);
-    if args.json {
+    if args.output.format.json {
         let mut json = serde_json::to_value(&summary)?;
         json["folder"] = store.folder().to_string_lossy().into();
         outln!("{json}");
@@ -172,6 +179,30 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     }
     measured?;
     Ok(summary.exit_code())
+}
+
+/// Prints what would be measured for one curve, and the test of its first step.
+fn describe(subject: &Subject, seed: u64, args: &Args) -> Result<(), Failure> {
+    let plan = RunPlan::new(&subject.first_test(&args.rates()), seed).or_arguments()?;
+    let (first, clients) = (plan.scenario.load.rate, plan.scenario.load.clients);
+    let rates = match args.rates() {
+        Rates::Given(all) => all.iter().map(f64::to_string).collect::<Vec<_>>().join(", ") + " ops/s",
+        Rates::Searched { most, .. } => format!("from {first} ops/s until it saturates, at most {most}"),
+    };
+    let required = subject.goal.rate.map(|rate| format!("at least {rate} ops/s"));
+    let lines = [
+        ("bench", format!("{} (seed {seed})", subject.name)),
+        ("steps", subject.words()),
+        ("rates", rates),
+        ("clients", format!("{clients} in the first step")),
+        ("objective", subject.goal.words().into_iter().chain(required).collect::<Vec<_>>().join(", ")),
+    ];
+    let warnings = plan.warnings().into_iter().map(|warning| ("warning", warning));
+    let fields = json!({
+        "name": subject.name, "seed": seed, "conditions": subject.words(), "rates": args.rates,
+        "max_rate": args.max_rate, "min_rate": subject.goal.rate, "schedule": plan.schedule,
+    });
+    dry_run::print(&plan, &args.output, &dry_run::lines(lines.into_iter().chain(warnings)), fields)
 }
 
 fn write(summary: &Summary, store: &Store, root: &Path) -> Result<()> {

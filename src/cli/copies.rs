@@ -1,29 +1,28 @@
-//! Flags of `run` and `sim` for copies that agree later.
+//! The flags of the protocol `eventual`.
 
+use super::heading;
 use crate::{
     scenario::TestFile,
     systems::{Bundled, Level, Protocol, Repair, Stamps},
 };
-use clap::ValueEnum;
 
 /// Settings of the protocol `eventual`.
 #[derive(Clone, Debug, Default, clap::Args)]
-#[command(next_help_heading = "With --protocol eventual")]
 pub(super) struct Copies {
     /// The replication factor
-    #[arg(long, value_name = "N", visible_alias = "replicas")]
+    #[arg(long, value_name = "N", visible_alias = "replicas", help_heading = heading::EVENTUAL)]
     copies: Option<u32>,
     /// How replicas converge
-    #[arg(long, value_name = "HOW,…", value_delimiter = ',')]
+    #[arg(long, value_name = "HOW,…", value_delimiter = ',', help_heading = heading::EVENTUAL)]
     repair: Option<Vec<Repair>>,
     /// How writes get their timestamps
-    #[arg(long, visible_alias = "timestamps")]
+    #[arg(long, visible_alias = "timestamps", help_heading = heading::EVENTUAL)]
     stamps: Option<Stamps>,
     /// The consistency level of writes
-    #[arg(long, value_name = "LEVEL")]
+    #[arg(long, value_name = "LEVEL", help_heading = heading::EVENTUAL)]
     write_level: Option<Level>,
     /// The consistency level of reads
-    #[arg(long, value_name = "LEVEL")]
+    #[arg(long, value_name = "LEVEL", help_heading = heading::EVENTUAL)]
     read_level: Option<Level>,
 }
 
@@ -37,21 +36,17 @@ impl Copies {
         test.set_in("system.read-level", self.read_level.map(Some), |s: &mut Bundled| &mut s.read_level);
     }
 
-    /// The flags that were given, with their values.
-    pub(super) fn given(&self) -> [(&'static str, Option<String>); 5] {
-        let repair = self.repair.as_ref().map(|all| all.iter().map(name).collect::<Vec<_>>().join(","));
-        [
-            ("copies", self.copies.map(|copies| copies.to_string())),
-            ("repair", repair),
-            ("stamps", self.stamps.as_ref().map(name)),
-            ("write-level", self.write_level.as_ref().map(name)),
-            ("read-level", self.read_level.as_ref().map(name)),
-        ]
+    /// The first flag that was given.
+    pub(super) fn given(&self) -> Option<&'static str> {
+        let all = [
+            self.copies.map(|_| "copies"),
+            self.repair.as_ref().map(|_| "repair"),
+            self.stamps.map(|_| "stamps"),
+            self.write_level.map(|_| "write-level"),
+            self.read_level.map(|_| "read-level"),
+        ];
+        all.into_iter().flatten().next()
     }
-}
-
-fn name(value: &impl ValueEnum) -> String {
-    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
 /// The test that is taken if none is named, and what is `usual` asks for decisions.

@@ -10,7 +10,7 @@ use crate::{
     sim::bugs,
 };
 use checkers::transactions::ConsistencyModel;
-use nemesis::FaultKind;
+use nemesis::{AnyKind, FaultKind};
 use std::{fmt::Display, fs, path::Path};
 
 const UPDATE: &str = "UPDATE_DOCS=1 cargo test --lib docs";
@@ -23,7 +23,7 @@ fn generated_files_are_current() {
     for (name, text) in [
         ("reference/cli.md", page(commands::page())),
         ("reference/workloads.md", page(workloads(registry))),
-        ("reference/faults.md", page(faults())),
+        ("reference/faults.md", page(faults(registry))),
         ("reference/checkers.md", page(checkers(registry))),
         ("paxos-kv/injected-bugs.md", page(injected_bugs())),
         ("test-file.schema.json", format!("{:#}\n", schema::schema(registry))),
@@ -87,7 +87,7 @@ fn workloads(registry: &Registry) -> String {
     )
 }
 
-fn faults() -> String {
+fn faults(registry: &Registry) -> String {
     let definitions = &schema::sections();
     let text = |value: &serde_json::Value| value.as_str().unwrap().to_owned();
     let values = |name: &str| {
@@ -103,7 +103,13 @@ fn faults() -> String {
             keys.insert(format!("{section}.{key}").replace("fault.", ""), text(&definition["description"]));
         }
     }
-    let kinds = FaultKind::ALL.iter().map(|kind| [code([kind]), kind.doc().to_owned(), code(kind.keys())]);
+    let kinds = list::faults(registry).map(|(name, doc)| {
+        let keys = match AnyKind::from(name.to_owned()).built_in() {
+            Some(FaultKind::Restart) => vec!["rolling", "set"],
+            kind => kind.map(FaultKind::keys).unwrap_or_default(),
+        };
+        [code([name]), doc, code(keys)]
+    });
     format!(
         include_str!("docs/faults.txt"),
         kinds = table(["Fault", "Effect", "Keys"], kinds),

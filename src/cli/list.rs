@@ -1,17 +1,22 @@
-//! `tribunal list`: everything that has a name. What serves to try the tester itself is on a page
-//! of its own, `tribunal list bugs`.
+//! `tribunal list [SECTION]`: everything that has a name. The injected bugs are listed only on request.
 
 use super::Failure;
 use crate::{
-    exit, installed,
+    exit,
+    fault::{
+        Fault,
+        delete_pod::{DELETE_POD, DeletePod},
+    },
+    installed,
     scenario::{
         ANY, TESTS,
-        registry::{Entry, Parts},
+        registry::{Entry, Parts, Registry},
         system::{Definition, RunContext},
         zoo::ZOO,
     },
     sim::bugs,
 };
+use clap::ValueEnum;
 use nemesis::{AnyFault, Plan, Shape};
 
 /// Fault plans that bugs need, and users too.
@@ -19,21 +24,29 @@ const FOR_ALL: [&str; 7] = ["chaos", "none", "kill", "kill-all", "partition", "w
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// `bugs`: the injected bugs, with the tests and fault plans that reveal them
-    #[arg(value_name = "PAGE")]
-    page: Option<Page>,
+    /// Only this section [default: all but `bugs`]
+    #[arg(value_name = "SECTION")]
+    section: Option<Section>,
 }
 
-#[derive(Clone, Copy, Debug, clap::ValueEnum)]
-enum Page {
+#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
+enum Section {
+    Tests,
+    Workloads,
+    Systems,
+    #[value(alias = "zoo")]
+    Violations,
+    #[value(alias = "fault-plans")]
+    Plans,
+    Faults,
+    Shapes,
+    Checkers,
+    Models,
     Bugs,
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
-    match args.page {
-        None => out!("{}", render()),
-        Some(Page::Bugs) => out!("{}", render_bugs()),
-    }
+    out!("{}", render(args.section));
     Ok(exit::VALID)
 }
 
@@ -112,45 +125,61 @@ pub(super) fn described<T>(parts: &Parts<T>) -> impl Iterator<Item = (&str, Stri
     parts.iter().map(|entry| (entry.name.as_str(), entry.doc.clone()))
 }
 
-fn render() -> String {
+fn render(only: Option<Section>) -> String {
     let mut out = Listing::default();
     let registry = installed::registry();
-    let any = (ANY, "a randomised (swarm) test: the seed chooses settings, load and faults".to_owned());
-    out.section("Tests (tribunal run NAME)", tests(false).chain([any]));
-    out.section("Workloads (tribunal run NAME --system SYSTEM)", registry.workloads.iter().map(workload));
-    out.section(
-        "Systems, with the workloads that each supports",
-        registry.systems.iter().map(|entry| system(&*entry.part)),
-    );
-    let doc = |name| installed::load(name).map(|scenario| scenario.doc).unwrap_or_default();
-    out.section(
-        "Known violations of real systems (tribunal run NAME)",
-        ZOO.iter().map(|exhibit| (exhibit.name, doc(exhibit.name))),
-    );
-    let mut plans: Vec<(&str, String)> = plans(false).collect();
-    plans.extend(registry.faults.own().map(|fault| (fault.name.as_str(), fault.doc.clone())));
-    out.section("Fault plans (--nemesis NAME)", plans);
-    out.section("Faults", described(&registry.faults));
-    out.section("Partition shapes", [("shape", Shape::names())]);
-    out.section("Checkers", described(&registry.checkers));
-    out.section("Models", described(&registry.models));
+    let is_wanted = |section: &&Section| only.map_or(**section != Section::Bugs, |only| only == **section);
+    for section in Section::value_variants().iter().filter(is_wanted) {
+        match section {
+            Section::Tests => {
+                let any = "a randomised (swarm) test: the seed chooses settings, load and faults";
+                out.section("Tests (tribunal run NAME)", tests(false).chain([(ANY, any.to_owned())]));
+            }
+            Section::Workloads => out.section(
+                "Workloads (tribunal run NAME --system SYSTEM)",
+                registry.workloads.iter().map(workload),
+            ),
+            Section::Systems => out.section(
+                "Systems, with the workloads that each supports",
+                registry.systems.iter().map(|entry| system(&*entry.part)),
+            ),
+            Section::Violations => {
+                let doc = |name| installed::load(name).map(|scenario| scenario.doc).unwrap_or_default();
+                let rows = ZOO.iter().map(|exhibit| (exhibit.name, doc(exhibit.name)));
+                out.section("Known violations of real systems (tribunal run NAME)", rows);
+            }
+            Section::Plans => {
+                let mut plans: Vec<(&str, String)> = plans(false).collect();
+                plans.extend(registry.faults.own().map(|fault| (fault.name.as_str(), fault.doc.clone())));
+                out.section("Fault plans (--nemesis NAME)", plans);
+            }
+            Section::Faults => out.section("Faults (--nemesis NAME, or in a plan)", faults(registry)),
+            Section::Shapes => out.section("Partition shapes", [("shape", Shape::names())]),
+            Section::Checkers => out.section("Checkers", described(&registry.checkers)),
+            Section::Models => out.section("Models", described(&registry.models)),
+            Section::Bugs => {
+                let line = |b: &bugs::BugInfo| format!("{} [{}; {}]", b.breaks, b.family, b.plan);
+                let rows = bugs::catalogue().iter().map(|bug| (bug.name, line(bug)));
+                out.section("Injected bugs (--bug NAME)", rows);
+                out.section("Tests that reveal them", tests(true));
+                out.section("Fault plans that reveal them", plans(true));
+            }
+        }
+    }
     out.done()
 }
 
-fn render_bugs() -> String {
-    let mut out = Listing::default();
-    let line = |b: &bugs::BugInfo| format!("{} [{}; {}]", b.breaks, b.family, b.plan);
-    out.section("Injected bugs (--bug NAME)", bugs::catalogue().iter().map(|bug| (bug.name, line(bug))));
-    out.section("Tests that reveal them", tests(true));
-    out.section("Fault plans that reveal them", plans(true));
-    out.done()
+/// The registered faults, and `delete-pod`, which a test has only when it attaches to pods.
+pub(super) fn faults(registry: &Registry) -> impl Iterator<Item = (&str, String)> {
+    let delete_pod = (DELETE_POD, format!("{}; needs --attach", DeletePod::default().doc()));
+    described(&registry.faults).chain(registry.faults.get(DELETE_POD).is_none().then_some(delete_pod))
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
     fn everything_with_a_name_is_listed() {
-        insta::assert_snapshot!(super::render());
-        insta::assert_snapshot!(super::render_bugs());
+        insta::assert_snapshot!(super::render(None));
+        insta::assert_snapshot!(super::render(Some(super::Section::Bugs)));
     }
 }

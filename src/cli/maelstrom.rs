@@ -12,8 +12,8 @@ use crate::{
 use nemesis::Span;
 use serde_json::{Value as Json, json};
 
-#[derive(Clone, Debug, clap::Args)]
-#[command(next_help_heading = "Maelstrom's flags")]
+#[derive(Clone, Debug, Default, clap::Args)]
+#[command(next_help_heading = super::heading::MAELSTROM)]
 pub(super) struct MaelstromFlags {
     /// The mean latency of messages between nodes and to services [default: 0]
     #[arg(long, value_name = "MILLIS", value_parser = milliseconds)]
@@ -28,13 +28,13 @@ pub(super) struct MaelstromFlags {
     #[arg(long, value_name = "FRACTION")]
     availability: Option<String>,
     /// The mean duration of a fault, and of the pause before it
-    #[arg(long, value_name = "SECONDS", help_heading = super::heading::LOAD)]
+    #[arg(long, value_name = "SECONDS", hide_short_help = true, help_heading = super::heading::LOAD)]
     nemesis_interval: Option<Span>,
     /// The maximum number of micro-operations in a transaction [default: 4]
     #[arg(long, value_name = "N")]
     max_txn_length: Option<u32>,
     /// Retire a key after this many operations, reads included
-    #[arg(long, value_name = "N", help_heading = super::heading::LOAD)]
+    #[arg(long, value_name = "N", hide_short_help = true, help_heading = super::heading::LOAD)]
     max_writes_per_key: Option<u32>,
     /// Print what nodes write to standard error, besides keeping it in their logs
     #[arg(long)]

@@ -1,17 +1,15 @@
 //! `tribunal merge STORE…`: one store, one summary and one exit code for the shards of a campaign.
 
-use super::{
-    Failure, OrArguments,
-    batch::{self, Row, quoted},
-};
+use super::{Failure, OrArguments, batch};
 use crate::{
+    campaign::RunSummary,
     exit,
     shards::{
         campaign::{Campaign, Kind},
         gather::{self, Source},
         junit,
         record::{Record, word},
-        tally::{Outcome, tally},
+        tally::tally,
     },
 };
 use anyhow::{Context, Result};
@@ -43,7 +41,19 @@ struct Document<'a> {
     schema: u32,
     exit_code: u8,
     campaign: &'a Campaign,
-    outcomes: &'a [Outcome],
+    outcomes: Vec<Listed<'a>>,
+}
+
+/// A run or a gap in that document. A gap has no test and no seed.
+#[derive(Serialize)]
+struct Listed<'a> {
+    shard: usize,
+    test: Option<&'a str>,
+    seed: Option<u64>,
+    runs: u64,
+    exit_code: u8,
+    reason: &'a str,
+    folder: Option<&'a Path>,
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
@@ -59,7 +69,16 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             exit::INVALID => Validity::Invalid,
             _ => Validity::Unknown,
         };
-        let Merged { campaign, outcomes } = &merged;
+        let campaign = &merged.campaign;
+        let outcomes = Vec::from_iter(merged.outcomes.iter().map(|run| Listed {
+            shard: run.shard,
+            test: run.missing.is_none().then(|| campaign.tests[run.cell].as_str()),
+            seed: run.known_seed(),
+            runs: run.runs(),
+            exit_code: run.exit_code,
+            reason: &run.reason,
+            folder: run.folder.as_deref(),
+        }));
         outln!("{}", serde_json::to_string(&Document { valid, schema: 1, exit_code, campaign, outcomes })?);
     } else {
         merged.print();
@@ -83,7 +102,7 @@ pub(super) fn copy_runs(sources: &[Source], store: &Path) -> Result<Vec<Record>>
 pub(super) struct Merged {
     campaign: Campaign,
     /// With absolute paths.
-    outcomes: Vec<Outcome>,
+    outcomes: Vec<RunSummary>,
 }
 
 impl Merged {
@@ -104,34 +123,13 @@ impl Merged {
         exit::worst(self.outcomes.iter().map(|outcome| outcome.exit_code))
     }
 
-    fn rows(&self) -> Vec<Row> {
-        let row = |outcome: &Outcome| {
-            let files = outcome
-                .folder
-                .iter()
-                .flat_map(|folder| outcome.test_files.iter().map(|file| folder.join(file)));
-            let commands =
-                files.map(|file| format!("{} run {}", super::program(), quoted(&file.to_string_lossy())));
-            Row {
-                code: outcome.exit_code,
-                name: outcome.name(&self.campaign),
-                seed: outcome.seed,
-                runs: outcome.runs,
-                reason: outcome.reason.clone(),
-                again: commands.chain(outcome.again.clone()).collect(),
-            }
-        };
-        self.outcomes.iter().map(row).collect()
-    }
-
     /// Prints a line for each run with results, and the summary.
     pub(super) fn print(&self) {
-        let rows = self.rows();
-        for (row, outcome) in rows.iter().zip(&self.outcomes) {
-            let (Some(folder), Some(seed)) = (&outcome.folder, outcome.seed) else { continue };
-            outln!("{} {} (seed {seed}): {}", word(row.code), row.name, folder.display());
-            if self.campaign.command == Kind::Explore && row.code == exit::VALID {
-                outln!("  {}", row.reason);
+        for run in &self.outcomes {
+            let Some(folder) = &run.folder else { continue };
+            outln!("{} {} (seed {}): {}", word(run.exit_code), run.name, run.seed, folder.display());
+            if self.campaign.command == Kind::Explore && run.exit_code == exit::VALID {
+                outln!("  {}", run.reason);
             }
             let results = fs::read(folder.join(self.campaign.command.results())).unwrap_or_default();
             let results: serde_json::Value = serde_json::from_slice(&results).unwrap_or_default();
@@ -140,14 +138,14 @@ impl Merged {
             }
         }
         let unit = if self.campaign.command == Kind::Run { "runs" } else { "shards" };
-        outln!("\n{}", batch::summarise(&rows, unit));
+        outln!("\n{}", batch::summarise(&self.outcomes, unit));
     }
 
     /// Prints the documents that `run --json` or `explore --json` prints. What has none goes to stderr.
     pub(super) fn print_documents(&self) -> Result<()> {
         for outcome in &self.outcomes {
             let Some(folder) = &outcome.folder else {
-                errln!("error: {}: {}", outcome.name(&self.campaign), outcome.reason);
+                errln!("error: {}: {}", outcome.name, outcome.reason);
                 continue;
             };
             let text = fs::read_to_string(folder.join(self.campaign.command.results()))?;
@@ -165,12 +163,13 @@ impl Merged {
 
     /// Writes `junit.xml` and the summary of a GitHub job, and returns the exit code.
     pub(super) fn publish(&self, store: &Path) -> u8 {
-        let stored = |outcome: &Outcome| fs::read_to_string(outcome.folder.as_ref()?.join("junit.xml")).ok();
+        let stored =
+            |outcome: &RunSummary| fs::read_to_string(outcome.folder.as_ref()?.join("junit.xml")).ok();
         let file = store.join("junit.xml");
         let written = junit::render(&self.campaign, &self.outcomes, stored).and_then(|xml| {
             fs::write(&file, xml).with_context(|| format!("cannot write {}", file.display()))
         });
-        if let Err(error) = written.and_then(|()| batch::tell_github(&self.rows())) {
+        if let Err(error) = written.and_then(|()| batch::tell_github(&self.outcomes)) {
             errln!("warning: {error:#}");
         }
         self.code()

@@ -34,10 +34,10 @@ use std::{
 #[group(id = "pod-flags")]
 pub(super) struct PodFlags {
     /// Spread the runs over N pods of a Kubernetes Job; needs --context, --namespace and --image
-    #[arg(long, value_name = "N", value_parser = super::jobs, conflicts_with = "shard", help_heading = heading::RUNS)]
+    #[arg(long, value_name = "N", value_parser = super::jobs, conflicts_with = "shard", hide_short_help = true, help_heading = heading::RUNS)]
     pods: Option<NonZeroUsize>,
     /// Send this file or directory to the pods, besides those that the test names; may be repeated
-    #[arg(long, value_name = "PATH", requires = "pods", help_heading = heading::RUNS)]
+    #[arg(long, value_name = "PATH", requires = "pods", hide_short_help = true, help_heading = heading::RUNS)]
     copy: Vec<PathBuf>,
 }
 
@@ -140,8 +140,8 @@ impl Pods {
 }
 
 impl Prepared<'_> {
-    /// What `--dry-run` says about the pods.
-    pub(super) fn describe(&self) -> String {
+    /// Prints what `--dry-run` says about the pods: to standard error if the output is JSON.
+    pub(super) fn describe(&self) {
         let (Pods { count, context, namespace, image, .. }, campaign) = (&self.pods, &self.request.campaign);
         let mut lines = vec![format!(
             "job       {count} pods of the image {image}, in the namespace {namespace} of {context}"
@@ -153,7 +153,10 @@ impl Prepared<'_> {
         }
         lines.extend(self.inputs.paths().map(|path| format!("send      {}", path.display())));
         lines.extend(self.order.environment.keys().map(|name| format!("send      ${name}")));
-        lines.join("\n")
+        match self.request.json {
+            true => errln!("{}", lines.join("\n")),
+            false => outln!("{}", lines.join("\n")),
+        }
     }
 
     pub(super) fn run(self) -> Result<u8, Failure> {

@@ -1,6 +1,5 @@
-//! Flags of `run` and `try` that configure the system under test.
+//! Parses and applies `--set`, `--bin` and `--claims`.
 
-use super::heading;
 use crate::{
     diagnostic::Diagnostic,
     scenario::{Protocol, Test, TestFile, aliases, ambiguous_duration, claims},
@@ -8,28 +7,14 @@ use crate::{
 };
 use checkers::transactions::ConsistencyModel;
 
-#[derive(Clone, Debug, clap::Args)]
-pub(super) struct Settings {
-    /// Change a setting of the system, such as tls=true; may be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = setting, help_heading = heading::SYSTEM)]
-    pub(super) set: Vec<(String, serde_json::Value)>,
-    /// The command of a Maelstrom node; for another system, the directory of its programs
-    #[arg(long, value_name = "COMMAND", value_parser = clap::builder::NonEmptyStringValueParser::new(), help_heading = heading::SYSTEM)]
-    pub(super) bin: Option<String>,
-}
-
-impl Settings {
-    pub(super) fn apply(&self, test: &mut TestFile) -> Result<(), Diagnostic> {
-        apply(&self.set, test)?;
-        if let Some(bin) = &self.bin {
-            let system = &mut test.scenario.system;
-            let changed = system.edit::<Declared, _>(|declared| declared.run(bin));
-            let refusal = || Err(format!("`--bin` needs `--system`: {} is this program itself", system.name));
-            changed.unwrap_or_else(refusal).map_err(Diagnostic::plain)?;
-            test.mark("system.path");
-        }
-        Ok(())
-    }
+/// Applies `--bin`.
+pub(super) fn apply_bin(bin: &str, test: &mut TestFile) -> Result<(), Diagnostic> {
+    let system = &mut test.scenario.system;
+    let changed = system.edit::<Declared, _>(|declared| declared.run(bin));
+    let refusal = || Err(format!("`--bin` needs `--system`: {} is this program itself", system.name));
+    changed.unwrap_or_else(refusal).map_err(Diagnostic::plain)?;
+    test.mark("system.path");
+    Ok(())
 }
 
 /// A command-line argument as it may be printed: a password is replaced by its environment variable.

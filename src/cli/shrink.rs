@@ -1,19 +1,23 @@
 //! `tribunal shrink RUN`: the smallest test that fails as a stored run did.
 
-use super::{Failure, OrArguments, batch::quoted, budget, interrupts, runtime};
+use super::{
+    Failure, OrArguments,
+    batch::run_command,
+    flags::{BudgetFlag, JobsFlag, JsonFlag, SeedFlag, StoreFlag},
+    gain_privileges, heading, runner, runtime,
+};
 use crate::{
+    campaign::{Outcome, RunSummary, Sighting},
     exit, installed,
-    lab::{Lab, Observed, Outcome, RealLab, Sighting},
+    lab::{Lab, RealLab},
     report::columns::{WIDTH, fitted, paragraph},
-    scenario::{Environment, Test},
+    scenario::Test,
     shrink::{Limits, Original, Shrunk, shrink},
     trial::{Options, fresh_seed},
 };
 use anyhow::{Context, Result, anyhow, bail};
-use nemesis::Span;
 use std::{
     fs,
-    num::NonZeroUsize,
     path::{Path, PathBuf},
 };
 
@@ -21,34 +25,34 @@ use std::{
 const REPEATS: usize = 5;
 
 #[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("budget", |arg| arg.default_value("10m")),
+    mut_arg("seed", |arg| arg.help("The first seed of the new runs [default: random]")),
+    mut_arg("store", |arg| arg.help("The directory in which the new runs are stored [default: RUN/shrink]")),
+)]
 pub(super) struct Args {
     /// The directory of an invalid run, such as store/latest
     #[arg(value_name = "RUN")]
     run: PathBuf,
-    /// How long to search and confirm
-    #[arg(long, default_value = "10m", value_name = "TIME", value_parser = budget)]
-    budget: Span,
+    #[command(flatten)]
+    budget: BudgetFlag,
     /// The anomaly or checker to preserve, if the run has several [default: the first in its report]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = heading::CHECKING)]
     anomaly: Option<String>,
     /// Where to write the test file [default: RUN/shrunk.yaml]
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", help_heading = heading::OUTPUT)]
     output: Option<PathBuf>,
     /// Number of runs that measure the reproduction rate
-    #[arg(long, default_value_t = 10, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(long, default_value_t = 10, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000), help_heading = heading::RUNS)]
     confirm: u32,
-    /// Number of runs in parallel
-    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs)]
-    jobs: NonZeroUsize,
-    /// The first seed of the new runs [default: random]
-    #[arg(long)]
-    seed: Option<u64>,
-    /// The directory in which the new runs are stored [default: RUN/shrink]
-    #[arg(long, value_name = "DIR")]
-    store: Option<PathBuf>,
-    /// Print the result as JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    jobs: JobsFlag,
+    #[command(flatten)]
+    seed: SeedFlag,
+    #[command(flatten)]
+    store: StoreFlag,
+    #[command(flatten)]
+    format: JsonFlag,
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
@@ -59,16 +63,14 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     if let Some(why) = test.shares_nodes().filter(|_| args.jobs.get() > 1) {
         return Err(anyhow!("`--jobs` must be 1: {why}")).or_arguments();
     }
-    if test.cluster.on == Environment::Netns {
-        hosts::machine::become_root().map_err(|why| anyhow!("`on: netns`: {why}")).or_arguments()?;
-    }
+    gain_privileges(test.cluster.on)?;
     let runtime = runtime()?;
-    let store = args.store.clone().unwrap_or_else(|| folder.join("shrink"));
-    let options = Options { interrupt: runtime.block_on(async { interrupts() }), ..Options::new(store)? };
-    let lab = RealLab::open(runtime.handle().clone(), options, args.budget.0);
+    let store = args.store.store.clone().unwrap_or_else(|| folder.join("shrink"));
+    let budget = args.budget.budget.0;
+    let lab = RealLab::open(runner(&runtime, Options::new(store)?), budget);
     lab.say(&format!("shrinking {}: {}", sighting.symptom, sighting.headline));
     for _ in 0..REPEATS {
-        if run.executed.is_some() || !lab.fits(&test, args.budget.0) {
+        if run.executed.is_some() || !lab.fits(&test, budget) {
             break;
         }
         let again = lab.run(&test, "repeating the run, which was stored without its executed plan");
@@ -84,29 +86,29 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         test.name += "-shrunk";
     }
     let original = Original::new(&test, &run, &sighting).map_err(anyhow::Error::msg).or_arguments()?;
-    let seed = args.seed.unwrap_or_else(fresh_seed);
-    let limits = Limits { deadline: args.budget.0, confirmations: args.confirm, jobs: args.jobs.get(), seed };
+    let seed = args.seed.seed.unwrap_or_else(fresh_seed);
+    let limits = Limits { deadline: budget, confirmations: args.confirm, jobs: args.jobs.get(), seed };
     let shrunk = shrink(&lab, &original, &limits);
     let interrupted = lab.is_interrupted();
     drop(lab);
 
     let text = shrunk.file()?;
     let written = fs::write(&output, &text).with_context(|| format!("cannot write {}", output.display()));
-    if args.json {
+    if args.format.json {
         let mut json = serde_json::to_value(&shrunk)?;
         (json["test_file"], json["test"]) = (output.to_string_lossy().into(), text.into());
         json["run"] = serde_json::json!(shrunk.run.as_ref().and_then(|run| run.folder.as_ref()));
         outln!("{json}");
     } else {
         out!("{}\n{text}\n", summary(&shrunk));
-        outln!("{} run {}", super::program(), quoted(&output.to_string_lossy()));
+        outln!("{}", run_command(&output));
     }
     written?;
     Ok(if shrunk.last.is_some() && !interrupted { exit::VALID } else { exit::UNKNOWN })
 }
 
 /// The directory, the test and the results of a run.
-fn read(path: &Path) -> Result<(PathBuf, Test, Observed)> {
+fn read(path: &Path) -> Result<(PathBuf, Test, RunSummary)> {
     let found = path.canonicalize().with_context(|| format!("there is no run at {}", path.display()))?;
     let folder = found.parent().filter(|_| found.is_file()).unwrap_or(&found).to_owned();
     let file = folder.join("results.json");
@@ -115,7 +117,7 @@ fn read(path: &Path) -> Result<(PathBuf, Test, Observed)> {
     }
     let results = fs::read(&file).map_err(anyhow::Error::from).and_then(|bytes| {
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-        Ok(Observed::read(&serde_json::from_slice(bytes)?, folder.clone())?)
+        Ok(RunSummary::read(&serde_json::from_slice(bytes)?, folder.clone())?)
     });
     let run = results.with_context(|| format!("cannot read {}", file.display()))?;
     if run.outcome != Outcome::Invalid {
@@ -124,7 +126,7 @@ fn read(path: &Path) -> Result<(PathBuf, Test, Observed)> {
     Ok((folder.clone(), installed::load(&folder.join("test.yaml").to_string_lossy())?, run))
 }
 
-fn choose(run: &Observed, name: Option<&str>) -> Result<Sighting> {
+fn choose(run: &RunSummary, name: Option<&str>) -> Result<Sighting> {
     let chosen = run.sightings.iter().find(|seen| name.is_none_or(|name| seen.symptom.is_called(name)));
     chosen.cloned().ok_or_else(|| {
         let all: Vec<&str> = run.sightings.iter().map(|seen| seen.symptom.anomaly.as_str()).collect();

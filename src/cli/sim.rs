@@ -9,29 +9,31 @@
 use super::{
     Failure, OrArguments,
     batch::quoted,
-    copies::{Copies, default_test},
-    heading, settings,
+    flags::{CommonFlags, FaultFlags, JobsFlag, JsonFlag, Purpose, RateFlag, Seeds, SeedsFlag, TestFlags},
+    heading,
+    words::{program_arguments, without},
 };
 use crate::{
     analysis::{finding, judge},
-    diagnostic::{Diagnostic, notice},
+    campaign::{
+        RunSummary,
+        seeds::{self, Summary},
+    },
+    diagnostic::notice,
     exit::{self, Refused},
     report,
-    scenario::{ANY, Environment, NemesisSection, Test, limits, plan::RunPlan},
+    scenario::{Test, plan::RunPlan},
     sim::{
-        self, bugs,
-        seeds::{self, Summary},
-        shrink::{self, Minimised, Replay},
+        self,
+        shrink::{self, Minimised, Replay, Size},
     },
-    systems::{Bundled, Protocol},
-    trial::swarm,
+    systems::Bundled,
 };
 use anyhow::{Context, anyhow};
 use checkers::{Validity, Value};
-use nemesis::Span;
+use serde_json::{Value as Json, json};
 use std::{
     fmt::Write,
-    num::NonZeroUsize,
     ops::RangeInclusive,
     path::{Path, PathBuf},
     str::FromStr,
@@ -41,46 +43,28 @@ use std::{
 
 /// Flags override what the test file says.
 #[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("test", |arg| {
+        arg.help("A test file, a built-in test or a workload (see `tribunal list`) [default: any, a randomised test per seed]")
+    }),
+    mut_arg("nemesis", |arg| arg.long("plan").visible_alias("nemesis")),
+    mut_arg("seeds", |arg| {
+        arg.help("An inclusive range such as 1..1000, or one seed [default: the test's `seed`, or 1..100]")
+    }),
+)]
 pub(super) struct Args {
-    /// A test file or a built-in test (see `tribunal list`) [default: any, a randomised test per seed]
-    #[arg(value_name = "FILE|NAME")]
-    test: Option<String>,
-    /// A fault plan: a name (`storm` is the hardest), a file, or `none` [default: the test's own]
-    #[arg(long, visible_alias = "nemesis", value_name = "PLAN", help_heading = heading::LOAD)]
-    plan: Option<String>,
-    /// An inclusive range such as 1..1000, or one seed [default: the test's `seed`, or 1..100]
-    #[arg(long, value_name = "A..B", help_heading = heading::RUNS)]
-    seeds: Option<Seeds>,
-    /// Number of seeds simulated in parallel
-    #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs, help_heading = heading::RUNS)]
-    jobs: NonZeroUsize,
-    /// Number of nodes
-    #[arg(long, help_heading = heading::BUNDLED)]
-    nodes: Option<u32>,
-    /// Number of additional non-voting nodes
-    #[arg(long, value_name = "N", help_heading = heading::BUNDLED)]
-    learners: Option<u32>,
-    /// The replication protocol
-    #[arg(long, help_heading = heading::BUNDLED)]
-    protocol: Option<Protocol>,
-    /// A setting of the bundled cluster
-    #[arg(long, value_name = "NAME=VALUE", value_parser = settings::setting, help_heading = heading::BUNDLED)]
-    set: Vec<(String, serde_json::Value)>,
-    /// The consistency model to check, in place of the cluster's default
-    #[arg(long, value_name = "MODEL", help_heading = heading::CHECKING)]
-    claims: Option<String>,
-    /// Inject a bug (see `tribunal list bugs`); test and fault plan default to those that reveal it
-    #[arg(long, value_name = "NAME", help_heading = heading::BUNDLED)]
-    bug: Option<String>,
-    /// Number of concurrent clients
-    #[arg(long, help_heading = heading::LOAD)]
-    clients: Option<u32>,
-    /// Operations per simulated second over all clients, open loop; 0 for a closed loop
-    #[arg(long, help_heading = heading::LOAD)]
-    rate: Option<f64>,
-    /// How long load and faults last, in simulated time, for example 30s
-    #[arg(long, help_heading = heading::LOAD)]
-    time_limit: Option<Span>,
+    #[command(flatten)]
+    common: CommonFlags,
+    #[command(flatten)]
+    rate: RateFlag,
+    #[command(flatten)]
+    faults: FaultFlags,
+    #[command(flatten)]
+    seeds: SeedsFlag,
+    #[command(flatten)]
+    jobs: JobsFlag,
+    #[command(flatten)]
+    format: JsonFlag,
     /// Invoke only these operations, numbered from 0: 3,7..9, or none. Replays a shrunk failure
     #[arg(long, value_name = "LIST", help_heading = heading::LOAD)]
     operations: Option<Numbers>,
@@ -93,28 +77,6 @@ pub(super) struct Args {
     /// Write the history and the fault plan of a shrunk failure to this directory
     #[arg(long, value_name = "DIR", help_heading = heading::OUTPUT)]
     out: Option<PathBuf>,
-    // Last, since a heading applies to every flag after it.
-    #[command(flatten)]
-    eventual: Copies,
-}
-
-/// Seeds, both ends included.
-#[derive(Clone, Debug)]
-pub(super) struct Seeds(pub(super) RangeInclusive<u64>);
-
-impl FromStr for Seeds {
-    type Err = String;
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong =
-            || format!("`{text}` is not a seed range; write for example 1..1000 (both included) or 17");
-        let (from, to) = text.split_once("..").unwrap_or((text, text));
-        let number = |text: &str| text.trim().parse::<u64>().map_err(|_| wrong());
-        let (from, to) = (number(from)?, number(to)?);
-        if to.saturating_sub(from) >= limits::RUNS {
-            return Err(format!("`{text}` exceeds the limit of {} seeds", limits::RUNS));
-        }
-        if from > to || to == u64::MAX { Err(wrong()) } else { Ok(Seeds(from..=to)) }
-    }
 }
 
 /// A list of numbers with ranges, both ends included.
@@ -159,8 +121,11 @@ fn ranges(numbers: &[u64]) -> String {
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
-    let asked = args.seeds.clone().map(|Seeds(seeds)| seeds);
-    let scenario = resolve(&args, asked.as_ref().map_or(1, |seeds| *seeds.start())).or_arguments()?;
+    let (common, rate, faults) = (args.common.clone(), args.rate.clone(), args.faults.clone());
+    let flags = TestFlags { purpose: Purpose::Simulation, common, rate, faults, ..TestFlags::default() };
+    let test_of = |seed| flags.configure(seed)?.finish();
+    let asked = args.seeds.get();
+    let scenario = test_of(asked.as_ref().map_or(1, |seeds| *seeds.start())).or_arguments()?;
     let seeds = asked.or(scenario.seed.map(|seed| seed..=seed)).unwrap_or(1..=100);
     if !scenario.matrix.is_empty() {
         let why = "`matrix` is for `tribunal run`, also with `--on sim`; here flags choose one of its cells";
@@ -197,33 +162,71 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         }
     };
     let summary = seeds::summarise(
-        &|seed| resolve(&args, seed).map_err(Into::into),
+        &|seed| test_of(seed).map_err(|why| Refused(why.to_string()).into()),
         seeds.clone(),
         args.jobs.get(),
         only.clone(),
         &told,
     )?;
     errln!("{}", speed(&summary, started.elapsed().as_secs_f64(), args.jobs.get()));
-    out!("{}", totals(&seeds, &scenario, &summary));
-    plan.caveats.iter().for_each(|caveat| outln!("warning: {caveat}"));
-    if let Some((seed, judged)) = &summary.first {
-        let case = Replay { scenario: resolve(&args, *seed)?, seed: *seed, only };
-        match judged.wrong() {
-            Some(wrong) if !args.no_shrink => {
-                let shrunk = shrink::minimise(&case, wrong, shrink::TRIALS_MAX)?;
-                out!("{}", shrunken(&args, &shrunk)?);
-            }
-            _ => {
-                let run = sim::execute(&RunPlan::new(&case.scenario, *seed)?, case.only.clone());
-                out!("{}", verdicts(judged, &run));
-                if let Some(folder) = &args.out {
-                    save(folder, &case, &run)?;
-                }
-                out!("\nto see it again: {}\n", replay(&args, &case, None));
-            }
+    if !args.format.json {
+        out!("{}", totals(&seeds, &scenario, &summary));
+        plan.caveats.iter().for_each(|caveat| outln!("warning: {caveat}"));
+    }
+    let (text, failure) = match &summary.first {
+        Some((seed, judged)) => {
+            explain(&args, &Replay { scenario: test_of(*seed)?, seed: *seed, only }, judged)?
         }
+        None => (String::new(), Json::Null),
+    };
+    if args.format.json {
+        let guards: Json = summary.guards.iter().map(|(guard, seeds)| (guard.clone(), *seeds)).collect();
+        let document = json!({
+            "valid": summary.validity(), "schema": 1, "test": scenario.name, "first_seed": seeds.start(),
+            "last_seed": seeds.end(), "seeds": summary.seeds, "simulated_ns": summary.simulated_ns,
+            "operations": summary.operations, "faults": summary.faults, "guards": guards,
+            "warnings": plan.caveats, "failure": failure,
+        });
+        outln!("{document}");
+    } else {
+        out!("{text}");
     }
     Ok(exit::of(summary.validity()))
+}
+
+/// Shrinks the seed that failed, saves it if asked to, and describes it as text and as JSON.
+fn explain(args: &Args, case: &Replay, judged: &sim::Judged) -> anyhow::Result<(String, Json)> {
+    let run = sim::execute(&RunPlan::new(&case.scenario, case.seed)?, case.only.clone());
+    let (summary, again) = (RunSummary::simulated(case.seed, judged, &run.record), replay(case, None)?);
+    let mut json = json!({
+        "seed": summary.seed, "reason": summary.reason, "anomalies": summary.sightings, "again": again, "shrunk": null,
+    });
+    let Some(wrong) = judged.wrong().filter(|_| !args.no_shrink) else {
+        args.out.as_ref().map(|folder| save(folder, case, &run)).transpose()?;
+        return Ok((format!("{}\nto see it again: {again}\n", verdicts(judged, &run)), json));
+    };
+    let Minimised { case, run, judged, trials, sizes: [before, after], .. } =
+        shrink::minimise(case, wrong, shrink::TRIALS_MAX)?;
+    let plan = shrink::yaml(&case.scenario.plan().map_err(anyhow::Error::msg)?.built_in())?;
+    let file = args.out.as_ref().map(|folder| save(folder, &case, &run)).transpose()?;
+    let shrunk_again = replay(&case, Some(file.as_deref().unwrap_or("FILE".as_ref())))?;
+    let size = |it: Size| json!({"faults": it.faults, "operations": it.operations, "time_limit": it.load});
+    json["shrunk"] = json!({
+        "runs": trials, "before": size(before), "after": size(after), "plan": plan, "plan_file": file,
+        "again": shrunk_again,
+    });
+    let text = format!(
+        "{}\nshrunk in {trials} runs: from {} faults to {}, from {} operations to {}, from {} to {}\nminimal \
+         fault plan:\n\n{plan}\nto see it again: {shrunk_again}\nbefore it was shrunk: {again}\n",
+        verdicts(&judged, &run),
+        before.faults,
+        after.faults,
+        before.operations,
+        after.operations,
+        before.load,
+        after.load,
+    );
+    Ok((text, json))
 }
 
 /// Refuses a test that cannot be simulated, and says what is dropped from its plan.
@@ -314,102 +317,24 @@ fn verdicts(judged: &sim::Judged, run: &sim::Run) -> String {
     out
 }
 
-fn shrunken(args: &Args, shrunk: &Minimised) -> anyhow::Result<String> {
-    let case = &shrunk.case;
-    let plan = case.scenario.plan().map_err(anyhow::Error::msg)?.built_in();
-    let yaml = shrink::yaml(&plan)?;
-    let place = match &args.out {
-        Some(folder) => save(folder, case, &shrunk.run)?.display().to_string(),
-        None => "FILE".to_owned(),
-    };
-    let [before, after] = shrunk.sizes;
-    let mut out = verdicts(&shrunk.judged, &shrunk.run);
-    let scenario = Test { load: load(args, case), ..case.scenario.clone() };
-    let first = Replay { scenario, seed: shrunk.seed, only: None };
-    let _ = write!(
-        out,
-        "\nshrunk in {} runs: from {} faults to {}, from {} operations to {}, from {} to {}\nminimal \
-         fault plan:\n\n{}\nto see it again: {}\nbefore it was shrunk: {}\n",
-        shrunk.trials,
-        before.faults,
-        after.faults,
-        before.operations,
-        after.operations,
-        before.load,
-        after.load,
-        yaml,
-        replay(args, case, Some(&place)),
-        replay(
-            args,
-            &Replay { only: args.operations.as_ref().map(|Numbers(only)| only.clone()), ..first },
-            None
-        )
-    );
-    Ok(out)
-}
-
-/// The load as the arguments have it.
-fn load(args: &Args, case: &Replay) -> crate::scenario::LoadSection {
-    let mut load = case.scenario.load.clone();
-    load.time_limit = args.time_limit.unwrap_or(load.time_limit);
-    load
-}
-
-/// The command that makes a run again, with the plan in this file, if it is another than that of
-/// the arguments.
-fn replay(args: &Args, case: &Replay, plan: Option<&str>) -> String {
-    let mut words = vec![format!("{} sim", super::program())];
-    words.extend(args.test.clone());
-    let mut flag = |name: &str, value: Option<String>| {
-        words.extend(value.map(|value| format!("--{name} {value}")));
-    };
-    flag("bug", args.bug.clone());
-    flag("plan", plan.map(str::to_owned).or_else(|| args.plan.clone()));
-    flag("nodes", args.nodes.map(|n| n.to_string()));
-    flag("learners", args.learners.map(|n| n.to_string()));
-    flag("protocol", args.protocol.map(|p| p.to_string()));
-    args.eventual.given().into_iter().for_each(|(name, value)| flag(name, value));
-    args.set.iter().for_each(|(name, value)| flag("set", Some(quoted(&format!("{name}={value}")))));
-    flag("claims", args.claims.clone());
-    flag("clients", args.clients.map(|n| n.to_string()));
-    flag("rate", args.rate.map(|rate| rate.to_string()));
-    let limit = plan.map(|_| case.scenario.load.time_limit).or(args.time_limit);
-    flag("time-limit", limit.map(|limit| limit.to_string()));
-    flag("seeds", Some(case.seed.to_string()));
-    flag("operations", case.only.as_ref().map(|only| ranges(only)));
-    words.join(" ")
-}
-
-/// The test of a seed with the flags laid over it.
-fn resolve(args: &Args, seed: u64) -> Result<Test, Diagnostic> {
-    let draw = || swarm::draw(seed, Environment::Sim);
-    let mut test = bugs::file_of(
-        args.test.as_deref(),
-        args.bug.as_deref(),
-        default_test(args.protocol.or(settings::protocol(&args.set)), ANY),
-        draw,
-    )?;
-    test.use_default_system();
-    if !test.scenario.profile().embedded {
-        return Err(Diagnostic::plain(sim::only_bundled(&test.scenario.system.name)));
+/// This command for one case. A case that was shrunk has its `plan` in a file.
+fn replay(case: &Replay, plan: Option<&Path>) -> anyhow::Result<String> {
+    let (mut dropped, mut added) = (vec!["--seeds", "--operations", "--jobs", "--history", "--out"], vec![]);
+    if let Some(file) = plan {
+        dropped.extend(["--plan", "--nemesis", "--time-limit"]);
+        added.push(format!(
+            "--plan {} --time-limit {}",
+            quoted(&file.to_string_lossy()),
+            case.scenario.load.time_limit
+        ));
     }
-    if !matches!(test.scenario.cluster.on, Environment::Process | Environment::Sim) {
-        let on = test.scenario.cluster.on;
-        test.scenario.cluster.forget_kubernetes();
-        notice(format!("the test says `on: {on}`, and `tribunal sim` simulates the cluster instead"));
-    }
-    test.set("cluster.on", Some(Environment::Sim), |s| &mut s.cluster.on);
-    test.set("cluster.nodes", args.nodes, |s| &mut s.cluster.nodes);
-    test.set_in("system.learners", args.learners, |s: &mut Bundled| &mut s.learners);
-    test.set_in("system.protocol", args.protocol, |s: &mut Bundled| &mut s.protocol);
-    args.eventual.lay_over(&mut test);
-    settings::apply(&args.set, &mut test)?;
-    settings::apply_claim(args.claims.as_slice(), &mut test.scenario).map_err(Diagnostic::plain)?;
-    test.set("load.clients", args.clients, |s| &mut s.load.clients);
-    test.set("load.rate", args.rate, |s| &mut s.load.rate);
-    test.set("load.time-limit", args.time_limit, |s| &mut s.load.time_limit);
-    test.set("nemesis", args.plan.clone().map(NemesisSection::Named), |s| &mut s.nemesis);
-    test.finish()
+    added.push(format!("--seeds {}", case.seed));
+    added.extend(case.only.as_ref().map(|only| format!("--operations {}", ranges(only))));
+    let kept = without(program_arguments()?, &dropped, &["--no-shrink", "--json"]);
+    // Flags must come before a `--`.
+    let (flags, rest) = kept.split_at(kept.iter().position(|word| word == "--").unwrap_or(kept.len()));
+    let quote = |words: &[String]| Vec::from_iter(words.iter().map(|word| quoted(word)));
+    Ok(format!("{} {}", super::program(), [quote(flags), added, quote(rest)].concat().join(" ")))
 }
 
 #[cfg(test)]

@@ -10,37 +10,38 @@
 mod held;
 mod render;
 
-use super::{Failure, OrArguments, batch::quoted, heading, runtime, settings::Settings};
+use super::{
+    Failure, OrArguments,
+    batch::quoted,
+    flags::{ClusterFlags, CommonFlags, HostFlags, Purpose, StoreFlag, SystemFlags, TestFlags},
+    gain_privileges, runtime,
+};
 use crate::{
     diagnostic::Diagnostic,
-    exit, installed,
-    scenario::{Environment, NemesisSection, Test, TestFile, system::RunContext},
+    exit,
+    scenario::{NemesisSection, Test, compose, system::RunContext},
     systems::declared::Declared,
     trial::{Options, ask::ask_once},
 };
 use render::render;
 use serde_json::json;
-use std::path::PathBuf;
 use workloads::WorkloadSpec;
 
 #[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("nodes", |arg| arg.help("How many nodes to start [default: as the file says, or 1]")),
+    mut_arg("store", |arg| arg.help("The directory in which the nodes' logs are stored [default: store]")),
+)]
 pub(super) struct Args {
     /// A file that declares a system, or the name of a built-in one
     #[arg(value_name = "FILE|NAME")]
     system: String,
-    /// How many nodes to start [default: as the file says, or 1]
-    #[arg(long, help_heading = heading::SYSTEM)]
-    nodes: Option<u32>,
-    /// Where the nodes run [default: as the file says]
-    #[arg(long, help_heading = heading::SYSTEM)]
-    on: Option<Environment>,
     #[command(flatten)]
-    settings: Settings,
-    /// The directory in which the nodes' logs are stored
-    #[arg(long, default_value = "store", value_name = "DIR", help_heading = heading::OUTPUT)]
-    store: PathBuf,
+    hosts: HostFlags,
     #[command(flatten)]
-    kubernetes: super::kubernetes::Flags,
+    cluster: ClusterFlags,
+    #[command(flatten)]
+    store: StoreFlag,
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
@@ -51,28 +52,33 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             scenario.system.name
         )));
     };
-    if scenario.cluster.on == Environment::Netns {
-        hosts::machine::become_root().map_err(|why| anyhow::anyhow!("`--on netns`: {why}")).or_arguments()?;
+    if let Some(why) = compose::mistake(&scenario) {
+        return Err(Failure::Arguments(anyhow::anyhow!(why)));
     }
+    gain_privileges(scenario.cluster.on)?;
     let tried = runtime()?.block_on(async {
-        let options = Options { quiet: true, ..Options::new(&args.store)? };
+        let options = Options { quiet: true, ..Options::new(args.store.get())? };
         ask_once(&scenario, &options).await
     })?;
     let (text, understood) = render(&tried, scenario.own_operations());
     out!("{text}");
     if understood {
-        outln!("{}", next_step(&scenario, &declared.speaks(), &quoted(&args.system)));
+        let mut system = quoted(&args.system);
+        if let Some(file) = &args.hosts.compose {
+            system += &format!(" --compose {}", quoted(&file.to_string_lossy()));
+            system.extend(args.hosts.service.iter().map(|name| format!(" --service {}", quoted(name))));
+        }
+        outln!("{}", next_step(&scenario, &declared.speaks(), &system));
     }
     Ok(if understood { exit::VALID } else { exit::UNKNOWN })
 }
 
 fn resolve(args: &Args) -> Result<Test, Diagnostic> {
-    let mut test = TestFile::of_system(&args.system, installed::registry())?;
+    let system = SystemFlags { system: Some(args.system.clone()), hosts: args.hosts.clone() };
+    let common = CommonFlags { cluster: args.cluster.clone(), ..CommonFlags::default() };
+    let mut test =
+        TestFlags { purpose: Purpose::Try, system, common, ..TestFlags::default() }.configure(0)?;
     test.scenario.name = "try".to_owned();
-    test.set("cluster.on", args.on, |s| &mut s.cluster.on);
-    test.set("cluster.nodes", args.nodes, |s| &mut s.cluster.nodes);
-    args.kubernetes.apply(&mut test)?;
-    args.settings.apply(&mut test)?;
     let faults = each_declared_fault(&test.with_defaults());
     test.set("load.time-limit", faults.is_some().then_some(nemesis::Span::ms(60_000)), |s| {
         &mut s.load.time_limit

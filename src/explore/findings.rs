@@ -1,7 +1,7 @@
 //! Groups failed runs into findings, by their anomaly and the faults that it needs. Pure.
 
 use crate::{
-    lab::{Observed, Sighting, Symptom},
+    campaign::{RunSummary, Sighting, Symptom},
     scenario::Test,
     shrink::Shrunk,
 };
@@ -55,7 +55,7 @@ pub(super) struct Exposure {
 
 impl Exposure {
     /// By what a run did, or else by its plan.
-    pub(super) fn of(test: &Test, run: Option<&Observed>) -> Exposure {
+    pub(super) fn of(test: &Test, run: Option<&RunSummary>) -> Exposure {
         let plan = test.plan().unwrap_or_else(|_| nemesis::Plan::empty());
         let mut causes: BTreeSet<Cause> = match run.and_then(|run| run.executed.as_ref()) {
             Some(steps) => steps.iter().map(|step| Cause::of(&step.done, test)).collect(),
@@ -103,7 +103,7 @@ pub(super) struct Finding {
     pub(super) exposure: Exposure,
     /// The test and the run in which it was first seen, and when.
     pub(super) test: Test,
-    pub(super) run: Observed,
+    pub(super) run: RunSummary,
     pub(super) found_after: Duration,
     /// The smallest test file so far.
     pub(super) file: String,

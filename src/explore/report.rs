@@ -1,8 +1,9 @@
 //! A campaign's [`Summary`] as text, as one HTML page and as JUnit XML.
 
-use super::summary::{Reported, Summary};
+use super::summary::{Logged, Reported, Summary};
 use crate::{
-    lab::{Outcome, minutes},
+    campaign::Outcome,
+    lab::minutes,
     report::{
         columns::{Table, WIDTH, fitted, paragraph},
         html::{shell, table},
@@ -138,12 +139,12 @@ pub(crate) fn page(s: &Summary) -> String {
             table.rows {
                 thead { tr { @for title in ["what", "workload", "outcome", "reason"] { th { (title) } } } }
                 tbody {
-                    @for run in &s.log.runs {
+                    @for Logged { phase, what, workload, run } in &s.log.runs {
                         tr {
-                            td { a href=[link(run.folder.as_deref())] { (run.phase.name()) ": " (run.what) } }
-                            td data-title="workload" { (run.workload) }
+                            td { a href=[link(run.folder.as_deref())] { (phase.name()) ": " (what) } }
+                            td data-title="workload" { (workload) }
                             td data-title="outcome" style="white-space: nowrap" { span class=(run.outcome.to_string().to_lowercase()) { (run.outcome) } }
-                            td data-title="reason" { (run.reason) }
+                            td data-title="reason" { (run.objection) }
                         }
                     }
                 }
@@ -194,12 +195,12 @@ pub(crate) fn junit(s: &Summary) -> String {
         add("the campaign".to_owned(), TestCaseStatus::non_success(NonSuccessKind::Error), &headline(s), "");
     }
     for row in s.tried.iter().filter(|row| row.invalid == 0) {
-        let doubtful = s.log.runs.iter().find(|run| run.what == row.what && run.outcome != Outcome::Valid);
+        let doubtful = s.log.runs.iter().find(|it| it.what == row.what && it.run.outcome != Outcome::Valid);
         let status = if row.valid > 0 { TestCaseStatus::success() } else { TestCaseStatus::skipped() };
         add(
             format!("{}: {}", row.phase.name(), row.what),
             status,
-            doubtful.map_or("", |run| &run.reason),
+            doubtful.map_or("", |it| &it.run.objection),
             "",
         );
     }

@@ -132,6 +132,12 @@ impl Subject {
         self.as_written.as_ref().unwrap_or(self.test())
     }
 
+    /// The names of its workloads and of its kinds of faults, and what is left out.
+    pub(crate) fn scope(&self) -> (Vec<&str>, Vec<&str>, &[Skipped]) {
+        let workloads = self.workloads.iter().map(|test| test.workload.name.as_str()).collect();
+        (workloads, self.repertoire.kinds.iter().map(|kind| kind.name()).collect(), &self.skipped)
+    }
+
     /// Whether the user has set this key.
     pub(super) fn is_fixed(&self, key: &str) -> bool {
         self.fixed.contains(&key)

@@ -2,16 +2,17 @@
 
 use super::findings::Finding;
 use crate::{
-    lab::{Observed, Outcome, Sighting, Symptom},
+    campaign::{Outcome, RunSummary, Sighting, Symptom},
     shrink::{Rate, Shrunk, faults_in_words},
 };
 use checkers::Validity;
 use nemesis::Span;
-use serde::Serialize;
+use serde::{Serialize, Serializer, ser::SerializeMap};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Display,
     path::PathBuf,
+    sync::Arc,
 };
 
 /// The directory of the findings' test files, within the campaign's.
@@ -47,7 +48,7 @@ pub(crate) struct Log {
     pub(crate) ignored: BTreeMap<String, u32>,
     /// Those of the runs without faults.
     pub(crate) warnings: BTreeSet<String>,
-    pub(crate) runs: Vec<Run>,
+    pub(crate) runs: Vec<Logged>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -74,20 +75,29 @@ impl Phase {
     }
 }
 
+/// A run, and its place in the search.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Run {
+pub(crate) struct Logged {
     pub(crate) phase: Phase,
     pub(crate) what: String,
     pub(crate) workload: String,
-    pub(crate) seed: u64,
-    pub(crate) outcome: Outcome,
-    pub(crate) reason: String,
-    pub(crate) folder: Option<PathBuf>,
+    #[serde(flatten, serialize_with = "stored")]
+    pub(crate) run: Arc<RunSummary>,
 }
 
-impl Run {
+/// The fields of a run that `explore.json` has.
+fn stored<S: Serializer>(run: &RunSummary, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut fields = serializer.serialize_map(None)?;
+    fields.serialize_entry("seed", &run.seed)?;
+    fields.serialize_entry("outcome", &run.outcome)?;
+    fields.serialize_entry("reason", &run.objection)?;
+    fields.serialize_entry("folder", &run.folder)?;
+    fields.end()
+}
+
+impl Logged {
     fn is_conclusive(&self) -> bool {
-        matches!(self.outcome, Outcome::Valid | Outcome::Invalid)
+        matches!(self.run.outcome, Outcome::Valid | Outcome::Invalid)
     }
 }
 
@@ -172,7 +182,7 @@ impl Reported {
 }
 
 impl Log {
-    pub(super) fn note(&mut self, phase: Phase, what: &str, workload: &str, run: &Observed) {
+    pub(super) fn note(&mut self, phase: Phase, what: &str, workload: &str, run: &RunSummary) {
         for (kind, took_effect) in &run.effects {
             let count = self.faults.entry(kind.to_string()).or_default();
             count.injected += 1;
@@ -182,28 +192,18 @@ impl Log {
         for (point, fired) in &run.points {
             *self.crash_points.entry(point.clone()).or_default() += fired;
         }
-        let (what, workload, reason) = (what.to_owned(), workload.to_owned(), run.reason.clone());
-        self.runs.push(Run {
-            phase,
-            what,
-            workload,
-            seed: run.seed,
-            outcome: run.outcome,
-            reason,
-            folder: run.folder.clone(),
-        });
+        let (what, workload) = (what.to_owned(), workload.to_owned());
+        self.runs.push(Logged { phase, what, workload, run: Arc::new(run.clone()) });
     }
 
     pub(super) fn tried(&self) -> Vec<Tried> {
         let mut all: Vec<Tried> = Vec::new();
-        for run in &self.runs {
-            let at = all
-                .iter()
-                .position(|row| row.phase == run.phase && row.what == run.what)
-                .unwrap_or_else(|| {
+        for Logged { phase, what, run, .. } in &self.runs {
+            let at =
+                all.iter().position(|row| row.phase == *phase && row.what == *what).unwrap_or_else(|| {
                     all.push(Tried {
-                        phase: run.phase,
-                        what: run.what.clone(),
+                        phase: *phase,
+                        what: what.clone(),
                         valid: 0,
                         invalid: 0,
                         inconclusive: 0,
@@ -226,10 +226,10 @@ impl Log {
         (workloads, faults): &(Vec<String>, Vec<String>),
     ) -> Option<String> {
         let conclusive = || self.runs.iter().filter(|run| run.is_conclusive());
-        let unknown: Vec<&Run> = self
+        let unknown: Vec<&Logged> = self
             .runs
             .iter()
-            .filter(|run| matches!(run.outcome, Outcome::Unknown | Outcome::Failed))
+            .filter(|it| matches!(it.run.outcome, Outcome::Unknown | Outcome::Failed))
             .collect();
         let took_effect = |kind: &String| self.faults.get(kind).is_some_and(|count| count.took_effect > 0);
         if let Some(last) = unknown.last().filter(|_| unknown.len() > conclusive().count()) {
@@ -237,7 +237,7 @@ impl Log {
                 "{} of {} runs had no verdict; the last: {}",
                 unknown.len(),
                 self.runs.len(),
-                last.reason
+                last.run.objection
             ))
         } else if conclusive().next().is_none() {
             Some("no run ended within the budget".to_owned())

@@ -2,7 +2,7 @@
 
 use super::subject::Subject;
 use crate::{
-    lab::Observed,
+    campaign::RunSummary,
     scenario::{NemesisSection, Test, plan::RunPlan},
     trial::swarm::shipped_faults,
 };
@@ -39,7 +39,7 @@ impl Pace {
         self.quiet = self.quiet.max((time.as_millis() as u64).min(self.failover / 2));
     }
 
-    pub(super) fn learn(&mut self, run: &Observed) {
+    pub(super) fn learn(&mut self, run: &RunSummary) {
         self.has_leader |= !run.leaders.is_empty();
         self.election = self.election.max(run.election().map(|time| time.ns() / 1_000_000));
         if run.starved && !run.effects.is_empty() {

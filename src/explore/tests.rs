@@ -160,7 +160,7 @@ fn shards_share_only_the_baseline_and_a_seed_repeats_a_campaign() {
         let runs = campaign(&Scripted::new(|_| None), REGISTER, &Settings { shard, ..settings(4) }).log.runs;
         runs.into_iter()
             .filter(|run| run.phase != Phase::Baseline)
-            .map(|run| run.seed)
+            .map(|it| it.run.seed)
             .collect::<BTreeSet<u64>>()
     };
     let (first, second) = (seeds((0, 2)), seeds((1, 2)));

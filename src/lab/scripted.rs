@@ -1,7 +1,8 @@
 //! A [`Lab`] for tests: a function decides which runs fail, and time passes without waiting.
 
-use super::{Lab, Moment, Observed, Outcome, Sighting, Symptom};
+use super::Lab;
 use crate::{
+    campaign::{Moment, Outcome, RunSummary, Sighting, Symptom},
     runner::{executed, record::Record},
     scenario::{
         Test,
@@ -47,7 +48,7 @@ impl Scripted {
 }
 
 impl Lab for Scripted {
-    fn run(&self, test: &Test, _: &str) -> Observed {
+    fn run(&self, test: &Test, _: &str) -> RunSummary {
         assert_eq!(test.mistake().or_else(|| test.bundled_mistake()), None);
         let plan = RunPlan::new(test, test.seed.unwrap()).unwrap();
         assert_eq!(plan.left_out(), Vec::<String>::new());
@@ -84,7 +85,7 @@ impl Lab for Scripted {
             headline: format!("<{anomaly}> at {at}"),
             moments: vec![Moment { at, until: test.load.time_limit }],
         };
-        Observed {
+        RunSummary {
             outcome: if shown.is_some() { Outcome::Invalid } else { self.otherwise },
             seed: plan.seed,
             sightings: shown.map(sighting).into_iter().collect(),
@@ -93,11 +94,9 @@ impl Lab for Scripted {
             executed: Some(faults),
             leaders: vec![(Span::ms(0), leader)],
             throughput: test.load.rate,
-            ..Observed::default()
+            ..RunSummary::default()
         }
     }
-
-    fn delete_data(&self, _: &Observed) {}
 
     fn elapsed(&self) -> Duration {
         self.tests.lock().iter().map(|test| self.estimate(test)).sum()

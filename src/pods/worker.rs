@@ -129,7 +129,9 @@ fn send_news(output: &mut Sender<impl Write>, sent: &mut Option<Record>) -> Resu
     };
     for (run, entry) in &record.entries {
         let is_new = sent.as_ref().is_none_or(|sent| sent.entries.get(run) != Some(entry));
-        let Some(folder) = entry.directory(&record.header.store).filter(|_| is_new) else { continue };
+        let Some(folder) = record::directory(entry, &record.header.store).filter(|_| is_new) else {
+            continue;
+        };
         send(output, &folder, entry.finished)?;
         if entry.finished {
             // Only frees space.

@@ -2,9 +2,9 @@
 
 use super::{
     campaign::{Campaign, Kind},
-    record::{self, DIRECTORY, Entry, Record, within_store},
+    record::{self, DIRECTORY, Record, within_store},
 };
-use crate::exit;
+use crate::{campaign::RunSummary, exit};
 use anyhow::{Context, Result, bail, ensure};
 use checkers::Validity;
 use hosts::store::Store;
@@ -72,7 +72,7 @@ impl Source {
         let earlier =
             read_record(&store.join(record.header.file())).map(|earlier| earlier.entries).unwrap_or_default();
         for (run, entry) in &mut record.entries {
-            let Some(folder) = entry.directory(&record.header.store) else { continue };
+            let Some(folder) = record::directory(entry, &record.header.store) else { continue };
             let results = record.header.campaign.command.results();
             let copied = earlier
                 .get(run)
@@ -140,7 +140,7 @@ pub(crate) fn keep(record: &Record, store: &Path) -> Result<()> {
 }
 
 /// Lowers an entry to the verdict in its directory. Without one there, it is no pass.
-pub(crate) fn verify(entry: &mut Entry, store: &Path, kind: Kind) {
+pub(crate) fn verify(entry: &mut RunSummary, store: &Path, kind: Kind) {
     #[derive(Deserialize)]
     struct Stored {
         valid: Validity,

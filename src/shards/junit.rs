@@ -1,23 +1,19 @@
 //! One JUnit document for a merged campaign: the suites of its runs, and one for each gap.
 
-use super::{
-    campaign::{Campaign, Kind},
-    tally::Outcome,
-};
-use crate::{exit, report::junit::text};
+use super::campaign::{Campaign, Kind};
+use crate::{campaign::RunSummary, exit, report::junit::text};
 use anyhow::Result;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 /// `stored` gives the `junit.xml` of a run.
 pub(crate) fn render(
     campaign: &Campaign,
-    outcomes: &[Outcome],
-    stored: impl Fn(&Outcome) -> Option<String>,
+    outcomes: &[RunSummary],
+    stored: impl Fn(&RunSummary) -> Option<String>,
 ) -> Result<String> {
     let mut report = Report::new("tribunal");
     for outcome in outcomes {
-        let seed = outcome.seed.map(|seed| format!(" seed {seed}")).unwrap_or_default();
-        let name = text(&(outcome.name(campaign) + &seed));
+        let name = text(&outcome.title());
         let own = stored(outcome).and_then(|xml| Report::deserialize_from_str(&xml).ok());
         let mut suites = own.map(|own| own.test_suites).unwrap_or_default();
         for suite in suites.iter_mut().filter(|_| campaign.command == Kind::Explore) {
@@ -32,14 +28,14 @@ pub(crate) fn render(
     Ok(report.to_string()?)
 }
 
-fn from_record(name: &str, outcome: &Outcome) -> TestSuite {
+fn from_record(name: &str, outcome: &RunSummary) -> TestSuite {
     let mut status = match outcome.exit_code {
         exit::VALID => TestCaseStatus::success(),
         exit::INVALID | exit::MISSED => TestCaseStatus::non_success(NonSuccessKind::Failure),
         _ => TestCaseStatus::non_success(NonSuccessKind::Error),
     };
     status.set_message(text(&outcome.reason));
-    let what = if outcome.test.is_some() { "the run itself" } else { "the shard itself" };
+    let what = if outcome.missing.is_none() { "the run itself" } else { "the shard itself" };
     let mut suite = TestSuite::new(name);
     suite.add_test_case(TestCase::new(format!("{name}: {what}"), status));
     suite

@@ -3,7 +3,7 @@
 //! Lines are only appended, so a shard that is killed leaves a record with runs missing.
 
 use super::campaign::Campaign;
-use crate::{diagnostic::notice, exit};
+use crate::{campaign::RunSummary, diagnostic::notice, exit};
 use anyhow::{Context, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -41,28 +41,11 @@ impl Header {
     }
 }
 
-/// The outcome of a run. It replaces an earlier entry with the same cell and seed.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Entry {
-    pub(crate) cell: usize,
-    pub(crate) seed: u64,
-    pub(crate) exit_code: u8,
-    /// False for the interim results of a search.
-    pub(crate) finished: bool,
-    pub(crate) reason: String,
-    /// `TEST/TIME` within the store, if the run has results.
-    pub(crate) folder: Option<PathBuf>,
-    /// The test files in `folder` that repeat the run or its findings.
-    pub(crate) test_files: Vec<String>,
-    /// The command that repeats a run without results.
-    pub(crate) again: Option<String>,
-}
-
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Record {
     pub(crate) header: Header,
-    /// By cell and seed.
-    pub(crate) entries: BTreeMap<(usize, u64), Entry>,
+    /// By cell and seed. A later line replaces an earlier one.
+    pub(crate) entries: BTreeMap<(usize, u64), RunSummary>,
 }
 
 impl Record {
@@ -85,13 +68,13 @@ impl Record {
         let planned: Vec<(usize, u64)> = campaign.planned(*shard).collect();
         let mut entries = BTreeMap::new();
         for (line, number) in lines.zip(2..) {
-            let entry: Entry = match serde_json::from_slice(line) {
+            let entry: RunSummary = match serde_json::from_slice(line) {
                 Err(_) if !line.ends_with(b"\n") => break,
                 entry => entry.with_context(|| format!("line {number} is damaged"))?,
             };
             let run = (entry.cell, entry.seed);
             ensure!(planned.binary_search(&run).is_ok(), "line {number} is about a run of another shard");
-            ensure!(entry.is_possible(), "line {number} has an impossible exit code or directory");
+            ensure!(is_possible(&entry), "line {number} has an impossible exit code or directory");
             entries.insert(run, entry);
         }
         Ok(Record { header, entries })
@@ -102,27 +85,25 @@ impl Record {
         [line(&self.header)].into_iter().chain(entries).collect()
     }
 
-    pub(crate) fn finished(&self) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn finished(&self) -> impl Iterator<Item = &RunSummary> {
         self.entries.values().filter(|entry| entry.finished)
     }
 }
 
-impl Entry {
-    /// The run's directory within `store`. A run that has failed names it only in its reason, to point to a log.
-    pub(crate) fn directory(&self, store: &Path) -> Option<PathBuf> {
-        let mentioned = || {
-            let (_, rest) = self.reason.split_once(&format!("{}/", store.display()))?;
-            let path: PathBuf = Path::new(rest.split_whitespace().next()?).iter().take(2).collect();
-            is_run_directory(&path).then_some(path)
-        };
-        self.folder.clone().or_else(mentioned)
-    }
+/// A run's directory within `store`. A run that has failed names it only in its reason, to point to a log.
+pub(crate) fn directory(run: &RunSummary, store: &Path) -> Option<PathBuf> {
+    let mentioned = || {
+        let (_, rest) = run.reason.split_once(&format!("{}/", store.display()))?;
+        let path: PathBuf = Path::new(rest.split_whitespace().next()?).iter().take(2).collect();
+        is_run_directory(&path).then_some(path)
+    };
+    run.folder.clone().or_else(mentioned)
+}
 
-    fn is_possible(&self) -> bool {
-        match &self.folder {
-            Some(folder) => is_run_directory(folder) && self.exit_code <= exit::MISSED,
-            None => self.exit_code >= exit::BAD_ARGUMENTS,
-        }
+fn is_possible(run: &RunSummary) -> bool {
+    match &run.folder {
+        Some(folder) => is_run_directory(folder) && run.exit_code <= exit::MISSED,
+        None => run.exit_code >= exit::BAD_ARGUMENTS,
     }
 }
 
@@ -181,8 +162,9 @@ impl Recorder {
     }
 
     /// A failure ends no run: `merge` then finds the run missing.
-    pub(crate) fn add(&self, entry: Entry) {
-        let entry = Entry { reason: hosts::secrets::mask(&entry.reason).into_owned(), ..entry };
+    pub(crate) fn add(&self, run: &RunSummary) {
+        let reason = hosts::secrets::mask(&run.reason).into_owned();
+        let entry = RunSummary { reason, folder: run.folder.as_deref().map(within_store), ..run.clone() };
         if let Err(error) = line(&entry).and_then(|line| Ok(self.0.lock().write_all(line.as_bytes())?)) {
             notice(format!("cannot write the record of this shard: {error:#}"));
         }
@@ -197,7 +179,7 @@ pub(super) mod tests {
     pub(in crate::shards) fn record(shard: usize, ended: &[(u64, u8)]) -> Record {
         let entry = |&(seed, exit_code): &(u64, u8)| {
             let folder = Some(format!("register/{seed}").into());
-            ((0, seed), Entry { seed, exit_code, finished: true, folder, ..Entry::default() })
+            ((0, seed), RunSummary { seed, exit_code, finished: true, folder, ..RunSummary::default() })
         };
         Record {
             header: Header::new(campaign(2), shard, "/store".into()),
@@ -216,8 +198,9 @@ pub(super) mod tests {
 
     #[test]
     fn a_failed_run_has_the_directory_that_its_reason_names() {
-        let directory =
-            |reason: &str| Entry { reason: reason.to_owned(), ..Entry::default() }.directory("/s".as_ref());
+        let directory = |reason: &str| {
+            directory(&RunSummary { reason: reason.to_owned(), ..RunSummary::default() }, "/s".as_ref())
+        };
         assert_eq!(directory("n1 exited; see /s/kv/20260101/nodes/n1.log\n"), Some("kv/20260101".into()));
         assert_eq!(directory("see /s/../etc/passwd"), None);
         assert_eq!(directory("no root"), None);

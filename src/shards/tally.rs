@@ -4,39 +4,8 @@ use super::{
     campaign::{Campaign, Kind},
     record::Record,
 };
-use crate::exit;
-use serde::Serialize;
-use std::{collections::BTreeMap, path::PathBuf};
-
-/// The outcome of one run, or a gap in a shard.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub(crate) struct Outcome {
-    pub(crate) shard: usize,
-    /// `None` for a gap, like `seed`.
-    pub(crate) test: Option<String>,
-    pub(crate) seed: Option<u64>,
-    /// How many planned runs it stands for.
-    pub(crate) runs: u64,
-    pub(crate) exit_code: u8,
-    pub(crate) reason: String,
-    pub(crate) folder: Option<PathBuf>,
-    #[serde(skip)]
-    pub(crate) test_files: Vec<String>,
-    #[serde(skip)]
-    pub(crate) again: Option<String>,
-}
-
-impl Outcome {
-    /// What it is about, without the seed.
-    pub(crate) fn name(&self, campaign: &Campaign) -> String {
-        let shard = format!("shard {}/{}", self.shard, campaign.shards);
-        match (&self.test, campaign.command) {
-            (Some(test), Kind::Run) => test.clone(),
-            (Some(test), Kind::Explore) => format!("{test} {shard}"),
-            (None, _) => shard,
-        }
-    }
-}
+use crate::{campaign::RunSummary, exit};
+use std::collections::BTreeMap;
 
 /// The outcomes in the order of the plan, then the gaps. `causes` says why shards ended early, where
 /// that is known.
@@ -46,7 +15,8 @@ pub(crate) fn tally(
     campaign: &Campaign,
     records: &[Record],
     causes: &BTreeMap<usize, String>,
-) -> Vec<Outcome> {
+) -> Vec<RunSummary> {
+    let name = |shard| format!("shard {shard}/{}", campaign.shards);
     let mut runs = Vec::new();
     let mut attempts: BTreeMap<usize, Vec<&Record>> = BTreeMap::new();
     for record in records {
@@ -55,26 +25,32 @@ pub(crate) fn tally(
         for (run, entry) in &record.entries {
             let cause = causes.get(&shard).filter(|_| !entry.finished);
             let floor = if entry.finished { exit::VALID } else { exit::UNKNOWN };
-            let outcome = Outcome {
+            let test = &campaign.tests[entry.cell];
+            let outcome = RunSummary {
                 shard,
-                test: campaign.tests.get(entry.cell).cloned(),
-                seed: Some(entry.seed),
-                runs: 1,
+                name: match campaign.command {
+                    Kind::Run => test.clone(),
+                    Kind::Explore => format!("{test} {}", name(shard)),
+                },
                 exit_code: exit::worst([entry.exit_code, floor]),
                 reason: cause
                     .map_or(entry.reason.clone(), |cause| format!("{cause}. Until then: {}", entry.reason)),
-                folder: entry.folder.clone(),
-                test_files: entry.test_files.clone(),
-                again: entry.again.clone(),
+                ..entry.clone()
             };
             runs.push(((*run, shard), outcome));
         }
     }
     runs.sort_by_key(|(order, _)| *order);
-    let mut all: Vec<Outcome> = runs.into_iter().map(|(_, outcome)| outcome).collect();
+    let mut all: Vec<RunSummary> = runs.into_iter().map(|(_, outcome)| outcome).collect();
     for shard in 1..=campaign.shards {
-        let gap =
-            |runs, reason| Outcome { shard, runs, exit_code: exit::UNKNOWN, reason, ..Outcome::default() };
+        let gap = |runs, reason| RunSummary {
+            shard,
+            name: name(shard),
+            missing: Some(runs),
+            exit_code: exit::UNKNOWN,
+            reason,
+            ..RunSummary::default()
+        };
         let attempts = attempts.remove(&shard).unwrap_or_default();
         if attempts.len() > 1 {
             all.push(gap(0, format!("it was run {} times, and a retry gives no pass", attempts.len())));
@@ -151,7 +127,7 @@ mod tests {
     fn a_gap_names_its_cause_and_its_runs() {
         let causes = [(2, "its pod was deleted".to_owned())].into();
         let all = tally(&campaign(2), &[record(2, &[(2, VALID)])], &causes);
-        let gaps: Vec<_> = all[1..].iter().map(|gap| (gap.shard, gap.runs, gap.reason.as_str())).collect();
+        let gaps: Vec<_> = all[1..].iter().map(|gap| (gap.shard, gap.runs(), gap.reason.as_str())).collect();
         assert_eq!(
             gaps,
             [

@@ -1,7 +1,7 @@
 //! The smaller tests that a failed run can become. Pure.
 
 use crate::{
-    lab::{Moment, Observed, Sighting},
+    campaign::{Moment, RunSummary, Sighting},
     runner::executed::{Executed, edited},
     scenario::{NemesisSection, ObjectivesSection, Test, plan::RunPlan},
 };
@@ -55,7 +55,7 @@ pub(super) struct Candidate {
 
 impl Original {
     /// The run of a test, in which `sighting` is to be kept.
-    pub(crate) fn new(test: &Test, run: &Observed, sighting: &Sighting) -> Result<Original, String> {
+    pub(crate) fn new(test: &Test, run: &RunSummary, sighting: &Sighting) -> Result<Original, String> {
         let plan = test.plan()?;
         let mut groups: Vec<Vec<NodeName>> = test.roles().iter().map(hosts::Role::node_names).collect();
         if groups.is_empty() {

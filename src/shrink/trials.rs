@@ -5,7 +5,8 @@ use super::{
     candidate::{Candidate, Original},
 };
 use crate::{
-    lab::{Lab, Observed, Outcome, Symptom, in_parallel},
+    campaign::{Outcome, RunSummary, Symptom, run_jobs},
+    lab::Lab,
     scenario::{Test, claims},
 };
 use std::{collections::BTreeSet, time::Duration};
@@ -20,7 +21,7 @@ pub(super) struct Tally {
     /// It cannot be run, or has lost to a more reliable test.
     pub(super) abandoned: bool,
     /// The latest run that failed.
-    pub(super) last: Option<Observed>,
+    pub(super) last: Option<RunSummary>,
     /// All that its failed runs showed.
     pub(super) symptoms: BTreeSet<Symptom>,
 }
@@ -85,7 +86,7 @@ impl<'a> Trials<'a> {
         let label = format!("{why} {}", super::outline(&test));
         test.fail_fast = target.checker == claims::LINEARIZABLE;
         let first_seed = self.limits.seed.wrapping_add(u64::from(self.runs));
-        let runs = in_parallel(self.limits.jobs.min(wanted as usize), |i| {
+        let work = |i: usize| {
             // The original's seed has the best chance, above all in a simulation.
             let seed = self
                 .original
@@ -94,9 +95,11 @@ impl<'a> Trials<'a> {
                 .filter(|_| is_first && i == 0)
                 .unwrap_or(first_seed.wrapping_add(i as u64));
             let run = lab.run(&Test { seed: Some(seed), ..test.clone() }, &label);
-            lab.delete_data(&run);
+            run.delete_data();
             run
-        });
+        };
+        let jobs = self.limits.jobs;
+        let runs = run_jobs(0..jobs.min(wanted as usize), jobs, work, |_| true);
         self.runs += runs.len() as u32;
         self.out_of_time |= runs.iter().any(|run| run.outcome == Outcome::CutShort);
         let Some(tally) = self.tally(c) else { return false };

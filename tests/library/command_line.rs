@@ -14,6 +14,8 @@ fn the_workload_example_finds_its_bug_and_rechecks_the_run() {
     for (args, expected, text) in [
         ("list", 0, "--option requests-per-product=25"),
         ("run --option requests-per-product=0", 254, "nonzero"),
+        ("explore --option requests-per-product=30 --dry-run --json", 0, r#""requests-per-product":30"#),
+        ("bench --option requests-per-product=30 --dry-run --json", 0, r#""requests-per-product":30"#),
         ("run --system paxos-kv", 254, "`buy`"),
         ("sim", 254, "only the bundled"),
         ("run --time-limit 2s --set atomic=false --option requests-per-product=30", 1, "oversold"),

@@ -25,8 +25,11 @@ pub(crate) const KILL: Kind = Kind {
 };
 pub(crate) const PAUSE: Kind =
     Kind { name: "pause", doc: "SIGSTOP the target; SIGCONT when the interval ends", ..KILL };
-pub(crate) const RESTART: Kind =
-    Kind { name: "restart", doc: "SIGTERM the target and start it again as soon as it is gone", ..KILL };
+pub(crate) const RESTART: Kind = Kind {
+    name: "restart",
+    doc: "SIGTERM the target and start it again as soon as it is gone; node by node with rolling: 2s",
+    ..KILL
+};
 pub(crate) const STOP: Kind = Kind {
     name: "stop",
     doc: "SIGTERM the target, for a graceful shutdown; started again when the interval ends",

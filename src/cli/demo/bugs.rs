@@ -9,11 +9,12 @@
 mod matrix;
 
 use crate::{
-    cli::{Failure, OrArguments, batch, interrupts, runtime},
+    campaign::{Runner, run_jobs},
+    cli::{Failure, OrArguments, runner, runtime},
     exit, installed,
     scenario::{Environment, NemesisSection, TESTS, Test, limits::SEEDS_EACH},
     sim::bugs::{BugInfo, catalogue, find, revealing_test},
-    trial::{Options, execute},
+    trial::Options,
 };
 use anyhow::Result;
 use checkers::Validity;
@@ -123,10 +124,9 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
         jobs = jobs.iter().flat_map(|job| args.of_matrix.spread(job, args.first_seed)).collect();
     }
     let wanted = jobs.len();
-    let outcomes = runtime()?.block_on(async {
-        let options = Options { quiet: true, interrupt: interrupts(), ..Options::new(&args.store)? };
-        run_all(jobs, &options, args.jobs.get()).await
-    })?;
+    let runtime = runtime()?;
+    let runner = runner(&runtime, Options { quiet: true, ..Options::new(&args.store)? });
+    let outcomes = run_all(jobs, &runner, args.jobs.get());
     let (table, mut right) = table(&outcomes);
     if matrix {
         // One part of the matrix is enough to find a bug.
@@ -151,12 +151,8 @@ fn without_kubernetes() -> impl TypedValueParser<Value = Environment> {
         .try_map(|name| Environment::from_str(&name, false))
 }
 
-async fn run_all(jobs: Vec<Job>, options: &Options, at_once: usize) -> Result<Vec<Outcome>> {
+fn run_all(jobs: Vec<Job>, runner: &Runner, at_once: usize) -> Vec<Outcome> {
     let total = jobs.len();
-    let work = |job| {
-        let options = options.clone();
-        async move { one(job, &options).await }
-    };
     let mut done = 0;
     let go_on = |outcome: &Outcome| {
         done += 1;
@@ -170,15 +166,19 @@ async fn run_all(jobs: Vec<Job>, options: &Options, at_once: usize) -> Result<Ve
         );
         true
     };
-    batch::each(jobs, at_once, &options.interrupt, work, go_on).await
+    run_jobs(
+        jobs.into_iter().take_while(|_| !runner.is_interrupted()),
+        at_once,
+        |job| one(job, runner),
+        go_on,
+    )
 }
 
-async fn one(mut job: Job, options: &Options) -> Outcome {
+fn one(mut job: Job, runner: &Runner) -> Outcome {
     let start = Instant::now();
-    let mut result = execute(&job.scenario, options).await;
+    let mut result = runner.run(&job.scenario).1;
     for tried in 1..job.tries.iter().sum() {
-        if *options.interrupt.borrow()
-            || result.as_ref().is_ok_and(|results| results.valid == Validity::Invalid)
+        if runner.is_interrupted() || result.as_ref().is_ok_and(|results| results.valid == Validity::Invalid)
         {
             break;
         }
@@ -186,7 +186,7 @@ async fn one(mut job: Job, options: &Options) -> Outcome {
             job.scenario.nemesis = NemesisSection::Named("storm".to_owned());
         }
         job.scenario.seed = job.scenario.seed.map(|seed| seed.wrapping_add(1));
-        result = execute(&job.scenario, options).await;
+        result = runner.run(&job.scenario).1;
     }
     let seconds = start.elapsed().as_secs_f64();
     let (validity, note) = match result {

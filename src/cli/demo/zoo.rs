@@ -2,14 +2,12 @@
 
 use crate::{
     analysis::judge::Results,
-    cli::{Failure, OrArguments, batch, interrupts, run, runtime},
+    campaign::{Runner, run_jobs},
+    cli::{Failure, OrArguments, batch, run, runner, runtime},
     diagnostic::Diagnostic,
     exit,
-    scenario::{
-        Test,
-        zoo::{Exhibit, ZOO},
-    },
-    trial::{Options, execute},
+    scenario::zoo::{Exhibit, ZOO},
+    trial::Options,
 };
 use anyhow::Result;
 use checkers::Validity;
@@ -44,23 +42,21 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
         true => ZOO.iter().collect(),
         false => args.names.iter().map(find).collect::<Result<_, _>>().or_arguments()?,
     };
-    runtime()?.block_on(async {
-        let interrupt = interrupts();
-        let options = Options { quiet: true, interrupt: interrupt.clone(), ..Options::new(&args.store)? };
-        let mut as_known = true;
-        outln!("| `tribunal run` | found | with | valid |\n|---|---|---|---|");
-        for exhibit in chosen {
-            let runs = verdicts(exhibit, &[], &args, &options).await?;
-            let controls = verdicts(exhibit, exhibit.control, &args, &options).await?;
-            if *interrupt.borrow() {
-                return Ok(exit::UNKNOWN);
-            }
-            let (row, as_expected) = row(exhibit, &runs, &controls);
-            outln!("{row}");
-            as_known &= as_expected;
+    let runtime = runtime()?;
+    let runner = runner(&runtime, Options { quiet: true, ..Options::new(&args.store)? });
+    let mut as_known = true;
+    outln!("| `tribunal run` | found | with | valid |\n|---|---|---|---|");
+    for exhibit in chosen {
+        let runs = verdicts(exhibit, &[], &args, &runner)?;
+        let controls = verdicts(exhibit, exhibit.control, &args, &runner)?;
+        if runner.is_interrupted() {
+            return Ok(exit::UNKNOWN);
         }
-        Ok(if as_known { exit::VALID } else { exit::INVALID })
-    })
+        let (row, as_expected) = row(exhibit, &runs, &controls);
+        outln!("{row}");
+        as_known &= as_expected;
+    }
+    Ok(if as_known { exit::VALID } else { exit::INVALID })
 }
 
 /// The verdict of a run, and the version of the server.
@@ -80,11 +76,11 @@ fn row(exhibit: &Exhibit, runs: &[Verdict], controls: &[Verdict]) -> (String, bo
 }
 
 /// Runs an exhibit with these flags, once for each seed.
-async fn verdicts(
+fn verdicts(
     exhibit: &Exhibit,
     flags: &[&str],
     args: &Args,
-    options: &Options,
+    runner: &Runner,
 ) -> Result<Vec<Verdict>, Failure> {
     /// The arguments of `tribunal run`, by themselves.
     #[derive(Parser)]
@@ -96,12 +92,8 @@ async fn verdicts(
     for seed in 1..=u64::from(args.repeat) {
         let number = seed.to_string();
         let line = ["run", exhibit.name, "--seed", &number].into_iter().chain(flags.iter().copied());
-        tests.push(run::resolve(&Run::try_parse_from(line)?.args, seed).or_arguments()?);
+        tests.push(Run::try_parse_from(line)?.args.test(seed).or_arguments()?);
     }
-    let work = |test: Test| {
-        let options = options.clone();
-        async move { execute(&test, &options).await }
-    };
     let told = |results: &anyhow::Result<Results>| {
         if let Ok(r) = results {
             errln!("{} {} seed {}: {} ({})", exhibit.name, flags.join(" "), r.seed, r.valid, r.folder);
@@ -109,7 +101,8 @@ async fn verdicts(
         results.is_ok()
     };
     let mut verdicts = Vec::new();
-    for results in batch::each(tests, args.jobs.get(), &options.interrupt, work, told).await? {
+    let waiting = tests.iter().take_while(|_| !runner.is_interrupted());
+    for results in run_jobs(waiting, args.jobs.get(), |test| runner.run(test).1, told) {
         let results = results?;
         verdicts.push((results.valid, results.record.program.and_then(|program| program.version)));
     }

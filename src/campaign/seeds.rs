@@ -8,25 +8,18 @@
 //! The answer does not depend on the number of jobs: seeds are taken in ascending order, and after
 //! a failing one those before it are finished.
 
-use super::{Judged, Run, check, execute};
+use super::run_jobs;
 #[doc(hidden)]
 pub use crate::compat::functions::run_seeds as run;
 use crate::{
     analysis::guards::{Guard, GuardKind},
     scenario::{Test, plan::RunPlan},
+    sim::{self, Judged, Run},
 };
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use checkers::Validity;
-use parking_lot::Mutex;
 use sorted::Map;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::RangeInclusive,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
-};
+use std::{ops::RangeInclusive, sync::Arc};
 
 /// What came of the seeds up to the first that is not valid.
 #[derive(Debug, Default)]
@@ -51,33 +44,15 @@ pub struct Summary {
     pub planned: Map<String, u64>,
 }
 
-/// Simulates the plans of the seeds from 1 to `seeds`, and returns what was made of each run, in any
-/// order.
+/// Simulates the plans of the seeds from 1 to `seeds`, and returns what was made of each run.
 pub(crate) fn each<T: Send>(
     plan: &(dyn Fn(u64) -> Result<RunPlan> + Sync),
     seeds: u64,
     jobs: usize,
     make: &(dyn Fn(&Run) -> Result<T> + Sync),
 ) -> Result<Vec<T>> {
-    let next = AtomicU64::new(1);
-    let work = || -> Result<Vec<T>> {
-        let mut all = Vec::new();
-        loop {
-            let seed = next.fetch_add(1, Relaxed);
-            if seed > seeds {
-                return Ok(all);
-            }
-            all.push(make(&execute(&plan(seed)?, None))?);
-        }
-    };
-    std::thread::scope(|scope| {
-        let jobs: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
-        let mut all = Vec::new();
-        for job in jobs {
-            all.extend(job.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);
-        }
-        Ok(all)
-    })
+    let work = |seed| make(&sim::execute(&plan(seed)?, None));
+    run_jobs(1..=seeds, jobs, work, Result::is_ok).into_iter().collect()
 }
 
 /// So many seeds must have planned a fault before it is held against them that it never bit.
@@ -106,16 +81,6 @@ impl Summary {
     }
 }
 
-struct One {
-    planned: Vec<String>,
-    simulated_ns: u64,
-    events: u64,
-    operations: u64,
-    faults: u64,
-    lies: u64,
-    judged: Judged,
-}
-
 /// Simulates seeds until one fails. `test` gives the test of a seed; `told` is shown how many are
 /// done.
 ///
@@ -128,48 +93,30 @@ pub(crate) fn summarise(
     only: Option<Arc<[u64]>>,
     told: &(dyn Fn(u64) + Sync),
 ) -> Result<Summary> {
-    let (next, stop, done) = (AtomicU64::new(*seeds.start()), AtomicU64::new(u64::MAX), AtomicU64::new(0));
-    let results: Mutex<BTreeMap<u64, Result<One>>> = Mutex::default();
-    let work = || loop {
-        let seed = next.fetch_add(1, Relaxed);
-        if seed > *seeds.end() || seed > stop.load(Relaxed) || seed < *seeds.start() {
-            return;
-        }
-        let one = test(seed).and_then(|scenario| one(&scenario, seed, only.clone()));
-        if !matches!(&one, Ok(one) if one.judged.validity() == Validity::Valid) {
-            stop.fetch_min(seed, Relaxed);
-        }
-        results.lock().insert(seed, one);
-        told(done.fetch_add(1, Relaxed) + 1);
+    let mut done = 0;
+    let go_on = |one: &Result<Summary>| {
+        done += 1;
+        told(done);
+        one.as_ref().is_ok_and(|one| one.first.is_none())
     };
-    std::thread::scope(|scope| {
-        // None more than there are seeds.
-        let jobs = (jobs as u64).min((seeds.end() - seeds.start()).saturating_add(1));
-        let others: Vec<_> = (1..jobs).map(|_| scope.spawn(work)).collect();
-        work();
-        others.into_iter().try_for_each(|job| job.join().map_err(|_| anyhow!("a simulation panicked")))
-    })?;
-    let mut summary = Summary::default();
-    for (seed, one) in results.into_inner() {
+    let mut all = Summary::default();
+    for one in run_jobs(seeds, jobs, |seed| one(&test(seed)?, seed, only.clone()), go_on) {
         let one = one?;
-        summary.seeds += 1;
-        summary.simulated_ns += one.simulated_ns;
-        summary.events += one.events;
-        summary.operations += one.operations;
-        summary.faults += one.faults;
-        summary.lies += one.lies;
-        for kind in one.planned {
-            *summary.planned.entry(kind).or_default() += 1;
+        all.seeds += one.seeds;
+        all.simulated_ns += one.simulated_ns;
+        all.events += one.events;
+        all.operations += one.operations;
+        all.faults += one.faults;
+        all.lies += one.lies;
+        for (sums, counts) in [(&mut all.planned, one.planned), (&mut all.guards, one.guards)] {
+            counts.into_iter().for_each(|(key, count)| *sums.entry(key).or_default() += count);
         }
-        for heading in BTreeSet::from_iter(Guard::all_in(&one.judged.guards).iter().map(heading)) {
-            *summary.guards.entry(heading).or_default() += 1;
-        }
-        if one.judged.validity() != Validity::Valid {
-            summary.first = Some((seed, one.judged));
+        all.first = one.first;
+        if all.first.is_some() {
             break;
         }
     }
-    Ok(summary)
+    Ok(all)
 }
 
 /// The key of [`Summary::guards`] under which a guard is counted: the same for all seeds, whatever
@@ -194,17 +141,19 @@ fn without_effect(fault: &str) -> String {
     format!("no `{fault}` took effect")
 }
 
-fn one(scenario: &Test, seed: u64, only: Option<Arc<[u64]>>) -> Result<One> {
+fn one(scenario: &Test, seed: u64, only: Option<Arc<[u64]>>) -> Result<Summary> {
     let plan = RunPlan::new(scenario, seed)?;
-    let run = execute(&plan, only);
-    let judged = check(&run, &plan)?;
-    Ok(One {
-        planned: plan.faults.kinds().iter().map(|kind| kind.name().to_owned()).collect(),
+    let run = sim::execute(&plan, only);
+    let judged = sim::check(&run, &plan)?;
+    Ok(Summary {
+        seeds: 1,
+        planned: plan.faults.kinds().iter().map(|kind| (kind.name().to_owned(), 1)).collect(),
+        guards: Guard::all_in(&judged.guards).iter().map(|guard| (heading(guard), 1)).collect(),
         simulated_ns: run.simulated_ns,
         events: run.events,
         operations: run.record.arrived - run.record.dropped_arrivals,
         faults: run.record.faults.iter().filter(|fault| fault.effect.seen).count() as u64,
         lies: run.lies,
-        judged,
+        first: (judged.validity() != Validity::Valid).then_some((seed, judged)),
     })
 }

@@ -1,8 +1,11 @@
-//! The parts of a run's results that a search reads, from memory or from any release's `results.json`.
+//! The parts of a run's results that its summary needs, from memory or from any release's `results.json`.
 
 use crate::{
     analysis::judge::Results,
-    runner::{executed::Executed, record::Leader},
+    runner::{
+        executed::Executed,
+        record::{Leader, Record},
+    },
 };
 use checkers::Verdict;
 use nemesis::{AnyKind, Receipt};
@@ -52,17 +55,18 @@ pub(super) struct Point {
 
 impl Facts {
     pub(super) fn of(results: &Results) -> Facts {
-        let record = &results.record;
         let answered =
             results.coverage.as_ref().map(|it| Answered { ok: it.all.ok, refused: it.all.refused });
+        let checkers = results.checkers.iter().map(|(name, verdict)| (name.clone(), verdict.clone()));
+        let facts = Facts::new(results.seed, checkers.collect(), &results.record);
+        Facts { coverage: answered.map(|all| Coverage { all }), ..facts }
+    }
+
+    pub(super) fn new(seed: u64, checkers: BTreeMap<String, Verdict>, record: &Record) -> Facts {
         let points = record.triggers.points.iter().map(|it| Point { name: it.name.clone(), fired: it.fired });
         Facts {
-            seed: results.seed,
-            checkers: results
-                .checkers
-                .iter()
-                .map(|(name, verdict)| (name.clone(), verdict.clone()))
-                .collect(),
+            seed,
+            checkers,
             faults: record.all_faults(),
             load_start_ns: record.load_start_ns,
             load_end_ns: record.load_end_ns,
@@ -70,7 +74,7 @@ impl Facts {
             troubles: record.troubles.clone(),
             leaders: record.leaders.clone(),
             executed: Some(record.executed.clone()),
-            coverage: answered.map(|all| Coverage { all }),
+            coverage: None,
             triggers: Triggers { points: points.collect() },
             warnings: record.warnings.clone(),
         }

@@ -1,4 +1,4 @@
-//! What a search needs to know of a run.
+//! The summary of a run: what a campaign keeps of it, prints, and bases its next steps on.
 
 use super::facts::Facts;
 use crate::{
@@ -8,14 +8,18 @@ use crate::{
         judge::Results,
         verdict,
     },
-    runner::executed::Executed,
+    diagnostic::notice,
+    exit::{self, Refused},
+    report,
+    runner::{executed::Executed, record::Record},
     scenario::faults::removes_leader,
+    sim::Judged,
 };
 use checkers::{Anomaly, Validity, Verdict};
 use nemesis::{AnyKind, NodeName, Span};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use std::{collections::BTreeMap, fmt, path::PathBuf};
+use std::{collections::BTreeMap, fmt, io::ErrorKind, path::PathBuf};
 
 const LOST: &str = "lost";
 /// The loss of a value that was read, but whose write was never acknowledged.
@@ -42,7 +46,7 @@ impl fmt::Display for Symptom {
 }
 
 /// When an anomaly happened, since the load began.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Moment {
     /// The lost write, or else the offending operation.
     pub(crate) at: Span,
@@ -51,7 +55,7 @@ pub(crate) struct Moment {
 }
 
 /// A symptom in one run.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Sighting {
     #[serde(flatten)]
     pub(crate) symptom: Symptom,
@@ -61,7 +65,7 @@ pub(crate) struct Sighting {
     pub(crate) moments: Vec<Moment>,
 }
 
-/// How a run ended.
+/// How a run ended, for a search. That excuses faults without effect, and ignores objectives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Outcome {
@@ -94,45 +98,102 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// A run that has ended.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Observed {
-    pub(crate) outcome: Outcome,
-    /// Why it is not valid.
-    pub(crate) reason: String,
-    pub(crate) folder: Option<PathBuf>,
+/// A run that has ended, with or without results. What is serialised is a line of a shard's record, so
+/// those fields are a stored format.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RunSummary {
+    /// Its cell of the test's matrix.
+    pub(crate) cell: usize,
     pub(crate) seed: u64,
+    pub(crate) exit_code: u8,
+    /// False for the interim results of a search.
+    pub(crate) finished: bool,
+    /// The run in one line.
+    pub(crate) reason: String,
+    /// Its directory, if it has results. In a record, `TEST/TIME` within the store.
+    pub(crate) folder: Option<PathBuf>,
+    /// The test files in `folder` that repeat the run or its findings.
+    pub(crate) test_files: Vec<String>,
+    /// The command that repeats a run without results.
+    pub(crate) again: Option<String>,
+
+    /// The name under which it is listed.
+    #[serde(skip)]
+    pub(crate) name: String,
+    /// Its shard, from 1, once shards are merged.
+    #[serde(skip)]
+    pub(crate) shard: usize,
+    /// If this stands for a gap in a shard: the number of runs that are missing.
+    #[serde(skip)]
+    pub(crate) missing: Option<u64>,
+    #[serde(skip)]
+    pub(crate) outcome: Outcome,
+    /// Why `outcome` is not valid.
+    #[serde(skip)]
+    pub(crate) objection: String,
     /// The clearest first.
+    #[serde(skip)]
     pub(crate) sightings: Vec<Sighting>,
     /// The checkers that passed it, if nothing went wrong around the cluster.
+    #[serde(skip)]
     pub(crate) passed: Vec<String>,
     /// `None` if it had faults and was stored without them in structured form.
+    #[serde(skip)]
     pub(crate) executed: Option<Vec<Executed>>,
     /// The kind of each fault, and whether it took effect.
+    #[serde(skip)]
     pub(crate) effects: Vec<(AnyKind, bool)>,
     /// Since when each leader was seen.
+    #[serde(skip)]
     pub(crate) leaders: Vec<(Span, NodeName)>,
     /// Operations that were answered per second of the load.
+    #[serde(skip)]
     pub(crate) throughput: f64,
     /// Whether a guard found that too little of the load was served.
+    #[serde(skip)]
     pub(crate) starved: bool,
     /// Crash points, each with the number of times that it fired.
+    #[serde(skip)]
     pub(crate) points: BTreeMap<String, u64>,
+    #[serde(skip)]
     pub(crate) warnings: Vec<String>,
 }
 
-impl Observed {
+impl RunSummary {
     /// The run that has these results.
-    pub(crate) fn of(results: &Results) -> Observed {
-        Observed::new(Facts::of(results), results.folder.clone().into())
+    pub(crate) fn of(results: &Results) -> RunSummary {
+        RunSummary {
+            name: results.test.clone(),
+            exit_code: results.exit_code(),
+            reason: report::summary(results),
+            test_files: vec!["test.yaml".to_owned()],
+            ..RunSummary::new(Facts::of(results), Some(results.folder.clone().into()))
+        }
+    }
+
+    /// A run that has no results.
+    pub(crate) fn failed(name: &str, seed: u64, error: &anyhow::Error) -> RunSummary {
+        let (outcome, exit_code) = match error.is::<Refused>() {
+            true => (Outcome::Refused, exit::BAD_ARGUMENTS),
+            false => (Outcome::Failed, exit::FAILED),
+        };
+        let (name, reason, objection) = (name.to_owned(), format!("{error:#}"), format!("{error:#}"));
+        RunSummary { name, seed, exit_code, finished: true, reason, outcome, objection, ..Default::default() }
+    }
+
+    /// One seed of `tribunal sim`, which is not stored.
+    pub(crate) fn simulated(seed: u64, judged: &Judged, record: &Record) -> RunSummary {
+        let verdicts = judged.verdicts.iter().cloned().chain([judged.progress()]);
+        let verdicts = verdicts.map(|verdict| (verdict.checker.clone(), verdict)).collect();
+        RunSummary::new(Facts::new(seed, verdicts, record), None)
     }
 
     /// The run that has this `results.json`.
-    pub(crate) fn read(results: &Json, folder: PathBuf) -> serde_json::Result<Observed> {
-        Ok(Observed::new(Facts::deserialize(results)?, folder))
+    pub(crate) fn read(results: &Json, folder: PathBuf) -> serde_json::Result<RunSummary> {
+        Ok(RunSummary::new(Facts::deserialize(results)?, Some(folder)))
     }
 
-    fn new(run: Facts, folder: PathBuf) -> Observed {
+    fn new(run: Facts, folder: Option<PathBuf>) -> RunSummary {
         let since_load = |ns: u64| Span::ms(ns.saturating_sub(run.load_start_ns) / 1_000_000);
         let verdicts = || run.checkers.values().filter(|verdict| !verdict::is_missed(verdict));
         let with = |validity| verdicts().filter(move |verdict| verdict.validity == validity);
@@ -152,15 +213,17 @@ impl Observed {
             Validity::Unknown => Outcome::Unknown,
         };
         let doubts = with(Validity::Unknown).filter_map(|verdict| verdict.reason.clone());
-        let reason = match sightings.first() {
+        let objection = match sightings.first() {
             Some(first) => first.headline.clone(),
             None => doubts.filter(|_| outcome != Outcome::Valid).collect::<Vec<_>>().join("; "),
         };
         let untroubled = run.troubles.is_empty() && outcome != Outcome::CutShort;
         let answered = run.coverage.map_or(0, |coverage| coverage.all.ok + coverage.all.refused);
-        Observed {
+        RunSummary {
             outcome,
-            folder: Some(folder),
+            exit_code: exit::of(verdict::validity(run.checkers.values(), |_| false)),
+            finished: true,
+            folder,
             seed: run.seed,
             sightings,
             passed: with(Validity::Valid).filter(|_| untroubled).map(|v| v.checker.clone()).collect(),
@@ -176,7 +239,34 @@ impl Observed {
             starved: guards.iter().any(|guard| guard.kind.is_underserved()),
             points: run.triggers.points.into_iter().map(|point| (point.name, point.fired)).collect(),
             warnings: run.warnings,
-            reason,
+            reason: objection.clone(),
+            objection,
+            ..RunSummary::default()
+        }
+    }
+
+    /// Its name, with its seed unless it is a gap.
+    pub(crate) fn title(&self) -> String {
+        self.known_seed().map_or(self.name.clone(), |seed| format!("{} seed {seed}", self.name))
+    }
+
+    /// `None` for a gap.
+    pub(crate) fn known_seed(&self) -> Option<u64> {
+        self.missing.is_none().then_some(self.seed)
+    }
+
+    /// How many planned runs it stands for.
+    pub(crate) fn runs(&self) -> u64 {
+        self.missing.unwrap_or(1)
+    }
+
+    /// Deletes the data of its nodes.
+    pub(crate) fn delete_data(&self) {
+        let deleted = self.folder.as_ref().map(|folder| std::fs::remove_dir_all(folder.join("data")));
+        if let Some(Err(error)) = deleted
+            && error.kind() != ErrorKind::NotFound
+        {
+            notice(format!("the nodes' data of some runs could not be deleted: {error}"));
         }
     }
 
