@@ -187,7 +187,8 @@ fn names(registry: &Registry) -> Vec<(&'static str, Json)> {
     let workloads = described(&registry.workloads).chain(
         workloads::ALIASES.iter().map(|(alias, name)| (*alias, format!("Maelstrom's name for {name}"))),
     );
-    let own_plans = registry.faults.own().map(|fault| (fault.name.clone(), fault.doc.clone()));
+    let faults = registry.faults.iter().filter(|fault| nemesis::all_plans().all(|plan| plan.0 != fault.name));
+    let faults = faults.map(|fault| (fault.name.clone(), fault.doc.clone()));
     let plans =
         [false, true].into_iter().flat_map(super::list::plans).map(|(name, doc)| (name.to_owned(), doc));
     let list_or_literal = json!({"type": "string", "pattern": ",|^\\{"});
@@ -197,7 +198,7 @@ fn names(registry: &Registry) -> Vec<(&'static str, Json)> {
         ("model-name", choice(described(&registry.models))),
         ("checker-name", choice(described(&registry.checkers))),
         ("fault-name", choice(described(&registry.faults))),
-        ("plan-name", json!({"anyOf": [choice(plans.chain(own_plans)), reference("file"), list_or_literal]})),
+        ("plan-name", json!({"anyOf": [choice(plans.chain(faults)), reference("file"), list_or_literal]})),
         ("bug-name", choice(bugs::catalogue().iter().map(|bug| (bug.name, bug.breaks.to_owned())))),
         ("read-mode", json!({"enum": ReadMode::ALL.map(ReadMode::name)})),
         ("claim", claim()),

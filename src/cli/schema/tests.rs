@@ -50,6 +50,7 @@ fn all_known_tests_plans_and_systems_are_accepted() {
 fn every_form_is_accepted() {
     for text in [
         "{name: 7, workload: lin-kv, system: etcd, nemesis: [kill, pause], seed: null}",
+        "nemesis: power-failure",
         "{nemesis: 'kill,pause', load: {time-limit: 1m 30s, op-timeout: 0.5, max-wait: '2'}}",
         "load:\nnemesis: plans/mine.yaml",
         "{x-load: &load {rate: 5}, load: {<<: *load, x-note: 1}}",
