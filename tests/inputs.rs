@@ -1,5 +1,8 @@
 //! Every flag and test-file key is honoured or refused with 254, for every kind of system.
 
+// Some helpers serve only the slow tests.
+#![cfg_attr(not(feature = "slow-tests"), allow(unused))]
+
 mod common;
 
 use common::{joined, results, run, tribunal};
@@ -169,6 +172,7 @@ fn rows() -> impl Iterator<Item = [&'static str; 4]> {
     TABLE.lines().skip(1).map(|row| row.split('|').map(str::trim).collect::<Vec<_>>().try_into().unwrap())
 }
 
+#[cfg(feature = "slow-tests")]
 #[test]
 fn each_flag_and_key_is_honoured_or_refused_by_each_kind_of_system() {
     let mut wrong = Vec::new();
