@@ -29,7 +29,7 @@ pub struct Scenario {
     pub doc: String,
     /// What the clients ask.
     pub workload: WorkloadSpec,
-    /// Who is on trial.
+    /// The system under test.
     pub system: SystemSpec,
     /// Where its nodes live.
     pub cluster: ClusterSpec,
