@@ -261,7 +261,9 @@ fn bind(mut test: Test, registry: Arc<Registry>) -> Result<Test, String> {
     if let Some(own) = registry.systems.own().find(|own| !named || own.name == system.name && !is_declared) {
         test.system = system.rebound(own.part.clone())?;
     } else if system.is_unregistered() {
+        let file_system = system.file_system;
         test.system = SystemSection::of(registry.systems.find(&system.name)?.part.clone());
+        test.system.file_system = file_system;
     }
     test.context.registry = registry;
     test.mistake().or_else(|| test.bundled_mistake()).map_or(Ok(test), Err)

@@ -136,6 +136,8 @@ const TABLE: &str = "
                           | system.groups            | 2                 | b
                           | system.style             | saga              |
 --claims causal           | system.claims            | causal            | bemhpa
+--file-system strict      | system.file-system       | strict            | bemhp
+--file-system ext4        | system.file-system       | ext4              |
 --claims eventual         | system.claims            | eventual          |
                           | system.path              | empty             |
                           | system.failover          | 3s                | emhpa
@@ -192,6 +194,19 @@ fn each_flag_and_key_is_honoured_or_refused_by_each_kind_of_system() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn the_file_system_outlasts_a_change_of_system_and_needs_a_real_disk() {
+    let dir = with_file("system: {file-system: strict}");
+    fs::write(dir.path().join("kv.yaml"), json!({"system": system('h')}).to_string()).unwrap();
+    let model = |args: &str| planned(&dir, args).map(|tests| tests[0]["system"]["file-system"].clone());
+    for flags in ["", "--system etcd", "--system kv.yaml", "--set lease=1s"] {
+        assert_eq!(model(&format!("t.yaml {flags}")), Ok(json!("strict")), "{flags}");
+    }
+    assert_eq!(model("set --system t.yaml"), Ok(json!("strict")));
+    assert_eq!(model("t.yaml --file-system durable-entries"), Ok(Json::Null));
+    assert!(model("t.yaml --on sim").unwrap_err().contains("`file-system` cannot be strict"));
 }
 
 /// This covers a new key without a row in the table.

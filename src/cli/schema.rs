@@ -93,6 +93,13 @@ pub(super) fn sections() -> Json {
 
 /// Adds the keys that are moved or renamed before a file is deserialized.
 fn add_rewritten_keys(all: &mut Json) {
+    for section in ["bundled", "declared", "registered"] {
+        all[section]["properties"]["file-system"] = json!({
+            "description": "Which unsynced creations, renames and deletions a power failure undoes: none, \
+                those since any sync (ordered), or those since a sync of their directory (strict).",
+            "enum": hosts::FileSystem::ALL,
+        });
+    }
     let bundled = all["bundled"]["properties"].clone();
     for key in legacy::MOVED.into_iter().chain(["stand-ins"]) {
         let old = &mut all["cluster"]["properties"][key];

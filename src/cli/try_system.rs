@@ -74,7 +74,8 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
 }
 
 fn resolve(args: &Args) -> Result<Test, Diagnostic> {
-    let system = SystemFlags { system: Some(args.system.clone()), hosts: args.hosts.clone() };
+    let system =
+        SystemFlags { system: Some(args.system.clone()), file_system: None, hosts: args.hosts.clone() };
     let common = CommonFlags { cluster: args.cluster.clone(), ..CommonFlags::default() };
     let mut test =
         TestFlags { purpose: Purpose::Try, system, common, ..TestFlags::default() }.configure(0)?;

@@ -45,9 +45,9 @@ pub async fn put_on_trial(
         anyhow::bail!("in the scenario: {mistake}");
     }
     // What was run must not be taken for a run of the bundled cluster.
-    let claims = test.system.claims.take();
+    let kept = (test.system.claims.take(), test.system.file_system);
     test.system = SystemSection::of(Arc::new(Adapted(adapter)));
-    test.system.claims = claims;
+    (test.system.claims, test.system.file_system) = kept;
     trial::execute(&test, options).await
 }
 

@@ -201,6 +201,7 @@ impl SystemSpec {
             None => SystemSection::unregistered(&self.name),
         };
         (system.name, system.claims) = (self.name.clone(), self.claims.clone());
+        system.file_system = self.whole.0.as_ref().map(|test| test.system.file_system).unwrap_or_default();
         system
     }
 

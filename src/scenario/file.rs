@@ -132,7 +132,8 @@ impl TestFile {
         }
         if let (Some(system), Some(Value::Mapping(section))) =
             (registry.default_system(), document.root.get_mut("system"))
-            && ["settings", "claims", "failover"].iter().any(|key| section.contains_key(key))
+            && (["settings", "claims", "failover"].iter().any(|key| section.contains_key(key))
+                || section.keys().eq(["file-system"]))
         {
             section.entry("name".into()).or_insert(system.name().into());
         }
@@ -174,6 +175,8 @@ impl TestFile {
     /// Runs this test against another system. The other sections of a system's file apply where this
     /// test is silent, and throughout if this test is only the name of a workload.
     pub(crate) fn against(mut self, mut system: TestFile) -> Result<TestFile, Diagnostic> {
+        let file_system =
+            if self.sets("system.file-system") { &self } else { &system }.scenario.system.file_system;
         if !system.from_user || self.document.root.is_empty() {
             // A bare name keeps the settings that the test has for that same system.
             if system.directory.is_some()
@@ -181,6 +184,7 @@ impl TestFile {
                 || system.scenario.system.name != self.scenario.system.name
             {
                 self.scenario.system = system.scenario.system;
+                self.scenario.system.file_system = file_system;
                 self.directory = system.directory;
             }
             return Ok(self);
@@ -215,6 +219,7 @@ impl TestFile {
         }
         system.document.root = first;
         system.scenario = Test { name, doc, ..deserialize(&system.document, &registry)? };
+        system.scenario.system.file_system = file_system;
         system.scenario.workload.name = workload.name;
         system.scenario.workload.check = workload.check.or(their_check);
         Ok(system)

@@ -9,6 +9,7 @@ use crate::{
     diagnostic::did_you_mean,
 };
 use async_trait::async_trait;
+use hosts::FileSystem;
 use nemesis::{NodeName, Span};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::IgnoredAny, ser};
 use std::{any::Any, fmt, path::PathBuf, sync::Arc};
@@ -27,12 +28,14 @@ pub(crate) struct SystemSection {
     /// The settings that the user has changed, of a system that has no keys of its own.
     changed: Config,
     failover: Option<Span>,
+    pub(crate) file_system: FileSystem,
 }
 
 impl SystemSection {
     pub(crate) fn of(definition: Arc<dyn Definition>) -> Self {
         let name = definition.name().to_owned();
-        SystemSection { name, claims: None, definition, changed: Config::new(), failover: None }
+        let (changed, file_system) = Default::default();
+        SystemSection { name, claims: None, definition, changed, failover: None, file_system }
     }
 
     /// A system that is known by name only. It supports nothing.
@@ -99,7 +102,14 @@ impl SystemSection {
 
     /// What the user has asked for, applied to another system.
     pub(crate) fn rebound(&self, definition: Arc<dyn Definition>) -> Result<Self, String> {
-        Registered { settings: self.changed.clone(), ..Registered::of(self) }.configure(definition)
+        let section =
+            Registered { settings: self.changed.clone(), ..Registered::of(self) }.configure(definition)?;
+        Ok(SystemSection { file_system: self.file_system, ..section })
+    }
+
+    /// What a power failure does to the entries of its data directories.
+    pub(crate) fn file_system(&self) -> FileSystem {
+        self.file_system
     }
 
     /// Replaces the system's own claim.
@@ -162,12 +172,13 @@ impl SystemSection {
 
     /// The section as a test file has it.
     fn written(&self) -> Result<serde_yaml::Value, serde_yaml::Error> {
-        let Some(section) = self.definition.section() else {
-            return serde_yaml::to_value(Registered::of(self));
-        };
-        let mut section = section?;
+        let mut section =
+            self.definition.section().unwrap_or_else(|| serde_yaml::to_value(Registered::of(self)))?;
         if let Some(claims) = &self.claims {
             section["claims"] = claims.as_str().into();
+        }
+        if self.file_system != FileSystem::default() {
+            section["file-system"] = self.file_system.to_string().into();
         }
         Ok(section)
     }

@@ -1,6 +1,7 @@
 //! The rules that relate the keys of a [`Test`] to each other and to its system.
 
 use super::{Environment, Test, claims, limits};
+use hosts::FileSystem;
 
 impl Test {
     /// What does not fit together, if anything, apart from what needs the machine to be looked at.
@@ -64,10 +65,22 @@ impl Test {
             .mistake(nodes, has_roles)
             .or_else(|| self.kubernetes_mistake())
             .or_else(|| self.logs.mistake())
+            .or_else(|| self.file_system_mistake())
         {
             return Some(mistake);
         }
         self.plan().err()
+    }
+
+    fn file_system_mistake(&self) -> Option<String> {
+        let model = Some(self.system.file_system()).filter(|model| *model != FileSystem::default())?;
+        let why = match self.cluster.on {
+            Environment::Sim => "a simulated disk has no directories",
+            Environment::Kubernetes => "the power of a pod cannot fail",
+            _ if self.system.inspect().ports().is_empty() => "the nodes are not started by this test",
+            _ => return None,
+        };
+        Some(format!("`file-system` cannot be {model}: {why}"))
     }
 
     /// What the system cannot do, if anything.

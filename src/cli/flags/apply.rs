@@ -13,6 +13,8 @@ use crate::{
     systems::{BUNDLED, Bundled},
     trial::swarm,
 };
+use hosts::FileSystem;
+use nemesis::Capability;
 use std::path::Path;
 
 impl TestFlags {
@@ -100,6 +102,7 @@ impl TestFlags {
         apply_claim(&common.claims, &mut test.scenario).map_err(Diagnostic::plain)?;
         let nodes = |per_node: bool| if per_node { test.with_defaults().cluster.nodes } else { 1 };
         let clients = common.clients.map(|clients| clients.count.saturating_mul(nodes(clients.per_node)));
+        test.set("system.file-system", self.system.file_system, |s| &mut s.system.file_system);
         test.set("load.clients", clients, |s| &mut s.load.clients);
         test.set("load.rate", self.rate.rate, |s| &mut s.load.rate);
         test.set("load.time-limit", self.faults.time_limit, |s| &mut s.load.time_limit);
@@ -110,7 +113,22 @@ impl TestFlags {
         test.set("online", self.online.then_some(true), |s| &mut s.online);
         test.set("seed", self.seed.seed.map(Some), |s| &mut s.seed);
         self.maelstrom.apply(&mut test)?;
+        if self.purpose != Purpose::Search {
+            note_unused_file_system(&test);
+        }
         Ok(test)
+    }
+}
+
+/// The key describes the system, whatever the plan is. The flag suggests that a power failure is expected.
+fn note_unused_file_system(test: &TestFile) {
+    if test.flag_sets("system.file-system")
+        && test.scenario.system.file_system() != FileSystem::default()
+        && test
+            .finish()
+            .is_ok_and(|test| test.plan().is_ok_and(|plan| !plan.needs().contains(&Capability::PowerFailure)))
+    {
+        notice("`--file-system` has no effect on a run without `power-failure` or `torn-write`".to_owned());
     }
 }
 

@@ -11,6 +11,7 @@ use crate::{
     scenario::Environment,
     systems::{Fsync, Protocol},
 };
+use hosts::FileSystem;
 use nemesis::Span;
 use std::{path::PathBuf, str::FromStr};
 use workloads::{Distribution, ValueSize};
@@ -102,6 +103,10 @@ pub(in crate::cli) struct SystemFlags {
     /// The system under test: a name (see `tribunal list systems`), or a file that declares one
     #[arg(long, value_name = "FILE|NAME", help_heading = heading::SYSTEM)]
     pub(in crate::cli) system: Option<String>,
+    /// Which unsynced creations, renames and deletions a power failure undoes: durable-entries (none),
+    /// ordered (those since any sync) or strict (those since a sync of their directory)
+    #[arg(long, value_name = "MODEL", hide_short_help = true, help_heading = heading::SYSTEM)]
+    pub(in crate::cli) file_system: Option<FileSystem>,
     #[command(flatten)]
     pub(in crate::cli) hosts: HostFlags,
 }

@@ -58,6 +58,8 @@ fn every_form_is_accepted() {
         "cluster: {adapter: paxos-kv-http, lease: 1s, stand-ins: false}",
         "system: {name: paxos-kv, settings: {replicas: 3, timestamps: ordered}}",
         "system: {name: postgres, claims: Serializable, settings: {synchronous: true, tls: true}}",
+        "system: {file-system: ordered}",
+        "system: {name: etcd, file-system: strict}",
         "system: {name: mine, start: [[a, 1], [b]], client: [c]}",
         "{system: {name: mine, roles: {app: {clients: true, ready: client}, db: }, init: [a], client: [c], \
           faults: {leave: {do: [a], seen: [b]}}, leader: {run: [a]}}, \
@@ -85,6 +87,7 @@ fn schema_and_parser_reject_the_same_errors() {
         "system: {name: etdc}",
         "system: {protocol: paxos}",
         "system: {bug: nope}",
+        "system: {file-system: ext4}",
         "system: {claims: nope}",
         "system: {name: etcd, protocol: raft}",
         "system: {name: etcd, settings: {serialisable: true}}",

@@ -10,6 +10,7 @@ use crate::{
         yaml::{self, Document},
     },
 };
+use hosts::FileSystem;
 use serde::Deserialize;
 use serde_yaml::{Mapping, Value};
 use std::sync::Arc;
@@ -19,7 +20,10 @@ pub(super) fn deserialize(document: &Document, registry: &Arc<Registry>) -> Resu
     #[derive(Deserialize)]
     struct Keys(#[serde(with = "Test")] Test);
     let Keys(mut test) = document.deserialize()?;
-    test.system = system(document, registry)?;
+    let mut rest = document.clone();
+    let file_system = take_file_system(&mut rest)?;
+    test.system = system(rest, registry)?;
+    test.system.file_system = file_system;
     if document.get("workload.name").is_none_or(Value::is_null) {
         let is_declared = test.workload.operations.is_some();
         test.workload.name =
@@ -33,8 +37,18 @@ pub(super) fn deserialize(document: &Document, registry: &Arc<Registry>) -> Resu
     Ok(test)
 }
 
+/// Removes `system.file-system`, which every kind of system has and none reads itself.
+fn take_file_system(document: &mut Document) -> Result<FileSystem, Diagnostic> {
+    let section = document.root.get_mut("system").and_then(Value::as_mapping_mut);
+    let Some(value) = section.and_then(|section| section.shift_remove("file-system")) else {
+        return Ok(FileSystem::default());
+    };
+    let model = value.as_str().unwrap_or_default().parse();
+    model.map_err(|why| document.error(format!("`file-system` is not a known model; {why}")))
+}
+
 /// The section `system`, which names a system of the program, or else a built-in or declared one.
-fn system(document: &Document, registry: &Registry) -> Result<SystemSection, Diagnostic> {
+fn system(mut document: Document, registry: &Registry) -> Result<SystemSection, Diagnostic> {
     #[derive(Deserialize)]
     struct OnlySystem {
         system: Registered,
@@ -44,7 +58,6 @@ fn system(document: &Document, registry: &Registry) -> Result<SystemSection, Dia
         let OnlySystem { system } = document.deserialize()?;
         return system.configure(own.part.clone()).map_err(|why| document.error(why));
     }
-    let mut document = document.clone();
     if let Some(Value::Mapping(section)) = document.root.get_mut("system")
         && let Some(claim) = section.shift_remove("own-claim")
     {
