@@ -8,8 +8,8 @@
 use parking_lot::Mutex;
 use std::{
     io,
-    os::unix::process::CommandExt,
-    process::{Child, Command},
+    os::unix::process::{CommandExt, ExitStatusExt},
+    process::{Child, Command, ExitStatus},
     sync::{LazyLock, mpsc},
 };
 use tokio::sync::oneshot;
@@ -35,11 +35,25 @@ pub async fn spawn(command: Command) -> io::Result<Child> {
     child.await.map_err(|_| gone())?
 }
 
+/// Ends this process as a child has ended: with its exit code, or by its signal.
+pub fn exit_like(status: ExitStatus) -> ! {
+    let signal = status.signal().unwrap_or_default();
+    if signal != 0 {
+        // A new program has none of this one's signal handlers.
+        let _ = Command::new("/bin/sh").args(["-c", &format!("ulimit -c 0; kill -{signal} $$")]).exec();
+    }
+    std::process::exit(status.code().unwrap_or(128 + signal))
+}
+
+fn bind_to_us(command: &mut Command) -> &mut Command {
+    die_with_this_thread(command.process_group(0))
+}
+
+/// On Linux, has the command's process killed when the thread that spawns it ends.
 #[cfg(target_os = "linux")]
 #[allow(unsafe_code)]
-fn bind_to_us(command: &mut Command) -> &mut Command {
+pub fn die_with_this_thread(command: &mut Command) -> &mut Command {
     let parent = rustix::process::getpid();
-    command.process_group(0);
     // SAFETY: the closure runs in the child between fork and exec. It makes two system calls and
     // allocates nothing.
     unsafe {
@@ -54,7 +68,8 @@ fn bind_to_us(command: &mut Command) -> &mut Command {
     }
 }
 
+/// Only Linux can do that.
 #[cfg(not(target_os = "linux"))]
-fn bind_to_us(command: &mut Command) -> &mut Command {
-    command.process_group(0)
+pub fn die_with_this_thread(command: &mut Command) -> &mut Command {
+    command
 }

@@ -35,6 +35,8 @@ enum Kind {
     Grpc,
     /// A client program, with a starter client and service in Python
     Client,
+    /// A storage engine in a program of its own, with SQLite as the starter
+    Embedded,
     /// HTTP requests to the services of an existing Compose file
     Compose,
 }
@@ -42,6 +44,10 @@ enum Kind {
 const SERVICE: (&str, &str) = ("starter_service.py", include_str!("init/starter_service.py"));
 const CLIENT: (&str, &str) = ("starter_client.py", include_str!("init/starter_client.py"));
 const PROTO: (&str, &str) = ("starter.proto", include_str!("init/starter.proto"));
+const ENGINE: [(&str, &str); 2] = [
+    ("sqlite_store.py", include_str!("../../examples/engines/sqlite_store.py")),
+    ("embedded.py", include_str!("../../examples/engines/embedded.py")),
+];
 const WORKLOAD: &str = include_str!("init/workload.yaml");
 const REQUESTS: &str = include_str!("init/requests.yaml");
 
@@ -54,6 +60,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         Kind::Http => ([WORKLOAD, include_str!("init/http.yaml"), REQUESTS].concat(), &[SERVICE][..]),
         Kind::Client => ([WORKLOAD, include_str!("init/client.yaml")].concat(), &[SERVICE, CLIENT][..]),
         Kind::Grpc => (include_str!("init/grpc.yaml").replace("PROGRAM", &own_path()?), &[PROTO][..]),
+        Kind::Embedded => (include_str!("../../examples/engines/sqlite.yaml").to_owned(), &ENGINE[..]),
         Kind::Compose => {
             // Containers take longer to start again.
             let around = [&WORKLOAD.replace("time-limit: 8s", "time-limit: 20s"), REQUESTS];
@@ -66,7 +73,10 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     };
     let name = args.output.to_string_lossy();
     let name = quoted(&if name.contains(['/', '.']) { name.into_owned() } else { format!("./{name}") });
-    let commands = format!("{0} try {name}\n{0} run {name}", program());
+    let mut commands = format!("{0} try {name}\n{0} run {name}", program());
+    if args.kind == Kind::Embedded {
+        commands += &format!("\n{} explore {name} --phases crash-images", program());
+    }
     let text = format!("# A test for Tribunal. `tribunal schema` describes every key.\n\n{text}");
     let mut files = vec![(args.output.clone(), text.as_str())];
     for (name, text) in starters {

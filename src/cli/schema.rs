@@ -146,11 +146,12 @@ fn system_section(registry: &Registry) -> Json {
         let own = has_any(&["settings", "claims", "failover"]);
         unnamed = json!({"if": own, "then": reference("registered"), "else": unnamed});
     }
+    unnamed = json!({"if": has_any(&["embedded"]), "then": reference("declared"), "else": unnamed});
     let mut rules = vec![
         json!({"if": {"not": has_any(&["name", "<<"])}, "then": unnamed}),
         json!({
             "if": {"required": ["name"], "not": named(&registry.systems.names())},
-            "then": {"allOf": [reference("declared"), has_any(&["start", "at", "roles", "client", "<<"].into_iter().chain(OPERATIONS).collect::<Vec<_>>())]},
+            "then": {"allOf": [reference("declared"), has_any(&["start", "at", "roles", "client", "embedded", "<<"].into_iter().chain(OPERATIONS).collect::<Vec<_>>())]},
         }),
     ];
     for system in registry.systems.iter() {

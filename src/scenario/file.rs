@@ -130,6 +130,11 @@ impl TestFile {
         {
             section.entry("name".into()).or_insert(name.into());
         }
+        if let Some(Value::Mapping(section)) = document.root.get_mut("system")
+            && section.contains_key("embedded")
+        {
+            section.entry("name".into()).or_insert("embedded".into());
+        }
         if let (Some(system), Some(Value::Mapping(section))) =
             (registry.default_system(), document.root.get_mut("system"))
             && (["settings", "claims", "failover"].iter().any(|key| section.contains_key(key))

@@ -17,6 +17,7 @@ mod client;
 mod commands;
 mod connection;
 mod editions;
+pub(crate) mod embedded;
 mod env;
 mod executable;
 mod faults;
@@ -126,6 +127,7 @@ keys! {
     "fail" => fail,
     "refuses" => refuses,
     "client" => client,
+    "embedded" => embedded,
     "operations" => operations,
     "version" => version,
 }
@@ -219,6 +221,9 @@ pub(crate) struct Declared {
     /// The command of a client, if clients are programs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     client: Vec<Template>,
+    /// The command of a program that is the only node, and gets all requests.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    embedded: Option<Vec<Template>>,
     /// What such a client speaks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     operations: Vec<String>,
@@ -271,6 +276,7 @@ impl Default for Declared {
             fail: None,
             refuses: None,
             client: vec![],
+            embedded: None,
             operations: vec![],
             version: vec![],
             declaration: None,
@@ -368,6 +374,11 @@ impl Declared {
         !self.client.is_empty() && self.requests.is_empty()
     }
 
+    /// Whether a program of the user's gets the operations, as lines of JSON.
+    pub(crate) fn has_operations_program(&self) -> bool {
+        self.has_client_program() || self.is_embedded()
+    }
+
     pub(crate) fn has_port(&self, name: &str) -> bool {
         let named = |part: &Declared, port: &String| {
             port == name || part.role.as_ref().is_some_and(|role| name == format!("{role}.{port}"))
@@ -377,7 +388,7 @@ impl Declared {
 
     /// The operations that its clients support.
     pub(crate) fn speaks(&self) -> Vec<&str> {
-        match (!self.has_client_program(), self.operations.is_empty()) {
+        match (!self.has_operations_program(), self.operations.is_empty()) {
             (true, _) if let Some(speaker) = self.speaker() => speaker.operations().to_vec(),
             (true, _) => self.requests.keys().map(String::as_str).collect(),
             (false, true) => vec!["read", "write", "cas"],
@@ -391,7 +402,7 @@ impl Declared {
             return mode == ReadMode::Stale && speaker.shows_replicas();
         }
         // A request that asks for the mode heeds it; a program is told it.
-        self.has_client_program() || self.request_wants("read", "mode") == Some(true)
+        self.has_operations_program() || self.request_wants("read", "mode") == Some(true)
     }
 
     /// Whether what is sent for an operation uses a variable; `None` if it has no requests.

@@ -3,7 +3,10 @@
 
 use crate::{
     exit,
-    systems::maelstrom::line::{self, LineArgs},
+    systems::{
+        declared::embedded::relay::{self, RelayArgs},
+        maelstrom::line::{self, LineArgs},
+    },
 };
 use anyhow::Result;
 use clap::{Parser, Subcommand};
@@ -22,6 +25,9 @@ pub(crate) enum Helper {
     /// Relays the messages of a Maelstrom node
     #[command(hide = true)]
     Line(LineArgs),
+    /// Runs an embedded program, and relays the requests of its clients
+    #[command(hide = true)]
+    Embedded(RelayArgs),
 }
 
 /// Given by the controller.
@@ -61,6 +67,7 @@ impl Helper {
     pub(crate) fn serve(self) -> Result<()> {
         match self {
             Helper::Line(args) => line::carry(&args)?,
+            Helper::Embedded(args) => relay::serve(&args)?,
             Helper::Node(args) => paxos_kv::node::run(*args)?,
             Helper::Agent(args) if args.hold => agent::hold(),
             Helper::Agent(AgentArgs { install: Some(directory), .. }) => agent::install(&directory)?,
@@ -91,7 +98,7 @@ fn is_asked() -> bool {
         std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned()).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["agent", "--run", run, ..] => owner::is_run(run),
-        ["node" | "line", ..] => std::env::var_os("TRIBUNAL_RUN").is_some(),
+        ["node" | "line", ..] | ["embedded", "--listen", ..] => std::env::var_os("TRIBUNAL_RUN").is_some(),
         _ => false,
     }
 }

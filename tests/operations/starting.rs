@@ -6,7 +6,7 @@ use std::fs;
 #[test]
 fn each_template_can_be_tried_and_nothing_is_overwritten() {
     let dir = tempfile::tempdir().unwrap();
-    for kind in ["http", "client", "grpc"] {
+    for kind in ["http", "client", "grpc", "embedded"] {
         let (file, init) = (format!("new/{kind}.yaml"), format!("init {kind} --output new/{kind}.yaml"));
         let (code, output) = command(dir.path(), &init);
         assert!(code == 0 && output.contains(&format!("try {file}")), "{output}");

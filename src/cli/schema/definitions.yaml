@@ -248,8 +248,12 @@ declared:
       description: The command of a client program.
       type: [array, "null"]
       items: {$ref: "#/definitions/scalar"}
+    embedded:
+      description: The command of a program that opens an embedded engine. It is the only node, and gets all requests.
+      type: [array, "null"]
+      items: {$ref: "#/definitions/scalar"}
     operations:
-      description: "The operations that the client program supports. Default: read, write, cas."
+      description: "The operations that the client or embedded program supports. Default: read, write, cas."
       type: [array, "null"]
       items: {type: string}
     version:

@@ -1,7 +1,7 @@
 //! A declared system as an [`Adapter`].
 
 use super::{
-    Declared, OPERATIONS, client, kept, mapping,
+    Declared, OPERATIONS, client, embedded, kept, mapping,
     probe::Probe,
     prober::Prober,
     program, ready, sample_operation,
@@ -171,7 +171,9 @@ impl DeclaredAdapter {
         let scope = view.scope(node, &self.run, json!({}));
         // The templates have been tried: what fails here fails in the node's log.
         let words = |words: &[Template]| template::command(words, &scope).unwrap_or_else(|e| vec![e]);
-        let start: Vec<Vec<String>> = view.start.all().into_iter().map(words).collect();
+        let mut start: Vec<Vec<String>> = view.start.all().into_iter().map(words).collect();
+        let embedded = view.embedded_launch(node, &self.run, &scope);
+        start.extend(embedded.as_ref().map(|launch| launch.words.clone()));
         let mut before: Vec<Vec<String>> = view.before.all().into_iter().map(words).collect();
         let files =
             view.files.iter().map(|(name, text)| (name.as_str(), text.render(&scope).unwrap_or_else(|e| e)));
@@ -200,6 +202,7 @@ impl DeclaredAdapter {
         command.envs(view.path_variable());
         command.envs(environment.into_iter().filter_map(|(name, value)| Some((name, value?))));
         command.envs(Adapter::environment(self, node).ok()?);
+        command.envs(embedded.into_iter().flat_map(|launch| launch.environment));
         Some(command)
     }
 
@@ -254,6 +257,9 @@ impl Adapter for DeclaredAdapter {
     }
 
     async fn ready(&self, node: &Node) -> Result<(), String> {
+        if self.spec.is_embedded() {
+            return embedded::client::ready(&self.address(node), &self.state).await;
+        }
         ready::check(self, node).await
     }
 
@@ -266,7 +272,9 @@ impl Adapter for DeclaredAdapter {
     }
 
     fn only_connects(&self, node: &Node) -> bool {
-        self.spec.speaker().is_none() && matches!(self.view(node).ready, None | Some(Probe::Log(_)))
+        self.spec.speaker().is_none()
+            && !self.spec.is_embedded()
+            && matches!(self.view(node).ready, None | Some(Probe::Log(_)))
     }
 
     fn probe_time(&self) -> Duration {
@@ -311,6 +319,9 @@ impl Adapter for DeclaredAdapter {
     async fn connect(&self, session: &Session) -> Result<Box<dyn Client>, String> {
         if let Some(speaker) = self.spec.speaker() {
             return speaker.connect(&self.reached(&session.home, Some(session))?).await;
+        }
+        if self.spec.is_embedded() {
+            return embedded::client::connect(self, session).await;
         }
         match !self.spec.has_client_program() {
             true => client::connect(self, session).await,

@@ -28,7 +28,7 @@ impl Declared {
     /// The templates that start a node of this view.
     pub(super) fn start_templates(&self) -> impl Iterator<Item = &Template> {
         let commands = self.start.all().into_iter().chain(self.before.all()).flatten();
-        commands.chain(self.env.values()).chain(self.files.values())
+        commands.chain(self.embedded.iter().flatten()).chain(self.env.values()).chain(self.files.values())
     }
 
     pub(super) fn init_commands(&self) -> Vec<&[Template]> {
@@ -64,7 +64,8 @@ impl Declared {
     /// The words of the commands that nodes run.
     pub(super) fn node_words_mut(&mut self) -> impl Iterator<Item = &mut Template> {
         let of_roles = self.roles.0.iter_mut().flat_map(|(_, role)| [&mut role.start, &mut role.before]);
-        of_roles.chain([&mut self.start, &mut self.before]).flat_map(Commands::words_mut)
+        let words = of_roles.chain([&mut self.start, &mut self.before]).flat_map(Commands::words_mut);
+        words.chain(self.embedded.iter_mut().flatten())
     }
 
     /// The words of the commands that run on the tester's machine.

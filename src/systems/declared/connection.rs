@@ -138,7 +138,7 @@ impl Declared {
             env::hide(&format!("{}:{password}", access.user.as_deref().unwrap_or_default()));
         }
         // A client program makes its own connections.
-        let connects = !self.has_client_program() || self.has_request_probe();
+        let connects = !self.has_operations_program() || self.has_request_probe();
         if self.wants_tls()? && connects && !self.has_tls_section() {
             let (ca, certificate, key) =
                 (self.string("tls-ca")?, self.string("tls-cert")?, self.string("tls-key")?);

@@ -104,7 +104,13 @@ impl Declared {
     fn command_words(&self) -> Vec<String> {
         let scope = self.scope(&self.sample(3), "run", json!({}));
         let bin = self.settings.get("bin").and_then(|bin| bin.as_str()).map(str::to_owned);
-        let commands = self.start.all().into_iter().chain(self.before.all()).chain([&self.client[..]]);
+        let commands = self
+            .start
+            .all()
+            .into_iter()
+            .chain(self.embedded.as_deref())
+            .chain(self.before.all())
+            .chain([&self.client[..]]);
         let words =
             bin.into_iter().chain(commands.flat_map(|c| template::command(c, &scope).unwrap_or_default()));
         let split = |word: String| match Path::new(&word).is_file() {

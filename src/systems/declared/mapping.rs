@@ -224,7 +224,7 @@ impl Seen {
 impl Declared {
     /// A client program that lists no operations supports those that the test declares.
     pub(crate) fn assume_operations(&mut self, declared: &[&str]) {
-        if self.has_client_program() && self.operations.is_empty() {
+        if self.has_operations_program() && self.operations.is_empty() {
             self.operations = declared.iter().map(|name| (*name).to_owned()).collect();
         }
     }
@@ -239,7 +239,7 @@ impl Declared {
             let name = rule.name;
             let sends = |variable| self.request_wants(name, variable);
             let has_key = sends("id") != Some(false) || rule.has_unique_value() && sends("value") == Some(true);
-            Some(if self.speaker().is_none() && !self.has_client_program() && sends("id").is_none() {
+            Some(if self.speaker().is_none() && !self.has_operations_program() && sends("id").is_none() {
                 format!("`{name}` has no request: add one of that name to `system`")
             } else if rule.is_checked() && self.request_has_result(name) == Some(false) {
                 format!("`{name}` has `returns`, so its request needs `value`: an expression over `status` and `body`")

@@ -23,7 +23,7 @@ use tokio::{
 };
 
 /// In bytes, as for an HTTP response.
-const LONGEST_LINE: u64 = 16 << 20;
+pub(super) const LONGEST_LINE: u64 = 16 << 20;
 /// How long a program whose input is closed may go on printing.
 const LAST_OUTPUT: Duration = Duration::from_millis(500);
 
@@ -36,6 +36,10 @@ pub(super) struct Surplus {
 }
 
 impl Surplus {
+    pub(super) fn note(&self, why: String) {
+        self.first.get_or_init(|| why);
+    }
+
     pub(super) async fn found(&self) -> Option<String> {
         let ending = std::mem::take(&mut *self.ending.lock());
         ending.join_all().await;
@@ -99,7 +103,7 @@ fn shown(line: &str) -> String {
     excerpt(&hosts::secrets::mask(line))
 }
 
-fn is_response(json: &Json) -> bool {
+pub(super) fn is_response(json: &Json) -> bool {
     matches!(json["type"].as_str(), Some("ok" | "fail" | "info"))
 }
 

@@ -107,38 +107,39 @@ impl ProgramClient {
 #[async_trait]
 impl Client for ProgramClient {
     async fn invoke(&mut self, op: &Op) -> Outcome {
-        match self.ask(op).await {
-            Outcome::Fail(why) => Outcome::Fail(mask(&why).into_owned()),
-            Outcome::Info(why) => Outcome::Info(mask(&why).into_owned()),
-            answered => answered,
-        }
+        self.state.mapping.begin(op);
+        let said = self.exchange(&words::asked(op)).await;
+        masked(said.map_or_else(Outcome::Info, |said| outcome(op, said, &self.state)))
     }
 }
 
-impl ProgramClient {
-    async fn ask(&mut self, op: &Op) -> Outcome {
-        self.state.mapping.begin(op);
-        let mut said = match self.exchange(&words::asked(op)).await {
-            Ok(said) => said,
-            Err(why) => return Outcome::Info(why),
-        };
-        for field in ["value", "found"] {
-            said.get_mut(field)
-                .into_iter()
-                .for_each(|value| super::env::conceal(value, self.state.declaration.as_deref()));
-        }
-        if let Some(node) = said["node"].as_str() {
-            exchange::served_by(&mask(node));
-        }
-        let why = || said["error"].as_str().unwrap_or("the client gave no reason").to_owned();
-        match said["type"].as_str() {
-            Some("ok") => words::answered(op, &said)
-                .inspect(|ret| self.state.mapping.observe(op, ret, || (said.to_string(), None)))
-                .inspect_err(|why| self.state.mapping.unreadable(why))
-                .map_or_else(Outcome::Info, Outcome::ok),
-            Some("fail") => Outcome::Fail(why()),
-            Some("info") => Outcome::Info(why()),
-            _ => Outcome::Info(format!("the client printed {said}, whose `type` is not ok, fail or info")),
-        }
+/// The outcome without secrets in its reason.
+pub(super) fn masked(outcome: Outcome) -> Outcome {
+    match outcome {
+        Outcome::Fail(why) => Outcome::Fail(mask(&why).into_owned()),
+        Outcome::Info(why) => Outcome::Info(mask(&why).into_owned()),
+        answered => answered,
+    }
+}
+
+/// What a program's response says about an operation.
+pub(super) fn outcome(op: &Op, mut said: Json, state: &RunState) -> Outcome {
+    for field in ["value", "found"] {
+        said.get_mut(field)
+            .into_iter()
+            .for_each(|value| super::env::conceal(value, state.declaration.as_deref()));
+    }
+    if let Some(node) = said["node"].as_str() {
+        exchange::served_by(&mask(node));
+    }
+    let why = || said["error"].as_str().unwrap_or("the client gave no reason").to_owned();
+    match said["type"].as_str() {
+        Some("ok") => words::answered(op, &said)
+            .inspect(|ret| state.mapping.observe(op, ret, || (said.to_string(), None)))
+            .inspect_err(|why| state.mapping.unreadable(why))
+            .map_or_else(Outcome::Info, Outcome::ok),
+        Some("fail") => Outcome::Fail(why()),
+        Some("info") => Outcome::Info(why()),
+        _ => Outcome::Info(format!("the client printed {said}, whose `type` is not ok, fail or info")),
     }
 }

@@ -15,10 +15,12 @@ impl Declared {
                 _ => {
                     changed.set(name, value.clone())?;
                     let started = self.start.all().into_iter().flatten();
-                    if !started
-                        .chain(self.env.values())
-                        .chain(self.files.values())
-                        .any(|template| reads(template, name))
+                    // An embedded program is told all settings.
+                    if !self.is_embedded()
+                        && !started
+                            .chain(self.env.values())
+                            .chain(self.files.values())
+                            .any(|template| reads(template, name))
                     {
                         let whose = self.role.as_ref().unwrap_or(&self.name);
                         return Err(format!(

@@ -146,7 +146,9 @@ impl Declared {
 
     /// Whether a template may read a setting. A client program is given all of them.
     pub(super) fn uses(&self, name: &str) -> bool {
-        !self.client.is_empty() || self.templates().iter().any(|template| reads(template, name))
+        !self.client.is_empty()
+            || self.is_embedded()
+            || self.templates().iter().any(|template| reads(template, name))
     }
 
     fn templates(&self) -> Vec<Template> {

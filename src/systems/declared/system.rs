@@ -51,7 +51,8 @@ impl Definition for Declared {
 
     fn validate(&self, test: &Test) -> Result<(), ConfigError> {
         let mistake = self
-            .wrong_in(test)
+            .wrong_embedded_cluster(test)
+            .or_else(|| self.wrong_in(test))
             .or_else(|| self.unknown_operation(test))
             .or_else(|| self.mistake_with(test.cluster.nodes, test.is_deployed()))
             .or_else(|| self.unreadable_log(test))
@@ -87,6 +88,7 @@ impl Definition for Declared {
         if running > 0 && !given.contains("cluster.nodes") {
             test.cluster.nodes = running;
         }
+        this.apply_embedded_defaults(test, given);
         let workload = &test.workload;
         let declaration = workload
             .operations

@@ -14,8 +14,11 @@ impl Declared {
         if self.ports.is_empty() {
             return Some("`ports` must name at least one: clients use the last".to_owned());
         }
-        if let Some(mistake) =
-            self.wrong_roles().or_else(|| self.unused_key()).or_else(|| self.wrong_address())
+        if let Some(mistake) = self
+            .wrong_embedded()
+            .or_else(|| self.wrong_roles())
+            .or_else(|| self.unused_key())
+            .or_else(|| self.wrong_address())
         {
             return Some(mistake);
         }
@@ -25,7 +28,7 @@ impl Declared {
             );
         }
         match (self.client.is_empty(), self.requests.first_key_value()) {
-            (true, None) if self.speaker().is_none() => {
+            (true, None) if self.speaker().is_none() && !self.is_embedded() => {
                 let known = SYSTEMS.iter().map(|system| system.name).collect::<Vec<_>>().join(", ");
                 return Some(format!(
                     "`{}` is not a built-in system ({BUNDLED}, {known}), and it has no requests: declare \
@@ -101,7 +104,7 @@ impl Declared {
                 ));
             }
         }
-        if !self.has_client_program() && !self.operations.is_empty() {
+        if !self.has_operations_program() && !self.operations.is_empty() {
             return Some("`operations` lists what a `client` supports, and there is none".to_owned());
         }
         if self.fail.is_some() && self.has_client_program() && !self.has_request_probe() {

@@ -90,8 +90,10 @@ impl Declared {
     /// What is wrong with its commands in this test.
     pub(super) fn wrong_in(&self, test: &Test) -> Option<String> {
         let compose = test.is_deployed();
-        if let Some(part) =
-            self.parts().into_iter().find(|part| part.start.is_empty() && self.at.is_empty() && !compose)
+        if let Some(part) = self
+            .parts()
+            .into_iter()
+            .find(|part| part.start.is_empty() && !self.is_embedded() && self.at.is_empty() && !compose)
         {
             let whose = part.role.map(|role| format!("the role `{role}` has no `start`"));
             let missing = whose.unwrap_or_else(|| "`start` is missing".to_owned());

@@ -1,0 +1,23 @@
+"""SlateDB on a local directory under the workload `register`."""
+
+import asyncio
+
+from embedded import DATA, settings
+from registers import serve_registers
+from slatedb import uniffi as slatedb  # type: ignore[import-not-found,import-untyped,unused-ignore]
+
+SETTINGS = settings()
+wait = asyncio.new_event_loop().run_until_complete
+options = slatedb.Settings.default()
+options.set("flush_interval", '"2ms"')
+options.set("l0_sst_size_bytes", str(SETTINGS["table-size"]))
+options.set("manifest_poll_interval", '"100ms"')
+options.set("compactor_options.poll_interval", '"100ms"')
+builder = slatedb.DbBuilder(f"{DATA.lstrip('/')}/db", slatedb.ObjectStore.resolve("file:///"))
+builder.with_settings(options)
+db = wait(builder.build())
+serve_registers(
+    lambda key: (wait(db.get(key.encode())) or b"").decode(),
+    lambda key, value: wait(wait(db.put(key.encode(), value.encode())).await_durable()),
+    lambda key: wait(wait(db.delete(key.encode())).await_durable()),
+)
