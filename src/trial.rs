@@ -429,6 +429,7 @@ fn blueprint(
         plan.faults.needs(),
         options.program.clone(),
     )?;
+    let around = around.with_file_system(plan.scenario.system.file_system());
     Ok(Some(around.with_roles(plan.scenario.roles()).with_interrupt(options.interrupt.clone())))
 }
 

@@ -1,7 +1,10 @@
 //! The disk on real mounts: what a program sees of its troubles, and what is left after a power
 //! failure.
 
-use hosts::agent::disk::{Disk, Troubles};
+use hosts::{
+    FileSystem,
+    agent::disk::{Disk, Troubles},
+};
 use rustix::fs::{FallocateFlags, fallocate};
 use std::{
     fs::{self, File, OpenOptions},
@@ -24,13 +27,20 @@ struct Lab {
 }
 
 fn lab() -> Lab {
+    lab_as(FileSystem::DurableEntries)
+}
+
+/// With this seed the first three power failures undo every unsynced change to a directory.
+const LOSES_ALL: u64 = 2;
+
+fn lab_as(model: FileSystem) -> Lab {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let name = format!("tribunal:test-{}-{}", std::process::id(), NEXT.fetch_add(1, SeqCst));
     let folders = tempfile::tempdir().unwrap();
     let (back, at) = (folders.path().join("back"), folders.path().join("at"));
     fs::create_dir(&back).unwrap();
     fs::create_dir(&at).unwrap();
-    let disk = Disk::mount(&back, &at, &name).unwrap();
+    let disk = Disk::mount_as(&back, &at, &name, model, LOSES_ALL).unwrap();
     // In this order: the mount must be gone before the folders go.
     Lab { disk, name, _folders: folders, back, at }
 }
@@ -55,6 +65,23 @@ impl Lab {
         assert_eq!(seen, fs::read(self.back.join(name)).unwrap(), "the mount and the folder differ");
         assert_eq!(seen.len() as u64, fs::metadata(self.path(name)).unwrap().len());
         seen
+    }
+
+    fn sync_directory(&self, name: &str) -> io::Result<()> {
+        File::open(self.path(name))?.sync_all()
+    }
+
+    fn names(&self, directory: &str) -> Vec<String> {
+        let entries = fs::read_dir(self.path(directory)).unwrap();
+        let mut names: Vec<_> =
+            entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+        names.sort();
+        names
+    }
+
+    /// Fails the power, and returns how many changes to directories that undid.
+    fn lose_entries(&self) -> u64 {
+        self.disk.power_failure_with_entries(None).unwrap().1
     }
 
     fn trouble(&self, change: impl FnOnce(&mut Troubles)) {
@@ -397,6 +424,70 @@ fn other_users_own_what_they_make() {
     for (name, mode) in [("mine", 0o666), ("dir", 0o777)] {
         let meta = fs::metadata(lab.back.join(name)).unwrap();
         assert_eq!((meta.uid(), meta.gid(), meta.mode() & 0o7777), (1234, 99, mode));
+    }
+}
+
+#[test]
+fn removed_and_replaced_files_come_back_as_they_were_synced() {
+    let lab = lab_as(FileSystem::Strict);
+    fs::create_dir(lab.path("dir")).unwrap();
+    let (mut removed, replaced) = (lab.synced("dir/removed", b"synced"), lab.synced("replaced", b"old"));
+    removed.set_permissions(fs::Permissions::from_mode(0o640)).unwrap();
+    std::os::unix::fs::fchown(&removed, Some(12), Some(34)).unwrap();
+    fs::hard_link(lab.path("replaced"), lab.path("link")).unwrap();
+    lab.sync_directory("dir").and_then(|()| lab.sync_directory("")).unwrap();
+
+    removed.write_all(b" and not").unwrap();
+    assert_eq!(fs::remove_dir(lab.path("dir")).unwrap_err().kind(), io::ErrorKind::DirectoryNotEmpty);
+    fs::remove_dir_all(lab.path("dir")).unwrap();
+    lab.synced("draft", b"new");
+    fs::rename(lab.path("draft"), lab.path("replaced")).unwrap();
+    std::os::unix::fs::symlink("link", lab.path("symlink")).unwrap();
+    assert_eq!(lab.names(""), ["link", "replaced", "symlink"]);
+    assert_eq!([&removed, &replaced].map(|file| file.metadata().unwrap().nlink()), [0, 1]);
+    drop((removed, replaced));
+
+    assert_eq!(lab.lose_entries(), 5);
+    assert_eq!(lab.names(""), ["dir", "link", "replaced"]);
+    assert_eq!((lab.read("dir/removed"), lab.read("replaced")), (b"synced".to_vec(), b"old".to_vec()));
+    let back = fs::metadata(lab.path("dir/removed")).unwrap();
+    assert_eq!((back.nlink(), back.mode() & 0o777, back.uid(), back.gid()), (1, 0o640, 12, 34));
+    assert_eq!(fs::metadata(lab.path("link")).unwrap().nlink(), 2);
+
+    // A committed removal frees the file and its undo log, and nothing outlasts the disk.
+    fs::write(lab.path("dir/removed"), b"unsynced").unwrap();
+    fs::remove_file(lab.path("dir/removed")).unwrap();
+    lab.sync_directory("dir").unwrap();
+    wait_for("the undo log is dropped", || lab.disk.stats().unsynced_bytes == 0);
+    let stash = lab.back.with_extension("removed");
+    assert_eq!(fs::read_dir(&stash).unwrap().count(), 0);
+    fs::remove_file(lab.path("link")).unwrap();
+    drop(lab.disk);
+    assert!(!stash.exists());
+}
+
+#[test]
+fn the_model_decides_which_sync_commits_an_entry() {
+    use FileSystem::{DurableEntries, Ordered, Strict};
+    for (model, lost) in [(DurableEntries, [0, 0, 0]), (Ordered, [1, 0, 0]), (Strict, [1, 1, 0])] {
+        let lab = lab_as(model);
+        let mut options = OpenOptions::new();
+        let mut other =
+            options.create_new(true).write(true).custom_flags(libc::O_DSYNC).open(lab.path("other")).unwrap();
+        lab.sync_directory("").unwrap();
+        let failed_sync = &mut || {
+            lab.trouble(|troubles| troubles.fail_syncs = true);
+            assert_eq!(code(lab.sync_directory("")), EIO);
+            lab.trouble(|_| {});
+        };
+        let syncs: [&mut dyn FnMut(); 3] =
+            [failed_sync, &mut || other.write_all(b"x").unwrap(), &mut || lab.sync_directory("").unwrap()];
+        for (index, (sync, lost)) in syncs.into_iter().zip(lost).enumerate() {
+            let path = lab.path(&index.to_string());
+            File::create(&path).unwrap();
+            sync();
+            assert_eq!((lab.lose_entries(), path.exists()), (lost, lost == 0), "{model}, sync {index}");
+        }
     }
 }
 

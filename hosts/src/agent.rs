@@ -21,7 +21,7 @@ mod probe;
 mod run;
 mod supervise;
 
-use crate::owner;
+use crate::{FileSystem, owner};
 pub(crate) use foreign::Action;
 pub(crate) use input::HEARTBEAT;
 pub use install::install;
@@ -237,6 +237,8 @@ pub(crate) enum Extension {
     Container { container: String, action: Action },
     /// Accepts one TCP connection and tells it `token` and its source address. Answers the port.
     Greet { token: String },
+    /// [`Request::Mount`] with a model of directory entries, and the seed of their loss.
+    MountAs { folder: PathBuf, at: PathBuf, model: FileSystem, seed: u64 },
 }
 
 /// A request of either kind, with its number.
@@ -382,6 +384,9 @@ impl Agent {
         match request {
             Extension::Footprint { pid } => value(Ok(crate::footprint::of_each(&[Some(pid)])[0])),
             Extension::Container { container, action } => value(self.foreign.act(&container, action)),
+            Extension::MountAs { folder, at, model, seed } => {
+                value(self.disks.mount(&self.run, &folder, &at, model, seed))
+            }
             Extension::Greet { token } => value(greet(token).map_err(|e| e.to_string())),
         }
     }
@@ -405,7 +410,9 @@ impl Agent {
             Request::Expect { train, at } => value(self.probes.expect(train, at)),
             Request::Probe { to, train, packets, gap_us } => value(probe::send(to, train, packets, gap_us)),
             Request::Arrived { train } => value(self.probes.arrived(train)),
-            Request::Mount { folder, at } => value(self.disks.mount(&self.run, &folder, &at)),
+            Request::Mount { folder, at } => {
+                value(self.disks.mount(&self.run, &folder, &at, FileSystem::default(), 0))
+            }
             Request::Unmount { at } => value(self.disks.unmount(&at)),
             Request::TroubleDisk { at, sync_delay_ms, fail, full_after_bytes } => {
                 value(self.disks.trouble(&at, sync_delay_ms, fail, full_after_bytes))
@@ -414,7 +421,9 @@ impl Agent {
             Request::CutPower { at } => value(self.disks.cut_power(&at)),
             Request::PowerFailure { at, torn } => self.disks.power_failure(&at, torn),
             Request::Damage { folder, truncate, seed } => value(damage::damage(&folder, truncate, seed)),
-            Request::Wipe { folder } => value(damage::wipe(&folder)),
+            Request::Wipe { folder } => {
+                value(damage::wipe(&folder).inspect(|_| self.disks.commit_entries(&folder)))
+            }
             Request::WriteBack { file, length, offset, saved } => {
                 value(damage::write_back(&file, length, offset, &saved))
             }

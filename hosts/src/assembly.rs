@@ -306,14 +306,13 @@ impl Cluster for Assembly {
             Ok(()) => self.p.processes.reap(i).await,
             failed => failed,
         };
-        let lost = self.p.disks.restore_power(i, gone.is_ok(), torn).await;
+        let lost = self.p.disks.undo_and_restore_power(i, gone.is_ok(), torn).await;
         self.p.processes.excuse(i, false);
         on(WHAT, node, gone)?;
         let (held, lost) = (on(WHAT, node, held)?, on(WHAT, node, lost)?);
-        self.may_miss_syncs
-            .fetch_or(!held && lost.lost_bytes > 0 && !self.p.processes.traps_syncs(i), Relaxed);
+        self.may_miss_syncs.fetch_or(!held && lost.amount() > 0 && !self.p.processes.traps_syncs(i), Relaxed);
         let under_way = if held { "" } else { " (no sync was under way)" };
-        Ok((lost.lost_bytes, format!("{}{under_way}", lost.words(torn.is_some()))))
+        Ok((lost.amount(), format!("{}{under_way}", lost.words(torn.is_some()))))
     }
 
     async fn set_clock(&self, node: &NodeName, offset_ns: i64) -> Result<i64, ClusterError> {

@@ -7,8 +7,8 @@ use super::{
     disks::{Disks, Folder},
 };
 use crate::{
-    HostSpec, Role,
-    agent::Request,
+    FileSystem, HostSpec, Role,
+    agent::Extension,
     file_watch::FileWatch,
     interrupt::Interrupt,
     machine,
@@ -52,6 +52,7 @@ pub struct Blueprint {
     /// Says that the run exists.
     pub record: Option<Record>,
     roles: Vec<Role>,
+    file_system: FileSystem,
     tripwire: Option<Arc<Tripwire>>,
     pub(crate) interrupt: Interrupt,
     local: OnceCell<Arc<Agent>>,
@@ -84,6 +85,7 @@ impl Blueprint {
             program,
             record,
             roles,
+            file_system: FileSystem::default(),
             tripwire,
             interrupt,
             local,
@@ -103,6 +105,17 @@ impl Blueprint {
     #[must_use]
     pub fn with_tripwire(self, tripwire: Option<Arc<Tripwire>>) -> Self {
         Blueprint { tripwire, ..self }
+    }
+
+    /// Chooses what a power failure does to directory entries.
+    #[must_use]
+    pub fn with_file_system(self, file_system: FileSystem) -> Self {
+        Blueprint { file_system, ..self }
+    }
+
+    /// The request that mounts a disk that can fail for the node of this index.
+    pub(crate) fn mount_request(&self, node: usize, folder: PathBuf, at: PathBuf) -> Extension {
+        Extension::MountAs { folder, at, model: self.file_system, seed: self.seed ^ ((node as u64) << 48) }
     }
 
     /// Ends waits for containers and pods once `interrupt` is true.
@@ -253,8 +266,8 @@ impl Blueprint {
                 let at = self.store.file("disks").join(&**name);
                 std::fs::create_dir_all(&at)
                     .with_context(|| format!("cannot create the directory {}", at.display()))?;
-                let mount = Request::Mount { folder: folder.backing.clone(), at: at.clone() };
-                agent.ask::<()>(mount).await.map_err(anyhow::Error::msg)?;
+                let mount = self.mount_request(folders.len(), folder.backing.clone(), at.clone());
+                agent.send::<()>(mount).await.map_err(anyhow::Error::msg)?;
                 folder.mount = Some(at);
             }
             folders.push(folder);

@@ -2,7 +2,7 @@
 //! system of our own on top of them that can fail; see [`crate::agent::disk`].
 
 use super::{Part, agents::Agent};
-use crate::agent::Request;
+use crate::{FileSystem, agent::Request};
 use async_trait::async_trait;
 use nemesis::{Capability, Damage, DiskStats, DiskTrouble};
 use parking_lot::Mutex;
@@ -47,7 +47,7 @@ struct Stats {
 }
 
 /// What a power failure took.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub struct Loss {
     /// Files that lost something.
     pub files: u64,
@@ -62,6 +62,32 @@ impl Loss {
     pub fn words(&self, torn: bool) -> String {
         let kept = if torn { format!(" and kept {}", self.kept_bytes) } else { String::new() };
         format!("{} bytes that were not synced, of {} files{kept}", self.lost_bytes, self.files)
+    }
+}
+
+/// What a power failure took of files and of directories.
+#[derive(Default, Deserialize)]
+pub(crate) struct Undone {
+    #[serde(flatten)]
+    data: Loss,
+    /// Creations, renames, links and deletions.
+    entries: u64,
+    file_system: FileSystem,
+}
+
+impl Undone {
+    /// Bytes and changes to directories together.
+    pub(crate) fn amount(&self) -> u64 {
+        self.data.lost_bytes + self.entries
+    }
+
+    pub(crate) fn words(&self, torn: bool) -> String {
+        let (data, Undone { entries, file_system, .. }) = (self.data.words(torn), self);
+        let plural = if *entries == 1 { "" } else { "s" };
+        match file_system {
+            FileSystem::DurableEntries => data,
+            _ => format!("{entries} directory change{plural} (file-system: {file_system}) and {data}"),
+        }
     }
 }
 
@@ -87,13 +113,16 @@ impl Disks {
         }
     }
 
-    /// Calls fsync on every file of the disks that can fail.
+    /// Calls fsync on every file and directory of the disks that can fail.
     pub async fn sync_all(&self) {
         let syncs = (0..self.folders.len()).map(|i| async move {
             let Ok((agent, at)) = self.mounted(i) else { return };
-            let find = ["find", &at.to_string_lossy(), "-type", "f", "-exec", "sync", "{}", "+"];
-            // The nodes are running: a file may be gone before its turn. The others are still synced.
-            let _ = agent.run(&find, None).await;
+            for kind in ["f", "d"] {
+                let find =
+                    ["find", &at.to_string_lossy(), "-depth", "-type", kind, "-exec", "sync", "{}", "+"];
+                // The nodes are running: a file may be gone before its turn. The others are still synced.
+                let _ = agent.run(&find, None).await;
+            }
         });
         futures_util::future::join_all(syncs).await;
     }
@@ -162,13 +191,23 @@ impl Disks {
 
     /// The power is back. If the node is gone, what was not synced is taken first.
     pub async fn restore_power(&self, i: usize, gone: bool, torn: Option<u64>) -> Result<Loss, String> {
+        self.undo_and_restore_power(i, gone, torn).await.map(|undone| undone.data)
+    }
+
+    /// [`Disks::restore_power`], which also reports on directories.
+    pub(crate) async fn undo_and_restore_power(
+        &self,
+        i: usize,
+        gone: bool,
+        torn: Option<u64>,
+    ) -> Result<Undone, String> {
         let (agent, at) = self.mounted(i)?;
         // Before the undo, which makes the kernel write what it still has, to be undone like the
         // rest.
         self.trouble(i, DiskTrouble::default()).await?;
         match gone {
             true => agent.ask(Request::PowerFailure { at: at.to_owned(), torn }).await,
-            false => Ok(Loss { files: 0, lost_bytes: 0, kept_bytes: 0 }),
+            false => Ok(Undone::default()),
         }
     }
 

@@ -20,7 +20,6 @@ use super::{
     firewall::{Firewall, LinkEnd},
 };
 use crate::{
-    agent::Request,
     machine,
     owner::{self, Record},
 };
@@ -146,8 +145,8 @@ async fn disks(around: &Blueprint, hosts: &[Arc<Host>], agents: &[Arc<Agent>]) -
         if faulty {
             let at = host.folder.join("disk");
             make(&at).await?;
-            let mount = Request::Mount { folder: backing, at: at.clone() };
-            agent.ask::<()>(mount).await.map_err(|why| anyhow::anyhow!("{}: {why}", host.name))?;
+            let mount = around.mount_request(folders.len(), backing, at.clone());
+            agent.send::<()>(mount).await.map_err(|why| anyhow::anyhow!("{}: {why}", host.name))?;
             folder.mount = Some(at);
         }
         folders.push(folder);

@@ -11,6 +11,7 @@ use crate::{
 };
 use checkers::{Anomaly, OpOutcome, Operation, Operations, Verdict, timeline::label};
 pub(crate) use circumstances::{Interval, LogLine};
+use hosts::FileSystem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use std::{
@@ -38,6 +39,9 @@ pub(crate) struct Finding {
     /// How many more belong to it.
     pub(crate) omitted: usize,
     pub(crate) logs: Vec<LogLine>,
+    /// The model of directory entries, if the power failed under one that loses them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) file_system: Option<FileSystem>,
 }
 
 /// One operation of a finding.
@@ -74,6 +78,7 @@ pub(crate) struct Run<'a> {
     pub(crate) directory: Option<&'a Path>,
     pub(crate) nodes: &'a [String],
     pub(crate) faults: Vec<Interval>,
+    pub(crate) file_system: FileSystem,
 }
 
 /// Adds findings to the anomalies of a verdict, and shortens its long values.
@@ -85,6 +90,10 @@ pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<
         lost.into_iter().flatten().filter_map(get).filter(name::is_acknowledged_write).collect();
     let related = name::related(verdict, all);
     let crashes: Vec<u64> = run.iter().flat_map(|run| &run.faults).filter_map(Interval::crash).collect();
+    let file_system = run
+        .filter(|run| run.file_system != FileSystem::default() && run.faults.iter().any(Interval::cut_power))
+        .map(|run| run.file_system);
+    let model = file_system.map(|model| format!(" (file-system: {model})")).unwrap_or_default();
     let mut cases = Vec::new();
     for (index, anomaly) in verdict.anomalies.iter().enumerate().take(EXPLAINED) {
         let origin = anomaly.details["origin"].as_u64().map(|id| id as usize);
@@ -121,11 +130,12 @@ pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<
             .map(|(run, span)| circumstances::logs(run, span, &rows));
         let finding = Finding {
             title: name.title,
-            headline,
+            headline: headline + &model,
             rank,
             operations: rows,
             omitted,
             logs: logs.unwrap_or_default(),
+            file_system,
         };
         if let details @ (Json::Object(_) | Json::Null) = &mut verdict.anomalies[index].details {
             details[FIELD] = json!(finding);

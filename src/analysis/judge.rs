@@ -357,6 +357,7 @@ pub(crate) fn check_stored(
         directory,
         nodes: &nodes,
         faults: record.all_faults().into_iter().map(Into::into).collect(),
+        file_system: plan.scenario.system.file_system(),
     };
     for verdict in checkers.values_mut().filter(|verdict| !verdict::checks_objectives(verdict)) {
         finding::note(verdict, history.paired()?, Some(&run));

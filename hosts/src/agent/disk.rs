@@ -7,16 +7,21 @@
 //! ```
 //!
 //! Every write goes to the backing folder at once. Memory holds what stood there at the last sync
-//! of that file ([`undo`]).
+//! of that file ([`undo`]). Changes to directories can be undone too (`entries`).
 
 mod convert;
+mod entries;
 mod filesystem;
 mod gate;
 mod handles;
 mod inodes;
+mod journal;
+mod stash;
 mod syncs;
 pub mod undo;
 
+use crate::FileSystem;
+use entries::Entries;
 use filesystem::{Filesystem, THREADS};
 use fuser::{BackgroundSession, Config, INodeNo, Notifier, Session, SessionACL};
 use gate::Gate;
@@ -42,6 +47,9 @@ use std::{
 /// How long dropping a [`Disk`] waits for the mount to end; one that is busy ends when it is not
 /// any more.
 const PARTING: Duration = Duration::from_secs(1);
+
+/// The open files that a disk with a directory journal may need: the usual limit, and some for each change.
+const DESCRIPTORS: u64 = 1024 + 4 * journal::MAX_CHANGES as u64;
 
 /// What is wrong with the disk. The default is nothing.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -114,10 +122,9 @@ pub struct Loss {
 ///
 /// Not modelled:
 ///
-/// - **Lost metadata.** Creating, renaming, linking and unlinking goes through and stays, whether
-///   the folder was synced or not; so do modes, owners and times. A file created and never synced
-///   is there after the power failure, empty. A file whose last name is gone is forgotten with its
-///   log.
+/// - **Lost metadata.** Modes, owners and times stay, synced or not. So do creations, renames, links
+///   and deletions, unless [`Disk::mount_as`] chooses another model: a file that was created and never
+///   synced is there after the power failure, empty.
 /// - **Writing while the same file is being synced.** The Linux kernel keeps a file's inode locked
 ///   during a FUSE fsync, so a write (or truncate) of *that* file waits for it; reads and other
 ///   files do not.
@@ -127,6 +134,8 @@ pub struct Loss {
 pub struct Disk {
     gate: Arc<Gate>,
     inodes: Arc<Inodes>,
+    entries: Arc<Entries>,
+    model: FileSystem,
     notifier: Notifier,
     session: Option<BackgroundSession>,
     at: PathBuf,
@@ -143,13 +152,33 @@ impl Disk {
     /// Needs root (it mounts by itself, with `allow_other`) and one descriptor per file that the
     /// kernel has cached.
     pub fn mount(folder: &Path, at: &Path, fsname: &str) -> io::Result<Disk> {
+        Disk::mount_as(folder, at, fsname, FileSystem::default(), 0)
+    }
+
+    /// [`Disk::mount`] with a model of directory entries. `seed` decides how many of the unsynced changes
+    /// each power failure undoes.
+    ///
+    /// Unless entries are durable, removed files wait in a new directory `FOLDER.removed` beside
+    /// `folder`, which goes with the disk, and entries must change only through the mount.
+    pub fn mount_as(
+        folder: &Path,
+        at: &Path,
+        fsname: &str,
+        model: FileSystem,
+        seed: u64,
+    ) -> io::Result<Disk> {
+        if model != FileSystem::DurableEntries {
+            crate::descriptors::reserve(DESCRIPTORS);
+        }
         let at = at.canonicalize()?;
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let root = rustix::fs::openat(CWD, folder, flags, Mode::empty())?;
         let gate = Arc::<Gate>::default();
         let inodes = Arc::new(Inodes::new(root, gate.unsynced.clone())?);
+        let entries = Arc::new(Entries::new(folder, inodes.clone(), model, seed)?);
         let device = mount(&at, fsname)?;
-        let started = serve(Filesystem::new(gate.clone(), inodes.clone()), device).and_then(|session| {
+        let filesystem = Filesystem::new(gate.clone(), inodes.clone(), entries.clone());
+        let started = serve(filesystem, device).and_then(|session| {
             let device = device_at(&at).ok_or_else(|| io::Error::other("what was mounted is not there"))?;
             Ok((session, device))
         });
@@ -157,7 +186,17 @@ impl Disk {
             Ok((session, device)) => {
                 let notifier = session.notifier();
                 let failing = Mutex::default();
-                Ok(Disk { gate, inodes, notifier, session: Some(session), at, device, failing })
+                Ok(Disk {
+                    gate,
+                    inodes,
+                    entries,
+                    model,
+                    notifier,
+                    session: Some(session),
+                    at,
+                    device,
+                    failing,
+                })
             }
             Err(error) => {
                 let _ = rustix::mount::unmount(&at, UnmountFlags::DETACH);
@@ -195,12 +234,19 @@ impl Disk {
     ///
     /// On an error the other files are undone nevertheless.
     pub fn power_failure(&self, torn: Option<u64>) -> io::Result<Loss> {
+        self.power_failure_with_entries(torn).map(|(loss, _)| loss)
+    }
+
+    /// [`Disk::power_failure`], which also returns how many creations, renames, links and deletions it
+    /// undid. The [`Loss`] covers the files that remain.
+    pub fn power_failure_with_entries(&self, torn: Option<u64>) -> io::Result<(Loss, u64)> {
         let _one = self.failing.lock();
         self.gate.power_fails();
         let files = self.inodes.files();
         // Pages dirtied through a map come in now, as the un-synced writes they are, and not after
         // the undo.
         let mut outcome: io::Result<()> = files.iter().try_for_each(|inode| self.invalidate(inode));
+        let entries = self.entries.power_failure();
         let mut loss = Loss::default();
         for inode in &files {
             match inode.power_failure(torn) {
@@ -216,7 +262,16 @@ impl Disk {
             }
         }
         self.inodes.sweep();
-        outcome.map(|()| loss)
+        outcome.and(entries).map(|entries| (loss, entries))
+    }
+
+    pub(super) fn model(&self) -> FileSystem {
+        self.model
+    }
+
+    /// Makes every change to a directory durable, whatever troubles are in force.
+    pub(super) fn commit_entries(&self) {
+        self.entries.commit_all();
     }
 
     /// Makes the kernel write back, and then forget, what it has cached of a file.
@@ -233,6 +288,7 @@ impl Drop for Disk {
     fn drop(&mut self) {
         // Syncs that wait would keep the mount busy.
         self.gate.power_fails();
+        self.entries.close();
         if device_at(&self.at).as_ref() == Some(&self.device) {
             let _ = rustix::mount::unmount(&self.at, UnmountFlags::DETACH);
         }

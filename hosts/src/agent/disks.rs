@@ -1,12 +1,17 @@
 //! The disks that an agent has mounted, by their mount points.
 
+#[cfg(not(target_os = "linux"))]
+use crate::FileSystem;
 use serde_json::Value;
 #[cfg(not(target_os = "linux"))]
 use std::path::Path;
 
 #[cfg(target_os = "linux")]
 mod mounted {
-    use crate::agent::disk::{Disk, Troubles};
+    use crate::{
+        FileSystem,
+        agent::disk::{Disk, Troubles},
+    };
     use std::{
         collections::BTreeMap,
         path::{Path, PathBuf},
@@ -20,11 +25,18 @@ mod mounted {
     pub(in crate::agent) struct Disks(Mutex<BTreeMap<PathBuf, Arc<Disk>>>);
 
     impl Disks {
-        pub(in crate::agent) fn mount(&self, run: &str, folder: &Path, at: &Path) -> Result<(), String> {
+        pub(in crate::agent) fn mount(
+            &self,
+            run: &str,
+            folder: &Path,
+            at: &Path,
+            model: FileSystem,
+            seed: u64,
+        ) -> Result<(), String> {
             let failed = |e: std::io::Error| {
                 format!("cannot mount {} at {}: {e}; see `tribunal doctor`", folder.display(), at.display())
             };
-            let disk = Disk::mount(folder, at, &format!("tribunal:{run}")).map_err(failed)?;
+            let disk = Disk::mount_as(folder, at, &format!("tribunal:{run}"), model, seed).map_err(failed)?;
             self.lock().insert(at.to_owned(), Arc::new(disk));
             Ok(())
         }
@@ -75,11 +87,21 @@ mod mounted {
             at: &Path,
             torn: Option<u64>,
         ) -> Result<super::Value, String> {
-            let loss = self
-                .at(at)?
-                .power_failure(torn)
+            let disk = self.at(at)?;
+            let (loss, entries) = disk
+                .power_failure_with_entries(torn)
                 .map_err(|e| format!("power failure at {}: {e}", at.display()))?;
-            serde_json::to_value(loss).map_err(|e| e.to_string())
+            let mut answer = serde_json::json!(loss);
+            answer["entries"] = entries.into();
+            answer["file_system"] = serde_json::json!(disk.model());
+            Ok(answer)
+        }
+
+        /// Makes the directory entries durable, if a disk is mounted there.
+        pub(in crate::agent) fn commit_entries(&self, at: &Path) {
+            if let Ok(disk) = self.at(at) {
+                disk.commit_entries();
+            }
         }
 
         fn lock(&self) -> parking_lot::MutexGuard<'_, BTreeMap<PathBuf, Arc<Disk>>> {
@@ -99,13 +121,21 @@ pub(super) struct Disks;
 #[cfg(not(target_os = "linux"))]
 impl Disks {
     const WHY: &str = "disks that can fail need FUSE, on Linux";
-    pub(super) fn mount(&self, _run: &str, _folder: &Path, _at: &Path) -> Result<(), String> {
+    pub(super) fn mount(
+        &self,
+        _run: &str,
+        _folder: &Path,
+        _at: &Path,
+        _: FileSystem,
+        _: u64,
+    ) -> Result<(), String> {
         Err(Self::WHY.to_owned())
     }
     pub(super) fn unmount(&self, _at: &Path) -> Result<(), String> {
         Ok(())
     }
     pub(super) fn unmount_all(&self) {}
+    pub(super) fn commit_entries(&self, _at: &Path) {}
     pub(super) fn trouble(&self, _: &Path, _: u64, _: bool, _: Option<u64>) -> Result<(), String> {
         Err(Self::WHY.to_owned())
     }

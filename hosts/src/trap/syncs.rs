@@ -1,7 +1,7 @@
 //! Carries out a trapped `sync` or `syncfs` on a disk that can fail.
 //!
 //! Linux passes neither call to an ordinary FUSE mount, so a power failure would undo writes that they
-//! made durable. Both promise as much as an `fsync` of every file, which the disk does see.
+//! made durable. Both promise as much as an `fsync` of every file and directory, which the disk does see.
 
 use super::{Call, Filter, Reply};
 use rustix::io::Errno;
@@ -9,7 +9,7 @@ use std::{
     collections::BTreeSet,
     fs::{self, File},
     io,
-    os::unix::fs::DirEntryExt,
+    os::unix::fs::{DirEntryExt, MetadataExt},
     path::Path,
     sync::Arc,
 };
@@ -47,7 +47,8 @@ fn sync_all(disk: &Path) -> Result<(), Errno> {
     synced.map_err(|error| Errno::from_io_error(&error).unwrap_or(Errno::IO))
 }
 
-/// Syncs the files whose inodes are not `done` yet.
+/// Syncs the files and directories whose inodes are not `done` yet. A directory comes after its entries, so
+/// that its sync covers the removal of one that vanished before its turn.
 fn sync_below(directory: &Path, done: &mut BTreeSet<u64>) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
@@ -61,6 +62,10 @@ fn sync_below(directory: &Path, done: &mut BTreeSet<u64>) -> io::Result<()> {
             Ok(())
         });
         synced.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
+    }
+    let directory = File::open(directory)?;
+    if done.insert(directory.metadata()?.ino()) {
+        directory.sync_all()?;
     }
     Ok(())
 }

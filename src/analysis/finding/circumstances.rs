@@ -38,6 +38,10 @@ impl Interval {
         self.end_ns > self.start_ns && self.error.is_none()
     }
 
+    pub(super) fn cut_power(&self) -> bool {
+        matches!(self.kind.as_str(), "power-failure" | "torn-write")
+    }
+
     /// When it began, if it ends a node's process.
     pub(super) fn crash(&self) -> Option<u64> {
         const CRASHES: [&str; 7] =

@@ -226,8 +226,12 @@ mod tests {
     fn a_key_that_a_crash_emptied_for_good_is_a_lost_write() {
         let under = |kind: &str, last_read: &str| {
             let fault = serde_json::json!({"kind": kind, "on": "n1", "start_ns": 15, "end_ns": 18});
-            let run =
-                Run { directory: None, nodes: &[], faults: vec![serde_json::from_value(fault).unwrap()] };
+            let run = Run {
+                directory: None,
+                nodes: &[],
+                faults: vec![serde_json::from_value(fault).unwrap()],
+                file_system: Default::default(),
+            };
             let events =
                 [(0, "write", "1"), (20, "read", "nil"), (30, "read", last_read)].map(|(at, f, value)| {
                     let event =

@@ -65,7 +65,8 @@ impl StoredRun {
 
     /// Its faults, logs and responses.
     pub(super) fn context<'a>(&'a self, nodes: &'a [String]) -> Option<finding::Run<'a>> {
-        Some(finding::Run { directory: self.results.parent(), nodes, faults: self.results()?.faults })
+        let (faults, file_system) = (self.results()?.faults, self.plan.scenario.system.file_system());
+        Some(finding::Run { directory: self.results.parent(), nodes, faults, file_system })
     }
 
     /// The stored verdicts that kept the run from passing and are not those of its workload: the

@@ -104,10 +104,11 @@ pub(super) fn command(
     script += &format!("printf %s {} > {made}.new\n", quoted(&names));
     // A power failure must not undo the set-up. It exists only on our FUSE file system, which never
     // sees sync(2): `sync FILE` calls fsync.
-    script += &format!(
-        "if [ \"$(stat -f -c %t {data} 2>/dev/null)\" = {FUSE_MAGIC} ]; then find {data} -type f -exec sync {{}} +; fi\n"
-    );
-    script += &format!("mv {made}.new {made}\nfi\n");
+    let on_fuse = |command: String| {
+        format!("if [ \"$(stat -f -c %t {data} 2>/dev/null)\" = {FUSE_MAGIC} ]; then {command}; fi\n")
+    };
+    script += &on_fuse(format!("find {data} \\( -type f -o -type d \\) -exec sync {{}} +"));
+    script += &format!("mv {made}.new {made}\n{}fi\n", on_fuse(format!("sync {data}")));
     if let Some(twin) = twin {
         // The copied files still name the first process's data directory.
         script.extend(files.iter().filter(|(_, text)| text.contains(twin)).map(write));

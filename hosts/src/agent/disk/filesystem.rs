@@ -9,6 +9,7 @@
 
 use super::{
     convert::{attributes, kind, open_flags, time_to_set},
+    entries::{Entries, Place},
     gate::Gate,
     handles::Handles,
     inodes::{Inode, Inodes, adopt},
@@ -69,6 +70,7 @@ struct OpenFolder {
 pub(super) struct Filesystem {
     gate: Arc<Gate>,
     inodes: Arc<Inodes>,
+    entries: Arc<Entries>,
     files: Handles<OpenFile>,
     folders: Handles<OpenFolder>,
     syncs: Syncs,
@@ -84,8 +86,21 @@ struct Change {
 
 impl Filesystem {
     /// A file system over these inodes.
-    pub(super) fn new(gate: Arc<Gate>, inodes: Arc<Inodes>) -> Filesystem {
-        Filesystem { gate, inodes, files: Handles::new(), folders: Handles::new(), syncs: Syncs::default() }
+    pub(super) fn new(gate: Arc<Gate>, inodes: Arc<Inodes>, entries: Arc<Entries>) -> Filesystem {
+        let (files, folders) = (Handles::new(), Handles::new());
+        Filesystem { gate, inodes, entries, files, folders, syncs: Syncs::default() }
+    }
+
+    fn place(&self, parent: INodeNo, name: &OsStr) -> io::Result<Place> {
+        Ok(Place::new(self.inodes.get(parent.0)?, name))
+    }
+
+    fn find(&self, parent: &Inode, name: &OsStr) -> io::Result<(Arc<Inode>, Stat)> {
+        self.entries.visible(|| self.inodes.lookup(parent, name))
+    }
+
+    fn stat(&self, inode: &Inode) -> io::Result<Stat> {
+        self.entries.visible(|| Ok(((), inode.stat()?))).map(|((), stat)| stat)
     }
 
     /// Makes something named, gives it to the caller, and finds it.
@@ -97,9 +112,9 @@ impl Filesystem {
         make: impl FnOnce(&Inode) -> rustix::io::Result<()>,
     ) -> io::Result<(Arc<Inode>, Stat)> {
         let parent = self.inodes.get(place.0.0)?;
-        make(&parent)?;
+        self.entries.create(&Place::new(parent.clone(), place.1), || make(&parent))?;
         adopt(&parent, place.1, (request.uid(), request.gid()), mode)?;
-        self.inodes.lookup(&parent, place.1)
+        self.find(&parent, place.1)
     }
 
     fn create_file(
@@ -112,7 +127,8 @@ impl Filesystem {
         let (parent, wanted) = (self.inodes.get(place.0.0)?, OFlags::from_bits_retain(flags as u32));
         let how = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let new = how | OFlags::CREATE | OFlags::EXCL;
-        let file: File = match fs::openat(&parent.fd, place.1, new, Mode::from_raw_mode(mode)) {
+        let create = || fs::openat(&parent.fd, place.1, new, Mode::from_raw_mode(mode));
+        let file: File = match self.entries.create(&Place::new(parent.clone(), place.1), create) {
             // Another program made it meanwhile.
             Err(rustix::io::Errno::EXIST) if !wanted.contains(OFlags::EXCL) => {
                 fs::openat(&parent.fd, place.1, how, Mode::empty())?.into()
@@ -128,7 +144,7 @@ impl Filesystem {
         if wanted.contains(OFlags::TRUNC) && file.metadata()?.len() > 0 {
             inode.resize(&file, 0)?;
         }
-        let stat = inode.stat()?;
+        let stat = self.stat(&inode)?;
         Ok((inode.clone(), stat, self.files.add(OpenFile { file, inode })))
     }
 
@@ -220,7 +236,7 @@ impl fuser::Filesystem for Filesystem {
     }
 
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        entry(reply, self.inodes.get(parent.0).and_then(|parent| self.inodes.lookup(&parent, name)));
+        entry(reply, self.inodes.get(parent.0).and_then(|parent| self.find(&parent, name)));
     }
 
     fn forget(&self, _: &Request, ino: INodeNo, count: u64) {
@@ -228,7 +244,7 @@ impl fuser::Filesystem for Filesystem {
     }
 
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        let stat = self.inodes.get(ino.0).and_then(|inode| inode.stat());
+        let stat = self.inodes.get(ino.0).and_then(|inode| self.stat(&inode));
         answer!(reply, stat, stat => reply.attr(&ATTRIBUTE_TTL, &attributes(ino.0, &stat)));
     }
 
@@ -257,7 +273,7 @@ impl fuser::Filesystem for Filesystem {
             size.map_or(Ok(()), |size| self.resize(&inode, size, handle))?;
             // After the length, which moves them.
             self.change(&inode, &Change { mode: None, uid: None, gid: None, times })?;
-            inode.stat()
+            self.stat(&inode)
         });
         answer!(reply, stat, stat => reply.attr(&ATTRIBUTE_TTL, &attributes(ino.0, &stat)));
     }
@@ -295,21 +311,20 @@ impl fuser::Filesystem for Filesystem {
     fn link(&self, _: &Request, ino: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let outcome = self.inodes.get(ino.0).and_then(|inode| {
             let parent = self.inodes.get(parent.0)?;
-            fs::linkat(CWD, inode.path(), &parent.fd, name, AtFlags::SYMLINK_FOLLOW)?;
-            self.inodes.lookup(&parent, name)
+            let link = || fs::linkat(CWD, inode.path(), &parent.fd, name, AtFlags::SYMLINK_FOLLOW);
+            self.entries.create(&Place::new(parent.clone(), name), link)?;
+            self.find(&parent, name)
         });
         entry(reply, outcome);
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let parent = self.inodes.get(parent.0);
-        let done = parent.and_then(|parent| Ok(fs::unlinkat(&parent.fd, name, AtFlags::empty())?));
+        let done = self.place(parent, name).and_then(|at| self.entries.remove(&at, AtFlags::empty()));
         answer!(reply, done, () => reply.ok());
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let parent = self.inodes.get(parent.0);
-        let done = parent.and_then(|parent| Ok(fs::unlinkat(&parent.fd, name, AtFlags::REMOVEDIR)?));
+        let done = self.place(parent, name).and_then(|at| self.entries.remove(&at, AtFlags::REMOVEDIR));
         answer!(reply, done, () => reply.ok());
     }
 
@@ -324,10 +339,9 @@ impl fuser::Filesystem for Filesystem {
         reply: ReplyEmpty,
     ) {
         let flags = fs::RenameFlags::from_bits_retain(flags.bits());
-        let done = self.inodes.get(parent.0).and_then(|parent| {
-            let new_parent = self.inodes.get(new_parent.0)?;
-            Ok(fs::renameat_with(&parent.fd, name, &new_parent.fd, new_name, flags)?)
-        });
+        let from = self.place(parent, name);
+        let done =
+            from.and_then(|from| self.entries.rename(&from, &self.place(new_parent, new_name)?, flags));
         answer!(reply, done, () => reply.ok());
     }
 
@@ -400,7 +414,7 @@ impl fuser::Filesystem for Filesystem {
 
     fn fsync(&self, _: &Request, _: INodeNo, handle: FileHandle, data_only: bool, reply: ReplyEmpty) {
         answer!(reply, self.files.get(handle), open => {
-            let sync = Sync::new(&self.gate, open.file.clone(), Some(&open.inode), data_only);
+            let sync = Sync::new(&self.gate, &self.entries, open.file.clone(), &open.inode, data_only);
             self.syncs.carry_out(sync, THREADS / 2, reply);
         });
     }
@@ -440,7 +454,7 @@ impl fuser::Filesystem for Filesystem {
 
     fn fsyncdir(&self, _: &Request, _: INodeNo, handle: FileHandle, data_only: bool, reply: ReplyEmpty) {
         answer!(reply, self.folders.get(handle), open => {
-            let sync = Sync::new(&self.gate, open.file.clone(), None, data_only);
+            let sync = Sync::new(&self.gate, &self.entries, open.file.clone(), &open.inode, data_only);
             self.syncs.carry_out(sync, THREADS / 2, reply);
         });
     }

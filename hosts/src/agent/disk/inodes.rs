@@ -38,8 +38,9 @@ pub(super) struct Inode {
     /// Pins it; opened with `O_PATH`, so it is good for naming only. It also keeps the backing
     /// inode number from being reused, so that `id` can be that number.
     pub fd: OwnedFd,
-    key: (u64, u64),
-    regular: bool,
+    /// Its device and inode number in the backing file system.
+    pub key: (u64, u64),
+    pub regular: bool,
     data: Mutex<Data>,
 }
 
@@ -244,6 +245,14 @@ impl Inodes {
         entry.refs = entry.refs.saturating_sub(count);
         if entry.refs == 0 && id != ROOT && entry.inode.expendable() {
             table.remove(id);
+        }
+    }
+
+    /// Drops this inode if it is parked and has nothing to undo any more.
+    pub(super) fn release(&self, key: (u64, u64)) {
+        let id = self.table.read().by_key.get(&key).copied();
+        if let Some(id) = id {
+            self.forget(id, 0);
         }
     }
 

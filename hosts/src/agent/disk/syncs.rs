@@ -9,8 +9,10 @@
 //! way.
 
 use super::{
+    entries::Entries,
     gate::{Arrival, Gate},
     inodes::Inode,
+    journal,
     undo::Ticket,
 };
 use fuser::{Errno, ReplyEmpty};
@@ -29,8 +31,12 @@ pub(super) struct Sync {
     gate: Arc<Gate>,
     arrival: Arrival,
     file: Arc<File>,
-    /// The file's undo log, and what of it this covers; none for a folder.
-    covers: Option<(Arc<Inode>, Ticket)>,
+    inode: Arc<Inode>,
+    /// What it covers of the file's undo log; none for a folder.
+    covers: Option<Ticket>,
+    entries: Arc<Entries>,
+    /// What it covers of the directory journal, if there is one.
+    covers_entries: Option<journal::Ticket>,
     data_only: bool,
 }
 
@@ -41,22 +47,27 @@ pub(super) struct Syncs {
 }
 
 impl Sync {
-    /// Settles what it covers; `inode` is none for a folder.
+    /// Settles what it covers.
     pub(super) fn new(
         gate: &Arc<Gate>,
+        entries: &Arc<Entries>,
         file: Arc<File>,
-        inode: Option<&Arc<Inode>>,
+        inode: &Arc<Inode>,
         data_only: bool,
     ) -> Sync {
         let arrival = gate.arrive();
-        let covers = inode.map(|inode| (inode.clone(), inode.sync_begin()));
-        Sync { gate: gate.clone(), arrival, file, covers, data_only }
+        let (covers, covers_entries) = (inode.regular.then(|| inode.sync_begin()), entries.sync_begin());
+        let (gate, inode, entries) = (gate.clone(), inode.clone(), entries.clone());
+        Sync { gate, arrival, file, inode, covers, entries, covers_entries, data_only }
     }
 
     fn run(&self) -> io::Result<()> {
         let outcome = self.attempt();
-        if let Some((inode, ticket)) = &self.covers {
-            inode.sync_end(*ticket, outcome.is_ok());
+        if let Some(ticket) = self.covers {
+            self.inode.sync_end(ticket, outcome.is_ok());
+        }
+        if let (Some(ticket), Ok(())) = (self.covers_entries, &outcome) {
+            self.entries.sync_end(ticket, Some(&*self.inode).filter(|inode| !inode.regular));
         }
         outcome
     }
