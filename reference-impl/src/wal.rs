@@ -306,6 +306,9 @@ impl Log {
         if recovered.torn > 0 {
             file.set_len(end).and_then(|()| file.sync_data()).map_err(io("cut the torn end of", &path))?;
         }
+        // A kill may have come between a rename and the sync of the directory. A power failure would then
+        // bring back the old file, without what is appended to this one from now on.
+        File::open(dir).and_then(|dir| dir.sync_all()).map_err(io("sync", dir))?;
         file.seek(SeekFrom::Start(end)).map_err(io("seek in", &path))?;
         let storage = header.storage;
         let log = Log { file, path, store, end, base, storage, synced, notes: 0, aside: None, _lock: lock };
