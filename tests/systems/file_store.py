@@ -2,6 +2,7 @@
 
 HOW is how it makes a write durable: fsync, syncfs, sync or not-at-all. With `signals` it uses fsync, and has
 an interval timer whose handler lacks SA_RESTART. Like most databases, it exits after a disk error.
+Only with `syncfs` does it also make its renames durable.
 """
 import ctypes
 import os
@@ -40,6 +41,10 @@ class Handler(BaseHTTPRequestHandler):
         checked(syncs.get(how, libc.fsync)(fd))
         os.close(fd)
         checked(libc.rename(new, (directory + self.path).encode()))
+        if how == "syncfs":
+            fd = os.open(directory, os.O_RDONLY)
+            checked(libc.syncfs(fd))
+            os.close(fd)
         self.reply(b"{}")
 
 

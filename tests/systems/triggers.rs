@@ -248,6 +248,35 @@ fn syncfs_makes_writes_survive_a_power_failure() {
 }
 
 #[test]
+fn a_rename_is_lost_unless_it_is_synced_and_the_finding_names_the_model() {
+    if !is_possible() || !super::common::can("FUSE", hosts::machine::fuse()) {
+        return;
+    }
+    let run = |how: &str| {
+        let store = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/systems/file_store.py");
+        let start = json!(["python3", store, "{{ node.main }}", "{{ node.data }}", how]);
+        let steps = json!([{"at": "1s", "for": "700ms", "do": {"fault": "power-failure"}}]);
+        let mut test = file_store_test(start, json!({"steps": steps}));
+        test["system"]["file-system"] = "strict".into();
+        test["workload"]["ops-per-key"] = 4.into();
+        run_test(&test)
+    };
+    let lost = run("fsync");
+    let finding = &lost.results["checkers"]["linearizable"]["anomalies"][0]["details"]["finding"];
+    assert_eq!((lost.code, &finding["file_system"]), (1, &json!("strict")), "{}", lost.report);
+    for text in [&lost.report, &lost.page] {
+        assert!(text.contains("(file-system: strict)"), "{text}");
+    }
+    assert!(
+        lost.results["faults"][0].to_string().contains("directory changes"),
+        "{}",
+        lost.results["faults"]
+    );
+    let kept = run("syncfs");
+    assert_eq!(kept.code, 0, "{}", kept.report);
+}
+
+#[test]
 fn a_reset_of_clients_takes_effect_without_a_readiness_probe() {
     if !can("python3") {
         return;
