@@ -102,6 +102,11 @@ impl Args {
                 "`matrix.nemesis` is for `run`: a benchmark has no fault plan, and --fault holds one fault"
             );
         }
+        if self.system.file_system.is_some() {
+            bail!(
+                "--file-system is for `run` and `explore`: a benchmark does not recover from power failures"
+            );
+        }
         if self.start_rate.zip(self.max_rate).is_some_and(|(first, most)| first > most) {
             bail!("--start-rate is above --max-rate");
         }

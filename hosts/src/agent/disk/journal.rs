@@ -86,7 +86,7 @@ impl<T> Journal<T> {
     #[must_use]
     pub(super) fn lose(&mut self, seed: u64) -> Vec<T> {
         let choices = self.pending.len() as u64 + 1;
-        let kept = if dice(seed, 0) % 3 == 0 { dice(seed, 1) % choices } else { 0 };
+        let kept = if dice(seed, 0).is_multiple_of(3) { dice(seed, 1) % choices } else { 0 };
         self.pending.drain(kept as usize..).rev().map(|(_, change)| change.undo).collect()
     }
 
