@@ -22,7 +22,8 @@ struct Run {
 fn run_test(test: &Json) -> Run {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("test.yaml"), test.to_string()).unwrap();
-    let (code, stdout, stderr) = run(tribunal(directory.path()).args(["run", "test.yaml", "--seed", "1"]));
+    let seed = test["seed"].as_u64().unwrap_or(1).to_string();
+    let (code, stdout, stderr) = run(tribunal(directory.path()).args(["run", "test.yaml", "--seed", &seed]));
     assert!(code <= 2, "{stdout}\n{stderr}");
     let results = results(directory.path());
     let schema = serde_json::from_str(include_str!("../../docs/results.schema.json")).unwrap();
@@ -258,6 +259,8 @@ fn a_rename_is_lost_unless_it_is_synced_and_the_finding_names_the_model() {
         let steps = json!([{"at": "1s", "for": "700ms", "do": {"fault": "power-failure"}}]);
         let mut test = file_store_test(start, json!({"steps": steps}));
         test["system"]["file-system"] = "strict".into();
+        // With this seed the power failure undoes every unsynced rename.
+        test["seed"] = 2.into();
         test["workload"]["ops-per-key"] = 4.into();
         run_test(&test)
     };
