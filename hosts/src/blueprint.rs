@@ -10,6 +10,7 @@ use crate::{
     FileSystem, HostSpec, Role,
     agent::Extension,
     file_watch::FileWatch,
+    images::{Recorder, Site},
     interrupt::Interrupt,
     machine,
     node_traps::NodeTraps,
@@ -54,6 +55,8 @@ pub struct Blueprint {
     roles: Vec<Role>,
     file_system: FileSystem,
     tripwire: Option<Arc<Tripwire>>,
+    pub(crate) site: Option<Arc<Site>>,
+    recorder: Option<Arc<Recorder>>,
     pub(crate) interrupt: Interrupt,
     local: OnceCell<Arc<Agent>>,
 }
@@ -87,6 +90,8 @@ impl Blueprint {
             roles,
             file_system: FileSystem::default(),
             tripwire,
+            site: None,
+            recorder: None,
             interrupt,
             local,
         })
@@ -118,6 +123,13 @@ impl Blueprint {
         Extension::MountAs { folder, at, model: self.file_system, seed: self.seed ^ ((node as u64) << 48) }
     }
 
+    /// Uses the directories and ports of `site`, and records the nodes. Only `process` does that.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_site(self, site: Option<Arc<Site>>, recorder: Option<Arc<Recorder>>) -> Self {
+        Blueprint { site, recorder, ..self }
+    }
+
     /// Ends waits for containers and pods once `interrupt` is true.
     #[must_use]
     pub fn with_interrupt(self, interrupt: tokio::sync::watch::Receiver<bool>) -> Self {
@@ -127,12 +139,14 @@ impl Blueprint {
     /// One for each node, if the nodes are processes on this machine.
     pub(crate) fn node_traps(&self, nodes: &[Node]) -> Result<Vec<NodeTraps>> {
         let traps_syncs = self.needs_faulty_disks() && crate::trap::possible_for_files().is_ok();
+        self.recorder.iter().try_for_each(|recorder| recorder.watch(nodes))?;
         let traps = |node: &Node| {
             let watch = |tripwire| FileWatch::new(node.name.clone(), &node.data, tripwire);
             let files = self.tripwire.clone().map(watch).transpose();
             Ok(NodeTraps {
                 files: files.with_context(|| format!("cannot resolve {}", node.data.display()))?,
                 faulty_disk: traps_syncs.then(|| node.data.clone()),
+                recorder: self.recorder.clone(),
                 may_trace: !self.needs.contains(&Capability::Clock),
                 is_interruptible: Arc::default(),
             })
@@ -258,7 +272,8 @@ impl Blueprint {
         };
         let mut folders = Vec::new();
         for name in &self.names {
-            let backing = self.store.data(name);
+            let backing =
+                self.site.as_ref().map_or_else(|| self.store.data(name), |site| site.directory().join(&**name));
             std::fs::create_dir_all(&backing)
                 .with_context(|| format!("cannot create the directory {}", backing.display()))?;
             let mut folder = Folder { backing, mount: None, agent: agent.clone() };

@@ -196,6 +196,9 @@ impl Processes for Children {
         let program = command.get_program().to_string_lossy().into_owned();
         let mut command = prefixed(command, &self.places[i].prefix);
         let log = process_tree::prepare(&mut command, &self.run, &self.places[i].log)?;
+        if let Some(recorder) = self.traps.get(i).and_then(|traps| traps.recorder.as_ref()) {
+            recorder.trace(&mut command).map_err(|e| format!("cannot trace `{program}`: {e}"))?;
+        }
         let child = match (&self.places[i].detours, self.traps.get(i).filter(|traps| !traps.is_empty())) {
             (detours, Some(traps)) => trap::spawn_watched(command, detours.clone(), traps.clone()).await,
             (Some(detours), None) => trap::spawn(command, detours).await,

@@ -36,6 +36,8 @@ mod file_system;
 mod file_watch;
 pub mod firewall;
 pub mod footprint;
+#[doc(hidden)]
+pub mod images;
 mod interrupt;
 pub mod kubernetes;
 pub mod machine;

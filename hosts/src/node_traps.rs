@@ -1,6 +1,6 @@
 //! Which file system calls of a node are trapped, and why.
 
-use crate::file_watch::FileWatch;
+use crate::{file_watch::FileWatch, images::Recorder};
 use std::{
     path::PathBuf,
     sync::{Arc, atomic::AtomicBool},
@@ -15,6 +15,8 @@ pub(crate) struct NodeTraps {
     /// The node's data directory, if it is a disk that can fail. FUSE is not told of `sync` and `syncfs`,
     /// so the tester carries them out.
     pub(crate) faulty_disk: Option<PathBuf>,
+    /// Traces the node, if the run is recorded for crash images.
+    pub(crate) recorder: Option<Arc<Recorder>>,
     /// Whether the node may be traced. A process has one tracer, and clock faults need to be it.
     pub(crate) may_trace: bool,
     /// Set once a process with `files` runs untraced, so that a signal can make its calls fail.

@@ -39,21 +39,22 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
         bail!("the adapter `{}` names no ports, so no nodes can be started for it", adapter.name());
     }
     let peer_port = |i: usize| around.ports_of(i)[0];
-    let mut claims = Vec::new();
+    let (mut claims, mut numbered) = (Vec::new(), 0);
     let mut ports = Vec::new();
     for i in 0..names.len() {
         let mut own = Map::new();
         for &kind in around.ports_of(i) {
-            let claim = match base_port {
-                Some(base) => {
-                    let port = usize::from(base) + claims.len();
-                    let port = u16::try_from(port).context("`base-port` leaves no room below 65536")?;
-                    ports::claim(port)?
+            let mut keep = |claim: Claim| claims.push_mut(claim).port;
+            let port = match (base_port, &around.site) {
+                (Some(base), _) => {
+                    let port = u16::try_from(usize::from(base) + numbered);
+                    keep(ports::claim(port.context("`base-port` leaves no room below 65536")?)?)
                 }
-                None => ports::claim_any()?,
+                (None, Some(site)) => site.port(numbered)?,
+                (None, None) => keep(ports::claim_any()?),
             };
-            own.insert(kind, SocketAddr::from((Ipv4Addr::LOCALHOST, claim.port)));
-            claims.push(claim);
+            own.insert(kind, SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+            numbered += 1;
         }
         ports.push(own);
     }
@@ -67,7 +68,9 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
     }
     crate::descriptors::reserve_for_links(targets.values().map(Vec::len).sum());
     let mut net = Net::open(&targets, *seed).await?;
-    let trapped = tokio::task::spawn_blocking(trap::possible).await?;
+    // The probe forks, which is too slow for the many short runs of crash images.
+    static PROBED: tokio::sync::OnceCell<Result<(), String>> = tokio::sync::OnceCell::const_new();
+    let trapped = PROBED.get_or_try_init(|| tokio::task::spawn_blocking(trap::possible)).await?.clone();
     net.bypassed = trapped.as_ref().err().filter(|_| !adapter.heeds_peers()).cloned();
     let mut doors = Vec::new();
     if around.needs.contains(&Capability::Clients) {

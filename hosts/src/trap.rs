@@ -10,11 +10,11 @@
 //! A process can have only one such filter, so the same one traps the calls that change files, if
 //! a plan has a trigger for those, and `sync` and `syncfs`, if it has disk faults.
 
-mod files;
+pub(crate) mod files;
 mod redirect;
 #[cfg(target_arch = "x86_64")]
 mod restart;
-mod rules;
+pub(crate) mod rules;
 mod sockaddr;
 mod syncs;
 mod watched;
@@ -104,22 +104,24 @@ impl Trap {
     }
 }
 
-/// Loads a filter for this process, for good.
+/// Loads a filter for this process, for good. Returns its listener if `flags` ask for one.
 #[allow(unsafe_code)]
-fn filter(rules: &mut [libc::sock_filter]) -> io::Result<OwnedFd> {
+pub(crate) fn load_filter(rules: &mut [libc::sock_filter], flags: libc::c_ulong) -> io::Result<RawFd> {
     // Without this only root may load a filter.
     rustix::thread::set_no_new_privs(true)?;
     let program = libc::sock_fprog { len: rules.len() as u16, filter: rules.as_mut_ptr() };
-    let load = |flags: libc::c_ulong| {
-        // SAFETY: `program` and what it points to live through the call, which returns a file
-        // descriptor or -1.
-        unsafe {
-            match libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &program) {
-                fd if fd >= 0 => Ok(OwnedFd::from_raw_fd(fd as i32)),
-                _ => Err(io::Error::last_os_error()),
-            }
-        }
-    };
+    // SAFETY: `program` and what it points to live through the call.
+    match unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &program) } {
+        fd if fd >= 0 => Ok(fd as RawFd),
+        _ => Err(io::Error::last_os_error()),
+    }
+}
+
+/// Loads a filter that has a listener.
+#[allow(unsafe_code)]
+fn filter(rules: &mut [libc::sock_filter]) -> io::Result<OwnedFd> {
+    // SAFETY: with the flag for a listener, the result is a new file descriptor.
+    let mut load = |flags| load_filter(rules, flags).map(|fd| unsafe { OwnedFd::from_raw_fd(fd) });
     let listener = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
     // Signals, as Go sends itself many, must not interrupt a call that was received (since Linux 5.19).
     // For the time before that, see `restart`.

@@ -37,6 +37,8 @@ pub use fault::{Fault, FaultKind};
 pub use grudge::{Shape, grudge};
 pub use inject::{Firing, LogFollower, Logs, Nemesis, Notice, Timeline};
 pub use plan::{Lane, Plan, PlanError};
+#[doc(hidden)]
+pub use point::mask as masked;
 pub use point::{After, Call};
 pub use receipt::{Effect, Receipt};
 pub use restart::Restart;

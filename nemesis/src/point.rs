@@ -89,7 +89,7 @@ impl fmt::Display for Point {
 }
 
 /// Replaces numbers and random names by `#`.
-fn mask(path: &str) -> String {
+pub fn mask(path: &str) -> String {
     let mut masked = String::with_capacity(path.len());
     let mut rest = path;
     while let Some(start) = rest.find(|c: char| c.is_ascii_alphanumeric()) {

@@ -150,6 +150,12 @@ impl Tripwire {
         }
     }
 
+    /// Notes a call that no trigger waits for, and returns the previous one on its file.
+    #[doc(hidden)]
+    pub fn follow(&self, node: &NodeName, call: Call, path: &str, source: Option<&str>) -> After {
+        self.state.lock().advance(node, call, path, source)
+    }
+
     /// How many distinct fired counts of this run's points are lower than that of `point`.
     fn rank(&self, point: &Point, points: &BTreeMap<Point, Counts>) -> usize {
         let overall = self.overall.0.lock();

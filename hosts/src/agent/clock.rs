@@ -20,7 +20,7 @@ mod probe;
 mod proc;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod raw;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
 pub(crate) mod sys;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod tracee;

@@ -56,7 +56,7 @@ fn restart_interrupted_call(thread: i32) -> Result<(), sys::Errno> {
         return Ok(());
     }
     let is_due_to_the_trap = match regs.orig_rax as libc::c_long {
-        libc::SYS_write | libc::SYS_writev | libc::SYS_pwritev2 | libc::SYS_connect => {
+        libc::SYS_write | libc::SYS_writev | libc::SYS_pwritev2 | libc::SYS_sendfile | libc::SYS_connect => {
             !may_block(thread, regs.rdi as i32)
         }
         libc::SYS_bind | libc::SYS_getpeername | libc::SYS_sync | libc::SYS_syncfs => true,

@@ -1,7 +1,7 @@
 //! The system calls that are needed: ptrace, waitid, and a place to trace from.
 //!
 //! Thin wrappers, one call each; errors are errnos. What they are used for is in `tracee`.
-//! This is no general ptrace library: x86-64 only, and `PTRACE_SEIZE` only.
+//! This is no general ptrace library: `PTRACE_SEIZE` only, and registers on x86-64 only.
 
 use super::ClockError;
 use libc::{c_int, c_long, siginfo_t, user_regs_struct};
@@ -71,7 +71,7 @@ pub(crate) fn seize(tid: i32, options: usize) -> Result<(), Errno> {
     ptrace(SEIZE, tid, 0, options).map(drop)
 }
 
-pub(super) fn interrupt(tid: i32) -> Result<(), Errno> {
+pub(crate) fn interrupt(tid: i32) -> Result<(), Errno> {
     ptrace(INTERRUPT, tid, 0, 0).map(drop)
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn resume(tid: i32, signal: i32) -> Result<(), Errno> {
     ptrace(CONT, tid, 0, signal as usize).map(drop)
 }
 
-pub(super) fn run_to_syscall(tid: i32, signal: i32) -> Result<(), Errno> {
+pub(crate) fn run_to_syscall(tid: i32, signal: i32) -> Result<(), Errno> {
     ptrace(CONT_TO_SYSCALL, tid, 0, signal as usize).map(drop)
 }
 
@@ -134,13 +134,36 @@ pub(super) fn new_thread(tid: i32) -> Result<i32, Errno> {
     ptrace(GETEVENTMSG, tid, 0, &raw mut message as usize).map(|_| message as i32)
 }
 
+/// `struct ptrace_syscall_info`: the kind of stop and the architecture; ip; sp; then by kind.
+fn syscall_info(tid: i32) -> Result<[u64; 11], Errno> {
+    let mut info = [0u64; 11];
+    ptrace(GET_SYSCALL_INFO, tid, size_of_val(&info), info.as_mut_ptr() as usize).map(|_| info)
+}
+
 /// At the entry to a system call: (address behind the instruction, number, first argument).
 /// `None` at any other stop.
 pub(super) fn syscall_entry(tid: i32) -> Result<Option<(u64, u64, u64)>, Errno> {
-    // struct ptrace_syscall_info: op (1 = entry), arch; ip; sp; nr; args[6].
-    let mut info = [0u64; 11];
-    ptrace(GET_SYSCALL_INFO, tid, size_of_val(&info), info.as_mut_ptr() as usize)?;
+    let info = syscall_info(tid)?;
     Ok((info[0] & 0xff == 1).then_some((info[1], info[3], info[4])))
+}
+
+/// A stop at a system call.
+#[derive(Clone, Copy)]
+pub(crate) enum SyscallStop {
+    /// A seccomp filter has selected the call, which has this number and these arguments.
+    Seccomp(c_long, [u64; 6]),
+    /// The call has returned this.
+    Exit(i64),
+}
+
+/// `None` at any other stop, and if the thread is gone.
+pub(crate) fn syscall_stop(tid: i32) -> Option<SyscallStop> {
+    let info = syscall_info(tid).ok()?;
+    match info[0] & 0xff {
+        2 => Some(SyscallStop::Exit(info[3] as i64)),
+        3 => Some(SyscallStop::Seccomp(info[3] as c_long, info[4..10].try_into().ok()?)),
+        _ => None,
+    }
 }
 
 /// Where the thread's `struct rseq` is, if it has registered one.
@@ -153,7 +176,7 @@ pub(super) fn rseq(tid: i32) -> Option<u64> {
 
 /// Sends a signal to one thread.
 #[allow(unsafe_code)]
-pub(super) fn signal_thread(pid: i32, tid: i32, signal: i32) {
+pub(crate) fn signal_thread(pid: i32, tid: i32, signal: i32) {
     // SAFETY: numbers only; a thread that has gone is an error that does not matter.
     unsafe { libc::syscall(libc::SYS_tgkill, pid, tid, signal) };
 }
@@ -191,17 +214,24 @@ fn stop(status: c_int) -> Stop {
 
 /// Waits until a thread that this one traces stops or ends, and collects neither event. Returns its
 /// number, and whether it has ended.
-#[allow(unsafe_code)]
 pub(crate) fn peek() -> Result<(i32, bool), Errno> {
+    peek_at(None, true)?.ok_or(libc::EINTR)
+}
+
+/// [`peek`] for one thread or any. Unless it `waits`, `None` if there is no event.
+#[allow(unsafe_code)]
+pub(crate) fn peek_at(tid: Option<i32>, waits: bool) -> Result<Option<(i32, bool)>, Errno> {
+    let (kind, id) = tid.map_or((libc::P_ALL, 0), |tid| (libc::P_PID, tid as libc::id_t));
     let flags = libc::WEXITED | libc::WSTOPPED | libc::WNOWAIT | libc::__WALL | libc::__WNOTHREAD;
     // SAFETY: plain numbers, for which all zeros are valid; the pointer is live, and a successful
-    // waitid sets the pid.
+    // waitid sets the pid or leaves it zero.
     unsafe {
         let mut info: siginfo_t = std::mem::zeroed();
-        match libc::waitid(libc::P_ALL, 0, &raw mut info, flags) {
-            -1 => Err(errno()),
-            _ => Ok((info.si_pid(), !matches!(info.si_code, libc::CLD_TRAPPED | libc::CLD_STOPPED))),
+        if libc::waitid(kind, id, &raw mut info, if waits { flags } else { flags | libc::WNOHANG }) == -1 {
+            return Err(errno());
         }
+        let has_ended = !matches!(info.si_code, libc::CLD_TRAPPED | libc::CLD_STOPPED);
+        Ok((info.si_pid() != 0).then(|| (info.si_pid(), has_ended)))
     }
 }
 

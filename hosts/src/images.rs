@@ -1,0 +1,30 @@
+//! Crash images: the states in which a crash could leave the nodes' data directories.
+//!
+//! ```text
+//! nodes ─ traced calls ─▶ Recorder ─▶ Snapshot ─ Crash ─▶ Image ─▶ Site (directories and ports)
+//! ```
+//! The recorder keeps a model of each data directory in memory. Snapshots share its pages, so only the
+//! images that are checked or kept take disk space.
+//!
+//! `content`, `file` and `disk` are the pure model, and `mirror` keeps it equal to a real directory.
+//! This module serves the `tribunal` crate, and is not part of the stable API.
+
+#![cfg_attr(not(target_os = "linux"), allow(dead_code))]
+
+#[cfg(target_os = "linux")]
+mod calls;
+mod content;
+mod disk;
+mod file;
+mod image;
+mod mirror;
+mod recorder;
+#[cfg(test)]
+mod reference;
+mod site;
+#[cfg(target_os = "linux")]
+mod tracer;
+
+pub use image::{Crash, Image, Snapshot};
+pub use recorder::{CallRecord, Capture, Observer, Recorder, Trace};
+pub use site::Site;
