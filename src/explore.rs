@@ -1,14 +1,15 @@
 //! Searches a system for violations without a hand-written plan, and shrinks what it finds.
 //!
 //! ```text
-//! baseline: each workload without faults ─▶ probes: one kind of fault each ─▶ swarm: drawn plans and loads
+//! baseline: no faults ─▶ crash images ─▶ probes: one kind of fault each ─▶ swarm: drawn plans and loads
 //!         └────────────── a failed run that no finding explains ─▶ shrink ─▶ finding
 //! ```
-//! Reading order: `subject` and `repertoire` (what is explored), `agenda` (what runs next), `probes`,
+//! Reading order: `subject` and `repertoire` (what is explored), `images`, `agenda` (what runs next), `probes`,
 //! `swarm` and `patterns` (the experiments), `findings`, `summary`, `report`.
 
 mod agenda;
 mod findings;
+mod images;
 mod patterns;
 mod probes;
 mod repertoire;
@@ -34,6 +35,7 @@ use findings::{Exposure, Finding, Stage};
 use nemesis::Span;
 use parking_lot::Mutex;
 use std::{
+    path::PathBuf,
     sync::atomic::{AtomicUsize, Ordering::Relaxed},
     time::Duration,
 };
@@ -45,6 +47,8 @@ use terrain::Experiment;
 const BASELINE: Span = Span::ms(5_000);
 /// The runs that measure the reproduction rate of a finding.
 const CONFIRMATIONS: u32 = 5;
+/// How long a campaign of crash images alone goes on with further occurrences, unless it has a `--budget`.
+const QUICK: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
@@ -57,6 +61,11 @@ pub(crate) struct Settings {
     pub(crate) ignore: Vec<String>,
     /// Ends it once a finding has been shrunk.
     pub(crate) fail_fast: bool,
+    /// Whether a failure to recover from the first start decides the verdict.
+    pub(crate) fail_on_first_start: bool,
+    pub(crate) has_default_budget: bool,
+    /// The campaign's directory.
+    pub(crate) directory: PathBuf,
 }
 
 /// Explores until the budget is spent or the lab is interrupted. `publish` gets the results so far
@@ -71,7 +80,8 @@ pub(crate) fn explore(
     publish: &(dyn Fn(&Summary) + Sync),
 ) -> Result<Summary> {
     let agenda = Mutex::new(Agenda::new(subject, settings));
-    let campaign = Campaign { lab, subject, settings, publish, agenda, found: AtomicUsize::new(0) };
+    let (found, images) = Default::default();
+    let campaign = Campaign { lab, subject, settings, publish, agenda, found, images };
     if let Some(RunSummary { outcome, objection: reason, .. }) = campaign.baseline(0) {
         match outcome {
             Outcome::Refused => return Err(Refused(reason).into()),
@@ -93,6 +103,7 @@ pub(crate) fn explore(
     });
     campaign.agenda.lock().pace.starts_within(lab.overhead());
     campaign.agenda.lock().plan_probes();
+    campaign.check_images();
     on_all_workers(&|| while campaign.investigate(false) {});
     on_all_workers(&|| campaign.search());
     Ok(campaign.summary(&campaign.agenda.lock(), true))
@@ -105,12 +116,50 @@ struct Campaign<'a> {
     publish: &'a (dyn Fn(&Summary) + Sync),
     agenda: Mutex<Agenda<'a>>,
     found: AtomicUsize,
+    /// Never held while `agenda` is taken.
+    images: Mutex<images::State>,
 }
 
 impl Campaign<'_> {
     fn is_over(&self) -> bool {
         let has_finding = || self.agenda.lock().findings.0.iter().any(|finding| finding.stage == Stage::Done);
-        self.lab.is_interrupted() || self.settings.fail_fast && has_finding()
+        let has_image = || !self.images.lock().findings(self.settings).0.is_empty();
+        self.lab.is_interrupted() || self.settings.fail_fast && (has_finding() || has_image())
+    }
+
+    /// Runs the phase `crash-images`. It leaves most of the budget to later phases, if there are any.
+    fn check_images(&self) {
+        let (subject, settings, models) = (self.subject, self.settings, self.subject.image_models());
+        let agenda = self.agenda.lock();
+        let is_decided = settings.fail_fast && !agenda.findings.0.is_empty();
+        let tests =
+            agenda.workloads.iter().take(subject.demanded.0.len().max(1)).map(|(test, _)| test.clone());
+        let tests: Vec<Test> = tests.collect();
+        drop(agenda);
+        let Some(runner) = self.lab.runner().filter(|_| !models.is_empty() && !is_decided) else { return };
+        let (now, budget) = (self.lab.elapsed(), settings.budget);
+        let deadlines = match () {
+            () if subject.is_live() => (now + budget / 10, now + budget / 3),
+            () if settings.has_default_budget => (QUICK, budget),
+            () => (budget, budget),
+        };
+        let phase = images::Phase {
+            lab: self.lab,
+            runner,
+            settings,
+            name: &subject.name,
+            tests,
+            models,
+            deadlines,
+            state: &self.images,
+            found: &self.found,
+            publish: &|| (self.publish)(&self.summary(&self.agenda.lock(), false)),
+            confirming: Mutex::default(),
+        };
+        run_jobs(1..settings.jobs + 1, settings.jobs, |job| phase.work(job), |()| true);
+        if self.images.lock().obstacle.is_none() {
+            phase.report(true);
+        }
     }
 
     fn left(&self) -> Duration {
@@ -307,14 +356,31 @@ impl Campaign<'_> {
 
     fn summary(&self, agenda: &Agenda<'_>, finished: bool) -> Summary {
         let (subject, interrupted) = (self.subject, self.lab.is_interrupted());
+        let (images, models) = (self.images.lock(), subject.image_models());
+        let crash_images = images.summary(models, subject.test().system.file_system());
+        let (mut findings, first_start_findings) = images.findings(self.settings);
+        findings.extend(agenda.findings.0.iter().map(Reported::of));
+        findings.sort_by_key(|finding| finding.id);
+        let has_faults = subject.is_live() && !subject.repertoire.kinds.is_empty();
         let reason = match () {
-            () if !agenda.findings.0.is_empty() => None,
+            () if !findings.is_empty() => None,
             () if interrupted => Some("it was interrupted".to_owned()),
             () if !finished => Some("it has not finished".to_owned()),
-            () => agenda.log.doubt(!subject.repertoire.kinds.is_empty(), &subject.demanded),
+            () => agenda.log.doubt(has_faults, &subject.demanded, crash_images.as_ref()).or_else(|| {
+                let is_demanded =
+                    subject.phases.contains(&Phase::CrashImages) || self.settings.fail_on_first_start;
+                images.doubt(models, self.settings.fail_on_first_start).filter(|_| is_demanded)
+            }),
         };
+        let mut tried = agenda.log.tried();
+        let baselines = tried.iter().take_while(|row| row.phase == Phase::Baseline).count();
+        tried.splice(baselines..baselines, crash_images.iter().flat_map(|it| it.tried()));
+        let mut not_tried =
+            agenda.not_tried(finished, interrupted || self.settings.fail_fast && !findings.is_empty());
+        not_tried.extend(images.obstacle.as_ref().map(|why| Skipped::new("crash images", why)));
+        not_tried.extend(crash_images.as_ref().and_then(|it| it.not_tried()));
         Summary {
-            valid: match (&agenda.findings.0[..], &reason) {
+            valid: match (&findings[..], &reason) {
                 ([], None) => Validity::Valid,
                 ([], Some(_)) => Validity::Unknown,
                 _ => Validity::Invalid,
@@ -328,11 +394,12 @@ impl Campaign<'_> {
             seconds: self.lab.elapsed().as_secs(),
             finished,
             interrupted,
-            findings: agenda.findings.0.iter().map(Reported::of).collect(),
+            findings,
+            first_start_findings,
+            crash_images,
             log: agenda.log.clone(),
-            tried: agenda.log.tried(),
-            not_tried: agenda
-                .not_tried(finished, interrupted || self.settings.fail_fast && !agenda.findings.0.is_empty()),
+            tried,
+            not_tried,
         }
     }
 }

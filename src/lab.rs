@@ -5,7 +5,10 @@ mod real;
 #[cfg(test)]
 pub(crate) mod scripted;
 
-use crate::{campaign::RunSummary, scenario::Test};
+use crate::{
+    campaign::{RunSummary, Runner},
+    scenario::Test,
+};
 pub(crate) use real::RealLab;
 use std::time::Duration;
 
@@ -22,6 +25,14 @@ pub(crate) trait Lab: Sync {
     fn is_interrupted(&self) -> bool;
     /// Reports progress.
     fn say(&self, text: &str);
+
+    /// Shows what is going on, until the next call.
+    fn status(&self, _text: &str) {}
+
+    /// What makes its runs, if they have real nodes.
+    fn runner(&self) -> Option<&Runner> {
+        None
+    }
 
     /// How long a test is expected to take.
     fn estimate(&self, test: &Test) -> Duration {

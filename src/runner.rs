@@ -3,6 +3,7 @@
 mod client_threads;
 pub mod clock;
 pub(crate) mod executed;
+pub(crate) mod image;
 pub mod journal;
 pub(crate) mod log_times;
 pub mod logs;

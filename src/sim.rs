@@ -203,6 +203,7 @@ pub(crate) fn execute_with(plan: &RunPlan, means: Means<'_>) -> Run {
         adapter: world.clone(),
         hooks: Arc::new(()),
         tripwire: None,
+        image: None,
         check_convergence: judge::convergence_so_far,
         defendant: world.clone(),
         book: Book::Memory(kept.clone()),
@@ -274,13 +275,7 @@ pub(crate) fn check(run: &Run, plan: &RunPlan) -> Result<Judged> {
 
 /// The events of a run as its file has them.
 pub fn bytes(history: &History) -> std::io::Result<Vec<u8>> {
-    let mut out = Vec::new();
-    checkers::jsonl::write_header(&mut out, &history.header)?;
-    for at in 0..history.events.len() {
-        let event: Event = history.events.get(at);
-        checkers::jsonl::write_event(&mut out, &event)?;
-    }
-    Ok(out)
+    crate::runner::journal::bytes(history)
 }
 
 #[cfg(test)]

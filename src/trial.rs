@@ -7,6 +7,7 @@
 pub(crate) mod ask;
 pub mod doctor;
 pub(crate) mod helper;
+pub(crate) mod images;
 pub(crate) mod kubernetes;
 pub(crate) mod swarm;
 
@@ -19,6 +20,7 @@ use crate::{
     report,
     runner::{
         clock::Clock,
+        image::ImageRun,
         journal::{Book, Journal},
         logs,
         progress::Progress,
@@ -222,6 +224,8 @@ pub(crate) async fn execute(scenario: &Test, options: &Options) -> Result<Result
         _ => options.program.clone(),
     };
     let run = RunContext { name: plan.run_name(), seed: plan.seed, nodes: plan.nodes.clone(), program };
+    let image = images::load(&plan)?;
+    let run = image.iter().fold(run, |run, image| images::context(image, run));
     let system = plan.scenario.system.definition();
     let prepared = system.prepare(&plan.scenario, &run).map_err(|why| Refused(why.to_string()))?;
     let mut interrupt = options.interrupt.clone();
@@ -232,7 +236,7 @@ pub(crate) async fn execute(scenario: &Test, options: &Options) -> Result<Result
     }
     let (store, started) = open_store(&plan, options)?;
     tracing::debug!(run = run.name, directory = %store.folder().display(), "starting");
-    carry_out(plan, prepared, store, started, options).await.map_err(without_secrets)
+    carry_out(plan, prepared, image, store, started, options).await.map_err(without_secrets)
 }
 
 fn without_secrets(error: anyhow::Error) -> anyhow::Error {
@@ -291,6 +295,7 @@ fn trial(
         adapter,
         hooks: Arc::new(()),
         tripwire: None,
+        image: None,
         check_convergence: judge::convergence_so_far,
         defendant,
         book: Book::File(store.file("history.jsonl")),
@@ -348,6 +353,7 @@ async fn simulate(plan: RunPlan, options: &Options) -> Result<Results> {
 async fn carry_out(
     plan: RunPlan,
     Prepared { adapter, hooks }: Prepared,
+    image: Option<ImageRun>,
     store: Store,
     started: String,
     options: &Options,
@@ -368,6 +374,10 @@ async fn carry_out(
     let tripwire = plan.faults.traps_files().then(|| Arc::new(Tripwire::new(fired)));
     let around =
         blueprint(&plan, &adapter, &store, options)?.map(|around| around.with_tripwire(tripwire.clone()));
+    let around = match (around, &image) {
+        (Some(around), Some(image)) => Some(images::place(image, around).await?),
+        (around, _) => around,
+    };
     let on = plan.scenario.cluster.on;
     if let Some(around) = &around {
         // Whatever is made from here on carries this name.
@@ -384,7 +394,8 @@ async fn carry_out(
         return conclude(plan, store, Record { interrupted: true, program, ..Record::default() }, &progress)
             .await;
     };
-    let mut trial = Trial { hooks, tripwire, ..trial(plan, adapter, defendant, &store, started, options) };
+    let mut trial =
+        Trial { hooks, tripwire, image, ..trial(plan, adapter, defendant, &store, started, options) };
     trial.hooks.stored_in(&store);
     if let Some(log) = trial.hooks.client_log() {
         trial.logs.push(log.get_or_init(|| store.file("clients.log")).clone());

@@ -272,8 +272,10 @@ impl Blueprint {
         };
         let mut folders = Vec::new();
         for name in &self.names {
-            let backing =
-                self.site.as_ref().map_or_else(|| self.store.data(name), |site| site.directory().join(&**name));
+            let backing = self
+                .site
+                .as_ref()
+                .map_or_else(|| self.store.data(name), |site| site.directory().join(&**name));
             std::fs::create_dir_all(&backing)
                 .with_context(|| format!("cannot create the directory {}", backing.display()))?;
             let mut folder = Folder { backing, mount: None, agent: agent.clone() };

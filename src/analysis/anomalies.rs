@@ -1,13 +1,13 @@
 //! The names that the anomalies of a test can have, so that a misspelt one can be refused.
 
-use super::restarts;
+use super::{durability, restarts};
 use crate::scenario::Test;
 use checkers::transactions::PHENOMENA;
 
 /// Those of the built-in checkers, apart from the phenomena of transactions and those that are named
 /// after their checker.
 const BUILT_IN: &str = "aborted-read acquired-twice another-echo applied-went-back chosen-not-durable commit-went-back \
-    diverged does-not-restart duplicate duplicate-id duplicated failed-write-read \
+    crashes-after-restart diverged does-not-restart does-not-serve duplicate duplicate-id duplicated failed-write-read \
     future-read garbage-read held-by-two log-finding lost lost-unacknowledged \
     lost-write negative-value nil-balance not-linearizable not-sequential out-of-bounds \
     out-of-order passed-by prefixes-differ promise-went-back send-went-back sessions-differ \
@@ -22,7 +22,11 @@ pub(crate) fn names(test: &Test) -> Option<Vec<&str>> {
         return None;
     }
     let mut all = checkers.names();
-    all.extend([restarts::NAME, "invariants"].into_iter().chain(BUILT_IN.split(' ')));
+    all.extend(
+        [restarts::NAME, restarts::FIRST_START, durability::NAME, "invariants"]
+            .into_iter()
+            .chain(BUILT_IN.split(' ')),
+    );
     all.extend(PHENOMENA.iter().map(|phenomenon| phenomenon.name));
     Some(all)
 }

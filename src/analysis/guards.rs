@@ -105,14 +105,7 @@ pub(super) fn tripped(evidence: &Evidence<'_>, of_test: Vec<Guard>) -> Vec<Guard
         // What was not reached cannot be demanded.
         return vec![Guard::new(StoppedEarly, "the run was ended early, at the first violation")];
     }
-    let mut all: Vec<Guard> = record.troubles.iter().map(|trouble| Guard::new(Trouble, trouble)).collect();
-    all.extend(of_test);
-    if record.journal_failed {
-        all.push(Guard::new(JournalFailed, "the history could not be written to its end: is the disk full?"));
-    }
-    if record.interrupted {
-        all.push(Guard::new(Interrupted, "the run was interrupted"));
-    }
+    let mut all = of_record(record, of_test);
     for f in record.all_faults().into_iter().filter(|f| f.unhealed) {
         let message = format!("`{}` ({}) could not be healed: {}", f.fault, f.on, f.healed.what);
         all.push(Guard::new(FaultUnhealed, message).of_fault(f.kind));
@@ -132,6 +125,20 @@ pub(super) fn tripped(evidence: &Evidence<'_>, of_test: Vec<Guard>) -> Vec<Guard
         all.extend(evidence.left_out.iter().map(|why| Guard::new(StepLeftOut, why)));
     }
     all.extend(unseen);
+    all
+}
+
+/// The guards that say that a run did not end as planned, around `of_test`.
+pub(super) fn of_record(record: &Record, of_test: Vec<Guard>) -> Vec<Guard> {
+    use GuardKind::*;
+    let mut all: Vec<Guard> = record.troubles.iter().map(|trouble| Guard::new(Trouble, trouble)).collect();
+    all.extend(of_test);
+    if record.journal_failed {
+        all.push(Guard::new(JournalFailed, "the history could not be written to its end: is the disk full?"));
+    }
+    if record.interrupted {
+        all.push(Guard::new(Interrupted, "the run was interrupted"));
+    }
     all
 }
 

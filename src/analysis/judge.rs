@@ -16,7 +16,11 @@ use crate::{
     },
     exit,
     operations::anchor::Anchored,
-    runner::{executed, journal::Book, record::Record},
+    runner::{
+        executed,
+        journal::{self, Book},
+        record::Record,
+    },
     scenario::{
         BoundsSection,
         claims::{self, EVENTUAL},
@@ -382,6 +386,18 @@ pub(crate) fn check_stored(
         coverage,
         performance: figures.performance.finish(),
     })
+}
+
+/// Lets the test's checker program see a history that is not stored.
+pub(crate) fn check_by_program(
+    command: &[String],
+    history: &History,
+    scratch: &hosts::store::Store,
+    bounds: &BoundsSection,
+) -> Result<Verdict> {
+    scratch.write("history.jsonl", journal::bytes(history)?)?;
+    let file = scratch.file("history.jsonl");
+    Ok(Program { command, history: &file, limit: bounds.check.0 }.check(history, &Budget::unlimited()))
 }
 
 /// Whether there were logs to look through. A cluster that was not started by the tester keeps its

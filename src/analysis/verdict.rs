@@ -3,7 +3,7 @@
 
 use super::{
     coverage::Coverage,
-    declared_guards,
+    declared_guards, durability,
     guards::{self, Evidence, Guard},
     judge, objectives, restarts, triggers,
 };
@@ -39,6 +39,17 @@ pub(crate) fn assess(
     }
     verdicts.extend(record.inside.clone());
     verdicts.extend(restarts::verdict(&record.failed_restarts));
+    if plan.scenario.recover_from.is_some() {
+        if verdicts.iter().all(|verdict| verdict.validity == Validity::Valid) {
+            verdicts.extend(durability::verdict(
+                operations,
+                record.load_end_ns,
+                plan.scenario.client_nodes().len(),
+            ));
+        }
+        // Such a run has no load of its own, and makes it a trouble if it cannot read or write.
+        return Ok(Assessment { verdicts, guards: guards::of_record(record, vec![]) });
+    }
     let declared = plan.scenario.own_operations().map(|all| declared_guards::untested(all, operations));
     let of_test = declared.into_iter().flatten().chain(triggers::unfired(plan, record)).collect();
     let guards = guards::tripped(

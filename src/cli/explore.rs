@@ -19,7 +19,7 @@ use crate::{
     exit,
     explore::{
         Settings, Subject, explore, report,
-        summary::{FINDINGS, Summary},
+        summary::{FINDINGS, Phase, Summary},
     },
     lab::{Lab, RealLab},
     scenario::{Test, plan::RunPlan},
@@ -31,6 +31,7 @@ use crate::{
 };
 use anyhow::{Result, anyhow};
 use hosts::store::Store;
+use nemesis::FaultKind;
 use serde_json::json;
 use std::{
     fs,
@@ -59,6 +60,12 @@ pub(super) struct Args {
     /// The kinds of faults [default: those that the system claims to tolerate]
     #[arg(long, value_name = "KIND,…", value_delimiter = ',', help_heading = heading::LOAD)]
     faults: Vec<String>,
+    /// The phases to run after the baseline [default: all]. Without --budget, crash-images alone ends after a minute, or when it has covered every point
+    #[arg(long, value_name = "PHASE,…", value_delimiter = ',', help_heading = heading::RUNS)]
+    phases: Vec<Phase>,
+    /// Count a failure to recover from a crash during the first start as a violation
+    #[arg(long, help_heading = heading::CHECKING)]
+    fail_on_first_start: bool,
     /// Anomalies or checkers whose violations are known, and are not reported
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', help_heading = heading::CHECKING)]
     ignore: Vec<String>,
@@ -74,7 +81,7 @@ pub(super) struct Args {
 
 pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     let pods = args.campaign.pods.take(&mut args.system.hosts.kubernetes).or_arguments()?;
-    let (common, budget, shard) = (&args.common, args.budget.budget, args.campaign.shard);
+    let (common, budget, shard) = (&args.common, args.budget.get(), args.campaign.shard);
     let (root, json) = (args.output.store.get(), args.output.format.json);
     let load = |workload: Option<&str>| {
         let common = CommonFlags { workload: Vec::from_iter(workload.map(str::to_owned)), ..common.clone() };
@@ -86,8 +93,13 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         Some(_) => Pods::admit(on).or_arguments()?,
         None => gain_privileges(on)?,
     }
-    let subject =
-        Subject::new(&load, common.test.is_some(), &common.workload, &args.faults).or_arguments()?;
+    let subject = Subject::new(&load, common.test.is_some(), &common.workload, &args.faults, &args.phases)
+        .or_arguments()?;
+    if args.fail_on_first_start && subject.image_models().iter().all(|model| model.fault() != FaultKind::Kill)
+    {
+        return Err(anyhow!("`--fail-on-first-start` needs the phase `crash-images` and the fault `kill`"))
+            .or_arguments();
+    }
     if let Some(why) = subject.test().shares_nodes().filter(|_| args.campaign.jobs.get() > 1) {
         return Err(anyhow!("`--jobs` must be 1: {why}")).or_arguments();
     }
@@ -97,17 +109,23 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         let hint = did_you_mean(name, &known);
         return Err(anyhow!("`--ignore {name}` names no anomaly and no checker{hint}")).or_arguments();
     }
-    let settings = Settings {
+    let mut settings = Settings {
         budget: budget.0,
         seed: args.seed.seed.or(subject.test().seed).unwrap_or_else(fresh_seed),
         jobs: args.campaign.jobs.get(),
         shard: shard.map_or((0, 1), |shard| (shard.number - 1, shard.of)),
         ignore: args.ignore.clone(),
         fail_fast: args.campaign.fail_fast,
+        fail_on_first_start: args.fail_on_first_start,
+        has_default_budget: args.budget.budget.is_none(),
+        directory: PathBuf::new(),
     };
     let tests = [Test { name: subject.name.clone(), ..subject.as_given().clone() }];
     let campaign = |shards| {
-        let flags = format!("{} {:?} {:?} {:?}", budget, common.workload, args.faults, args.ignore);
+        let mut flags = format!("{} {:?} {:?} {:?}", budget, common.workload, args.faults, args.ignore);
+        if !args.phases.is_empty() || args.fail_on_first_start {
+            flags += &format!(" {:?} {}", args.phases, args.fail_on_first_start);
+        }
         Campaign::new(Kind::Explore, shards, &tests, &(settings.seed..=settings.seed), &flags)
     };
     let prepare = |pods: Pods| {
@@ -139,6 +157,7 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     let slug = Test { name: format!("{}-explore", subject.name), ..Test::default() }.slug();
     let store = Store::create(root, &slug, &folder_name(&time_of_day()))?;
     fs::rename(store.file("nodes"), store.file(FINDINGS))?;
+    settings.directory = store.folder().to_owned();
     let lab = RealLab::open(runner(&runtime, Options::new(store.file("runs"))?), settings.budget);
     lab.say(&format!("exploring {} for {} with seed {}", subject.name, budget, settings.seed));
     lab.say(&format!("results so far: {}", store.file("report.html").display()));
@@ -173,6 +192,7 @@ fn describe(subject: &Subject, settings: &Settings, output: &OutputFlags) -> Res
     let Settings { seed, jobs, shard: (shard, shards), ignore, fail_fast, .. } = settings;
     let plan = RunPlan::new(subject.as_given(), *seed).or_arguments()?;
     let (workloads, faults, skipped) = subject.scope();
+    let images: Vec<&str> = subject.image_models().iter().map(|model| model.fault().name()).collect();
     let (budget, shard) = (nemesis::Span(settings.budget), format!("{}/{shards}", shard + 1));
     let lines = [
         ("explore", format!("{} (seed {seed}), for {budget} with --jobs {jobs}", subject.name)),
@@ -183,13 +203,14 @@ fn describe(subject: &Subject, settings: &Settings, output: &OutputFlags) -> Res
         ),
         ("workloads", workloads.join(", ")),
         ("faults", if faults.is_empty() { "none".to_owned() } else { faults.join(", ") }),
+        ("images", images.join(", ")),
         ("ignored", ignore.join(", ")),
     ];
     let not_tried = skipped.iter().map(|it| ("not tried", format!("{}: {}", it.what, it.why)));
     let warnings = plan.warnings().into_iter().map(|warning| ("warning", warning));
     let fields = json!({
         "name": subject.name, "seed": seed, "budget": budget, "jobs": jobs, "shard": shard, "fail_fast": fail_fast,
-        "workloads": workloads, "faults": faults, "ignore": ignore, "not_tried": skipped,
+        "workloads": workloads, "faults": faults, "crash_images": images, "ignore": ignore, "not_tried": skipped,
     });
     dry_run::print(&plan, output, &dry_run::lines(lines.into_iter().chain(not_tried).chain(warnings)), fields)
 }
@@ -212,16 +233,17 @@ fn entry(summary: &Summary, store: &Store) -> RunSummary {
 }
 
 fn write(summary: &Summary, store: &Store, root: &Path) -> Result<()> {
-    let current: Vec<PathBuf> =
-        summary.findings.iter().map(|finding| store.file(&finding.test_file)).collect();
-    for (file, finding) in current.iter().zip(&summary.findings) {
-        fs::write(file, &finding.test)?;
+    let files =
+        summary.findings.iter().chain(&summary.first_start_findings).flat_map(|finding| finding.files());
+    let mut current = Vec::new();
+    for (file, text) in files {
+        fs::write(current.push_mut(store.file(file)), text)?;
     }
-    // Findings that turned out to be the same have been merged.
-    for entry in
-        fs::read_dir(store.file(FINDINGS))?.flatten().filter(|entry| !current.contains(&entry.path()))
-    {
-        fs::remove_file(entry.path())?;
+    // Findings that turned out to be the same have been merged. The directories are images.
+    for entry in fs::read_dir(store.file(FINDINGS))?.flatten().map(|entry| entry.path()) {
+        if entry.is_file() && !current.contains(&entry) {
+            fs::remove_file(entry)?;
+        }
     }
     store.write("explore.json", serde_json::to_vec_pretty(summary)?)?;
     store.write("report.html", report::page(summary))?;

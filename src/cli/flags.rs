@@ -56,9 +56,15 @@ impl JobsFlag {
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct BudgetFlag {
-    /// How long to search, shrink and confirm
-    #[arg(long, default_value = "15m", value_name = "TIME", value_parser = super::budget, help_heading = heading::RUNS)]
-    pub(super) budget: Span,
+    /// How long to search, shrink and confirm [default: 15m]
+    #[arg(long, value_name = "TIME", value_parser = super::budget, help_heading = heading::RUNS)]
+    pub(super) budget: Option<Span>,
+}
+
+impl BudgetFlag {
+    pub(super) fn get(&self) -> Span {
+        self.budget.unwrap_or(Span::ms(15 * 60_000))
+    }
 }
 
 /// How the runs of `run` and `explore` are spread, and when they end.

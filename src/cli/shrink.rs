@@ -66,7 +66,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     gain_privileges(test.cluster.on)?;
     let runtime = runtime()?;
     let store = args.store.store.clone().unwrap_or_else(|| folder.join("shrink"));
-    let budget = args.budget.budget.0;
+    let budget = args.budget.get().0;
     let lab = RealLab::open(runner(&runtime, Options::new(store)?), budget);
     lab.say(&format!("shrinking {}: {}", sighting.symptom, sighting.headline));
     for _ in 0..REPEATS {

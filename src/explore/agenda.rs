@@ -80,6 +80,7 @@ impl<'a> Agenda<'a> {
         let (skip, step) = self.settings.shard;
         self.probes = probes::list(&self.terrain(self.subject.test()))
             .into_iter()
+            .filter(|_| self.subject.runs(Phase::Probe))
             .enumerate()
             .skip(skip)
             .step_by(step)
@@ -117,7 +118,8 @@ impl<'a> Agenda<'a> {
             }
         }
         // If every pattern repeats a known finding, those are run too.
-        let novelty = [true, false].into_iter().filter(|_| left > swarm::SHORTEST);
+        let novelty =
+            [true, false].into_iter().filter(|_| left > swarm::SHORTEST && self.subject.runs(Phase::Swarm));
         let found = novelty.flat_map(|novel| [novel; TURNS]).find_map(|novel| self.swarm(novel, fits));
         found.map(|experiment| (Phase::Swarm, experiment))
     }
@@ -167,17 +169,18 @@ impl<'a> Agenda<'a> {
             .iter()
             .enumerate()
             .filter(|(_, (name, _))| self.log.runs.iter().all(|run| run.what != *name));
-        let patterns = patterns.filter(|_| finished).map(|(turn, (name, _))| {
-            let rng = &mut stream(0, name);
-            let applies =
-                (0..DRAWS).any(|_| swarm::draw(self.terrain(self.subject.test()), turn, rng).is_some());
-            let why = match applies {
-                true if self.swarm_turn > TURNS as u64 => "it did not fit, or would repeat a finding",
-                true => pending,
-                false => "it needs several nodes, a leader or faults that this test lacks",
-            };
-            Skipped::new(format!("swarm: {name}"), why)
-        });
+        let patterns =
+            patterns.filter(|_| finished && self.subject.runs(Phase::Swarm)).map(|(turn, (name, _))| {
+                let rng = &mut stream(0, name);
+                let applies =
+                    (0..DRAWS).any(|_| swarm::draw(self.terrain(self.subject.test()), turn, rng).is_some());
+                let why = match applies {
+                    true if self.swarm_turn > TURNS as u64 => "it did not fit, or would repeat a finding",
+                    true => pending,
+                    false => "it needs several nodes, a leader or faults that this test lacks",
+                };
+                Skipped::new(format!("swarm: {name}"), why)
+            });
         self.skipped.iter().cloned().chain(workloads).chain(own).chain(probes).chain(patterns).collect()
     }
 }

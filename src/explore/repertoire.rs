@@ -1,7 +1,7 @@
 //! The faults that a campaign may inject: those that the system claims to tolerate, and that can be
 //! injected here.
 
-use super::summary::Skipped;
+use super::{images::Model, summary::Skipped};
 use crate::{
     diagnostic::did_you_mean,
     scenario::{Test, system::RunContext},
@@ -27,12 +27,19 @@ pub(super) struct Repertoire {
     pub(super) kinds: BTreeSet<AnyKind>,
     /// Whether faults can be triggered at crash points.
     pub(super) crash_points: bool,
+    /// The crashes of which images can be taken, or why there are none.
+    pub(super) images: Result<Vec<Model>, String>,
     able: Set<Capability>,
 }
 
 impl Repertoire {
-    /// The repertoire, and what is left out of it. A kind that is `asked` for must be possible.
-    pub(super) fn new(test: &Test, asked: &[String]) -> Result<(Repertoire, Vec<Skipped>), String> {
+    /// The repertoire, and what is left out of it. A kind that is `asked` for must be possible, live or
+    /// `with_images`.
+    pub(super) fn new(
+        test: &Test,
+        asked: &[String],
+        with_images: bool,
+    ) -> Result<(Repertoire, Vec<Skipped>), String> {
         let (system, own) = (test.system.definition(), test.faults(&RunContext::default())?);
         let own: Vec<&str> = own.own().map(|fault| &*fault.name).collect();
         let known: Vec<&str> =
@@ -50,11 +57,17 @@ impl Repertoire {
                 did_you_mean(name, &known)
             ));
         }
+        let images = image_models(test, &wanted);
+        let is_imaged =
+            |kind: &AnyKind| with_images && images.iter().flatten().any(|model| *kind == model.fault());
         let (mut kinds, mut skipped) = (BTreeSet::new(), Vec::new());
         for kind in wanted.iter().cloned().map(AnyKind::from) {
             let lasting = || test.not_explored(&kind, !asked.is_empty()).map(str::to_owned);
             match kind.built_in().and_then(|kind| obstacle(kind, test)).or_else(lasting) {
                 None => drop(kinds.insert(kind)),
+                Some(why) if is_imaged(&kind) => {
+                    skipped.push(Skipped::new(format!("{kind} of running nodes"), why))
+                }
                 Some(why) if asked.is_empty() => skipped.push(Skipped::new(kind, why)),
                 Some(why) => return Err(format!("`{kind}` cannot be explored: {why}")),
             }
@@ -71,7 +84,7 @@ impl Repertoire {
         let traps = doctor::traps_files(test.cluster.on);
         skipped.extend(traps.as_ref().err().filter(|_| crashes).map(|why| Skipped::new("crash points", why)));
         let able = doctor::test_abilities(test);
-        Ok((Repertoire { kinds, crash_points: crashes && traps.is_ok(), able }, skipped))
+        Ok((Repertoire { kinds, crash_points: crashes && traps.is_ok(), images, able }, skipped))
     }
 
     pub(super) fn has(&self, kind: FaultKind) -> bool {
@@ -83,6 +96,26 @@ impl Repertoire {
             && plan.needs().iter().all(|need| self.able.contains(need) || *need == Capability::Promote)
             && (self.crash_points || !plan.traps_files())
             && (self.has(FaultKind::Slow) || plan.links == LinkShape::default())
+    }
+}
+
+/// The crashes among the `wanted` faults that the system claims to tolerate. Images need no privileges.
+fn image_models(test: &Test, wanted: &[String]) -> Result<Vec<Model>, String> {
+    test.image_obstacle().map_or_else(|| doctor::traps_files(test.cluster.on), |why| Err(why.to_owned()))?;
+    let is_wanted = |kind: FaultKind| {
+        wanted.iter().any(|name| name == kind.name())
+            && test.system.definition().tolerates(kind, test).is_ok()
+    };
+    // A real power failure tears writes.
+    let is_imaged = |model: &Model| {
+        is_wanted(model.fault()) || *model == Model::TornWrite && is_wanted(FaultKind::PowerFailure)
+    };
+    let models: Vec<Model> = Model::ALL.into_iter().filter(is_imaged).collect();
+    match models.is_empty() {
+        true => {
+            Err("neither kill nor power-failure is among the faults; see `tolerates` and --faults".to_owned())
+        }
+        false => Ok(models),
     }
 }
 

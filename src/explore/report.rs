@@ -30,16 +30,30 @@ pub(crate) fn headline(s: &Summary) -> String {
         (false, true) => "",
     };
     let (runs, time) = (count(s.log.runs.len(), "run"), minutes(Duration::from_secs(s.seconds)));
+    let images = s.crash_images.iter().filter(|it| it.images > 0);
+    let runs =
+        images.fold(runs, |runs, it| format!("{runs} and {}", count(it.images as usize, "crash image")));
+    let lesser = match s.first_start_findings.len() {
+        0 => String::new(),
+        n => format!(
+            " Also {} about a crash during the first start, which the verdict leaves out.",
+            count(n, "lesser finding")
+        ),
+    };
     let reason = s.reason.as_ref().map(|why| format!(" No verdict: {why}.")).unwrap_or_default();
     format!(
-        "{found} in {runs} against {} ({time} of a budget of {}, seed {}{state}).{reason}",
+        "{found} in {runs} against {} ({time} of a budget of {}, seed {}{state}).{reason}{lesser}",
         s.system, s.budget, s.seed
     )
 }
 
 /// What a finding needs, and how reliable that is.
 fn facts(f: &Reported) -> Vec<String> {
-    let faults = if f.faults.is_empty() { "no faults".to_owned() } else { f.faults.join("; ") };
+    let faults = if f.faults.is_empty() {
+        "no faults".to_owned()
+    } else {
+        f.faults.join(if f.image.is_some() { ", then " } else { "; " })
+    };
     let also: Vec<String> = f.also.iter().map(ToString::to_string).collect();
     let mut facts = vec![format!(
         "{} with the workload {} on {}: {faults}.",
@@ -53,9 +67,10 @@ fn facts(f: &Reported) -> Vec<String> {
     facts.push(format!(
         "First seen after {}, and in {} of the search.{}",
         minutes(Duration::from_secs(f.found_after_seconds)),
-        count(f.occurrences as usize, "run"),
+        count(f.occurrences as usize, if f.image.is_some() { "image" } else { "run" }),
         rate.unwrap_or_default()
     ));
+    facts.extend(f.image.iter().flat_map(|image| image.facts()));
     facts.extend((!also.is_empty()).then(|| format!("Also seen: {}.", also.join(", "))));
     facts.extend(f.caveats.iter().map(ToString::to_string));
     facts
@@ -105,11 +120,18 @@ fn notes(s: &Summary) -> Vec<String> {
         .ignored
         .iter()
         .map(|(name, runs)| format!("Ignored: {name}, in {}.", count(*runs as usize, "run")));
-    points
-        .into_iter()
+    (s.crash_images.iter().flat_map(|images| images.notes()))
+        .chain(points)
         .chain(ignored)
         .chain(s.log.warnings.iter().map(|warning| format!("Warning: {warning}.")))
         .collect()
+}
+
+fn all_findings(s: &Summary) -> impl Iterator<Item = (&'static str, &Reported)> {
+    s.findings
+        .iter()
+        .map(|f| ("Finding", f))
+        .chain(s.first_start_findings.iter().map(|f| ("Lesser finding", f)))
 }
 
 /// For the terminal. `command` gives the command that runs a finding's test file.
@@ -119,12 +141,18 @@ pub(crate) fn text(s: &Summary, folder: &Path, command: &dyn Fn(&Path) -> String
     for (title, Table { header, rows, numbers }) in tables(s) {
         out += &format!("\n{title}\n\n{}", fitted(&header, &rows, numbers, WIDTH));
     }
-    for f in &s.findings {
-        out += &format!("\nFinding {}: {}\n\n", f.id, f.sighting.title);
+    for (kind, f) in all_findings(s) {
+        out += &format!("\n{kind} {}: {}\n\n", f.id, f.sighting.title);
         for fact in [f.sighting.headline.clone()].into_iter().chain(facts(f)) {
             out += &paragraph(&fact, "  ", "  ");
         }
-        out += &format!("  {}\n", command(&folder.join(&f.test_file)));
+        if let Some(image) = &f.image {
+            let (message, log) = image.detail.split_once('\n').unwrap_or((&image.detail, ""));
+            out += &paragraph(message, "  ", "  ");
+            let last: Vec<&str> = log.lines().rev().take(2).collect();
+            last.iter().rev().for_each(|line| out += &paragraph(line.trim(), "    ", "    "));
+        }
+        f.files().for_each(|(file, _)| out += &format!("  {}\n", command(&folder.join(file))));
     }
     out + &format!("\n{} {}: {}\n", word(s.valid), s.name, folder.join("report.html").display())
 }
@@ -132,8 +160,9 @@ pub(crate) fn text(s: &Summary, folder: &Path, command: &dyn Fn(&Path) -> String
 pub(crate) fn page(s: &Summary) -> String {
     let header = html! { p.summary { (headline(s)) } @for note in notes(s) { p { (note) } } };
     let main = html! {
-        @for f in &s.findings { (finding(f)) }
+        @for (kind, f) in all_findings(s) { (finding(kind, f)) }
         @for (title, rows) in tables(s) { section { h2 { (title) } (table(&rows)) } }
+        @if let Some(images) = &s.crash_images { (images.coverage()) }
         details {
             summary { "All runs of the search" }
             table.rows {
@@ -154,15 +183,22 @@ pub(crate) fn page(s: &Summary) -> String {
     shell(word(s.valid), &s.name, &header, &main).into_string()
 }
 
-fn finding(f: &Reported) -> Markup {
+fn finding(kind: &str, f: &Reported) -> Markup {
     html! {
         section {
-            h2 { "Finding " (f.id) ": " (f.sighting.title) }
+            h2 { (kind) " " (f.id) ": " (f.sighting.title) }
             p { (f.sighting.headline) }
             @for fact in facts(f) { p.quiet { (fact) } }
+            @if let Some(image) = &f.image { pre { (image.detail) } (image.sequence()) }
             pre { (f.test) }
             p {
                 a href=(f.test_file) { (f.test_file) }
+                @if let Some(image) = &f.image {
+                    @if let Some(live) = &image.live_test_file { " · " a href=(live) { "live test" } }
+                    " · " a href={ (image.directory) "/" } { "image" }
+                    " · " a href={ (image.directory) "/history.jsonl" } { "operations before the crash" }
+                    " · " a href={ (image.directory) "/calls.txt" } { "calls before the crash" }
+                }
                 @if let Some(run) = link(f.run.as_deref()) { " · " a href=(run) { "report of a failed run" } }
                 @if let Some(first) = link(f.first_run.as_deref()).filter(|_| f.first_run != f.run) {
                     " · " a href=(first) { "the run that found it" }
@@ -190,6 +226,10 @@ pub(crate) fn junit(s: &Summary) -> String {
         let description = format!("{}\n\n{}:\n{}", facts(f).join("\n"), f.test_file, f.test);
         let failure = TestCaseStatus::non_success(NonSuccessKind::Failure);
         add(format!("finding {}: {}", f.id, f.sighting.title), failure, &f.sighting.headline, &description);
+    }
+    for f in &s.first_start_findings {
+        let name = format!("lesser finding {}: {}", f.id, f.sighting.title);
+        add(name, TestCaseStatus::skipped(), &f.sighting.headline, &facts(f).join("\n"));
     }
     if s.valid == Validity::Unknown {
         add("the campaign".to_owned(), TestCaseStatus::non_success(NonSuccessKind::Error), &headline(s), "");

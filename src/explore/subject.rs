@@ -1,6 +1,10 @@
 //! What a campaign explores: a system's workloads and faults, and the settings that the user fixed.
 
-use super::{repertoire::Repertoire, summary::Skipped};
+use super::{
+    images::Model,
+    repertoire::Repertoire,
+    summary::{Phase, Skipped},
+};
 use crate::{
     diagnostic::{Diagnostic, notice},
     scenario::{NemesisSection, ObjectivesSection, Test, TestFile, claims, plan::RunPlan},
@@ -39,6 +43,8 @@ pub(crate) struct Subject {
     pub(super) skipped: Vec<Skipped>,
     /// The workloads and kinds of faults that flags ask for. A pass needs each to have been tested.
     pub(super) demanded: (Vec<String>, Vec<String>),
+    /// Those of `--phases`. Without any, all run.
+    pub(super) phases: Vec<Phase>,
     fixed: Vec<&'static str>,
 }
 
@@ -50,11 +56,17 @@ impl Subject {
         named: bool,
         workloads: &[String],
         faults: &[String],
+        phases: &[Phase],
     ) -> Result<Subject> {
         let file = load(workloads.first().map(String::as_str))?;
         if !file.scenario.matrix.is_empty() {
             bail!("`matrix` is for `run`: explore one system at a time");
         }
+        if file.scenario.recover_from.is_some() {
+            bail!("`recover-from` is for `run`: explore the test without it");
+        }
+        let runs = |phase| phases.is_empty() || phases.contains(&phase);
+        let is_live = runs(Phase::Probe) || runs(Phase::Swarm);
         let name =
             if file.is_users() || named { &file.scenario.name } else { &file.scenario.system.name }.clone();
         let mut tests = vec![without_faults(&file)?];
@@ -62,7 +74,8 @@ impl Subject {
             tests.push(without_faults(&load(Some(workload))?)?);
         }
         let mut skipped = Vec::new();
-        let chosen = !workloads.is_empty() || file.sets("workload") || named && !file.is_users();
+        let is_quick = runs(Phase::CrashImages) && !is_live;
+        let chosen = !workloads.is_empty() || file.sets("workload") || named && !file.is_users() || is_quick;
         for workload in WORKLOADS.into_iter().filter(|_| !chosen && file.scenario.profile().any_workload) {
             let test = match load(Some(workload)).map_err(Into::into).and_then(|file| without_faults(&file)) {
                 Ok(test) if test.workload.name == tests[0].workload.name => continue,
@@ -93,8 +106,30 @@ impl Subject {
                 "`objectives` are not checked: they would not hold under faults that are drawn".to_owned(),
             );
         }
-        let (repertoire, unusable) = Repertoire::new(&tests[0], faults).map_err(anyhow::Error::msg)?;
-        skipped.extend(unusable);
+        let (repertoire, unusable) =
+            Repertoire::new(&tests[0], faults, runs(Phase::CrashImages)).map_err(anyhow::Error::msg)?;
+        skipped.extend(unusable.into_iter().filter(|_| is_live));
+        match &repertoire.images {
+            Err(why) if phases.contains(&Phase::CrashImages) => {
+                bail!("the phase `crash-images` cannot run: {why}")
+            }
+            Err(why) if phases.is_empty() => skipped.push(Skipped::new("crash images", why)),
+            _ => {}
+        }
+        let is_imaged = |name: &&String| {
+            runs(Phase::CrashImages)
+                && repertoire.images.iter().flatten().any(|model| model.fault().name() == *name)
+        };
+        if let Some(name) = faults.iter().find(|name| !is_live && !is_imaged(name)) {
+            bail!("`--faults {name}` needs the phase `probes` or `swarm`");
+        }
+        let left_out =
+            [Phase::CrashImages, Phase::Probe, Phase::Swarm].into_iter().filter(|phase| !runs(*phase));
+        skipped.extend(
+            left_out
+                .map(|phase| Skipped::new(format!("the phase {}", phase.flag_name()), "not among --phases")),
+        );
+        as_written.take_if(|_| !runs(Phase::Probe));
         let is_unwanted = !faults.is_empty() && own_plan.is_some_and(|plan| !repertoire.permits(&plan));
         if as_written.take_if(|_| is_unwanted).is_some() {
             skipped.push(Skipped::new("the test's own plan", "it has faults that are not among --faults"));
@@ -117,6 +152,7 @@ impl Subject {
             repertoire,
             skipped,
             demanded: (tested, faults.to_vec()),
+            phases: phases.to_vec(),
             fixed: VARIED.into_iter().filter(|key| file.sets(key)).collect(),
             name,
         })
@@ -135,7 +171,25 @@ impl Subject {
     /// The names of its workloads and of its kinds of faults, and what is left out.
     pub(crate) fn scope(&self) -> (Vec<&str>, Vec<&str>, &[Skipped]) {
         let workloads = self.workloads.iter().map(|test| test.workload.name.as_str()).collect();
-        (workloads, self.repertoire.kinds.iter().map(|kind| kind.name()).collect(), &self.skipped)
+        (
+            workloads,
+            self.repertoire.kinds.iter().filter(|_| self.is_live()).map(|kind| kind.name()).collect(),
+            &self.skipped,
+        )
+    }
+
+    pub(super) fn runs(&self, phase: Phase) -> bool {
+        self.phases.is_empty() || self.phases.contains(&phase)
+    }
+
+    /// Whether faults are injected into running nodes.
+    pub(super) fn is_live(&self) -> bool {
+        self.runs(Phase::Probe) || self.runs(Phase::Swarm)
+    }
+
+    /// The crashes of which images are checked.
+    pub(crate) fn image_models(&self) -> &[Model] {
+        self.repertoire.images.as_deref().ok().filter(|_| self.runs(Phase::CrashImages)).unwrap_or_default()
     }
 
     /// Whether the user has set this key.

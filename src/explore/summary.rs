@@ -1,6 +1,9 @@
 //! The results of a campaign, as `explore.json` has them.
 
-use super::findings::Finding;
+use super::{
+    findings::Finding,
+    images::{ImageEvidence, ImageSummary},
+};
 use crate::{
     campaign::{Outcome, RunSummary, Sighting, Symptom},
     shrink::{Rate, Shrunk, faults_in_words},
@@ -32,6 +35,9 @@ pub(crate) struct Summary {
     pub(crate) finished: bool,
     pub(crate) interrupted: bool,
     pub(crate) findings: Vec<Reported>,
+    /// Those of crashes before the system first served, which do not decide the verdict.
+    pub(crate) first_start_findings: Vec<Reported>,
+    pub(crate) crash_images: Option<ImageSummary>,
     #[serde(flatten)]
     pub(crate) log: Log,
     pub(crate) tried: Vec<Tried>,
@@ -57,18 +63,26 @@ pub(crate) struct Injected {
     pub(crate) took_effect: u32,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Phase {
     Baseline,
+    CrashImages,
+    #[value(name = "probes", alias = "probe")]
     Probe,
     Swarm,
 }
 
 impl Phase {
+    /// Its name in `--phases`.
+    pub(super) fn flag_name(self) -> &'static str {
+        if self == Phase::Probe { "probes" } else { self.name() }
+    }
+
     pub(crate) fn name(self) -> &'static str {
         match self {
             Phase::Baseline => "baseline",
+            Phase::CrashImages => "crash-images",
             Phase::Probe => "probe",
             Phase::Swarm => "swarm",
         }
@@ -148,6 +162,15 @@ pub(crate) struct Reported {
     /// The latest failed run of `test_file`.
     pub(crate) run: Option<PathBuf>,
     pub(crate) shrink: Option<Shrunk>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) image: Option<ImageEvidence>,
+}
+
+/// The path of a finding's test file, within the campaign's directory.
+pub(super) fn test_file(id: usize, sighting: &Sighting) -> String {
+    let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
+    let slug: String = sighting.symptom.anomaly.chars().take(60).map(plain).collect();
+    format!("{FINDINGS}/{id}-{slug}.yaml")
 }
 
 impl Reported {
@@ -155,8 +178,6 @@ impl Reported {
         let shrunk = finding.shrunk.as_ref();
         let test = shrunk.map_or(&finding.test, |shrunk| &shrunk.test);
         let sighting = shrunk.and_then(|shrunk| shrunk.last.clone()).unwrap_or(finding.sighting.clone());
-        let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-        let slug: String = sighting.symptom.anomaly.chars().take(60).map(plain).collect();
         Reported {
             id: finding.id,
             also: finding.symptoms.iter().filter(|other| **other != sighting.symptom).cloned().collect(),
@@ -171,13 +192,20 @@ impl Reported {
             },
             occurrences: finding.occurrences,
             found_after_seconds: finding.found_after.as_secs(),
-            test_file: format!("{FINDINGS}/{}-{slug}.yaml", finding.id),
+            test_file: test_file(finding.id, &sighting),
             test: finding.file.clone(),
             first_run: finding.run.folder.clone(),
             run: shrunk.and_then(|shrunk| shrunk.run.as_ref()).unwrap_or(&finding.run).folder.clone(),
             shrink: shrunk.cloned(),
+            image: None,
             sighting,
         }
+    }
+
+    /// The paths and the texts of its test files.
+    pub(crate) fn files(&self) -> impl Iterator<Item = (&String, &String)> {
+        let live = self.image.as_ref().and_then(|it| it.live_test_file.as_ref().zip(it.live_test.as_ref()));
+        [(&self.test_file, &self.test)].into_iter().chain(live)
     }
 }
 
@@ -224,6 +252,7 @@ impl Log {
         &self,
         has_faults: bool,
         (workloads, faults): &(Vec<String>, Vec<String>),
+        images: Option<&ImageSummary>,
     ) -> Option<String> {
         let conclusive = || self.runs.iter().filter(|run| run.is_conclusive());
         let unknown: Vec<&Logged> = self
@@ -231,7 +260,10 @@ impl Log {
             .iter()
             .filter(|it| matches!(it.run.outcome, Outcome::Unknown | Outcome::Failed))
             .collect();
-        let took_effect = |kind: &String| self.faults.get(kind).is_some_and(|count| count.took_effect > 0);
+        let took_effect = |kind: &String| {
+            self.faults.get(kind).is_some_and(|count| count.took_effect > 0)
+                || images.is_some_and(|it| it.has_checked(kind))
+        };
         if let Some(last) = unknown.last().filter(|_| unknown.len() > conclusive().count()) {
             Some(format!(
                 "{} of {} runs had no verdict; the last: {}",

@@ -21,7 +21,7 @@ fn subject(test: &str, faults: &[&str]) -> Result<Subject> {
         workload.inspect(|name| file.set_workload(name));
         Ok(file)
     };
-    Subject::new(&load, true, &[], &faults.iter().map(ToString::to_string).collect::<Vec<_>>())
+    Subject::new(&load, true, &[], &faults.iter().map(ToString::to_string).collect::<Vec<_>>(), &[])
 }
 
 fn settings(minutes: u64) -> Settings {
@@ -32,6 +32,9 @@ fn settings(minutes: u64) -> Settings {
         shard: (0, 1),
         ignore: vec![],
         fail_fast: false,
+        fail_on_first_start: false,
+        has_default_budget: false,
+        directory: PathBuf::new(),
     }
 }
 

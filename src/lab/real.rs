@@ -98,6 +98,14 @@ impl Lab for RealLab {
         *self.ctrl_c.borrow()
     }
 
+    fn status(&self, text: &str) {
+        self.spinner.set_message(text.to_owned());
+    }
+
+    fn runner(&self) -> Option<&Runner> {
+        Some(&self.runner)
+    }
+
     fn say(&self, text: &str) {
         self.spinner.suspend(|| errln!("{:>5}  {text}", minutes(self.elapsed())));
     }

@@ -11,17 +11,24 @@ use nemesis::Timeline;
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     origin: u64,
+    /// What it showed then.
+    first: u64,
 }
 
 impl Clock {
     /// A clock that shows zero now.
     pub fn start() -> Self {
-        Clock { origin: time::now() }
+        Clock::start_at(0)
+    }
+
+    /// A clock that continues an earlier history.
+    pub(crate) fn start_at(first: u64) -> Self {
+        Clock { origin: time::now(), first }
     }
 
     /// Nanoseconds since the start. Means nothing outside of the world in which the clock started.
     pub fn now(&self) -> u64 {
-        time::now().saturating_sub(self.origin)
+        time::now().saturating_sub(self.origin) + self.first
     }
 }
 
@@ -31,6 +38,6 @@ impl Timeline for Clock {
         Clock::now(self)
     }
     async fn sleep_until(&self, ns: u64) {
-        time::sleep_until(self.origin + ns).await;
+        time::sleep_until(self.origin + ns.saturating_sub(self.first)).await;
     }
 }

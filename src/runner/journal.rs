@@ -9,7 +9,7 @@
 
 use crate::runner::clock::Clock;
 use anyhow::{Context, Result, bail};
-use checkers::{Event, Header, Kind, Meta, Op, Process, Ret, jsonl};
+use checkers::{Event, Header, History, Kind, Meta, Op, Process, Ret, jsonl};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{
     fs::File,
@@ -150,6 +150,16 @@ impl Journal {
         time
     }
 
+    /// Begins with the events of an earlier history, at their own times.
+    pub(crate) fn resume(&self, earlier: &[Event]) {
+        let mut pending = self.lock();
+        pending.next_index = earlier.last().map_or(0, |last| last.index + 1);
+        match &pending.kept {
+            None => pending.events.extend_from_slice(earlier),
+            Some((kept, _)) => kept.lock().extend_from_slice(earlier),
+        }
+    }
+
     /// The tallies.
     pub fn counts(&self) -> &Counts {
         &self.shared.counts
@@ -188,6 +198,14 @@ impl Journal {
             }
         }
     }
+}
+
+/// A history in memory, as the file that a journal would have written.
+pub(crate) fn bytes(history: &History) -> std::io::Result<Vec<u8>> {
+    let mut out = Vec::new();
+    jsonl::write_header(&mut out, &history.header)?;
+    (0..history.events.len()).try_for_each(|at| jsonl::write_event(&mut out, &history.events.get(at)))?;
+    Ok(out)
 }
 
 /// Adds to the end of a history that is closed what was observed when the run was over, at the time

@@ -16,6 +16,7 @@ use crate::{
 };
 use futures_util::future::join_all;
 use nemesis::{AnyKind, Nemesis, NodeName, NodeState, Receipt, Trigger};
+pub(super) use rules::other_cause;
 use std::{io::ErrorKind, net::TcpListener, time::Duration};
 
 const POLL: Duration = Duration::from_millis(50);
@@ -24,18 +25,31 @@ const STABLE: u64 = 1_000_000_000;
 /// The pause between two starts doubles within these bounds.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(4));
 /// So many starts in a row must fail.
-const STARTS: u32 = 2;
+pub(super) const STARTS: u32 = 2;
 
-/// A node that exits at every start since a crash.
+/// How a node fails to recover.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Failure {
+    /// At every start.
+    Exits,
+    /// It starts, answers, and then exits.
+    Crashes,
+    DoesNotServe,
+}
+
+/// A node that does not recover from a crash.
 #[derive(Clone, Debug)]
 pub struct FailedRestart {
     pub(crate) node: NodeName,
     pub(crate) crash: Receipt<AnyKind>,
     /// The event at which it crashed, if that was triggered.
     pub(crate) when: Option<Trigger>,
+    pub(crate) failure: Failure,
+    /// Whether the system had served before the crash.
+    pub(crate) had_served: bool,
     /// How many starts failed in a row.
     pub(crate) starts: u32,
-    /// How the last one ended.
+    /// How the last one ended, or the clients' error.
     pub(crate) exit: String,
     pub(crate) log: String,
 }
@@ -124,6 +138,8 @@ pub(super) async fn examine(trial: &Trial, clock: Clock, record: &mut Record) {
                 node: node.name.clone(),
                 crash: crash.clone(),
                 when: firing(crash.step).map(|firing| firing.when.clone()),
+                failure: Failure::Exits,
+                had_served: true,
                 starts: failures,
                 exit: how,
                 log,
@@ -141,6 +157,14 @@ pub(super) async fn examine(trial: &Trial, clock: Clock, record: &mut Record) {
     record.troubles.extend(troubles);
 }
 
+/// Also finds connections in TIME_WAIT, if the node did not set `SO_REUSEADDR`. An address of another
+/// host or namespace cannot be tried; there the node's log has to tell.
+pub(super) fn has_port_in_use(node: &Node) -> bool {
+    let in_use =
+        |address| TcpListener::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse);
+    node.ports.values().any(in_use)
+}
+
 async fn is_dead(trial: &Trial, node: &Node) -> bool {
     matches!(trial.defendant.state(&node.name).await, NodeState::Dead(_))
 }
@@ -153,7 +177,7 @@ impl Suspect<'_> {
         let obstacle = match is_dead(trial, self.node).await {
             false => Some("it exited by itself after it had started"),
             true if !self.has_its_peers(trial).await => Some("it may need other nodes, which do not serve"),
-            true => self.ports_in_use().then_some("a port of it is in use"),
+            true => has_port_in_use(self.node).then_some("a port of it is in use"),
         };
         let logged = self.log_length(trial).await;
         let exit = match cluster.start(name).await {
@@ -198,14 +222,6 @@ impl Suspect<'_> {
         let answers = (0..nodes.len()).filter(needed).map(|at| trial.defendant.answers(&nodes[at].name));
         let answers = join_all(answers).await;
         rules::has_its_peers(answers.len(), answers.iter().filter(|answers| **answers).count(), equals)
-    }
-
-    /// Also finds connections in TIME_WAIT, if the node did not set `SO_REUSEADDR`. An address of another
-    /// host or namespace cannot be tried; there the node's log has to tell.
-    fn ports_in_use(&self) -> bool {
-        let in_use =
-            |address| TcpListener::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse);
-        self.node.ports.values().any(in_use)
     }
 
     async fn log_length(&self, trial: &Trial) -> u64 {

@@ -9,7 +9,9 @@
 //! Every phase is bounded, and every way out of it tears the cluster down.
 
 mod aftermath;
+mod from_image;
 mod keys;
+mod recovery;
 mod refusal;
 mod script;
 mod start;
@@ -26,6 +28,7 @@ use crate::{
     runner::{
         client_threads,
         clock::Clock,
+        image::ImageRun,
         journal::{Book, Journal},
         log_times,
         node_watch::NodeWatch,
@@ -85,6 +88,8 @@ pub struct Trial {
     pub(crate) check_convergence: fn(&RunPlan, &Book) -> Option<checkers::Validity>,
     /// Receives the nodes' file system calls, if the plan has a trigger for those.
     pub(crate) tripwire: Option<Arc<nemesis::Tripwire>>,
+    /// The crash image that the nodes start from, in place of the usual phases.
+    pub(crate) image: Option<ImageRun>,
     /// The system.
     pub defendant: Arc<dyn TestedCluster>,
     /// Where the history is kept.
@@ -111,9 +116,10 @@ pub struct Trial {
 /// If the trial ended before the load began. The cluster is torn down all the same.
 pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     let mut record = Record::default();
-    let ended = match refuse_the_impossible(trial) {
-        Ok(()) => caught(phases(trial, progress, &mut record)).await,
-        Err(refused) => Ok(Err(refused)),
+    let ended = match (refuse_the_impossible(trial), &trial.image) {
+        (Ok(()), None) => caught(phases(trial, progress, &mut record)).await,
+        (Ok(()), Some(image)) => caught(from_image::phases(trial, image, progress, &mut record)).await,
+        (Err(refused), _) => Ok(Err(refused)),
     };
     let left = trial.defendant.tear_down().await;
     if let Some(why) = trial.hooks.mistake().await {

@@ -105,6 +105,9 @@ impl TestFile {
         let mut file = TestFile { directory, ..TestFile::of_user(document, registry)? };
         let beside_file = |word: &str| beside(path?.parent()?, word).filter(|path| Path::new(path).is_file());
         file.scenario.locate_check(&beside_file);
+        if let (Some(image), Some(directory)) = (&mut file.scenario.recover_from, &file.directory) {
+            *image = std::path::absolute(directory.join(&image)).unwrap_or_else(|_| image.clone());
+        }
         if file.scenario.name.is_empty() {
             let stem = path.and_then(Path::file_stem).map(|stem| stem.to_string_lossy().into_owned());
             file.scenario.name = stem.unwrap_or_else(|| "test".to_owned());
@@ -301,7 +304,7 @@ impl TestFile {
             s.cluster.nodes = s.cluster.services.len() as u32;
         }
         // Nodes that are not started here are not the tester's to break.
-        if !self.sets("nemesis") && s.system.inspect().ports().is_empty() {
+        if !self.sets("nemesis") && (s.system.inspect().ports().is_empty() || s.recover_from.is_some()) {
             s.nemesis = NemesisSection::Named("none".to_owned());
         }
         s.system.definition().apply_defaults(&mut s, &Given(self));

@@ -27,6 +27,9 @@ pub(crate) struct Test {
     pub(crate) cluster: ClusterSection,
     pub(crate) load: LoadSection,
     pub(crate) nemesis: NemesisSection,
+    /// The directory of a crash image. The run recovers from it, and has no load and no faults.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) recover_from: Option<PathBuf>,
     /// Set only while a file is read or written; see [`Test::has_drawn_plan`].
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) drawn_plan: bool,
@@ -69,6 +72,8 @@ pub(crate) struct Context {
     /// How often each crash point has fired in the runs that share this handle. Without one, a run
     /// counts by itself.
     pub(crate) fired_points: Option<FiredPoints>,
+    /// Where the nodes of `recover-from` live, if a campaign has claimed that place.
+    pub(crate) site: Option<Arc<hosts::images::Site>>,
     /// Whether every client fails over, instead of half of them.
     pub(crate) all_fail_over: bool,
     /// `workload.operations`, compiled.

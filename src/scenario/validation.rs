@@ -69,7 +69,30 @@ impl Test {
         {
             return Some(mistake);
         }
-        self.plan().err()
+        self.recovery_mistake().or_else(|| self.plan().err())
+    }
+
+    /// Why its nodes cannot start from crash images, if so.
+    pub(crate) fn image_obstacle(&self) -> Option<&'static str> {
+        Some(match () {
+            () if self.system.inspect().ports().is_empty() => "the tester does not start the nodes",
+            () if self.cluster.on != Environment::Process => "crash images need `--on process`",
+            () if self.samples_replicas() => "the workload samples replicas, and has no final reads",
+            () => return None,
+        })
+    }
+
+    fn recovery_mistake(&self) -> Option<String> {
+        self.recover_from.as_ref()?;
+        let has_faults =
+            self.plan().is_ok_and(|plan| plan.faults().next().is_some() || plan.links != Default::default());
+        let why = match () {
+            () if has_faults => "the image is the only fault; use `nemesis: none`",
+            () if self.online => "such a run is checked when it has ended; remove `online`",
+            () if !self.objectives.is_none() => "such a run has no load for `objectives`",
+            () => self.image_obstacle()?,
+        };
+        Some(format!("`recover-from` cannot be used here: {why}"))
     }
 
     fn file_system_mistake(&self) -> Option<String> {

@@ -36,7 +36,10 @@ pub(super) struct Entered {
 
 /// What is left to do when a call returns.
 pub(super) enum Effect {
-    Write { file: Opened, len_before: u64 },
+    Write {
+        file: Opened,
+        len_before: u64,
+    },
     Resize(Opened),
     /// A hole is punched or a range is moved.
     Rearrange(Opened),
@@ -81,7 +84,8 @@ impl Entered {
 
     /// The position and the flags of an open file.
     fn description(&self, fd: u64) -> Option<(u64, i32)> {
-        let info = fs::read_to_string(format!("/proc/{}/fdinfo/{}", self.arguments.thread, fd as i32)).ok()?;
+        let info =
+            fs::read_to_string(format!("/proc/{}/fdinfo/{}", self.arguments.thread, fd as i32)).ok()?;
         let field = |name| info.lines().find_map(|line| Some(line.strip_prefix(name)?.trim()));
         Some((field("pos:")?.parse().ok()?, i32::from_str_radix(field("flags:")?, 8).ok()?))
     }
@@ -120,7 +124,8 @@ impl Entered {
         // In a `struct iocb`, the third word has the opcode and the descriptor.
         const WRITES: [u16; 2] = [1, 8];
         let word = |at| self.arguments.word(at);
-        let requests = (0..self.argument(1).min(1 << 16)).map_while(|at| word(word(self.argument(2) + 8 * at)? + 16));
+        let requests =
+            (0..self.argument(1).min(1 << 16)).map_while(|at| word(word(self.argument(2) + 8 * at)? + 16));
         requests.filter(|word| WRITES.contains(&(*word as u16))).map(|word| word >> 32).collect()
     }
 }
@@ -172,7 +177,8 @@ impl State {
     pub(super) fn list(&mut self, call: &Entered) -> Option<usize> {
         let syscall = call.syscall()?;
         let path = files::locate(&call.arguments, syscall.file)?;
-        let Some((watch, name)) = self.nodes.iter().find_map(|(watch, _)| Some((watch, watch.name(&path)?))) else {
+        let Some((watch, name)) = self.nodes.iter().find_map(|(watch, _)| Some((watch, watch.name(&path)?)))
+        else {
             let is_log = |fd| fs::read_link(call.descriptor(fd)).is_ok_and(|log| log == path);
             let is_cache = path.components().any(|part| part.as_os_str() == "__pycache__");
             let is_virtual = ["/dev", "/proc", "/sys"].iter().any(|top| path.starts_with(top));
@@ -187,7 +193,15 @@ impl State {
         let source = syscall.source.and_then(|source| watch.name(&files::locate(&call.arguments, source)?));
         let after: After = watch.tripwire.follow(&watch.node, syscall.class, &name, source.as_deref());
         let (node, file) = (watch.node.clone(), nemesis::masked(&name));
-        self.calls.push(CallRecord { node, call: syscall.class, path: name, source, file, after, bytes: None });
+        self.calls.push(CallRecord {
+            node,
+            call: syscall.class,
+            path: name,
+            source,
+            file,
+            after,
+            bytes: None,
+        });
         Some(self.calls.len() - 1)
     }
 
@@ -202,10 +216,12 @@ impl State {
             return self.begin_sync(call, path).map(Some);
         }
         let Some(path) = path else { return Ok(None) };
-        let rearranges = call.number == libc::SYS_fallocate && call.argument(1) as i32 & !libc::FALLOC_FL_KEEP_SIZE != 0;
+        let rearranges =
+            call.number == libc::SYS_fallocate && call.argument(1) as i32 & !libc::FALLOC_FL_KEEP_SIZE != 0;
         Ok(match syscall.class {
-            Call::Write => self.open(&path)?.map(|file| {
-                Effect::Write { len_before: file.real.metadata().map_or(0, |about| about.len()), file }
+            Call::Write => self.open(&path)?.map(|file| Effect::Write {
+                len_before: file.real.metadata().map_or(0, |about| about.len()),
+                file,
             }),
             Call::Truncate if rearranges => self.open(&path)?.map(Effect::Rearrange),
             Call::Truncate => self.open(&path)?.map(Effect::Resize),
@@ -245,15 +261,23 @@ impl State {
 
     fn begin_other(&mut self, call: &Entered) -> io::Result<Option<Effect>> {
         let unseen = match call.number {
-            libc::SYS_sync | libc::SYS_syncfs => return Ok(Some(Effect::Sync(Synced::Everything, self.positions()))),
-            libc::SYS_io_submit => call.asynchronous_writes().into_iter().map(|fd| call.descriptor(fd)).collect(),
+            libc::SYS_sync | libc::SYS_syncfs => {
+                return Ok(Some(Effect::Sync(Synced::Everything, self.positions())));
+            }
+            libc::SYS_io_submit => {
+                call.asynchronous_writes().into_iter().map(|fd| call.descriptor(fd)).collect()
+            }
             libc::SYS_splice => vec![call.descriptor(call.argument(2))],
-            libc::SYS_mmap if call.argument(2) as i32 & libc::PROT_WRITE != 0 => vec![call.descriptor(call.argument(4))],
+            libc::SYS_mmap if call.argument(2) as i32 & libc::PROT_WRITE != 0 => {
+                vec![call.descriptor(call.argument(4))]
+            }
             libc::SYS_mmap => {
                 self.has_read_only_mappings |= self.resolve(&call.descriptor(call.argument(4)))?.is_some();
                 vec![]
             }
-            libc::SYS_mprotect if self.has_read_only_mappings => call.arguments.mapped(call.argument(0), call.argument(1)),
+            libc::SYS_mprotect if self.has_read_only_mappings => {
+                call.arguments.mapped(call.argument(0), call.argument(1))
+            }
             _ => vec![],
         };
         unseen.iter().try_for_each(|path| self.mark_unseen(path)).map(|()| None)
@@ -287,7 +311,9 @@ impl State {
             Effect::Entries(entries) => {
                 for (node, (_, mirror)) in self.nodes.iter_mut().enumerate() {
                     let own = entries.iter().filter(|entry| entry.0 == node).cloned();
-                    mirror.entries_changed(own.map(|(_, directory, name, path)| (directory, name, path)).collect())?;
+                    mirror.entries_changed(
+                        own.map(|(_, directory, name, path)| (directory, name, path)).collect(),
+                    )?;
                 }
             }
             Effect::Sync(synced, positions) if result == Some(0) => {
@@ -298,7 +324,10 @@ impl State {
                         // A file outside may be on the same file system.
                         Synced::Inodes(inodes) if inodes.is_empty() => mirror.disk.synced_anything(position),
                         Synced::Inodes(inodes) => {
-                            inodes.iter().filter(|it| it.0 == node).for_each(|it| mirror.disk.sync(it.1, position));
+                            inodes
+                                .iter()
+                                .filter(|it| it.0 == node)
+                                .for_each(|it| mirror.disk.sync(it.1, position));
                         }
                     }
                 }

@@ -110,7 +110,8 @@ impl File {
         if self.pending.is_empty() {
             return self.current.clone();
         }
-        let (least, all) = (self.pending.iter().rposition(|it| it.is_durable).map_or(0, |at| at + 1), self.pending.len());
+        let (least, all) =
+            (self.pending.iter().rposition(|it| it.is_durable).map_or(0, |at| at + 1), self.pending.len());
         let (reached, share) = rng.as_mut().map_or((least, 0.0), |rng| {
             let reached = match rng.random_range(0..4) {
                 0 => rng.random_range(least..=all),

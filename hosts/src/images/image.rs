@@ -67,7 +67,8 @@ impl Snapshot {
     /// What a crash at this instant leaves.
     pub fn image(&self, crash: Crash) -> Image {
         let mut image = Image::default();
-        let mut rng = if let Crash::Torn(seed) = crash { Some(ChaCha8Rng::seed_from_u64(seed)) } else { None };
+        let mut rng =
+            if let Crash::Torn(seed) = crash { Some(ChaCha8Rng::seed_from_u64(seed)) } else { None };
         for (node, disk) in &self.0 {
             let (mut disk, mut rng) = (disk.clone(), rng.as_mut().map(|rng| rng as &mut dyn Rng));
             if crash != Crash::Kill {

@@ -240,7 +240,11 @@ fn next_data(file: &fs::File, at: u64, len: u64) -> Option<Range<u64>> {
 }
 
 /// Reads the pages that overlap a range of bytes.
-fn read_pages(file: &fs::File, bytes: Range<u64>, each: &mut dyn FnMut(u64, &content::Bytes)) -> io::Result<()> {
+fn read_pages(
+    file: &fs::File,
+    bytes: Range<u64>,
+    each: &mut dyn FnMut(u64, &content::Bytes),
+) -> io::Result<()> {
     const BATCH: u64 = 64;
     let end = if bytes.is_empty() { 0 } else { bytes.end.div_ceil(PAGE) };
     for first in (bytes.start / PAGE..end).step_by(BATCH as usize) {

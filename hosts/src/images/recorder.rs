@@ -188,6 +188,8 @@ impl State {
                 }
             }
         }
-        Ok(Snapshot(self.nodes.iter().map(|(watch, mirror)| (watch.node.clone(), mirror.disk.clone())).collect()))
+        Ok(Snapshot(
+            self.nodes.iter().map(|(watch, mirror)| (watch.node.clone(), mirror.disk.clone())).collect(),
+        ))
     }
 }

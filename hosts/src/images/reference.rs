@@ -17,8 +17,12 @@ use std::{
 const PAGES: usize = 3;
 
 fn bytes(content: &Content) -> Vec<u8> {
-    let mut all: Vec<u8> = (0..=PAGES as u64).map(|index| &content.page(index)[..]).collect::<Vec<_>>().concat();
-    assert!(all[content.len() as usize..] == vec![0; all.len() - content.len() as usize], "data beyond the end");
+    let mut all: Vec<u8> =
+        (0..=PAGES as u64).map(|index| &content.page(index)[..]).collect::<Vec<_>>().concat();
+    assert!(
+        all[content.len() as usize..] == vec![0; all.len() - content.len() as usize],
+        "data beyond the end"
+    );
     all.truncate(content.len() as usize);
     all
 }
@@ -62,7 +66,8 @@ fn a_power_failure_leaves_only_what_the_reference_allows() {
     let (mut torn, mut lost) = (0, 0);
     for seed in 0..150 {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-        let (mut file, mut versions) = (File::default(), Versions { all: vec![Default::default()], oldest: 0 });
+        let (mut file, mut versions) =
+            (File::default(), Versions { all: vec![Default::default()], oldest: 0 });
         let (mut synced, mut is_simple) = (0, true);
         for sequence in 1..=8 {
             let mut now = versions.all.last().unwrap().0.clone();
@@ -167,7 +172,8 @@ fn entries_are_lost_as_each_model_allows() {
                     let mut content = Content::default();
                     content.resize(PAGE);
                     content.set_page(0, Page::new(&[step; PAGE as usize]));
-                    let inode = Some(disk.add(Inode { kind: Kind::File(File::durable(content)), attributes }));
+                    let inode =
+                        Some(disk.add(Inode { kind: Kind::File(File::durable(content)), attributes }));
                     disk.change(vec![Entry { inode, ..entry }]);
                     now.insert(path, step);
                 }
@@ -187,7 +193,10 @@ fn entries_are_lost_as_each_model_allows() {
             for crash in [Crash::PowerFailure, Crash::Torn(rng.random())] {
                 let left = tree(&disk, crash);
                 let within = |tree: &Tree, at: usize| -> Tree {
-                    tree.clone().into_iter().filter(|(path, _)| path.starts_with(&directories[at].0)).collect()
+                    tree.clone()
+                        .into_iter()
+                        .filter(|(path, _)| path.starts_with(&directories[at].0))
+                        .collect()
                 };
                 let is_allowed = match model {
                     FileSystem::DurableEntries => left == now,
@@ -196,7 +205,8 @@ fn entries_are_lost_as_each_model_allows() {
                     FileSystem::Strict => {
                         // Each directory is in one of its states, and no rename is done by half.
                         let files: Vec<&u8> = left.values().filter(|value| **value != 0).collect();
-                        let was = |at| states[floors[at]..].iter().any(|it| within(it, at) == within(&left, at));
+                        let was =
+                            |at| states[floors[at]..].iter().any(|it| within(it, at) == within(&left, at));
                         was(0) && was(1) && BTreeSet::from_iter(&files).len() == files.len()
                     }
                 };

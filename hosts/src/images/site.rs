@@ -24,9 +24,11 @@ impl Site {
     /// Makes `directory`, which must not exist. Ports beyond those given are claimed when they are needed.
     pub fn create(directory: &Path, ports: &[u16]) -> Result<Site> {
         let ports = Mutex::new(ports.iter().map(|port| ports::claim(*port)).collect::<Result<_>>()?);
-        let made = directory.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::create_dir(directory));
+        let made =
+            directory.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::create_dir(directory));
         let made = made.and_then(|()| directory.canonicalize());
-        let directory = made.with_context(|| format!("cannot create the directory {}", directory.display()))?;
+        let directory =
+            made.with_context(|| format!("cannot create the directory {}", directory.display()))?;
         Ok(Site { directory, ports })
     }
 
@@ -53,7 +55,8 @@ impl Site {
     pub fn load(&self, image: &Image) -> Result<()> {
         // The data directories themselves stay: PostgreSQL finds the shared memory of a killed
         // server by their inode numbers, and would otherwise leak a segment for each image.
-        let emptied = fs::read_dir(&self.directory).and_then(|mut all| all.try_for_each(|it| empty(&it?.path())));
+        let emptied =
+            fs::read_dir(&self.directory).and_then(|mut all| all.try_for_each(|it| empty(&it?.path())));
         emptied.with_context(|| format!("cannot empty {}", self.directory.display()))?;
         image.write(&self.directory)
     }

@@ -47,7 +47,8 @@ impl Tracer {
         let nodes = state.lock().nodes.len();
         let work = Tracees { state, nodes, ..Tracees::default() };
         let roots = work.roots.clone();
-        let thread = std::thread::Builder::new().name("recorder".to_owned()).spawn(move || work.serve(&new))?;
+        let thread =
+            std::thread::Builder::new().name("recorder".to_owned()).spawn(move || work.serve(&new))?;
         Ok(Tracer { children: Some(children), thread: Some(thread), roots })
     }
 
@@ -169,7 +170,9 @@ impl Tracees {
         };
         match sys::peek_at(None, may_sleep) {
             Ok(Some((thread, false))) => return stopped(Some(thread)),
-            Ok(Some((thread, true))) if self.threads.contains(&thread) || !self.children.contains(&thread) => {
+            Ok(Some((thread, true)))
+                if self.threads.contains(&thread) || !self.children.contains(&thread) =>
+            {
                 return Some((thread, None));
             }
             Ok(None) if self.roots.lock().len() >= self.nodes => return None,
@@ -177,12 +180,14 @@ impl Tracees {
         }
         // A first process that has ended hides other events until it is reaped, which may have happened
         // before it was noticed here.
-        let has_ended = |thread: &i32| !matches!(sys::peek_at(Some(*thread), false), Ok(None | Some((_, false))));
+        let has_ended =
+            |thread: &i32| !matches!(sys::peek_at(Some(*thread), false), Ok(None | Some((_, false))));
         stopped(None).or_else(|| Some((self.threads.iter().copied().find(has_ended)?, None)))
     }
 
     fn handle(&mut self, thread: i32, stop: Option<Stop>) {
-        let at_call = matches!(stop, Some(Stop::Trap | Stop::Syscall)).then(|| sys::syscall_stop(thread)).flatten();
+        let at_call =
+            matches!(stop, Some(Stop::Trap | Stop::Syscall)).then(|| sys::syscall_stop(thread)).flatten();
         if let Some(running) = self.running.remove(&thread) {
             let result = if let Some(SyscallStop::Exit(result)) = at_call { Some(result) } else { None };
             self.returned(running, result);

@@ -46,7 +46,9 @@ pub(super) fn of(
         _ if verdict.checker == "node-invariants" => format!("Node invariant violated ({name})"),
         (_, "not-linearizable") => "Linearizability violation".to_owned(),
         (_, "lost" | "unexpected" | "duplicated") => capitalised(&format!("{name} element")),
-        (_, "does-not-restart") => "Unrecoverable crash".to_owned(),
+        (_, "does-not-restart" | "does-not-serve" | "crashes-after-restart") => {
+            "Unrecoverable crash".to_owned()
+        }
         (_, "log-finding") => "Error in a node's log".to_owned(),
         _ if name == verdict.checker && !name.ends_with("fork") => format!("Violation of {name}"),
         _ => capitalised(&name.replace('-', " ")),
@@ -60,7 +62,8 @@ fn capitalised(text: &str) -> String {
 }
 
 pub(super) fn is_acknowledged_write(o: &Operation) -> bool {
-    matches!(o.outcome, OpOutcome::Ok(_)) && matches!(o.op.f(), "add" | "enqueue" | "send")
+    let is_write = matches!(o.op.f(), "add" | "enqueue" | "send") || o.op.class() == Op::WRITING_TXN;
+    matches!(o.outcome, OpOutcome::Ok(_)) && is_write
 }
 
 /// The textbook cycles of two transactions (Berenson et al., *A Critique of ANSI SQL Isolation Levels*).

@@ -37,6 +37,9 @@ test:
     drawn-plan:
       description: "The plan was drawn at random, so a pass needs only one of its faults to take effect. Stored runs of `any` have it."
       type: boolean
+    recover-from:
+      description: The directory of a crash image, relative to this file. The run recovers from it, and has no load and no faults.
+      type: [string, "null"]
     working-directory:
       description: Where a stored test was run from. Its files are looked up there if the current directory has none of them.
       type: [string, "null"]

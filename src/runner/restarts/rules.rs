@@ -63,7 +63,7 @@ pub(super) fn fatal_crash<'a>(
 
 /// What a failed start may be due to, other than the node's data. `how` is how it exited, and
 /// `output` the last lines that it logged.
-pub(super) fn other_cause(how: &str, output: &str) -> Option<&'static str> {
+pub(in crate::runner) fn other_cause(how: &str, output: &str) -> Option<&'static str> {
     const CAUSES: [(&str, &str); 4] = [
         ("trapping its calls may have made one fail with EINTR", r"interrupted system call|\bEINTR\b"),
         ("a port may be in use", r"already in use|addr(ess)? ?in ?use|BindException|(not|to) bind"),

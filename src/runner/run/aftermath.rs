@@ -88,7 +88,7 @@ async fn agreement(trial: &Trial) {
 }
 
 /// Reads everything through every node, with a few connections to each.
-async fn final_reads(shared: &Arc<Shared>, limit: u64) -> usize {
+pub(super) async fn final_reads(shared: &Arc<Shared>, limit: u64) -> usize {
     let connections = if shared.client_programs { 2 } else { 8 };
     let ops = shared.arrivals.final_ops();
     let until = shared.clock.now() + limit;

@@ -20,6 +20,26 @@ pub(crate) async fn start(
     cluster: &Arc<dyn TestedCluster>,
     adapter: &Arc<dyn Adapter>,
 ) -> Result<()> {
+    launch(test, cluster, adapter).await?;
+    initialize(test, cluster, adapter).await?;
+    let Err(why) = all_ready(cluster, adapter, test.bounds.set_up.0).await else { return Ok(()) };
+    let mut listening = Vec::new();
+    for at in test.client_nodes() {
+        let listens = adapter.listens(&cluster.uncut()[at]);
+        listening.push(time::timeout(Duration::from_secs(1), listens).await == Some(Ok(())));
+    }
+    match test.roles_advice().filter(|_| listening.contains(&true) && listening.contains(&false)) {
+        Some(advice) => Err(anyhow!("{why}\n{advice}")),
+        None => Err(anyhow!(why)),
+    }
+}
+
+/// Starts the nodes that do not run.
+pub(super) async fn launch(
+    test: &Test,
+    cluster: &Arc<dyn TestedCluster>,
+    adapter: &Arc<dyn Adapter>,
+) -> Result<()> {
     let (limit, nodes, serving) = (test.bounds.set_up.0, cluster.uncut(), test.client_nodes());
     let starting = Starting { cluster: &**cluster, adapter: &**adapter };
     if test.roles().is_empty() {
@@ -41,6 +61,17 @@ pub(crate) async fn start(
             cluster.start(&node.name).await?;
         }
     }
+    Ok(())
+}
+
+/// Runs the system's `init`, if it has one.
+pub(super) async fn initialize(
+    test: &Test,
+    cluster: &Arc<dyn TestedCluster>,
+    adapter: &Arc<dyn Adapter>,
+) -> Result<()> {
+    let (limit, nodes) = (test.bounds.set_up.0, cluster.uncut());
+    let starting = Starting { cluster: &**cluster, adapter: &**adapter };
     if adapter.initializes() {
         let all = Vec::from_iter(nodes);
         starting.listening(&all, limit).await.map_err(anyhow::Error::msg)?;
@@ -50,16 +81,7 @@ pub(crate) async fn start(
             done.unwrap_or_else(|| Err(format!("it did not end within {limit:?}; see `bounds.set-up`")));
         done.map_err(|why| anyhow!("`init` failed: {why}"))?;
     }
-    let Err(why) = all_ready(cluster, adapter, limit).await else { return Ok(()) };
-    let mut listening = Vec::new();
-    for at in &serving {
-        listening
-            .push(time::timeout(Duration::from_secs(1), adapter.listens(&nodes[*at])).await == Some(Ok(())));
-    }
-    match test.roles_advice().filter(|_| listening.contains(&true) && listening.contains(&false)) {
-        Some(advice) => Err(anyhow!("{why}\n{advice}")),
-        None => Err(anyhow!(why)),
-    }
+    Ok(())
 }
 
 struct Starting<'a> {

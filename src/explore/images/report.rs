@@ -1,0 +1,278 @@
+//! The results of the phase, for `explore.json`, the terminal and the page.
+
+use super::{
+    ImageEvidence, State,
+    coverage::{Counts, Model, Point, Stage},
+};
+use crate::{
+    explore::summary::{Phase, Skipped, Tried},
+    report::{columns::Table, html::table},
+};
+use hosts::FileSystem;
+use maud::{Markup, html};
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+/// How many names a sentence lists.
+const NAMED: usize = 5;
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct ImageSummary {
+    /// Including those that were `identical` to an earlier one, and got its result.
+    pub(crate) images: u32,
+    identical: u32,
+    /// Failures that did not recur when the system was given more time.
+    unconfirmed: u32,
+    recordings: u32,
+    /// The mean for those that passed, apart from first starts.
+    seconds_per_image: Option<f64>,
+    models: Vec<Model>,
+    file_system: FileSystem,
+    unseen_files: BTreeSet<String>,
+    outside_files: Vec<String>,
+    warnings: BTreeSet<String>,
+    points: Vec<Covered>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct Covered {
+    stage: Stage,
+    point: String,
+    #[serde(flatten)]
+    results: Point,
+}
+
+fn total(counts: &Counts) -> u32 {
+    counts.valid + counts.invalid + counts.inconclusive
+}
+
+fn some<S: AsRef<str>>(names: impl IntoIterator<Item = S>) -> String {
+    let all: Vec<String> = names.into_iter().map(|name| name.as_ref().to_owned()).collect();
+    let more = if all.len() > NAMED { format!(" and {} more", all.len() - NAMED) } else { String::new() };
+    all[..all.len().min(NAMED)].join(", ") + &more
+}
+
+/// Whether a point has a verdict under every model that applies to it, or has failed. Torn images are a
+/// sample, and count only if there are no others.
+fn is_covered(stage: Stage, point: &Point, models: &[Model]) -> bool {
+    let applies = |model: &&Model| match model {
+        Model::Kill => true,
+        Model::PowerFailure => stage != Stage::FirstStart,
+        Model::TornWrite => stage != Stage::FirstStart && !models.contains(&Model::PowerFailure),
+    };
+    models.iter().filter(applies).all(|model| point.has_verdict(*model) || point.has_failed(*model))
+}
+
+impl State {
+    fn images(&self) -> u32 {
+        self.coverage.points.values().flat_map(|point| point.images.values()).map(total).sum()
+    }
+
+    pub(super) fn progress(&self) -> String {
+        let points = &self.coverage.points;
+        let checked = points.values().filter(|point| !point.images.is_empty()).count();
+        let failing = points.values().filter(|point| point.has_failed(Model::TornWrite)).count();
+        format!(
+            "crash images: {checked} of {} points, {} images, {failing} failing points",
+            points.len(),
+            self.images()
+        )
+    }
+
+    /// `None` if nothing has been recorded.
+    pub(in crate::explore) fn summary(
+        &self,
+        models: &[Model],
+        file_system: FileSystem,
+    ) -> Option<ImageSummary> {
+        let covered = |((stage, point), results): (&(Stage, String), &Point)| Covered {
+            stage: *stage,
+            point: hosts::secrets::mask(point).into_owned(),
+            results: results.clone(),
+        };
+        let (time, checks) = self.checking;
+        (self.recordings > 0 || !self.unseen.is_empty() || !self.outside.is_empty()).then(|| ImageSummary {
+            images: self.images(),
+            identical: self.identical,
+            unconfirmed: self.unconfirmed,
+            recordings: self.recordings,
+            seconds_per_image: (checks > 0).then(|| (time / checks).as_millis() as f64 / 1e3),
+            models: models.to_vec(),
+            file_system,
+            unseen_files: self.unseen.clone(),
+            outside_files: self.outside.iter().map(|path| path.display().to_string()).collect(),
+            warnings: self.warnings.clone(),
+            points: self.coverage.points.iter().map(covered).collect(),
+        })
+    }
+
+    /// Why the images are no pass, although none has a finding. A first start counts `with_first_start`.
+    pub(in crate::explore) fn doubt(&self, models: &[Model], with_first_start: bool) -> Option<String> {
+        if let Some(why) = &self.obstacle {
+            return Some(why.clone());
+        }
+        let required = || {
+            let counts = |stage| with_first_start || stage != Stage::FirstStart;
+            self.coverage.points.iter().filter(move |((stage, _), point)| point.is_required && counts(*stage))
+        };
+        let open = required().filter(|((stage, _), point)| !is_covered(*stage, point, models)).count();
+        let missing = [Stage::Load, Stage::Recovery]
+            .into_iter()
+            .find(|it| required().all(|((stage, _), _)| stage != it));
+        let why = self
+            .last_doubt
+            .as_ref()
+            .map_or("raise --budget".to_owned(), |why| format!("the last doubt: {why}"));
+        match (open, missing) {
+            (1.., _) => Some(format!("{open} of {} crash points have no verdict; {why}", required().count())),
+            (0, Some(stage)) => Some(format!("no {} was recorded for crash images; {why}", stage.name())),
+            (0, None) => None,
+        }
+    }
+}
+
+impl ImageSummary {
+    fn open_points(&self) -> impl Iterator<Item = &Covered> {
+        self.points.iter().filter(|it| !is_covered(it.stage, &it.results, &self.models))
+    }
+
+    /// Whether an image under the model of this fault had a verdict.
+    pub(in crate::explore) fn has_checked(&self, fault: &str) -> bool {
+        let mut models = Model::ALL.into_iter().filter(|model| model.fault().name() == fault);
+        models.any(|model| self.points.iter().any(|it| it.results.has_verdict(model)))
+    }
+
+    pub(in crate::explore) fn tried(&self) -> Vec<Tried> {
+        let stages = [Stage::FirstStart, Stage::Load, Stage::Recovery];
+        let row = |(stage, model): (Stage, Model)| {
+            let all = self
+                .points
+                .iter()
+                .filter(|it| it.stage == stage)
+                .filter_map(|it| it.results.images.get(&model));
+            let sum = |field: fn(&Counts) -> u32| all.clone().map(field).sum();
+            (sum(total) > 0).then(|| Tried {
+                phase: Phase::CrashImages,
+                what: format!("{} during {}", model.fault().name(), stage.name()),
+                valid: sum(|it| it.valid),
+                invalid: sum(|it| it.invalid),
+                inconclusive: sum(|it| it.inconclusive),
+            })
+        };
+        stages.into_iter().flat_map(|stage| Model::ALL.map(|model| (stage, model))).filter_map(row).collect()
+    }
+
+    pub(in crate::explore) fn not_tried(&self) -> Option<Skipped> {
+        let open = self.open_points().count();
+        (open > 0).then(|| {
+            Skipped::new(format!("crash images of {open} points"), "no time was left, or they had no verdict")
+        })
+    }
+
+    pub(in crate::explore) fn notes(&self) -> Vec<String> {
+        let (all, models) = (self.points.len(), some(self.models.iter().map(|model| model.fault().name())));
+        let each = self.seconds_per_image.map(|seconds| format!(", {seconds:.2} s each")).unwrap_or_default();
+        let file_system = match self.models[..] {
+            [Model::Kill] => String::new(),
+            _ => format!("; file system: {}", self.file_system),
+        };
+        let notes = [
+            (
+                all > 0,
+                format!(
+                    "Crash images: {} of {all} points covered ({models}{file_system}). {} images were checked{each}, and {} were identical to those.",
+                    all - self.open_points().count(),
+                    self.images - self.identical,
+                    self.identical
+                ),
+            ),
+            (
+                !self.unseen_files.is_empty(),
+                format!(
+                    "Writes through shared mappings or asynchronous I/O cannot be seen, so power failures lose nothing in: {}.",
+                    some(&self.unseen_files)
+                ),
+            ),
+            (
+                !self.outside_files.is_empty(),
+                format!("Files outside the data directories are in no image: {}.", some(&self.outside_files)),
+            ),
+            (
+                self.unconfirmed > 0,
+                format!(
+                    "{} images failed once, and passed when they were given more time.",
+                    self.unconfirmed
+                ),
+            ),
+        ];
+        let notes = notes.into_iter().filter_map(|(applies, note)| applies.then_some(note));
+        notes.chain(self.warnings.iter().map(|warning| format!("Warning: {warning}."))).collect()
+    }
+
+    /// Every point, with the results of its images. Those that fail come first.
+    pub(in crate::explore) fn coverage(&self) -> Markup {
+        let cell = |point: &Covered, model: &Model| match point.results.images.get(model) {
+            Some(counts) if counts.invalid > 0 => format!("{} of {} FAIL", counts.invalid, total(counts)),
+            Some(counts) if counts.valid > 0 => format!("{} of {} pass", counts.valid, total(counts)),
+            Some(_) => "no verdict".to_owned(),
+            None if point.results.has_failed(*model) || point.stage == Stage::FirstStart => String::new(),
+            None => "not checked".to_owned(),
+        };
+        let row = |it: &Covered| {
+            let fixed = [it.point.clone(), it.stage.name().to_owned(), it.results.seen.to_string()];
+            fixed.into_iter().chain(self.models.iter().map(|model| cell(it, model))).collect()
+        };
+        let mut points: Vec<&Covered> = self.points.iter().collect();
+        points.sort_by_key(|it| !it.results.has_failed(Model::TornWrite));
+        let header =
+            ["point", "stage", "reached"].into_iter().chain(self.models.iter().map(|it| it.fault().name()));
+        let rows = Table {
+            header: header.collect(),
+            rows: points.into_iter().map(row).collect(),
+            numbers: self.models.len() + 1,
+        };
+        html! {
+            @if !self.points.is_empty() {
+                details open[self.points.len() <= 60] { summary { "Crash points" } (table(&rows)) }
+            }
+        }
+    }
+}
+
+impl ImageEvidence {
+    /// Where it fails, and what the crash took.
+    pub(in crate::explore) fn facts(&self) -> Vec<String> {
+        let mut lost = Vec::from_iter(
+            (!self.lost_data_in.is_empty()).then(|| format!("unsynced data in {}", some(&self.lost_data_in))),
+        );
+        lost.extend(
+            (self.undone_entries > 0)
+                .then(|| format!("the last {} unsynced changes of directories", self.undone_entries)),
+        );
+        let lost = (!lost.is_empty()).then(|| format!("The image lacks {}.", lost.join(", and ")));
+        [format!("Failing points ({}): {}.", self.stage.name(), some(&self.points))]
+            .into_iter()
+            .chain(lost)
+            .collect()
+    }
+
+    /// The calls around the crash, with the window marked.
+    pub(in crate::explore) fn sequence(&self) -> Markup {
+        let has_nodes =
+            self.calls.iter().any(|line| !line.node.is_empty() && line.node != self.calls[0].node);
+        html! {
+            figure {
+                ol.calls {
+                    @for line in &self.calls {
+                        li.vulnerable[line.vulnerable] {
+                            code { @if has_nodes { (line.node) " " } (line.call) }
+                            @if line.crash { " " span.broken { "← the image is from here" } }
+                            @else if line.vulnerable { " " span.quiet { "fails" } }
+                        }
+                    }
+                }
+                figcaption { "File system calls in order. A crash just before a marked call has failed." }
+            }
+        }
+    }
+}

@@ -1,0 +1,250 @@
+//! The phases of a run whose nodes start from a crash image.
+//!
+//! ```text
+//! the image's history ─ recover ─┬─ final reads ─ a few operations ─ final reads      (check)
+//!                                └─ a load, of which further images are taken         (record)
+//! ```
+
+use super::{
+    Trial,
+    aftermath::final_reads,
+    interrupted,
+    recovery::{Recovery, Setback},
+    shared,
+};
+use crate::{
+    adapter::hooks::is_read,
+    runner::{
+        clock::Clock,
+        image::{
+            CrashImage, ImageRun, Recording, Task,
+            tape::{Tape, Taped, open_operations},
+        },
+        journal::{Book, Journal},
+        log_times,
+        progress::Progress,
+        record::Record,
+        responses::Responses,
+        restarts::Failure,
+        worker::{self, FINAL, HOLD_BACK, Shared},
+    },
+    time,
+};
+use anyhow::Result;
+use checkers::{Header, Kind, Meta, Op, Process, jsonl};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+use workloads::Outcome;
+
+/// The phase of the operations between the two rounds of final reads.
+const SETTLE: &str = "settle";
+/// How many of those must be answered, and how many must be successful writes.
+const OPERATIONS: usize = 8;
+const WRITES: usize = 2;
+/// Held calls lengthen a recording to at most this many times its load.
+const MOST_STRETCH: u64 = 3;
+
+pub(super) async fn phases(
+    trial: &Trial,
+    run: &ImageRun,
+    progress: &Progress,
+    record: &mut Record,
+) -> Result<()> {
+    let (test, image) = (&trial.plan.scenario, &*run.image);
+    let clock = Clock::start_at(image.manifest.crashes.last().map_or(1, |crash| crash.end_ns));
+    progress.starts(clock);
+    let mut log_watch = JoinSet::new();
+    if matches!(trial.book, Book::File(_)) {
+        log_watch.spawn(log_times::watch(trial.logs.clone(), clock, true));
+    }
+    let header =
+        Header::new(test.name.clone(), trial.plan.seed, trial.started.clone(), image.manifest.nodes.clone());
+    let (journal, writer) = Journal::open(&trial.book, &header, clock, None)?;
+    let shared = Arc::new(shared(trial, &journal, clock));
+    let tape = if let Task::Record(recording) = &run.task { recording.tape.clone() } else { Tape::default() };
+    let can_write = resume(trial, image, &shared, tape);
+    if !can_write {
+        let why = "the workload now draws other operations than when the image was recorded";
+        record.warnings.push(format!("nothing was written after the recovery: {why}"));
+    }
+    record.faults = image.manifest.crashes.clone();
+    record.load_start_ns = image.history.first().map_or(1, |first| first.time.max(1));
+    record.load_end_ns = image.crash_ns().max(record.load_start_ns);
+    let mut interrupt = trial.interrupt.clone();
+    let work = async {
+        match &run.task {
+            Task::Check { leases_ns } => {
+                check(Recovery::new(trial, image, *leases_ns), progress, &shared, can_write).await
+            }
+            Task::Record(recording) => load(Recovery::new(trial, image, 0), recording, &shared).await,
+        }
+    };
+    tokio::select! {
+        biased;
+        () = interrupted(&mut interrupt) => record.interrupted = true,
+        ended = work => match ended {
+            Ok(()) => {}
+            Err(Setback::Failed(failed)) => record.failed_restarts.push(*failed),
+            Err(Setback::Trouble(why)) => record.troubles.push(why),
+        },
+    }
+    if record.interrupted || !record.failed_restarts.is_empty() || !record.troubles.is_empty() {
+        worker::note_cut_short(&shared);
+    }
+    if let Task::Record(recording) = &run.task {
+        recording.recorder.stop();
+    }
+    shared.responses.iter().for_each(Responses::flush);
+    record.journal_failed = journal.failed();
+    writer.close()
+}
+
+/// Continues the image's history and its workload. Returns whether the workload can go on writing.
+fn resume(trial: &Trial, image: &CrashImage, shared: &Shared, tape: Tape) -> bool {
+    let (manifest, history) = (&image.manifest, &image.history);
+    shared.journal.resume(history);
+    for open in open_operations(history) {
+        let meta =
+            Meta { error: Some("it was open at the crash".into()), intended: None, ..open.meta.clone() };
+        shared.journal.record(open.process, Kind::Info, open.op.clone(), None, meta);
+    }
+    let processes = history.iter().filter_map(|event| match event.process {
+        Process::Client(process) => Some(process + 1),
+        _ => None,
+    });
+    shared.next_process.store(processes.max().unwrap_or(0), Relaxed);
+    let reads = manifest.final_reads.iter().cloned().flat_map(jsonl::operation).collect();
+    let generator = trial.plan.scenario.generator();
+    let generator = Taped::resume(generator, manifest.seed, (&manifest.generator, history), reads, tape);
+    let can_write = generator.can_continue();
+    shared.arrivals.use_generator(Box::new(generator));
+    can_write
+}
+
+async fn check(
+    mut recovery: Recovery<'_>,
+    progress: &Progress,
+    shared: &Arc<Shared>,
+    can_write: bool,
+) -> Result<(), Setback> {
+    let test = &recovery.trial.plan.scenario;
+    let read = || async move {
+        time::sleep(test.workload().rest().max(test.profile().rest)).await;
+        match final_reads(shared, test.bounds.final_reads.ns()).await {
+            0 => Ok(()),
+            left => Err(format!(
+                "{left} reads got no response within {}{}",
+                test.bounds.final_reads,
+                shared.last_error(FINAL)
+            )),
+        }
+    };
+    progress.phase("recovering from the image");
+    recovery.start(read).await?;
+    if !can_write {
+        return Ok(());
+    }
+    progress.phase("writing and reading again");
+    let is_write = |op: &Op| test.own_operations().map_or(!is_read(op), |own| !own.is_read(op.f()));
+    let writes =
+        test.operations().iter().any(|f| test.own_operations().map_or(*f != "read", |own| !own.is_read(f)));
+    let wanted = if writes { WRITES } else { 0 };
+    let until = shared.clock.now() + test.bounds.heal.ns();
+    let error = || format!("no write succeeded within {}{}", test.bounds.heal, shared.last_error(SETTLE));
+    match recovery.watch(write(shared, &is_write, wanted, until)).await? {
+        Written::Some => {}
+        // A lock may still be held by a client that is gone.
+        Written::Refused => return Err(Setback::Trouble(format!("after the recovery {}", error()))),
+        Written::Unanswered => return Err(recovery.failed(0, Failure::DoesNotServe, error())),
+    }
+    recovery.watch(read()).await?.map_err(|why| recovery.failed(0, Failure::DoesNotServe, why))
+}
+
+enum Written {
+    Some,
+    /// Every write definitely failed.
+    Refused,
+    Unanswered,
+}
+
+/// Sends the workload's next operations one by one, until `wanted` writes have succeeded.
+async fn write(
+    shared: &Shared,
+    is_write: &(dyn Fn(&Op) -> bool + Sync),
+    wanted: usize,
+    until: u64,
+) -> Written {
+    let (mut answered, mut written, mut refused) = (0, 0, 0);
+    for node in (0..shared.voters).cycle().take_while(|_| shared.clock.now() < until) {
+        let session = shared.session(shared.new_process(), node, false);
+        let (process, name) = (session.process, &session.home.name);
+        let mut client = shared.connect(&session).await.ok();
+        while let Some(open) = client.as_mut().filter(|_| shared.clock.now() < until) {
+            let is_done = answered >= OPERATIONS && written >= wanted;
+            let op = if is_done {
+                shared.arrivals.parting(process)
+            } else {
+                Some(shared.arrivals.any(process, name))
+            };
+            let Some(op) = op else { return Written::Some };
+            let (writes, meta) = (
+                is_write(&op),
+                Meta { node: Some(name.clone()), phase: Some(SETTLE.into()), ..Meta::default() },
+            );
+            match shared.ask(&mut **open, process, op, meta).await {
+                _ if is_done => return Written::Some,
+                Outcome::Ok(..) => (answered, written) = (answered + 1, written + usize::from(writes)),
+                Outcome::Fail(_) => {
+                    (answered, refused) = (answered + 1, refused + usize::from(writes));
+                    // Another node may take it.
+                    client.take_if(|_| refused % OPERATIONS == OPERATIONS - 1);
+                }
+                Outcome::Info(_) => client = None,
+            }
+        }
+        time::sleep(HOLD_BACK).await;
+    }
+    match (written, refused) {
+        (0, 0) if wanted > 0 => Written::Unanswered,
+        (0, 1..) => Written::Refused,
+        _ => Written::Some,
+    }
+}
+
+async fn load(
+    mut recovery: Recovery<'_>,
+    recording: &Recording,
+    shared: &Arc<Shared>,
+) -> Result<(), Setback> {
+    let plan = &recovery.trial.plan;
+    recovery.start(|| async { Ok(()) }).await?;
+    if !recovery.image.manifest.had_served {
+        // As in other runs, a power failure does not undo the set-up.
+        recording.recorder.write_back();
+    }
+    let (start, length) = (shared.clock.now(), plan.scenario.load.time_limit.ns());
+    let held_before = recording.held_ns.load(Relaxed);
+    let last = start + MOST_STRETCH * length;
+    shared.arrivals.open(start, last);
+    let (stop, mut workers) = (CancellationToken::new(), JoinSet::new());
+    for client in &plan.clients {
+        workers.spawn(worker::load(shared.clone(), client.clone(), stop.clone()));
+    }
+    let loaded = async {
+        let end = || last.min(start + length + recording.held_ns.load(Relaxed) - held_before);
+        while shared.clock.now() < end() && !recording.recorder.is_full() {
+            time::sleep(Duration::from_millis(20)).await;
+        }
+        stop.cancel();
+        workers.join_all().await
+    };
+    let stints = recovery.watch(loaded).await?;
+    match stints.iter().any(|stint| stint.ok > 0) {
+        true => Ok(()),
+        false => Err(Setback::Trouble(format!("no operation succeeded{}", shared.last_error("")))),
+    }
+}

@@ -1,0 +1,154 @@
+//! Starts nodes on the files of a crash image, and decides whether they have failed to recover.
+
+use super::{Trial, all_ready, start};
+use crate::{
+    runner::{
+        image::CrashImage,
+        restarts::{self, FailedRestart, Failure, STARTS},
+    },
+    time,
+};
+use nemesis::NodeState;
+use std::time::Duration;
+
+const POLL: Duration = Duration::from_millis(10);
+/// The pause between starts while a lease may still last.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// Why a run from an image ended early.
+pub(super) enum Setback {
+    Failed(Box<FailedRestart>),
+    /// Something other than the image may be the cause.
+    Trouble(String),
+}
+
+pub(super) struct Recovery<'a> {
+    pub(super) trial: &'a Trial,
+    pub(super) image: &'a CrashImage,
+    /// When leases of the crashed nodes have expired.
+    expired: u64,
+    starts: u32,
+    /// The length of each node's log before its last start.
+    logged: Vec<u64>,
+}
+
+impl<'a> Recovery<'a> {
+    pub(super) fn new(trial: &'a Trial, image: &'a CrashImage, leases_ns: u64) -> Self {
+        // Their exits are noticed here, and a node may exit once to repair its data.
+        trial.plan.nodes.iter().for_each(|node| trial.defendant.excuse(node, true));
+        Recovery {
+            trial,
+            image,
+            expired: time::now() + leases_ns,
+            starts: 0,
+            logged: vec![0; trial.logs.len()],
+        }
+    }
+
+    /// Starts the nodes, again if one exits, until they are ready and `serve` has succeeded.
+    pub(super) async fn start<F>(&mut self, serve: impl Fn() -> F) -> Result<(), Setback>
+    where
+        F: Future<Output = Result<(), String>>,
+    {
+        let Trial { plan, defendant: cluster, adapter, .. } = self.trial;
+        let test = &plan.scenario;
+        loop {
+            let is_conclusive = time::now() >= self.expired;
+            let mut is_blocked = false;
+            for (at, node) in cluster.uncut().iter().enumerate() {
+                if matches!(cluster.state(&node.name).await, NodeState::Dead(_)) {
+                    self.logged[at] = self.log_length(at);
+                    is_blocked |= restarts::has_port_in_use(node);
+                }
+            }
+            self.starts += 1;
+            start::launch(test, cluster, adapter)
+                .await
+                .map_err(|error| Setback::Trouble(format!("{error:#}")))?;
+            let served = async {
+                if !self.image.manifest.had_served {
+                    // An `init` that was interrupted may fail if it is repeated, and still have done its work.
+                    let _ = start::initialize(test, cluster, adapter).await;
+                }
+                all_ready(cluster, adapter, test.bounds.set_up.0).await?;
+                serve().await
+            };
+            let setback = match self.until_exit(served).await {
+                Ok(Ok(())) => return Ok(()),
+                Ok(Err(why)) => self.failed(0, Failure::DoesNotServe, why),
+                Err(_) if !is_conclusive => {
+                    time::sleep(PAUSE).await;
+                    continue;
+                }
+                Err(_) if self.starts < STARTS => continue,
+                Err((at, how)) => self.failed(at, Failure::Exits, how),
+            };
+            let in_use =
+                || Setback::Trouble("the nodes did not recover, but a port of theirs was in use".to_owned());
+            return Err(if is_blocked { in_use() } else { setback });
+        }
+    }
+
+    /// Does work for which the nodes must keep running.
+    pub(super) async fn watch<T>(&self, work: impl Future<Output = T>) -> Result<T, Setback> {
+        self.until_exit(work).await.map_err(|(at, how)| self.failed(at, Failure::Crashes, how))
+    }
+
+    /// The result of `work`, or which node has exited and how.
+    async fn until_exit<T>(&self, work: impl Future<Output = T>) -> Result<T, (usize, String)> {
+        let exit = async {
+            loop {
+                time::sleep(POLL).await;
+                if let Some(exit) = self.exited().await {
+                    return exit;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            done = work => self.exited().await.map_or(Ok(done), Err),
+            exit = exit => Err(exit),
+        }
+    }
+
+    async fn exited(&self) -> Option<(usize, String)> {
+        for (at, node) in self.trial.plan.nodes.iter().enumerate() {
+            if let NodeState::Dead(how) = self.trial.defendant.state(node).await {
+                return Some((at, how));
+            }
+        }
+        None
+    }
+
+    fn log_length(&self, at: usize) -> u64 {
+        self.trial.logs[at].metadata().map_or(0, |file| file.len())
+    }
+
+    /// A failure of a node. `how` is its exit, or the error of the clients.
+    pub(super) fn failed(&self, at: usize, failure: Failure, how: String) -> Setback {
+        let (node, manifest) = (self.trial.plan.nodes[at].clone(), &self.image.manifest);
+        let log =
+            hosts::tail_within(&self.trial.logs[at], self.log_length(at).saturating_sub(self.logged[at]));
+        let exit = if failure == Failure::DoesNotServe { "" } else { &how };
+        let what = match failure {
+            Failure::DoesNotServe => format!("the system does not serve ({how})"),
+            _ => format!("{node} exited ({how})"),
+        };
+        match (manifest.crashes.last(), restarts::other_cause(exit, &log)) {
+            (None, _) => Setback::Trouble(format!("{what}{}", hosts::quote_log(&log))),
+            (_, Some(cause)) => {
+                Setback::Trouble(format!("{what}, which is not counted as a violation: {cause}"))
+            }
+            (Some(crash), None) => Setback::Failed(Box::new(FailedRestart {
+                node,
+                crash: crash.clone().with_kind(crash.kind.into()),
+                when: manifest.triggers.last().cloned().flatten(),
+                failure,
+                had_served: manifest.had_served,
+                starts: self.starts,
+                exit: how,
+                log,
+            })),
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Runs tests whose nodes start from a crash image: a stored one for `recover-from`, or one in memory.
+
+use super::{Options, blueprint, defendant, trial};
+use crate::{
+    adapter::{Adapter, guarded::Guarded},
+    exit::Refused,
+    runner::{
+        image::{CrashImage, ImageRun, Task},
+        journal::{Book, Kept},
+        progress::Progress,
+        record::Record,
+        run::{self, Trial},
+    },
+    scenario::{
+        Environment,
+        plan::RunPlan,
+        system::{Prepared, RunContext},
+    },
+};
+use anyhow::{Context, Result, bail};
+use hosts::{Blueprint, images::Site, store::Store};
+use std::{path::Path, sync::Arc, time::SystemTime};
+
+/// Milliseconds since 1970.
+pub(crate) fn now_ms() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64)
+}
+
+/// Reads the image of `recover-from`, and claims its directory and ports if it needs them.
+pub(super) fn load(plan: &RunPlan) -> Result<Option<ImageRun>, Refused> {
+    let loaded =
+        plan.scenario.recover_from.as_deref().map(|directory| load_from(directory, plan)).transpose();
+    loaded.map_err(|error| Refused(format!("`recover-from`: {error:#}")))
+}
+
+fn load_from(directory: &Path, plan: &RunPlan) -> Result<ImageRun> {
+    let (test, image) = (&plan.scenario, CrashImage::load(directory)?);
+    let manifest = &image.manifest;
+    if manifest.nodes != test.node_names() || manifest.workload != test.workload.name {
+        let (workload, nodes) = (&manifest.workload, manifest.nodes.join(", "));
+        bail!(
+            "the image was recorded with the workload {workload} on {nodes}, and the test must have the same"
+        );
+    }
+    if manifest.is_masked {
+        bail!("secrets in the image's files were overwritten, so a failure to recover would prove nothing");
+    }
+    let site = match (&test.context.site, &manifest.site) {
+        (None, Some(site)) => Some(Arc::new(
+            Site::create(&site.directory, &site.ports)
+                .context("the system recovers only with the directory and the ports that it had")?,
+        )),
+        (given, _) => given.clone(),
+    };
+    let leases_ns = manifest.lease_time(test, now_ms()).as_nanos() as u64;
+    Ok(ImageRun { image: Arc::new(image), site, is_in_place: false, task: Task::Check { leases_ns } })
+}
+
+/// The run as the system is told of it: the recorded one.
+pub(super) fn context(run: &ImageRun, own: RunContext) -> RunContext {
+    RunContext { name: run.image.manifest.run.clone(), seed: run.image.manifest.seed, ..own }
+}
+
+/// Puts the image's files where the nodes will find them.
+pub(super) async fn place(run: &ImageRun, around: Blueprint) -> Result<Blueprint> {
+    let (owned, data) = (run.clone(), around.store.file("data"));
+    let write = move || match &owned.site {
+        Some(_) if owned.is_in_place => Ok(()),
+        Some(site) => site.load(&owned.image.files),
+        None => owned.image.files.write(&data),
+    };
+    tokio::task::spawn_blocking(write).await??;
+    let recorder =
+        if let Task::Record(recording) = &run.task { Some(recording.recorder.clone()) } else { None };
+    Ok(around.with_site(run.site.clone(), recorder))
+}
+
+/// Makes a run that is neither checked nor stored. Its history goes to `history`, and the nodes' logs
+/// replace those in `store`.
+pub(crate) async fn execute_in_memory(
+    plan: RunPlan,
+    run: ImageRun,
+    history: Kept,
+    store: Store,
+    options: Options,
+) -> Result<Record> {
+    let own =
+        RunContext { nodes: plan.nodes.clone(), program: options.program.clone(), ..RunContext::default() };
+    let prepared = plan.scenario.system.definition().prepare(&plan.scenario, &context(&run, own));
+    let Prepared { adapter, hooks } = prepared.map_err(|why| Refused(why.to_string()))?;
+    let guarded = Arc::new(Guarded::new(adapter).starting_in(plan.scenario.node_directory()));
+    let adapter: Arc<dyn Adapter> = guarded.clone();
+    let around =
+        blueprint(&plan, &adapter, &store, &options)?.context("the tester does not start the nodes")?;
+    let around = place(&run, around).await?;
+    let cluster = defendant(Environment::Process, Some(around), adapter.clone(), &plan).await?;
+    let mut trial = Trial {
+        hooks,
+        book: Book::Memory(history),
+        image: Some(run),
+        ..trial(plan, adapter, cluster, &store, String::new(), &options)
+    };
+    trial.hooks.stored_in(&store);
+    if let Some(log) = trial.hooks.client_log() {
+        trial.logs.push(log.get_or_init(|| store.file("clients.log")).clone());
+    }
+    trial.logs.iter().for_each(|log| drop(std::fs::remove_file(log)));
+    let mut record = run::run(&trial, &Progress::none()).await.map_err(super::without_secrets)?;
+    record.troubles.extend(guarded.trouble());
+    record.troubles.iter_mut().for_each(|text| *text = hosts::secrets::mask(text).into_owned());
+    Ok(record)
+}
