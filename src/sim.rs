@@ -36,7 +36,7 @@ use crate::{
     time,
 };
 use anyhow::Result;
-use checkers::{Budget, Checker, Event, Header, History, Validity, Verdict};
+use checkers::{Budget, Checker, Header, History, Validity, Verdict};
 use nemesis::{Capability, Fault, FaultKind, LinkShape, Plan};
 use std::sync::Arc;
 use tokio::{runtime::Builder, sync::watch};

@@ -56,6 +56,7 @@ struct Change {
     before: Vec<Entry>,
     /// Whether it removes a directory or gives it another parent, which depends on every earlier change.
     detaches_directory: bool,
+    adds_directory: bool,
 }
 
 #[derive(Clone)]
@@ -131,8 +132,10 @@ impl Disk {
             old.inode.is_some_and(|inode| self.entries(inode).is_some())
                 && !after.iter().any(|new| new.inode == old.inode && new.directory == old.directory)
         });
+        let adds_directory =
+            after.iter().any(|new| new.inode.is_some_and(|inode| self.entries(inode).is_some()));
         let sequence = self.next_sequence();
-        self.uncommitted.push(Arc::new(Change { sequence, before, detaches_directory }));
+        self.uncommitted.push(Arc::new(Change { sequence, before, detaches_directory, adds_directory }));
         if self.uncommitted.len() > MOST_UNCOMMITTED {
             self.uncommitted.remove(0);
         }
@@ -154,15 +157,18 @@ impl Disk {
     pub(super) fn sync(&mut self, id: Id, sequence: Sequence) {
         self.file_mut(id).into_iter().for_each(|file| file.sync(sequence));
         self.synced_anything(sequence);
-        // A change needs the earlier ones in each of its directories.
-        let (mut directories, mut everything) = (BTreeSet::from([id]), false);
+        // A change needs the earlier ones in each of its directories. A move also needs a path to its
+        // destination, or the file would have neither name.
+        let (mut directories, mut everything, mut has_move) = (BTreeSet::from([id]), false, false);
         self.uncommitted.reverse();
         self.uncommitted.retain(|change| {
+            let touched: BTreeSet<Id> = change.before.iter().map(|entry| entry.directory).collect();
             let is_committed = change.sequence <= sequence
-                && (everything || change.before.iter().any(|entry| directories.contains(&entry.directory)));
+                && (everything || has_move && change.adds_directory || !touched.is_disjoint(&directories));
             if is_committed {
-                directories.extend(change.before.iter().map(|entry| entry.directory));
                 everything |= change.detaches_directory;
+                has_move |= touched.len() > 1;
+                directories.extend(touched);
             }
             !is_committed
         });

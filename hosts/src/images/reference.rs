@@ -219,3 +219,18 @@ fn entries_are_lost_as_each_model_allows() {
     let expected = [(FileSystem::Ordered, false), (FileSystem::Strict, false), (FileSystem::Strict, true)];
     assert_eq!(lost, expected.into());
 }
+
+#[test]
+fn a_file_that_is_moved_to_a_new_directory_keeps_a_name() {
+    let attributes = Attributes { mode: 0o700, owner: (0, 0), modified: SystemTime::UNIX_EPOCH };
+    let mut disk = Disk::new(FileSystem::Strict, attributes);
+    let [old, new] = [(); 2].map(|()| disk.add(Inode { kind: Kind::Directory(BTreeMap::new()), attributes }));
+    let file = disk.add(Inode { kind: Kind::File(File::default()), attributes });
+    let entry = |directory, name: &str, inode| Entry { directory, name: name.into(), inode };
+    disk.set(entry(ROOT, "old", Some(old)));
+    disk.set(entry(old, "file", Some(file)));
+    disk.change(vec![entry(ROOT, "new", Some(new))]);
+    disk.change(vec![entry(old, "file", None), entry(new, "file", Some(file))]);
+    disk.sync(old, disk.sequence());
+    assert!(tree(&disk, Crash::PowerFailure).contains_key("n/new/file"));
+}
