@@ -1,6 +1,6 @@
 # Needs `pip install chromadb==1.5.9`.
 workload: {name: register, mix: {delete: 1}, model: kv}
-load: {clients: 4, rate: 20, time-limit: 8s, op-timeout: 5s}
+load: {clients: 4, rate: 20, time-limit: 20s, op-timeout: 5s}
 nemesis:
   steps:
     - {at: 3s, for: 200ms, do: {fault: kill, target: n1}}
