@@ -147,6 +147,7 @@ impl Blueprint {
                 files: files.with_context(|| format!("cannot resolve {}", node.data.display()))?,
                 faulty_disk: traps_syncs.then(|| node.data.clone()),
                 recorder: self.recorder.clone(),
+                skips_syncs: self.site.is_some() && self.recorder.is_none(),
                 may_trace: !self.needs.contains(&Capability::Clock),
                 is_interruptible: Arc::default(),
             })

@@ -196,6 +196,9 @@ impl Processes for Children {
         let program = command.get_program().to_string_lossy().into_owned();
         let mut command = prefixed(command, &self.places[i].prefix);
         let log = process_tree::prepare(&mut command, &self.run, &self.places[i].log)?;
+        if self.traps.get(i).is_some_and(|traps| traps.skips_syncs) {
+            trap::skip_syncs(&mut command);
+        }
         if let Some(recorder) = self.traps.get(i).and_then(|traps| traps.recorder.as_ref()) {
             recorder.trace(&mut command).map_err(|e| format!("cannot trace `{program}`: {e}"))?;
         }

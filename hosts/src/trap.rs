@@ -117,6 +117,14 @@ pub(crate) fn load_filter(rules: &mut [libc::sock_filter], flags: libc::c_ulong)
     }
 }
 
+/// Spares a command the time of its syncs, for a run in which no disk can fail.
+#[allow(unsafe_code)]
+pub(crate) fn skip_syncs(command: &mut Command) {
+    let mut rules = rules::without_syncs();
+    // SAFETY: the closure runs between fork and exec. It makes system calls only, and allocates nothing.
+    unsafe { command.pre_exec(move || load_filter(&mut rules, 0).map(drop)) };
+}
+
 /// Loads a filter that has a listener.
 #[allow(unsafe_code)]
 fn filter(rules: &mut [libc::sock_filter]) -> io::Result<OwnedFd> {

@@ -193,9 +193,13 @@ impl Job<'_> {
             let is_new = |choice: &Option<Choice>| choice.is_some_and(|choice| choice.is_new);
             let can_record = self.unusable < MOST_UNUSABLE;
             let choice = match () {
+                () if other.is_some_and(|it| it.precedes_first_start()) => other,
                 // A first start can have hundreds of points, each as slow as a whole set-up.
                 () if is_new(&first_start) && 2 * self.spent.0 < self.spent.1 => first_start,
-                () if self.recoveries == 0 && can_record && !other.is_some_and(|it| it.precedes_recovery) => {
+                () if self.recoveries == 0
+                    && can_record
+                    && !other.is_some_and(|it| it.precedes_recovery()) =>
+                {
                     None
                 }
                 () if is_new(&other) => other,
@@ -212,6 +216,9 @@ impl Job<'_> {
                 Some(choice) => self.check(choice).and_then(|()| self.catch_up(false))?,
                 None => self.catch_up(true).map(|()| self.record_further())?,
             }
+            let is_first_start =
+                choice.is_some_and(|it| self.pool[it.recording].shots[it.shot].stage == Stage::FirstStart);
+            *if is_first_start { &mut self.spent.0 } else { &mut self.spent.1 } += phase.lab.elapsed() - now;
             phase.report(false);
         }
         self.catch_up(true)
@@ -338,7 +345,6 @@ impl Job<'_> {
         let known = recorded.identical(choice.shot, &image).map(|(_, checked)| checked);
         let checked = known.clone().unwrap_or_else(|| self.cluster.check(test, &image, Patience::Short));
         let took = phase.lab.elapsed() - began;
-        *if stage == Stage::FirstStart { &mut self.spent.0 } else { &mut self.spent.1 } += took;
         let mut state = phase.state.lock();
         state.identical += u32::from(known.is_some());
         if checked == Checked::Passed && known.is_none() && stage != Stage::FirstStart {

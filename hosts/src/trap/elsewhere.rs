@@ -36,3 +36,5 @@ pub fn possible_for_files() -> Result<(), String> {
 pub(crate) async fn spawn_watched(_: Command, _: Option<Arc<Detours>>, _: NodeTraps) -> io::Result<Child> {
     Err(io::Error::other(NO_FILES))
 }
+
+pub(crate) fn skip_syncs(_: &mut Command) {}

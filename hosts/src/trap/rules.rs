@@ -34,6 +34,12 @@ pub(crate) fn traced(others: &[Selection]) -> Vec<sock_filter> {
     compile(file_calls().chain(others.iter().copied()), libc::SECCOMP_RET_TRACE, true)
 }
 
+/// Makes syncs succeed at once.
+pub(super) fn without_syncs() -> Vec<sock_filter> {
+    let all = [libc::SYS_fsync, libc::SYS_fdatasync].into_iter().chain(syncs::SYSCALLS);
+    compile(all.map(|number| (number, None)), libc::SECCOMP_RET_ERRNO, false)
+}
+
 fn compile(calls: impl Iterator<Item = Selection>, action: u32, refuses_io_uring: bool) -> Vec<sock_filter> {
     let load = |offset| rule(BPF_LD | BPF_W | BPF_ABS, 0, 0, offset);
     let unless = |number: libc::c_long, skip| rule(BPF_JMP | BPF_JEQ, 0, skip, number as u32);

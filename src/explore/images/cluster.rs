@@ -124,7 +124,12 @@ impl<'a> Cluster<'a> {
     /// The test with the bounds for an image. They never exceed the test's own.
     pub(super) fn bounded(&self, test: &Test, image: &CrashImage, patience: Patience) -> Test {
         let set_up = if image.manifest.had_served { Duration::ZERO } else { self.first_start };
-        let short = (self.usual.unwrap_or_default() + set_up).max(LEAST / 4).saturating_mul(self.factor);
+        let short = self
+            .usual
+            .unwrap_or_default()
+            .max(LEAST / 4)
+            .saturating_add(set_up / 4)
+            .saturating_mul(self.factor);
         let limit = match patience {
             Patience::Short => short,
             Patience::Long => short.saturating_mul(3).max(Duration::from_nanos(test.system.failover_ns())),

@@ -12,8 +12,8 @@ use std::{cmp::Reverse, collections::BTreeMap};
 const ATTEMPTS: u32 = 2;
 /// How many torn images are drawn from one snapshot.
 const DRAWS: u32 = 4;
-/// A point that is this many times as frequent as another probably belongs to another thread.
-const UNRELATED: u64 = 10;
+/// How many calls of which nothing is known may lie between two failing points of one window.
+const GAP: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -106,8 +106,19 @@ pub(super) struct Choice {
     pub(super) model: Model,
     /// Whether it is more than a further occurrence.
     pub(super) is_new: bool,
-    /// Whether it is more urgent than the first recording of a recovery.
-    pub(super) precedes_recovery: bool,
+    urgency: u8,
+}
+
+impl Choice {
+    /// Whether it goes before any image of the first start.
+    pub(super) fn precedes_first_start(&self) -> bool {
+        self.is_new && self.urgency == 0
+    }
+
+    /// Whether it goes before the first recording of a recovery.
+    pub(super) fn precedes_recovery(&self) -> bool {
+        self.is_new && self.urgency < 2
+    }
 }
 
 #[derive(Default)]
@@ -169,9 +180,7 @@ impl Coverage {
                     let urgency = urgency(shot.stage, model);
                     let order = (!is_new, if is_end { 0 } else { begun }, urgency, recording, Reverse(at));
                     if best.as_ref().is_none_or(|(least, _)| order < *least) {
-                        let precedes_recovery = is_new && urgency < 2;
-                        best =
-                            Some((order, Choice { recording, shot: at, model, is_new, precedes_recovery }));
+                        best = Some((order, Choice { recording, shot: at, model, is_new, urgency }));
                     }
                 }
             }
@@ -237,13 +246,25 @@ impl Coverage {
     ) -> Vec<PointKey> {
         let shot = &recorded.shots[choice.shot];
         let seen = |key: &PointKey| recorded.seen.get(key).copied().unwrap_or(0);
-        let is_between = |key: &PointKey| {
-            let fails = self.points.get(key).is_some_and(|point| point.has_failed(choice.model));
-            key.1 == shot.point || fails || seen(key) >= UNRELATED * seen(&shot.key())
-        };
         let nearest = |calls: &mut dyn Iterator<Item = usize>| {
-            let mut keys = calls.map(|call| recorded.key(call)).take_while(|key| key.0 == shot.stage);
-            keys.find(|key| fail_alike(key) || !is_between(key)).filter(&fail_alike)
+            let mut gap = 0;
+            for call in calls {
+                let key = recorded.key(call);
+                let mut here = recorded.shots.iter().filter(|shot| shot.call == call);
+                let has_passed =
+                    here.any(|shot| matches!(shot.checks.get(&choice.model), Some((_, Checked::Passed, _))));
+                if key.0 != shot.stage || has_passed || gap > GAP {
+                    return None;
+                } else if fail_alike(&key) {
+                    return Some(key);
+                } else if key.1 != shot.point
+                    && !self.points.get(&key).is_some_and(|it| it.has_failed(choice.model))
+                {
+                    // A more frequent point also occurs elsewhere, so its result there says nothing.
+                    gap += if seen(&key) > seen(&shot.key()) { 1 } else { GAP + 1 };
+                }
+            }
+            None
         };
         let both = [nearest(&mut (0..shot.call).rev()), nearest(&mut (shot.call + 1..=recorded.calls.len()))];
         both.into_iter().flatten().collect()

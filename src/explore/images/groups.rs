@@ -74,9 +74,10 @@ impl<F> Groups<F> {
             |group: &Group<F>| neighbours.iter().chain([&point]).any(|it| group.points.contains(it));
         let near: Vec<usize> = alike().filter(|(_, group)| is_near(group)).map(|(at, _)| at).collect();
         // Whether a torn image fails is chance, so it has no window. And a store that does not sync
-        // fails in recovery as it does under load.
-        let has_no_window =
-            model == Model::TornWrite || class.needs_power_failure && point.0 == Stage::Recovery;
+        // fails in recovery as it does under load. A start script that cannot resume fails almost anywhere.
+        let has_no_window = !class.had_served
+            || model == Model::TornWrite
+            || class.needs_power_failure && point.0 == Stage::Recovery;
         let is_same_or_simpler =
             |other: &Class| [class, &Class { needs_power_failure: false, ..class.clone() }].contains(&other);
         let same_name = self.0.iter().enumerate().find(|(_, group)| {
