@@ -141,6 +141,7 @@ const BANS: &[Ban] = &[
             "hosts/src/agent",
             "hosts/src/children.rs",
             "hosts/src/clean.rs",
+            "hosts/src/images/tracer.rs",
             "hosts/src/ssh/processes.rs",
             "src/systems/postgres.rs",
         ],

@@ -30,6 +30,7 @@ jobs:
           - processes
           - systems
           - applications
+          - images
           - protocols
           - servers
           - manual

@@ -188,9 +188,17 @@ pub fn tail_within(path: &Path, bytes: u64) -> String {
     let text = end_of(path, bytes.min(16 << 10)).unwrap_or_default();
     let text = secrets::mask(&text);
     // Stack frames would crowd out the message above them.
-    let useful = |line: &&str| !line.trim().is_empty() && !line.starts_with("\tat ");
+    let useful =
+        |line: &&str| !line.trim_matches([' ', '\t', '\r', '^', '~']).is_empty() && !is_stack_frame(line);
     let all: Vec<&str> = text.lines().filter(useful).collect();
     all[all.len().saturating_sub(LINES)..].join("\n")
+}
+
+/// Whether a line is a frame of Java's or Rust's stack traces.
+fn is_stack_frame(line: &str) -> bool {
+    let text = line.trim_start();
+    let is_numbered = text.split_once(": ").is_some_and(|(number, _)| number.parse::<u16>().is_ok());
+    text.len() < line.len() && (text.starts_with("at ") || is_numbered)
 }
 
 /// Waits until a condition holds, for ten seconds at most.

@@ -14,11 +14,11 @@ use std::fmt;
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Call {
-    /// `open` with `O_CREAT` or `O_TRUNC`, and `mkdir`.
+    /// `open` with `O_CREAT` or `O_TRUNC`, `mkdir`, `link` and `symlink`.
     Create,
-    /// `write` and its positional and vectored forms.
+    /// `write` and its positional and vectored forms, `copy_file_range` and `sendfile`.
     Write,
-    /// `fsync` and `fdatasync`.
+    /// `fsync`, `fdatasync` and `msync`.
     Sync,
     /// `truncate`, `ftruncate` and `fallocate`.
     Truncate,

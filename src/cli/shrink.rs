@@ -123,7 +123,11 @@ fn read(path: &Path) -> Result<(PathBuf, Test, RunSummary)> {
     if run.outcome != Outcome::Invalid {
         bail!("the run in {} found no violation, so there is nothing to shrink", folder.display());
     }
-    Ok((folder.clone(), installed::load(&folder.join("test.yaml").to_string_lossy())?, run))
+    let test = installed::load(&folder.join("test.yaml").to_string_lossy())?;
+    if test.recover_from.is_some() {
+        bail!("`recover-from` is for `run`: a recovery from a crash image has no faults to remove");
+    }
+    Ok((folder, test, run))
 }
 
 fn choose(run: &RunSummary, name: Option<&str>) -> Result<Sighting> {

@@ -62,9 +62,6 @@ impl Subject {
         if !file.scenario.matrix.is_empty() {
             bail!("`matrix` is for `run`: explore one system at a time");
         }
-        if file.scenario.recover_from.is_some() {
-            bail!("`recover-from` is for `run`: explore the test without it");
-        }
         let runs = |phase| phases.is_empty() || phases.contains(&phase);
         let is_live = runs(Phase::Probe) || runs(Phase::Swarm);
         let name =

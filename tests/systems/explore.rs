@@ -33,7 +33,7 @@ fn json(directory: &Path, args: &str, expected: i32) -> Json {
 fn the_crash_window_is_found_and_shrunk() {
     let Some(directory) = example() else { return };
     let (directory, latest) = (directory.path(), directory.path().join("store/latest"));
-    let campaign = json(directory, "explore test.yaml --fail-fast --seed 1", 1);
+    let campaign = json(directory, "explore test.yaml --phases probes --fail-fast --seed 1", 1);
     let finding = &campaign["findings"][0];
     assert_eq!(
         (&finding["anomaly"], &finding["confirmed"]),

@@ -310,3 +310,70 @@ impl Tracees {
         false
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::{
+        FileSystem, Node,
+        images::{CallRecord, Capture, Crash, Image, Observer, Recorder},
+        process_tree::ProcessTree,
+    };
+    use std::{fs, os::unix::process::CommandExt, process::Command, time::Duration};
+
+    struct EveryCall;
+
+    impl Observer for EveryCall {
+        fn wants(&mut self, _: &CallRecord) -> Option<Duration> {
+            Some(Duration::ZERO)
+        }
+
+        fn captured(&mut self, _: Capture) {}
+    }
+
+    /// The files that a power failure leaves after a script, with their contents.
+    fn after_power_failure(model: FileSystem, script: &str) -> String {
+        let top = tempfile::tempdir().unwrap();
+        let (data, image) = (top.path().join("n1"), top.path().join("image"));
+        fs::create_dir(&data).unwrap();
+        fs::write(data.join("a"), "old").unwrap();
+        let (ports, peers) = Default::default();
+        let recorder = Recorder::new(model, Box::new(EveryCall));
+        recorder
+            .watch(&[Node { name: "n1".into(), host: None, id: 1, ports, peers, data: data.clone() }])
+            .unwrap();
+        let mut command = Command::new("sh");
+        command.args(["-ec", script]).current_dir(&data).process_group(0);
+        recorder.trace(&mut command).unwrap();
+        let mut shell = ProcessTree::new(command.spawn().unwrap(), top.path().join("log"));
+        crate::eventually(|| shell.try_wait().unwrap().is_some());
+        assert!(shell.try_wait().unwrap().unwrap().success(), "{script}");
+        let end = recorder.finish().unwrap().end;
+        assert_eq!(
+            end.image(Crash::Kill).digest(),
+            Image::read(top.path(), &["n1".into()]).unwrap().digest()
+        );
+        end.image(Crash::PowerFailure).write(&image).unwrap();
+        let list = r#"for f in $(find . -type f | sort); do printf '%s=%s ' "${f#./}" "$(cat "$f")"; done"#;
+        let listed = Command::new("sh").args(["-c", list]).current_dir(image.join("n1")).output().unwrap();
+        String::from_utf8(listed.stdout).unwrap().trim_end().to_owned()
+    }
+
+    #[test]
+    fn a_power_failure_keeps_what_real_programs_have_synced() {
+        use FileSystem::{DurableEntries, Ordered, Strict};
+        for (model, script, expected) in [
+            (DurableEntries, "printf new > a; printf x > b", "a=old b="),
+            (DurableEntries, "printf 1 >> a; sync a; printf 2 >> a", "a=old1"),
+            (DurableEntries, "printf new | dd of=a oflag=dsync conv=notrunc status=none", "a=new"),
+            (DurableEntries, "cp a b; ln b c; sync c; cp a d", "a=old b=old c=old d="),
+            (DurableEntries, "printf new > b; mv b a", "a="),
+            (DurableEntries, "printf new > b; sync -f .; truncate -s 1 b", "a=old b=new"),
+            (Ordered, "printf new > b; sync b; mv b a", "a=old b=new"),
+            (Ordered, "printf 1 >> a; rm a; printf x > b", "a=old"),
+            (Strict, "mkdir d; sync .; printf x > d/b; sync d/b", "a=old"),
+            (Strict, "mkdir d; sync .; printf x > d/b; sync d/b d; rm a", "a=old d/b=x"),
+        ] {
+            assert_eq!(after_power_failure(model, script), expected, "{model}: {script}");
+        }
+    }
+}

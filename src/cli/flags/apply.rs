@@ -106,6 +106,19 @@ impl TestFlags {
         test.set("load.clients", clients, |s| &mut s.load.clients);
         test.set("load.rate", self.rate.rate, |s| &mut s.load.rate);
         test.set("load.time-limit", self.faults.time_limit, |s| &mut s.load.time_limit);
+        if test.scenario.recover_from.is_some() {
+            let of_load = ["clients", "rate", "time-limit"]
+                .into_iter()
+                .find(|it| test.flag_sets(&format!("load.{it}")));
+            let why = match of_load {
+                _ if self.purpose == Purpose::Search => {
+                    Some("`recover-from` is for `run`: use the test without it".to_owned())
+                }
+                flag => flag
+                    .map(|flag| format!("`--{flag}` has no effect: a test with `recover-from` has no load")),
+            };
+            why.map_or(Ok(()), |why| Err(Diagnostic::plain(why)))?;
+        }
         test.set("workload.keys", common.keys, |s| &mut s.workload.keys);
         test.set("workload.distribution", common.distribution, |s| &mut s.workload.distribution);
         test.set("workload.value-size", common.value_size.map(Some), |s| &mut s.workload.value_size);

@@ -172,12 +172,13 @@ impl Coverage {
                     }
                     let (begun, doubts) =
                         point.begun.get(&(recorded.workload, model)).copied().unwrap_or_default();
+                    let is_last = at + 1 == recorded.shots.len();
                     // The end of each recovery shows whether it has lost the writes that followed it.
-                    let is_end = shot.stage == Stage::Recovery
-                        && at + 1 == recorded.shots.len()
-                        && shot.checks.is_empty();
+                    let is_end = shot.stage == Stage::Recovery && is_last && shot.checks.is_empty();
                     let is_new = begun == doubts && begun < ATTEMPTS || is_end;
-                    let urgency = urgency(shot.stage, model);
+                    // One image shows a store that never syncs.
+                    let is_quick_test = shot.stage == Stage::Load && model == Model::PowerFailure && is_last;
+                    let urgency = if is_quick_test { 0 } else { urgency(shot.stage, model) };
                     let order = (!is_new, if is_end { 0 } else { begun }, urgency, recording, Reverse(at));
                     if best.as_ref().is_none_or(|(least, _)| order < *least) {
                         best = Some((order, Choice { recording, shot: at, model, is_new, urgency }));

@@ -97,7 +97,7 @@ pub(super) struct Failure<'a> {
 }
 
 impl Failure<'_> {
-    /// Saves the image and runs its test file twice. Returns the result of that if it does not fail.
+    /// Saves the image and runs its test file. Returns the result of that if it does not fail.
     pub(super) fn confirm(
         &self,
         phase: &Phase<'_>,
@@ -120,7 +120,10 @@ impl Failure<'_> {
             run.delete_data();
             run
         };
-        let first = replay(false);
+        // A lesser finding is not worth two runs, each of which may wait for a whole set-up.
+        let is_lesser = !image.manifest.had_served && !phase.settings.fail_on_first_start;
+        cluster.site.load(&Default::default())?;
+        let first = replay(is_lesser && self.is_movable);
         let Some(sighting) = heeded(&first) else {
             let _ = fs::remove_dir_all(&directory);
             let has_verdict = matches!(first.outcome, Outcome::Valid | Outcome::Invalid);
@@ -128,9 +131,10 @@ impl Failure<'_> {
         };
         let fails_again = |run: &RunSummary| run.sighting(&sighting.symptom).is_some();
         cluster.site.load(&Default::default())?;
-        let moved = self.is_movable.then(|| replay(true)).filter(fails_again);
-        let is_pinned = moved.is_none();
-        let second = moved.unwrap_or_else(|| replay(false));
+        let moved = (self.is_movable && !is_lesser).then(|| replay(true)).filter(fails_again);
+        let is_pinned = if is_lesser { !self.is_movable } else { moved.is_none() };
+        let second = moved.or_else(|| (!is_lesser).then(|| replay(false)));
+        let second = second.filter(|run| run.outcome != Outcome::CutShort);
         let (directory_then, ports) = (cluster.site.directory().to_owned(), cluster.site.ports());
         image.manifest.site = is_pinned.then_some(Location { directory: directory_then, ports });
         image.manifest.is_masked = image.mask_saved(&directory)?;
@@ -147,7 +151,7 @@ impl Failure<'_> {
         let caveats = [
             (
                 !image.manifest.had_served,
-                "The system had not served yet. Often the start script is at fault, for example if it takes any existing directory for a complete one.",
+                "The system had not served yet. Unless the engine itself creates its store, suspect the start script: it may take any existing directory for a complete one.",
             ),
             (
                 is_pinned,
@@ -176,14 +180,14 @@ impl Failure<'_> {
             nodes: test.node_names().len(),
             confirmed: true,
             reproduced: Rate {
-                failures: 1 + u32::from(heeded(&second).is_some()),
-                runs: 1 + u32::from(second.outcome != Outcome::CutShort),
+                failures: 1 + u32::from(second.as_ref().and_then(heeded).is_some()),
+                runs: 1 + u32::from(second.is_some()),
             },
             caveats: caveats.into_iter().filter_map(|(applies, caveat)| applies.then_some(caveat)).collect(),
             occurrences: 1,
             found_after_seconds: phase.lab.elapsed().as_secs(),
             test: file.brief(&format!("{comment}\nThis test recovers from the image of that crash."))?,
-            first_run: None,
+            first_run: first.folder.clone(),
             run: first.folder,
             shrink: None,
             image: Some(ImageEvidence {

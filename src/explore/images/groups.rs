@@ -2,7 +2,7 @@
 
 use super::{
     coverage::{Choice, Model, PointKey, Stage},
-    recording::Recorded,
+    recording::{AT_REST, Recorded},
 };
 use crate::{analysis::restarts, campaign::Symptom};
 use std::collections::BTreeSet;
@@ -83,7 +83,8 @@ impl<F> Groups<F> {
         let same_name = self.0.iter().enumerate().find(|(_, group)| {
             is_same_or_simpler(&group.class) && group.points.iter().any(|it| it.1 == point.1)
         });
-        let any = alike().next().filter(|_| has_no_window || self.0.len() >= MOST);
+        let fails_at_rest = |group: &Group<F>| group.points.iter().any(|(_, point)| point == AT_REST);
+        let any = alike().find(|(_, group)| has_no_window || self.0.len() >= MOST || fails_at_rest(group));
         let first = near.first().copied().or(same_name.or(any).map(|(at, _)| at))?;
         let mut merged = Vec::new();
         for at in near.into_iter().skip(1).rev() {

@@ -73,7 +73,7 @@ impl State {
         let checked = points.values().filter(|point| !point.images.is_empty()).count();
         let failing = points.values().filter(|point| point.has_failed(Model::TornWrite)).count();
         format!(
-            "crash images: {checked} of {} points, {} images, {failing} failing points",
+            "crash images: {checked} of {} points begun, {} images, {failing} failing points",
             points.len(),
             self.images()
         )
@@ -124,7 +124,10 @@ impl State {
             .as_ref()
             .map_or("raise --budget".to_owned(), |why| format!("the last doubt: {why}"));
         match (open, missing) {
-            (1.., _) => Some(format!("{open} of {} crash points have no verdict; {why}", required().count())),
+            (1.., _) => Some(format!(
+                "{open} of {} crash points lack a verdict under kills or power failures; {why}",
+                required().count()
+            )),
             (0, Some(stage)) => Some(format!("no {} was recorded for crash images; {why}", stage.name())),
             (0, None) => None,
         }

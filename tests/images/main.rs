@@ -1,0 +1,202 @@
+//! Crash images of SQLite, of Turso, and of a small store with injected bugs.
+
+#[path = "../common/mod.rs"]
+mod common;
+
+use common::{can, processes_in, run};
+use serde_json::Value as Json;
+use std::{
+    fs,
+    os::unix::{fs::PermissionsExt, process::CommandExt},
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+const NOBODY: u32 = 65534;
+
+/// A directory with the test programs, in which Tribunal runs without root.
+struct Workplace(tempfile::TempDir);
+
+impl Workplace {
+    fn new() -> Option<Workplace> {
+        let python = Path::new("/usr/bin/python3").exists().then_some(()).ok_or("it is missing".to_owned());
+        if !can("/usr/bin/python3", python) || !can("tracing", hosts::trap::possible_for_files()) {
+            return None;
+        }
+        let directory = tempfile::tempdir().unwrap();
+        fs::set_permissions(&directory, fs::Permissions::from_mode(0o777)).unwrap();
+        let sources = ["tests/images/.", "examples/engines/."].map(|source| Path::new(ROOT).join(source));
+        let mut copy = Command::new("cp");
+        copy.arg("-R").args(sources).arg(env!("CARGO_BIN_EXE_tribunal")).arg(directory.path());
+        assert!(copy.status().unwrap().success());
+        Some(Workplace(directory))
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn tribunal(&self, args: &str) -> (i32, String, String) {
+        let mut command = Command::new(self.path("tribunal"));
+        command
+            .args(args.split(' '))
+            .current_dir(&self.0)
+            .env("PATH", "/usr/bin:/bin")
+            .env("HOME", self.0.path());
+        if rustix::process::geteuid().is_root() {
+            command.uid(NOBODY).gid(NOBODY);
+        }
+        run(command.env_remove("XDG_RUNTIME_DIR"))
+    }
+
+    fn json(&self, args: &str, expected: i32) -> Json {
+        let (code, stdout, stderr) = self.tribunal(&format!("{args} --json"));
+        assert_eq!(code, expected, "{args}\n{stdout}\n{stderr}");
+        assert_eq!(processes_in(self.0.path()), [""; 0]);
+        serde_json::from_str(&stdout).unwrap()
+    }
+
+    fn explore(&self, args: &str, expected: i32) -> Json {
+        self.json(&format!("explore {args} --phases crash-images --seed 1"), expected)
+    }
+
+    /// The first finding of a campaign, with the path of its directory added.
+    fn find(&self, args: &str) -> Json {
+        let campaign = self.explore(&format!("{args} --fail-fast --budget 5m"), 1);
+        let mut finding = campaign["findings"][0].clone();
+        finding["folder"] = campaign["folder"].clone();
+        assert_eq!(finding["reproduced"], serde_json::json!({"failures": 2, "runs": 2}), "{finding}");
+        finding
+    }
+
+    /// Runs one of a finding's test files, which must show its anomaly.
+    fn replay(&self, finding: &Json, file: &Json) {
+        let results = self.json(&format!("run {}", path_of(finding, file)), 1);
+        assert_eq!(results["checkers"][finding["checker"].as_str().unwrap()]["valid"], false, "{results}");
+    }
+}
+
+fn path_of(finding: &Json, file: &Json) -> String {
+    format!("{}/{}", finding["folder"].as_str().unwrap(), file.as_str().unwrap())
+}
+
+#[test]
+fn sqlite_loses_its_last_commit_if_the_deletion_of_its_journal_is_not_synced() {
+    let Some(place) = Workplace::new() else { return };
+    let finding =
+        place.find("sqlite.yaml --set journal=delete --file-system ordered --faults power-failure --rate 30");
+    let image = &finding["image"];
+    assert!(image["file_system"] == "ordered" && image["undone_entries"] != 0, "{finding}");
+    place.replay(&finding, &finding["test_file"]);
+
+    let (file, directory) =
+        (path_of(&finding, &finding["test_file"]), path_of(&finding, &image["directory"]));
+    let refused = |args: String, why: &str| {
+        let (code, _, stderr) = place.tribunal(&args);
+        assert!(code == 254 && stderr.contains(why), "{args}: {stderr}");
+    };
+    refused(format!("run {file} --nemesis kill"), "the only fault");
+    refused(format!("run {file} --time-limit 3s"), "no load");
+    refused(format!("explore {file}"), "is for `run`");
+    refused(format!("bench {file}"), "is for `run`");
+    refused("shrink store/latest".to_owned(), "is for `run`");
+    refused("explore sqlite.yaml --phases crash-images --faults pause".to_owned(), "neither kill nor");
+    fs::write(format!("{directory}/data/n1/test.db"), "damaged").unwrap();
+    refused(format!("run {file}"), "not those that were recorded");
+}
+
+#[test]
+fn sqlite_passes_at_every_point() {
+    let Some(place) = Workplace::new() else { return };
+    let campaign = place.explore("sqlite.yaml --rate 30", 0);
+    let points = campaign["crash_images"]["points"].as_array().unwrap();
+    for stage in ["first-start", "load", "recovery"] {
+        let passed =
+            |point: &&Json| point["stage"] == stage && point["images"]["kill"]["valid"].as_u64() > Some(0);
+        assert!(points.iter().filter(passed).count() > 5, "{stage}: {campaign}");
+    }
+    assert_eq!(campaign["crash_images"]["unseen_files"], serde_json::json!(["test.db-shm"]));
+    let runs = fs::read_dir(Path::new(campaign["folder"].as_str().unwrap()).join("runs")).unwrap();
+    assert!(runs.flatten().all(|run| !run.file_name().to_string_lossy().starts_with("images")));
+}
+
+/// tursodatabase/turso#7480.
+#[test]
+fn turso_cannot_be_opened_after_a_kill_during_a_checkpoint() {
+    let Some(place) = Workplace::new() else { return };
+    let installed = format!("{ROOT}/target/engines");
+    if !can("pyturso", Path::new(&installed).exists().then_some(()).ok_or("run .ci/setup --hosts".to_owned()))
+    {
+        return;
+    }
+    assert!(
+        Command::new("cp").arg("-R").arg(installed + "/.").arg(place.path(".")).status().unwrap().success()
+    );
+    let finding = place.find("turso.yaml --faults kill --rate 30");
+    assert_eq!(finding["anomaly"], "does-not-restart", "{finding}");
+    place.replay(&finding, &finding["test_file"]);
+    let page = fs::read_to_string(path_of(&finding, &"report.html".into())).unwrap();
+    assert!(page.contains(r#"<li class="vulnerable">"#) && page.contains("truncate test.db-wal"), "{page}");
+}
+
+#[test]
+fn state_outside_the_data_directory_gives_no_verdict() {
+    let Some(place) = Workplace::new() else { return };
+    let (code, stdout, stderr) =
+        place.tribunal("explore store.yaml --set mode=outside --phases crash-images");
+    let report = common::joined(&stdout);
+    assert!(code == 2 && !report.contains("Finding"), "{stdout}{stderr}");
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn a_reply_before_the_write_is_found_and_its_live_test_fails_too() {
+        let Some(place) = Workplace::new() else { return };
+        let finding = place.find("store.yaml --set mode=early-reply --faults kill");
+        place.replay(&finding, &finding["image"]["live_test_file"]);
+    }
+
+    #[test]
+    fn writes_behind_a_torn_record_are_found_in_recovery() {
+        let Some(place) = Workplace::new() else { return };
+        let finding = place.find("store.yaml --set mode=torn-tail --faults kill");
+        assert_eq!(finding["image"]["stage"], "recovery", "{finding}");
+        place.replay(&finding, &finding["test_file"]);
+    }
+
+    #[test]
+    fn a_missing_sync_needs_a_power_failure() {
+        let Some(place) = Workplace::new() else { return };
+        assert_eq!(place.find("store.yaml --set mode=no-sync")["image"]["model"], "power-failure");
+    }
+
+    #[test]
+    fn an_image_with_absolute_paths_is_replayed_where_it_was_recorded() {
+        let Some(place) = Workplace::new() else { return };
+        let finding = place.find("store.yaml --set mode=absolute-path --jobs 2");
+        assert!(finding["caveats"].to_string().contains("only in the directory"), "{finding}");
+        place.replay(&finding, &finding["test_file"]);
+    }
+
+    #[test]
+    fn a_failure_of_the_first_start_counts_only_on_request() {
+        let Some(place) = Workplace::new() else { return };
+        let campaign = place.explore("store.yaml --set mode=slow-set-up --faults kill", 0);
+        assert_eq!(campaign["first_start_findings"][0]["anomaly"], "interrupted-first-start", "{campaign}");
+        place.find("store.yaml --set mode=slow-set-up --faults kill --fail-on-first-start");
+    }
+
+    #[test]
+    fn synchronous_writes_mappings_and_synced_directories_pass() {
+        let Some(place) = Workplace::new() else { return };
+        place.explore("store.yaml --set mode=dsync", 0);
+        assert_eq!(
+            place.explore("store.yaml --set mode=mapped", 0)["crash_images"]["unseen_files"][0],
+            "log"
+        );
+        place.explore("sqlite.yaml --set journal=delete --set synchronous=extra --file-system strict", 0);
+    }
+}
