@@ -12,6 +12,7 @@ use crate::{
     trap::{self, files::Arguments},
 };
 use parking_lot::Mutex;
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     io::{self, ErrorKind, Read, Write},
@@ -39,6 +40,7 @@ pub(super) struct Tracer {
     children: Option<mpsc::Sender<UnixStream>>,
     thread: Option<JoinHandle<()>>,
     roots: Arc<Mutex<BTreeSet<i32>>>,
+    nodes: usize,
 }
 
 impl Tracer {
@@ -49,7 +51,7 @@ impl Tracer {
         let roots = work.roots.clone();
         let thread =
             std::thread::Builder::new().name("recorder".to_owned()).spawn(move || work.serve(&new))?;
-        Ok(Tracer { children: Some(children), thread: Some(thread), roots })
+        Ok(Tracer { children: Some(children), thread: Some(thread), roots, nodes })
     }
 
     /// Makes the command's process wait, before `exec`, until it is traced.
@@ -73,17 +75,27 @@ impl Tracer {
             });
         }
         let sent = self.children.as_ref().and_then(|children| children.send(ours).ok());
+        if self.roots.lock().len() >= self.nodes {
+            // A node was reaped before the thread saw it end. Programs ignore this signal.
+            self.signal_roots(libc::SIGURG);
+        }
         sent.ok_or_else(|| io::Error::other("the recorder has ended"))
+    }
+
+    /// Also wakes the thread, which sleeps while all nodes run.
+    fn signal_roots(&self, signal: i32) {
+        let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let is_child = |root: &i32| Pid::from_raw(*root).is_some_and(|pid| waitid(WaitId::Pid(pid), peek).is_ok());
+        let mut roots = self.roots.lock();
+        roots.retain(is_child);
+        roots.iter().for_each(|root| sys::signal_thread(*root, *root, signal));
     }
 }
 
 impl Drop for Tracer {
     fn drop(&mut self) {
         self.children = None;
-        // The thread sleeps while all nodes run.
-        for root in self.roots.lock().iter() {
-            sys::signal_thread(*root, *root, libc::SIGKILL);
-        }
+        self.signal_roots(libc::SIGKILL);
         let _ = self.thread.take().map(JoinHandle::join);
     }
 }

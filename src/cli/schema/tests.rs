@@ -39,7 +39,9 @@ fn all_known_tests_plans_and_systems_are_accepted() {
         } else if path.extension().is_some_and(|extension| extension == "yaml")
             && !path.ends_with("compose.yaml")
         {
-            assert_accepted(&std::fs::read_to_string(path).unwrap());
+            let text = std::fs::read_to_string(&path).unwrap();
+            let as_plan = || json!({"nemesis": serde_yaml::from_str::<Json>(&text).unwrap()}).to_string();
+            assert_accepted(&if path.parent().unwrap().ends_with("plans") { as_plan() } else { text.clone() });
             files += 1;
         }
     }

@@ -270,7 +270,7 @@ impl ImageEvidence {
                         li.vulnerable[line.vulnerable] {
                             code { @if has_nodes { (line.node) " " } (line.call) }
                             @if line.crash { " " span.broken { "← the image is from here" } }
-                            @else if line.vulnerable { " " span.quiet { "fails" } }
+                            @else if line.vulnerable { " " span.quiet { "← vulnerable" } }
                         }
                     }
                 }
