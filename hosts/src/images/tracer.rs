@@ -85,7 +85,8 @@ impl Tracer {
     /// Also wakes the thread, which sleeps while all nodes run.
     fn signal_roots(&self, signal: i32) {
         let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-        let is_child = |root: &i32| Pid::from_raw(*root).is_some_and(|pid| waitid(WaitId::Pid(pid), peek).is_ok());
+        let is_child =
+            |root: &i32| Pid::from_raw(*root).is_some_and(|pid| waitid(WaitId::Pid(pid), peek).is_ok());
         let mut roots = self.roots.lock();
         roots.retain(is_child);
         roots.iter().for_each(|root| sys::signal_thread(*root, *root, signal));

@@ -41,7 +41,11 @@ fn all_known_tests_plans_and_systems_are_accepted() {
         {
             let text = std::fs::read_to_string(&path).unwrap();
             let as_plan = || json!({"nemesis": serde_yaml::from_str::<Json>(&text).unwrap()}).to_string();
-            assert_accepted(&if path.parent().unwrap().ends_with("plans") { as_plan() } else { text.clone() });
+            assert_accepted(&if path.parent().unwrap().ends_with("plans") {
+                as_plan()
+            } else {
+                text.clone()
+            });
             files += 1;
         }
     }

@@ -215,7 +215,8 @@ impl Coverage {
         }
     }
 
-    /// An image under load that has passed, and its workload: one of a point that was chosen least.
+    /// An image under load that has passed, and its workload: one of a point that was chosen
+    /// least for its frequency.
     pub(super) fn choose_parent(
         &mut self,
         loads: &[Recorded],
@@ -230,9 +231,13 @@ impl Coverage {
             }
         }
         let (recorded, at, model, seed) = all.into_iter().min_by_key(|(recorded, at, model, _)| {
-            let chosen = self.parents.get(&(recorded.shots[*at].point.clone(), *model));
+            let shot = &recorded.shots[*at];
+            let chosen = self.parents.get(&(shot.point.clone(), *model)).copied().unwrap_or(0);
+            // Frequent points are those of a log, whose torn end can swallow later writes.
+            let weight = 1 + recorded.seen.get(&shot.key()).map_or(0, |seen| seen.ilog2());
             // After a power failure, every later finding would need one too.
-            (self.parents.is_empty() && *model != Model::Kill, chosen.copied(), rng.random::<u32>())
+            let is_too_early = self.parents.is_empty() && *model != Model::Kill;
+            (is_too_early, 100 * (1 + chosen) / weight, rng.random::<u32>())
         })?;
         *self.parents.entry((recorded.shots[at].point.clone(), model)).or_default() += 1;
         Some((recorded.workload, recorded.image(at, model, seed)))

@@ -89,8 +89,15 @@ pub(super) struct Recorded {
     manifest: Manifest,
     history: Vec<Event>,
     steps: Vec<Step>,
-    /// By the digest of an image and whether it had served: the choices that had it, and their results.
-    results: BTreeMap<([u8; 32], bool), Vec<(Choice, Checked)>>,
+    /// The images that have been checked.
+    results: BTreeMap<Identity, Vec<(Choice, Checked)>>,
+}
+
+/// The digest of an image's files, and whether the system had served.
+type Identity = ([u8; 32], bool);
+
+fn identity(image: &CrashImage) -> Identity {
+    (image.files.digest(), image.manifest.had_served)
 }
 
 /// Why a recording has no images.
@@ -332,7 +339,7 @@ impl Recorded {
             Checked::Failed(..) => acknowledged(shot) >= acknowledged(other.shot),
             Checked::Unknown(_) => false,
         };
-        self.results.get(&(image.files.digest(), image.manifest.had_served))?.iter().find(applies).cloned()
+        self.results.get(&identity(image))?.iter().find(applies).cloned()
     }
 
     /// How long the leases of its nodes may still last.
@@ -347,7 +354,7 @@ impl Recorded {
 
     pub(super) fn note(&mut self, choice: &Choice, seed: u64, image: &CrashImage, checked: Checked) {
         let shot = &mut self.shots[choice.shot];
-        let same = self.results.entry((image.files.digest(), image.manifest.had_served)).or_default();
+        let same = self.results.entry(identity(image)).or_default();
         same.push((*choice, checked.clone()));
         let count = shot.checks.get(&choice.model).map_or(0, |(count, ..)| *count);
         shot.checks.insert(choice.model, (count + 1, checked, seed));
