@@ -32,7 +32,11 @@ pub(super) struct Page {
 
 impl Page {
     pub(super) fn new(bytes: &Bytes) -> Arc<Page> {
-        if *bytes == ZEROS.bytes { ZEROS.clone() } else { Page::allocate(bytes) }
+        if *bytes == ZEROS.bytes { Page::zeros() } else { Page::allocate(bytes) }
+    }
+
+    pub(super) fn zeros() -> Arc<Page> {
+        ZEROS.clone()
     }
 
     fn allocate(bytes: &Bytes) -> Arc<Page> {

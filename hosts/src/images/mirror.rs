@@ -6,7 +6,7 @@
 use super::{
     content::{self, Content, PAGE, Page},
     disk::{Attributes, Disk, Entry, Id, Inode, Kind, ROOT},
-    file::File,
+    file::{File, Sequence},
 };
 use crate::FileSystem;
 use std::{
@@ -128,7 +128,9 @@ impl Mirror {
         let kind = match about.file_type() {
             kind if kind.is_dir() => Kind::Directory(BTreeMap::new()),
             kind if kind.is_symlink() => Kind::SymbolicLink(fs::read_link(path)?),
-            kind if kind.is_file() => Kind::File(File::durable(read(path, &Content::default())?)),
+            kind if kind.is_file() => {
+                Kind::File(File::durable(read(path, &Content::default())?.unwrap_or_default()))
+            }
             _ => Kind::Special,
         };
         let id = self.disk.add(Inode { kind, attributes: attributes(about) });
@@ -151,10 +153,12 @@ impl Mirror {
     pub(super) fn read_again(&mut self, id: Id, path: &Path) -> io::Result<bool> {
         let is_unseen = self.is_unseen(id);
         let Some(file) = self.disk.file_mut(id) else { return Ok(false) };
-        let content = read(path, file.current())?;
-        let differs = content.digest() != file.current().digest();
-        if differs || is_unseen {
-            *file = File::durable(content);
+        let changed = read(path, file.current())?;
+        let differs = changed.is_some();
+        match changed {
+            Some(content) => *file = File::durable(content),
+            None if is_unseen => file.sync(Sequence::MAX),
+            None => {}
         }
         Ok(differs)
     }
@@ -211,22 +215,33 @@ impl Mirror {
     }
 }
 
-/// Reads a file, and shares the pages that are still as in `old`.
-fn read(path: &Path, old: &Content) -> io::Result<Content> {
+/// Reads a file, and returns its content unless that is still `old`, whose other pages it shares.
+fn read(path: &Path, old: &Content) -> io::Result<Option<Content>> {
     let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
-    let mut content = Content::default();
-    let Some(real) = if_present(fs::File::open(path)).map_err(named)? else { return Ok(content) };
+    let Some(real) = if_present(fs::File::open(path)).map_err(named)? else { return Ok(None) };
     let (len, mut at) = (real.metadata()?.len(), 0);
-    content.resize(len);
+    // Large files are read for every snapshot, so an unchanged page must cost no more than a comparison.
+    let (mut known, mut changed) = (old.pages().iter().peekable(), Vec::new());
     while let Some(data) = next_data(&real, at, len) {
         at = data.end;
         read_pages(&real, data, &mut |index, bytes| {
-            let same = old.pages().get(&index).filter(|page| page.bytes == *bytes);
-            content.set_page(index, same.cloned().unwrap_or_else(|| Page::new(bytes)));
+            while let Some((hole, _)) = known.next_if(|(other, _)| **other < index) {
+                changed.push((*hole, Page::zeros()));
+            }
+            if known.next_if(|(other, _)| **other == index).is_none_or(|(_, page)| page.bytes != *bytes) {
+                changed.push((index, Page::new(bytes)));
+            }
         })
         .map_err(named)?;
     }
-    Ok(content)
+    changed.extend(known.map(|(hole, _)| (*hole, Page::zeros())).filter(|(index, _)| index * PAGE < len));
+    if len == old.len() && changed.iter().all(|(index, page)| *old.page(*index) == page.bytes) {
+        return Ok(None);
+    }
+    let mut content = old.clone();
+    content.resize(len);
+    changed.into_iter().for_each(|(index, page)| content.set_page(index, page));
+    Ok(Some(content))
 }
 
 /// The next range below `len` that is no hole.
@@ -247,16 +262,18 @@ fn read_pages(
 ) -> io::Result<()> {
     const BATCH: u64 = 64;
     let end = if bytes.is_empty() { 0 } else { bytes.end.div_ceil(PAGE) };
+    let mut buffer = vec![0; (BATCH.min(end.saturating_sub(bytes.start / PAGE)) * PAGE) as usize];
     for first in (bytes.start / PAGE..end).step_by(BATCH as usize) {
         if content::memory() > MOST_MEMORY {
             let limit = MOST_MEMORY >> 30;
             return Err(io::Error::other(format!("the data does not fit into {limit} GiB of memory")));
         }
-        let mut buffer = vec![0; (BATCH.min(end - first) * PAGE) as usize];
+        let buffer = &mut buffer[..(BATCH.min(end - first) * PAGE) as usize];
         let mut filled = 0;
         while let count @ 1.. = file.read_at(&mut buffer[filled..], first * PAGE + filled as u64)? {
             filled += count;
         }
+        buffer[filled..].fill(0);
         (first..).zip(buffer.as_chunks().0).for_each(|(index, page)| each(index, page));
     }
     Ok(())

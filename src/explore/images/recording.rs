@@ -42,6 +42,8 @@ const HOLD: Duration = Duration::from_millis(10);
 const MOST_SHOTS: usize = 5_000;
 /// A point that has been reached more often gets snapshots at random too.
 const FREQUENT: u64 = 16;
+/// How much snapshots may delay a first start, which can create hundreds of large files.
+const FIRST_START_NS: u64 = 5_000_000_000;
 /// The point after the last call.
 pub(super) const AT_REST: &str = "at rest";
 
@@ -123,7 +125,8 @@ struct Sampler {
     open: usize,
     acknowledged: usize,
     served_from: usize,
-    current: Option<PointKey>,
+    /// The point of the call that is held, and since when the nodes have waited for its snapshot.
+    current: Option<(PointKey, u64)>,
     seen: BTreeMap<PointKey, u64>,
     shots: Vec<Shot>,
 }
@@ -178,21 +181,20 @@ impl Observer for SharedSampler {
         *seen += 1;
         let is_wanted = match sampler.stage {
             _ if sampler.shots.len() >= MOST_SHOTS => false,
-            Stage::FirstStart => *seen == 1,
+            Stage::FirstStart => *seen == 1 && sampler.held_ns.load(Relaxed) < FIRST_START_NS,
             // The points of one sequence of calls are reached equally often, so it is taken as a whole.
             _ => seen.is_power_of_two() || *seen > FREQUENT && sampler.rng.random_range(0..*seen) < 2,
         };
-        sampler.current = is_wanted.then_some(key);
+        sampler.current = is_wanted.then(|| (key, time::now()));
         let hold = if sampler.open > 0 && sampler.stage != Stage::FirstStart { HOLD } else { Duration::ZERO };
-        is_wanted.then(|| {
-            sampler.held_ns.fetch_add(hold.as_nanos() as u64, Relaxed);
-            hold
-        })
+        is_wanted.then_some(hold)
     }
 
     fn captured(&mut self, capture: Capture) {
         let mut sampler = self.0.lock();
-        if let Some(key) = sampler.current.clone() {
+        if let Some((key, since)) = sampler.current.take() {
+            sampler.held_ns.fetch_add(time::now() - since, Relaxed);
+            sampler.current = Some((key.clone(), time::now()));
             sampler.shoot(key, capture.call, capture.is_under_way, capture.snapshot);
         }
     }
