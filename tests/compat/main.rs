@@ -204,3 +204,15 @@ fn stored_shards_can_be_merged() {
     let (code, stdout, stderr) = run(tribunal(copy.path()).args(["merge", "."]));
     assert!(code == 2 && stdout.contains("3 runs: 2 valid, 1 unknown"), "{stdout}{stderr}");
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_stored_crash_image_fails_as_it_did() {
+    let python = Command::new("python3").arg("--version").output();
+    if !common::can("python3", python.map(drop).map_err(|error| error.to_string())) {
+        return;
+    }
+    let copy = copy_of("image-1");
+    let (code, stdout, stderr) = run(tribunal(copy.path()).args(["run", "test.yaml"]));
+    assert!(code == 1 && results(copy.path())["checkers"]["linearizable"]["valid"] == false, "{stdout}{stderr}");
+}

@@ -23,6 +23,10 @@ if mode == "slow-set-up":
     open(f"{directory}/made/settings").close()
 path = "outside.log" if mode == "outside" else f"{directory}/log"
 log = os.open(path, os.O_RDWR | os.O_CREAT | (os.O_DSYNC if mode == "dsync" else 0))
+if mode == "no-sync":
+    # A mapping that is gone does not hide later writes.
+    os.ftruncate(log, os.fstat(log).st_size or 1)
+    mmap.mmap(log, 0).close()
 if mode == "mapped":
     os.ftruncate(log, 1 << 20)
     mapping = mmap.mmap(log, 0)

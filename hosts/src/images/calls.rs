@@ -3,17 +3,18 @@
 use super::{
     disk::Id,
     file::Sequence,
-    mirror::Mirror,
+    mirror::{Mirror, Unseen},
     recorder::{CallRecord, State},
 };
 use crate::trap::files::{self, Arguments, Operand, SYSCALLS, Syscall};
 use libc::c_long;
 use nemesis::{After, Call};
 use std::{
-    ffi::OsString,
+    collections::BTreeSet,
+    ffi::{OsStr, OsString},
     fs::{self, File, Metadata},
     io,
-    os::unix::fs::MetadataExt,
+    os::unix::{ffi::OsStrExt, fs::MetadataExt},
     path::{Path, PathBuf},
 };
 
@@ -44,6 +45,8 @@ pub(super) enum Effect {
     /// A hole is punched or a range is moved.
     Rearrange(Opened),
     Entries(Vec<(usize, Id, OsString, PathBuf)>),
+    /// These files get a writable shared mapping.
+    Map(Vec<(usize, Id, String)>),
     /// With the position of each disk when it began.
     Sync(Synced, Vec<Sequence>),
 }
@@ -130,6 +133,30 @@ impl Entered {
     }
 }
 
+/// The inode numbers of the files to which any of these threads can write through a shared mapping.
+pub(super) fn writable_mappings(threads: impl Iterator<Item = i32>) -> BTreeSet<u64> {
+    let (mut processes, mut inodes) = (BTreeSet::new(), BTreeSet::new());
+    for thread in threads {
+        let read = |name| fs::read(format!("/proc/{thread}/{name}")).unwrap_or_default();
+        let status = String::from_utf8_lossy(&read("status")).into_owned();
+        let process = status.lines().find(|line| line.starts_with("Tgid:")).map(str::to_owned);
+        // A thread that has ended shows no mappings, although its process may have some.
+        let maps = if processes.contains(&process) { Vec::new() } else { read("maps") };
+        processes.extend((!maps.is_empty()).then_some(process));
+        for line in maps.split(|byte| *byte == b'\n') {
+            let fields: Vec<&[u8]> = line.splitn(6, |byte| *byte == b' ').collect();
+            if let [_, [_, b'w', _, b's'], _, _, inode, path] = fields[..] {
+                // On an overlay the two numbers may differ.
+                inodes.extend(str::from_utf8(inode).ok().and_then(|inode| inode.parse::<u64>().ok()));
+                inodes.extend(
+                    fs::metadata(OsStr::from_bytes(path.trim_ascii_start())).map(|about| about.ino()),
+                );
+            }
+        }
+    }
+    inodes
+}
+
 impl State {
     fn mirror(&mut self, node: usize) -> &mut Mirror {
         &mut self.nodes[node].1
@@ -162,15 +189,22 @@ impl State {
         Ok(Some(Opened { node, id, real: File::open(path)? }))
     }
 
-    fn mark_unseen(&mut self, path: &Path) -> io::Result<()> {
-        if let Some((node, id, about)) = self.resolve(path)?
-            && about.is_file()
-        {
-            self.mirror(node).mark_unseen(id);
-            let name = path.canonicalize().ok().and_then(|path| self.nodes[node].0.name(&path));
-            name.into_iter().for_each(|name| State::note(&mut self.unseen, nemesis::masked(&name)));
+    /// Those of the files that are in a data directory, with their names.
+    fn named(&mut self, paths: &[PathBuf]) -> io::Result<Vec<(usize, Id, String)>> {
+        let mut all = Vec::new();
+        for path in paths {
+            if let Some((node, id, _)) = self.resolve(path)?.filter(|(.., about)| about.is_file()) {
+                let name = path.canonicalize().ok().and_then(|path| self.nodes[node].0.name(&path));
+                all.push((node, id, nemesis::masked(&name.unwrap_or_default())));
+            }
         }
-        Ok(())
+        Ok(all)
+    }
+
+    fn mark_unseen(&mut self, files: Vec<(usize, Id, String)>, is_only_mapped: bool) {
+        for (node, id, name) in files {
+            self.mirror(node).mark_unseen(id, Unseen { name, is_only_mapped });
+        }
     }
 
     /// Adds a call to the list if it is a crash point, and returns its position.
@@ -260,27 +294,28 @@ impl State {
     }
 
     fn begin_other(&mut self, call: &Entered) -> io::Result<Option<Effect>> {
-        let unseen = match call.number {
-            libc::SYS_sync | libc::SYS_syncfs => {
-                return Ok(Some(Effect::Sync(Synced::Everything, self.positions())));
-            }
+        let paths = match call.number {
             libc::SYS_io_submit => {
                 call.asynchronous_writes().into_iter().map(|fd| call.descriptor(fd)).collect()
             }
             libc::SYS_splice => vec![call.descriptor(call.argument(2))],
-            libc::SYS_mmap if call.argument(2) as i32 & libc::PROT_WRITE != 0 => {
-                vec![call.descriptor(call.argument(4))]
-            }
-            libc::SYS_mmap => {
-                self.has_read_only_mappings |= self.resolve(&call.descriptor(call.argument(4)))?.is_some();
-                vec![]
-            }
-            libc::SYS_mprotect if self.has_read_only_mappings => {
+            libc::SYS_mmap => vec![call.descriptor(call.argument(4))],
+            libc::SYS_mprotect if self.has_mappings => {
                 call.arguments.mapped(call.argument(0), call.argument(1))
+            }
+            libc::SYS_sync | libc::SYS_syncfs => {
+                return Ok(Some(Effect::Sync(Synced::Everything, self.positions())));
             }
             _ => vec![],
         };
-        unseen.iter().try_for_each(|path| self.mark_unseen(path)).map(|()| None)
+        let files = self.named(&paths)?;
+        if !matches!(call.number, libc::SYS_mmap | libc::SYS_mprotect) {
+            self.mark_unseen(files, false);
+            return Ok(None);
+        }
+        self.has_mappings |= !files.is_empty();
+        let is_writable = call.argument(2) as i32 & libc::PROT_WRITE != 0;
+        Ok((is_writable && !files.is_empty()).then_some(Effect::Map(files)))
     }
 
     /// Reads back what a call has done. `result` is `None` if its thread has died. Returns the file of a
@@ -332,6 +367,7 @@ impl State {
                     }
                 }
             }
+            Effect::Map(files) => self.mark_unseen(files, true),
             Effect::Sync(..) => {}
         }
         Ok(None)

@@ -49,7 +49,15 @@ pub(super) struct Mirror {
     /// The inodes that have a name.
     ids: BTreeMap<Number, Id>,
     /// The files that can change without a call, and are read again by every scan.
-    unseen: BTreeSet<Id>,
+    unseen: BTreeMap<Id, Unseen>,
+}
+
+/// A file whose writes cannot be seen.
+pub(super) struct Unseen {
+    /// As crash points have it.
+    pub(super) name: String,
+    /// Whether that ends with its last writable mapping. Asynchronous writes have no end that can be seen.
+    pub(super) is_only_mapped: bool,
 }
 
 impl Mirror {
@@ -60,7 +68,7 @@ impl Mirror {
             return Err(ErrorKind::NotADirectory.into());
         }
         let (disk, ids) = (Disk::new(model, attributes(&about)), [(number(&about), ROOT)].into());
-        let mut mirror = Mirror { root, disk, ids, unseen: BTreeSet::new() };
+        let mut mirror = Mirror { root, disk, ids, unseen: BTreeMap::new() };
         mirror.scan()?;
         Ok(mirror)
     }
@@ -72,12 +80,24 @@ impl Mirror {
     }
 
     /// From now on the file is kept as it is in every image.
-    pub(super) fn mark_unseen(&mut self, id: Id) {
-        self.unseen.insert(id);
+    pub(super) fn mark_unseen(&mut self, id: Id, mut unseen: Unseen) {
+        unseen.is_only_mapped &= self.unseen.get(&id).is_none_or(|earlier| earlier.is_only_mapped);
+        self.unseen.insert(id, unseen);
     }
 
     pub(super) fn is_unseen(&self, id: Id) -> bool {
-        self.unseen.contains(&id)
+        self.unseen.contains_key(&id)
+    }
+
+    pub(super) fn unseen_names(&self) -> impl Iterator<Item = &String> {
+        self.unseen.values().map(|unseen| &unseen.name)
+    }
+
+    /// Follows files again whose inode numbers are no longer `mapped`. Call it right after a scan.
+    pub(super) fn release_unmapped(&mut self, mapped: &BTreeSet<u64>) {
+        let still: BTreeSet<Id> =
+            self.ids.iter().filter(|((_, inode), _)| mapped.contains(inode)).map(|(_, id)| *id).collect();
+        self.unseen.retain(|id, unseen| !unseen.is_only_mapped || still.contains(id));
     }
 
     pub(super) fn has_unseen(&self) -> bool {
@@ -116,7 +136,7 @@ impl Mirror {
 
     fn forget_all_but(&mut self, named: &BTreeSet<Id>) {
         self.ids.retain(|_, id| named.contains(id));
-        self.unseen.retain(|id| named.contains(id));
+        self.unseen.retain(|id, _| named.contains(id));
         self.disk.drop_unreachable(named);
     }
 

@@ -86,8 +86,8 @@ pub(super) struct State {
     pub(super) calls: Vec<CallRecord>,
     pub(super) unseen: BTreeSet<String>,
     pub(super) outside: BTreeSet<PathBuf>,
-    /// Whether a file has a shared mapping that could be made writable.
-    pub(super) has_read_only_mappings: bool,
+    /// Whether a file has had a shared mapping, which could be made writable.
+    pub(super) has_mappings: bool,
     /// Why the model may differ from the directories. No snapshot is taken after that.
     pub(super) error: Option<io::Error>,
 }
@@ -153,6 +153,7 @@ impl Recorder {
         let mut state = self.state.lock();
         let end = state.error.take().map_or_else(|| state.snapshot(), Err);
         let end = end.map_err(|error| anyhow!("the nodes' files cannot be recorded: {error}"))?;
+        state.note_unseen();
         let State { calls, unseen, outside, .. } = &mut *state;
         outside.retain(|path| path.is_file());
         use std::mem::take;
@@ -167,6 +168,12 @@ impl State {
 
     pub(super) fn has_unseen(&self) -> bool {
         self.nodes.iter().any(|(_, mirror)| mirror.has_unseen())
+    }
+
+    pub(super) fn note_unseen(&mut self) {
+        for name in self.nodes.iter().flat_map(|(_, mirror)| mirror.unseen_names()) {
+            State::note(&mut self.unseen, name.clone());
+        }
     }
 
     pub(super) fn note<T: Ord>(names: &mut BTreeSet<T>, name: T) {

@@ -3,7 +3,7 @@
 //! It uses ptrace, because a seccomp listener is not told when a call returns, nor what it returned.
 
 use super::{
-    calls::{Effect, Entered, OTHERS},
+    calls::{Effect, Entered, OTHERS, writable_mappings},
     recorder::{Capture, State},
 };
 use crate::{
@@ -296,6 +296,12 @@ impl Tracees {
         }
         match state.snapshot() {
             Ok(snapshot) => {
+                if has_unseen {
+                    // Some programs map their log only to probe the file system, and then write to it.
+                    let mapped = writable_mappings(self.threads.iter().copied());
+                    state.nodes.iter_mut().for_each(|(_, mirror)| mirror.release_unmapped(&mapped));
+                    state.note_unseen();
+                }
                 if let Some(observer) = &mut state.observer {
                     observer.captured(Capture { call, is_under_way, snapshot });
                 }
