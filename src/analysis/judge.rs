@@ -308,8 +308,13 @@ pub(crate) fn check_stored(
         // The evidence of an anomaly is drawn from the whole history.
         .filter(|digest| digest.verdicts.iter().all(|verdict| verdict.anomalies.is_empty()));
     record.sample = digest.as_ref().map(|digest| digest.operations.clone());
-    let Contents { history, operations, figures, verdicts } =
+    let Contents { history, operations, mut figures, mut verdicts } =
         digest.map_or_else(|| Contents::whole(file, plan, &record), Ok)?;
+    if plan.scenario.recover_from.is_some() {
+        // Its load was a recording, whose calls were held.
+        figures.performance = Default::default();
+        verdicts.retain(|verdict| !verdict::checks_objectives(verdict));
+    }
     let (bounds, profile) = (&plan.scenario.bounds, plan.scenario.profile());
     let coverage = Coverage::of_run(plan, &record, figures.served);
     let check = |checker: &dyn Checker| check_within(checker, &history, bounds);

@@ -80,7 +80,7 @@ pub(super) fn of(r: &Results) -> Content<'_> {
         .and_then(|verdict| Finding::of(ranked(verdict)[0]));
     let sections = [
         (About::Evidence, evidence.into_iter().map(Part::Found).collect()),
-        (About::Latency, latency(r)),
+        (About::Latency, if is_unmeasured(r) { vec![] } else { latency(r) }),
         (About::Replicas, replicas(r)),
         (About::Operations, operations(r)),
         (About::Resources, resources(&r.record.resources)),
@@ -129,6 +129,12 @@ fn some(number: usize, what: &str) -> String {
     format!("{} {what}{}", count(number as u64), if number == 1 { "" } else { "s" })
 }
 
+/// Whether it has faults but no measured load, like a recovery from a crash image.
+fn is_unmeasured(r: &Results) -> bool {
+    let load = &r.performance.total;
+    load.ok + load.fail + load.info == 0 && !r.record.faults.is_empty()
+}
+
 fn summary(r: &Results) -> String {
     let verdict = match (r.valid, r.missed()) {
         (Validity::Valid, false) => "No violation found in",
@@ -149,11 +155,12 @@ fn summary(r: &Results) -> String {
         n => format!("under {} ({})", some(n, "fault"), kinds.join(", ")),
     };
     let load = &r.performance.total;
+    let operations = if is_unmeasured(r) { r.operations.asked } else { load.ok + load.fail + load.info };
     let checked: Vec<String> =
         r.checkers.values().filter(|verdict| is_about_operations(verdict)).map(property).collect();
     format!(
         "{verdict} {}, checked for {}: {}, {} of {}, {}, {faults}.",
-        some((load.ok + load.fail + load.info) as usize, "operation"),
+        some(operations as usize, "operation"),
         checked.join(" and "),
         some(r.clients as usize, "client"),
         some(r.nodes.len(), "node"),

@@ -214,5 +214,8 @@ fn a_stored_crash_image_fails_as_it_did() {
     }
     let copy = copy_of("image-1");
     let (code, stdout, stderr) = run(tribunal(copy.path()).args(["run", "test.yaml"]));
-    assert!(code == 1 && results(copy.path())["checkers"]["linearizable"]["valid"] == false, "{stdout}{stderr}");
+    assert!(
+        code == 1 && results(copy.path())["checkers"]["linearizable"]["valid"] == false,
+        "{stdout}{stderr}"
+    );
 }
