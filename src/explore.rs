@@ -362,15 +362,13 @@ impl Campaign<'_> {
         findings.extend(agenda.findings.0.iter().map(Reported::of));
         findings.sort_by_key(|finding| finding.id);
         let has_faults = subject.is_live() && !subject.repertoire.kinds.is_empty();
+        let needs_images = subject.phases.contains(&Phase::CrashImages) || self.settings.fail_on_first_start;
         let reason = match () {
             () if !findings.is_empty() => None,
             () if interrupted => Some("it was interrupted".to_owned()),
             () if !finished => Some("it has not finished".to_owned()),
-            () => agenda.log.doubt(has_faults, &subject.demanded, crash_images.as_ref()).or_else(|| {
-                let is_demanded =
-                    subject.phases.contains(&Phase::CrashImages) || self.settings.fail_on_first_start;
-                images.doubt(models, self.settings.fail_on_first_start).filter(|_| is_demanded)
-            }),
+            () => (images.doubt(models, self.settings.fail_on_first_start).filter(|_| needs_images))
+                .or_else(|| agenda.log.doubt(has_faults, &subject.demanded, crash_images.as_ref())),
         };
         let mut tried = agenda.log.tried();
         let baselines = tried.iter().take_while(|row| row.phase == Phase::Baseline).count();

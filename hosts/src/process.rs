@@ -27,7 +27,10 @@ use nemesis::{Capability, Link};
 use sorted::Map;
 use std::{
     net::{Ipv4Addr, SocketAddr, SocketAddrV4},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 /// Claims ports and opens proxies; starts nothing yet. With `base_port`, the ports are that one and
@@ -69,8 +72,10 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
     crate::descriptors::reserve_for_links(targets.values().map(Vec::len).sum());
     let mut net = Net::open(&targets, *seed).await?;
     // The probe forks, which is too slow for the many short runs of crash images.
-    static PROBED: tokio::sync::OnceCell<Result<(), String>> = tokio::sync::OnceCell::const_new();
-    let trapped = PROBED.get_or_try_init(|| tokio::task::spawn_blocking(trap::possible)).await?.clone();
+    static IS_POSSIBLE: AtomicBool = AtomicBool::new(false);
+    let trapped =
+        if IS_POSSIBLE.load(Relaxed) { Ok(()) } else { tokio::task::spawn_blocking(trap::possible).await? };
+    IS_POSSIBLE.store(trapped.is_ok(), Relaxed);
     net.bypassed = trapped.as_ref().err().filter(|_| !adapter.heeds_peers()).cloned();
     let mut doors = Vec::new();
     if around.needs.contains(&Capability::Clients) {

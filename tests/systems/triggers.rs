@@ -308,3 +308,27 @@ fn a_stored_test_runs_from_another_directory() {
         assert_eq!(code, 0, "{stdout}{stderr}");
     }
 }
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn paxos_kv_syncs_a_log_that_it_had_renamed_before_a_kill() {
+        if !is_possible() || !crate::common::can("FUSE", hosts::machine::fuse()) {
+            return;
+        }
+        let kill = json!({"fault": "kill", "when": {"call": "sync", "file": ".", "nth": 2}});
+        let ended = run_test(&json!({
+            "workload": "set",
+            "system": {"snapshot-every": 150, "keep": 5, "file-system": "strict"},
+            "cluster": {"nodes": 1},
+            "load": {"rate": 60, "clients": 4, "time-limit": "11s"},
+            "nemesis": {"steps": [
+                {"at": "1s", "for": "200ms", "do": kill},
+                {"at": "8s", "for": "200ms", "do": {"fault": "power-failure"}},
+            ]},
+        }));
+        let passed = ended.results["checkers"]["set-full"]["valid"] == true;
+        assert!(passed && ended.results["triggers"]["fired"][0].is_object(), "{}", ended.report);
+    }
+}

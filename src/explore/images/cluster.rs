@@ -212,5 +212,7 @@ impl Drop for Cluster<'_> {
     fn drop(&mut self) {
         let _ = self.site.load(&Default::default());
         let _ = self.store.folder().parent().map(std::fs::remove_dir_all);
+        let latest = self.runner.options.store.join("latest");
+        let _ = (!latest.exists()).then(|| std::fs::remove_file(latest));
     }
 }

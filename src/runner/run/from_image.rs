@@ -227,17 +227,23 @@ async fn load(
         recording.recorder.write_back();
     }
     let (start, length) = (shared.clock.now(), plan.scenario.load.time_limit.ns());
-    let held_before = recording.held_ns.load(Relaxed);
-    let last = start + MOST_STRETCH * length;
-    shared.arrivals.open(start, last);
+    let given_up = start + plan.scenario.bounds.heal.ns();
+    shared.arrivals.open(start, given_up + MOST_STRETCH * length);
     let (stop, mut workers) = (CancellationToken::new(), JoinSet::new());
     for client in &plan.clients {
         workers.spawn(worker::load(shared.clone(), client.clone(), stop.clone()));
     }
     let loaded = async {
-        let end = || last.min(start + length + recording.held_ns.load(Relaxed) - held_before);
+        let tick = || time::sleep(Duration::from_millis(20));
+        // Nodes may be ready long before they have recovered, or have elected a leader.
+        while shared.journal.counts().ok.load(Relaxed) == 0 && shared.clock.now() < given_up {
+            tick().await;
+        }
+        let (served, held_before) = (shared.clock.now(), recording.held_ns.load(Relaxed));
+        let end =
+            || served + (MOST_STRETCH * length).min(length + recording.held_ns.load(Relaxed) - held_before);
         while shared.clock.now() < end() && !recording.recorder.is_full() {
-            time::sleep(Duration::from_millis(20)).await;
+            tick().await;
         }
         stop.cancel();
         workers.join_all().await
@@ -245,6 +251,8 @@ async fn load(
     let stints = recovery.watch(loaded).await?;
     match stints.iter().any(|stint| stint.ok > 0) {
         true => Ok(()),
-        false => Err(Setback::Trouble(format!("no operation succeeded{}", shared.last_error("")))),
+        false => {
+            Err(Setback::Trouble(format!("no operation succeeded within {}", plan.scenario.bounds.heal)))
+        }
     }
 }
