@@ -27,7 +27,7 @@ pub(super) const REDIS: Shipped = Shipped {
     name: "redis",
     spec: r#"
 doc: "Redis with Sentinel; with `settings: {wait: 1}` clients wait until a replica has each write"
-settings: {wait: 0, min-replicas: 0, appendfsync: everysec}
+settings: {wait: 0, min-replicas: 0, appendfsync: everysec, down-after: 1000}
 ports: [main, sentinel]
 failover: 15s
 files:
@@ -46,7 +46,7 @@ files:
     bind {{ node.sentinel|host }}
     protected-mode no
     sentinel monitor m {{ nodes[0].main|host }} {{ nodes[0].main|port }} {{ nodes|length // 2 + 1 }}
-    sentinel down-after-milliseconds m 1000
+    sentinel down-after-milliseconds m {{ settings['down-after'] }}
     sentinel failover-timeout m 3000
 before:
   - - sh

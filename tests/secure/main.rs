@@ -138,7 +138,9 @@ fn started_postgres() {
 
 #[test]
 fn started_redis() {
-    for settings in ["wait: 1", &format!("wait: 1, user: alice, database: 1, {CERTIFICATES}")] {
+    // On a busy machine Sentinel would replace a healthy primary, which loses writes.
+    let plain = "wait: 1, down-after: 60000";
+    for settings in [plain, &format!("{plain}, user: alice, database: 1, {CERTIFICATES}")] {
         let Some(site) = started("redis-server", "redis", settings) else { return };
         assert_eq!(site.shell("grep -r '^user .* on .*nopass' work || true"), "");
     }

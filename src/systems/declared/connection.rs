@@ -13,7 +13,7 @@ const NAMES: [&str; 8] =
 /// Those that name files.
 pub(super) const FILES: [&str; 3] = ["tls-ca", "tls-cert", "tls-key"];
 /// The settings of built-in systems that only their start commands read.
-const OF_SERVERS: [&str; 3] = ["synchronous", "min-replicas", "snapshot-count"];
+const OF_SERVERS: [&str; 4] = ["synchronous", "min-replicas", "down-after", "snapshot-count"];
 
 /// What clients must know about nodes that the tester does not start.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
