@@ -367,7 +367,9 @@ impl Campaign<'_> {
             () if !findings.is_empty() => None,
             () if interrupted => Some("it was interrupted".to_owned()),
             () if !finished => Some("it has not finished".to_owned()),
-            () => (images.doubt(models, self.settings.fail_on_first_start).filter(|_| needs_images))
+            () => images
+                .suspicion()
+                .or_else(|| images.doubt(models, self.settings.fail_on_first_start).filter(|_| needs_images))
                 .or_else(|| agenda.log.doubt(has_faults, &subject.demanded, crash_images.as_ref())),
         };
         let mut tried = agenda.log.tried();

@@ -46,3 +46,26 @@ pub(super) fn verdict(operations: &[Operation], crash_ns: u64, nodes: usize) -> 
     let lost: Vec<Anomaly> = lost.take(LISTED).collect();
     (!lost.is_empty()).then(|| Verdict::from_anomalies(NAME, lost))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use checkers::jsonl;
+
+    #[test]
+    fn an_append_is_lost_only_if_it_was_acknowledged_and_every_node_lacks_it() {
+        let is_lost = |outcome: &str, read: &str, nodes| {
+            let history = format!(
+                r#"{{"format":"tribunal-history","version":1,"test":"t","seed":1,"started":"","nodes":["n1"]}}
+{{"index":0,"time":1,"process":0,"type":"invoke","f":"txn","value":[["append",1,7]]}}
+{{"index":1,"time":2,"process":0,"type":"{outcome}","f":"txn","value":[["append",1,7]]}}
+{{"index":2,"time":5,"process":1,"type":"invoke","f":"txn","value":[["r",1,null]],"node":"n1","phase":"final"}}
+{{"index":3,"time":6,"process":1,"type":"ok","f":"txn","value":[["r",1,{read}]],"node":"n1","phase":"final"}}
+"#
+            );
+            verdict(&jsonl::read(history.as_bytes()).unwrap().operations().unwrap(), 3, nodes).is_some()
+        };
+        assert!(is_lost("ok", "[]", 1) && is_lost("ok", "null", 1));
+        assert!(!is_lost("ok", "[7]", 1) && !is_lost("info", "[]", 1) && !is_lost("ok", "[]", 2));
+    }
+}

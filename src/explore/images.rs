@@ -72,6 +72,8 @@ pub(super) struct State {
     warnings: BTreeSet<String>,
     /// Why the last image without a verdict had none.
     last_doubt: Option<String>,
+    /// The failures that were neither confirmed nor refuted. They stand in the way of a pass.
+    suspects: u32,
     /// Why images prove nothing about this system.
     pub(super) obstacle: Option<String>,
     reported: Duration,
@@ -235,13 +237,15 @@ impl Job<'_> {
             test.load.clients = if self.is_sequential { 1 } else { test.load.clients };
             (test.load.time_limit.0, test.seed) = (load, Some(self.rng.random::<u32>().into()));
             match Recorded::make(&self.cluster, workload, &test, from.clone()) {
-                Err(Unusable::Fails(_)) if test.load.clients > 1 => {
+                Err(Unusable::Fails { .. }) if test.load.clients > 1 => {
                     self.is_sequential = true;
                     let warning =
                         "images were recorded with one client, since more give anomalies without a crash";
                     self.phase.state.lock().warnings.insert(warning.to_owned());
                 }
-                Err(Unusable::Fails(why)) => {
+                Err(Unusable::Fails { why, outside }) => {
+                    self.phase.state.lock().outside.extend(outside);
+                    let why = why.lines().next().unwrap_or_default();
                     return Err(format!("the workload fails without a crash: {why}"));
                 }
                 Err(Unusable::Trouble(why)) => {
@@ -414,6 +418,8 @@ impl Job<'_> {
             merged.iter().for_each(|finding| evidence::delete(finding, &phase.settings.directory));
             return Ok(None);
         }
+        let weight = u32::from(class.had_served || phase.settings.fail_on_first_start);
+        state.suspects += weight;
         drop(state);
         if phase.is_decided() {
             return Ok(Some(Checked::Unknown(
@@ -433,7 +439,10 @@ impl Job<'_> {
         let finding = match confirmed {
             Ok(finding) => finding,
             Err(checked) => {
-                phase.state.lock().unconfirmed += u32::from(checked == Checked::Passed);
+                if checked == Checked::Passed {
+                    let mut state = phase.state.lock();
+                    (state.unconfirmed, state.suspects) = (state.unconfirmed + 1, state.suspects - weight);
+                }
                 self.cluster.be_more_patient();
                 return Ok(Some(checked));
             }
@@ -448,13 +457,25 @@ impl Job<'_> {
             ));
         }
         phase.lab.say(&format!("finding {id}: {}; {}", finding.faults.join(", then "), finding.reproduced));
-        phase.state.lock().groups.add(class, shot.key(), finding);
+        let mut state = phase.state.lock();
+        state.groups.add(class, shot.key(), finding);
+        state.suspects -= weight;
+        drop(state);
         (phase.publish)();
         Ok(None)
     }
 }
 
 impl State {
+    /// Why no campaign can pass, whatever its phases are.
+    pub(super) fn suspicion(&self) -> Option<String> {
+        let why = self
+            .obstacle
+            .as_deref()
+            .unwrap_or("its replay had no verdict, or no time was left; raise --budget");
+        (self.suspects > 0).then(|| format!("a crash image failed, and that was not confirmed: {why}"))
+    }
+
     /// The findings that decide the verdict, and the lesser ones.
     pub(super) fn findings(&self, settings: &Settings) -> (Vec<Reported>, Vec<Reported>) {
         let all =

@@ -143,10 +143,13 @@ fn turso_cannot_be_opened_after_a_kill_during_a_checkpoint() {
 #[test]
 fn state_outside_the_data_directory_gives_no_verdict() {
     let Some(place) = Workplace::new() else { return };
-    let (code, stdout, stderr) =
-        place.tribunal("explore store.yaml --set mode=outside --phases crash-images");
-    let report = common::joined(&stdout);
-    assert!(code == 2 && !report.contains("Finding"), "{stdout}{stderr}");
+    // The file belongs to one cluster, or every cluster finds what the last one left in it.
+    for (mode, reason) in [("outside", "images prove nothing"), ("shared", "fails without a crash")] {
+        let (code, stdout, stderr) =
+            place.tribunal(&format!("explore store.yaml --set mode={mode} --phases crash-images"));
+        let report = common::joined(&stdout);
+        assert!(code == 2 && report.contains(reason) && report.contains("outside.log"), "{stdout}{stderr}");
+    }
 }
 
 mod nightly {
@@ -165,6 +168,27 @@ mod nightly {
         let finding = place.find("store.yaml --set mode=torn-tail --faults kill");
         assert_eq!(finding["image"]["stage"], "recovery", "{finding}");
         place.replay(&finding, &finding["test_file"]);
+    }
+
+    #[test]
+    fn a_failure_that_there_is_no_time_to_confirm_is_no_pass() {
+        let Some(place) = Workplace::new() else { return };
+        let test =
+            fs::read_to_string(place.path("store.yaml")).unwrap().replace("failover: 1s", "failover: 5m");
+        fs::write(place.path("slow.yaml"), test + "bounds: {set-up: 5m, heal: 5m}\n").unwrap();
+        let campaign = place.explore("slow.yaml --set mode=hang --faults kill --budget 60s", 2);
+        assert!(campaign["reason"].to_string().contains("was not confirmed"), "{campaign}");
+    }
+
+    #[test]
+    fn a_store_that_hangs_or_crashes_after_its_recovery_is_a_finding() {
+        let Some(place) = Workplace::new() else { return };
+        for (mode, anomaly) in [("hang", "does-not-serve"), ("crash", "crashes-after-restart")] {
+            assert_eq!(
+                place.find(&format!("store.yaml --set mode={mode} --faults kill"))["anomaly"],
+                anomaly
+            );
+        }
     }
 
     #[test]

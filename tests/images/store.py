@@ -21,7 +21,7 @@ if mode == "slow-set-up":
         os.mkdir(f"{directory}/made")
         open(f"{directory}/made/settings", "w").close()
     open(f"{directory}/made/settings").close()
-path = "outside.log" if mode == "outside" else f"{directory}/log"
+path = {"outside": f"{directory}.outside.log", "shared": "outside.log"}.get(mode, f"{directory}/log")
 log = os.open(path, os.O_RDWR | os.O_CREAT | (os.O_DSYNC if mode == "dsync" else 0))
 if mode == "no-sync":
     # A mapping that is gone does not hide later writes.
@@ -39,6 +39,9 @@ for line in os.pread(log, 1 << 20, 0).splitlines(keepends=True):
         break
     values[key] = value
     end += len(line)
+is_torn = end < os.fstat(log).st_size
+if mode == "hang" and is_torn:
+    threading.Event().wait()
 if mode == "torn-tail":
     end = os.fstat(log).st_size
 elif mode != "mapped":
@@ -47,6 +50,8 @@ elif mode != "mapped":
 
 def append(record):
     global end
+    if mode == "crash" and is_torn:
+        os._exit(3)
     for part in record[:3], record[3:]:
         if mode == "mapped":
             mapping[end : end + len(part)] = part
@@ -57,7 +62,7 @@ def append(record):
         mapping.flush()
     elif mode not in ("dsync", "no-sync", "absolute-path"):
         os.fsync(log)
-    if mode == "outside":
+    if mode in ("outside", "shared"):
         with open(f"{directory}/note", "w") as note:
             note.write(str(end))
 

@@ -24,6 +24,7 @@ use std::{
 
 /// How the nodes crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Crash {
     /// Their processes are killed, and all that they wrote survives.
     Kill,

@@ -81,7 +81,7 @@ impl<'a> Cluster<'a> {
         let (record, verdicts) =
             self.run(&test, run, history).map_err(|error| Unusable::Trouble(format!("{error:#}")))?;
         match self.summarize(&verdicts) {
-            Checked::Failed(_, why) => Err(Unusable::Fails(why)),
+            Checked::Failed(_, why) => Err(Unusable::Fails { why, outside: Default::default() }),
             _ if record.interrupted => Err(Unusable::Trouble("it was interrupted".to_owned())),
             _ => record.troubles.into_iter().next().map_or(Ok(()), |why| Err(Unusable::Trouble(why))),
         }
@@ -132,7 +132,9 @@ impl<'a> Cluster<'a> {
             .saturating_mul(self.factor);
         let limit = match patience {
             Patience::Short => short,
-            Patience::Long => short.saturating_mul(3).max(Duration::from_nanos(test.system.failover_ns())),
+            Patience::Long => {
+                short.saturating_mul(3).saturating_add(Duration::from_nanos(test.system.failover_ns()))
+            }
         };
         let limit = Span::ms(limit.as_millis().next_multiple_of(100).try_into().unwrap_or(u64::MAX));
         let may_lag = patience == Patience::Long && test.system.claims().as_deref() == Some(EVENTUAL);

@@ -142,11 +142,9 @@ fn urgency(stage: Stage, model: Model) -> u8 {
 
 impl Coverage {
     pub(super) fn add(&mut self, recorded: &Recorded, is_required: bool) {
-        for shot in &recorded.shots {
-            self.points.entry(shot.key()).or_default().is_required |= is_required;
-        }
         for (key, seen) in &recorded.seen {
-            self.points.entry(key.clone()).or_default().seen += seen;
+            let point = self.points.entry(key.clone()).or_default();
+            (point.seen, point.is_required) = (point.seen + seen, point.is_required || is_required);
         }
     }
 

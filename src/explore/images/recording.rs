@@ -105,7 +105,10 @@ fn identity(image: &CrashImage) -> Identity {
 /// Why a recording has no images.
 pub(super) enum Unusable {
     /// Its history has an anomaly, which every later image would show too.
-    Fails(String),
+    Fails {
+        why: String,
+        outside: BTreeSet<PathBuf>,
+    },
     Trouble(String),
 }
 
@@ -238,7 +241,13 @@ impl Recorded {
         let mut manifest = Manifest { generator: Vec::new(), ..from.manifest.clone() };
         let ran = cluster.record(test, from, task, history.clone());
         let trace = recorder.finish();
-        ran?;
+        match ran {
+            Err(Unusable::Fails { why, .. }) => {
+                let outside = trace.map(|trace| trace.outside).unwrap_or_default();
+                return Err(Unusable::Fails { why, outside });
+            }
+            other => other?,
+        }
         let trace = trace.map_err(|error| Unusable::Trouble(format!("{error:#}")))?;
         manifest.recorded_ms = now_ms();
         let sampler = &mut *sampler.lock();
