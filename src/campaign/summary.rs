@@ -19,7 +19,7 @@ use checkers::{Anomaly, Validity, Verdict};
 use nemesis::{AnyKind, NodeName, Span};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use std::{collections::BTreeMap, fmt, io::ErrorKind, path::PathBuf};
+use std::{collections::BTreeMap, fmt, io::ErrorKind, path::PathBuf, sync::Arc};
 
 const LOST: &str = "lost";
 /// The loss of a value that was read, but whose write was never acknowledged.
@@ -63,6 +63,9 @@ pub(crate) struct Sighting {
     pub(crate) headline: String,
     #[serde(skip)]
     pub(crate) moments: Vec<Moment>,
+    /// The anomaly that `headline` describes.
+    #[serde(skip)]
+    pub(crate) example: Option<Arc<Anomaly>>,
 }
 
 /// How a run ended, for a search. That excuses faults without effect, and ignores objectives.
@@ -296,6 +299,7 @@ fn sightings(verdict: &Verdict, since_load: &dyn Fn(u64) -> Span) -> Vec<Sightin
         title: format!("Violation of {}", verdict.checker),
         headline: verdict.reason.clone().unwrap_or_default(),
         moments: vec![],
+        example: None,
     };
     let mut all: Vec<Sighting> = Vec::new();
     for anomaly in ranked(verdict) {
@@ -309,7 +313,8 @@ fn sightings(verdict: &Verdict, since_load: &dyn Fn(u64) -> Span) -> Vec<Sightin
         }
         let (title, headline) = finding
             .map_or_else(|| (anomaly.name.clone(), anomaly.message.clone()), |f| (f.title, f.headline));
-        all.push(Sighting { symptom, title, headline, moments: moment.into_iter().collect() });
+        let example = Some(Arc::new(anomaly.clone()));
+        all.push(Sighting { symptom, title, headline, moments: moment.into_iter().collect(), example });
     }
     // A checker lists only its first anomalies, but counts all.
     let count = |name: &str| verdict.stats.get(name).and_then(Json::as_u64);

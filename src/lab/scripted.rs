@@ -84,6 +84,7 @@ impl Lab for Scripted {
             title: anomaly.to_owned(),
             headline: format!("<{anomaly}> at {at}"),
             moments: vec![Moment { at, until: test.load.time_limit }],
+            example: None,
         };
         RunSummary {
             outcome: if shown.is_some() { Outcome::Invalid } else { self.otherwise },
