@@ -50,6 +50,8 @@ pub(crate) struct ProcessTree {
     /// Pid and start time of the members at the last scan. They stay members when orphaned.
     known: BTreeSet<(i32, u64)>,
     phase: Phase,
+    /// Whether it was sent SIGSTOP, and no SIGCONT since.
+    is_signalled_to_stop: bool,
     /// How the root exited, once it is reaped.
     status: Option<ExitStatus>,
 }
@@ -71,7 +73,8 @@ impl ProcessTree {
         let entry = |pid: u32| process_table::entry(pid as i32);
         // The root may have exited already.
         let started = entry(root.id()).or_else(|| entry(std::process::id())).map_or(0, |e| e.started);
-        ProcessTree { root, started, log, known: BTreeSet::new(), phase: Phase::Running, status: None }
+        let (known, phase) = (BTreeSet::new(), Phase::Running);
+        ProcessTree { root, started, log, known, phase, is_signalled_to_stop: false, status: None }
     }
 
     /// The pid of the first process.
@@ -110,6 +113,7 @@ impl ProcessTree {
     /// Sends SIGSTOP to every process, including those forked meanwhile.
     pub(crate) fn pause(&mut self) -> io::Result<()> {
         self.signal_group(Signal::STOP)?;
+        self.is_signalled_to_stop = true;
         let mut stopped = BTreeSet::new();
         loop {
             let mut new = self.members();
@@ -123,6 +127,7 @@ impl ProcessTree {
 
     /// Sends SIGCONT to every process.
     pub(crate) fn resume(&mut self) -> io::Result<()> {
+        self.is_signalled_to_stop = false;
         let members = signal_each(self.members().iter().rev().map(|entry| entry.pid), Signal::CONT);
         members.and(self.signal_group(Signal::CONT))
     }
@@ -146,8 +151,10 @@ impl ProcessTree {
 
     /// Whether no process can run.
     pub(crate) fn is_paused(&mut self) -> bool {
-        // A process in uninterruptible sleep stops before it returns from the kernel.
-        matches!(state_letter(self.root.id()), Some('T' | 't'))
+        // A process in uninterruptible sleep stops before it returns from the kernel. One that waits
+        // in `vfork` for a stopped child stays there for the whole pause.
+        let root = state_letter(self.root.id());
+        (matches!(root, Some('T' | 't')) || root == Some('D') && self.is_signalled_to_stop)
             && self.members().iter().all(|entry| matches!(entry.state, 'T' | 't' | 'D' | 'Z'))
     }
 
@@ -263,6 +270,29 @@ mod tests {
         eventually(|| states(&pids) == "TTT" && states(&others) == "SSS" && tree.is_paused());
         tree.resume().unwrap();
         eventually(|| states(&pids) == "SSS");
+    }
+
+    #[test]
+    fn a_root_that_waits_in_vfork_is_paused() {
+        // The child blocks before `exec`, at opening a pipe that has no writer.
+        let script = "import os; os.mkfifo('pipe'); \
+            os.posix_spawn('/bin/true', ['true'], {}, file_actions=[(os.POSIX_SPAWN_OPEN, 0, 'pipe', os.O_RDONLY, 0)])";
+        let directory = tempfile::tempdir().unwrap();
+        let mut command = Command::new("python3");
+        command.args(["-c", script]).current_dir(directory.path()).process_group(0);
+        let log = prepare(&mut command, "test", &directory.path().join("log")).unwrap();
+        let Ok(root) = command.spawn() else { return eprintln!("skipped: there is no python3") };
+        let mut tree = ProcessTree::new(root, log);
+        eventually(|| {
+            directory.path().join("pipe").exists()
+                && tree.members().len() == 2
+                && states(&[tree.pid()]) == "D"
+        });
+        assert!(!tree.is_paused());
+        tree.pause().unwrap();
+        eventually(|| tree.is_paused());
+        tree.resume().unwrap();
+        assert!(!tree.is_paused());
     }
 
     #[test]
