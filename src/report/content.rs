@@ -106,8 +106,16 @@ pub(super) fn with_anomalies(r: &Results) -> Vec<&Verdict> {
 }
 
 fn is_about_operations(verdict: &Verdict) -> bool {
-    let others =
-        ["guards", "availability", "latency", "objectives", "log-patterns", "node-invariants", "invariants"];
+    let others = [
+        "guards",
+        "availability",
+        "latency",
+        "objectives",
+        "log-patterns",
+        "node-invariants",
+        "invariants",
+        "recovery",
+    ];
     !others.contains(&verdict.checker.as_str()) && verdict.checker != restarts::NAME
 }
 

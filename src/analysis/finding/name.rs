@@ -49,6 +49,8 @@ pub(super) fn of(
         (_, "does-not-restart" | "does-not-serve" | "crashes-after-restart") => {
             "Unrecoverable crash".to_owned()
         }
+        (_, "crashed") if verdict.checker == "recovery" => "Node crashed".to_owned(),
+        (_, "does-not-recover") if verdict.checker == "recovery" => "No recovery".to_owned(),
         (_, "log-finding") => "Error in a node's log".to_owned(),
         _ if name == verdict.checker && !name.ends_with("fork") => format!("Violation of {name}"),
         _ => capitalised(&name.replace('-', " ")),
@@ -190,7 +192,7 @@ fn of_register(
 #[cfg(test)]
 mod tests {
     use crate::analysis::finding::{Finding, Run, note, ranked};
-    use checkers::{Budget, Entry, Settings, edn, formats};
+    use checkers::{Anomaly, Budget, Entry, Settings, Verdict, edn, formats};
 
     fn title(checker: &str, text: &str) -> String {
         title_in(None, checker, text)
@@ -245,6 +247,14 @@ mod tests {
         };
         assert_eq!(under("delete-pod", "nil"), "Lost write");
         assert_eq!([under("delete-pod", "1"), under("partition", "nil")], ["Stale read"; 2]);
+    }
+
+    #[test]
+    fn failures_to_recover_have_titles() {
+        for (name, title) in [("crashed", "Node crashed"), ("does-not-recover", "No recovery")] {
+            let verdict = Verdict::from_anomalies("recovery", [Anomaly::new(name, "", [])]);
+            assert_eq!(super::of(&verdict, &verdict.anomalies[0], &[], &[], &[]).title, title);
+        }
     }
 
     #[test]
