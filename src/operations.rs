@@ -7,12 +7,14 @@
 
 pub(crate) mod anchor;
 mod argument;
+pub(crate) mod conflict;
 mod effect;
 mod formula;
 mod generator;
 mod model;
 pub(crate) mod rehearsal;
 mod script;
+mod search;
 mod uniform;
 
 use self::{argument::Argument, formula::Formula, generator::Calls, model::DeclaredModel};
@@ -85,6 +87,11 @@ impl Rule {
     /// Whether the model lets it change the state.
     pub(crate) fn writes(&self) -> bool {
         self.next.is_some()
+    }
+
+    /// Whether it returns the whole state, and leaves it as it is.
+    fn shows_state(&self) -> bool {
+        !self.writes() && self.returns.as_ref().is_some_and(|returns| returns.source().trim() == "state")
     }
 
     /// Whether no two of its calls have the same argument.

@@ -7,10 +7,11 @@ mod shorten;
 
 use crate::{
     adapter::exchange::Exchange,
+    operations::conflict::Conflict,
     runner::responses::{self, Invocation},
 };
 use checkers::{Anomaly, OpOutcome, Operation, Operations, Verdict, timeline::label};
-pub(crate) use circumstances::{Interval, LogLine};
+pub(crate) use circumstances::{FaultSpan, Interval, LogLine};
 use hosts::FileSystem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
@@ -38,6 +39,12 @@ pub(crate) struct Finding {
     pub(crate) operations: Vec<Row>,
     /// How many more belong to it.
     pub(crate) omitted: usize,
+    /// The faults between its first operation and its last, by their start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) faults: Vec<FaultSpan>,
+    /// How many more there were.
+    #[serde(default)]
+    pub(crate) omitted_faults: usize,
     pub(crate) logs: Vec<LogLine>,
     /// The model of directory entries, if the power failed under one that loses them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -45,7 +52,7 @@ pub(crate) struct Finding {
 }
 
 /// One operation of a finding.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Row {
     pub(crate) id: usize,
     pub(crate) label: String,
@@ -57,7 +64,24 @@ pub(crate) struct Row {
     pub(crate) call: u64,
     pub(crate) ret: Option<u64>,
     pub(crate) offending: bool,
+    /// Whether it is part of the [`Conflict`] of a declared model.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) conflicting: bool,
+    /// The results that the model allows instead, in words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) expected: Option<String>,
     pub(crate) response: Option<String>,
+}
+
+impl Row {
+    pub(crate) fn is_marked(&self) -> bool {
+        self.offending || self.conflicting
+    }
+
+    /// Its invocation and its response, or twice its invocation if it had none.
+    fn span(&self) -> (u64, u64) {
+        (self.call, self.ret.unwrap_or(self.call))
+    }
 }
 
 impl Finding {
@@ -128,12 +152,15 @@ pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<
             .zip(span)
             .filter(|_| rank < WITH_LOGS)
             .map(|(run, span)| circumstances::logs(run, span, &rows));
+        let (faults, omitted_faults) = circumstances::beside(&rows, faults.unwrap_or_default());
         let finding = Finding {
             title: name.title,
             headline: headline + &model,
             rank,
             operations: rows,
             omitted,
+            faults,
+            omitted_faults,
             logs: logs.unwrap_or_default(),
             file_system,
         };
@@ -157,8 +184,8 @@ fn row(o: &Operation, exchanges: &BTreeMap<Invocation, Exchange>) -> Row {
         via,
         call: o.call,
         ret: o.ret,
-        offending: false,
         response,
+        ..Row::default()
     }
 }
 
@@ -167,8 +194,13 @@ fn rows(anomaly: &Anomaly, operations: &[Operation], exchanges: &BTreeMap<Invoca
     let named = anomaly.details["operation"].as_u64().map(|id| id as usize);
     let offending = named.or_else(|| operations.iter().max_by_key(|o| o.ret).map(|o| o.id));
     let several_keys = operations.iter().filter_map(|o| o.op.key()).collect::<BTreeSet<_>>().len() > 1;
+    let conflict = Conflict::of(anomaly);
     let one = |o: &Operation| {
         let mut row = Row { offending: Some(o.id) == offending, ..row(o, exchanges) };
+        if let Some(conflict) = &conflict {
+            row.conflicting = conflict.operations.contains(&o.id);
+            row.expected = row.offending.then(|| expected(conflict)).flatten();
+        }
         let transaction =
             anomaly.details["nodes"].as_array().into_iter().flatten().find(|txn| txn["operation"] == o.id);
         if let Some((name, mops)) =
@@ -189,4 +221,11 @@ fn rows(anomaly: &Anomaly, operations: &[Operation], exchanges: &BTreeMap<Invoca
         row
     };
     operations.iter().map(one).collect()
+}
+
+/// `38`, or `12 or 15`.
+fn expected(conflict: &Conflict) -> Option<String> {
+    let results = conflict.expected.iter().map(|result| circumstances::printable(&result.to_string(), 1000));
+    let others = conflict.expected_truncated.then(|| "others".to_owned());
+    results.chain(others).reduce(|all, next| format!("{all} or {next}"))
 }

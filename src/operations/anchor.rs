@@ -1,22 +1,23 @@
-//! Shortens counterexamples that the checker could not shrink, by starting them at a read of the
-//! whole state.
-//!
-//! If no write that succeeded overlaps such a read, a linearization of the key goes on from the state
-//! that it returned, with the operations invoked after it and perhaps earlier ones of unknown
-//! outcome. If those alone cannot be ordered, they and the read are a counterexample.
+//! Replaces the counterexamples of a declared model with their [reductions](super::conflict), which
+//! start at a recent read of the whole state if that makes them shorter. The verdict stays the checker's.
 
-use super::{Declared, model::DeclaredModel, normalized};
-use checkers::{
-    Anomaly, Budget, Checker, History, Key, Kind, OpOutcome, Operation, Process, Ret, Verdict,
-    linearizable_by,
+use super::{
+    Declared,
+    conflict::{Conflict, Unreduced, Window},
+    model::DeclaredModel,
+    normalized,
+    search::result,
 };
-use serde_json::Value as Json;
-use std::collections::{BTreeMap, BTreeSet};
+use checkers::{
+    Anomaly, Budget, Checker, History, Kind, OpOutcome, Operation, Process, Verdict, linearizable_by,
+};
+use serde_json::json;
+use std::collections::BTreeSet;
 
-/// A counterexample of up to so many operations is left as it is.
-const SHORT: usize = 6;
-/// Which reads are tried, counted back from the violation. Each try is a pass over the history.
-const TRIES: [usize; 6] = [0, 1, 2, 4, 8, 16];
+/// A counterexample of up to so many operations starts from the initial state.
+const SHORT: usize = 4;
+/// Which reads are tried, counted back from the violation.
+const TRIES: [usize; 9] = [0, 1, 2, 3, 4, 8, 16, 32, 64];
 const MAX_EVENTS: usize = 2_000_000;
 
 /// The linearizability checker of a declared model.
@@ -32,104 +33,125 @@ impl Checker for Anchored {
 
     fn check(&self, history: &History, budget: &Budget) -> Verdict {
         let mut verdict = self.checker.check(history, budget);
-        let long: Vec<&mut Anomaly> =
-            verdict.anomalies.iter_mut().filter(|a| a.operations.len() > SHORT).collect();
-        if !long.is_empty() && history.events.len() <= MAX_EVENTS {
-            self.shorten(long, history, budget);
+        if verdict.anomalies.is_empty() || history.events.len() > MAX_EVENTS {
+            return verdict;
+        }
+        let all = history.operations().unwrap_or_default();
+        let mut changed = Vec::new();
+        for anomaly in &mut verdict.anomalies {
+            match self.reduce(anomaly, &all, budget) {
+                Some((shown, conflict)) if conflict.start.is_none() && shown.ids() == anomaly.operations => {
+                    anomaly.details[Conflict::FIELD] = json!(conflict);
+                }
+                Some((shown, conflict)) => changed.push((anomaly, shown, conflict)),
+                None => {}
+            }
+        }
+        if !changed.is_empty() {
+            self.replace(changed, history, budget);
         }
         verdict
     }
 }
 
-fn result(operation: &Operation) -> Option<&Json> {
-    match &operation.outcome {
-        OpOutcome::Ok(Ret::Custom(result)) => Some(result),
-        _ => None,
-    }
-}
-
 impl Anchored {
-    fn shorten(&self, mut long: Vec<&mut Anomaly>, history: &History, budget: &Budget) {
-        let operations = history.operations().unwrap_or_default();
-        for back in TRIES {
-            let anchor = |anomaly: &Anomaly| {
-                let guilty = operations.get(anomaly.details["operation"].as_u64()? as usize)?;
-                Some((guilty.op.key()?, self.anchors(&operations, guilty).nth(back)?))
-            };
-            let anchors: BTreeMap<&Key, &Operation> =
-                long.iter().filter_map(|anomaly| anchor(anomaly)).collect();
-            if anchors.is_empty() || budget.is_cancelled() {
-                return;
-            }
-            let start = |(key, read): (&&Key, &&Operation)| Some(((*key).clone(), normalized(result(read)?)));
-            let model = DeclaredModel::new(self.declared.clone())
-                .starting(anchors.iter().filter_map(start).collect());
-            for mut found in
-                linearizable_by(model).check(&after(&anchors, &operations, history), budget).anomalies
+    /// The shorter of two reductions: of the checker's counterexample, and from the latest read that has one.
+    fn reduce<'a>(
+        &'a self,
+        anomaly: &Anomaly,
+        all: &'a [Operation],
+        budget: &'a Budget,
+    ) -> Option<(Window<'a>, Conflict)> {
+        let (declared, offender) =
+            (&self.declared, all.get(anomaly.details["operation"].as_u64()? as usize)?);
+        let size = |reduction: &(Window<'_>, Conflict)| reduction.0.ids().len();
+        let anchored = (anomaly.operations.len() > SHORT)
+            .then(|| self.reduce_from_read(offender, all, budget))
+            .flatten()
+            .filter(|reduction| size(reduction) < anomaly.operations.len());
+        if anchored.as_ref().is_some_and(|reduction| size(reduction) <= SHORT) {
+            return anchored;
+        }
+        let operations = anomaly.operations.iter().filter_map(|id| all.get(*id)).collect();
+        let whole = Window { declared, start: None, operations, offender }.reduce(budget).ok();
+        whole.into_iter().chain(anchored).min_by_key(size)
+    }
+
+    fn reduce_from_read<'a>(
+        &'a self,
+        offender: &'a Operation,
+        all: &'a [Operation],
+        budget: &'a Budget,
+    ) -> Option<(Window<'a>, Conflict)> {
+        let matters = |o: &&Operation| {
+            o.op.key() == offender.op.key() && o.outcome != OpOutcome::Fail && Some(o.call) <= offender.ret
+        };
+        let of_key: Vec<&Operation> = all.iter().filter(matters).collect();
+        let is_start = |read: &&Operation| {
+            self.declared.rule(read.op.f()).is_some_and(|rule| rule.shows_state())
+                && result(read).is_some()
+                && read.ret < Some(offender.call)
+        };
+        let reads: Vec<&Operation> = of_key.iter().copied().rev().filter(is_start).collect();
+        for read in TRIES.into_iter().filter_map(|back| reads.get(back).copied()) {
+            let may_follow = |o: &&Operation| o.id != read.id && o.ret.is_none_or(|ret| ret >= read.call);
+            let operations = of_key.iter().copied().filter(may_follow).collect();
+            match (Window { declared: &self.declared, start: Some(read), operations, offender })
+                .reduce(budget)
             {
-                let is_same = |old: &&mut Anomaly| old.details["operation"] == found.details["operation"];
-                let Some(old) = long.iter().position(is_same).map(|at| long.swap_remove(at)) else {
-                    continue;
-                };
-                let Some(read) = anchor_of(&found, &operations, &anchors) else { continue };
-                if found.operations.len() + 1 < old.operations.len() {
-                    let state = result(read).unwrap_or(&Json::Null);
-                    found.message += &format!(
-                        "\nEarlier operations are omitted: this starts from {state}, which {} returned (operation {}).",
-                        read.op, read.id
-                    );
-                    found.operations.insert(found.operations.partition_point(|id| *id < read.id), read.id);
-                    found.details["prefix_len"] = old.details["prefix_len"].take();
-                    *old = found;
-                }
+                Ok(reduction) => return Some(reduction),
+                Err(Unreduced::Inconclusive) => {}
+                // An earlier read is no easier.
+                Err(Unreduced::TooHard) => break,
             }
         }
+        None
     }
 
-    /// The reads of the whole state that returned before an operation and overlap no successful
-    /// write, the last first.
-    fn anchors<'a>(
-        &'a self,
-        all: &'a [Operation],
-        guilty: &'a Operation,
-    ) -> impl Iterator<Item = &'a Operation> {
-        let rule = |o: &Operation| self.declared.rule(o.op.f());
-        let of_key = move || {
-            all.iter().filter(|o| o.op.key() == guilty.op.key() && matches!(o.outcome, OpOutcome::Ok(_)))
-        };
-        let writes: Vec<&Operation> = of_key().filter(|o| rule(o).is_none_or(|rule| rule.writes())).collect();
-        of_key().rev().filter(move |read| {
-            let shows_state = rule(read).is_some_and(|rule| {
-                !rule.writes() && rule.returns.as_ref().is_some_and(|it| it.source().trim() == "state")
+    /// Lets the checker confirm and explain the reductions, and puts them in place of the originals.
+    fn replace(&self, all: Vec<(&mut Anomaly, Window<'_>, Conflict)>, history: &History, budget: &Budget) {
+        let starts =
+            all.iter().filter_map(|(_, it, _)| Some((it.offender.op.key()?.clone(), normalized(it.state()))));
+        let model = DeclaredModel::new(self.declared.clone()).for_reductions(starts.collect());
+        let kept = all.iter().flat_map(|(_, shown, _)| &shown.operations);
+        let kept = kept.flat_map(|o| [Some(o.call_index), o.ret_index]).flatten().collect();
+        let mut explained = linearizable_by(model).check(&only(&kept, history), budget).anomalies;
+        for (anomaly, shown, conflict) in all {
+            let Some(new) = explained.iter_mut().find(|it| it.details["operation"] == shown.offender.id)
+            else {
+                continue;
+            };
+            let start = shown.start.map(|read| {
+                format!(" This starts from the state {}, which operation {} read.", shown.state(), read.id)
             });
-            shows_state
-                && read.ret < Some(guilty.call)
-                && writes.iter().all(|write| write.ret < Some(read.call) || read.ret < Some(write.call))
-        })
+            let note =
+                start.unwrap_or_default() + " Operations that cannot resolve the conflict are omitted.";
+            new.message.insert_str(new.message.find('\n').unwrap_or(new.message.len()), &note);
+            (anomaly.message, anomaly.picture) = (std::mem::take(&mut new.message), new.picture.take());
+            anomaly.operations = shown.ids();
+            for field in ["minimal", "origin", "orders", "window"] {
+                anomaly.details[field] = new.details[field].take();
+            }
+            anomaly.details[Conflict::FIELD] = json!(conflict);
+        }
     }
 }
 
-fn anchor_of<'a>(
-    found: &Anomaly,
-    all: &[Operation],
-    anchors: &BTreeMap<&Key, &'a Operation>,
-) -> Option<&'a Operation> {
-    anchors.get(all.get(*found.operations.first()?)?.op.key()?).copied()
-}
-
-/// The history in which all has failed but what follows the anchors, so that ids stay the same.
-fn after(anchors: &BTreeMap<&Key, &Operation>, all: &[Operation], history: &History) -> History {
-    let follows = |o: &&Operation| {
-        let anchor = o.op.key().and_then(|key| anchors.get(key));
-        anchor.is_some_and(|read| o.outcome == OpOutcome::Info || read.ret < Some(o.call))
-    };
-    let kept: BTreeSet<u64> = all.iter().filter(follows).filter_map(|o| o.ret_index).collect();
-    let events =
-        history.events.iter().filter(|event| matches!(event.process, Process::Client(_))).map(|mut event| {
-            if event.kind != Kind::Invoke && !kept.contains(&event.index) {
-                (event.kind, event.ret) = (Kind::Fail, None);
-            }
-            event
-        });
-    History::new(history.header.clone(), events)
+/// The history in which all operations fail at once but those with these events, so that ids stay the same.
+fn only(kept: &BTreeSet<u64>, history: &History) -> History {
+    let of_clients = history.events.iter().filter(|event| matches!(event.process, Process::Client(_)));
+    let events = of_clients.flat_map(|event| match (kept.contains(&event.index), event.kind) {
+        (true, _) => [Some(event), None],
+        (false, Kind::Invoke) => {
+            let mut failure = event.clone();
+            failure.kind = Kind::Fail;
+            [Some(event), Some(failure)]
+        }
+        (false, _) => [None, None],
+    });
+    let numbered = events.flatten().zip(0..).map(|(mut event, index)| {
+        event.index = index;
+        event
+    });
+    History::new(history.header.clone(), numbered)
 }

@@ -14,15 +14,18 @@ pub(super) struct DeclaredModel {
     error: Arc<OnceLock<String>>,
     /// The keys that do not begin in the initial state.
     starts: Arc<BTreeMap<Key, Json>>,
+    /// Whether it hides the effects of operations, so that the checker omits none.
+    is_opaque: bool,
 }
 
 impl DeclaredModel {
     pub(super) fn new(declared: Declared) -> Self {
-        DeclaredModel { declared, error: Arc::default(), starts: Arc::default() }
+        DeclaredModel { declared, error: Arc::default(), starts: Arc::default(), is_opaque: false }
     }
 
-    pub(super) fn starting(self, starts: BTreeMap<Key, Json>) -> Self {
-        DeclaredModel { starts: Arc::new(starts), ..self }
+    /// The model for counterexamples that are reduced already, and start from these states.
+    pub(super) fn for_reductions(self, starts: BTreeMap<Key, Json>) -> Self {
+        DeclaredModel { starts: Arc::new(starts), is_opaque: true, ..self }
     }
 
     fn is_checked(&self, op: &Op) -> bool {
@@ -79,6 +82,9 @@ impl Model for DeclaredModel {
     }
 
     fn effect<'a>(&self, op: &'a Op, ret: Option<&'a Ret>) -> Effect<&'a Value> {
+        if self.is_opaque {
+            return Effect::Opaque;
+        }
         match effect::of(&self.declared, op, result(ret)) {
             // An operation that succeeded cannot be left out in the states in which it does nothing.
             Effect::Swap { .. } if ret.is_some() && !self.is_checked(op) => Effect::Opaque,
@@ -95,14 +101,19 @@ impl Model for DeclaredModel {
     }
 
     fn weight(&self, state: &Json) -> usize {
-        size_of::<Json>()
-            + match state {
-                Json::String(text) => text.len(),
-                Json::Array(items) => items.iter().map(|item| 2 * self.weight(item)).sum(),
-                Json::Object(fields) => {
-                    fields.iter().map(|(name, field)| 2 * (64 + name.len() + self.weight(field))).sum()
-                }
-                _ => 0,
-            }
+        weight(state)
     }
+}
+
+/// About how many bytes a state takes.
+pub(super) fn weight(state: &Json) -> usize {
+    size_of::<Json>()
+        + match state {
+            Json::String(text) => text.len(),
+            Json::Array(items) => items.iter().map(|item| 2 * weight(item)).sum(),
+            Json::Object(fields) => {
+                fields.iter().map(|(name, field)| 2 * (64 + name.len() + weight(field))).sum()
+            }
+            _ => 0,
+        }
 }

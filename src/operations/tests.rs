@@ -1,5 +1,7 @@
 //! Declared models against the built-in ones, and against themselves without pruning.
 
+mod reductions;
+
 use super::*;
 use crate::installed;
 use checkers::{
@@ -229,25 +231,4 @@ workload:
     assert_eq!(declared.next(declared.initial(), &op), Ok(json!({"a": 3, "b": 7})));
     assert_eq!(check(declared, &simulate(declared, 1, 100, u32::MAX)).validity, Validity::Valid);
     assert_eq!(check(declared, &simulate(declared, 1, 100, 3)).validity, Validity::Invalid);
-}
-
-#[test]
-fn a_counterexample_of_any_model_starts_at_a_recent_read() {
-    let declared =
-        declare("\n    add: {value: 1..9, next: (state or 0) + value}\n    sum: {returns: state, weight: 3}");
-    let mut shortened = 0;
-    for seed in 0..40 {
-        let history = stored(&simulate(&declared, seed, 120, 20));
-        let plain = declared.checked_by().checker().check(&history, &Budget::unlimited());
-        let checker = Box::new(declared.checked_by().checker());
-        let verdict =
-            anchor::Anchored { declared: declared.clone(), checker }.check(&history, &Budget::unlimited());
-        assert_eq!(verdict.validity, plain.validity, "seed {seed}");
-        for (short, long) in verdict.anomalies.iter().zip(&plain.anomalies) {
-            assert_eq!(short.details["operation"], long.details["operation"], "seed {seed}");
-            assert_eq!(short.operations.len() < long.operations.len(), short.message.contains("starts from"));
-            shortened += usize::from(short.operations.len() < long.operations.len());
-        }
-    }
-    assert!(shortened >= 5, "{shortened}");
 }

@@ -9,7 +9,7 @@
 //! ```
 
 use super::columns::{WIDTH, fitted, paragraph};
-use crate::analysis::finding::{Finding, LogLine, Row};
+use crate::analysis::finding::{FaultSpan, Finding, LogLine, Row};
 use maud::{Markup, html};
 
 /// The most columns of a bar in the terminal.
@@ -17,15 +17,17 @@ const BAR: usize = 24;
 /// The most log lines in the terminal, apart from marks.
 const LOG_LINES: usize = 6;
 
-/// The start and end of each operation as ranks among all invocations and completions, and the
-/// highest rank. Bars overlap exactly if the operations did.
-fn ranks(rows: &[Row]) -> (Vec<(usize, usize)>, usize) {
-    let ends = |row: &Row| [(row.call, false), (row.ret.unwrap_or(u64::MAX), true)];
-    let mut events: Vec<(u64, bool)> = rows.iter().flat_map(ends).collect();
+/// The start and end of each operation, and then of each fault, as ranks among all of them, and the
+/// highest rank. Bars overlap exactly if the operations and faults did.
+fn ranks(rows: &[Row], faults: &[FaultSpan]) -> (Vec<(usize, usize)>, usize) {
+    let spans = rows.iter().map(|row| (row.call, row.ret.unwrap_or(u64::MAX)));
+    let spans = spans.chain(faults.iter().map(|fault| (fault.start_ns, fault.end_ns)));
+    let ends: Vec<[(u64, bool); 2]> = spans.map(|(from, to)| [(from, false), (to, true)]).collect();
+    let mut events = ends.concat();
     events.sort_unstable();
     events.dedup();
     let rank = |event| events.partition_point(|other| *other < event);
-    (rows.iter().map(|row| ends(row).map(rank).into()).collect(), events.len().saturating_sub(1))
+    (ends.iter().map(|ends| ends.map(rank).into()).collect(), events.len().saturating_sub(1))
 }
 
 fn seconds(ns: u64) -> String {
@@ -50,12 +52,46 @@ fn omitted(finding: &Finding) -> Option<String> {
         .then(|| format!("{} earlier operations are listed only in the JSON results.", finding.omitted))
 }
 
+fn omitted_faults(finding: &Finding) -> Option<String> {
+    (finding.omitted_faults > 0).then(|| format!("Further faults in this time: {}.", finding.omitted_faults))
+}
+
+/// What the marks mean, if there are several.
+fn conflict(finding: &Finding) -> Option<&'static str> {
+    (finding.operations.iter().filter(|row| row.conflicting).count() > 1)
+        .then_some("The marked operations conflict, whichever of the others took effect.")
+}
+
+fn fault_times(fault: &FaultSpan) -> String {
+    format!("{}-{} s", seconds(fault.start_ns), seconds(fault.end_ns))
+}
+
+/// The lines below the rows: the conflict, the expected result and the faults.
+fn notes_text(finding: &Finding) -> String {
+    let expected = finding.operations.iter().filter_map(|row| {
+        Some(format!("Expected of operation {}, given those shown: {}.", row.id, row.expected.as_ref()?))
+    });
+    let faults = finding.faults.iter().map(|fault| {
+        let ids: Vec<String> = fault.operations.iter().map(ToString::to_string).collect();
+        let overlap = match &ids[..] {
+            [] => "between the operations".to_owned(),
+            [id] => format!("during operation {id}"),
+            _ => format!("during operations {}", ids.join(", ")),
+        };
+        format!("Fault: {} {}, {}, {overlap}.", fault.kind, fault.on, fault_times(fault))
+    });
+    let notes = omitted(finding).into_iter().chain(conflict(finding).map(str::to_owned)).chain(expected);
+    let notes = notes.chain(faults).chain(omitted_faults(finding));
+    let notes: String = notes.map(|note| paragraph(&note, "  ", "    ")).collect();
+    if notes.is_empty() { notes } else { format!("\n{notes}") }
+}
+
 pub(super) fn operations_text(finding: &Finding) -> String {
     let all = &finding.operations;
-    let (bars, last) = ranks(all);
+    let (bars, last) = ranks(all, &[]);
     let scale = (BAR / (last + 1)).min(2);
     let cells = |(row, (from, to)): (&Row, (usize, usize))| {
-        let (mark, line) = if row.offending { ("✗", "=") } else { ("", "-") };
+        let (mark, line) = if row.is_marked() { ("✗", "=") } else { ("", "-") };
         let end = if row.ret.is_some() { '|' } else { '>' };
         let bar = (scale > 0 && all.len() > 1)
             .then(|| format!("{}|{}{end}", "·".repeat(from * scale), line.repeat((to - from) * scale - 1)));
@@ -90,7 +126,7 @@ pub(super) fn operations_text(finding: &Finding) -> String {
             out += &paragraph(&describe(row, all), &format!("      {bar:width$}"), "      ");
         }
     }
-    out.extend(omitted(finding).map(|note| paragraph(&note, "  ", "  ")));
+    out += &notes_text(finding);
     let responses = all.iter().filter_map(|row| Some(format!("{}: {}", row.id, row.response.as_ref()?)));
     let responses: String = responses.map(|text| paragraph(&text, "    ", "      ")).collect();
     if responses.is_empty() { out } else { format!("{out}\n  Raw responses, by operation id:\n{responses}") }
@@ -126,28 +162,45 @@ pub(super) fn logs_text(finding: &Finding) -> String {
 
 pub(super) fn operations_html(finding: &Finding) -> Markup {
     let all = &finding.operations;
-    let (bars, last) = ranks(all);
+    let (bars, last) = ranks(all, &finding.faults);
+    let (bars, bands) = bars.split_at(all.len());
     let percent = |rank: usize| 100.0 * rank as f64 / last.max(1) as f64;
+    let place = |(from, to): &(usize, usize)| {
+        format!("margin-left:{:.1}%;width:{:.1}%", percent(*from), percent(to - from))
+    };
+    let shades = html! { @for band in bands { b style=(place(band)) {} } };
+    let has_bars = all.len() + bands.len() > 1;
+    let legend = has_bars.then_some("Bars show the order of events, not their duration.");
+    let notes = conflict(finding).into_iter().chain(legend).map(str::to_owned);
+    let notes: Vec<String> = notes.chain(omitted(finding)).chain(omitted_faults(finding)).collect();
     html! {
-        ol.minimal {
-            @for (row, (from, to)) in all.iter().zip(bars) {
-                li.offending[row.offending] data-id=(row.id) {
-                    code.what {
-                        @for (i, part) in row.label.split_inclusive("; ").enumerate() {
-                            span { @if row.offending && i == 0 { "✗ " } (part) } " "
+        @if !all.is_empty() {
+            ol.minimal {
+                @for (row, bar) in all.iter().zip(bars) {
+                    li.offending[row.offending].conflicting[row.conflicting] data-id=(row.id) {
+                        code.what {
+                            @for (i, part) in row.label.split_inclusive("; ").enumerate() {
+                                span { @if row.is_marked() && i == 0 { "✗ " } (part) } " "
+                            }
+                            @if let Some(expected) = &row.expected {
+                                span.expected title="what the model allows, given the operations shown" { "expected " (expected) }
+                            }
                         }
+                        span.where { (describe(row, all)) }
+                        span.track aria-hidden="true" { (shades) i.open[row.ret.is_none()] style=(place(bar)) {} }
+                        @if let Some(response) = &row.response { samp { "response: " (response) } }
                     }
-                    span.where { (describe(row, all)) }
-                    span.track aria-hidden="true" {
-                        i.open[row.ret.is_none()] style=(format!("margin-left:{:.1}%;width:{:.1}%", percent(from), percent(to - from))) {}
+                }
+                @for (fault, band) in finding.faults.iter().zip(bands) {
+                    li.fault {
+                        span.what { "fault: " (fault.kind) }
+                        span.where { (fault.on) ", " (fault_times(fault)) }
+                        span.track aria-hidden="true" { (shades) i style=(place(band)) {} }
                     }
-                    @if let Some(response) = &row.response { samp { "response: " (response) } }
                 }
             }
         }
-        @if all.len() > 1 {
-            p.quiet { "Bars show the order of invocations and completions, not their duration. " (omitted(finding).unwrap_or_default()) }
-        }
+        @if !notes.is_empty() { p.quiet { (notes.join(" ")) } }
     }
 }
 

@@ -35,6 +35,9 @@ const STYLE: &str = include_str!("style.css");
 const SCRIPTS: [&str; 2] = [include_str!("timeline.js"), include_str!("overview.js")];
 /// The most anomalies of one name that are shown.
 const SHOWN: usize = 5;
+/// The most of the others that get a line, and its most characters.
+const LISTED: usize = 1000;
+const LINE: usize = 300;
 
 /// The page. Reads the operations back from the run's history, for the charts.
 pub(crate) fn of_run(results: &Results, plan: &RunPlan, store: &Store) -> Result<String> {
@@ -227,8 +230,10 @@ fn found(v: &Verdict, evidence: &Evidence<'_>) -> Markup {
     let more: Vec<String> = counts
         .into_iter()
         .filter(|(_, count)| *count > SHOWN)
-        .map(|(name, count)| format!("{SHOWN} of {count} {name} are shown."))
+        .map(|(name, count)| format!("{SHOWN} of {count} {name} are shown in full."))
         .collect();
+    let is_shown = |anomaly: &Anomaly| all.iter().any(|it| std::ptr::eq(*it, anomaly));
+    let further: Vec<&Anomaly> = ranked(v).into_iter().filter(|anomaly| !is_shown(anomaly)).collect();
     let mut articles =
         all.into_iter().zip(evidence.first..).map(|(one, number)| anomaly(one, number, evidence));
     let lead = if evidence.first == 1 { articles.next() } else { None };
@@ -241,56 +246,80 @@ fn found(v: &Verdict, evidence: &Evidence<'_>) -> Markup {
             @if let Some(words) = v.stats.get("still_holds").and_then(|holds| holds["words"].as_str()) { p { (words) } }
             @if !others.is_empty() {
                 details.context {
-                    summary { @if lead.is_some() { "More findings" } @else { "Findings" } " (" (others.len()) ")" }
+                    summary { @if lead.is_some() { "More findings" } @else { "Findings" } " (" (others.len() + further.len()) ")" }
                     @for words in more { p.quiet { (words) } }
                     @for article in others { (article) }
+                    @if !further.is_empty() { (in_brief(&further)) }
                 }
             }
         }
     }
 }
 
+/// A line for each anomaly.
+fn in_brief(all: &[&Anomaly]) -> Markup {
+    html! {
+        h4 { "The others" }
+        ol.further {
+            @for anomaly in all.iter().take(LISTED) {
+                li { (anomaly.name) ": " (timeline::clip(words::what(anomaly).lines().next().unwrap_or_default(), LINE)) }
+            }
+        }
+        @if all.len() > LISTED { p.quiet { (all.len() - LISTED) " more are listed only in the JSON results." } }
+    }
+}
+
 fn anomaly(anomaly: &Anomaly, number: usize, evidence: &Evidence<'_>) -> Markup {
     let finding = Finding::of(anomaly);
-    let asked_at =
-        |id: usize| match finding.iter().flat_map(|finding| &finding.operations).find(|row| row.id == id) {
-            Some(row) => row.node.clone(),
-            None => evidence.operations.get(id)?.meta.node.as_ref().map(ToString::to_string),
-        };
     let timed = evidence.run.is_some() && moment(anomaly, evidence.operations).is_some();
-    let has_window = anomaly.details.get("window").is_some();
     html! {
         article id=(format!("v{number}")) {
             h4 {
                 span.number { (number) } " " span title=(anomaly.name) { (finding.as_ref().map_or(&anomaly.name, |finding| &finding.title)) }
                 @if timed { " " a.back href=(format!("#t{number}")) { "on the timeline" } }
             }
-            @if let Some(finding) = &finding {
-                @if number > 1 { p { (finding.headline) "." } }
-                (counterexample::operations_html(finding))
+            @if let Some(finding) = finding.as_ref().filter(|_| number > 1) { p { (finding.headline) "." } }
+            (explained(anomaly, evidence))
+        }
+    }
+}
+
+/// An anomaly as the report of its run shows it, without its title and headline.
+pub(crate) fn counterexample(anomaly: &Anomaly) -> Markup {
+    explained(anomaly, &Evidence { operations: &[], run: None, first: 1 })
+}
+
+fn explained(anomaly: &Anomaly, evidence: &Evidence<'_>) -> Markup {
+    let finding = Finding::of(anomaly);
+    let asked_at =
+        |id: usize| match finding.iter().flat_map(|finding| &finding.operations).find(|row| row.id == id) {
+            Some(row) => row.node.clone(),
+            None => evidence.operations.get(id)?.meta.node.as_ref().map(ToString::to_string),
+        };
+    let has_window = anomaly.details.get("window").is_some();
+    html! {
+        @if let Some(finding) = &finding { (counterexample::operations_html(finding)) }
+        @match words::because(anomaly) {
+            Some((meaning, steps)) => { p { (meaning) } ul.because { @for step in steps { li { (step) } } } }
+            // Orders are told below the timeline.
+            None if has_window => { p { (words::what(anomaly).lines().next().unwrap_or_default()) } }
+            None => { @for paragraph in words::what(anomaly).lines() { p { (paragraph) } } }
+        }
+        @if let Some(graph) = cycle::draw(anomaly, &asked_at) {
+            (graph)
+        } @else if has_window {
+            details.context open[finding.is_none()] {
+                summary { "Concurrent operations and possible orders" }
+                (timeline::draw(anomaly, &asked_at))
             }
-            @match words::because(anomaly) {
-                Some((meaning, steps)) => { p { (meaning) } ul.because { @for step in steps { li { (step) } } } }
-                // Orders are told below the timeline.
-                None if has_window => { p { (words::what(anomaly).lines().next().unwrap_or_default()) } }
-                None => { @for paragraph in words::what(anomaly).lines() { p { (paragraph) } } }
-            }
-            @if let Some(graph) = cycle::draw(anomaly, &asked_at) {
-                (graph)
-            } @else if has_window {
-                details.context open[finding.is_none()] {
-                    summary { "Concurrent operations and possible orders" }
-                    (timeline::draw(anomaly, &asked_at))
-                }
-            } @else if let Some(picture) = words::picture(anomaly) {
-                pre { (picture) }
-            }
-            @if let Some(finding) = &finding { (counterexample::logs_html(finding)) }
-            @if !messages::ways(anomaly).is_empty() {
-                details.context {
-                    summary { "Request paths" }
-                    (messages::draw(anomaly, evidence.run.map_or(&[], |run| &run.nodes)))
-                }
+        } @else if let Some(picture) = words::picture(anomaly) {
+            pre { (picture) }
+        }
+        @if let Some(finding) = &finding { (counterexample::logs_html(finding)) }
+        @if let Some(run) = evidence.run.filter(|_| !messages::ways(anomaly).is_empty()) {
+            details.context {
+                summary { "Request paths" }
+                (messages::draw(anomaly, &run.nodes))
             }
         }
     }
@@ -318,6 +347,24 @@ mod tests {
         }
         let body = page.split("<main>").nth(1).unwrap().split("<script>").next().unwrap().replace('>', ">\n");
         insta::assert_snapshot!(body);
+    }
+
+    #[test]
+    fn every_anomaly_that_the_terminal_counts_is_on_the_page() {
+        let all = (0..67).map(|n| checkers::Anomaly::new("wrong-total", format!("<{n}>"), []));
+        let verdict = checkers::Verdict::from_anomalies("check", all);
+        let page = super::check(&verdict, "history.jsonl");
+        assert!((0..67).all(|n| page.matches(&format!("&lt;{n}&gt;")).count() == 1), "{page}");
+    }
+
+    #[test]
+    fn a_counterexample_may_be_only_a_message_and_a_log() {
+        let log: String = (1..=9).map(|n| format!("<line {n}>\n")).collect();
+        let anomaly =
+            checkers::Anomaly { picture: Some(log), ..checkers::Anomaly::new("x", "n1 <died>.", []) };
+        let (page, text) = (super::counterexample(&anomaly).into_string(), text::counterexample(&anomaly));
+        assert!(page.starts_with("<p>n1 &lt;died&gt;.</p><pre>&lt;line 1&gt;\n"), "{page}");
+        assert!(text.starts_with("  n1 <died>.\n    <line 4>\n") && text.ends_with("<line 9>\n"), "{text}");
     }
 
     /// The words of a page without its marks, scripts and drawings.

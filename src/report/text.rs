@@ -26,6 +26,11 @@ pub fn verdict(v: &Verdict, rest: &str) -> String {
     told(v, &v.validity.to_string(), rest, true)
 }
 
+/// An anomaly for the summary of a campaign, without its title and headline.
+pub(crate) fn counterexample(anomaly: &Anomaly) -> String {
+    words::brief(anomaly)
+}
+
 fn told(v: &Verdict, word: &str, rest: &str, with_headline: bool) -> String {
     let reason = v.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
     let mut out = paragraph(&format!("{}: {word}{reason}", v.checker), "", "  ");
@@ -47,7 +52,11 @@ fn told(v: &Verdict, word: &str, rest: &str, with_headline: bool) -> String {
     }
     let counted = v.stats.get("lost_operations").and_then(|lost| lost.as_array()).map_or(0, Vec::len);
     if let more @ 1.. = v.anomalies.len().max(counted) - shown.len() {
-        let _ = writeln!(out, "\n  … and {more} more; {rest}");
+        let unlisted = match counted.saturating_sub(v.anomalies.len()) {
+            0 => String::new(),
+            unlisted => format!(" ({unlisted} of them only counted)"),
+        };
+        let _ = writeln!(out, "\n  … and {more} more{unlisted}; {rest}");
     }
     out
 }

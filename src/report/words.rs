@@ -19,30 +19,19 @@ use serde_json::Value as Json;
 const ENDS: (usize, usize) = (6, 10);
 /// The most operations that are said to be stuck.
 const STUCK: usize = 5;
+/// The most lines of a log excerpt in the summary of a campaign.
+const LAST_LINES: usize = 6;
 
 /// All of it.
 pub(super) fn anomaly(anomaly: &Anomaly) -> String {
     let finding = Finding::of(anomaly);
     let mut out = paragraph(&title(anomaly), "", "");
-    let (because, order) = (because(anomaly), order(anomaly));
-    match &because {
-        Some((meaning, steps)) => {
-            out += &paragraph(meaning, "  ", "  ");
-            steps.iter().for_each(|step| out += &paragraph(step, "    ", "      "));
-        }
-        None if order.is_some() => {
-            out += &paragraph(what(anomaly).lines().next().unwrap_or_default(), "  ", "  ")
-        }
-        None => what(anomaly).lines().for_each(|line| out += &paragraph(line, "  ", "  ")),
-    }
-    if let Some(finding) = finding.as_ref().filter(|finding| !finding.operations.is_empty()) {
-        out += &format!("\n{}", counterexample::operations_text(finding));
-    }
+    out += &explanation(anomaly, finding.as_ref());
     if let Some(picture) = picture(anomaly) {
         out.push('\n');
         out.extend(picture.lines().map(|line| format!("  {line}\n")));
     }
-    out.extend(order.map(|order| format!("\n{order}")));
+    out.extend(order(anomaly).map(|order| format!("\n{order}")));
     let ways = messages::ways(anomaly);
     if !ways.is_empty() {
         out.push('\n');
@@ -51,6 +40,39 @@ pub(super) fn anomaly(anomaly: &Anomaly) -> String {
     out.extend(
         finding.filter(|finding| finding.rank == 0).map(|finding| counterexample::logs_text(&finding)),
     );
+    out
+}
+
+/// Its message, its operations and its picture. Of a log excerpt, only the end.
+pub(super) fn brief(anomaly: &Anomaly) -> String {
+    let mut out = explanation(anomaly, Finding::of(anomaly).as_ref());
+    let lines: Vec<&str> = picture(anomaly).into_iter().flat_map(str::lines).collect();
+    if anomaly.operations.is_empty() {
+        let last = &lines[lines.len().saturating_sub(LAST_LINES)..];
+        last.iter().for_each(|line| out += &paragraph(line.trim(), "    ", "    "));
+    } else if !lines.is_empty() {
+        out.push('\n');
+        out.extend(lines.iter().map(|line| format!("  {line}\n")));
+    }
+    out
+}
+
+/// Its message and its operations.
+fn explanation(anomaly: &Anomaly, finding: Option<&Finding>) -> String {
+    let mut out = String::new();
+    match &because(anomaly) {
+        Some((meaning, steps)) => {
+            out += &paragraph(meaning, "  ", "  ");
+            steps.iter().for_each(|step| out += &paragraph(step, "    ", "      "));
+        }
+        None if order(anomaly).is_some() => {
+            out += &paragraph(what(anomaly).lines().next().unwrap_or_default(), "  ", "  ")
+        }
+        None => what(anomaly).lines().for_each(|line| out += &paragraph(line, "  ", "  ")),
+    }
+    if let Some(finding) = finding.filter(|finding| !finding.operations.is_empty()) {
+        out += &format!("\n{}", counterexample::operations_text(finding));
+    }
     out
 }
 

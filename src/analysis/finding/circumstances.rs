@@ -13,6 +13,8 @@ const LINES: usize = 8;
 /// How far from the anomaly they may be, in nanoseconds.
 const MARGIN: u64 = 5_000_000_000;
 const NAMED_FAULTS: usize = 3;
+/// The most faults beside the operations of a finding.
+const DRAWN_FAULTS: usize = 4;
 
 /// The first and the last moment of an anomaly.
 type Span = (u64, u64);
@@ -36,6 +38,10 @@ impl From<Receipt<AnyKind>> for Interval {
 impl Interval {
     fn happened(&self) -> bool {
         self.end_ns > self.start_ns && self.error.is_none()
+    }
+
+    fn overlaps(&self, (from, to): Span) -> bool {
+        self.start_ns <= to && from <= self.end_ns
     }
 
     pub(super) fn cut_power(&self) -> bool {
@@ -68,6 +74,40 @@ impl Interval {
             _ => format!("the fault {kind} was active on {on}"),
         }
     }
+}
+
+/// A fault beside the operations of a finding.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct FaultSpan {
+    pub(crate) kind: String,
+    pub(crate) on: String,
+    pub(crate) start_ns: u64,
+    pub(crate) end_ns: u64,
+    /// The ids of the operations that it overlaps.
+    pub(crate) operations: Vec<usize>,
+}
+
+/// The faults between the first and the last of the rows, and how many more there are. Those that
+/// overlap a marked row are preferred, then those that overlap any, then the earliest.
+pub(super) fn beside(rows: &[Row], faults: &[Interval]) -> (Vec<FaultSpan>, usize) {
+    let Some(whole) = hull(rows.iter().map(Row::span)) else { return (Vec::new(), 0) };
+    let hit = |fault: &Interval| Vec::from_iter(rows.iter().filter(|row| fault.overlaps(row.span())));
+    let mut all: Vec<&Interval> = faults.iter().filter(|it| it.happened() && it.overlaps(whole)).collect();
+    all.sort_by_cached_key(|fault| {
+        let hit = hit(fault);
+        (!hit.iter().any(|row| row.is_marked()), hit.is_empty(), fault.start_ns)
+    });
+    let omitted = all.len().saturating_sub(DRAWN_FAULTS);
+    all.truncate(DRAWN_FAULTS);
+    all.sort_by_key(|fault| fault.start_ns);
+    let drawn = |fault: &Interval| FaultSpan {
+        kind: printable(&fault.kind, 60),
+        on: printable(&fault.on, 60),
+        start_ns: fault.start_ns,
+        end_ns: fault.end_ns,
+        operations: hit(fault).iter().map(|row| row.id).collect(),
+    };
+    (all.into_iter().map(drawn).collect(), omitted)
 }
 
 /// A line of a node's log, or a mark between such lines.
@@ -108,23 +148,28 @@ fn when((from, to): Span) -> String {
     if from == to { format!("at {to}") } else { format!("between {from} and {to}") }
 }
 
-fn span(row: &Row) -> Span {
-    (row.call, row.ret.unwrap_or(row.call))
+fn hull(spans: impl Iterator<Item = Span>) -> Option<Span> {
+    spans.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
+}
+
+/// A clause about the faults that overlap any of the spans, if some do.
+fn active(faults: &[Interval], spans: &[Span]) -> Option<String> {
+    let overlaps = |fault: &&Interval| fault.happened() && spans.iter().any(|span| fault.overlaps(*span));
+    let states: BTreeSet<String> = faults.iter().filter(overlaps).map(Interval::state).collect();
+    let more = (states.len() > NAMED_FAULTS).then(|| "other faults were active".to_owned());
+    (!states.is_empty()).then(|| format!("while {}", list(states.into_iter().take(NAMED_FAULTS).chain(more))))
 }
 
 /// The faults that overlap any of the spans, or else the nearest one: for lost writes the next, and
 /// otherwise the last.
 fn during(faults: Option<&[Interval]>, spans: &[Span], look_ahead: bool) -> String {
     let Some(faults) = faults else { return String::new() };
+    let active = active(faults, spans);
     let faults = || faults.iter().filter(|fault| fault.happened());
-    let overlap = |fault: &Interval, (from, to): &Span| fault.start_ns <= *to && *from <= fault.end_ns;
-    let active: BTreeSet<String> =
-        faults().filter(|fault| spans.iter().any(|span| overlap(fault, span))).map(Interval::state).collect();
-    if !active.is_empty() {
-        let covered = spans.iter().filter(|span| faults().any(|fault| overlap(fault, span))).count();
+    if let Some(active) = active {
+        let covered = spans.iter().filter(|span| faults().any(|fault| fault.overlaps(**span))).count();
         let share = if covered < spans.len() { format!("{covered} of them ") } else { String::new() };
-        let more = (active.len() > NAMED_FAULTS).then(|| "other faults were active".to_owned());
-        return format!(", {share}while {}", list(active.into_iter().take(NAMED_FAULTS).chain(more)));
+        return format!(", {share}{active}");
     }
     let end = spans.iter().map(|span| span.1).max().unwrap_or(0);
     let next = faults().filter(|fault| look_ahead && fault.start_ns > end).min_by_key(|fault| fault.start_ns);
@@ -168,17 +213,25 @@ pub(super) fn of_one(
     let sampled = anomaly.details["times_ns"]
         .as_array()
         .and_then(|times| times.iter().filter_map(|time| time.as_u64()).max());
-    let span = offender.map(span).or(sampled.map(|time| (time, time)));
-    if let Some(span) = span.filter(|_| faults.is_some()) {
-        text += &format!(", {} into the run{}", seconds(span.1), during(faults, &[span], false));
+    let span = offender.map(Row::span).or(sampled.map(|time| (time, time)));
+    if let Some((span, faults)) = span.zip(faults) {
+        // Unless the checker has singled some out, every operation of a counterexample is part of the conflict.
+        let has_conflict = rows.iter().any(|row| row.conflicting);
+        let others: Vec<Span> =
+            rows.iter().filter(|row| row.conflicting || !has_conflict).map(Row::span).collect();
+        let faults = match (active(faults, &[span]), active(faults, &others)) {
+            (None, Some(active)) => format!("; a conflicting operation ran {active}"),
+            _ => during(Some(faults), &[span], false),
+        };
+        text += &format!(", {} into the run{faults}", seconds(span.1));
     }
     (text, span)
 }
 
 /// The headline of all lost writes together.
 pub(super) fn of_lost(writes: &[Row], certain: bool, faults: Option<&[Interval]>) -> (String, Option<Span>) {
-    let spans: Vec<Span> = writes.iter().map(span).collect();
-    let whole = spans.iter().copied().reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+    let spans: Vec<Span> = writes.iter().map(Row::span).collect();
+    let whole = hull(spans.iter().copied());
     let (several, nodes) = (writes.len() > 1, nodes(writes));
     let lost = if certain { "lost" } else { "lost or taken by a dequeue of unknown outcome" };
     let mut text = format!("{} acknowledged write{} {lost}", writes.len(), if several { "s" } else { "" });
@@ -196,7 +249,7 @@ pub(super) fn logs(run: &Run<'_>, (from, to): Span, rows: &[Row]) -> Vec<LogLine
     static COLOUR: LazyLock<regex::Regex> =
         LazyLock::new(|| regex::Regex::new("\x1b\\[[0-9;]*m").expect("it is valid"));
     // A write may be lost at any time before the read that misses it.
-    let last = rows.iter().map(|row| span(row).1).fold(to, u64::max);
+    let last = rows.iter().map(|row| row.span().1).fold(to, u64::max);
     let within = from.saturating_sub(MARGIN)..=last.saturating_add(MARGIN);
     let line = |time_ns, source: &str, text: &str| LogLine {
         time_ns,
@@ -222,9 +275,9 @@ pub(super) fn logs(run: &Run<'_>, (from, to): Span, rows: &[Row]) -> Vec<LogLine
         lines.push(line(*start_ns, "fault", &format!("{kind} starts: {on}")));
         lines.push(line(*end_ns, "fault", &format!("{kind} ends: {on}")));
     }
-    for row in rows.iter().rev().filter(|row| within.contains(&span(row).1)).take(LINES) {
-        let mark = if row.offending { "✗ " } else { "" };
-        lines.push(line(span(row).1, "operation", &format!("{mark}{}", printable(&row.label, 60))));
+    for row in rows.iter().rev().filter(|row| within.contains(&row.span().1)).take(LINES) {
+        let mark = if row.is_marked() { "✗ " } else { "" };
+        lines.push(line(row.span().1, "operation", &format!("{mark}{}", printable(&row.label, 60))));
     }
     lines.sort_by_key(|line| line.time_ns);
     lines
@@ -236,18 +289,49 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
+    fn pause(from: u64, to: u64) -> Interval {
+        Interval { kind: "pause".into(), on: "n1".into(), start_ns: from * MS, end_ns: to * MS, error: None }
+    }
+
+    /// An operation that leads up to a conflict, and the two of the conflict.
+    fn conflict() -> [Row; 3] {
+        [(0, 100, 200), (1, 1000, 3000), (2, 3100, 3200)].map(|(id, call, ret)| Row {
+            id,
+            call: call * MS,
+            ret: Some(ret * MS),
+            conflicting: id > 0,
+            offending: id == 2,
+            ..Row::default()
+        })
+    }
+
+    #[test]
+    fn the_headline_names_a_fault_that_overlaps_any_operation_of_the_conflict() {
+        for (fault, expected) in [
+            (pause(1100, 3150), ", while n1 was paused"),
+            (pause(1100, 2900), "; a conflicting operation ran while n1 was paused"),
+            (pause(150, 500), ", with no fault active; n1 was paused until 0.5 s"),
+        ] {
+            let (headline, _) = of_one("X", &Anomaly::new("x", "", []), &conflict(), Some(&[fault]));
+            assert_eq!(headline, format!("X, 3.2 s into the run{expected}"));
+        }
+    }
+
+    #[test]
+    fn of_many_faults_those_during_the_conflict_are_drawn() {
+        let faults = [10, 300, 400, 500, 600, 700, 2000, 4000].map(|from| pause(from, from + 50));
+        let (drawn, omitted) = beside(&conflict(), &faults);
+        let drawn: Vec<_> = drawn.into_iter().map(|it| (it.start_ns / MS, it.operations)).collect();
+        assert_eq!((drawn, omitted), (vec![(300, vec![]), (400, vec![]), (500, vec![]), (2000, vec![1])], 2));
+    }
+
     #[test]
     fn lost_writes_are_summarised_with_the_faults_that_they_overlap() {
         let write = |&(node, ms): &(&str, u64)| Row {
-            id: 0,
-            label: String::new(),
-            process: 0,
             node: Some(node.into()),
-            via: None,
             call: ms * MS,
             ret: Some(ms * MS + 1),
-            offending: false,
-            response: None,
+            ..Row::default()
         };
         let cut = Interval {
             kind: "partition".into(),
