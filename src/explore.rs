@@ -10,6 +10,7 @@
 mod agenda;
 mod findings;
 mod images;
+mod page;
 mod patterns;
 mod probes;
 mod repertoire;

@@ -9,11 +9,11 @@ use crate::{
         html::{shell, table},
         junit::text as xml_text,
         link,
-        text::word,
+        text::{counterexample, word},
     },
 };
 use checkers::Validity;
-use maud::{Markup, html};
+use maud::html;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use std::{path::Path, time::Duration};
 
@@ -143,15 +143,9 @@ pub(crate) fn text(s: &Summary, folder: &Path, command: &dyn Fn(&Path) -> String
     }
     for (kind, f) in all_findings(s) {
         out += &format!("\n{kind} {}: {}\n\n", f.id, f.sighting.title);
-        for fact in [f.sighting.headline.clone()].into_iter().chain(facts(f)) {
-            out += &paragraph(&fact, "  ", "  ");
-        }
-        if let Some(image) = &f.image {
-            let (message, log) = image.detail.split_once('\n').unwrap_or((&image.detail, ""));
-            out += &paragraph(message, "  ", "  ");
-            let last: Vec<&str> = log.lines().rev().take(2).collect();
-            last.iter().rev().for_each(|line| out += &paragraph(line.trim(), "    ", "    "));
-        }
+        out += &paragraph(&f.sighting.headline, "  ", "  ");
+        out.extend(f.sighting.example.as_ref().map(|anomaly| format!("\n{}\n", counterexample(anomaly))));
+        facts(f).iter().for_each(|fact| out += &paragraph(fact, "  ", "  "));
         f.files().for_each(|(file, _)| out += &format!("  {}\n", command(&folder.join(file))));
     }
     out + &format!("\n{} {}: {}\n", word(s.valid), s.name, folder.join("report.html").display())
@@ -160,8 +154,8 @@ pub(crate) fn text(s: &Summary, folder: &Path, command: &dyn Fn(&Path) -> String
 pub(crate) fn page(s: &Summary) -> String {
     let header = html! { p.summary { (headline(s)) } @for note in notes(s) { p { (note) } } };
     let main = html! {
-        @for (kind, f) in all_findings(s) { (finding(kind, f)) }
-        @for (title, rows) in tables(s) { section { h2 { (title) } (table(&rows)) } }
+        @for (kind, f) in all_findings(s) { (super::page::finding(kind, f, &facts(f))) }
+        @for (title, rows) in tables(s) { section.prose[rows.numbers == 0] { h2 { (title) } (table(&rows)) } }
         @if let Some(images) = &s.crash_images { (images.coverage()) }
         details {
             summary { "All runs of the search" }
@@ -181,31 +175,6 @@ pub(crate) fn page(s: &Summary) -> String {
         }
     };
     shell(word(s.valid), &s.name, &header, &main).into_string()
-}
-
-fn finding(kind: &str, f: &Reported) -> Markup {
-    html! {
-        section {
-            h2 { (kind) " " (f.id) ": " (f.sighting.title) }
-            p { (f.sighting.headline) }
-            @for fact in facts(f) { p.quiet { (fact) } }
-            @if let Some(image) = &f.image { pre { (image.detail) } (image.sequence()) }
-            pre { (f.test) }
-            p {
-                a href=(f.test_file) { (f.test_file) }
-                @if let Some(image) = &f.image {
-                    @if let Some(live) = &image.live_test_file { " · " a href=(live) { "live test" } }
-                    " · " a href={ (image.directory) "/" } { "image" }
-                    " · " a href={ (image.directory) "/history.jsonl" } { "operations before the crash" }
-                    " · " a href={ (image.directory) "/calls.txt" } { "calls before the crash" }
-                }
-                @if let Some(run) = link(f.run.as_deref()) { " · " a href=(run) { "report of a failed run" } }
-                @if let Some(first) = link(f.first_run.as_deref()).filter(|_| f.first_run != f.run) {
-                    " · " a href=(first) { "the run that found it" }
-                }
-            }
-        }
-    }
 }
 
 /// A failure for each finding, a case for each thing that was tried without one, and a skipped case

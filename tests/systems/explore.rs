@@ -51,6 +51,9 @@ fn the_crash_window_is_found_and_shrunk() {
             "{text}"
         );
     }
+    let page = fs::read_to_string(latest.join("report.html")).unwrap();
+    let (counterexample, _) = page.split_once("<h3>Test file</h3>").unwrap();
+    assert!(counterexample.contains("The end of its log:</p><pre>"), "{page}");
     let has_data = |run: &Json| Path::new(run.as_str().unwrap()).join("data").exists();
     assert!(!has_data(&campaign["runs"][0]["folder"]) && has_data(&finding["first_run"]));
 
