@@ -201,6 +201,14 @@ pub(crate) fn of_pods(
     ]
 }
 
+/// [`nemesis::FaultKind::ends_process`] for any kind, including the faults of pods.
+pub(crate) fn ends_process(kind: &nemesis::AnyKind) -> bool {
+    match kind.built_in() {
+        Some(kind) => kind.ends_process(),
+        None => [delete_pod::DELETE_POD, rollout::ROLLOUT].contains(&kind.name()),
+    }
+}
+
 /// The `f` of a fault's events in the history. As in imported histories, a name that belongs to an
 /// operation gets a prefix.
 pub(crate) fn event_name(fault: &str) -> String {

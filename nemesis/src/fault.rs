@@ -121,6 +121,26 @@ impl FaultKind {
     pub const fn damages(self) -> bool {
         self.kind().damages
     }
+
+    /// Whether it ends its targets' processes without warning, so that they cannot finish their work.
+    pub const fn is_crash(self) -> bool {
+        matches!(self, FaultKind::Kill) || self.cuts_power()
+    }
+
+    /// Whether it is a crash that also loses what was not synced.
+    pub const fn cuts_power(self) -> bool {
+        matches!(self, FaultKind::PowerFailure | FaultKind::TornWrite)
+    }
+
+    /// Whether it makes writes to the disk fail.
+    pub const fn fails_writes(self) -> bool {
+        matches!(self, FaultKind::DiskFull | FaultKind::DiskError)
+    }
+
+    /// Whether it ends its targets' processes in any way, so that they must start again.
+    pub const fn ends_process(self) -> bool {
+        self.is_crash() || self.damages() || matches!(self, FaultKind::Restart | FaultKind::Stop)
+    }
 }
 
 impl fmt::Display for FaultKind {

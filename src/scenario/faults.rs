@@ -230,11 +230,10 @@ fn combine(mut a: Plan, mut b: Plan) -> Result<Plan, &'static str> {
 
 /// Whether a fault takes the leader away from the majority for as long as it lasts.
 pub(crate) fn removes_leader(fault: &impl Planned) -> bool {
-    use FaultKind::{Kill, Pause, PowerFailure, Stop, TornWrite};
+    use FaultKind::{Pause, Stop};
     let Some(fault) = fault.built_in() else { return false };
     matches!(fault.shape, Some(Shape::IsolateLeader | Shape::LeaderMinority))
-        || fault.target == Target::Leader
-            && matches!(fault.fault, Kill | Pause | Stop | PowerFailure | TornWrite)
+        || fault.target == Target::Leader && (fault.fault.is_crash() || matches!(fault.fault, Pause | Stop))
 }
 
 /// How long a leader fault must last to outlast a failover, if the test's plan is to be stretched.

@@ -1,10 +1,8 @@
 //! The smaller tests that a failed run can become. Pure.
 
-use super::{
-    Original,
-    suspects::{call_of, is_crash},
-};
+use super::{Original, suspects::call_of};
 use crate::{
+    fault::ends_process,
     runner::executed::{Executed, edited},
     scenario::{NemesisSection, Test, plan::RunPlan},
 };
@@ -136,7 +134,7 @@ impl Original {
 
     /// Whether a crash comes before a step of a candidate.
     pub(super) fn follows_crash(&self, c: &Candidate, at: usize) -> bool {
-        c.steps[..at].iter().any(|step| is_crash(&self.steps[step.index].done))
+        c.steps[..at].iter().any(|step| ends_process(&self.steps[step.index].done.kind()))
     }
 
     fn lay_out(&self, c: &Candidate) -> Option<(Plan<AnyFault>, Duration)> {

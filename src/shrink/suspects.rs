@@ -2,9 +2,10 @@
 
 use crate::{
     campaign::{Moment, Sighting},
+    fault::ends_process,
     runner::executed::Executed,
 };
-use nemesis::{AnyFault, CallPattern, FaultKind, Planned, Span, Target, Trigger};
+use nemesis::{AnyFault, CallPattern, Planned, Span, Target, Trigger};
 use std::{cmp::Reverse, time::Duration};
 
 /// The times of steps are those of the plan, and an anomaly's are those of the nearest operations.
@@ -24,7 +25,8 @@ impl<'a> Suspects<'a> {
     pub(crate) fn new(steps: &'a [Executed], sighting: &Sighting) -> Self {
         // A node that does not restart has no operations to show, but the crash from which it did not recover.
         let blamed = sighting.example.as_ref().and_then(|anomaly| anomaly.details["step"].as_u64());
-        let crash = steps.iter().find(|step| Some(step.step as u64) == blamed && is_crash(&step.done));
+        let crash =
+            steps.iter().find(|step| Some(step.step as u64) == blamed && ends_process(&step.done.kind()));
         let moments = match crash {
             Some(crash) if sighting.moments.is_empty() => {
                 vec![Moment { at: crash.start(), until: crash.start() }]
@@ -128,17 +130,12 @@ impl<'a> Suspects<'a> {
             (Target::Named(a), Target::Named(b)) => a.iter().any(|node| b.contains(node)),
             _ => false,
         };
-        let crash =
-            self.steps[..index].iter().rposition(|other| is_crash(&other.done) && same_node(other))?;
+        let crash = self.steps[..index]
+            .iter()
+            .rposition(|other| ends_process(&other.done.kind()) && same_node(other))?;
         let started = self.steps[crash].end().0;
         (step.at.0 <= started + CLOSE || step.start().0 <= started + RECOVERY).then_some(crash)
     }
-}
-
-/// Whether its nodes have to recover afterwards.
-pub(super) fn is_crash(fault: &AnyFault) -> bool {
-    use FaultKind::{Kill, PowerFailure, Restart, Stop, TornWrite};
-    matches!(fault.kind().built_in(), Some(Kill | PowerFailure | Restart | Stop | TornWrite))
 }
 
 /// The file system call at which a fault begins.

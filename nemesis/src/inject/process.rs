@@ -56,7 +56,7 @@ struct Processes;
 impl Method for Processes {
     async fn inject(&self, nemesis: &Nemesis, step: &Step, run: &mut Running) -> Result<(), ClusterError> {
         let c = &nemesis.cluster;
-        if matches!(step.fault.fault, FaultKind::Kill | FaultKind::PowerFailure | FaultKind::TornWrite) {
+        if step.fault.fault.is_crash() {
             nemesis.crashed.lock().extend(run.targets.iter().cloned());
         }
         match step.fault.fault {
@@ -96,7 +96,7 @@ impl Method for Processes {
         for node in &run.targets {
             let state = nemesis.cluster.state(node).await;
             match (kind, &state) {
-                (FaultKind::Kill | FaultKind::PowerFailure | FaultKind::TornWrite, NodeState::Dead(how)) => {
+                (_, NodeState::Dead(how)) if kind.is_crash() => {
                     seen.push(format!("{node} {how}"));
                 }
                 (FaultKind::Restart, NodeState::Running) | (FaultKind::Stop, NodeState::Dead(_)) => {}
@@ -113,7 +113,7 @@ impl Method for Processes {
                 _ => missing.push(format!("{node} is {state:?}")),
             }
         }
-        if matches!(kind, FaultKind::PowerFailure | FaultKind::TornWrite) && run.lost.is_empty() {
+        if kind.cuts_power() && run.lost.is_empty() {
             missing.append(&mut run.unlost);
         }
         seen.append(&mut run.lost);

@@ -2,9 +2,9 @@
 //! These coincide with it; none is claimed to be its cause.
 
 use super::{Row, Run};
-use crate::runner::log_times;
+use crate::{fault::ends_process, runner::log_times};
 use checkers::Anomaly;
-use nemesis::{AnyKind, Receipt};
+use nemesis::{AnyKind, FaultKind, Receipt};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, sync::LazyLock};
 
@@ -22,7 +22,7 @@ type Span = (u64, u64);
 /// A fault that was injected.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Interval {
-    kind: String,
+    kind: AnyKind,
     /// The fault in words.
     #[serde(default)]
     fault: String,
@@ -34,7 +34,7 @@ pub(crate) struct Interval {
 
 impl From<Receipt<AnyKind>> for Interval {
     fn from(Receipt { kind, fault, on, start_ns, end_ns, error, .. }: Receipt<AnyKind>) -> Self {
-        Interval { kind: kind.name().to_owned(), fault, on, start_ns, end_ns, error }
+        Interval { kind, fault, on, start_ns, end_ns, error }
     }
 }
 
@@ -48,14 +48,12 @@ impl Interval {
     }
 
     pub(super) fn cut_power(&self) -> bool {
-        matches!(self.kind.as_str(), "power-failure" | "torn-write")
+        self.kind.built_in().is_some_and(FaultKind::cuts_power)
     }
 
     /// When it began, if it ends a node's process.
     pub(super) fn crash(&self) -> Option<u64> {
-        const CRASHES: [&str; 8] =
-            ["kill", "stop", "restart", "power-failure", "torn-write", "wipe", "delete-pod", "rollout"];
-        (self.error.is_none() && CRASHES.contains(&self.kind.as_str())).then_some(self.start_ns)
+        (self.error.is_none() && ends_process(&self.kind)).then_some(self.start_ns)
     }
 
     /// A clause such as `n1 was isolated`.
@@ -64,7 +62,7 @@ impl Interval {
         let subject = |nodes: &str| {
             format!("{} {}", list(nodes.split(' ')), if nodes.contains(' ') { "were" } else { "was" })
         };
-        match (kind.as_str(), on.split_once(" | ")) {
+        match (kind.name(), on.split_once(" | ")) {
             ("partition", Some(("clients", nodes))) => format!("{} cut off from the clients", subject(nodes)),
             ("partition", Some((a, b))) => match (a.contains(' '), b.contains(' ')) {
                 (false, true) => format!("{a} was isolated"),
@@ -74,7 +72,7 @@ impl Interval {
             ("partition", None) => format!("the network was partially partitioned ({})", printable(on, 60)),
             ("kill" | "stop" | "power-failure" | "torn-write", _) => format!("{} down ({kind})", subject(on)),
             ("pause", _) => format!("{} paused", subject(on)),
-            _ if nemesis::MessageKind::named(kind).is_some() && !self.fault.is_empty() => {
+            _ if nemesis::MessageKind::named(kind.name()).is_some() && !self.fault.is_empty() => {
                 format!("the fault `{}` was active", printable(&self.fault, 200))
             }
             _ => format!("the fault {kind} was active on {on}"),
@@ -107,7 +105,7 @@ pub(super) fn beside(rows: &[Row], faults: &[Interval]) -> (Vec<FaultSpan>, usiz
     all.truncate(DRAWN_FAULTS);
     all.sort_by_key(|fault| fault.start_ns);
     let drawn = |fault: &Interval| FaultSpan {
-        kind: printable(&fault.kind, 60),
+        kind: printable(fault.kind.name(), 60),
         on: printable(&fault.on, 60),
         start_ns: fault.start_ns,
         end_ns: fault.end_ns,
@@ -297,7 +295,7 @@ mod tests {
 
     fn pause(from: u64, to: u64) -> Interval {
         Interval {
-            kind: "pause".into(),
+            kind: FaultKind::Pause.into(),
             fault: String::new(),
             on: "n1".into(),
             start_ns: from * MS,
@@ -347,14 +345,14 @@ mod tests {
             ..Row::default()
         };
         let cut = Interval {
-            kind: "partition".into(),
+            kind: FaultKind::Partition.into(),
             fault: String::new(),
             on: "n1 | n2 n3".into(),
             start_ns: 3000 * MS,
             end_ns: 6000 * MS,
             error: None,
         };
-        let failed = Interval { kind: "kill".into(), error: Some("no".into()), ..cut.clone() };
+        let failed = Interval { kind: FaultKind::Kill.into(), error: Some("no".into()), ..cut.clone() };
         let faults = [cut, failed];
         for (writes, expected) in [
             (

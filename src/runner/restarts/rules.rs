@@ -14,14 +14,12 @@ pub(super) fn fatal_crash<'a>(
     faults: &'a [Receipt<AnyKind>],
     has_fired: impl Fn(usize) -> bool,
 ) -> Option<&'a Receipt<AnyKind>> {
-    use FaultKind::{DiskError, DiskFull, Kill, PowerFailure, TornWrite};
     if faults.iter().any(|fault| excuses.may_have_broken(node, fault)) {
         return None;
     }
-    let is_of_disk = |fault: &Receipt<AnyKind>| matches!(fault.kind.built_in(), Some(DiskFull | DiskError));
+    let is_of_disk = |fault: &Receipt<AnyKind>| fault.kind.built_in().is_some_and(FaultKind::fails_writes);
     let is_crash = |fault: &&Receipt<AnyKind>| {
-        (matches!(fault.kind.built_in(), Some(Kill | PowerFailure | TornWrite)) || is_of_disk(fault))
-            && hit(fault, node)
+        (fault.kind.built_in().is_some_and(FaultKind::is_crash) || is_of_disk(fault)) && hit(fault, node)
     };
     let mut crashes: Vec<_> = faults.iter().filter(is_crash).collect();
     crashes.sort_by_key(|crash| crash.start_ns);

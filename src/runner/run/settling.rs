@@ -128,12 +128,10 @@ async fn read_unsettled(shared: &Arc<Shared>, repeats: Repeats<'_>) -> usize {
 /// The worker that was the last to crash, and until when a broker may deliver its jobs again.
 /// Reads show nothing meanwhile: neither that a job is late, nor that it will take effect twice.
 fn redelivery(test: &Test, faults: &[Receipt<AnyKind>]) -> Option<(String, u64)> {
-    use FaultKind::{Kill, PowerFailure, TornWrite};
     let is_short = test.bounds.settle.is_none() && further_time(&test.bounds) == 0;
     let applies = !test.context.is_explored && !is_short;
     let workers = applies.then(|| test.system.definition().workers())?;
-    let crashes =
-        faults.iter().filter(|fault| matches!(fault.kind.built_in(), Some(Kill | PowerFailure | TornWrite)));
+    let crashes = faults.iter().filter(|fault| fault.kind.built_in().is_some_and(FaultKind::is_crash));
     let hit = crashes.flat_map(|fault| fault.targets.iter().map(|node| (fault.end_ns, node)));
     let (end, node) = hit.filter(|(_, node)| workers.iter().any(|worker| **worker == ***node)).max()?;
     Some((node.clone(), end.saturating_add(test.bounds.settle().ns())))

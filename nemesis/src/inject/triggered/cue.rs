@@ -43,11 +43,11 @@ enum Fate {
 
 impl Fate {
     fn of(fault: &AnyFault, hits_sender: bool) -> Fate {
-        use FaultKind::{Kill, Pause, PowerFailure, Restart, Stop, TornWrite};
+        use FaultKind::{Pause, Restart, Stop};
         match (fault.untriggered(), fault.kind().built_in()) {
             (AnyFault::Message(fault), _) if fault.fault.drops() => Fate::Dropped,
             (AnyFault::Message(_), _) => Fate::Late,
-            (_, Some(Kill | PowerFailure | TornWrite)) if hits_sender => Fate::Crashed,
+            (_, Some(kind)) if kind.is_crash() && hits_sender => Fate::Crashed,
             (_, Some(Pause)) if hits_sender => Fate::Late,
             (_, Some(Stop | Restart)) => Fate::Awaited,
             _ => Fate::Delivered,
