@@ -2,20 +2,23 @@
 //! Judging comes after, in [`judge`](crate::analysis::judge).
 //!
 //! ```text
-//! set up ─ ready ─┬─ workers ── journal ─┐                       ┌▶ history.jsonl
-//!                 ├─ nemesis ── receipts ┼─ heal ─ final reads ──┤
-//!                 └─ leader watch        ┘                       └▶ Record
+//! set_up ─ load ─┬─ workers ── journal ─┐                     ┌▶ history.jsonl
+//!                ├─ nemesis ── receipts ┼─ healing ─ closing ─┤
+//!                └─ leader watch        ┘                     └▶ Record
 //! ```
 //! Every phase is bounded, and every way out of it tears the cluster down.
 
-mod aftermath;
+mod closing;
 mod exits;
 mod faults;
 mod from_image;
+mod healing;
 mod keys;
+mod load;
 mod recovery;
 mod refusal;
 mod script;
+mod set_up;
 mod settling;
 mod start;
 mod warm_up;
@@ -25,39 +28,23 @@ mod watchers;
 pub use crate::compat::functions::refuse_unspoken;
 pub use crate::runner::record::{Leader, LinkDelay, Record};
 use crate::{
-    adapter::{Adapter, client_number, guarded::caught, hooks::RunHooks},
+    adapter::{Adapter, guarded::caught, hooks::RunHooks},
     operations::rehearsal::Rehearsal,
     runner::{
-        client_threads,
         clock::Clock,
         crashes::ExitWatch,
-        hangs,
         image::ImageRun,
         journal::{Book, Journal},
-        log_times,
-        node_watch::NodeWatch,
-        pacer::Pacer,
         progress::Progress,
-        record::Stint,
-        resources::Sampler,
         responses::{self, Responses},
-        restarts,
-        triggers::Triggers,
         worker::{self, Arrivals, Shared, declared::Sender},
     },
-    scenario::{
-        Environment,
-        plan::{RunPlan, stream},
-    },
+    scenario::plan::{RunPlan, stream},
     time,
 };
-use aftermath::aftermath;
-use anyhow::{Context, Result, anyhow};
-use checkers::{Header, Kind, Meta, Op, Process};
+use anyhow::{Result, anyhow};
 pub(crate) use faults::nemesis;
-use futures_util::{FutureExt, future::join_all};
 use hosts::TestedCluster;
-use nemesis::Planned;
 use parking_lot::Mutex;
 use rand::RngExt;
 use refusal::refuse_the_impossible;
@@ -65,16 +52,11 @@ pub(crate) use refusal::refuse_unsupported_operations;
 pub(crate) use start::start;
 use std::{
     path::PathBuf,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
+    sync::{Arc, atomic::AtomicU64},
     time::Duration,
 };
-use tokio::{runtime::Handle, sync::watch, task::JoinSet};
-use tokio_util::sync::CancellationToken;
+use tokio::sync::watch;
 pub(crate) use watchers::interrupted;
-use watchers::{Pulse, first_violation, outgrown, watch_leaders, watched};
 
 /// A cluster that does not serve, though nothing has been done to it yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -181,271 +163,13 @@ async fn phases(
     record: &mut Record,
     exit_watch: &mut Option<Arc<ExitWatch>>,
 ) -> Result<()> {
-    let scenario = &trial.plan.scenario;
-    let (mut interrupt, began) = (trial.interrupt.clone(), time::now());
-    progress.phase("setting up");
-    tokio::select! {
-        biased;
-        ready = set_up(trial) => ready?,
-        node = trial.defendant.lost_node() => return Err(anyhow!("{node} was lost during set-up")),
-        () = interrupted(&mut interrupt) => record.interrupted = true,
-    }
-    (record.set_up_ns, record.reused_cluster) = (time::now() - began, trial.tenancy == Tenancy::Later);
-    // The one zero of the run: of its history, its faults, its log and its charts.
-    let clock = Clock::start();
-    progress.starts(clock);
-    let mut log_watch = JoinSet::new();
-    let exits = ExitWatch::new(trial.defendant.clone(), clock);
-    if !trial.logs.is_empty() {
-        let live = matches!(scenario.cluster.on, Environment::Process | Environment::Netns);
-        log_watch.spawn(log_times::watch(trial.logs.clone(), clock, live).map(drop));
-        // Elsewhere a look is costly, and its time matters only next to faults.
-        if live || !trial.plan.schedule.steps.is_empty() {
-            log_watch.spawn(exits.clone().watch(Duration::from_millis(if live { 100 } else { 2_000 })));
-        }
-    }
-    // The convergence checker expects samples from every node of the header.
-    let nodes =
-        if scenario.samples_replicas() { replicas(trial) } else { trial.defendant.members().to_vec() };
-    let nodes: Vec<String> = nodes.iter().map(|node| node.name.to_string()).collect();
-    let header = Header::new(scenario.name.clone(), trial.plan.seed, trial.started.clone(), nodes);
-    let (watched, see) = watched(trial);
-    let (journal, writer) = Journal::open(&trial.book, &header, clock, see)?;
-    if record.interrupted {
-        // An empty history is judged like any other.
-        return writer.close();
-    }
-    let nemesis = nemesis(trial, &journal, clock, progress);
-    let slowed = nemesis.prepare().await?;
-
-    let shared = Arc::new(shared(trial, &journal, clock));
-    progress.phase("warming up");
-    let warm = async {
-        let homes: Vec<_> = trial.plan.clients.iter().map(|client| &shared.members[client.home]).collect();
-        trial.hooks.log_in(&homes).await;
-        let warning = warm_up::warm_up(trial, &shared).await?;
-        // Client programs take time to start, which must not be taken from the load.
-        let early = trial.plan.clients.iter().filter(|_| shared.client_programs);
-        let early = early
-            .enumerate()
-            .map(|(i, client)| client_number::with(i, worker::connect_early(&shared, client)));
-        anyhow::Ok((warning, join_all(early).await))
+    let Some((run, connections)) = set_up::prepare(trial, progress, record, exit_watch).await? else {
+        return Ok(());
     };
-    let (warning, connections) = tokio::select! {
-        biased;
-        warm = warm => {
-            // Only a node that has served can crash.
-            *exit_watch = (journal.counts().ok.load(Relaxed) > 0).then(|| exits.clone());
-            warm?
-        }
-        why = trial.hooks.rejected() => return Err(crate::exit::Refused(why).into()),
-        () = interrupted(&mut interrupt) => {
-            record.interrupted = true;
-            return Ok(());
-        }
-    };
-    record.warnings.extend(warning);
-    let mut connections = connections.into_iter();
-    let start = clock.now();
-    record.load_start_ns = start;
-    let before = completed(&journal);
-    let messages = trial.adapter.messages();
-    let end = start + scenario.load.time_limit.ns();
-    record.deadline_ns = Some(end);
-    shared.arrivals.open(start, end);
-    let stop = CancellationToken::new();
-    // However this function ends, the nemesis does not go on.
-    let _stopped = stop.clone().drop_guard();
-    progress.load(&journal, clock, start, end);
-    let mut workers = JoinSet::new();
-    let scheduler = if scenario.profile().sends_requests { client_threads::next } else { Handle::current };
-    for (i, client) in trial.plan.clients.iter().enumerate() {
-        let load =
-            worker::load_on(connections.next().flatten(), shared.clone(), client.clone(), stop.clone());
-        workers.spawn_on(async move { (i, client_number::with(i, load).await) }, &scheduler());
-    }
-    let (phase, sampled) = watch::channel(Some(worker::SAMPLE));
-    let mut samplers = JoinSet::new();
-    let samples = shared.arrivals.samples();
-    for node in (0..shared.members.len()).filter(|_| !samples.is_empty()) {
-        samplers.spawn(worker::sample(shared.clone(), node, samples.clone(), sampled.clone()));
-    }
-    let nodes = NodeWatch::start(&trial.adapter, trial.defendant.uncut(), trial.plan.voters, &journal, clock);
-    let leaders = Arc::new(Mutex::new(Vec::new()));
-    // Ends with this function, however that ends.
-    let mut watching = JoinSet::new();
-    watching.spawn(watch_leaders(trial.defendant.clone(), journal.clone(), leaders.clone()));
-    let pulse = Arc::new(Pulse { last: AtomicU64::new(start), still: AtomicU64::new(0) });
-    watching.spawn(pulse.clone().watch(clock));
-    let client_log = trial.hooks.client_log().and_then(|log| log.get()).filter(|_| shared.client_programs);
-    let resources = Sampler::new(trial.defendant.clone(), client_log.cloned(), clock);
-    let sampling = matches!(trial.book, Book::File(_)).then(|| watching.spawn(resources.clone().watch()));
-    let faults = {
-        let (nemesis, plan, stop) = (nemesis.clone(), trial.plan.clone(), stop.clone());
-        let (shared, leaders) = (shared.clone(), leaders.clone());
-        tokio::spawn(async move {
-            let Some(pacing) = plan.scenario.context.pacing.clone() else {
-                return (nemesis.run_any(&plan.schedule, start, stop).await, None);
-            };
-            let (receipts, paced) = Pacer { plan, pacing, nemesis, shared, leaders, exits, stop }.run().await;
-            (receipts, Some(paced))
-        })
-    };
-    record.clients = vec![Stint::default(); trial.plan.clients.len()];
-    let over = async { while !ended(&mut workers, record).await {} };
-    let end = tokio::select! {
-        biased;
-        () = over => End::Planned,
-        () = first_violation(trial, watched.as_ref()) => End::Violation,
-        () = interrupted(&mut interrupt) => End::Interrupt,
-        why = outgrown(trial) => End::Outgrown(why),
-        node = trial.defendant.lost_node() => End::Lost(node),
-        node = restarts::exit_after_crash(trial, &nemesis) => End::Exited(node),
-    };
-    record.stopped_early = matches!(end, End::Violation);
-    record.interrupted = matches!(end, End::Interrupt);
-    let whole = matches!(end, End::Planned);
-    let recovers = whole || matches!(end, End::Exited(_));
-    match end {
-        End::Outgrown(why) => record.troubles.push(why),
-        End::Exited(node) => {
-            record.troubles.push(format!("the load was ended early: {node} exited after a crash"))
-        }
-        End::Lost(node) => record.troubles.push(format!("the load was ended early: {node} was lost")),
-        End::Planned | End::Violation | End::Interrupt => {}
-    }
-    record.load_end_ns = clock.now();
-    sampling.inspect(|task| task.abort());
-    record.resources = resources.finish();
-    pulse.beat(record.load_end_ns);
-    record.stood_still_ns = pulse.still.load(Relaxed);
-    stop.cancel();
-    while !ended(&mut workers, record).await {}
-    record.load_operations = completed(&journal) - before;
-    record.warnings.extend(trial.hooks.warning());
-    record.warnings.extend(refusal::unserved_node(trial, &shared, &record.clients));
-    record.messages = trial.adapter.messages().zip(messages).map(|(after, before)| after - before);
-    let (faults, paced) = faults.await.context("the nemesis ended early")?;
-    let due = paced.as_ref().map_or(&trial.plan.schedule.steps, |paced| &paced.steps).clone();
-    if whole && paced.is_some() && due.is_empty() {
-        record.troubles.push("the load ended before the system was ready for a fault".to_owned());
-    }
-    (record.paced, record.deadline_ns) = (paced, Some(shared.arrivals.window().1));
-    record.capacity = shared.service.lock().capacity();
-    record.conflicts = shared.service.lock().conflicts.clone().into_iter().collect();
-    faults.iter().for_each(|fault| record.add_fault(fault.clone()));
-    record.triggers = Triggers::of(trial, &nemesis);
-    // Unlike a random fault, each of these was asked for.
-    for step in due.iter().filter(|step| whole && step.fault.restart().is_some()) {
-        if !faults.iter().any(|fault| fault.step == step.id && fault.effect.seen) {
-            record
-                .troubles
-                .push(format!("`{}` was not completed before the load ended", step.fault.describe()));
-        }
-    }
-
-    progress.phase("healing");
-    let errors = nemesis.heal_everything().await;
-    if errors.is_empty() && !faults.iter().any(|fault| fault.unhealed) {
-        // A judge that has only the history needs this.
-        let value = serde_json::json!({"faults": faults.len()});
-        let op = Op::Custom { f: checkers::convergence::HEALED.into(), key: None, value };
-        journal.record(Process::Observer, Kind::Info, op, None, Meta::default());
-    }
-    record.troubles.extend(errors.iter().map(|e| format!("healing: {e}")));
-    if recovers {
-        let last_fault = faults.iter().map(|fault| fault.end_ns).max().unwrap_or(0);
-        let watched = (!samples.is_empty()).then_some((&phase, last_fault));
-        let recovery = async {
-            if whole && errors.is_empty() {
-                record.hang = hangs::examine(trial, &shared, record).await;
-            }
-            aftermath(trial, progress, &shared, watched, record).await;
-            if record.lost_progress && errors.is_empty() {
-                restarts::examine(trial, clock, record).await;
-            }
-        };
-        let has_finished = tokio::select! {
-            biased;
-            _ = trial.defendant.lost_node() => false,
-            () = recovery => true,
-            () = interrupted(&mut interrupt) => {
-                record.interrupted = true;
-                false
-            }
-        };
-        if !has_finished {
-            worker::note_cut_short(&shared);
-        }
-    }
-    // A replay of selected operations leaves the others out on purpose.
-    if whole && trial.only.is_none() {
-        record.planned = shared.arrivals.planned();
-        record.closed_loop = scenario.load.rate == 0.0;
-        record.refuses_by_design.clone_from(&shared.refuses_by_design);
-    }
-    let _ = phase.send(None);
-    samplers.join_all().await;
-    if let Some(nodes) = nodes {
-        nodes
-            .close(whole && !record.interrupted && record.failed_restarts.is_empty() && record.hang.is_none())
-            .await;
-    }
-    watching.shutdown().await;
-    record.leaders = std::mem::take(&mut *leaders.lock());
-    record.arrived = shared.arrivals.arrived();
-    record.dropped_arrivals = shared.arrivals.dropped();
-    record.late_starts = shared.lateness.late.load(Relaxed);
-    record.latest_start_ns = shared.lateness.max_ns.load(Relaxed);
-    record.links = link_delay(trial, slowed).await;
-    shared.responses.iter().for_each(Responses::flush);
-    record.journal_failed = journal.failed();
-    progress.phase("tearing down");
-    if let Err(error) = writer.close() {
-        record.troubles.push(format!("{error:#}"));
-    }
-    if let Some(watched) = watched.filter(|_| trial.online || scenario.online || record.stopped_early) {
-        record.online = Some(watched.judge.lock().finish());
-    }
+    let load = load::apply(&run, connections, record).await?;
+    healing::heal(&run, &load, record).await;
+    closing::close(run, load, record).await;
     Ok(())
-}
-
-/// How the load ended.
-enum End {
-    /// When its time was up.
-    Planned,
-    /// At the first violation, as was asked.
-    Violation,
-    /// It was interrupted.
-    Interrupt,
-    /// Its history and logs had outgrown their bound, which this names.
-    Outgrown(String),
-    /// This node exited after a crash.
-    Exited(nemesis::NodeName),
-    /// The address of this node may lead elsewhere by now.
-    Lost(nemesis::NodeName),
-}
-
-/// Starts every node and waits until all can serve clients.
-async fn set_up(trial: &Trial) -> Result<()> {
-    if trial.tenancy == Tenancy::Later {
-        let limit = trial.plan.scenario.bounds.set_up.0;
-        return all_ready(&trial.defendant, &trial.adapter, limit).await.map_err(anyhow::Error::msg);
-    }
-    start(&trial.plan.scenario, &trial.defendant, &trial.adapter).await?;
-    // In a real deployment the kernel has long since written back what the first start created.
-    trial.defendant.sync_disks().await;
-    Ok(())
-}
-
-/// Waits for the next client to end its load and notes how it fared; true if none is left.
-async fn ended(workers: &mut JoinSet<(usize, Stint)>, record: &mut Record) -> bool {
-    match workers.join_next().await {
-        Some(Ok((client, stint))) => record.clients[client] = stint,
-        Some(Err(error)) => record.troubles.push(format!("a client was lost: {error}")),
-        None => return true,
-    }
-    false
 }
 
 /// The nodes that clients talk to, and then the learners.
@@ -542,24 +266,4 @@ pub(crate) async fn all_ready(
         }
     }
     Ok(())
-}
-
-/// The mean over all links of how long they really kept bytes, if a delay was asked for; by the
-/// links' own counters, or, where they have none, as probes found at the beginning.
-async fn link_delay(trial: &Trial, probed: Option<u64>) -> Option<LinkDelay> {
-    let asked = trial.plan.faults.links.delay.ns();
-    let cluster = trial.defendant.clone().as_cluster();
-    let (mut chunks, mut ns) = (0, 0);
-    for link in nemesis::inject::all_links(cluster.nodes()) {
-        let stats = cluster.link_stats(&link).await;
-        chunks += stats.delayed_chunks;
-        ns += stats.delayed_ns;
-    }
-    (asked > 0)
-        .then(|| LinkDelay { asked_ns: asked, measured_ns: ns.checked_div(chunks).or(probed).unwrap_or(0) })
-}
-
-fn completed(journal: &Journal) -> u64 {
-    let [_, ok, fail, info] = journal.counts().tally();
-    ok + fail + info
 }

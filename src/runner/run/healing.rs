@@ -1,26 +1,65 @@
-//! After the faults: recovery, and the final reads.
+//! The third phase of a run: heals all faults, waits for the recovery, and takes the final reads.
 
 use super::{
-    Trial, all_ready,
+    Trial, all_ready, interrupted,
+    load::{End, Load},
+    set_up::ActiveRun,
     settling::{read_final_state, wait_for_probes},
 };
 use crate::{
     runner::{
+        hangs,
         journal::Book,
         progress::Progress,
         record::Record,
+        restarts,
         worker::{self, Shared},
     },
     time,
 };
-use checkers::Op;
+use checkers::{Kind, Meta, Op, Process};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
+
+pub(super) async fn heal(run: &ActiveRun<'_>, load: &Load, record: &mut Record) {
+    let ActiveRun { trial, progress, shared, .. } = run;
+    progress.phase("healing");
+    let (errors, faults) = (run.nemesis.heal_everything().await, record.all_faults());
+    if errors.is_empty() && !faults.iter().any(|fault| fault.unhealed) {
+        // A judge that has only the history needs this.
+        let value = serde_json::json!({"faults": faults.len()});
+        let op = Op::Custom { f: checkers::convergence::HEALED.into(), key: None, value };
+        shared.journal.record(Process::Observer, Kind::Info, op, None, Meta::default());
+    }
+    record.troubles.extend(errors.iter().map(|e| format!("healing: {e}")));
+    if !matches!(load.end, End::Planned | End::Exited(_)) {
+        return;
+    }
+    let last_fault = faults.iter().map(|fault| fault.end_ns).max().unwrap_or(0);
+    let watched = (!load.observers.samplers.is_empty()).then_some((&load.observers.sample_phase, last_fault));
+    let recovery = async {
+        if load.is_whole() && errors.is_empty() {
+            record.hang = hangs::examine(trial, shared, record).await;
+        }
+        aftermath(trial, progress, shared, watched, record).await;
+        if record.lost_progress && errors.is_empty() {
+            restarts::examine(trial, shared.clock, record).await;
+        }
+    };
+    let mut interrupt = trial.interrupt.clone();
+    tokio::select! {
+        biased;
+        _ = trial.defendant.lost_node() => {}
+        () = recovery => return,
+        () = interrupted(&mut interrupt) => record.interrupted = true,
+    }
+    worker::note_cut_short(shared);
+}
 
 /// After the faults: the cluster must recover, serve every kind of operation again, and be read
 /// through every node. If replicas are `watched`, with the phase of their samples and the time of
 /// the last fault, they are left alone as soon as that was seen.
-pub(super) async fn aftermath(
+async fn aftermath(
     trial: &Trial,
     progress: &Progress,
     shared: &Arc<Shared>,

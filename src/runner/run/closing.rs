@@ -1,0 +1,59 @@
+//! The last phase of a run: ends its observers, completes the record, and closes the history.
+
+use super::{
+    Trial,
+    load::{Load, Observers},
+    set_up::ActiveRun,
+};
+use crate::runner::{
+    record::{LinkDelay, Record},
+    responses::Responses,
+};
+use std::sync::atomic::Ordering::Relaxed;
+
+pub(super) async fn close(run: ActiveRun<'_>, load: Load, record: &mut Record) {
+    let (trial, shared, is_whole) = (run.trial, &run.shared, load.is_whole());
+    // A replay of selected operations leaves the others out on purpose.
+    if is_whole && trial.only.is_none() {
+        record.planned = shared.arrivals.planned();
+        record.closed_loop = trial.plan.scenario.load.rate == 0.0;
+        record.refuses_by_design.clone_from(&shared.refuses_by_design);
+    }
+    let Observers { sample_phase, samplers, nodes, leaders, mut tasks } = load.observers;
+    let _ = sample_phase.send(None);
+    samplers.join_all().await;
+    if let Some(nodes) = nodes {
+        let has_recovered = !record.interrupted && record.failed_restarts.is_empty() && record.hang.is_none();
+        nodes.close(is_whole && has_recovered).await;
+    }
+    tasks.shutdown().await;
+    record.leaders = std::mem::take(&mut *leaders.lock());
+    record.arrived = shared.arrivals.arrived();
+    record.dropped_arrivals = shared.arrivals.dropped();
+    record.late_starts = shared.lateness.late.load(Relaxed);
+    record.latest_start_ns = shared.lateness.max_ns.load(Relaxed);
+    record.links = link_delay(trial, run.probed_delay).await;
+    shared.responses.iter().for_each(Responses::flush);
+    record.journal_failed = shared.journal.failed();
+    run.progress.phase("tearing down");
+    if let Err(error) = run.writer.close() {
+        record.troubles.push(format!("{error:#}"));
+    }
+    let is_wanted = trial.online || trial.plan.scenario.online || record.stopped_early;
+    record.online = run.online.filter(|_| is_wanted).map(|online| online.judge.lock().finish());
+}
+
+/// The mean over all links of how long they really kept bytes, if a delay was asked for; by the
+/// links' own counters, or, where they have none, as probes found at the beginning.
+async fn link_delay(trial: &Trial, probed: Option<u64>) -> Option<LinkDelay> {
+    let asked = trial.plan.faults.links.delay.ns();
+    let cluster = trial.defendant.clone().as_cluster();
+    let (mut chunks, mut ns) = (0, 0);
+    for link in nemesis::inject::all_links(cluster.nodes()) {
+        let stats = cluster.link_stats(&link).await;
+        chunks += stats.delayed_chunks;
+        ns += stats.delayed_ns;
+    }
+    (asked > 0)
+        .then(|| LinkDelay { asked_ns: asked, measured_ns: ns.checked_div(chunks).or(probed).unwrap_or(0) })
+}

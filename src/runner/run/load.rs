@@ -1,0 +1,239 @@
+//! The second phase of a run: the clients send their operations while the nemesis injects its faults.
+
+use super::{
+    interrupted, refusal,
+    set_up::{ActiveRun, Connections},
+    watchers::{Pulse, first_violation, outgrown, watch_leaders},
+};
+use crate::{
+    adapter::client_number,
+    runner::{
+        client_threads,
+        journal::{Book, Journal},
+        node_watch::NodeWatch,
+        pacer::Pacer,
+        record::{Leader, Record, Stint},
+        resources::Sampler,
+        restarts,
+        triggers::Triggers,
+        worker,
+    },
+    scenario::pacing::Paced,
+};
+use anyhow::{Context, Result};
+use nemesis::{AnyKind, NodeName, Planned, Receipt};
+use parking_lot::Mutex;
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering::Relaxed},
+};
+use tokio::{
+    runtime::Handle,
+    sync::watch,
+    task::{JoinHandle, JoinSet},
+};
+use tokio_util::sync::CancellationToken;
+
+/// How the load ended.
+pub(super) enum End {
+    /// When its time was up.
+    Planned,
+    /// At the first violation, as was asked.
+    Violation,
+    /// It was interrupted.
+    Interrupt,
+    /// Its history and logs had outgrown their bound, which this names.
+    Outgrown(String),
+    /// This node exited after a crash.
+    Exited(NodeName),
+    /// The address of this node may lead elsewhere by now.
+    Lost(NodeName),
+}
+
+/// A load that has ended.
+pub(super) struct Load {
+    pub(super) end: End,
+    pub(super) observers: Observers,
+}
+
+/// The tasks that watch the system from the beginning of the load until the run is closed.
+pub(super) struct Observers {
+    /// Tells the samplers the phase of their samples. `None` ends them.
+    pub(super) sample_phase: watch::Sender<Option<&'static str>>,
+    /// One for each replica, if the workload samples them.
+    pub(super) samplers: JoinSet<()>,
+    pub(super) nodes: Option<NodeWatch>,
+    pub(super) leaders: Arc<Mutex<Vec<Leader>>>,
+    pub(super) tasks: JoinSet<()>,
+}
+
+/// What the nemesis did, and the actual times if its plan was paced.
+type Injected = (Vec<Receipt<AnyKind>>, Option<Paced>);
+
+impl Load {
+    /// Whether it ran until its time was up.
+    pub(super) fn is_whole(&self) -> bool {
+        matches!(self.end, End::Planned)
+    }
+}
+
+pub(super) async fn apply(
+    run: &ActiveRun<'_>,
+    connections: Connections,
+    record: &mut Record,
+) -> Result<Load> {
+    let ActiveRun { trial, shared, .. } = run;
+    let (clock, start) = (shared.clock, shared.clock.now());
+    let (operations, messages) = (completed(&shared.journal), trial.adapter.messages());
+    let deadline = start + trial.plan.scenario.load.time_limit.ns();
+    record.load_start_ns = start;
+    record.deadline_ns = Some(deadline);
+    record.clients = vec![Stint::default(); trial.plan.clients.len()];
+    shared.arrivals.open(start, deadline);
+    let stop = CancellationToken::new();
+    // However this function ends, the nemesis does not go on.
+    let _stopped = stop.clone().drop_guard();
+    run.progress.load(&shared.journal, clock, start, deadline);
+    let mut clients = start_clients(run, connections, &stop);
+    let mut observers = start_observers(run);
+    let pulse = Arc::new(Pulse { last: AtomicU64::new(start), still: AtomicU64::new(0) });
+    observers.tasks.spawn(pulse.clone().watch(clock));
+    let client_log = trial.hooks.client_log().and_then(|log| log.get()).filter(|_| shared.client_programs);
+    let resources = Sampler::new(trial.defendant.clone(), client_log.cloned(), clock);
+    let sampling =
+        matches!(trial.book, Book::File(_)).then(|| observers.tasks.spawn(resources.clone().watch()));
+    let faults = start_faults(run, &observers, start, &stop);
+
+    let end = wait_for_end(run, &mut clients, record).await;
+    record.load_end_ns = clock.now();
+    sampling.inspect(|task| task.abort());
+    record.resources = resources.finish();
+    pulse.beat(record.load_end_ns);
+    record.stood_still_ns = pulse.still.load(Relaxed);
+    stop.cancel();
+    join_clients(&mut clients, record).await;
+    record.load_operations = completed(&shared.journal) - operations;
+    record.warnings.extend(trial.hooks.warning());
+    record.warnings.extend(refusal::unserved_node(trial, shared, &record.clients));
+    record.messages = trial.adapter.messages().zip(messages).map(|(after, before)| after - before);
+    let load = Load { end, observers };
+    note_faults(run, faults.await.context("the nemesis ended early")?, load.is_whole(), record);
+    record.deadline_ns = Some(shared.arrivals.window().1);
+    record.capacity = shared.service.lock().capacity();
+    record.conflicts = shared.service.lock().conflicts.clone().into_iter().collect();
+    Ok(load)
+}
+
+fn start_clients(
+    run: &ActiveRun<'_>,
+    connections: Connections,
+    stop: &CancellationToken,
+) -> JoinSet<(usize, Stint)> {
+    let (plan, mut connections) = (&run.trial.plan, connections.into_iter());
+    let scheduler =
+        if plan.scenario.profile().sends_requests { client_threads::next } else { Handle::current };
+    let mut clients = JoinSet::new();
+    for (i, client) in plan.clients.iter().enumerate() {
+        let load =
+            worker::load_on(connections.next().flatten(), run.shared.clone(), client.clone(), stop.clone());
+        clients.spawn_on(async move { (i, client_number::with(i, load).await) }, &scheduler());
+    }
+    clients
+}
+
+fn start_observers(ActiveRun { trial, shared, .. }: &ActiveRun<'_>) -> Observers {
+    let (sample_phase, sampled) = watch::channel(Some(worker::SAMPLE));
+    let (mut samplers, samples) = (JoinSet::new(), shared.arrivals.samples());
+    for node in (0..shared.members.len()).filter(|_| !samples.is_empty()) {
+        samplers.spawn(worker::sample(shared.clone(), node, samples.clone(), sampled.clone()));
+    }
+    let nodes = NodeWatch::start(
+        &trial.adapter,
+        trial.defendant.uncut(),
+        trial.plan.voters,
+        &shared.journal,
+        shared.clock,
+    );
+    let (leaders, mut tasks) = (Arc::new(Mutex::new(Vec::new())), JoinSet::new());
+    tasks.spawn(watch_leaders(trial.defendant.clone(), shared.journal.clone(), leaders.clone()));
+    Observers { sample_phase, samplers, nodes, leaders, tasks }
+}
+
+fn start_faults(
+    run: &ActiveRun<'_>,
+    observers: &Observers,
+    start: u64,
+    stop: &CancellationToken,
+) -> JoinHandle<Injected> {
+    let (nemesis, plan, stop) = (run.nemesis.clone(), run.trial.plan.clone(), stop.clone());
+    let Some(pacing) = plan.scenario.context.pacing.clone() else {
+        return tokio::spawn(async move { (nemesis.run_any(&plan.schedule, start, stop).await, None) });
+    };
+    let (shared, leaders, exits) = (run.shared.clone(), observers.leaders.clone(), run.exits.clone());
+    tokio::spawn(async move {
+        let (receipts, paced) = Pacer { plan, pacing, nemesis, shared, leaders, exits, stop }.run().await;
+        (receipts, Some(paced))
+    })
+}
+
+async fn wait_for_end(
+    run: &ActiveRun<'_>,
+    clients: &mut JoinSet<(usize, Stint)>,
+    record: &mut Record,
+) -> End {
+    let (trial, mut interrupt) = (run.trial, run.trial.interrupt.clone());
+    let end = tokio::select! {
+        biased;
+        () = join_clients(clients, record) => End::Planned,
+        () = first_violation(trial, run.online.as_ref()) => End::Violation,
+        () = interrupted(&mut interrupt) => End::Interrupt,
+        why = outgrown(trial) => End::Outgrown(why),
+        node = trial.defendant.lost_node() => End::Lost(node),
+        node = restarts::exit_after_crash(trial, &run.nemesis) => End::Exited(node),
+    };
+    match &end {
+        End::Planned => {}
+        End::Violation => record.stopped_early = true,
+        End::Interrupt => record.interrupted = true,
+        End::Outgrown(why) => record.troubles.push(why.clone()),
+        End::Exited(node) => {
+            record.troubles.push(format!("the load was ended early: {node} exited after a crash"))
+        }
+        End::Lost(node) => record.troubles.push(format!("the load was ended early: {node} was lost")),
+    }
+    end
+}
+
+/// Waits until all clients have ended their load, and notes how each fared.
+async fn join_clients(clients: &mut JoinSet<(usize, Stint)>, record: &mut Record) {
+    while let Some(ended) = clients.join_next().await {
+        match ended {
+            Ok((client, stint)) => record.clients[client] = stint,
+            Err(error) => record.troubles.push(format!("a client was lost: {error}")),
+        }
+    }
+}
+
+fn note_faults(run: &ActiveRun<'_>, (faults, paced): Injected, is_whole: bool, record: &mut Record) {
+    let trial = run.trial;
+    let due = paced.as_ref().map_or(&trial.plan.schedule.steps, |paced| &paced.steps);
+    if is_whole && paced.is_some() && due.is_empty() {
+        record.troubles.push("the load ended before the system was ready for a fault".to_owned());
+    }
+    // Unlike a random fault, each of these was asked for.
+    for step in due.iter().filter(|step| is_whole && step.fault.restart().is_some()) {
+        if !faults.iter().any(|fault| fault.step == step.id && fault.effect.seen) {
+            record
+                .troubles
+                .push(format!("`{}` was not completed before the load ended", step.fault.describe()));
+        }
+    }
+    record.paced = paced;
+    record.triggers = Triggers::of(trial, &run.nemesis);
+    faults.into_iter().for_each(|fault| record.add_fault(fault));
+}
+
+fn completed(journal: &Journal) -> u64 {
+    let [_, ok, fail, info] = journal.counts().tally();
+    ok + fail + info
+}

@@ -1,0 +1,145 @@
+//! The first phase of a run: starts the nodes, opens the history, and warms the system up.
+
+use super::{
+    Tenancy, Trial, all_ready, interrupted, nemesis, replicas, shared, start, warm_up,
+    watchers::{Watched, watched},
+};
+use crate::{
+    adapter::client_number,
+    exit::Refused,
+    runner::{
+        clock::Clock,
+        crashes::ExitWatch,
+        journal::{Journal, Writer},
+        log_times,
+        progress::Progress,
+        record::Record,
+        worker::{self, Connection, Shared},
+    },
+    scenario::Environment,
+    time,
+};
+use anyhow::{Result, anyhow};
+use checkers::Header;
+use futures_util::{FutureExt, future::join_all};
+use nemesis::Nemesis;
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+use tokio::task::JoinSet;
+
+/// Those of the clients that connect before the load, in the order of the clients.
+pub(super) type Connections = Vec<Option<Connection>>;
+
+/// A run whose system serves. The later phases work with these parts.
+pub(super) struct ActiveRun<'a> {
+    pub(super) trial: &'a Trial,
+    pub(super) progress: &'a Progress,
+    pub(super) shared: Arc<Shared>,
+    pub(super) nemesis: Nemesis,
+    pub(super) exits: Arc<ExitWatch>,
+    /// The delay that probes measured on the links, in nanoseconds.
+    pub(super) probed_delay: Option<u64>,
+    pub(super) online: Option<Watched>,
+    pub(super) writer: Writer,
+    /// These tasks end when it is dropped.
+    _node_watchers: JoinSet<()>,
+}
+
+/// `None` if the run was interrupted. `exit_watch` is set once the system has served, even if this fails.
+pub(super) async fn prepare<'a>(
+    trial: &'a Trial,
+    progress: &'a Progress,
+    record: &mut Record,
+    exit_watch: &mut Option<Arc<ExitWatch>>,
+) -> Result<Option<(ActiveRun<'a>, Connections)>> {
+    let (mut interrupt, began) = (trial.interrupt.clone(), time::now());
+    progress.phase("setting up");
+    tokio::select! {
+        biased;
+        ready = start_nodes(trial) => ready?,
+        node = trial.defendant.lost_node() => return Err(anyhow!("{node} was lost during set-up")),
+        () = interrupted(&mut interrupt) => record.interrupted = true,
+    }
+    record.set_up_ns = time::now() - began;
+    record.reused_cluster = trial.tenancy == Tenancy::Later;
+    // The one zero of the run: of its history, its faults, its log and its charts.
+    let clock = Clock::start();
+    progress.starts(clock);
+    let exits = ExitWatch::new(trial.defendant.clone(), clock);
+    let _node_watchers = watch_nodes(trial, &exits, clock);
+    let (online, see) = watched(trial);
+    let (journal, writer) = Journal::open(&trial.book, &header(trial), clock, see)?;
+    if record.interrupted {
+        // An empty history is judged like any other.
+        return writer.close().map(|()| None);
+    }
+    let nemesis = nemesis(trial, &journal, clock, progress);
+    let probed_delay = nemesis.prepare().await?;
+    let shared = Arc::new(shared(trial, &journal, clock));
+    progress.phase("warming up");
+    let (warnings, connections) = tokio::select! {
+        biased;
+        warm = warm_clients(trial, &shared) => {
+            // Only a node that has served can crash.
+            *exit_watch = (journal.counts().ok.load(Relaxed) > 0).then(|| exits.clone());
+            warm?
+        }
+        why = trial.hooks.rejected() => return Err(Refused(why).into()),
+        () = interrupted(&mut interrupt) => {
+            record.interrupted = true;
+            return Ok(None);
+        }
+    };
+    record.warnings.extend(warnings);
+    let run =
+        ActiveRun { trial, progress, shared, nemesis, exits, probed_delay, online, writer, _node_watchers };
+    Ok(Some((run, connections)))
+}
+
+/// Starts every node and waits until all can serve clients.
+async fn start_nodes(trial: &Trial) -> Result<()> {
+    if trial.tenancy == Tenancy::Later {
+        let limit = trial.plan.scenario.bounds.set_up.0;
+        return all_ready(&trial.defendant, &trial.adapter, limit).await.map_err(anyhow::Error::msg);
+    }
+    start(&trial.plan.scenario, &trial.defendant, &trial.adapter).await?;
+    // In a real deployment the kernel has long since written back what the first start created.
+    trial.defendant.sync_disks().await;
+    Ok(())
+}
+
+/// Starts the tasks that put the nodes' logs and exits on the run's clock.
+fn watch_nodes(trial: &Trial, exits: &Arc<ExitWatch>, clock: Clock) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    if !trial.logs.is_empty() {
+        let live = matches!(trial.plan.scenario.cluster.on, Environment::Process | Environment::Netns);
+        tasks.spawn(log_times::watch(trial.logs.clone(), clock, live).map(drop));
+        // Elsewhere a look is costly, and its time matters only next to faults.
+        if live || !trial.plan.schedule.steps.is_empty() {
+            tasks.spawn(exits.clone().watch(Duration::from_millis(if live { 100 } else { 2_000 })));
+        }
+    }
+    tasks
+}
+
+fn header(trial: &Trial) -> Header {
+    let test = &trial.plan.scenario;
+    // The convergence checker expects samples from every node of the header.
+    let nodes = if test.samples_replicas() { replicas(trial) } else { trial.defendant.members().to_vec() };
+    let nodes: Vec<String> = nodes.iter().map(|node| node.name.to_string()).collect();
+    Header::new(test.name.clone(), trial.plan.seed, trial.started.clone(), nodes)
+}
+
+/// Logs in and sends the warm-up. Returns its warnings, and the connections that are made early.
+async fn warm_clients(trial: &Trial, shared: &Arc<Shared>) -> Result<(Vec<String>, Connections)> {
+    let homes: Vec<_> = trial.plan.clients.iter().map(|client| &shared.members[client.home]).collect();
+    trial.hooks.log_in(&homes).await;
+    let warnings = warm_up::warm_up(trial, shared).await?;
+    // Client programs take time to start, which must not be taken from the load.
+    let early = trial.plan.clients.iter().filter(|_| shared.client_programs);
+    let early =
+        early.enumerate().map(|(i, client)| client_number::with(i, worker::connect_early(shared, client)));
+    Ok((warnings, join_all(early).await))
+}
