@@ -3,6 +3,7 @@
 
 pub(crate) mod functions;
 pub(crate) mod plan;
+pub mod run;
 pub(crate) mod scenario;
 pub(crate) mod sections;
 

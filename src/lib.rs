@@ -71,7 +71,7 @@ pub use checkers::{
     Validity, Value, Verdict, node_state::NodeState,
 };
 #[doc(hidden)]
-pub use compat::{agent, clean, cluster, machine, owner, store};
+pub use compat::{agent, clean, cluster, machine, owner, run, store};
 pub use compat::{functions::put_on_trial, scenario::Scenario};
 pub use diagnostic::Diagnostic;
 pub use fault::{Fault, FaultContext, FaultError, FaultOptions, Observation};
@@ -92,7 +92,7 @@ pub use workloads::{
 #[doc(hidden)]
 pub use {
     analysis::{guards, judge, objectives},
-    runner::{clock, journal, logs, node_watch, progress, run, worker},
+    runner::{clock, journal, logs, node_watch, progress, worker},
     scenario::plan,
     sim::bugs,
     trial::doctor,

@@ -183,7 +183,8 @@ pub(crate) mod sample {
         };
         let folder = Path::new("store/sample/20260101T000000Z");
         let results =
-            judge::check_stored(&store.file("history.jsonl"), &plan, record, folder).expect("a verdict");
+            judge::check_stored(&store.file("history.jsonl"), &plan, record, &Default::default(), folder)
+                .expect("a verdict");
         (results, plan, store)
     }
 
@@ -225,7 +226,8 @@ pub(crate) mod sample {
         };
         let record = Record { faults: vec![cut], load_end_ns: 4000 * MS, ..Record::default() };
         let folder = Path::new("store/sample/20260101T000000Z");
-        judge::check_stored(&store.file("history.jsonl"), &plan, record, folder).expect("a verdict")
+        judge::check_stored(&store.file("history.jsonl"), &plan, record, &Default::default(), folder)
+            .expect("a verdict")
     }
 
     const EVENTS: [(u64, u64, Kind, Option<i64>); 6] = [

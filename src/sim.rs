@@ -27,6 +27,7 @@ use crate::{
     },
     runner::{
         journal::{Book, Kept},
+        notes::Notes,
         progress::Progress,
         record::Record,
         run::{self, Trial},
@@ -196,26 +197,23 @@ pub(crate) fn execute(plan: &RunPlan, only: Option<Arc<[u64]>>) -> Run {
 
 /// Runs a test, on this thread.
 pub(crate) fn execute_with(plan: &RunPlan, means: Means<'_>) -> Run {
+    let (mut run, notes) = execute_with_notes(plan, means);
+    run.record.troubles.extend(notes.troubles());
+    run
+}
+
+/// The same, with the doubts of the run in place of the troubles in its record.
+pub(crate) fn execute_with_notes(plan: &RunPlan, means: Means<'_>) -> (Run, Notes) {
     let world = Arc::new(World::new(plan));
     let kept = Kept::default();
     let trial = Trial {
-        plan: plan.clone(),
-        adapter: world.clone(),
-        hooks: Arc::new(()),
-        tripwire: None,
-        image: None,
-        tenancy: run::Tenancy::Sole,
-        check_convergence: judge::convergence_so_far,
-        lacks_effects: judge::lacks_effects,
-        defendant: world.clone(),
-        book: Book::Memory(kept.clone()),
-        logs: vec![],
         // The wall clock of a simulated world begins with that of Unix.
         started: "1970-01-01T00:00:00Z".to_owned(),
         interrupt: means.interrupt,
         fail_fast: means.fail_fast,
         online: means.online,
         only: means.only,
+        ..Trial::new(plan.clone(), world.clone(), world.clone(), Book::Memory(kept.clone()), judge::SO_FAR)
     };
     let idle = world.clone();
     // Without timers and sockets of its own: what would wait for the machine's time panics.
@@ -232,7 +230,8 @@ pub(crate) fn execute_with(plan: &RunPlan, means: Means<'_>) -> Run {
         inside = Verdict { validity: Validity::Invalid, reason: Some(format!("{name}: {what}")), ..inside };
     }
     let simulated_ns = time::World::now(&*world);
-    let hanging = if failed.is_none() && record.troubles.is_empty() { world.hanging() } else { 0 };
+    let notes = if failed.is_none() { trial.take_notes() } else { Notes::default() };
+    let hanging = if failed.is_none() && notes.doubts.is_empty() { world.hanging() } else { 0 };
     if hanging > 0 {
         let why = format!("{hanging} transaction votes are waiting for an outcome, without progress");
         inside = Verdict { validity: Validity::Invalid, reason: Some(why), ..inside };
@@ -241,14 +240,15 @@ pub(crate) fn execute_with(plan: &RunPlan, means: Means<'_>) -> Run {
     let nodes = plan.nodes.iter().map(|node| node.to_string()).collect();
     let header = Header::new(plan.scenario.name.clone(), plan.seed, trial.started, nodes);
     let events = std::mem::take(&mut *kept.lock());
-    Run {
+    let run = Run {
         simulated_ns,
         events: world.events(),
         lies: world.lies_told(),
         history: History::new(header, events),
         record,
         failed,
-    }
+    };
+    (run, notes)
 }
 
 /// Judges are bounded by memory alone: by time, the same seed would not always have the same
@@ -268,7 +268,7 @@ pub(crate) fn check(run: &Run, plan: &RunPlan) -> Result<Judged> {
     let coverage = Coverage::of_run(plan, &run.record, served);
     let check = |checker: &dyn Checker| checker.check(&run.history, &budget());
     let Assessment { verdicts, mut guards } =
-        verdict::assess(plan, &run.record, &operations, coverage.as_ref(), &check)?;
+        verdict::assess(plan, (&run.record, &Notes::default()), &operations, coverage.as_ref(), &check)?;
     guards.retain(|guard| guard.kind != GuardKind::Trouble);
     let failed = run.failed.iter().map(|error| format!("{error:#}"));
     let troubles = run.record.troubles.iter().cloned().chain(failed).collect();

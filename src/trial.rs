@@ -22,7 +22,9 @@ use crate::{
     analysis::judge::{self, Results},
     report,
     runner::{
+        doubt::Doubt,
         journal::Book,
+        notes::Notes,
         progress::Progress,
         record::Record,
         responses,
@@ -249,7 +251,11 @@ fn without_secrets(error: anyhow::Error) -> anyhow::Error {
     match hosts::secrets::mask(&format!("{error:#}")) {
         Cow::Borrowed(_) => error,
         Cow::Owned(masked) if error.is::<Refused>() => Refused(masked).into(),
-        Cow::Owned(masked) => anyhow::Error::msg(masked),
+        Cow::Owned(masked) => match error.downcast::<Doubt>() {
+            Ok(doubt) => Doubt { message: masked, ..doubt }.into(),
+            Err(error) if error.is::<run::NoProgress>() => run::NoProgress(masked).into(),
+            Err(_) => anyhow::Error::msg(masked),
+        },
     }
 }
 
@@ -297,21 +303,11 @@ fn trial(
 ) -> Trial {
     Trial {
         logs: plan.nodes.iter().map(|node| store.node_log(node)).collect(),
-        plan,
-        adapter,
-        hooks: Arc::new(()),
-        tripwire: None,
-        image: None,
-        tenancy: run::Tenancy::Sole,
-        check_convergence: judge::convergence_so_far,
-        lacks_effects: judge::lacks_effects,
-        defendant,
-        book: Book::File(store.file("history.jsonl")),
         started,
         interrupt: options.interrupt.clone(),
         fail_fast: options.fail_fast,
         online: options.online,
-        only: None,
+        ..Trial::new(plan, adapter, defendant, Book::File(store.file("history.jsonl")), judge::SO_FAR)
     }
 }
 
@@ -343,18 +339,18 @@ async fn simulate(plan: RunPlan, options: &Options) -> Result<Results> {
     let ran = tokio::task::spawn_blocking(move || {
         let Options { interrupt, fail_fast, online, .. } = options;
         let means = sim::Means { progress: &progress, interrupt, fail_fast, online, only: None };
-        let run = sim::execute_with(&test, means);
+        let (run, notes) = sim::execute_with_notes(&test, means);
         let written = sim::bytes(&run.history).and_then(|bytes| std::fs::write(&history, bytes));
         written.with_context(|| format!("cannot write {}", history.display()))?;
-        anyhow::Ok((run, progress))
+        anyhow::Ok((run, notes, progress))
     });
-    let (run, progress) = ran.await??;
+    let (run, notes, progress) = ran.await??;
     progress.ends();
     let broken = run.record.inside.as_ref().is_some_and(|inside| inside.validity == Validity::Invalid);
     match run.failed {
         // Nodes that break their invariants may well never serve.
         Some(error) if !broken => Err(error),
-        _ => conclude(plan, store, Record { program, ..run.record }, &progress).await,
+        _ => conclude(plan, store, Record { program, ..run.record }, notes, &progress).await,
     }
 }
 
@@ -412,11 +408,18 @@ async fn defendant(
 }
 
 /// Judges a run that is over, and writes down what came of it.
-async fn conclude(plan: RunPlan, store: Store, record: Record, progress: &Progress) -> Result<Results> {
+async fn conclude(
+    plan: RunPlan,
+    store: Store,
+    record: Record,
+    notes: Notes,
+    progress: &Progress,
+) -> Result<Results> {
     progress.phase("checking");
     // The checkers keep a core busy for as long as they like: not on a thread that serves tasks.
     let (results, plan, store) = tokio::task::spawn_blocking(move || {
-        let results = judge::check_stored(&store.file("history.jsonl"), &plan, record, store.folder());
+        let results =
+            judge::check_stored(&store.file("history.jsonl"), &plan, record, &notes, store.folder());
         (results, plan, store)
     })
     .await?;

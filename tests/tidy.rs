@@ -149,6 +149,13 @@ const BANS: &[Ban] = &[
         allowed: &[],
     },
     Ban {
+        rule: "every doubt of a run has a cause",
+        within: &["src/runner", "src/trial"],
+        except: &[],
+        banned: &["record.troubles"],
+        allowed: &[],
+    },
+    Ban {
         rule: "only the journal makes numbered events",
         within: &["src"],
         except: &["src/runner/journal.rs"],

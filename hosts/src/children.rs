@@ -38,10 +38,6 @@ const GRACE: Duration = Duration::from_secs(5);
 /// How long the kernel may take to tear down a node that was killed.
 const REAP: Duration = Duration::from_secs(30);
 
-/// Added to the exit of a node whose trapped calls a signal can interrupt.
-const INTERRUPTIBLE: &str =
-    "; perhaps because crash points let a signal make its file system calls fail with EINTR";
-
 /// One child.
 #[derive(Debug)]
 pub struct Place {
@@ -115,9 +111,8 @@ impl Children {
             if !self.asked[i].load(Relaxed) {
                 let place = &self.places[i];
                 let is_interruptible = self.traps.get(i).is_some_and(|it| it.is_interruptible.load(Relaxed));
-                let cause = if is_interruptible { INTERRUPTIBLE } else { "" };
                 let is_excused = self.excused[i].load(Relaxed);
-                self.deaths.exited(&place.name, &format!("{how}{cause}"), &place.log, is_excused);
+                self.deaths.child_exited(&place.name, status, &place.log, is_excused, is_interruptible);
             }
             *slot = Slot::Dead(how);
         }

@@ -3,12 +3,16 @@
 use nemesis::NodeName;
 use parking_lot::Mutex;
 use rustix::process::Signal;
-use std::path::Path;
+use std::{os::unix::process::ExitStatusExt, path::Path, process::ExitStatus};
 
-/// The most exits that are kept. A node that cannot start exits at every attempt.
+/// The most exits whose output is kept. A node that cannot start exits at every attempt.
 const MOST_EXITS: usize = 200;
 /// How many bytes of its log are kept with an exit. A stack trace may follow the cause.
 const OUTPUT: u64 = 64 << 10;
+
+/// Added to the exit of a node whose trapped calls a signal can interrupt.
+const INTERRUPTIBLE: &str =
+    "; perhaps because crash points let a signal make its file system calls fail with EINTR";
 
 /// The signals that a program gets for its own errors.
 const FATAL: [(Signal, &str); 6] = [
@@ -40,13 +44,30 @@ impl Ending {
 
     /// The name of the signal, if it is one that a program gets for its own errors.
     pub fn fatal_signal(self) -> Option<&'static str> {
-        let is_it = |number: i32| [Ending::Signal(number), Ending::Code(SIGNALLED + number)].contains(&self);
-        FATAL.iter().find(|(signal, _)| is_it(signal.as_raw())).map(|(_, name)| *name)
+        FATAL.iter().find(|(signal, _)| self.is_by(*signal)).map(|(_, name)| *name)
     }
 
     /// Whether the program chose its exit code, which stands for no signal.
     pub fn is_own_code(self) -> bool {
         matches!(self, Ending::Code(..=SIGNALLED | 255))
+    }
+
+    /// Whether it was told to end by SIGKILL or SIGTERM, which no program gets for its own errors.
+    pub fn is_from_outside(self) -> bool {
+        [Signal::KILL, Signal::TERM].into_iter().any(|signal| self.is_by(signal))
+    }
+
+    /// Whether a shell or a container engine reports that it could not run the program.
+    pub fn is_unstartable(self) -> bool {
+        matches!(self, Ending::Code(126 | 127))
+    }
+
+    fn is_by(self, signal: Signal) -> bool {
+        [Ending::Signal(signal.as_raw()), Ending::Code(SIGNALLED + signal.as_raw())].contains(&self)
+    }
+
+    fn of(status: ExitStatus) -> Ending {
+        status.signal().map(Ending::Signal).or(status.code().map(Ending::Code)).unwrap_or(Ending::Other)
     }
 
     /// Reads the form in which agents and engines report it; see [`crate::program::ended`].
@@ -69,6 +90,8 @@ pub struct Exit {
     pub how: String,
     /// Whether a fault allowed the node to exit at that time.
     pub is_excused: bool,
+    /// Whether crash points let a signal make its file system calls fail with EINTR.
+    pub was_interruptible: bool,
     /// The end of what it has logged since its previous exit.
     pub output: String,
     /// The last lines of that, without stack frames.
@@ -85,27 +108,52 @@ pub(crate) struct Deaths {
 }
 
 impl Deaths {
-    /// Records an exit. Only a node's first is described: one that cannot start fails at every attempt.
+    /// Records an exit that an agent or an engine has reported.
     pub(crate) fn exited(&self, node: &NodeName, how: &str, log: &Path, is_excused: bool) {
+        self.record(node, (Ending::parse(how), how), log, is_excused, false);
+    }
+
+    /// Records the exit of a child of this process.
+    pub(crate) fn child_exited(
+        &self,
+        node: &NodeName,
+        status: ExitStatus,
+        log: &Path,
+        is_excused: bool,
+        was_interruptible: bool,
+    ) {
+        let how = crate::program::ended(status) + if was_interruptible { INTERRUPTIBLE } else { "" };
+        self.record(node, (Ending::of(status), &how), log, is_excused, was_interruptible);
+    }
+
+    /// Only a node's first exit is described: one that cannot start fails at every attempt.
+    fn record(
+        &self,
+        node: &NodeName,
+        (ending, how): (Ending, &str),
+        log: &Path,
+        is_excused: bool,
+        was_interruptible: bool,
+    ) {
         if !is_excused && self.of(node).is_none() {
             self.push(node, describe(node, how, log));
         }
         let mut exits = self.exits.lock();
-        if exits.len() < MOST_EXITS {
-            let log_size = log.metadata().map_or(0, |file| file.len());
-            let before = exits.iter().rfind(|exit| exit.node == *node).map_or(0, |exit| exit.log_size);
-            let new = log_size.saturating_sub(before);
-            let output = crate::end_of(log, new.min(OUTPUT)).unwrap_or_default();
-            exits.push(Exit {
-                node: node.clone(),
-                ending: Ending::parse(how),
-                how: how.to_owned(),
-                is_excused,
-                output: crate::secrets::mask(&output).into_owned(),
-                tail: crate::tail_within(log, new),
-                log_size,
-            });
-        }
+        let log_size = log.metadata().map_or(0, |file| file.len());
+        let before = exits.iter().rfind(|exit| exit.node == *node).map_or(0, |exit| exit.log_size);
+        let new = log_size.saturating_sub(before);
+        let kept = if exits.len() < MOST_EXITS { OUTPUT } else { 0 };
+        let output = crate::end_of(log, new.min(kept)).unwrap_or_default();
+        exits.push(Exit {
+            node: node.clone(),
+            ending,
+            how: how.to_owned(),
+            is_excused,
+            was_interruptible,
+            output: crate::secrets::mask(&output).into_owned(),
+            tail: crate::tail_within(log, new),
+            log_size,
+        });
     }
 
     pub(crate) fn exits(&self, skip: usize) -> Vec<Exit> {

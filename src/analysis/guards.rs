@@ -97,7 +97,7 @@ pub fn guards(evidence: &Evidence<'_>) -> Verdict {
     Guard::verdict(&tripped(evidence, vec![]))
 }
 
-/// The guards that a run trips. `of_test` are those of its own operations and triggers.
+/// The guards that a run trips. `of_test` are its doubts, and those of its own operations and triggers.
 pub(super) fn tripped(evidence: &Evidence<'_>, of_test: Vec<Guard>) -> Vec<Guard> {
     use GuardKind::*;
     let record = evidence.record;

@@ -23,7 +23,9 @@ use crate::{
     runner::{
         executed,
         journal::{self, Book},
+        notes::Notes,
         record::Record,
+        run::InterimChecks,
     },
     scenario::{
         BoundsSection,
@@ -288,8 +290,11 @@ pub(crate) fn settings(plan: &RunPlan) -> Settings {
     }
 }
 
+/// The checks that a run makes of its history so far.
+pub(crate) const SO_FAR: InterimChecks = InterimChecks { convergence: convergence_so_far, lacks_effects };
+
 /// Whether replicas have converged, by the history recorded so far.
-pub(crate) fn convergence_so_far(plan: &RunPlan, book: &Book) -> Option<Validity> {
+fn convergence_so_far(plan: &RunPlan, book: &Book) -> Option<Validity> {
     let checker = named_checker("convergence", plan).ok()?;
     let verdict = match book {
         Book::File(path) => check_within(&*checker, &read_history(path).ok()?, &plan.scenario.bounds),
@@ -305,7 +310,7 @@ pub(crate) fn convergence_so_far(plan: &RunPlan, book: &Book) -> Option<Validity
 
 /// Whether the checker program, or the checkers of eventual declared operations, object to the history so far
 /// in a way that later effects could resolve.
-pub(crate) fn lacks_effects(plan: &RunPlan, book: &Book) -> bool {
+fn lacks_effects(plan: &RunPlan, book: &Book) -> bool {
     const LIMIT: Duration = Duration::from_secs(10);
     let (Book::File(file), test) = (book, &plan.scenario) else { return false };
     let Ok(history) = read_history(file) else { return true };
@@ -342,6 +347,7 @@ pub(crate) fn check_stored(
     history: &Path,
     plan: &RunPlan,
     mut record: Record,
+    notes: &Notes,
     folder: &Path,
 ) -> Result<Results> {
     let (file, directory) = (history, history.parent());
@@ -363,7 +369,7 @@ pub(crate) fn check_stored(
     let coverage = Coverage::of_run(plan, &record, figures.served);
     let check = |checker: &dyn Checker| check_within(checker, &history, bounds);
     let Assessment { verdicts: mut assessed, guards } =
-        verdict::assess(plan, &record, &operations, coverage.as_ref(), &check)?;
+        verdict::assess(plan, (&record, notes), &operations, coverage.as_ref(), &check)?;
     (record.online, record.inside) = (None, None);
     // The weaker models are those of registers.
     let registers = plan.scenario.has_built_in_workload() && plan.scenario.workload.model.is_none();
@@ -385,6 +391,7 @@ pub(crate) fn check_stored(
             Program { command, history: file, limit: bounds.check.0 }.check(&history, &Budget::unlimited());
         checkers.insert(verdict.checker.clone(), verdict);
     }
+    record.troubles.extend(notes.troubles());
     // Results schema 1 lists these among the troubles too.
     let is_trouble = |guard: &Guard| match guard.kind {
         GuardKind::NoWriteObserved => plan.scenario.own_operations().is_some(),

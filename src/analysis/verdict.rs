@@ -8,7 +8,7 @@ use super::{
     judge, objectives, recovery, restarts, triggers,
 };
 use crate::{
-    runner::record::Record,
+    runner::{notes::Notes, record::Record},
     scenario::{claims::LINEARIZABLE, plan::RunPlan},
 };
 use anyhow::Result;
@@ -24,7 +24,7 @@ pub(crate) struct Assessment {
 /// caller's limits.
 pub(crate) fn assess(
     plan: &RunPlan,
-    record: &Record,
+    (record, notes): (&Record, &Notes),
     operations: &[Operation],
     coverage: Option<&Coverage>,
     check: &dyn Fn(&dyn Checker) -> Verdict,
@@ -40,6 +40,7 @@ pub(crate) fn assess(
     verdicts.extend(record.inside.clone());
     verdicts.extend(restarts::verdict(&record.failed_restarts));
     verdicts.extend(recovery::verdict(record));
+    let doubts = notes.doubts.iter().map(Guard::of_doubt);
     if plan.scenario.recover_from.is_some() {
         if verdicts.iter().all(|verdict| verdict.validity == Validity::Valid) {
             verdicts.extend(durability::verdict(
@@ -49,10 +50,11 @@ pub(crate) fn assess(
             ));
         }
         // Such a run has no load of its own, and makes it a trouble if it cannot read or write.
-        return Ok(Assessment { verdicts, guards: guards::of_record(record, vec![]) });
+        return Ok(Assessment { verdicts, guards: guards::of_record(record, doubts.collect()) });
     }
     let declared = plan.scenario.own_operations().map(|all| declared_guards::untested(all, operations));
-    let of_test = declared.into_iter().flatten().chain(triggers::unfired(plan, record)).collect();
+    let of_test =
+        doubts.chain(declared.into_iter().flatten()).chain(triggers::unfired(plan, record)).collect();
     let guards = guards::tripped(
         &Evidence::of(plan, &plan.schedule.built_in(), operations, record, coverage),
         of_test,

@@ -10,7 +10,7 @@
 use super::{
     clock::Clock,
     excuses::{Excuses, Leeway, hit},
-    restarts,
+    explanations::Evidence,
 };
 use crate::{scenario::logs, time};
 use hosts::{Ending, Exit, TestedCluster};
@@ -87,6 +87,7 @@ pub(super) struct Symptoms<'a> {
     node: &'a NodeName,
     ending: Ending,
     is_excused: bool,
+    was_interruptible: bool,
     how: &'a str,
     output: &'a str,
     tail: &'a str,
@@ -98,6 +99,7 @@ impl<'a> From<&'a Exit> for Symptoms<'a> {
             node: &exit.node,
             ending: exit.ending,
             is_excused: exit.is_excused,
+            was_interruptible: exit.was_interruptible,
             how: &exit.how,
             output: &exit.output,
             tail: &exit.tail,
@@ -139,9 +141,10 @@ impl Context<'_> {
         };
         let last = self.faults.iter().filter(|fault| hit(fault, exit.node) && fault.start_ns <= at_ns);
         let is_starting = last.max_by_key(|fault| fault.start_ns).is_some_and(|fault| !fault.healed.seen);
-        let cause = if is_starting { restarts::other_cause } else { restarts::cause_while_serving };
-        // `how` says if trapping may have interrupted a call.
-        if cause("", &format!("{}\n{log}", exit.how)).is_some() {
+        let Symptoms { ending, was_interruptible, .. } = exit;
+        let evidence =
+            Evidence { ending: Some(ending), was_interruptible, was_starting: is_starting, log: &log };
+        if evidence.explanation().is_some() {
             return Meaning::Unclear;
         }
         Meaning::Crash(Crash { node: exit.node.clone(), at_ns, signal, exit: exit.how.to_owned(), log })
@@ -175,6 +178,7 @@ mod tests {
                 node: &"n1".into(),
                 ending,
                 is_excused: fault == "power-failure",
+                was_interruptible: false,
                 how: "",
                 output: log,
                 tail: log,

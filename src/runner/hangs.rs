@@ -9,6 +9,7 @@
 mod strain;
 
 use super::{
+    doubt::{Cause, Doubt, Outage},
     excuses::Excuses,
     record::Record,
     restarts::is_dead,
@@ -46,7 +47,7 @@ pub struct Hang {
     pub(crate) errors: Vec<String>,
     pub(crate) logs: Vec<(NodeName, String)>,
     /// Why it is no finding.
-    pub(crate) doubt: Option<String>,
+    pub(crate) doubt: Option<Doubt>,
     /// Whether it was seen on another cluster too.
     pub(crate) has_recurred: bool,
 }
@@ -68,12 +69,14 @@ impl Hang {
     }
 
     /// The reason for an unknown verdict, if it is no finding.
-    pub(crate) fn trouble(&self) -> Option<String> {
+    pub(crate) fn unconfirmed(&self) -> Option<Doubt> {
         let error = self.errors.first().map(|error| format!("; last error: {error}")).unwrap_or_default();
         let (what, waited, doubt) = (self.what(), self.waited, self.doubt.as_ref()?);
-        Some(format!(
-            "after healing {what} for {waited}, which is not counted as a violation: {doubt}{error}"
-        ))
+        let logs = quote_logs(&self.logs);
+        let message = format!(
+            "after healing {what} for {waited}, which is not counted as a violation: {doubt}{error}{logs}"
+        );
+        Some(Doubt::of_outage(doubt.cause, Outage::Down, message))
     }
 
     pub(super) fn stops_reads(&self) -> bool {
@@ -133,10 +136,14 @@ pub(super) async fn examine(trial: &Trial, shared: &Shared, record: &Record) -> 
     let since_ns =
         starts.filter(|start| (since_ns..since_ns + SECOND).contains(start)).min().unwrap_or(since_ns);
     let doubt = match Duration::from_nanos(backlog) > patience {
-        true => {
-            Some("the system may still be working off requests that timed out; lower the rate".to_owned())
-        }
-        false => strain.doubt(record, trial.logs.first().and_then(|log| log.parent())).await,
+        true => Some(Doubt::new(
+            Cause::Tester,
+            "the system may still be working off requests that timed out; lower the rate",
+        )),
+        false => strain
+            .doubt(record, trial.logs.first().and_then(|log| log.parent()))
+            .await
+            .map(|why| Doubt::new(Cause::Machine, why)),
     };
     let failing = failing(shared, &unmet);
     let logs = logs(trial, &failing).await;
@@ -242,9 +249,14 @@ fn failing(shared: &Shared, unmet: &[Duty]) -> Vec<(Access, Vec<NodeName>)> {
     unmet.chunk_by(|a, b| a.0 == b.0).map(of).collect()
 }
 
-/// The ends of the logs of the nodes that fail, and then of those behind them.
-async fn logs(trial: &Trial, failing: &[(Access, Vec<NodeName>)]) -> Vec<(NodeName, String)> {
-    let fails = |name: &NodeName| failing.iter().any(|(_, nodes)| nodes.is_empty() || nodes.contains(name));
+/// The ends of the logs of the nodes that fail, and then of those behind them. If none is named, any may fail.
+pub(super) async fn logs(trial: &Trial, failing: &[(Access, Vec<NodeName>)]) -> Vec<(NodeName, String)> {
+    let fails = |name: &NodeName| {
+        failing.is_empty() || failing.iter().any(|(_, nodes)| nodes.is_empty() || nodes.contains(name))
+    };
+    if trial.defendant.is_simulated() {
+        return Vec::new();
+    }
     let (serving, mut logs) = (trial.plan.scenario.client_nodes(), Vec::new());
     let nodes = trial.defendant.uncut().iter().enumerate();
     for (_, node) in nodes.filter(|(at, node)| fails(&node.name) || !serving.contains(at)) {
@@ -255,4 +267,12 @@ async fn logs(trial: &Trial, failing: &[(Access, Vec<NodeName>)]) -> Vec<(NodeNa
     logs.sort_by_key(|(name, _)| !fails(name));
     logs.truncate(LOGS);
     logs
+}
+
+/// The ends of several logs, for the end of a message.
+pub(super) fn quote_logs(logs: &[(NodeName, String)]) -> String {
+    let quote = |(node, log): &(NodeName, String)| {
+        log.lines().fold(format!("\n  the end of the log of {node}:"), |all, line| all + "\n    " + line)
+    };
+    logs.iter().map(quote).collect()
 }

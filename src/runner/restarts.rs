@@ -11,12 +11,20 @@ mod rules;
 
 use crate::{
     adapter::Node,
-    runner::{clock::Clock, excuses::Excuses, record::Record, run::Trial},
+    runner::{
+        clock::Clock,
+        doubt::{Cause, Doubt, Outage},
+        excuses::Excuses,
+        explanations::{Evidence, Explanation},
+        record::Record,
+        run::Trial,
+    },
+    scenario::recovery::NodeAnomaly,
     time,
 };
 use futures_util::future::join_all;
+use hosts::Ending;
 use nemesis::{AnyKind, Nemesis, NodeName, NodeState, Receipt, Trigger};
-pub(super) use rules::{cause_while_serving, other_cause};
 use std::{io::ErrorKind, net::TcpListener, time::Duration};
 
 const POLL: Duration = Duration::from_millis(50);
@@ -88,7 +96,10 @@ enum Outcome {
         log: String,
     },
     /// It exited, perhaps for this reason.
-    Excused(&'static str),
+    Excused {
+        why: Explanation,
+        log: String,
+    },
 }
 
 /// Starts the nodes that have exited since a crash again, and records those that always exit. Call it
@@ -123,7 +134,7 @@ pub(super) async fn examine(trial: &Trial, clock: Clock, record: &mut Record) {
         let open = |suspect: &Suspect<'_>| match suspect.outcome {
             Outcome::Runs => false,
             Outcome::Exited { .. } => !conclusive || suspect.failures < STARTS,
-            Outcome::Excused(_) => !conclusive || round <= 2 * STARTS,
+            Outcome::Excused { .. } => !conclusive || round <= 2 * STARTS,
         };
         if !suspects.iter().any(open) || clock.now() >= deadline {
             break;
@@ -132,7 +143,7 @@ pub(super) async fn examine(trial: &Trial, clock: Clock, record: &mut Record) {
         time::sleep(pause.min(left).max(PAUSES.0)).await;
         pause = PAUSES.1.min(2 * pause);
     }
-    let (mut failed, mut troubles) = (Vec::new(), Vec::new());
+    let mut failed = Vec::new();
     for Suspect { node, crash, failures, outcome, .. } in suspects {
         match outcome {
             Outcome::Exited { how, log } if conclusive && failures >= STARTS => failed.push(FailedRestart {
@@ -145,17 +156,17 @@ pub(super) async fn examine(trial: &Trial, clock: Clock, record: &mut Record) {
                 exit: how,
                 log,
             }),
-            Outcome::Excused(cause) => {
-                troubles.push(format!(
-                    "{} does not restart, which is not counted as a violation: {cause}",
-                    node.name
-                ));
+            Outcome::Excused { why: Explanation { cause, words }, log } => {
+                let (name, log) = (&node.name, hosts::quote_log(&log));
+                let message =
+                    format!("{name} does not restart, which is not counted as a violation: {words}{log}");
+                let outage = trial.plan.scenario.reports(NodeAnomaly::DoesNotRestart).then_some(Outage::Down);
+                trial.doubt(Doubt { cause, message, outage });
             }
             Outcome::Exited { .. } | Outcome::Runs => {}
         }
     }
     record.failed_restarts = failed;
-    record.troubles.extend(troubles);
 }
 
 /// Also finds connections in TIME_WAIT, if the node did not set `SO_REUSEADDR`. An address of another
@@ -164,6 +175,11 @@ pub(super) fn has_port_in_use(node: &Node) -> bool {
     let in_use =
         |address| TcpListener::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse);
     node.ports.values().any(in_use)
+}
+
+/// How a node that is dead has ended.
+pub(super) fn last_ending(trial: &Trial, node: &NodeName) -> Ending {
+    trial.defendant.exits(0).iter().rfind(|exit| exit.node == *node).map_or(Ending::Other, |exit| exit.ending)
 }
 
 pub(super) async fn is_dead(trial: &Trial, node: &Node) -> bool {
@@ -176,22 +192,29 @@ impl Suspect<'_> {
         let (cluster, name) = (&trial.defendant, &self.node.name);
         // Only a start whose circumstances are known can count.
         let obstacle = match is_dead(trial, self.node).await {
-            false => Some("it exited by itself after it had started"),
-            true if !self.has_its_peers(trial).await => Some("it may need other nodes, which do not serve"),
-            true => has_port_in_use(self.node).then_some("a port of it is in use"),
+            false => Some((Cause::System, "it exited by itself after it had started")),
+            true if !self.has_its_peers(trial).await => {
+                Some((Cause::System, "it may need other nodes, which do not serve"))
+            }
+            true => has_port_in_use(self.node).then_some((Cause::Machine, "a port of it is in use")),
         };
+        let obstacle = obstacle.map(|(cause, words)| Explanation::new(cause, words));
         let logged = self.log_length(trial).await;
         let exit = match cluster.start(name).await {
             Ok(()) => self.exit(trial, clock, deadline).await.ok_or(Outcome::Runs),
-            Err(_) => Err(Outcome::Excused("the tester could not start it")),
+            Err(_) => {
+                let why = Explanation::new(Cause::Tester, "the tester could not start it");
+                Err(Outcome::Excused { why, log: String::new() })
+            }
         };
         self.outcome = match exit {
             Ok(how) => {
                 let new = self.log_length(trial).await.saturating_sub(logged);
                 let log = trial.logs.get(self.at).map(|log| hosts::tail_within(log, new)).unwrap_or_default();
-                obstacle
-                    .or(rules::other_cause(&how, &log))
-                    .map_or(Outcome::Exited { how, log }, Outcome::Excused)
+                match obstacle.or(Evidence::at_start(Some(last_ending(trial, name)), &log).explanation()) {
+                    Some(why) => Outcome::Excused { why, log },
+                    None => Outcome::Exited { how, log },
+                }
             }
             Err(outcome) => outcome,
         };

@@ -15,6 +15,7 @@ mod from_image;
 mod healing;
 mod keys;
 mod load;
+mod readiness;
 mod recovery;
 mod refusal;
 mod script;
@@ -24,36 +25,35 @@ mod start;
 mod warm_up;
 mod watchers;
 
-#[doc(hidden)]
-pub use crate::compat::functions::refuse_unspoken;
-pub use crate::runner::record::{Leader, LinkDelay, Record};
 use crate::{
     adapter::{Adapter, guarded::caught, hooks::RunHooks},
     operations::rehearsal::Rehearsal,
     runner::{
         clock::Clock,
         crashes::ExitWatch,
+        doubt::{Cause, Doubt},
         image::ImageRun,
         journal::{Book, Journal},
+        notes::Notes,
         progress::Progress,
+        record::Record,
         responses::{self, Responses},
         worker::{self, Arrivals, Shared, declared::Sender},
     },
     scenario::plan::{RunPlan, stream},
-    time,
 };
 use anyhow::{Result, anyhow};
 pub(crate) use faults::nemesis;
 use hosts::TestedCluster;
 use parking_lot::Mutex;
 use rand::RngExt;
+pub(crate) use readiness::all_ready;
 use refusal::refuse_the_impossible;
 pub(crate) use refusal::refuse_unsupported_operations;
 pub(crate) use start::start;
 use std::{
     path::PathBuf,
     sync::{Arc, atomic::AtomicU64},
-    time::Duration,
 };
 use tokio::sync::watch;
 pub(crate) use watchers::interrupted;
@@ -74,18 +74,24 @@ pub(crate) enum Tenancy {
     Later,
 }
 
+/// How a run checks its own history before it has ended.
+#[derive(Clone, Copy)]
+pub(crate) struct InterimChecks {
+    /// Whether the replicas have converged.
+    pub(crate) convergence: fn(&RunPlan, &Book) -> Option<checkers::Validity>,
+    /// Whether it lacks an effect that may still come.
+    pub(crate) lacks_effects: fn(&RunPlan, &Book) -> bool,
+}
+
 /// What a run needs from outside.
-pub struct Trial {
+pub(crate) struct Trial {
     /// What is to be done.
     pub(crate) plan: RunPlan,
     /// How to speak to the system.
-    pub adapter: Arc<dyn Adapter>,
+    pub(crate) adapter: Arc<dyn Adapter>,
     /// What else the system observes and contributes.
     pub(crate) hooks: Arc<dyn RunHooks>,
-    /// Checks the history so far for convergence.
-    pub(crate) check_convergence: fn(&RunPlan, &Book) -> Option<checkers::Validity>,
-    /// Whether the history so far lacks an effect that may still come.
-    pub(crate) lacks_effects: fn(&RunPlan, &Book) -> bool,
+    pub(crate) checks: InterimChecks,
     /// Receives the nodes' file system calls, if the plan has a trigger for those.
     pub(crate) tripwire: Option<Arc<nemesis::Tripwire>>,
     /// The crash image that the nodes start from, in place of the usual phases.
@@ -93,30 +99,73 @@ pub struct Trial {
     /// Whether the cluster outlives the run.
     pub(crate) tenancy: Tenancy,
     /// The system.
-    pub defendant: Arc<dyn TestedCluster>,
+    pub(crate) defendant: Arc<dyn TestedCluster>,
     /// Where the history is kept.
-    pub book: Book,
+    pub(crate) book: Book,
     /// The files that grow with the run beside it: the nodes' logs.
-    pub logs: Vec<PathBuf>,
+    pub(crate) logs: Vec<PathBuf>,
     /// When it began, for the history's header (RFC 3339).
-    pub started: String,
+    pub(crate) started: String,
     /// Becomes true when the run shall end early.
-    pub interrupt: watch::Receiver<bool>,
+    pub(crate) interrupt: watch::Receiver<bool>,
     /// Whether to stop at the first violation.
-    pub fail_fast: bool,
+    pub(crate) fail_fast: bool,
     /// Whether to judge while the run goes on.
-    pub online: bool,
+    pub(crate) online: bool,
     /// The numbers of the arrivals that are really asked, in ascending order; all if there is no
     /// list.
-    pub only: Option<Arc<[u64]>>,
+    pub(crate) only: Option<Arc<[u64]>>,
+    /// Filled during the run.
+    pub(crate) notes: Mutex<Notes>,
+}
+
+impl Trial {
+    /// A run on a cluster of its own, which has no logs and is never interrupted.
+    pub(crate) fn new(
+        plan: RunPlan,
+        adapter: Arc<dyn Adapter>,
+        defendant: Arc<dyn TestedCluster>,
+        book: Book,
+        checks: InterimChecks,
+    ) -> Trial {
+        Trial {
+            plan,
+            adapter,
+            hooks: Arc::new(()),
+            checks,
+            tripwire: None,
+            image: None,
+            tenancy: Tenancy::Sole,
+            defendant,
+            book,
+            logs: vec![],
+            started: String::new(),
+            interrupt: watch::channel(false).1,
+            fail_fast: false,
+            online: false,
+            only: None,
+            notes: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn doubt(&self, doubt: Doubt) {
+        self.notes.lock().doubts.push(doubt);
+    }
+
+    /// The notes so far, without secrets.
+    pub(crate) fn take_notes(&self) -> Notes {
+        let mut notes = std::mem::take(&mut *self.notes.lock());
+        notes.doubts = notes.doubts.into_iter().map(Doubt::without_secrets).collect();
+        notes
+    }
 }
 
 /// Runs a trial up to the teardown. Once the load has begun there is something to judge: then
-/// whatever ends the run early is a trouble in the record.
+/// whatever ends the run early is a doubt in the trial's notes.
 ///
 /// # Errors
 /// If the trial ended before the load began. The cluster is torn down all the same.
-pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
+pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     let (mut record, mut exit_watch) = (Record::default(), None);
     let ended = match (refuse_the_impossible(trial), &trial.image) {
         (Ok(()), None) => caught(phases(trial, progress, &mut record, &mut exit_watch)).await,
@@ -125,8 +174,7 @@ pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     };
     // Before the teardown, which may end a node that others depend on.
     trial.defendant.deaths().await;
-    let mut accounted: Vec<_> = record.failed_restarts.iter().map(|failed| failed.node.clone()).collect();
-    accounted.extend(exit_watch.iter().flat_map(|watch| exits::classify(trial, watch, &mut record)));
+    let classified = exit_watch.map(|watch| exits::classify(trial, &watch, &mut record)).unwrap_or_default();
     // The images of a recording must not show the clean-up.
     if trial.tenancy == Tenancy::Sole && trial.image.is_none() {
         let left = trial.hooks.clean_up(trial.defendant.members()).await;
@@ -149,11 +197,12 @@ pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
             return Err(error);
         }
         record.load_end_ns = record.load_end_ns.max(record.load_start_ns);
-        record.troubles.push(format!("the run ended early: {error:#}"));
+        let cause = if error.is::<NoProgress>() { Cause::System } else { Cause::Tester };
+        trial.doubt(Doubt::new(cause, format!("the run ended early: {error:#}")));
     }
-    exits::note_troubles(trial, &accounted, &mut record).await;
+    exits::note_doubts(trial, &classified, &mut record).await;
     record.warnings.extend(trial.defendant.warnings());
-    record.troubles.extend(left);
+    left.into_iter().for_each(|left| trial.doubt(Doubt::new(Cause::Machine, left)));
     Ok(record)
 }
 
@@ -237,33 +286,4 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
         catch_up: Mutex::default(),
         lateness: worker::Lateness::default(),
     }
-}
-
-/// Waits until every node can serve clients. The error names the first that cannot, why, and the
-/// end of its log.
-pub(crate) async fn all_ready(
-    defendant: &Arc<dyn TestedCluster>,
-    adapter: &Arc<dyn Adapter>,
-    limit: Duration,
-) -> Result<(), String> {
-    let deadline = time::now() + limit.as_nanos() as u64;
-    for node in defendant.members() {
-        let mut why = "it does not respond".to_owned();
-        loop {
-            let asked =
-                time::timeout(adapter.probe_time().max(Duration::from_secs(1)), adapter.ready(node)).await;
-            match asked {
-                Some(Ok(())) => break,
-                Some(Err(error)) => why = error,
-                None => {}
-            }
-            let expired = (time::now() >= deadline).then_some(limit);
-            if let Some(failure) = crate::adapter::readiness::failure(&**defendant, node, &why, expired).await
-            {
-                return Err(failure);
-            }
-            time::sleep(Duration::from_millis(20)).await;
-        }
-    }
-    Ok(())
 }

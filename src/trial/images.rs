@@ -5,8 +5,10 @@ use crate::{
     adapter::{Adapter, guarded::Guarded},
     exit::Refused,
     runner::{
+        doubt::{Cause, Doubt},
         image::{CrashImage, ImageRun, Task},
         journal::{Book, Kept},
+        notes::Notes,
         progress::Progress,
         record::Record,
         run::{self, Trial},
@@ -83,7 +85,7 @@ pub(crate) async fn execute_in_memory(
     history: Kept,
     store: Store,
     options: Options,
-) -> Result<Record> {
+) -> Result<(Record, Notes)> {
     let own =
         RunContext { nodes: plan.nodes.clone(), program: options.program.clone(), ..RunContext::default() };
     let prepared = plan.scenario.system.definition().prepare(&plan.scenario, &context(&run, own));
@@ -105,8 +107,7 @@ pub(crate) async fn execute_in_memory(
         trial.logs.push(log.get_or_init(|| store.file("clients.log")).clone());
     }
     trial.logs.iter().for_each(|log| drop(std::fs::remove_file(log)));
-    let mut record = run::run(&trial, &Progress::none()).await.map_err(super::without_secrets)?;
-    record.troubles.extend(guarded.trouble());
-    record.troubles.iter_mut().for_each(|text| *text = hosts::secrets::mask(text).into_owned());
-    Ok(record)
+    let record = run::run(&trial, &Progress::none()).await.map_err(super::without_secrets)?;
+    guarded.trouble().into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::Tester, why)));
+    Ok((record, trial.take_notes()))
 }

@@ -10,9 +10,11 @@ use crate::{
     analysis::judge::Results,
     runner::{
         clock::Clock,
+        doubt::{Cause, Doubt},
         image::ImageRun,
         journal::{Book, Journal},
         logs,
+        notes::Notes,
         progress::Progress,
         record::Record,
         run::{self, Tenancy, Trial},
@@ -68,6 +70,7 @@ impl Run<'_> {
                 plan,
                 store,
                 Record { interrupted: true, program, ..Record::default() },
+                Notes::default(),
                 &progress,
             )
             .await;
@@ -90,13 +93,13 @@ impl Run<'_> {
             }
             if let Some(hang) = &mut record.hang {
                 replay::confirm(hang, &plan.scenario, &store, options, &progress).await;
-                record.troubles.extend(hang.trouble());
+                hang.unconfirmed().into_iter().for_each(|doubt| trial.doubt(doubt));
             }
             tokio::task::spawn_blocking(|| drop(scrubber)).await?;
-            for text in record.troubles.iter_mut().chain(&mut record.warnings) {
+            for text in &mut record.warnings {
                 *text = hosts::secrets::mask(text).into_owned();
             }
-            conclude(plan, store.clone(), record, &progress).await
+            conclude(plan, store.clone(), record, trial.take_notes(), &progress).await
         };
         let results = results.await;
         match (standby, results.as_ref().map(|results| results.valid)) {
@@ -160,16 +163,19 @@ async fn record(trial: &Trial, cluster: &Cluster, store: &Store, progress: &Prog
     cluster.link_logs(store, shared_logs).context("cannot link to the nodes' logs")?;
     let record = run::run(trial, progress).await;
     cluster.copy_logs(store, shared_logs).context("cannot copy the nodes' logs")?;
-    let (mut record, test) = (record?, &trial.plan.scenario);
-    record.troubles.extend(cluster.adapter.trouble());
+    let (record, test) = (record?, &trial.plan.scenario);
+    cluster.adapter.trouble().into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::Tester, why)));
     if !trial.adapter.ports().is_empty() {
         let nodes: Vec<String> = trial.plan.nodes.iter().map(ToString::to_string).collect();
         let (store, patterns, exits) = (store.clone(), test.logs.clone(), record.deliberate_exits.clone());
         let quiet = test.profile().logs_may_be_empty;
         let looked = move || logs::record_findings(&store, &nodes, &patterns, quiet, &exits);
-        let looked = tokio::task::spawn_blocking(looked).await?;
-        let trouble = |error| format!("the nodes' logs could not be scanned: {error:#}");
-        record.troubles.extend(looked.err().map(trouble));
+        if let Err(error) = tokio::task::spawn_blocking(looked).await? {
+            trial.doubt(Doubt::new(
+                Cause::Machine,
+                format!("the nodes' logs could not be scanned: {error:#}"),
+            ));
+        }
     }
     Ok(record)
 }

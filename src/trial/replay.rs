@@ -2,7 +2,11 @@
 
 use super::{Options, execute};
 use crate::{
-    runner::{hangs::Hang, progress::Progress},
+    runner::{
+        doubt::{Cause, Doubt},
+        hangs::Hang,
+        progress::Progress,
+    },
     scenario::{Test, recovery::HangCheck},
 };
 use hosts::store::Store;
@@ -32,5 +36,5 @@ pub(super) async fn confirm(
             return;
         }
     }
-    hang.doubt = Some("it did not recur on a new cluster".to_owned());
+    hang.doubt = Some(Doubt::new(Cause::System, "it did not recur on a new cluster"));
 }

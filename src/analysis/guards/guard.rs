@@ -1,9 +1,11 @@
 //! A tripped guard as a value. Decisions use its kind and fault; the message is only for people.
 
+use crate::runner::doubt::{Cause, Doubt};
 use checkers::{Validity, Verdict};
 use nemesis::AnyKind;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use std::ops::Not;
 
 /// The name of the guards' verdict among a run's checkers.
 pub(crate) const NAME: &str = "guards";
@@ -42,6 +44,19 @@ pub(crate) enum GuardKind {
 }
 
 impl GuardKind {
+    /// `None` for a trouble, each of which has its own.
+    fn cause(self) -> Option<Cause> {
+        use GuardKind::*;
+        Some(match self {
+            StoppedEarly | Interrupted | NoOverlap | NoResend | NoLinkDelay | StepLeftOut => Cause::Tester,
+            FaultWithoutEffect | FaultFailed | FaultUnhealed | TriggerUnfired => Cause::Tester,
+            JournalFailed | TesterStalled => Cause::Machine,
+            LowCoverage | LongOutage | ClientsUnserved | NoWriteObserved | NoSuccess => Cause::System,
+            NoSuccessBeforeFaults | NoSuccessDuringFaults | NoSuccessAfterFaults => Cause::System,
+            Trouble => return None,
+        })
+    }
+
     /// Whether it says that too little of the load was served, as happens under overload.
     pub(crate) fn is_underserved(self) -> bool {
         use GuardKind::*;
@@ -58,6 +73,12 @@ impl GuardKind {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Guard {
     pub(crate) kind: GuardKind,
+    /// `None` in the results of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cause: Option<Cause>,
+    /// Whether a node exited or stayed down, and that is not reported as a violation.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(crate) outage: bool,
     /// The kind of fault that it is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) fault: Option<AnyKind>,
@@ -69,7 +90,19 @@ pub(crate) struct Guard {
 
 impl Guard {
     pub(crate) fn new(kind: GuardKind, message: impl Into<String>) -> Guard {
-        Guard { kind, fault: None, operation: None, message: message.into() }
+        Guard {
+            kind,
+            cause: kind.cause(),
+            outage: false,
+            fault: None,
+            operation: None,
+            message: message.into(),
+        }
+    }
+
+    pub(crate) fn of_doubt(doubt: &Doubt) -> Guard {
+        let plain = Guard::new(GuardKind::Trouble, &doubt.message);
+        Guard { cause: Some(doubt.cause), outage: doubt.outage.is_some(), ..plain }
     }
 
     pub(crate) fn of_fault(self, fault: AnyKind) -> Guard {

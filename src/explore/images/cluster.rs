@@ -7,6 +7,7 @@ use crate::{
     runner::{
         image::{CrashImage, ImageRun, Task},
         journal::Kept,
+        notes::Notes,
         record::Record,
     },
     scenario::{Test, claims::EVENTUAL, plan::RunPlan},
@@ -78,12 +79,12 @@ impl<'a> Cluster<'a> {
         test.load.attempt_timeout.0 *= SLOWDOWN;
         test.bounds.set_up.0 *= SLOWDOWN / 2;
         let run = ImageRun { image: Arc::new(from), site: Some(self.site.clone()), is_in_place: false, task };
-        let (record, verdicts) =
+        let (record, notes, verdicts) =
             self.run(&test, run, history).map_err(|error| Unusable::Trouble(format!("{error:#}")))?;
         match self.summarize(&verdicts) {
             Checked::Failed(_, why) => Err(Unusable::Fails { why, outside: Default::default() }),
             _ if record.interrupted => Err(Unusable::Trouble("it was interrupted".to_owned())),
-            _ => record.troubles.into_iter().next().map_or(Ok(()), |why| Err(Unusable::Trouble(why))),
+            _ => notes.troubles().next().map_or(Ok(()), |why| Err(Unusable::Trouble(why))),
         }
     }
 
@@ -154,26 +155,26 @@ impl<'a> Cluster<'a> {
             task: Task::Check { leases_ns: 0 },
         };
         match self.run(test, run, Kept::default()) {
-            Ok((_, verdicts)) => self.summarize(&verdicts),
+            Ok((_, _, verdicts)) => self.summarize(&verdicts),
             Err(error) => Checked::Unknown(format!("{error:#}")),
         }
     }
 
-    fn run(&self, test: &Test, run: ImageRun, history: Kept) -> Result<(Record, Vec<Verdict>)> {
+    fn run(&self, test: &Test, run: ImageRun, history: Kept) -> Result<(Record, Notes, Vec<Verdict>)> {
         let test = Test { recover_from: Some(PathBuf::new()), ..test.clone() };
         let (plan, options) = (RunPlan::new(&test, run.image.manifest.seed)?, self.runner.options.clone());
         let execution = execute_in_memory(plan.clone(), run, history.clone(), self.store.clone(), options);
-        let record = self.runner.runtime.block_on(self.runner.runtime.spawn(execution))??;
+        let (record, notes) = self.runner.runtime.block_on(self.runner.runtime.spawn(execution))??;
         let nodes = plan.nodes.iter().map(ToString::to_string).collect();
         let history = History::new(Header::new("", plan.seed, "", nodes), history.lock().clone());
         let check = |checker: &dyn Checker| judge::check_within(checker, &history, &test.bounds);
-        let mut assessed = verdict::assess(&plan, &record, &history.operations()?, None, &check)?;
+        let mut assessed = verdict::assess(&plan, (&record, &notes), &history.operations()?, None, &check)?;
         if let Some(command) = test.check_command() {
             assessed.verdicts.push(judge::check_by_program(command, &history, &self.store, &test.bounds)?);
         }
         // What kept the run from ending explains more than a checker that lacks its final reads.
         assessed.verdicts.insert(0, Guard::verdict(&assessed.guards));
-        Ok((record, assessed.verdicts))
+        Ok((record, notes, assessed.verdicts))
     }
 
     fn summarize(&self, verdicts: &[Verdict]) -> Checked {

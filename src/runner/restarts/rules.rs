@@ -2,8 +2,6 @@
 
 use crate::runner::excuses::{Excuses, hit};
 use nemesis::{AnyKind, FaultKind, Receipt};
-use regex::bytes::{Regex, RegexBuilder};
-use std::sync::LazyLock;
 
 /// The crash from which a node has not recovered, unless another fault excuses it. `has_fired` says
 /// whether a step's trigger fired. If a node `only_connects`, its answers prove no recovery.
@@ -28,46 +26,6 @@ pub(super) fn fatal_crash<'a>(
     let fatal = since.iter().rfind(|crash| has_fired(crash.step)).or(since.first());
     // A node may answer after a disk fault, and exit because of it a moment later.
     fatal.or(crashes.last().filter(|last| only_connects || is_of_disk(last))).copied()
-}
-
-/// What a failed start may be due to, other than the node's data. `how` is how it exited, and
-/// `output` the last lines that it logged.
-pub(in crate::runner) fn other_cause(how: &str, output: &str) -> Option<&'static str> {
-    cause(how, output, true)
-}
-
-/// The same for the exit of a node that was serving, and so had its locks.
-pub(in crate::runner) fn cause_while_serving(how: &str, output: &str) -> Option<&'static str> {
-    cause(how, output, false)
-}
-
-fn cause(how: &str, output: &str, is_starting: bool) -> Option<&'static str> {
-    const STALE_LOCK: usize = 2;
-    const CAUSES: [(&str, &str); 4] = [
-        ("trapping its calls may have made one fail with EINTR", r"interrupted system call|\bEINTR\b"),
-        ("a port may be in use", r"already in use|addr(ess)? ?in ?use|BindException|(not|to) bind"),
-        (
-            "it may have found a stale lock or pid file",
-            r"\b(lock|locked|lockfile|pid ?file)\b|\.pid\b|already running|another (instance|process|server)",
-        ),
-        (
-            "the machine may be short of resources",
-            r"no space left|too many open files|cannot allocate|out of ?memory|temporarily unavailable",
-        ),
-    ];
-    static PATTERNS: LazyLock<[Regex; 4]> = LazyLock::new(|| {
-        let build = |pattern| RegexBuilder::new(pattern).unicode(false).case_insensitive(true).build();
-        CAUSES.map(|(_, pattern)| build(pattern).expect("the pattern is valid"))
-    });
-    match how.split(|c: char| !c.is_ascii_digit()).find(|number| !number.is_empty()) {
-        Some("9" | "15") if how.contains("signal") => return Some("something else killed it"),
-        Some("137" | "143") => return Some("something else killed it"),
-        Some("126" | "127") => return Some("its program could not be run"),
-        _ => {}
-    }
-    let applies =
-        |at: &usize| (is_starting || *at != STALE_LOCK) && PATTERNS[*at].is_match(output.as_bytes());
-    (0..CAUSES.len()).find(applies).map(|at| CAUSES[at].0)
 }
 
 /// Whether a node that exits cannot be waiting for others. Of the `peers` that it may need, `serving`
@@ -115,23 +73,6 @@ mod tests {
         ] {
             let blamed = blamed(&[(fault, target, true), ("kill", "n1", false)], false);
             assert_eq!(blamed.is_none(), excused, "{fault} on {target}");
-        }
-    }
-
-    #[test]
-    fn an_exit_that_its_surroundings_may_explain_does_not_count() {
-        for (how, output, counts) in [
-            ("exit code 1", "Unable to load database on disk\njava.io.EOFException", true),
-            ("killed by signal 6", "invalid block at offset 9, pid=127", true),
-            ("exit code 1", "OSError: [Errno 98] Address already in use", false),
-            ("exit code 1", "Error: Os { code: 98, kind: AddrInUse }", false),
-            ("exit code 1", "FATAL:  lock file \"postmaster.pid\" already exists", false),
-            ("exit code 1", "write: No space left on device", false),
-            ("exit code 1", "InterruptedError: [Errno 4] Interrupted system call", false),
-            ("killed by signal 9", "", false),
-            ("exit code 127", "", false),
-        ] {
-            assert_eq!(other_cause(how, output).is_none(), counts, "{how}: {output}");
         }
     }
 

@@ -6,6 +6,7 @@ use super::{
     set_up::ActiveRun,
 };
 use crate::runner::{
+    doubt::{Cause, Doubt},
     record::{LinkDelay, Record},
     responses::Responses,
 };
@@ -37,7 +38,7 @@ pub(super) async fn close(run: ActiveRun<'_>, load: Load, record: &mut Record) {
     record.journal_failed = shared.journal.failed();
     run.progress.phase("tearing down");
     if let Err(error) = run.writer.close() {
-        record.troubles.push(format!("{error:#}"));
+        trial.doubt(Doubt::new(Cause::Machine, format!("{error:#}")));
     }
     let is_wanted = trial.online || trial.plan.scenario.online || record.stopped_early;
     record.online = run.online.filter(|_| is_wanted).map(|online| online.judge.lock().finish());

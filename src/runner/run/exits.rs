@@ -1,24 +1,35 @@
-//! Puts the nodes that exited into the record of a run: as crashes, as troubles, or not at all.
+//! Puts the nodes that exited into the record of a run: as crashes, as doubts, or not at all.
 
 use super::Trial;
 use crate::{
     runner::{
         crashes::{Context, ExitWatch, Meaning},
+        doubt::{Cause, Doubt, Outage},
         excuses::Excuses,
+        explanations::Evidence,
         record::Record,
     },
     scenario::recovery::NodeAnomaly,
 };
-use hosts::Exit;
+use hosts::{Exit, TestedCluster};
 use nemesis::NodeName;
 use std::collections::BTreeMap;
 
-/// Decides what each exit means. Returns the nodes whose exits are all accounted for.
-pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) -> Vec<NodeName> {
+/// The nodes whose exits need no further explanation.
+#[derive(Default)]
+pub(super) struct Classified {
+    /// They are reported as crashed, or exited on purpose and were started again.
+    accounted: Vec<NodeName>,
+    /// They crashed, which the test ignores.
+    ignored: Vec<NodeName>,
+}
+
+/// Decides what each exit means.
+pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) -> Classified {
     let (test, faults) = (&trial.plan.scenario, record.all_faults());
     let excuses = Excuses::new(test, &trial.plan.schedule);
     let context = Context { excuses: &excuses, faults: &faults, allowed: &test.logs.ignore };
-    let (exits, mut unclear) = (watch.all(), Vec::new());
+    let (exits, mut unclear, mut ignored) = (watch.all(), Vec::new(), Vec::new());
     for (at_ns, exit) in &exits {
         let Exit { node, is_excused, .. } = exit;
         // What a node does at the starts that fail is part of that finding.
@@ -30,7 +41,8 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
             Meaning::Deliberate => record.deliberate_exits.push(exit.clone()),
             _ if is_at_start || record.crashes.iter().any(|crash| crash.node == *node) => {}
             Meaning::Crash(crash) if test.reports(NodeAnomaly::Crashed) => record.crashes.push(crash),
-            Meaning::Crash(_) | Meaning::Unclear => unclear.extend((!is_excused).then_some(node)),
+            Meaning::Crash(_) => ignored.extend((!is_excused).then(|| node.clone())),
+            Meaning::Unclear => unclear.extend((!is_excused).then_some(node)),
         }
     }
     if trial.plan.faults.reads_messages() {
@@ -38,28 +50,50 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
         let warning = |(node, how)| format!("{node} exited ({how}) after a fault, and was started again");
         record.warnings.extend(nodes.into_iter().map(warning));
     }
-    let reported =
-        record.crashes.iter().map(|it| &it.node).chain(record.failed_restarts.iter().map(|it| &it.node));
     let restarted = record.deliberate_exits.iter().map(|it| &it.node).filter(|_| !record.lost_progress);
-    reported.chain(restarted.filter(|node| !unclear.contains(node))).cloned().collect()
+    let restarted = restarted.filter(|node| !unclear.contains(node) && !ignored.contains(node));
+    let accounted = record.crashes.iter().map(|it| &it.node).chain(restarted).cloned().collect();
+    ignored.retain(|node| !unclear.contains(&node));
+    Classified { accounted, ignored }
 }
 
-/// Makes a trouble of each unexpected exit, except at the nodes that are `accounted` for.
-pub(super) async fn note_troubles(trial: &Trial, accounted: &[NodeName], record: &mut Record) {
-    let mut deaths = trial.defendant.deaths().await;
-    deaths.retain(|death| !record.troubles.iter().any(|trouble| trouble.contains(death)));
-    record.troubles.extend(deaths);
-    for death in accounted.iter().filter_map(|node| trial.defendant.death_of(node)) {
-        record.troubles.retain(|trouble| !trouble.contains(&death));
+/// The first unexpected exit of a node, if it has one.
+pub(super) fn doubt_about(cluster: &dyn TestedCluster, node: &NodeName) -> Option<Doubt> {
+    let death = cluster.death_of(node)?;
+    let exit = cluster.exits(0).into_iter().find(|exit| exit.node == *node && !exit.is_excused);
+    // A node that is gone without an exit was replaced from outside, as a pod is that has been evicted.
+    let cause = exit.map_or(Cause::Machine, |exit| {
+        Evidence::of(&exit).explanation().map_or(Cause::System, |it| it.cause)
+    });
+    Some(Doubt::of_outage(cause, Outage::Exit(node.clone()), death))
+}
+
+/// Makes one doubt of the unexpected exits of each node, unless they are accounted for.
+pub(super) async fn note_doubts(trial: &Trial, classified: &Classified, record: &mut Record) {
+    let (cluster, mut others) = (&*trial.defendant, trial.defendant.deaths().await);
+    let doubts = &mut trial.notes.lock().doubts;
+    for node in cluster.uncut().iter().map(|node| &node.name) {
+        let Some(death) = doubt_about(cluster, node) else { continue };
+        others.retain(|other| *other != death.message);
+        let is_same = |doubt: &Doubt| doubt.outage == death.outage;
+        if classified.accounted.contains(node) || record.failed_restarts.iter().any(|it| it.node == *node) {
+            doubts.retain(|doubt| !is_same(doubt));
+            continue;
+        }
+        if !doubts.iter().any(is_same) {
+            doubts.push(death.clone());
+        }
+        if classified.ignored.contains(node) {
+            doubts.iter_mut().filter(|doubt| is_same(doubt)).for_each(|doubt| doubt.outage = None);
+        }
     }
+    doubts.extend(others.into_iter().map(|death| Doubt::of_outage(Cause::Machine, Outage::Down, death)));
     if !trial.plan.scenario.reports(NodeAnomaly::DoesNotRestart) {
-        let ignored = record.failed_restarts.drain(..);
-        record.troubles.extend(ignored.map(|failed| {
-            format!(
-                "{} does not restart ({}), which the test ignores{}",
-                failed.node,
-                failed.exit,
-                hosts::quote_log(&failed.log)
+        doubts.extend(record.failed_restarts.drain(..).map(|failed| {
+            let (node, exit, log) = (failed.node, failed.exit, hosts::quote_log(&failed.log));
+            Doubt::new(
+                Cause::System,
+                format!("{node} does not restart ({exit}), which the test ignores{log}"),
             )
         }));
     }

@@ -15,6 +15,7 @@ use crate::{
     adapter::{client_number, hooks::is_read},
     runner::{
         clock::Clock,
+        doubt::{Cause, Doubt},
         image::{
             CrashImage, ImageRun, Recording, Task,
             tape::{Tape, Taped, open_operations},
@@ -88,10 +89,10 @@ pub(super) async fn phases(
         ended = work => match ended {
             Ok(()) => {}
             Err(Setback::Failed(failed)) => record.failed_restarts.push(*failed),
-            Err(Setback::Trouble(why)) => record.troubles.push(why),
+            Err(Setback::Doubt(doubt)) => trial.doubt(doubt),
         },
     }
-    if record.interrupted || !record.failed_restarts.is_empty() || !record.troubles.is_empty() {
+    if record.interrupted || !record.failed_restarts.is_empty() || !trial.notes.lock().doubts.is_empty() {
         worker::note_cut_short(&shared);
     }
     if let Task::Record(recording) = &run.task {
@@ -158,7 +159,9 @@ async fn check(
     match recovery.watch(write(shared, &is_write, wanted, until)).await? {
         Written::Some => {}
         // A lock may still be held by a client that is gone.
-        Written::Refused => return Err(Setback::Trouble(format!("after the recovery {}", error()))),
+        Written::Refused => {
+            return Err(Setback::Doubt(Doubt::new(Cause::System, format!("after the recovery {}", error()))));
+        }
         Written::Unanswered => return Err(recovery.failed(0, Failure::DoesNotServe, error())),
     }
     recovery.watch(read()).await?.map_err(|why| recovery.failed(0, Failure::DoesNotServe, why))
@@ -252,7 +255,8 @@ async fn load(
     match stints.iter().any(|stint| stint.ok > 0) {
         true => Ok(()),
         false => {
-            Err(Setback::Trouble(format!("no operation succeeded within {}", plan.scenario.bounds.heal)))
+            let why = format!("no operation succeeded within {}", plan.scenario.bounds.heal);
+            Err(Setback::Doubt(Doubt::new(Cause::System, why)))
         }
     }
 }

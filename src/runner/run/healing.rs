@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     runner::{
+        doubt::{Cause, Doubt, Outage},
         hangs,
         journal::Book,
         progress::Progress,
@@ -15,6 +16,7 @@ use crate::{
         restarts,
         worker::{self, Shared},
     },
+    scenario::recovery::NodeAnomaly,
     time,
 };
 use checkers::{Kind, Meta, Op, Process};
@@ -31,7 +33,7 @@ pub(super) async fn heal(run: &ActiveRun<'_>, load: &Load, record: &mut Record) 
         let op = Op::Custom { f: checkers::convergence::HEALED.into(), key: None, value };
         shared.journal.record(Process::Observer, Kind::Info, op, None, Meta::default());
     }
-    record.troubles.extend(errors.iter().map(|e| format!("healing: {e}")));
+    errors.iter().for_each(|e| trial.doubt(Doubt::new(Cause::Tester, format!("healing: {e}"))));
     if !matches!(load.end, End::Planned | End::Exited(_)) {
         return;
     }
@@ -66,7 +68,7 @@ async fn aftermath(
     watched: Option<(&watch::Sender<Option<&'static str>>, u64)>,
     record: &mut Record,
 ) {
-    let (bounds, troubles) = (&trial.plan.scenario.bounds, &mut record.troubles);
+    let bounds = &trial.plan.scenario.bounds;
     record.lost_progress = record.hang.is_some();
     match &record.hang {
         // The final reads may still show a loss.
@@ -75,17 +77,19 @@ async fn aftermath(
         None => {
             if let Err(why) = all_ready(&trial.defendant, &trial.adapter, bounds.heal.0).await {
                 record.lost_progress = true;
-                return troubles.push(format!("after healing: {why}"));
+                return trial.doubt(why.reworded(|why| format!("after healing: {why}")));
             }
             progress.phase("settling");
             let failures = settle(trial, shared, watched.map(|(_, last_fault)| last_fault)).await;
             record.lost_progress = !failures.is_empty();
-            troubles.extend(failures);
+            if record.lost_progress {
+                note_lost_service(trial, failures).await;
+            }
         }
     }
     progress.phase("final reads");
     if let Some((phase, _)) = watched {
-        if wait_for_probes(trial, shared, record).await == Some(false) {
+        if wait_for_probes(trial, shared).await == Some(false) {
             return;
         }
         let _ = phase.send(Some(worker::FINAL));
@@ -95,7 +99,7 @@ async fn aftermath(
     let rest = scenario.workload().rest().max(scenario.profile().rest);
     time::sleep(rest).await;
     if let Err(why) = trial.hooks.quiesce(rest, bounds.heal.0).await {
-        return record.troubles.push(why);
+        return trial.doubt(Doubt::new(Cause::System, why));
     }
     read_final_state(trial, progress, shared, record).await;
 }
@@ -116,6 +120,15 @@ async fn settle(trial: &Trial, shared: &Arc<Shared>, last_fault: Option<u64>) ->
     failed.into_iter().map(reason).collect()
 }
 
+/// Notes the kinds of operation that no longer succeed. The last one has the logs of the nodes.
+async fn note_lost_service(trial: &Trial, mut failures: Vec<String>) {
+    let logs = hangs::quote_logs(&hangs::logs(trial, &[]).await);
+    let last = failures.pop().unwrap_or_default();
+    failures.into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::System, why)));
+    let outage = trial.plan.scenario.reports(NodeAnomaly::DoesNotRecover).then_some(Outage::Down);
+    trial.doubt(Doubt { cause: Cause::System, message: last + &logs, outage });
+}
+
 /// Waits until replicas have converged, or have diverged for good, or the bound for final reads is
 /// up. What decides is the checker itself, on what was written down so far.
 async fn agreement(trial: &Trial) {
@@ -123,7 +136,7 @@ async fn agreement(trial: &Trial) {
     let mut pause = Duration::from_millis(200);
     while time::now() - started < trial.plan.scenario.bounds.final_reads.ns() {
         let (book, plan, look) = (trial.book.clone(), trial.plan.clone(), time::now());
-        let check = trial.check_convergence;
+        let check = trial.checks.convergence;
         let judged = time::busy(move || check(&plan, &book));
         if judged.await.flatten().is_some_and(|validity| validity != checkers::Validity::Unknown) {
             return;

@@ -1,7 +1,7 @@
 //! The second phase of a run: the clients send their operations while the nemesis injects its faults.
 
 use super::{
-    interrupted, refusal,
+    Trial, interrupted, refusal,
     set_up::{ActiveRun, Connections},
     watchers::{Pulse, first_violation, outgrown, watch_leaders},
 };
@@ -9,6 +9,7 @@ use crate::{
     adapter::client_number,
     runner::{
         client_threads,
+        doubt::{Cause, Doubt},
         journal::{Book, Journal},
         node_watch::NodeWatch,
         pacer::Pacer,
@@ -111,7 +112,7 @@ pub(super) async fn apply(
     pulse.beat(record.load_end_ns);
     record.stood_still_ns = pulse.still.load(Relaxed);
     stop.cancel();
-    join_clients(&mut clients, record).await;
+    join_clients(trial, &mut clients, record).await;
     record.load_operations = completed(&shared.journal) - operations;
     record.warnings.extend(trial.hooks.warning());
     record.warnings.extend(refusal::unserved_node(trial, shared, &record.clients));
@@ -184,7 +185,7 @@ async fn wait_for_end(
     let (trial, mut interrupt) = (run.trial, run.trial.interrupt.clone());
     let end = tokio::select! {
         biased;
-        () = join_clients(clients, record) => End::Planned,
+        () = join_clients(trial, clients, record) => End::Planned,
         () = first_violation(trial, run.online.as_ref()) => End::Violation,
         () = interrupted(&mut interrupt) => End::Interrupt,
         why = outgrown(trial) => End::Outgrown(why),
@@ -195,21 +196,24 @@ async fn wait_for_end(
         End::Planned => {}
         End::Violation => record.stopped_early = true,
         End::Interrupt => record.interrupted = true,
-        End::Outgrown(why) => record.troubles.push(why.clone()),
-        End::Exited(node) => {
-            record.troubles.push(format!("the load was ended early: {node} exited after a crash"))
+        End::Outgrown(why) => trial.doubt(Doubt::new(Cause::Tester, why)),
+        End::Exited(node) => trial.doubt(Doubt::new(
+            Cause::System,
+            format!("the load was ended early: {node} exited after a crash"),
+        )),
+        End::Lost(node) => {
+            trial.doubt(Doubt::new(Cause::Machine, format!("the load was ended early: {node} was lost")))
         }
-        End::Lost(node) => record.troubles.push(format!("the load was ended early: {node} was lost")),
     }
     end
 }
 
 /// Waits until all clients have ended their load, and notes how each fared.
-async fn join_clients(clients: &mut JoinSet<(usize, Stint)>, record: &mut Record) {
+async fn join_clients(trial: &Trial, clients: &mut JoinSet<(usize, Stint)>, record: &mut Record) {
     while let Some(ended) = clients.join_next().await {
         match ended {
             Ok((client, stint)) => record.clients[client] = stint,
-            Err(error) => record.troubles.push(format!("a client was lost: {error}")),
+            Err(error) => trial.doubt(Doubt::new(Cause::Tester, format!("a client was lost: {error}"))),
         }
     }
 }
@@ -218,14 +222,13 @@ fn note_faults(run: &ActiveRun<'_>, (faults, paced): Injected, is_whole: bool, r
     let trial = run.trial;
     let due = paced.as_ref().map_or(&trial.plan.schedule.steps, |paced| &paced.steps);
     if is_whole && paced.is_some() && due.is_empty() {
-        record.troubles.push("the load ended before the system was ready for a fault".to_owned());
+        trial.doubt(Doubt::new(Cause::System, "the load ended before the system was ready for a fault"));
     }
     // Unlike a random fault, each of these was asked for.
     for step in due.iter().filter(|step| is_whole && step.fault.restart().is_some()) {
         if !faults.iter().any(|fault| fault.step == step.id && fault.effect.seen) {
-            record
-                .troubles
-                .push(format!("`{}` was not completed before the load ended", step.fault.describe()));
+            let why = format!("`{}` was not completed before the load ended", step.fault.describe());
+            trial.doubt(Doubt::new(Cause::Tester, why));
         }
     }
     record.paced = paced;

@@ -3,6 +3,8 @@
 use super::{Trial, all_ready, start};
 use crate::{
     runner::{
+        doubt::{Cause, Doubt, Outage},
+        explanations::{Evidence, Explanation},
         image::CrashImage,
         restarts::{self, FailedRestart, Failure, STARTS},
     },
@@ -19,7 +21,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 pub(super) enum Setback {
     Failed(Box<FailedRestart>),
     /// Something other than the image may be the cause.
-    Trouble(String),
+    Doubt(Doubt),
 }
 
 pub(super) struct Recovery<'a> {
@@ -64,13 +66,13 @@ impl<'a> Recovery<'a> {
             self.starts += 1;
             start::launch(test, cluster, adapter)
                 .await
-                .map_err(|error| Setback::Trouble(format!("{error:#}")))?;
+                .map_err(|error| Setback::Doubt(Doubt::new(Cause::Tester, format!("{error:#}"))))?;
             let served = async {
                 if !self.image.manifest.had_served {
                     // An `init` that was interrupted may fail if it is repeated, and still have done its work.
                     let _ = start::initialize(test, cluster, adapter).await;
                 }
-                all_ready(cluster, adapter, test.bounds.set_up.0).await?;
+                all_ready(cluster, adapter, test.bounds.set_up.0).await.map_err(|why| why.message)?;
                 serve().await
             };
             let setback = match self.until_exit(served).await {
@@ -83,9 +85,11 @@ impl<'a> Recovery<'a> {
                 Err(_) if self.starts < STARTS => continue,
                 Err((at, how)) => self.failed(at, Failure::Exits, how),
             };
-            let in_use =
-                || Setback::Trouble("the nodes did not recover, but a port of theirs was in use".to_owned());
-            return Err(if is_blocked { in_use() } else { setback });
+            if !is_blocked {
+                return Err(setback);
+            }
+            let why = "the nodes did not recover, but a port of theirs was in use";
+            return Err(Setback::Doubt(Doubt::of_outage(Cause::Machine, Outage::Down, why)));
         }
     }
 
@@ -129,15 +133,18 @@ impl<'a> Recovery<'a> {
         let (node, manifest) = (self.trial.plan.nodes[at].clone(), &self.image.manifest);
         let log =
             hosts::tail_within(&self.trial.logs[at], self.log_length(at).saturating_sub(self.logged[at]));
-        let exit = if failure == Failure::DoesNotServe { "" } else { &how };
+        let ending = (failure != Failure::DoesNotServe).then(|| restarts::last_ending(self.trial, &node));
         let what = match failure {
             Failure::DoesNotServe => format!("the system does not serve ({how})"),
             _ => format!("{node} exited ({how})"),
         };
-        match (manifest.crashes.last(), restarts::other_cause(exit, &log)) {
-            (None, _) => Setback::Trouble(format!("{what}{}", hosts::quote_log(&log))),
-            (_, Some(cause)) => {
-                Setback::Trouble(format!("{what}, which is not counted as a violation: {cause}"))
+        let doubt = |cause, what: String| {
+            Setback::Doubt(Doubt::of_outage(cause, Outage::Down, what + &hosts::quote_log(&log)))
+        };
+        match (manifest.crashes.last(), Evidence::at_start(ending, &log).explanation()) {
+            (None, _) => doubt(Cause::System, what),
+            (_, Some(Explanation { cause, words })) => {
+                doubt(cause, format!("{what}, which is not counted as a violation: {words}"))
             }
             (Some(crash), None) => Setback::Failed(Box::new(FailedRestart {
                 node,

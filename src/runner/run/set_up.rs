@@ -102,7 +102,7 @@ pub(super) async fn prepare<'a>(
 async fn start_nodes(trial: &Trial) -> Result<()> {
     if trial.tenancy == Tenancy::Later {
         let limit = trial.plan.scenario.bounds.set_up.0;
-        return all_ready(&trial.defendant, &trial.adapter, limit).await.map_err(anyhow::Error::msg);
+        return Ok(all_ready(&trial.defendant, &trial.adapter, limit).await?);
     }
     start(&trial.plan.scenario, &trial.defendant, &trial.adapter).await?;
     // In a real deployment the kernel has long since written back what the first start created.

@@ -3,6 +3,7 @@
 use super::Trial;
 use crate::{
     runner::{
+        doubt::{Cause, Doubt},
         journal::Book,
         progress::Progress,
         record::Record,
@@ -37,7 +38,7 @@ pub(super) async fn read_final_state(
     let needs_checker = needs_checker(test);
     let mut repeats = Repeats::within(bounds.final_reads.ns());
     repeats.lacks_effects = (is_real && needs_checker).then_some(&lacks_effects as LacksEffects<'_>);
-    match wait_for_probes(trial, shared, record).await {
+    match wait_for_probes(trial, shared).await {
         Some(true) => repeats = repeats.after_probes(began),
         Some(false) => {
             read_unsettled(shared, repeats).await;
@@ -75,18 +76,15 @@ pub(super) async fn read_final_state(
     }
     let left = final_reads(shared, repeats).await;
     if left.unanswered > 0 {
-        record.troubles.push(format!(
-            "{} final reads got no response within {}{}",
-            left.unanswered,
-            bounds.final_reads,
-            shared.last_error(worker::FINAL)
-        ));
+        let (count, error) = (left.unanswered, shared.last_error(worker::FINAL));
+        let why = format!("{count} final reads got no response within {}{error}", bounds.final_reads);
+        trial.doubt(Doubt::new(Cause::System, why));
     } else if left.is_changing && repeats.watch.is_some() {
         let key = if repeats.limit > repeats.round { "settle" } else { "final-reads" };
-        record.troubles.push(format!(
-            "the final reads had not stopped changing after {:.0} s; raise `bounds.{key}`",
-            repeats.limit as f64 / 1e9
-        ));
+        let seconds = repeats.limit as f64 / 1e9;
+        let why =
+            format!("the final reads had not stopped changing after {seconds:.0} s; raise `bounds.{key}`");
+        trial.doubt(Doubt::new(Cause::System, why));
     }
 }
 
@@ -108,12 +106,11 @@ pub(super) async fn read_after_recovery(trial: &Trial, shared: &Arc<Shared>) -> 
 }
 
 /// Whether the `settled` probes held in time, if there are any.
-pub(super) async fn wait_for_probes(trial: &Trial, shared: &Shared, record: &mut Record) -> Option<bool> {
+pub(super) async fn wait_for_probes(trial: &Trial, shared: &Shared) -> Option<bool> {
     let limit = trial.plan.scenario.bounds.settle();
     let Err(why) = poll(trial, shared, limit).await? else { return Some(true) };
-    record
-        .troubles
-        .push(format!("the `settled` probes did not hold within {limit} (`bounds.settle`): {why}"));
+    let why = format!("the `settled` probes did not hold within {limit} (`bounds.settle`): {why}");
+    trial.doubt(Doubt::new(Cause::System, why));
     Some(false)
 }
 
@@ -174,7 +171,7 @@ async fn poll(trial: &Trial, shared: &Shared, limit: Span) -> Option<Result<(), 
 
 async fn lacks_effects(trial: &Trial, shared: &Shared) -> bool {
     shared.journal.written().await;
-    let (book, plan, check) = (trial.book.clone(), trial.plan.clone(), trial.lacks_effects);
+    let (book, plan, check) = (trial.book.clone(), trial.plan.clone(), trial.checks.lacks_effects);
     time::busy(move || check(&plan, &book)).await.unwrap_or(true)
 }
 

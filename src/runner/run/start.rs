@@ -1,8 +1,9 @@
 //! Brings a cluster up: backing roles first, then the nodes that clients talk to, then `init`.
 
-use super::all_ready;
+use super::{all_ready, readiness};
 use crate::{
-    adapter::{Adapter, Node, readiness},
+    adapter::{Adapter, Node},
+    runner::doubt::Doubt,
     scenario::Test,
     time,
 };
@@ -29,8 +30,8 @@ pub(crate) async fn start(
         listening.push(time::timeout(Duration::from_secs(1), listens).await == Some(Ok(())));
     }
     match test.roles_advice().filter(|_| listening.contains(&true) && listening.contains(&false)) {
-        Some(advice) => Err(anyhow!("{why}\n{advice}")),
-        None => Err(anyhow!(why)),
+        Some(advice) => Err(why.reworded(|why| format!("{why}\n{advice}")).into()),
+        None => Err(why.into()),
     }
 }
 
@@ -74,7 +75,7 @@ pub(super) async fn initialize(
     let starting = Starting { cluster: &**cluster, adapter: &**adapter };
     if adapter.initializes() {
         let all = Vec::from_iter(nodes);
-        starting.listening(&all, limit).await.map_err(anyhow::Error::msg)?;
+        starting.listening(&all, limit).await?;
         starting.allow(&all, GRACE).await;
         let done = time::timeout(limit, adapter.init(nodes, limit)).await;
         let done =
@@ -90,7 +91,7 @@ struct Starting<'a> {
 }
 
 impl Starting<'_> {
-    async fn listening(&self, nodes: &[&Node], limit: Duration) -> Result<(), String> {
+    async fn listening(&self, nodes: &[&Node], limit: Duration) -> Result<(), Doubt> {
         let deadline = time::now() + limit.as_nanos() as u64;
         for node in nodes {
             loop {

@@ -1,11 +1,12 @@
 //! What runs beside the load: the online checker, and the watches of leaders, the store's size and
 //! the tester's own stalls.
 
-use super::{Leader, Trial};
+use super::Trial;
 use crate::{
     runner::{
         clock::Clock,
         journal::{Book, Journal, Watch},
+        record::Leader,
         responses,
     },
     scenario::claims,

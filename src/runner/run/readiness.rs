@@ -1,0 +1,69 @@
+//! Waits for nodes to become ready, decides when that is pointless, and explains the failure.
+
+use super::exits;
+use crate::{
+    adapter::{Adapter, Node, readiness::is_permanent},
+    runner::doubt::{Cause, Doubt, Outage},
+    time,
+};
+use hosts::{TestedCluster, quote_log};
+use nemesis::NodeState;
+use std::{sync::Arc, time::Duration};
+
+/// Waits until every node can serve clients. The error names the first that cannot, why, and the
+/// end of its log.
+pub(crate) async fn all_ready(
+    defendant: &Arc<dyn TestedCluster>,
+    adapter: &Arc<dyn Adapter>,
+    limit: Duration,
+) -> Result<(), Doubt> {
+    let deadline = time::now() + limit.as_nanos() as u64;
+    for node in defendant.members() {
+        let mut why = "it does not respond".to_owned();
+        loop {
+            let asked =
+                time::timeout(adapter.probe_time().max(Duration::from_secs(1)), adapter.ready(node)).await;
+            match asked {
+                Some(Ok(())) => break,
+                Some(Err(error)) => why = error,
+                None => {}
+            }
+            let expired = (time::now() >= deadline).then_some(limit);
+            if let Some(failure) = failure(&**defendant, node, &why, expired).await {
+                return Err(failure);
+            }
+            time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+    Ok(())
+}
+
+/// The error to give up with, if any, after `node` was not ready because of `why`. `expired` is the
+/// time limit, once it has passed.
+pub(super) async fn failure(
+    cluster: &dyn TestedCluster,
+    node: &Node,
+    why: &str,
+    expired: Option<Duration>,
+) -> Option<Doubt> {
+    if is_permanent(why) {
+        return Some(Doubt::new(Cause::Tester, why));
+    }
+    let has_deaths = !cluster.deaths().await.is_empty();
+    for other in cluster.uncut().iter().filter(|_| has_deaths) {
+        let Some(death) = exits::doubt_about(cluster, &other.name) else { continue };
+        // This node may be waiting for the one that exited. One that was started again gets its time.
+        if other.name == node.name && cluster.is_orchestrated()
+            || matches!(cluster.state(&other.name).await, NodeState::Dead(_))
+        {
+            return Some(death);
+        }
+    }
+    let limit = expired?;
+    cluster.fetch_log(node).await;
+    let ports: Vec<String> = node.ports.iter().map(|(name, address)| format!("{name} {address}")).collect();
+    let ports = if ports.is_empty() { String::new() } else { format!(" (ports: {})", ports.join(", ")) };
+    let log = quote_log(&cluster.log_tail(node));
+    let message = format!("{} was not ready within {limit:?}: {}{ports}{log}", node.name, why.trim_end());
+    Some(Doubt::of_outage(Cause::System, Outage::Down, message))
+}
