@@ -345,7 +345,9 @@ impl Job<'_> {
         let (phase, began, seed) = (self.phase, self.phase.lab.elapsed(), self.rng.random());
         let recorded = &self.pool[choice.recording];
         let (test, stage) = (&phase.tests[recorded.workload], recorded.shots[choice.shot].stage);
-        let image = Arc::new(recorded.image(choice.shot, choice.model, seed));
+        let mut image = recorded.image(choice.shot, choice.model, seed);
+        image.manifest.harmless_lines.extend(&self.cluster.harmless_lines.lock());
+        let image = Arc::new(image);
         let known = recorded.identical(choice.shot, &image).map(|(_, checked)| checked);
         let checked = known.clone().unwrap_or_else(|| self.cluster.check(test, &image, Patience::Short));
         let took = phase.lab.elapsed() - began;

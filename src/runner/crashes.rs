@@ -10,7 +10,7 @@
 use super::{
     clock::Clock,
     excuses::{Excuses, Leeway, hit},
-    explanations::Evidence,
+    explanations::{Evidence, HarmlessLines},
 };
 use crate::{scenario::logs, time};
 use hosts::{Ending, Exit, TestedCluster};
@@ -113,6 +113,7 @@ pub(super) struct Context<'a> {
     pub(super) faults: &'a [Receipt<AnyKind>],
     /// The patterns of `logs.ignore`.
     pub(super) allowed: &'a [String],
+    pub(super) harmless: &'a HarmlessLines,
 }
 
 impl Context<'_> {
@@ -144,7 +145,7 @@ impl Context<'_> {
         let Symptoms { ending, was_interruptible, .. } = exit;
         let evidence =
             Evidence { ending: Some(ending), was_interruptible, was_starting: is_starting, log: &log };
-        if evidence.explanation().is_some() {
+        if evidence.explanation(self.harmless).is_some() {
             return Meaning::Unclear;
         }
         Meaning::Crash(Crash { node: exit.node.clone(), at_ns, signal, exit: exit.how.to_owned(), log })
@@ -171,7 +172,14 @@ mod tests {
     /// `fault` hits n1 and is healed three seconds before the exit.
     fn meaning(fault: &str, ending: Ending, log: &str) -> &'static str {
         let (_, excuses, faults) = run(&[(fault, "n1", true)]);
-        let context = Context { excuses: &excuses, faults: &faults, allowed: &["known".to_owned()] };
+        let mut harmless = HarmlessLines::default();
+        harmless.learn("warning: unable to bind IPv6");
+        let context = Context {
+            excuses: &excuses,
+            faults: &faults,
+            allowed: &["known".to_owned()],
+            harmless: &harmless,
+        };
         match context.meaning(
             5 * SECOND,
             Symptoms {
@@ -196,6 +204,8 @@ mod tests {
         for (fault, ending, log, expected) in [
             ("pause", Signal(6), "", "crash"),
             ("pause", Code(139), "took the lock", "crash"),
+            ("pause", Signal(11), "warning: unable to bind IPv6", "crash"),
+            ("pause", Signal(6), "error: unable to bind", "unclear"),
             ("pause", Code(101), RUST, "crash"),
             ("pause", Code(2), "panic: nil map", "crash"),
             ("pause", Code(2), "panic: a known bug", "unclear"),

@@ -5,7 +5,8 @@
 use super::doubt::Cause;
 use hosts::{Ending, Exit};
 use regex::bytes::{Regex, RegexBuilder};
-use std::sync::LazyLock;
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeSet, sync::LazyLock};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Explanation {
@@ -44,6 +45,47 @@ static IN_LOGS: LazyLock<[(Explanation, Regex); 4]> = LazyLock::new(|| {
     all.map(|(explanation, pattern)| (explanation, build(pattern).expect("the pattern is valid")))
 });
 
+/// The lines that would explain an exit, but that successful starts have printed too, such as "acquired the lock".
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct HarmlessLines(BTreeSet<String>);
+
+impl HarmlessLines {
+    /// Adds those in the output of a successful start.
+    pub(super) fn learn(&mut self, output: &str) {
+        let is_suspect = |line: &&str| IN_LOGS.iter().any(|(_, pattern)| pattern.is_match(line.as_bytes()));
+        self.0.extend(output.lines().filter(is_suspect).map(shape));
+    }
+
+    pub(crate) fn extend(&mut self, other: &HarmlessLines) {
+        self.0.extend(other.0.iter().cloned());
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+/// A line without what differs from one start to the next: times, process ids, ports and generated names. Only
+/// the last part of a path is kept, since the data directory may have moved.
+fn shape(line: &str) -> String {
+    static VARYING: LazyLock<[(regex::Regex, &str); 3]> = LazyLock::new(|| {
+        let all = [
+            (r"/[^ \t'\x22]*/", "/"),
+            (
+                r"[0-9A-Za-z_+-]*[0-9][0-9A-Za-z_+-]*|(?-u:\b)(Mon|Tue|Wed|Thu|Fri|Sat|Sun|Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|AM|PM)(?-u:\b)",
+                "#",
+            ),
+            (r"[ \t]*#([ \t.,:/]*#)*(µs)?[ \t]*", " # "),
+        ];
+        all.map(|(pattern, by)| (regex::Regex::new(pattern).expect("the pattern is valid"), by))
+    });
+    let shaped = VARYING
+        .iter()
+        .fold(line.to_owned(), |line, (pattern, by)| pattern.replace_all(&line, *by).into_owned());
+    shaped.trim().to_owned()
+}
+
 /// What is known about the end of a process.
 #[derive(Clone, Copy)]
 pub(super) struct Evidence<'a> {
@@ -69,7 +111,7 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    pub(super) fn explanation(self) -> Option<Explanation> {
+    pub(super) fn explanation(self, harmless: &HarmlessLines) -> Option<Explanation> {
         let of_machine = |words| Some(Explanation::new(Cause::Machine, words));
         match self.ending {
             Some(ending) if ending.is_from_outside() || ending == Ending::Other => {
@@ -79,7 +121,7 @@ impl<'a> Evidence<'a> {
             _ if self.was_interruptible => return Some(INTERRUPTED),
             _ => {}
         }
-        let lines = Vec::from_iter(self.log.lines());
+        let lines = Vec::from_iter(self.log.lines().filter(|line| !harmless.0.contains(&shape(line))));
         let applies = |(explanation, pattern): &&(Explanation, Regex)| {
             (self.was_starting || *explanation != STALE_LOCK)
                 && lines.iter().any(|line| pattern.is_match(line.as_bytes()))
@@ -112,8 +154,26 @@ mod tests {
             (Code(127), "", Some(Machine)),
             (Other, "", Some(Machine)),
         ] {
-            let explanation = Evidence::at_start(Some(ending), log).explanation();
+            let explanation = Evidence::at_start(Some(ending), log).explanation(&HarmlessLines::default());
             assert_eq!(explanation.map(|it| it.cause), expected, "{ending:?}: {log}");
         }
+    }
+
+    #[test]
+    fn a_line_of_a_successful_start_explains_nothing() {
+        let mut harmless = HarmlessLines::default();
+        harmless.learn(
+            "acquired the lock on the data directory\n\
+             812:M 31 Jan 2026 23:59:59.120 * wrote /store/a/data/n1/server.pid in 950µs\n\
+             {\"ts\":1.5,\"pid\":99,\"msg\":\"failed to bind [::1]:7001, using IPv4\"}",
+        );
+        let cause =
+            |log: &str| Evidence::at_start(Some(Code(1)), log).explanation(&harmless).map(|it| it.cause);
+        let banner = "acquired the lock on the data directory\n\
+            10433:M  1 Feb 2026 00:00:01.007 * wrote /moved/n1/server.pid in 1.2ms\n\
+            {\"ts\":17.25,\"pid\":1200,\"msg\":\"failed to bind [::1]:7002, using IPv4\"}\n";
+        assert_eq!(cause(&format!("{banner}fatal: state.json is corrupt")), None);
+        assert_eq!(cause(&format!("{banner}fatal: the lock on the data directory is held")), Some(System));
+        assert_eq!(cause(&format!("{banner}fatal: failed to bind 127.0.0.1:7002")), Some(Machine));
     }
 }

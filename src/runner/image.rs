@@ -3,6 +3,7 @@
 mod stored;
 pub(crate) mod tape;
 
+use super::explanations::HarmlessLines;
 use crate::scenario::Test;
 use checkers::Event;
 use hosts::images::{Image, Recorder, Site};
@@ -47,6 +48,9 @@ pub(crate) struct Manifest {
     pub(crate) site: Option<Location>,
     /// Whether secrets in its files have been overwritten.
     pub(crate) is_masked: bool,
+    /// From the successful starts of the recording, and from the images that recovered.
+    #[serde(default, skip_serializing_if = "HarmlessLines::is_empty")]
+    pub(crate) harmless_lines: HarmlessLines,
     /// For a workload that no longer follows `generator`.
     pub(crate) final_reads: Vec<serde_json::Map<String, serde_json::Value>>,
     pub(crate) generator: Vec<Step>,

@@ -211,7 +211,8 @@ impl Suspect<'_> {
             Ok(how) => {
                 let new = self.log_length(trial).await.saturating_sub(logged);
                 let log = trial.logs.get(self.at).map(|log| hosts::tail_within(log, new)).unwrap_or_default();
-                match obstacle.or(Evidence::at_start(Some(last_ending(trial, name)), &log).explanation()) {
+                let evidence = Evidence::at_start(Some(last_ending(trial, name)), &log);
+                match obstacle.or(evidence.explanation(&trial.notes.lock().harmless_lines)) {
                     Some(why) => Outcome::Excused { why, log },
                     None => Outcome::Exited { how, log },
                 }
@@ -250,6 +251,6 @@ impl Suspect<'_> {
 
     async fn log_length(&self, trial: &Trial) -> u64 {
         trial.defendant.fetch_log(self.node).await;
-        trial.logs.get(self.at).and_then(|log| log.metadata().ok()).map_or(0, |file| file.len())
+        trial.logs.get(self.at).map_or(0, |log| super::starts::length(log))
     }
 }

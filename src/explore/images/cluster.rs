@@ -5,6 +5,7 @@ use crate::{
     analysis::{guards::Guard, judge, verdict},
     campaign::{Runner, Symptom},
     runner::{
+        explanations::HarmlessLines,
         image::{CrashImage, ImageRun, Task},
         journal::Kept,
         notes::Notes,
@@ -18,6 +19,7 @@ use anyhow::Result;
 use checkers::{Anomaly, Checker, Header, History, Validity, Verdict};
 use hosts::{images::Site, store::Store};
 use nemesis::Span;
+use parking_lot::Mutex;
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 /// The least time that a system gets for each step of its recovery.
@@ -57,13 +59,24 @@ pub(super) struct Cluster<'a> {
     pub(super) usual: Option<Duration>,
     /// How many times that a short check may take.
     factor: u32,
+    /// From all runs without a failure or a doubt.
+    pub(super) harmless_lines: Mutex<HarmlessLines>,
 }
 
 impl<'a> Cluster<'a> {
     pub(super) fn new(runner: &'a Runner, ignore: &'a [String], job: usize) -> Result<Self> {
         let store = Store::create(&runner.options.store, &format!("images-{job}"), "logs")?;
         let site = Arc::new(Site::create(&store.folder().with_file_name("data"), &[])?);
-        Ok(Cluster { runner, ignore, site, store, first_start: Duration::ZERO, usual: None, factor: 4 })
+        Ok(Cluster {
+            runner,
+            ignore,
+            site,
+            store,
+            first_start: Duration::ZERO,
+            usual: None,
+            factor: 4,
+            harmless_lines: Mutex::default(),
+        })
     }
 
     /// Runs a load. It is usable if it was served, and has no anomaly of its own.
@@ -165,6 +178,9 @@ impl<'a> Cluster<'a> {
         let (plan, options) = (RunPlan::new(&test, run.image.manifest.seed)?, self.runner.options.clone());
         let execution = execute_in_memory(plan.clone(), run, history.clone(), self.store.clone(), options);
         let (record, notes) = self.runner.runtime.block_on(self.runner.runtime.spawn(execution))??;
+        if notes.doubts.is_empty() && record.failed_restarts.is_empty() && !record.interrupted {
+            self.harmless_lines.lock().extend(&notes.harmless_lines);
+        }
         let nodes = plan.nodes.iter().map(ToString::to_string).collect();
         let history = History::new(Header::new("", plan.seed, "", nodes), history.lock().clone());
         let check = |checker: &dyn Checker| judge::check_within(checker, &history, &test.bounds);

@@ -250,6 +250,7 @@ impl Recorded {
         }
         let trace = trace.map_err(|error| Unusable::Trouble(format!("{error:#}")))?;
         manifest.recorded_ms = now_ms();
+        manifest.harmless_lines.extend(&cluster.harmless_lines.lock());
         let sampler = &mut *sampler.lock();
         sampler.count();
         let rest = (sampler.stage, AT_REST.to_owned());

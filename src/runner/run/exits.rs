@@ -6,7 +6,8 @@ use crate::{
         crashes::{Context, ExitWatch, Meaning},
         doubt::{Cause, Doubt, Outage},
         excuses::Excuses,
-        explanations::Evidence,
+        explanations::{Evidence, HarmlessLines},
+        notes::Notes,
         record::Record,
     },
     scenario::recovery::NodeAnomaly,
@@ -28,7 +29,8 @@ pub(super) struct Classified {
 pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) -> Classified {
     let (test, faults) = (&trial.plan.scenario, record.all_faults());
     let excuses = Excuses::new(test, &trial.plan.schedule);
-    let context = Context { excuses: &excuses, faults: &faults, allowed: &test.logs.ignore };
+    let harmless = &trial.notes.lock().harmless_lines.clone();
+    let context = Context { excuses: &excuses, faults: &faults, allowed: &test.logs.ignore, harmless };
     let (exits, mut unclear, mut ignored) = (watch.all(), Vec::new(), Vec::new());
     for (at_ns, exit) in &exits {
         let Exit { node, is_excused, .. } = exit;
@@ -58,12 +60,16 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
 }
 
 /// The first unexpected exit of a node, if it has one.
-pub(super) fn doubt_about(cluster: &dyn TestedCluster, node: &NodeName) -> Option<Doubt> {
+pub(super) fn doubt_about(
+    cluster: &dyn TestedCluster,
+    node: &NodeName,
+    harmless: &HarmlessLines,
+) -> Option<Doubt> {
     let death = cluster.death_of(node)?;
     let exit = cluster.exits(0).into_iter().find(|exit| exit.node == *node && !exit.is_excused);
     // A node that is gone without an exit was replaced from outside, as a pod is that has been evicted.
     let cause = exit.map_or(Cause::Machine, |exit| {
-        Evidence::of(&exit).explanation().map_or(Cause::System, |it| it.cause)
+        Evidence::of(&exit).explanation(harmless).map_or(Cause::System, |it| it.cause)
     });
     Some(Doubt::of_outage(cause, Outage::Exit(node.clone()), death))
 }
@@ -71,17 +77,18 @@ pub(super) fn doubt_about(cluster: &dyn TestedCluster, node: &NodeName) -> Optio
 /// Makes one doubt of the unexpected exits of each node, unless they are accounted for.
 pub(super) async fn note_doubts(trial: &Trial, classified: &Classified, record: &mut Record) {
     let (cluster, mut others) = (&*trial.defendant, trial.defendant.deaths().await);
-    let doubts = &mut trial.notes.lock().doubts;
+    let Notes { doubts, harmless_lines, .. } = &mut *trial.notes.lock();
     for node in cluster.uncut().iter().map(|node| &node.name) {
-        let Some(death) = doubt_about(cluster, node) else { continue };
+        let Some(death) = doubt_about(cluster, node, harmless_lines) else { continue };
         others.retain(|other| *other != death.message);
         let is_same = |doubt: &Doubt| doubt.outage == death.outage;
         if classified.accounted.contains(node) || record.failed_restarts.iter().any(|it| it.node == *node) {
             doubts.retain(|doubt| !is_same(doubt));
             continue;
         }
-        if !doubts.iter().any(is_same) {
-            doubts.push(death.clone());
+        match doubts.iter_mut().find(|doubt| is_same(doubt)) {
+            Some(known) => known.cause = death.cause,
+            None => doubts.push(death.clone()),
         }
         if classified.ignored.contains(node) {
             doubts.iter_mut().filter(|doubt| is_same(doubt)).for_each(|doubt| doubt.outage = None);

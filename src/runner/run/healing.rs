@@ -26,6 +26,7 @@ use tokio::sync::watch;
 pub(super) async fn heal(run: &ActiveRun<'_>, load: &Load, record: &mut Record) {
     let ActiveRun { trial, progress, shared, .. } = run;
     progress.phase("healing");
+    run.restart_logs.learn(trial, shared, &run.exits, record);
     let (errors, faults) = (run.nemesis.heal_everything().await, record.all_faults());
     if errors.is_empty() && !faults.iter().any(|fault| fault.unhealed) {
         // A judge that has only the history needs this.

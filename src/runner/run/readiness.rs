@@ -51,7 +51,7 @@ pub(super) async fn failure(
     }
     let has_deaths = !cluster.deaths().await.is_empty();
     for other in cluster.uncut().iter().filter(|_| has_deaths) {
-        let Some(death) = exits::doubt_about(cluster, &other.name) else { continue };
+        let Some(death) = exits::doubt_about(cluster, &other.name, &Default::default()) else { continue };
         // This node may be waiting for the one that exited. One that was started again gets its time.
         if other.name == node.name && cluster.is_orchestrated()
             || matches!(cluster.state(&other.name).await, NodeState::Dead(_))

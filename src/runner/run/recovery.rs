@@ -7,6 +7,7 @@ use crate::{
         explanations::{Evidence, Explanation},
         image::CrashImage,
         restarts::{self, FailedRestart, Failure, STARTS},
+        starts,
     },
     time,
 };
@@ -76,7 +77,12 @@ impl<'a> Recovery<'a> {
                 serve().await
             };
             let setback = match self.until_exit(served).await {
-                Ok(Ok(())) => return Ok(()),
+                Ok(Ok(())) => {
+                    for (at, before) in self.logged.iter().enumerate().take(plan.nodes.len()) {
+                        starts::learn(self.trial, at, *before..self.log_length(at));
+                    }
+                    return Ok(());
+                }
                 Ok(Err(why)) => self.failed(0, Failure::DoesNotServe, why),
                 Err(_) if !is_conclusive => {
                     time::sleep(PAUSE).await;
@@ -125,7 +131,7 @@ impl<'a> Recovery<'a> {
     }
 
     fn log_length(&self, at: usize) -> u64 {
-        self.trial.logs[at].metadata().map_or(0, |file| file.len())
+        starts::length(&self.trial.logs[at])
     }
 
     /// A failure of a node. `how` is its exit, or the error of the clients.
@@ -141,7 +147,10 @@ impl<'a> Recovery<'a> {
         let doubt = |cause, what: String| {
             Setback::Doubt(Doubt::of_outage(cause, Outage::Down, what + &hosts::quote_log(&log)))
         };
-        match (manifest.crashes.last(), Evidence::at_start(ending, &log).explanation()) {
+        match (
+            manifest.crashes.last(),
+            Evidence::at_start(ending, &log).explanation(&manifest.harmless_lines),
+        ) {
             (None, _) => doubt(Cause::System, what),
             (_, Some(Explanation { cause, words })) => {
                 doubt(cause, format!("{what}, which is not counted as a violation: {words}"))

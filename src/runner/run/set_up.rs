@@ -1,7 +1,9 @@
 //! The first phase of a run: starts the nodes, opens the history, and warms the system up.
 
 use super::{
-    Tenancy, Trial, all_ready, interrupted, nemesis, replicas, shared, start, warm_up,
+    Tenancy, Trial, all_ready,
+    faults::observed_nemesis,
+    interrupted, replicas, shared, start, warm_up,
     watchers::{Watched, watched},
 };
 use crate::{
@@ -14,6 +16,7 @@ use crate::{
         log_times,
         progress::Progress,
         record::Record,
+        starts::{self, RestartLogs},
         worker::{self, Connection, Shared},
     },
     scenario::Environment,
@@ -39,6 +42,7 @@ pub(super) struct ActiveRun<'a> {
     pub(super) shared: Arc<Shared>,
     pub(super) nemesis: Nemesis,
     pub(super) exits: Arc<ExitWatch>,
+    pub(super) restart_logs: Arc<RestartLogs>,
     /// The delay that probes measured on the links, in nanoseconds.
     pub(super) probed_delay: Option<u64>,
     pub(super) online: Option<Watched>,
@@ -75,7 +79,8 @@ pub(super) async fn prepare<'a>(
         // An empty history is judged like any other.
         return writer.close().map(|()| None);
     }
-    let nemesis = nemesis(trial, &journal, clock, progress);
+    let restart_logs = Arc::new(RestartLogs::new(trial.logs.clone()));
+    let nemesis = observed_nemesis(trial, &journal, clock, progress, restart_logs.clone());
     let probed_delay = nemesis.prepare().await?;
     let shared = Arc::new(shared(trial, &journal, clock));
     progress.phase("warming up");
@@ -93,8 +98,19 @@ pub(super) async fn prepare<'a>(
         }
     };
     record.warnings.extend(warnings);
-    let run =
-        ActiveRun { trial, progress, shared, nemesis, exits, probed_delay, online, writer, _node_watchers };
+    starts::learn_from_first(trial).await;
+    let run = ActiveRun {
+        trial,
+        progress,
+        shared,
+        nemesis,
+        exits,
+        restart_logs,
+        probed_delay,
+        online,
+        writer,
+        _node_watchers,
+    };
     Ok(Some((run, connections)))
 }
 
