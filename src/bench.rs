@@ -71,9 +71,7 @@ pub(crate) fn measure(
 }
 
 fn run_step(subject: &Subject, load: search::Load, store: &Store, runner: &Runner) -> Result<Step> {
-    let mut test = subject.test_at(load);
-    test.context.hang_check = crate::scenario::recovery::HangCheck::Off;
-    let (run, results) = runner.run(&test);
+    let (run, results) = runner.run(&subject.test_at(load));
     let results = results?;
     if run.outcome != Outcome::Invalid {
         run.delete_data();

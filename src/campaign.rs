@@ -11,6 +11,7 @@ mod summary;
 
 use crate::{
     analysis::judge::Results,
+    runner::options::RunOptions,
     scenario::Test,
     trial::{self, Options, standby::Standby},
 };
@@ -65,19 +66,20 @@ pub(crate) struct Runner {
 impl Runner {
     /// Blocks until the run has ended. A panic ends only this run.
     pub(crate) fn run(&self, test: &Test) -> (RunSummary, Result<Results>) {
-        self.run_with(test, None)
+        self.run_with(test, &RunOptions::default(), None)
     }
 
-    /// The same, on a cluster from `standby` if the test allows that.
+    /// The same for a search, on a cluster from `standby` if `of_run` allows that.
     pub(crate) fn run_with(
         &self,
         test: &Test,
+        of_run: &RunOptions,
         standby: Option<Arc<Standby>>,
     ) -> (RunSummary, Result<Results>) {
-        let (owned, options) = (test.clone(), self.options.clone());
+        let (owned, options, of_run) = (test.clone(), self.options.clone(), of_run.clone());
         let run = self
             .runtime
-            .spawn(async move { trial::execute_with(&owned, &options, standby.as_deref()).await });
+            .spawn(async move { trial::execute_with(&owned, &options, &of_run, standby.as_deref()).await });
         let results = self.runtime.block_on(run).map_err(anyhow::Error::from).flatten();
         let failed = |error| RunSummary::failed(&test.name, test.seed.unwrap_or_default(), error);
         (results.as_ref().map_or_else(failed, RunSummary::of), results)

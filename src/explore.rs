@@ -200,15 +200,15 @@ impl Campaign<'_> {
     fn calibrate(&self, test: &mut Test, deferred: bool) -> Option<(RunSummary, Health)> {
         let (mut last, mut is_long) = (None, false);
         for attempt in 0..4 {
-            let mut short =
-                self.agenda.lock().seeded(test.clone(), &format!("{} {attempt}", test.workload.name));
-            short.load.time_limit = if is_long { LONG_BASELINE } else { BASELINE };
-            short.context.lists_messages = self.subject.explores_messages();
-            if self.is_over() || !self.lab.fits(&short, self.settings.budget) {
+            let name = format!("{} ({})", test.workload.name, test.operations().join(", "));
+            let role = format!("{} {attempt}", test.workload.name);
+            let mut experiment = self.agenda.lock().seeded(Experiment::new(&name, test.clone()), &role);
+            experiment.test.load.time_limit = if is_long { LONG_BASELINE } else { BASELINE };
+            experiment.options.trusts_mapping = false;
+            experiment.options.lists_messages = self.subject.explores_messages();
+            if self.is_over() || !self.lab.fits(experiment.load(), self.settings.budget) {
                 break;
             }
-            let name = format!("{} ({})", test.workload.name, test.operations().join(", "));
-            let experiment = Experiment { name, test: short };
             let run = self.run(Turn { phase: Phase::Baseline, experiment, origin: None }, deferred);
             let (rate, was_long) = (test.load.rate, is_long);
             match rate::calibrate(rate, &run, is_long) {
@@ -291,7 +291,7 @@ impl Campaign<'_> {
             if self.investigate(false) {
                 continue;
             }
-            let fits = |test: &Test| self.lab.fits(test, self.settings.budget);
+            let fits = |load| self.lab.fits(load, self.settings.budget);
             let Some(turn) = self.agenda.lock().sweep(true, self.left().as_millis() as u64, &fits) else {
                 return;
             };
@@ -305,7 +305,7 @@ impl Campaign<'_> {
             if self.investigate(deferred_too) {
                 continue;
             }
-            let fits = |test: &Test| self.lab.fits(test, self.settings.budget);
+            let fits = |load| self.lab.fits(load, self.settings.budget);
             let next = self.agenda.lock().next(self.left().as_millis() as u64, &fits);
             match next {
                 Some(turn) => drop(self.run(turn, false)),
@@ -316,8 +316,9 @@ impl Campaign<'_> {
     }
 
     /// Runs an experiment, and files its failure if no finding explains it.
-    fn run(&self, Turn { phase, experiment, origin }: Turn, deferred: bool) -> RunSummary {
-        let Experiment { name, test } = experiment;
+    fn run(&self, Turn { phase, mut experiment, origin }: Turn, deferred: bool) -> RunSummary {
+        experiment.options.fired_points.get_or_insert_with(|| self.agenda.lock().fired_points.clone());
+        let Experiment { name, test, options } = &experiment;
         let workload = &test.workload.name;
         let label = match phase {
             Phase::Baseline => format!("baseline: {name}"),
@@ -332,23 +333,21 @@ impl Campaign<'_> {
             .any(|(known, health)| known.workload.name == *workload && *health == Health::Fails);
         let is_ignored = self.settings.ignore.iter().any(|name| name.ends_with(claims::LINEARIZABLE));
         let fail_fast = phase != Phase::Baseline && !is_known && !is_ignored;
-        let run = self.lab.run(&Test { fail_fast, ..test.clone() }, &label);
-        let (heeded, exposure) = (self.heeded(&run), Exposure::of(&test, Some(&run)));
+        let run = self.lab.run(&Test { fail_fast, ..test.clone() }, options, &label);
+        let (heeded, exposure) = (self.heeded(&run), Exposure::of(test, Some(&run)));
         let mut agenda = self.agenda.lock();
         agenda.pace.learn(&run);
         if phase != Phase::Baseline {
-            agenda.ended(origin, &test, &run);
+            agenda.ended(origin, &experiment, &run);
         }
         agenda.note_messages(origin, &run);
-        agenda.log.note(phase, &name, workload, &run);
+        agenda.log.note(phase, name, workload, &run);
         for name in &self.settings.ignore {
             *agenda.log.ignored.entry(name.clone()).or_default() +=
                 u32::from(run.sightings.iter().any(|seen| seen.symptom.is_called(name)));
         }
         if let Some(sighting) = agenda.findings.attribute(&heeded, &exposure) {
-            let mut test = run.paced.as_ref().map_or(test.clone(), |paced| test.as_executed(paced));
-            (test.context.pacing, test.context.fired_points, test.context.shares_cluster) =
-                (None, None, false);
+            let test = run.paced.as_ref().map_or(test.clone(), |paced| test.as_executed(paced));
             let comment = format!("{} ({}). Seen once, with this seed.", sighting.title, sighting.symptom);
             agenda.findings.0.push(Finding {
                 id: self.found.fetch_add(1, Relaxed) + 1,

@@ -141,8 +141,6 @@ impl Conditions {
                 .edit(|system: &mut Declared| system.set("password", password.as_str().into()));
             set.transpose().map_err(anyhow::Error::msg)?;
         }
-        let mut test = file.finish()?;
-        test.context.explains_allowed = true;
-        Ok(test)
+        Ok(file.finish()?)
     }
 }

@@ -7,8 +7,10 @@ pub(crate) mod scripted;
 
 use crate::{
     campaign::{RunSummary, Runner},
+    runner::options::RunOptions,
     scenario::Test,
 };
+use nemesis::Span;
 pub(crate) use real::RealLab;
 use std::time::Duration;
 
@@ -16,7 +18,10 @@ use std::time::Duration;
 pub(crate) trait Lab: Sync {
     /// Runs a test. `label` says in the progress output what it is for. Only an invalid run keeps
     /// its nodes' data.
-    fn run(&self, test: &Test, label: &str) -> RunSummary;
+    fn run(&self, test: &Test, options: &RunOptions, label: &str) -> RunSummary;
+    /// Reads the text of a test file as `tribunal run` would. The file lacks the password, so that is taken from
+    /// the test that it was written for.
+    fn read(&self, file: &str, written_for: &Test) -> Result<Test, String>;
     /// The time since it was opened.
     fn elapsed(&self) -> Duration;
     /// What a run takes apart from its load: set-up, final reads and checking.
@@ -34,14 +39,14 @@ pub(crate) trait Lab: Sync {
         None
     }
 
-    /// How long a test is expected to take.
-    fn estimate(&self, test: &Test) -> Duration {
-        test.expected_load().0 + self.overhead()
+    /// How long a run with so much load is expected to take.
+    fn estimate(&self, load: Span) -> Duration {
+        load.0 + self.overhead()
     }
 
-    /// Whether a test that starts now is expected to end by `deadline`.
-    fn fits(&self, test: &Test, deadline: Duration) -> bool {
-        !self.is_interrupted() && self.elapsed() + self.estimate(test) <= deadline
+    /// Whether such a run that starts now is expected to end by `deadline`.
+    fn fits(&self, load: Span, deadline: Duration) -> bool {
+        !self.is_interrupted() && self.elapsed() + self.estimate(load) <= deadline
     }
 }
 

@@ -182,9 +182,15 @@ pub(crate) mod sample {
             ..Record::default()
         };
         let folder = Path::new("store/sample/20260101T000000Z");
-        let results =
-            judge::check_stored(&store.file("history.jsonl"), &plan, record, &Default::default(), folder)
-                .expect("a verdict");
+        let results = judge::check_stored(
+            &store.file("history.jsonl"),
+            &plan,
+            record,
+            &Default::default(),
+            &Default::default(),
+            folder,
+        )
+        .expect("a verdict");
         (results, plan, store)
     }
 
@@ -226,8 +232,15 @@ pub(crate) mod sample {
         };
         let record = Record { faults: vec![cut], load_end_ns: 4000 * MS, ..Record::default() };
         let folder = Path::new("store/sample/20260101T000000Z");
-        judge::check_stored(&store.file("history.jsonl"), &plan, record, &Default::default(), folder)
-            .expect("a verdict")
+        judge::check_stored(
+            &store.file("history.jsonl"),
+            &plan,
+            record,
+            &Default::default(),
+            &Default::default(),
+            folder,
+        )
+        .expect("a verdict")
     }
 
     const EVENTS: [(u64, u64, Kind, Option<i64>); 6] = [

@@ -14,6 +14,7 @@ pub(crate) mod log_times;
 pub mod logs;
 pub mod node_watch;
 pub(crate) mod notes;
+pub(crate) mod options;
 mod pacer;
 pub mod progress;
 pub(crate) mod record;

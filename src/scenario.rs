@@ -11,7 +11,7 @@
 //! Unknown fields are refused, with their place in the file; see `diagnostic`.
 
 pub(crate) mod aliases;
-mod bounds;
+pub(crate) mod bounds;
 mod brief;
 pub(crate) mod claims;
 mod cluster;

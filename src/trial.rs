@@ -25,6 +25,7 @@ use crate::{
         doubt::Doubt,
         journal::Book,
         notes::Notes,
+        options::RunOptions,
         progress::Progress,
         record::Record,
         responses,
@@ -210,13 +211,14 @@ pub fn fresh_seed() -> u64 {
 
 /// Runs a test against the system that it names.
 pub(crate) async fn execute(scenario: &Test, options: &Options) -> Result<Results> {
-    execute_with(scenario, options, None).await
+    execute_with(scenario, options, &RunOptions::default(), None).await
 }
 
-/// [`execute`], on a cluster from `standby` if the test allows that.
+/// [`execute`] for a search, on a cluster from `standby` if `of_run` allows that.
 pub(crate) async fn execute_with(
     scenario: &Test,
     options: &Options,
+    of_run: &RunOptions,
     standby: Option<&standby::Standby>,
 ) -> Result<Results> {
     let plan = RunPlan::new(scenario, scenario.seed.unwrap_or_else(fresh_seed))?;
@@ -231,7 +233,7 @@ pub(crate) async fn execute_with(
         _ => options.program.clone(),
     };
     let run = RunContext { name: plan.run_name(), seed: plan.seed, nodes: plan.nodes.clone(), program };
-    let image = images::load(&plan)?;
+    let image = images::load(&plan, of_run.site.clone())?;
     let run = image.iter().fold(run, |run, image| images::context(image, run));
     let system = plan.scenario.system.definition();
     let prepared = system.prepare(&plan.scenario, &run).map_err(|why| Refused(why.to_string()))?;
@@ -243,7 +245,7 @@ pub(crate) async fn execute_with(
     }
     let (store, started) = open_store(&plan, options)?;
     tracing::debug!(run = run.name, directory = %store.folder().display(), "starting");
-    let run = on_cluster::Run { plan, image, store, started, options };
+    let run = on_cluster::Run { plan, image, store, started, options, of_run };
     run.carry_out(prepared, standby).await.map_err(without_secrets)
 }
 
@@ -350,7 +352,10 @@ async fn simulate(plan: RunPlan, options: &Options) -> Result<Results> {
     match run.failed {
         // Nodes that break their invariants may well never serve.
         Some(error) if !broken => Err(error),
-        _ => conclude(plan, store, Record { program, ..run.record }, notes, &progress).await,
+        _ => {
+            conclude(plan, store, Record { program, ..run.record }, notes, RunOptions::default(), &progress)
+                .await
+        }
     }
 }
 
@@ -413,13 +418,14 @@ async fn conclude(
     store: Store,
     record: Record,
     notes: Notes,
+    of_run: RunOptions,
     progress: &Progress,
 ) -> Result<Results> {
     progress.phase("checking");
     // The checkers keep a core busy for as long as they like: not on a thread that serves tasks.
     let (results, plan, store) = tokio::task::spawn_blocking(move || {
         let results =
-            judge::check_stored(&store.file("history.jsonl"), &plan, record, &notes, store.folder());
+            judge::check_stored(&store.file("history.jsonl"), &plan, record, &notes, &of_run, store.folder());
         (results, plan, store)
     })
     .await?;

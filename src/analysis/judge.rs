@@ -24,6 +24,7 @@ use crate::{
         executed,
         journal::{self, Book},
         notes::Notes,
+        options::RunOptions,
         record::Record,
         run::InterimChecks,
     },
@@ -348,6 +349,7 @@ pub(crate) fn check_stored(
     plan: &RunPlan,
     mut record: Record,
     notes: &Notes,
+    options: &RunOptions,
     folder: &Path,
 ) -> Result<Results> {
     let (file, directory) = (history, history.parent());
@@ -421,7 +423,7 @@ pub(crate) fn check_stored(
     };
     for verdict in checkers.values_mut().filter(|verdict| !verdict::checks_objectives(verdict)) {
         finding::note(verdict, history.paired()?, Some(&run));
-        if plan.scenario.context.explains_allowed {
+        if options.explains_allowed {
             finding::note_allowed(verdict, history.paired()?, &run);
         }
     }

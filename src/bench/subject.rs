@@ -8,6 +8,7 @@ use crate::{
     diagnostic::notice,
     scenario::{
         Environment, MatrixSection, NemesisSection, ObjectivesSection, Test, TestFile, plan::RunPlan,
+        recovery::NodeAnomaly,
     },
     trial::refuse_anywhere,
 };
@@ -130,7 +131,7 @@ impl Subject {
             }
         });
         let goal = goal_of(&test, &conditions.goal, fault.is_some())?;
-        test.context.all_fail_over = fault.is_some();
+        test.load.all_fail_over |= fault.is_some();
         (test.objectives, test.matrix, test.seed) =
             (ObjectivesSection::default(), MatrixSection::default(), Some(conditions.seed));
         refuse_anywhere(&RunPlan::new(&test, 0)?)?;
@@ -158,6 +159,10 @@ impl Subject {
     pub(super) fn test_at(&self, Load { rate, clients }: Load) -> Test {
         let mut test = Test { name: format!("{}-{rate}", self.name), ..self.test.clone() };
         (test.load.rate, test.load.clients) = (rate, clients);
+        // The load is meant to be too much.
+        if test.reports(NodeAnomaly::DoesNotRecover) {
+            test.ignore.push(NodeAnomaly::DoesNotRecover);
+        }
         test
     }
 

@@ -6,7 +6,7 @@ use super::{
     dry_run,
     flags::{
         BudgetFlag, CampaignFlags, CommonFlags, OutputFlags, Purpose, RateFlag, SeedFlag, SystemFlags,
-        TestFlags,
+        TestFlags, read_as_run,
     },
     gain_privileges, heading,
     pods::{Pods, Request},
@@ -158,7 +158,8 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     let store = Store::create(root, &slug, &folder_name(&time_of_day()))?;
     fs::rename(store.file("nodes"), store.file(FINDINGS))?;
     settings.directory = store.folder().to_owned();
-    let lab = RealLab::open(runner(&runtime, Options::new(store.file("runs"))?), settings.budget);
+    let lab =
+        RealLab::open(runner(&runtime, Options::new(store.file("runs"))?), read_as_run, settings.budget);
     lab.say(&format!("exploring {} for {} with seed {}", subject.name, budget, settings.seed));
     lab.say(&format!("results so far: {}", store.file("report.html").display()));
     // The verdict stands, whatever becomes of the files.

@@ -9,6 +9,7 @@ mod test;
 
 use super::{heading, pods::PodFlags};
 use crate::scenario::limits;
+pub(super) use apply::read_as_run;
 pub(super) use matrix::Cell;
 use nemesis::Span;
 use std::{

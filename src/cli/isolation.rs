@@ -15,6 +15,7 @@ use crate::{
         url::{self, Tls},
     },
     report::{junit, text},
+    runner::options::RunOptions,
     systems::sql::{Form, Isolation},
     trial::{Options, folder_name, fresh_seed, time_of_day},
 };
@@ -125,7 +126,10 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             continue;
         }
         let test = conditions.test(*level, each(&levels), Some(&survey)).or_arguments()?;
-        let results = match runner.run(&test).1 {
+        let results = match runner
+            .run_with(&test, &RunOptions { explains_allowed: true, ..RunOptions::default() }, None)
+            .1
+        {
             // What keeps the first level from running would keep all.
             Err(error) if runs.is_empty() => return Err(error.into()),
             results => results.map_err(|error| format!("{error:#}")),

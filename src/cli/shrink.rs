@@ -3,7 +3,7 @@
 use super::{
     Failure, OrArguments,
     batch::run_command,
-    flags::{BudgetFlag, JobsFlag, JsonFlag, SeedFlag, StoreFlag},
+    flags::{BudgetFlag, JobsFlag, JsonFlag, SeedFlag, StoreFlag, read_as_run},
     gain_privileges, heading, runner, runtime,
 };
 use crate::{
@@ -11,6 +11,7 @@ use crate::{
     exit, installed,
     lab::{Lab, RealLab},
     report::columns::{WIDTH, fitted, paragraph},
+    runner::options::{RunOptions, Waits},
     scenario::Test,
     shrink::{Limits, Original, Shrunk, Unconfirmed, related_sighting, shrink},
     trial::{Options, fresh_seed},
@@ -67,12 +68,16 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let runtime = runtime()?;
     let store = args.store.store.clone().unwrap_or_else(|| folder.join("shrink"));
     let budget = args.budget.get().0;
-    let lab = RealLab::open(runner(&runtime, Options::new(store)?), budget);
+    let lab = RealLab::open(runner(&runtime, Options::new(store)?), read_as_run, budget);
     lab.say(&format!("shrinking {}: {}", sighting.symptom, sighting.headline));
     let mut repeats = 0;
-    while repeats < REPEATS && run.executed.is_none() && lab.fits(&test, budget) {
+    while repeats < REPEATS && run.executed.is_none() && lab.fits(test.load.time_limit, budget) {
         repeats += 1;
-        let again = lab.run(&test, "repeating the run, which was stored without its executed plan");
+        let again = lab.run(
+            &test,
+            &RunOptions::of_search(Waits::Full),
+            "repeating the run, which was stored without its executed plan",
+        );
         if let Some(seen) = related_sighting(&again, &sighting.symptom).cloned() {
             (run, sighting) = (again, seen);
         }

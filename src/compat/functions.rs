@@ -92,7 +92,14 @@ pub fn checker(name: &str, plan: &TestPlan) -> Result<Box<dyn Checker>> {
 
 /// Checks a run from what is in its directory.
 pub fn judge(history: &Path, plan: &TestPlan, record: Record, folder: &Path) -> Result<Results> {
-    analysis::judge::check_stored(history, &plan.into(), record, &Default::default(), folder)
+    analysis::judge::check_stored(
+        history,
+        &plan.into(),
+        record,
+        &Default::default(),
+        &Default::default(),
+        folder,
+    )
 }
 
 /// All objectives as one verdict; `None` if there are none, or other verdicts explain why they were missed.

@@ -18,6 +18,7 @@ use crate::{
     scenario::{Test, plan::stream},
     trial::swarm::one_of,
 };
+use nemesis::{FiredPoints, Span};
 use rand::{RngExt, seq::SliceRandom};
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ use std::time::Duration;
 const DRAWS: u32 = 8;
 /// The first so many workloads get most of the time.
 pub(super) const MAIN: usize = 2;
+const OWN_PLAN: &str = "the test's own plan";
 const OUT_OF_TIME: &str = "no time was left";
 
 /// About how long it takes to fire one more crash point.
@@ -67,6 +69,8 @@ pub(super) struct Agenda<'a> {
     as_written: Option<Test>,
     probes: Probes,
     points: Points,
+    /// Shared by all runs, so that each goes after the points that have fired least.
+    pub(super) fired_points: FiredPoints,
     messages: Messages,
     /// Whether a cluster may serve several probes.
     reuses_clusters: bool,
@@ -86,6 +90,7 @@ impl<'a> Agenda<'a> {
             as_written: subject.as_written.clone().filter(|_| settings.shard.0 == 0),
             probes: Probes::default(),
             points: Points::default(),
+            fired_points: FiredPoints::default(),
             messages: Messages::default(),
             reuses_clusters: true,
             swarm_turn: settings.shard.0 as u64,
@@ -101,10 +106,7 @@ impl<'a> Agenda<'a> {
     }
 
     fn terrain(&self, test: &Test) -> Terrain<'a> {
-        let mut test = test.clone();
-        // Its baseline has checked that.
-        test.context.trusts_mapping = true;
-        Terrain { subject: self.subject, test, pace: self.pace }
+        Terrain { subject: self.subject, test: test.clone(), pace: self.pace }
     }
 
     /// Lists the probes, now that the baseline has shown whether the system has a leader.
@@ -117,8 +119,7 @@ impl<'a> Agenda<'a> {
             .skip(skip)
             .step_by(step)
             .map(|(position, probe)| {
-                let load =
-                    self.test_of(&probe, u64::MAX).map(|test| test.expected_load()).unwrap_or_default();
+                let load = self.experiment_of(&probe, u64::MAX).map(|it| it.load()).unwrap_or_default();
                 Entry { position, probe, load, state: State::Pending, tries: 0 }
             })
             .collect();
@@ -128,8 +129,8 @@ impl<'a> Agenda<'a> {
         self.probes.next().is_some()
     }
 
-    /// The test of a probe, with the workload that suits it best.
-    fn test_of(&self, probe: &Probe, most: u64) -> Option<Test> {
+    /// The experiment of a probe, with the workload that suits it best.
+    fn experiment_of(&self, probe: &Probe, most: u64) -> Option<Experiment> {
         let preferred = match probe.load {
             Load::Durable => "set",
             Load::Flood => "watch",
@@ -137,24 +138,21 @@ impl<'a> Agenda<'a> {
         };
         let usable = self.usable();
         let workload = usable.iter().find(|test| test.workload.name == preferred).or(usable.first());
-        probe.test(self.terrain(workload.unwrap_or(&self.subject.test())), most)
+        probe.experiment(self.terrain(workload.unwrap_or(&self.subject.test())), most)
     }
 
-    fn probe(&mut self, left: u64, fits: &dyn Fn(&Test) -> bool) -> Option<Turn> {
+    fn probe(&mut self, left: u64, fits: &dyn Fn(Span) -> bool) -> Option<Turn> {
         while let Some(at) = self.probes.next() {
             let Entry { position, probe, tries, .. } = &self.probes.0[at];
             let (name, role) =
                 (probe.name.clone(), format!("probe {position}{}", " again".repeat(*tries as usize)));
             let shares_cluster = self.reuses_clusters && *tries == 0;
-            match self.test_of(probe, left / 3) {
-                Some(test) if fits(&test) => {
-                    let mut test = self.seeded(test, &role);
-                    (test.context.shares_cluster, self.probes.0[at].state) = (shares_cluster, State::Running);
-                    return Some(Turn {
-                        phase: Phase::Probe,
-                        experiment: Experiment { name, test },
-                        origin: Some(Origin::Probe(at)),
-                    });
+            match self.experiment_of(probe, left / 3) {
+                Some(mut experiment) if fits(experiment.load()) => {
+                    experiment.options.shares_cluster = shares_cluster;
+                    self.probes.0[at].state = State::Running;
+                    let experiment = self.seeded(experiment, &role);
+                    return Some(Turn { phase: Phase::Probe, experiment, origin: Some(Origin::Probe(at)) });
                 }
                 Some(_) => self.probes.0[at].state = State::OutOfTime,
                 None => {
@@ -168,15 +166,14 @@ impl<'a> Agenda<'a> {
     }
 
     /// A run that is after the crash points which were seen and have not fired.
-    fn unfired_points(&mut self, left: u64, fits: &dyn Fn(&Test) -> bool) -> Option<Experiment> {
+    fn unfired_points(&mut self, left: u64, fits: &dyn Fn(Span) -> bool) -> Option<Experiment> {
         let probe = probes::crash_points(&self.terrain(self.subject.test()), "unfired crash points")?;
-        let test =
-            self.test_of(&probe, left / 2).filter(|test| self.subject.runs(Phase::Probe) && fits(test))?;
+        let mut experiment = self
+            .experiment_of(&probe, left / 2)
+            .filter(|it| self.subject.runs(Phase::Probe) && fits(it.load()))?;
         let patience = self.points.next(&self.log.crash_points)?;
-        let mut test =
-            self.seeded(test, &format!("points {} {}", self.settings.shard.0, self.log.runs.len()));
-        test.context.fired_points = test.context.fired_points.map(|points| points.awaiting_unfired(patience));
-        Some(Experiment { name: probe.name, test })
+        experiment.options.fired_points = Some(self.fired_points.awaiting_unfired(patience));
+        Some(self.seeded(experiment, &format!("points {} {}", self.settings.shard.0, self.log.runs.len())))
     }
 
     /// The main workload as it passes without faults.
@@ -185,21 +182,12 @@ impl<'a> Agenda<'a> {
     }
 
     /// A run that is after message points, perhaps only among those that come before all other phases.
-    pub(super) fn sweep(
-        &mut self,
-        only_early: bool,
-        left: u64,
-        fits: &dyn Fn(&Test) -> bool,
-    ) -> Option<Turn> {
+    pub(super) fn sweep(&mut self, only_early: bool, left: u64, fits: &dyn Fn(Span) -> bool) -> Option<Turn> {
         self.usable().first().filter(|_| self.subject.explores_messages())?;
         let (terrain, shard) = (self.main_terrain(), self.settings.shard);
-        let (at, name, test) = self.messages.next(&terrain, shard, (only_early, left / 2), fits)?;
-        let test = self.seeded(test, &format!("messages {at} {}", self.log.runs.len()));
-        Some(Turn {
-            phase: Phase::Probe,
-            experiment: Experiment { name, test },
-            origin: Some(Origin::Sweep(at)),
-        })
+        let (at, experiment) = self.messages.next(&terrain, shard, (only_early, left / 2), fits)?;
+        let experiment = self.seeded(experiment, &format!("messages {at} {}", self.log.runs.len()));
+        Some(Turn { phase: Phase::Probe, experiment, origin: Some(Origin::Sweep(at)) })
     }
 
     /// Learns the message points of any run.
@@ -208,13 +196,14 @@ impl<'a> Agenda<'a> {
         self.log.message_points = self.messages.fired();
     }
 
-    /// Learns from a run of this test under faults.
-    pub(super) fn ended(&mut self, origin: Option<Origin>, test: &Test, run: &RunSummary) {
+    /// Learns from a run of this experiment under faults.
+    pub(super) fn ended(&mut self, origin: Option<Origin>, experiment: &Experiment, run: &RunSummary) {
+        let test = &experiment.test;
         if let Some(Origin::Probe(at)) = origin {
             self.probes.ended(at, run.outcome);
         }
         // The workload may have no fresh keys, or the system may not work with them.
-        let is_refused = test.context.shares_cluster && run.outcome == Outcome::Refused;
+        let is_refused = experiment.options.shares_cluster && run.outcome == Outcome::Refused;
         self.reuses_clusters &= !(is_refused || run.reused_cluster && run.outcome == Outcome::Invalid);
         let is_its = |(known, _): &(Test, Health)| known.workload.name == test.workload.name;
         if let Some(at) = self.workloads.iter().position(is_its) {
@@ -234,12 +223,11 @@ impl<'a> Agenda<'a> {
     }
 
     /// The next experiment that `fits` into the `left` milliseconds.
-    pub(super) fn next(&mut self, left: u64, fits: &dyn Fn(&Test) -> bool) -> Option<Turn> {
+    pub(super) fn next(&mut self, left: u64, fits: &dyn Fn(Span) -> bool) -> Option<Turn> {
         self.usable().first()?;
         let turn = |phase, experiment| Turn { phase, experiment, origin: None };
-        if let Some(test) = self.as_written.take_if(|test| fits(test)) {
-            let test = self.seeded(test, "as written");
-            return Some(turn(Phase::Probe, Experiment { name: "the test's own plan".to_owned(), test }));
+        if let Some(test) = self.as_written.take_if(|test| fits(test.load.time_limit)) {
+            return Some(turn(Phase::Probe, self.seeded(Experiment::new(OWN_PLAN, test), "as written")));
         }
         if let Some(probe) = self.probe(left, fits).or_else(|| self.sweep(false, left, fits)) {
             return Some(probe);
@@ -254,7 +242,7 @@ impl<'a> Agenda<'a> {
         found.map(|experiment| turn(Phase::Swarm, experiment))
     }
 
-    fn swarm(&mut self, novel: bool, fits: &dyn Fn(&Test) -> bool) -> Option<Experiment> {
+    fn swarm(&mut self, novel: bool, fits: &dyn Fn(Span) -> bool) -> Option<Experiment> {
         let (seed, number) = (self.settings.seed, self.swarm_turn);
         self.swarm_turn += self.settings.shard.1 as u64;
         // Each round has every turn once, so that a short campaign misses no pattern by chance.
@@ -267,15 +255,15 @@ impl<'a> Agenda<'a> {
             swarm::draw(self.terrain(one_of(rng, &usable[..among])), turn, rng)
         };
         let is_wanted =
-            |drawn: &Experiment| fits(&drawn.test) && !(novel && self.findings.would_mask(&drawn.test));
-        let Experiment { name, test } = (0..DRAWS).filter_map(draw).find(is_wanted)?;
-        Some(Experiment { name, test: self.seeded(test, &role) })
+            |drawn: &Experiment| fits(drawn.load()) && !(novel && self.findings.would_mask(&drawn.test));
+        Some(self.seeded((0..DRAWS).filter_map(draw).find(is_wanted)?, &role))
     }
 
-    /// A test with the seed that its role has in this campaign.
-    pub(super) fn seeded(&self, test: Test, role: &str) -> Test {
+    /// An experiment with the seed that its role has in this campaign.
+    pub(super) fn seeded(&self, mut experiment: Experiment, role: &str) -> Experiment {
         let seed: u32 = stream(self.settings.seed, &format!("seed of {role}")).random();
-        Test { seed: Some(seed.into()), ..test }
+        experiment.test.seed = Some(seed.into());
+        experiment
     }
 
     /// What was left out, and what has not had its turn.
@@ -314,7 +302,7 @@ impl<'a> Agenda<'a> {
                 pending,
             )
         });
-        let own = self.as_written.iter().map(|_| Skipped::new("the test's own plan", pending));
+        let own = self.as_written.iter().map(|_| Skipped::new(OWN_PLAN, pending));
         let patterns = PATTERNS
             .iter()
             .enumerate()

@@ -306,7 +306,7 @@ mod tests {
             let steps = faults.iter().enumerate().map(step).collect::<Vec<_>>().join(", ");
             let text = format!("{{name: t, seed: 1, cluster: {{nodes: 1}}, nemesis: {{steps: [{steps}]}}}}");
             let test = installed::parse("test", &text).unwrap();
-            let run = lab.run(&test, "");
+            let run = lab.run(&test, &Default::default(), "");
             let exposure = Exposure::of(&test, Some(&run));
             let Some(sighting) = findings.attribute(&[&run.sightings[0]], &exposure).cloned() else {
                 continue;

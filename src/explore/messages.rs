@@ -3,11 +3,8 @@
 //! The run's own trigger `message-point` chooses among the points, by counts that all runs share. This
 //! decides which kind runs next, and for how long.
 
-use super::terrain::{LEAD, Terrain};
-use crate::{
-    campaign::{Outcome, RunSummary},
-    scenario::Test,
-};
+use super::terrain::{Experiment, LEAD, Terrain};
+use crate::campaign::{Outcome, RunSummary};
 use nemesis::{AnyKind, FaultKind, MessageKind, MessagePoint, Side, Span};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,14 +85,23 @@ impl Sweep {
         }
     }
 
-    /// The test for so many points, cut to `most` milliseconds if one fault fits.
-    fn test(self, terrain: &Terrain<'_>, points: usize, most: u64) -> Option<Test> {
+    /// The experiment for so many points, cut to `most` milliseconds if one fault fits.
+    fn experiment(self, terrain: &Terrain<'_>, points: usize, most: u64) -> Option<Experiment> {
         let (lasts, each) = self.times(terrain);
         let fault = json!({"fault": self.kind(), "when": "message-point"});
         let lane = json!({"every": "0s", "for": Span::ms(lasts), "faults": [fault]});
         let faults = (each * (points as u64 + 1)).min(LONGEST).min(most).max(each);
-        terrain.with_plan(&json!({"start-after": Span::ms(LEAD), "lanes": [lane]}), LEAD + faults + TAIL)
+        terrain.with_plan(
+            &name_of(&self.kind()),
+            &json!({"start-after": Span::ms(LEAD), "lanes": [lane]}),
+            LEAD + faults + TAIL,
+        )
     }
+}
+
+/// What the runs of a kind of fault are called.
+pub(super) fn name_of(kind: &AnyKind) -> String {
+    format!("{kind} at message points")
 }
 
 /// What the runs with a verdict did at one point.
@@ -153,14 +159,14 @@ impl Messages {
         sweeps.map(|at| (at, self.wanted(at))).filter(|(_, wanted)| !wanted.is_empty()).collect()
     }
 
-    /// The next sweep, with the name and the test of its run. `fits` says whether there is time for a test.
+    /// The next sweep, with its run. `fits` says whether there is time for so much load.
     pub(super) fn next(
         &mut self,
         terrain: &Terrain<'_>,
         shard: (usize, usize),
         (only_early, most): (bool, u64),
-        fits: &dyn Fn(&Test) -> bool,
-    ) -> Option<(usize, String, Test)> {
+        fits: &dyn Fn(Span) -> bool,
+    ) -> Option<(usize, Experiment)> {
         let mut open = self.open(terrain, shard);
         open.retain(|(at, _)| (SWEEPS[*at].is_early || !only_early) && !self.running.contains_key(at));
         // Each kind gets a run before any goes after the rare points that its first has missed.
@@ -170,12 +176,12 @@ impl Messages {
             !only_early || wanted.iter().any(|point| self.points[point].is_regular) || !has_begun(*at)
         });
         open.sort_by_key(|(at, _)| has_begun(*at));
-        let (at, wanted, test) = open.into_iter().find_map(|(at, wanted)| {
-            let test = SWEEPS[at].test(terrain, wanted.len(), most).filter(fits)?;
-            Some((at, wanted, test))
+        let (at, wanted, experiment) = open.into_iter().find_map(|(at, wanted)| {
+            let experiment = SWEEPS[at].experiment(terrain, wanted.len(), most)?;
+            fits(experiment.load()).then_some((at, wanted, experiment))
         })?;
         self.running.insert(at, wanted);
-        Some((at, format!("{} at message points", SWEEPS[at].kind()), test))
+        Some((at, experiment))
     }
 
     /// Each kind of fault that has not been through its points: how many are left, and the load that they need.

@@ -1,10 +1,7 @@
 //! The fixed list of runs with one kind of fault each, the most revealing first. Pure.
 
-use super::terrain::{LEAD, Rounds, Terrain, Victim, fault, step};
-use crate::{
-    scenario::Test,
-    trial::swarm::{MIXES, retry},
-};
+use super::terrain::{Experiment, LEAD, Rounds, Terrain, Victim, fault, step};
+use crate::trial::swarm::{MIXES, retry};
 use nemesis::{AnyKind, FaultKind};
 use serde_json::{Value as Json, json};
 
@@ -126,8 +123,8 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
 }
 
 impl Probe {
-    /// Its test, which is cut to `most` milliseconds of load if that keeps its meaning.
-    pub(super) fn test(&self, mut terrain: Terrain<'_>, most: u64) -> Option<Test> {
+    /// Its experiment, which is cut to `most` milliseconds of load if that keeps its meaning.
+    pub(super) fn experiment(&self, mut terrain: Terrain<'_>, most: u64) -> Option<Experiment> {
         self.shape_load(&mut terrain);
         let pace = terrain.pace;
         let repeats = matches!(self.times, Times::Short | Times::Brief);
@@ -143,15 +140,20 @@ impl Probe {
             // The nodes' roles may change for good, so there is no recovery to wait for.
             Times::Once => {
                 let step = step(LEAD, 3_000, &self.faults[0]);
-                return terrain
-                    .with_plan(&json!({"steps": [step]}), LEAD + 4_000 + (pace.quiet + 500).max(2_250));
+                return terrain.with_plan(
+                    &self.name,
+                    &json!({"steps": [step]}),
+                    LEAD + 4_000 + (pace.quiet + 500).max(2_250),
+                );
             }
-            Times::Throughout => return terrain.with_plan(&json!({"links": self.faults[0]["link"]}), 8_000),
+            Times::Throughout => {
+                return terrain.with_plan(&self.name, &json!({"links": self.faults[0]["link"]}), 8_000);
+            }
             Times::CrashPoints => {
                 let (_, shipped) = nemesis::all_plans().find(|(name, _)| *name == "crash-points")?;
                 let mut plan: Json = serde_yaml::from_str(shipped).ok()?;
                 plan["lanes"][0]["faults"] = json!(self.faults);
-                return terrain.with_plan(&plan, most.clamp(10_000, CRASH_POINTS));
+                return terrain.with_plan(&self.name, &plan, most.clamp(10_000, CRASH_POINTS));
             }
         };
         let count = if repeats && terrain.is_paced() { MOST_FAULTS } else { lengths.len() };
@@ -165,7 +167,7 @@ impl Probe {
         let length =
             if repeats { LENGTH.max(1_500 * self.faults.len() as u64) } else { LEAD + lengths[0] * 5 / 4 };
         let rounds = Rounds { scripts: (0..count).map(script).collect(), length, heals_early: repeats };
-        terrain.with_rounds(&rounds, json!({"one-at-a-time": true}))
+        terrain.with_rounds(&self.name, &rounds, json!({"one-at-a-time": true}))
     }
 
     fn shape_load(&self, Terrain { subject, test, .. }: &mut Terrain<'_>) {

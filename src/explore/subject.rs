@@ -11,7 +11,7 @@ use crate::{
     trial::refuse_anywhere,
 };
 use anyhow::{Result, bail};
-use nemesis::{FiredPoints, LinkShape, Plan};
+use nemesis::{LinkShape, Plan};
 
 /// The workloads of a system whose clients support them all, the most revealing first.
 const WORKLOADS: [&str; 10] =
@@ -144,16 +144,12 @@ impl Subject {
         if as_written.take_if(|_| is_unwanted).is_some() {
             skipped.push(Skipped::new("the test's own plan", "it has faults that are not among --faults"));
         }
-        let points = FiredPoints::default();
-        let explored = |mut test: Test| {
-            (test.context.fired_points, test.context.is_explored) = (Some(points.clone()), true);
-            Test {
-                name: format!("{name}-explored"),
-                doc: String::new(),
-                objectives: ObjectivesSection::default(),
-                fail_fast: false,
-                ..test
-            }
+        let explored = |test: Test| Test {
+            name: format!("{name}-explored"),
+            doc: String::new(),
+            objectives: ObjectivesSection::default(),
+            fail_fast: false,
+            ..test
         };
         let tested = tests.iter().take(workloads.len()).map(|test| test.workload.name.clone()).collect();
         Ok(Subject {

@@ -34,11 +34,10 @@ pub(super) fn draw(mut terrain: Terrain<'_>, turn: usize, rng: &mut ChaCha8Rng) 
         }
     };
     let plan = json!({"links": {"delay": delay, "jitter": jitter}});
-    let test = match rounds.scripts[0].is_empty() {
-        true => terrain.with_plan(&plan, LENGTH),
-        false => terrain.with_rounds(&rounds, plan),
-    };
-    Some(Experiment { name: name.to_owned(), test: test? })
+    match rounds.scripts[0].is_empty() {
+        true => terrain.with_plan(name, &plan, LENGTH),
+        false => terrain.with_rounds(name, &rounds, plan),
+    }
 }
 
 fn draw_load(Terrain { subject, test, .. }: &mut Terrain<'_>, rng: &mut ChaCha8Rng) {

@@ -3,6 +3,7 @@
 use super::subject::Subject;
 use crate::{
     campaign::RunSummary,
+    runner::options::{RunOptions, Waits},
     scenario::{NemesisSection, Test, pacing::Pacing, plan::RunPlan},
     trial::swarm::shipped_faults,
 };
@@ -74,9 +75,24 @@ impl Pace {
 }
 
 /// A test to run, and what it is for.
+#[derive(Clone)]
 pub(super) struct Experiment {
     pub(super) name: String,
     pub(super) test: Test,
+    pub(super) options: RunOptions,
+}
+
+impl Experiment {
+    /// One with fixed times, for a workload whose baseline has checked its mapping.
+    pub(super) fn new(name: &str, test: Test) -> Experiment {
+        let options = RunOptions { trusts_mapping: true, ..RunOptions::of_search(Waits::ForLosses) };
+        Experiment { name: name.to_owned(), test, options }
+    }
+
+    /// About how long its load takes.
+    pub(super) fn load(&self) -> Span {
+        self.options.expected_load(&self.test)
+    }
 }
 
 /// Nodes that a fault can single out. Successive faults take the targets in turn.
@@ -164,8 +180,8 @@ impl Terrain<'_> {
         (self.pace.quiet + 500).max(length_of(script) * 3 / 4)
     }
 
-    /// The test under these rounds. `plan` has the other keys of the plan.
-    pub(super) fn with_rounds(&self, rounds: &Rounds, mut plan: Json) -> Option<Test> {
+    /// The experiment with these rounds. `plan` has the other keys of the plan.
+    pub(super) fn with_rounds(&self, name: &str, rounds: &Rounds, mut plan: Json) -> Option<Experiment> {
         let (mut start, mut starts, mut steps) = (LEAD, Vec::new(), Vec::new());
         for script in &rounds.scripts {
             starts.push(Span::ms(start));
@@ -174,21 +190,21 @@ impl Terrain<'_> {
         }
         plan["steps"] = steps.into();
         if !self.is_paced() {
-            return self.with_plan(&plan, start + 1_000);
+            return self.with_plan(name, &plan, start + 1_000);
         }
         // Room for a slow start, and for a slow recovery with its rest.
-        let mut test = self.with_plan(&plan, start + 30_000 + 5 * self.pace.failover)?;
-        test.context.pacing = Some(Pacing {
+        let mut experiment = self.with_plan(name, &plan, start + 30_000 + 5 * self.pace.failover)?;
+        experiment.options.pacing = Some(Pacing {
             rounds: starts,
             length: Span::ms(rounds.length),
             heals_early: rounds.heals_early,
             awaits_start: self.pace.has_slow_start,
         });
-        Some(test)
+        Some(experiment)
     }
 
-    /// The test under a plan, if the system and this machine allow it.
-    pub(super) fn with_plan(&self, plan: &Json, limit: u64) -> Option<Test> {
+    /// The experiment with a plan, if the system and this machine allow it.
+    pub(super) fn with_plan(&self, name: &str, plan: &Json, limit: u64) -> Option<Experiment> {
         let plan: Plan<AnyFault> = serde_json::from_value(plan.clone()).ok()?;
         let mut test = Test { nemesis: NemesisSection::of(&plan), ..self.test.clone() };
         // A system that writes many files at its first start is much slower on a trapped or simulated disk.
@@ -199,7 +215,8 @@ impl Terrain<'_> {
         let planned = RunPlan::new(&test, 0)
             .ok()
             .filter(|_| self.subject.repertoire.permits(&plan) && test.is_runnable())?;
-        (planned.faults.kinds() == plan.kinds() && planned.left_out().is_empty()).then_some(test)
+        (planned.faults.kinds() == plan.kinds() && planned.left_out().is_empty())
+            .then(|| Experiment::new(name, test))
     }
 }
 

@@ -4,6 +4,7 @@ use super::*;
 use crate::{
     installed,
     lab::scripted::{Attempt, Scripted},
+    runner::options::RunOptions,
     scenario::TestFile,
 };
 use nemesis::{FaultKind, Planned, Target};
@@ -213,12 +214,15 @@ fn fewer_than_half_of_the_probes_are_no_pass_and_the_headline_says_what_is_left(
 /// Changes the runs of a scripted system. The function gets the number of earlier runs.
 struct Altered<F>(Scripted, F);
 
-impl<F: Fn(usize, &Test, &mut RunSummary) + Sync> Lab for Altered<F> {
-    fn run(&self, test: &Test, label: &str) -> RunSummary {
+impl<F: Fn(usize, (&Test, &RunOptions), &mut RunSummary) + Sync> Lab for Altered<F> {
+    fn run(&self, test: &Test, options: &RunOptions, label: &str) -> RunSummary {
         let earlier = self.0.tests.lock().len();
-        let mut run = self.0.run(test, label);
-        self.1(earlier, test, &mut run);
+        let mut run = self.0.run(test, options, label);
+        self.1(earlier, (test, options), &mut run);
         run
+    }
+    fn read(&self, file: &str, written_for: &Test) -> Result<Test, String> {
+        self.0.read(file, written_for)
     }
     fn elapsed(&self) -> Duration {
         self.0.elapsed()
@@ -232,7 +236,10 @@ impl<F: Fn(usize, &Test, &mut RunSummary) + Sync> Lab for Altered<F> {
     fn say(&self, _: &str) {}
 }
 
-fn probes_only(alter: impl Fn(usize, &Test, &mut RunSummary) + Sync, crash_points: bool) -> Summary {
+fn probes_only(
+    alter: impl Fn(usize, (&Test, &RunOptions), &mut RunSummary) + Sync,
+    crash_points: bool,
+) -> Summary {
     let mut subject = subject(REGISTER, &["kill"]).unwrap();
     (subject.repertoire.crash_points, subject.phases) = (crash_points, vec![Phase::Probe]);
     explore(&Altered(Scripted::new(|_| None), alter), &subject, &settings(10), &|_| {}).unwrap()
@@ -241,8 +248,8 @@ fn probes_only(alter: impl Fn(usize, &Test, &mut RunSummary) + Sync, crash_point
 #[test]
 fn a_probe_without_a_verdict_is_repeated_on_a_new_cluster() {
     let summary = probes_only(
-        |_, test, run| {
-            if test.context.shares_cluster {
+        |_, (_, options), run| {
+            if options.shares_cluster {
                 run.outcome = Outcome::Unknown
             }
         },
@@ -258,7 +265,7 @@ fn a_probe_without_a_verdict_is_repeated_on_a_new_cluster() {
 
 #[test]
 fn points_that_have_not_fired_get_runs_of_their_own_and_are_listed() {
-    let alter = |earlier: usize, test: &Test, run: &mut RunSummary| {
+    let alter = |earlier: usize, (test, _): (&Test, &RunOptions), run: &mut RunSummary| {
         if test.plan().unwrap().traps_files() {
             run.points = [("late".to_owned(), u64::from(earlier > 1)), ("never".to_owned(), 0)].into();
         }
@@ -279,7 +286,7 @@ fn a_hang_or_a_failure_on_a_used_cluster_must_recur() {
         let symptom = crate::campaign::Symptom { checker: checker.to_owned(), anomaly: anomaly.to_owned() };
         let (title, headline) = Default::default();
         let seen = Sighting { symptom, title, headline, moments: vec![], example: None };
-        let once = |earlier: usize, _: &Test, run: &mut RunSummary| {
+        let once = |earlier: usize, _: (&Test, &RunOptions), run: &mut RunSummary| {
             if earlier == 1 {
                 (run.outcome, run.sightings, run.reused_cluster) =
                     (Outcome::Invalid, vec![seen.clone()], reused);
@@ -298,12 +305,16 @@ const SHOP: &str = "{workload: register, system: {name: shop, client: [cat], \
     roles: {api: {clients: true, start: [cat]}, db: {start: [cat]}}}}";
 
 /// Every run sees two requests and their replies. A run under faults fires at one point that its kind has not had.
-fn with_messages(fired: &Mutex<BTreeSet<(String, usize)>>, test: &Test, run: &mut RunSummary) {
+fn with_messages(
+    fired: &Mutex<BTreeSet<(String, usize)>>,
+    (test, options): (&Test, &RunOptions),
+    run: &mut RunSummary,
+) {
     let plan = test.plan().unwrap();
     let mut kind = plan.faults().find(|fault| fault.reads_messages()).map(|fault| fault.kind().to_string());
     let points = [("COMMIT", "reply"), ("COMMIT", "request"), ("BEGIN", "reply"), ("BEGIN", "request")];
     for (at, (request, side)) in
-        points.into_iter().enumerate().filter(|_| plan.reads_messages() || test.context.lists_messages)
+        points.into_iter().enumerate().filter(|_| plan.reads_messages() || options.lists_messages)
     {
         let applies = |kind: &mut String| !kind.contains('-') || kind.ends_with(side);
         let here = kind.take_if(|kind| applies(kind) && fired.lock().insert((kind.clone(), at)));
@@ -320,8 +331,8 @@ fn every_message_point_gets_each_fault_and_the_quick_ones_come_first() {
     let mut subject = subject(SHOP, &["kill", "drop-reply", "drop-request", "delay-reply"]).unwrap();
     (subject.repertoire.crash_points, subject.phases) = (false, vec![Phase::Probe]);
     let fired = Mutex::default();
-    let lab = Altered(Scripted::new(|_| None), |_, test: &Test, run: &mut RunSummary| {
-        with_messages(&fired, test, run)
+    let lab = Altered(Scripted::new(|_| None), |_, made: (&Test, &RunOptions), run: &mut RunSummary| {
+        with_messages(&fired, made, run)
     });
     let summary = explore(&lab, &subject, &settings(15), &|_| {}).unwrap();
     let first: Vec<&str> =

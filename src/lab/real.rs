@@ -3,21 +3,27 @@
 use super::{Lab, minutes};
 use crate::{
     campaign::{Outcome, RunSummary, Runner},
-    runner::progress,
-    scenario::{Test, recovery::HangCheck},
+    diagnostic::Diagnostic,
+    runner::{options::RunOptions, progress},
+    scenario::Test,
     time,
     trial::standby::Standby,
 };
 use indicatif::ProgressBar;
 use parking_lot::Mutex;
-use std::{sync::Arc, time::Duration};
+use std::{fs, path::Path, sync::Arc, time::Duration};
 use tokio::sync::watch;
 
 /// The most characters of a reason that a progress line shows.
 const REASON: usize = 160;
 
+/// How `tribunal run` reads a test file. See [`Lab::read`].
+pub(crate) type Reader = fn(&Path, &Test) -> Result<Test, Diagnostic>;
+
 pub(crate) struct RealLab {
     runner: Runner,
+    /// Locked while the file that it reads exists.
+    reader: Mutex<Reader>,
     ctrl_c: watch::Receiver<bool>,
     opened: u64,
     /// Of the runs so far, sorted.
@@ -29,7 +35,7 @@ pub(crate) struct RealLab {
 
 impl RealLab {
     /// A lab that ends its runs when the runner is interrupted, and once `budget` is spent.
-    pub(crate) fn open(mut runner: Runner, budget: Duration) -> RealLab {
+    pub(crate) fn open(mut runner: Runner, reader: Reader, budget: Duration) -> RealLab {
         let (ctrl_c, (stop, interrupt)) = (runner.options.interrupt.clone(), watch::channel(false));
         let mut pressed = ctrl_c.clone();
         runner.runtime.spawn(async move {
@@ -43,6 +49,7 @@ impl RealLab {
         (runner.options.quiet, runner.options.interrupt) = (true, interrupt);
         RealLab {
             runner,
+            reader: Mutex::new(reader),
             ctrl_c,
             opened: time::now(),
             overheads: Mutex::default(),
@@ -60,13 +67,10 @@ impl RealLab {
 }
 
 impl Lab for RealLab {
-    fn run(&self, test: &Test, label: &str) -> RunSummary {
+    fn run(&self, test: &Test, options: &RunOptions, label: &str) -> RunSummary {
         self.show(|running| running.push(label.to_owned()));
         let began = self.elapsed();
-        let mut test = test.clone();
-        // Shrinking shows whether a hang recurs.
-        test.context.hang_check = HangCheck::Once;
-        let (mut run, _) = self.runner.run_with(&test, Some(self.standby.clone()));
+        let (mut run, _) = self.runner.run_with(test, options, Some(self.standby.clone()));
         if run.outcome == Outcome::CutShort {
             // The guards of a partial run say nothing about the system.
             let why = if self.is_interrupted() { "it was interrupted" } else { "the budget ran out" };
@@ -90,6 +94,16 @@ impl Lab for RealLab {
         let reason = if reason.is_empty() { reason } else { format!(" ({reason}{cut})") };
         self.say(&format!("{label}: {}{reason}", run.outcome));
         run
+    }
+
+    fn read(&self, file: &str, written_for: &Test) -> Result<Test, String> {
+        let (reader, store) = (self.reader.lock(), &self.runner.options.store);
+        let path = store.join(format!("confirming-{}.yaml", std::process::id()));
+        let written = fs::create_dir_all(store).and_then(|()| fs::write(&path, file));
+        written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        let test = reader(&path, written_for);
+        let _ = fs::remove_file(path);
+        test.map_err(|why| why.to_string())
     }
 
     fn elapsed(&self) -> Duration {

@@ -3,7 +3,8 @@
 use super::Lab;
 use crate::{
     campaign::{Moment, Outcome, RunSummary, Sighting, Symptom},
-    runner::{executed, record::Record},
+    installed,
+    runner::{executed, options::RunOptions, record::Record},
     scenario::{
         Test,
         plan::{RunPlan, stream},
@@ -36,6 +37,7 @@ pub(crate) struct Scripted {
     /// Whether a step with a trigger fires, given the steps before it.
     pub(crate) fires: fn(&Step<AnyFault>, &[Step<AnyFault>]) -> bool,
     pub(crate) tests: Mutex<Vec<Test>>,
+    elapsed: Mutex<Duration>,
 }
 
 impl Scripted {
@@ -49,16 +51,18 @@ impl Scripted {
             noticed_at_once: false,
             fires: |_, _| true,
             tests: Mutex::default(),
+            elapsed: Mutex::default(),
         }
     }
 }
 
 impl Lab for Scripted {
-    fn run(&self, test: &Test, _: &str) -> RunSummary {
+    fn run(&self, test: &Test, options: &RunOptions, _: &str) -> RunSummary {
         assert_eq!(test.mistake().or_else(|| test.bundled_mistake()), None);
         let plan = RunPlan::new(test, test.seed.unwrap()).unwrap();
         assert_eq!(plan.left_out(), Vec::<String>::new());
         self.tests.lock().push(test.clone());
+        *self.elapsed.lock() += self.estimate(options.expected_load(test));
         let (leader, mut record) = (NodeName::from("n1"), Record::default());
         let receipt = |step: &Step<AnyFault>| Receipt {
             step: step.id,
@@ -108,8 +112,12 @@ impl Lab for Scripted {
         }
     }
 
+    fn read(&self, file: &str, _: &Test) -> Result<Test, String> {
+        installed::parse("file", file).map_err(|why| why.to_string())
+    }
+
     fn elapsed(&self) -> Duration {
-        self.tests.lock().iter().map(|test| self.estimate(test)).sum()
+        *self.elapsed.lock()
     }
 
     fn overhead(&self) -> Duration {

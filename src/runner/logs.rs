@@ -199,8 +199,15 @@ mod tests {
         let judge = |text: &str| {
             let store = looked_through(folder.path(), &[("n2", text.as_bytes())], &scenario.logs);
             let history = store.file("history.jsonl");
-            judge::check_stored(&history, &plan, Record::default(), &Default::default(), store.folder())
-                .unwrap()
+            judge::check_stored(
+                &history,
+                &plan,
+                Record::default(),
+                &Default::default(),
+                &Default::default(),
+                store.folder(),
+            )
+            .unwrap()
         };
         let results = judge(PANIC);
         assert_eq!(results.valid, Validity::Invalid);

@@ -35,6 +35,7 @@ use crate::{
         image::ImageRun,
         journal::{Book, Journal},
         notes::Notes,
+        options::RunOptions,
         progress::Progress,
         record::Record,
         responses::{self, Responses},
@@ -92,6 +93,7 @@ pub(crate) struct Trial {
     /// What else the system observes and contributes.
     pub(crate) hooks: Arc<dyn RunHooks>,
     pub(crate) checks: InterimChecks,
+    pub(crate) options: RunOptions,
     /// Receives the nodes' file system calls, if the plan has a trigger for those.
     pub(crate) tripwire: Option<Arc<nemesis::Tripwire>>,
     /// The crash image that the nodes start from, in place of the usual phases.
@@ -133,6 +135,7 @@ impl Trial {
             adapter,
             hooks: Arc::new(()),
             checks,
+            options: RunOptions::default(),
             tripwire: None,
             image: None,
             tenancy: Tenancy::Sole,

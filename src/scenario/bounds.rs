@@ -11,7 +11,11 @@ pub(crate) struct BoundsSection {
     pub(crate) set_up: Span,
     /// Until every node can serve clients again after the faults.
     pub(crate) heal: Span,
-    /// Until the `settled` probes hold, or else until the final reads stop changing.
+    /// Those of `set-up` and `heal` that the user has set to their default value. On Kubernetes, a bound that was
+    /// not set is extended to what the pods need.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) fixed: Vec<Extensible>,
+    /// Until the `settled` probes hold, and then until a missing effect counts as lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) settle: Option<Span>,
     /// The final reads.
@@ -29,7 +33,21 @@ pub(crate) struct BoundsSection {
     pub(crate) store_mb: u64,
 }
 
+/// A bound that Kubernetes may extend.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Extensible {
+    SetUp,
+    Heal,
+}
+
 impl BoundsSection {
+    /// Whether the test has chosen this bound.
+    pub(crate) fn is_fixed(&self, bound: Extensible) -> bool {
+        let value = |of: &BoundsSection| if bound == Extensible::SetUp { of.set_up } else { of.heal };
+        self.fixed.contains(&bound) || value(self) != value(&BoundsSection::default())
+    }
+
     /// `settle`, or its default.
     pub(crate) fn settle(&self) -> Span {
         self.settle.unwrap_or(Span::ms(180_000))
@@ -41,6 +59,7 @@ impl Default for BoundsSection {
         BoundsSection {
             set_up: Span::ms(30_000),
             heal: Span::ms(30_000),
+            fixed: Vec::new(),
             settle: None,
             final_reads: Span::ms(30_000),
             stand_still: Span::ms(10_000),

@@ -4,7 +4,9 @@
 mod sections;
 
 use super::{
-    NemesisSection, SystemSection, TESTS, Test, aliases, faults, legacy,
+    Environment, NemesisSection, SystemSection, TESTS, Test, aliases,
+    bounds::Extensible,
+    faults, legacy,
     registry::Registry,
     system::{Definition, Given},
     unused, working_directory,
@@ -300,8 +302,11 @@ impl TestFile {
     pub(crate) fn with_defaults(&self) -> Test {
         let mut s = self.scenario.clone();
         s.context.names_nemesis = self.user_sets("nemesis");
-        s.context.names_bounds.set_up = self.user_sets("bounds.set-up");
-        s.context.names_bounds.heal = self.user_sets("bounds.heal");
+        for (key, bound) in [("bounds.set-up", Extensible::SetUp), ("bounds.heal", Extensible::Heal)] {
+            if s.cluster.on == Environment::Kubernetes && self.user_sets(key) && !s.bounds.is_fixed(bound) {
+                s.bounds.fixed.push(bound);
+            }
+        }
         if s.cluster.services.len() > 1 && !self.sets("cluster.nodes") {
             s.cluster.nodes = s.cluster.services.len() as u32;
         }

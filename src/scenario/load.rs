@@ -2,7 +2,7 @@
 
 use nemesis::Span;
 use serde::{Deserialize, Serialize};
-use std::time::Duration;
+use std::{ops::Not, time::Duration};
 use workloads::Pace;
 
 /// How hard and how long.
@@ -11,6 +11,9 @@ use workloads::Pace;
 pub(crate) struct LoadSection {
     /// Clients at work at the same time. Half of them stick to their node, half fail over.
     pub(crate) clients: u32,
+    /// Whether all of them fail over.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) all_fail_over: bool,
     /// Operations that become due per second, over all clients. They do not wait for answers. 0:
     /// closed loop, each client asks again as soon as it has its answer.
     pub(crate) rate: f64,
@@ -35,6 +38,7 @@ impl Default for LoadSection {
     fn default() -> Self {
         LoadSection {
             clients: 10,
+            all_fail_over: false,
             rate: 400.0,
             pace: Pace::Poisson,
             time_limit: Span::ms(30_000),

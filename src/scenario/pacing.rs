@@ -37,17 +37,12 @@ impl Paced {
 }
 
 impl Test {
-    /// About how long its load takes.
-    pub(crate) fn expected_load(&self) -> Span {
-        self.context.pacing.as_ref().map_or(self.load.time_limit, |pacing| Span(pacing.length.0 * 5 / 4))
-    }
-
     /// The test with fixed times that repeats a paced run of this one.
     pub(crate) fn as_executed(&self, paced: &Paced) -> Test {
         let mut test = self.clone();
         test.nemesis = NemesisSection::of(&paced.plan(self.plan().unwrap_or_else(|_| Plan::empty())));
         let end = paced.steps.iter().map(|step| step.until).fold(paced.length, Span::max);
-        (test.load.time_limit, test.context.pacing) = (Span::ms((end.0.as_secs() + 1) * 1_000), None);
+        test.load.time_limit = Span::ms((end.0.as_secs() + 1) * 1_000);
         test
     }
 }

@@ -151,7 +151,7 @@ impl RunPlan {
         let voters = nodes.len() - scenario.system.learners() as usize;
         cut_some_link(&mut schedule, &faults, &nodes[..voters]);
         let mut clients = seat(scenario.load.clients as usize, scenario.client_nodes().len());
-        clients.iter_mut().for_each(|client| client.fails_over |= scenario.context.all_fail_over);
+        clients.iter_mut().for_each(|client| client.fails_over |= scenario.load.all_fail_over);
         let mut scenario = Test { seed: Some(seed), ..scenario.clone() };
         scenario.restate_plan(NemesisSection::of(&faults));
         RunPlan { scenario, seed, nodes, voters, faults, schedule, clients, stretched: None, caveats: vec![] }

@@ -12,18 +12,6 @@ pub(crate) enum NodeAnomaly {
     DoesNotRestart,
 }
 
-/// When a system that no longer serves makes a run invalid.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum HangCheck {
-    /// If that recurs in a replay on a new cluster.
-    #[default]
-    Replay,
-    /// At once, because the caller repeats the run.
-    Once,
-    /// Never, because the load is meant to be too much.
-    Off,
-}
-
 impl Test {
     pub(crate) fn reports(&self, anomaly: NodeAnomaly) -> bool {
         !self.ignore.contains(&anomaly)
@@ -31,9 +19,7 @@ impl Test {
 
     /// Whether `does-not-recover` is looked for. It needs a new cluster to recur on.
     pub(crate) fn checks_hangs(&self) -> bool {
-        self.reports(NodeAnomaly::DoesNotRecover)
-            && self.context.hang_check != HangCheck::Off
-            && self.has_own_nodes()
+        self.reports(NodeAnomaly::DoesNotRecover) && self.has_own_nodes()
     }
 
     /// Whether each run starts real nodes of its own.

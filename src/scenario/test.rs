@@ -2,15 +2,11 @@
 
 use super::{
     BoundsSection, ClusterSection, LoadSection, MatrixSection, NemesisSection, ObjectivesSection,
-    SystemSection, WorkloadSection, faults,
-    logs::LogsSection,
-    pacing::Pacing,
-    recovery::{HangCheck, NodeAnomaly},
-    registry::Registry,
+    SystemSection, WorkloadSection, faults, logs::LogsSection, recovery::NodeAnomaly, registry::Registry,
     system::Profile,
 };
 use crate::operations::Declared;
-use nemesis::{AnyFault, FiredPoints, Plan};
+use nemesis::{AnyFault, Plan};
 use serde::{Deserialize, Serialize, Serializer};
 use std::{fmt, ops::Not, path::PathBuf, sync::Arc};
 
@@ -63,7 +59,8 @@ pub(crate) struct Test {
     pub(crate) context: Context,
 }
 
-/// What a test has apart from its keys. It is neither stored nor compared.
+/// Where a test comes from, and what is derived from its keys. It is neither stored nor compared, so nothing in it
+/// may change a verdict unless a key restores it.
 #[derive(Clone, Default)]
 pub(crate) struct Context {
     /// Where its names are looked up.
@@ -72,39 +69,12 @@ pub(crate) struct Context {
     pub(crate) names_system: bool,
     /// Whether the user chose its `nemesis`.
     pub(crate) names_nemesis: bool,
-    pub(crate) names_bounds: NamedBounds,
     /// Whether its seed drew it, so that another seed gives another test.
     pub(crate) drawn: bool,
     /// Its `nemesis`, if that was drawn at random. A plan that replaces it is not.
     pub(crate) drawn_plan: Option<NemesisSection>,
-    /// How often each point has fired in the runs that share this handle. Without one, a run
-    /// counts by itself.
-    pub(crate) fired_points: Option<FiredPoints>,
-    /// Whether `explore` made it, which has no time for the longest waits.
-    pub(crate) is_explored: bool,
-    /// Whether anomalies that its claim allows get a counterexample too.
-    pub(crate) explains_allowed: bool,
-    /// Whether its message points are listed even if no trigger needs them.
-    pub(crate) lists_messages: bool,
-    /// Where the nodes of `recover-from` live, if a campaign has claimed that place.
-    pub(crate) site: Option<Arc<hosts::images::Site>>,
-    /// Whether every client fails over, instead of half of them.
-    pub(crate) all_fail_over: bool,
-    pub(crate) hang_check: HangCheck,
-    pub(crate) pacing: Option<Pacing>,
-    /// Whether an earlier run has checked how it reads responses.
-    pub(crate) trusts_mapping: bool,
-    /// Whether it may run on the cluster of an earlier run, and leave its own to a later one.
-    pub(crate) shares_cluster: bool,
     /// `workload.operations`, compiled.
     pub(super) declared: Option<Result<Declared, String>>,
-}
-
-/// The bounds that the user set. The defaults are too short for what Kubernetes may need.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct NamedBounds {
-    pub(crate) set_up: bool,
-    pub(crate) heal: bool,
 }
 
 impl PartialEq for Context {

@@ -50,6 +50,11 @@ pub(super) fn key(s: &Test, set: &dyn Fn(&str) -> bool) -> Option<String> {
             !(s.profile().has_settled_probes || s.is_eventual() || s.check_command().is_some()),
             "there are no `settled` probes, no eventual claim and no checker program",
         ),
+        (
+            "bounds.fixed",
+            !s.bounds.fixed.is_empty() && s.cluster.on != super::Environment::Kubernetes,
+            "only Kubernetes extends bounds",
+        ),
         ("load.pace", load.rate == 0.0 && load.pace != usual.load.pace, closed_loop),
         ("load.max-wait", load.rate == 0.0 && load.max_wait != usual.load.max_wait, closed_loop),
         (

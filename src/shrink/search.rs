@@ -90,7 +90,7 @@ impl Search<'_> {
     }
 
     fn estimate(&self, c: &Candidate) -> Duration {
-        self.original.test(c).map_or(Duration::ZERO, |test| self.lab.estimate(&test))
+        self.original.test(c).map_or(Duration::ZERO, |test| self.lab.estimate(test.load.time_limit))
     }
 
     /// The failures and the misses of a candidate.

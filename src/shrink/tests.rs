@@ -30,7 +30,8 @@ fn failed(test: &str, script: Script, seed: u64) -> Original {
 
 fn failed_in(lab: &Scripted, test: &str, seed: u64) -> Original {
     let test = installed::parse("test", test).unwrap();
-    let mut runs = (seed * 100..).map(|seed| lab.run(&Test { seed: Some(seed), ..test.clone() }, ""));
+    let mut runs = (seed * 100..)
+        .map(|seed| lab.run(&Test { seed: Some(seed), ..test.clone() }, &Default::default(), ""));
     let run = runs.find(|run| !run.sightings.is_empty()).unwrap();
     Original::new(&test, &run, &run.sightings[0]).unwrap()
 }

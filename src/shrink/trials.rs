@@ -4,6 +4,7 @@ use super::{Limits, Original, Rate, Suspects, call_of, candidate::Candidate, rel
 use crate::{
     campaign::{Outcome, RunSummary, Symptom, run_jobs},
     lab::Lab,
+    runner::options::{RunOptions, Waits},
     scenario::{Test, claims},
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -171,7 +172,7 @@ impl<'a> Trials<'a> {
         first_seed: Option<u64>,
         why: &str,
     ) -> Vec<RunSummary> {
-        if !self.lab.fits(test, self.limits.deadline.saturating_sub(reserve)) {
+        if !self.lab.fits(test.load.time_limit, self.limits.deadline.saturating_sub(reserve)) {
             self.out_of_time = true;
             return vec![];
         }
@@ -180,7 +181,11 @@ impl<'a> Trials<'a> {
         let fresh = self.limits.seed.wrapping_add(u64::from(self.runs));
         let work = |i: usize| {
             let seed = test.seed.or(first_seed.filter(|_| i == 0)).unwrap_or(fresh.wrapping_add(i as u64));
-            let run = lab.run(&Test { seed: Some(seed), fail_fast, ..test.clone() }, &label);
+            let run = lab.run(
+                &Test { seed: Some(seed), fail_fast, ..test.clone() },
+                &RunOptions::of_search(Waits::ForLosses),
+                &label,
+            );
             run.delete_data();
             run
         };

@@ -9,6 +9,7 @@ use crate::{
         image::{CrashImage, ImageRun, Task},
         journal::{Book, Kept},
         notes::Notes,
+        options::{RunOptions, Waits},
         progress::Progress,
         record::Record,
         run::{self, Trial},
@@ -28,14 +29,14 @@ pub(crate) fn now_ms() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64)
 }
 
-/// Reads the image of `recover-from`, and claims its directory and ports if it needs them.
-pub(super) fn load(plan: &RunPlan) -> Result<Option<ImageRun>, Refused> {
+/// Reads the image of `recover-from`, and claims its directory and ports if it needs them and has no `site`.
+pub(super) fn load(plan: &RunPlan, site: Option<Arc<Site>>) -> Result<Option<ImageRun>, Refused> {
     let loaded =
-        plan.scenario.recover_from.as_deref().map(|directory| load_from(directory, plan)).transpose();
+        plan.scenario.recover_from.as_deref().map(|directory| load_from(directory, plan, site)).transpose();
     loaded.map_err(|error| Refused(format!("`recover-from`: {error:#}")))
 }
 
-fn load_from(directory: &Path, plan: &RunPlan) -> Result<ImageRun> {
+fn load_from(directory: &Path, plan: &RunPlan, site: Option<Arc<Site>>) -> Result<ImageRun> {
     let (test, image) = (&plan.scenario, CrashImage::load(directory)?);
     let manifest = &image.manifest;
     if manifest.nodes != test.node_names() || manifest.workload != test.workload.name {
@@ -47,12 +48,12 @@ fn load_from(directory: &Path, plan: &RunPlan) -> Result<ImageRun> {
     if manifest.is_masked {
         bail!("secrets in the image's files were overwritten, so a failure to recover would prove nothing");
     }
-    let site = match (&test.context.site, &manifest.site) {
+    let site = match (site, &manifest.site) {
         (None, Some(site)) => Some(Arc::new(
             Site::create(&site.directory, &site.ports)
                 .context("the system recovers only with the directory and the ports that it had")?,
         )),
-        (given, _) => given.clone(),
+        (given, _) => given,
     };
     let leases_ns = manifest.lease_time(test, now_ms()).as_nanos() as u64;
     Ok(ImageRun { image: Arc::new(image), site, is_in_place: false, task: Task::Check { leases_ns } })
@@ -100,6 +101,7 @@ pub(crate) async fn execute_in_memory(
         hooks,
         book: Book::Memory(history),
         image: Some(run),
+        options: RunOptions::of_search(Waits::Short),
         ..trial(plan, adapter, cluster, &store, String::new(), &options)
     };
     trial.hooks.stored_in(&store);

@@ -6,7 +6,7 @@ use crate::{
         delete_pod::DELETE_POD,
         rollout::{IMAGE, ROLLOUT},
     },
-    scenario::{Test, plan::RunPlan, system::RunContext},
+    scenario::{Test, bounds::Extensible, plan::RunPlan, system::RunContext},
 };
 use hosts::kubernetes::{self, Deployment, Nodes, Selection};
 use nemesis::{Capability, NodeName, Target};
@@ -61,11 +61,11 @@ pub(super) fn deployment(plan: &RunPlan) -> Option<Deployment> {
     let lifetime = bounds.iter().map(|bound| bound.0).sum::<Duration>() + MARGIN;
     let mut deployment = Deployment::new(keys.kubectl()?, image.to_owned(), nodes, lifetime);
     deployment.relay = keys.relay;
-    let bounds = test.context.names_bounds;
-    if bounds.set_up {
+    if test.bounds.is_fixed(Extensible::SetUp) {
         deployment.start = test.bounds.set_up.0;
     }
-    (deployment.heal, deployment.extends_heal) = (test.bounds.heal.0, !bounds.heal);
+    (deployment.heal, deployment.extends_heal) =
+        (test.bounds.heal.0, !test.bounds.is_fixed(Extensible::Heal));
     deployment.faults = plan.faults.built_in().kinds().into_iter().collect();
     deployment.needs = plan.faults.needs();
     let of_pods = |name: &'static str| {

@@ -15,6 +15,7 @@ use crate::{
         journal::{Book, Journal},
         logs,
         notes::Notes,
+        options::RunOptions,
         progress::Progress,
         record::Record,
         run::{self, Tenancy, Trial},
@@ -34,20 +35,21 @@ pub(super) struct Run<'a> {
     pub(super) store: Store,
     pub(super) started: String,
     pub(super) options: &'a Options,
+    pub(super) of_run: &'a RunOptions,
 }
 
 impl Run<'_> {
     pub(super) async fn carry_out(self, prepared: Prepared, standby: Option<&Standby>) -> Result<Results> {
-        let (plan, store, options) = (&self.plan, &self.store, self.options);
+        let (plan, store, options, of_run) = (&self.plan, &self.store, self.options, self.of_run);
         warn(plan, options);
         let progress = Progress::new(options.quiet, &store.file("tribunal.log"));
         let (test, with) = (plan.scenario.clone(), options.clone());
         let program = tokio::task::spawn_blocking(move || program(&test, &with)).await??;
         let scrubber = store.scrubber();
-        let fired = plan.scenario.context.fired_points.clone().unwrap_or_default();
+        let fired = of_run.fired_points.clone().unwrap_or_default();
         let tripwire = plan.faults.traps_files().then(|| Arc::new(Tripwire::new(fired)));
-        let kept = if let Some(standby) = standby { standby.take(plan).await } else { None };
-        let standby = standby.filter(|_| standby::is_eligible(plan));
+        let kept = if let Some(standby) = standby { standby.take(plan, of_run).await } else { None };
+        let standby = standby.filter(|_| standby::is_eligible(plan, of_run));
         let (cluster, tenancy) = match (kept, standby) {
             (Some(kept), _) => (Some(kept), Tenancy::Later),
             (None, Some(_)) => {
@@ -71,12 +73,20 @@ impl Run<'_> {
                 store,
                 Record { interrupted: true, program, ..Record::default() },
                 Notes::default(),
+                of_run.clone(),
                 &progress,
             )
             .await;
         };
         let usual = trial(plan, cluster.adapter.clone(), cluster.nodes.clone(), &store, started, options);
-        let mut trial = Trial { hooks: cluster.hooks.clone(), tripwire, image, tenancy, ..usual };
+        let mut trial = Trial {
+            hooks: cluster.hooks.clone(),
+            tripwire,
+            image,
+            tenancy,
+            options: of_run.clone(),
+            ..usual
+        };
         trial.hooks.stored_in(&cluster.home);
         trial.hooks.runs_on(&cluster.nodes);
         if let Some(log) = trial.hooks.client_log() {
@@ -92,14 +102,16 @@ impl Run<'_> {
                 store.write("test.yaml", serde_yaml::to_string(&plan.scenario.to_stored()?)?)?;
             }
             if let Some(hang) = &mut record.hang {
-                replay::confirm(hang, &plan.scenario, &store, options, &progress).await;
+                if !of_run.skips_replay {
+                    replay::confirm(hang, &plan.scenario, &store, options, &progress).await;
+                }
                 hang.unconfirmed().into_iter().for_each(|doubt| trial.doubt(doubt));
             }
             tokio::task::spawn_blocking(|| drop(scrubber)).await?;
             for text in &mut record.warnings {
                 *text = hosts::secrets::mask(text).into_owned();
             }
-            conclude(plan, store.clone(), record, trial.take_notes(), &progress).await
+            conclude(plan, store.clone(), record, trial.take_notes(), of_run.clone(), &progress).await
         };
         let results = results.await;
         match (standby, results.as_ref().map(|results| results.valid)) {
@@ -127,7 +139,7 @@ impl Run<'_> {
         );
         let adapter: Arc<dyn Adapter> = guarded.clone();
         let around = blueprint(plan, &adapter, &home, self.options)?
-            .map(|around| around.with_tripwire(tripwire).with_tap(tap(plan)));
+            .map(|around| around.with_tripwire(tripwire).with_tap(tap(plan, self.of_run)));
         let around = match (around, &self.image) {
             (Some(around), Some(image)) => Some(images::place(image, around).await?),
             (around, _) => around,
@@ -148,13 +160,13 @@ impl Run<'_> {
 }
 
 /// What reads the messages between the nodes, if the run needs that.
-fn tap(plan: &RunPlan) -> Option<Arc<Tap>> {
+fn tap(plan: &RunPlan, options: &RunOptions) -> Option<Arc<Tap>> {
     let test = &plan.scenario;
     let of_role =
         |role: hosts::Role| role.node_names().into_iter().map(move |node| (node, role.name.clone()));
     let roles = test.roles().into_iter().flat_map(of_role).collect();
-    let fired = test.context.fired_points.clone().unwrap_or_default();
-    (plan.faults.reads_messages() || test.context.lists_messages).then(|| Arc::new(Tap::new(fired, roles)))
+    let fired = options.fired_points.clone().unwrap_or_default();
+    (plan.faults.reads_messages() || options.lists_messages).then(|| Arc::new(Tap::new(fired, roles)))
 }
 
 /// Makes the run, and scans the nodes' logs.

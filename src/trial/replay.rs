@@ -1,13 +1,14 @@
 //! Confirms that a system which no longer serves does so again on a new cluster.
 
-use super::{Options, execute};
+use super::{Options, execute_with};
 use crate::{
     runner::{
         doubt::{Cause, Doubt},
         hangs::Hang,
+        options::RunOptions,
         progress::Progress,
     },
-    scenario::{Test, recovery::HangCheck},
+    scenario::Test,
 };
 use hosts::store::Store;
 
@@ -22,15 +23,17 @@ pub(super) async fn confirm(
     options: &Options,
     progress: &Progress,
 ) {
-    if hang.doubt.is_some() || test.context.hang_check != HangCheck::Replay {
+    if hang.doubt.is_some() {
         return;
     }
-    let mut test = test.clone();
-    test.context.hang_check = HangCheck::Once;
+    let once = RunOptions { skips_replay: true, ..RunOptions::default() };
     let options = Options { store: store.file("replays"), quiet: true, ..options.clone() };
     for replay in (1..=REPLAYS).take_while(|_| !*options.interrupt.borrow()) {
         progress.phase(&format!("{}: replay {replay} of at most {REPLAYS} on a new cluster", hang.what()));
-        let again = Box::pin(execute(&test, &options)).await.ok().and_then(|results| results.record.hang);
+        let again = Box::pin(execute_with(test, &options, &once, None))
+            .await
+            .ok()
+            .and_then(|results| results.record.hang);
         if again.is_some_and(|again| again.doubt.is_none()) {
             hang.has_recurred = true;
             return;

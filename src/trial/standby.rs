@@ -6,6 +6,7 @@
 use super::{folder_name, time_of_day};
 use crate::{
     adapter::{guarded::Guarded, hooks::RunHooks},
+    runner::options::RunOptions,
     scenario::{Environment, Test, plan::RunPlan},
 };
 use anyhow::Result;
@@ -35,9 +36,9 @@ pub(super) struct Cluster {
 pub(crate) struct Standby(Mutex<Vec<(Test, Cluster)>>);
 
 /// Whether a run needs nothing of its cluster that is decided at the start, and leaves it as it was.
-pub(super) fn is_eligible(plan: &RunPlan) -> bool {
+pub(super) fn is_eligible(plan: &RunPlan, options: &RunOptions) -> bool {
     let test = &plan.scenario;
-    test.context.shares_cluster
+    options.shares_cluster
         && test.cluster.on == Environment::Process
         && test.has_own_nodes()
         && test.workload().is_relocatable()
@@ -56,13 +57,13 @@ pub(super) fn home(runs: &Path) -> Result<Store> {
 
 impl Standby {
     /// A cluster that suits the plan. If there is none, an idle one is ended to make room.
-    pub(super) async fn take(&self, plan: &RunPlan) -> Option<Cluster> {
+    pub(super) async fn take(&self, plan: &RunPlan, options: &RunOptions) -> Option<Cluster> {
         let (earlier, cluster) = self.0.lock().pop()?;
         let test = &plan.scenario;
         let is_same = earlier.system == test.system
             && earlier.cluster == test.cluster
             && earlier.workload.name == test.workload.name;
-        if is_same && is_eligible(plan) {
+        if is_same && is_eligible(plan, options) {
             return Some(cluster);
         }
         cluster.end(None).await;

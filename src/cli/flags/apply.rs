@@ -10,7 +10,7 @@ use crate::{
     installed,
     scenario::{ANY, Environment, NemesisSection, Test, TestFile},
     sim::{self, bugs},
-    systems::{BUNDLED, Bundled},
+    systems::{BUNDLED, Bundled, declared::Declared},
     trial::swarm,
 };
 use hosts::FileSystem;
@@ -181,4 +181,15 @@ fn apply_bundled(args: &BundledFlags, test: &mut TestFile) -> Result<(), Diagnos
     test.set_in("system.learners", args.learners, |s: &mut Bundled| &mut s.learners);
     args.eventual.lay_over(test);
     Ok(())
+}
+
+/// Reads a test file as `tribunal run FILE` does, with the password that it leaves out.
+pub(in crate::cli) fn read_as_run(file: &Path, written_for: &Test) -> Result<Test, Diagnostic> {
+    let mut flags = TestFlags::default();
+    flags.common.test = Some(file.to_string_lossy().into_owned());
+    let mut file = flags.configure(0)?;
+    if let Some(original) = written_for.system.get::<Declared>() {
+        file.scenario.system.edit(|system: &mut Declared| system.restore_password(original));
+    }
+    file.finish()
 }

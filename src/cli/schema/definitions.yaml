@@ -514,6 +514,9 @@ load:
       description: How often a client retries an operation.
       type: integer
       minimum: 0
+    all-fail-over:
+      description: Whether every client turns to another node after an error, instead of half of them.
+      type: boolean
     sessions:
       description: Whether requests carry an id for deduplication.
       type: boolean
@@ -623,8 +626,12 @@ bounds:
     heal:
       description: The time for all nodes to become ready after the faults.
       $ref: "#/definitions/duration"
+    fixed:
+      description: On Kubernetes, the bounds that are not extended although they have their default value. Stored tests have it.
+      type: [array, "null"]
+      items: {enum: [set-up, heal]}
     settle:
-      description: "The time for the `settled` probes to hold, or else for the final reads to stop changing. Default: 3m."
+      description: "The time for the `settled` probes to hold, and then for a missing effect to arrive before it counts as lost. Default: 3m."
       anyOf: [{$ref: "#/definitions/duration"}, {type: "null"}]
     final-reads:
       description: The time for the final reads.

@@ -16,6 +16,7 @@ use crate::{
         CrashImage, Location,
         tape::{Tape, Taped},
     },
+    runner::options::RunOptions,
     scenario::{NemesisSection, Test},
     shrink::Rate,
     trial::time_of_day,
@@ -114,9 +115,10 @@ impl Failure<'_> {
             run.sightings.iter().find(is_heeded).cloned()
         };
         let replay = |is_moved: bool| {
-            let mut test = Test { recover_from: Some(directory.clone()), ..test.clone() };
-            test.context.site = (!is_moved).then(|| cluster.site.clone());
-            let run = phase.lab.run(&test, &format!("replay of image {}", self.id));
+            let test = Test { recover_from: Some(directory.clone()), ..test.clone() };
+            let options =
+                RunOptions { site: (!is_moved).then(|| cluster.site.clone()), ..RunOptions::default() };
+            let run = phase.lab.run(&test, &options, &format!("replay of image {}", self.id));
             run.delete_data();
             run
         };

@@ -167,7 +167,7 @@ fn start_faults(
     stop: &CancellationToken,
 ) -> JoinHandle<Injected> {
     let (nemesis, plan, stop) = (run.nemesis.clone(), run.trial.plan.clone(), stop.clone());
-    let Some(pacing) = plan.scenario.context.pacing.clone() else {
+    let Some(pacing) = run.trial.options.pacing.clone() else {
         return tokio::spawn(async move { (nemesis.run_any(&plan.schedule, start, stop).await, None) });
     };
     let (shared, leaders, exits) = (run.shared.clone(), observers.leaders.clone(), run.exits.clone());

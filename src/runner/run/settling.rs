@@ -53,7 +53,9 @@ pub(super) async fn read_final_state(
                 repeats.first_patience *= 2;
             }
             // Work that a fault interrupted may be done again. A search has no time to wait for that.
-            if let Some((worker, until)) = redelivery(test, &record.all_faults()) {
+            if let Some((worker, until)) = redelivery(test, &record.all_faults())
+                .filter(|_| trial.options.waits == crate::runner::options::Waits::Full)
+            {
                 let why = format!(
                     "{worker} crashed, and without `settled` probes its jobs are given {} (`bounds.settle`) to be \
                      delivered again",
@@ -126,7 +128,7 @@ async fn read_unsettled(shared: &Arc<Shared>, repeats: Repeats<'_>) -> usize {
 /// Reads show nothing meanwhile: neither that a job is late, nor that it will take effect twice.
 fn redelivery(test: &Test, faults: &[Receipt<AnyKind>]) -> Option<(String, u64)> {
     let is_short = test.bounds.settle.is_none() && further_time(&test.bounds) == 0;
-    let applies = !test.context.is_explored && !is_short;
+    let applies = !is_short;
     let workers = applies.then(|| test.system.definition().workers())?;
     let crashes = faults.iter().filter(|fault| fault.kind.built_in().is_some_and(FaultKind::is_crash));
     let hit = crashes.flat_map(|fault| fault.targets.iter().map(|node| (fault.end_ns, node)));

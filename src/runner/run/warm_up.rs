@@ -26,7 +26,7 @@ pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Vec<S
     // What a result should be is known of built-in and declared workloads only.
     let rehearsal = shared.rehearsal.as_ref().map(|rehearsal| rehearsal as &dyn MappingCheck);
     let mapping = trial.hooks.mapping().filter(|_| scenario.has_built_in_workload() || rehearsal.is_some());
-    let mapping = mapping.filter(|_| !scenario.context.trusts_mapping);
+    let mapping = mapping.filter(|_| !trial.options.trusts_mapping);
     mapping.inspect(|mapping| mapping.start(shared.workload));
     let mut warnings = Vec::from_iter(keys::choose(trial, shared).await?);
     if mapping.is_some() {

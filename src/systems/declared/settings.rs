@@ -91,6 +91,14 @@ impl Declared {
         self.wrong_value(name, &old).map_or(Ok(()), Err)
     }
 
+    /// Puts back the password of `original`, which this is the stored form of.
+    pub(crate) fn restore_password(&mut self, original: &Declared) {
+        for name in ["password", "password-env"] {
+            self.settings.remove(name);
+            self.settings.extend(original.settings.get(name).map(|value| (name.to_owned(), value.clone())));
+        }
+    }
+
     /// Changes a setting to any value, and returns the old one. Says which there are if this is none.
     pub(super) fn replace(&mut self, name: &str, value: Json) -> Result<Json, String> {
         let value = match (value.as_bool(), self.choices(name)) {

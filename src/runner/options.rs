@@ -1,0 +1,53 @@
+//! How a search wants one run to be made, apart from its test.
+//!
+//! These are handles, hints for the schedule, and shortcuts. None is stored, so the default is what `tribunal run`
+//! does, and a finding is confirmed with it.
+
+use crate::scenario::{Test, pacing::Pacing};
+use hosts::images::Site;
+use nemesis::{FiredPoints, Span};
+use std::sync::Arc;
+
+#[derive(Clone, Default)]
+pub(crate) struct RunOptions {
+    /// How often each point has fired in the runs that share this handle. Without one, a run counts by itself.
+    pub(crate) fired_points: Option<FiredPoints>,
+    /// Where the nodes of `recover-from` live, if a campaign has claimed that place.
+    pub(crate) site: Option<Arc<Site>>,
+    /// Whether it may run on the cluster of an earlier run, and leave its own to a later one.
+    pub(crate) shares_cluster: bool,
+    pub(crate) pacing: Option<Pacing>,
+    /// Whether its message points are listed even if no trigger needs them.
+    pub(crate) lists_messages: bool,
+    /// Whether anomalies that its claim allows get a counterexample too.
+    pub(crate) explains_allowed: bool,
+    /// Whether an earlier run has checked how the test reads responses.
+    pub(crate) trusts_mapping: bool,
+    /// Whether a hang counts without a replay, because the caller repeats the run.
+    pub(crate) skips_replay: bool,
+    pub(crate) waits: Waits,
+}
+
+/// How long a run waits for late effects.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Waits {
+    /// As long as the test says.
+    #[default]
+    Full,
+    /// The same while an effect is missing. It waits for duplicates only if the test sets `bounds.settle`.
+    ForLosses,
+    /// Only until the final reads stop changing. What it reports as lost may be late.
+    Short,
+}
+
+impl RunOptions {
+    /// Those of a run whose failure is only a lead.
+    pub(crate) fn of_search(waits: Waits) -> RunOptions {
+        RunOptions { skips_replay: true, waits, ..RunOptions::default() }
+    }
+
+    /// About how long the load of a test takes.
+    pub(crate) fn expected_load(&self, test: &Test) -> Span {
+        self.pacing.as_ref().map_or(test.load.time_limit, |pacing| Span(pacing.length.0 * 5 / 4))
+    }
+}
