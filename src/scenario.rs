@@ -20,6 +20,7 @@ pub(crate) mod existing;
 pub(crate) mod faults;
 mod file;
 pub(crate) mod kubernetes;
+mod late_effects;
 pub(crate) mod legacy;
 pub(crate) mod limits;
 mod load;

@@ -53,7 +53,7 @@ pub use self::{
     counter::counter,
     echo::echo,
     effect_times::EffectTimes,
-    ending::{Ending, FINAL_READS_CUT_SHORT, Waited},
+    ending::{Ending, FINAL_READS_CUT_SHORT, WaitBound, Waited},
     errors::unhandled_errors,
     final_counter::final_counter,
     final_set::set,

@@ -24,4 +24,6 @@ system:
   read: {get: "/customers/{{ key }}/charges", value: body.items}
   settled: {get: /backlog, ok: body.pending == 0}
 load: {clients: 4, rate: 20, op-timeout: 2s}
+# How long a missing charge is awaited. It must exceed the time after which a job is delivered again.
+bounds: {settle: 30s}
 nemesis: message-points

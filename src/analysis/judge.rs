@@ -23,10 +23,11 @@ use crate::{
     runner::{
         executed,
         journal::{self, Book},
-        notes::Notes,
+        notes::{Notes, Settling},
         options::RunOptions,
         record::Record,
         run::InterimChecks,
+        worker::Lacks,
     },
     scenario::{
         BoundsSection,
@@ -311,10 +312,10 @@ fn convergence_so_far(plan: &RunPlan, book: &Book) -> Option<Validity> {
 
 /// Whether the checker program, or the checkers of eventual declared operations, object to the history so far
 /// in a way that later effects could resolve.
-fn lacks_effects(plan: &RunPlan, book: &Book) -> bool {
+fn lacks_effects(plan: &RunPlan, book: &Book) -> Lacks {
     const LIMIT: Duration = Duration::from_secs(10);
-    let (Book::File(file), test) = (book, &plan.scenario) else { return false };
-    let Ok(history) = read_history(file) else { return true };
+    let (Book::File(file), test) = (book, &plan.scenario) else { return Lacks::No };
+    let Ok(history) = read_history(file) else { return Lacks::Perhaps };
     let bounds =
         BoundsSection { check: nemesis::Span(test.bounds.check.0.min(LIMIT)), ..test.bounds.clone() };
     let own = checkers(plan).ok().filter(|_| test.is_eventual() && test.own_operations().is_some());
@@ -325,9 +326,15 @@ fn lacks_effects(plan: &RunPlan, book: &Book) -> bool {
     let is_proven =
         of_program.as_ref().is_some_and(|verdict| !program::before_final_reads(verdict, &history).is_empty());
     let verdicts: Vec<Verdict> = of_own.chain(of_program).collect();
-    !is_proven
-        && !verdicts.iter().flat_map(|verdict| &verdict.anomalies).any(eventual::is_permanent)
-        && verdicts.iter().any(|verdict| verdict.validity != Validity::Valid)
+    // A duplicate next to it does not show that a missing effect is lost.
+    let may_pass =
+        |verdict: &Verdict| verdict.anomalies.iter().any(|anomaly| !eventual::is_permanent(anomaly));
+    match () {
+        () if is_proven => Lacks::No,
+        () if verdicts.iter().any(may_pass) => Lacks::Yes,
+        () if verdicts.iter().any(|verdict| verdict.validity == Validity::Unknown) => Lacks::Perhaps,
+        () => Lacks::No,
+    }
 }
 
 /// What in a test needs all operations at once, even if linearizability is checked online.
@@ -383,7 +390,11 @@ pub(crate) fn check_stored(
             note_what_still_holds(verdict, &history, Value::Nil);
         }
     }
-    let all = verdicts.into_iter().chain(assessed).chain([Guard::verdict(&guards)]);
+    let mut of_guards = Guard::verdict(&guards);
+    if notes.settling != Settling::default() {
+        of_guards.stats.insert(Settling::STAT.to_owned(), serde_json::to_value(notes.settling)?);
+    }
+    let all = verdicts.into_iter().chain(assessed).chain([of_guards]);
     let mut checkers: Map<String, Verdict> = all.map(|verdict| (verdict.checker.clone(), verdict)).collect();
     if let Some(verdict) = checkers.get_mut(errors::CHECKER) {
         figures.errors.store(verdict);
@@ -409,6 +420,7 @@ pub(crate) fn check_stored(
         let verdict = check_within(&properties::latency(wanted.latency.clone()), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);
     }
+    record.warnings.extend(notes.settling.arrival_in_words());
     record.warnings.extend(crate::analysis::fault_warnings::of(&record.all_faults()));
     record.warnings.extend(plan.caveats.iter().cloned().chain(leader_never_replaced(plan, &record)));
     let objectives = objectives::of_test(&plan.scenario, &checkers, &record);

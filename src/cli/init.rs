@@ -99,7 +99,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let first = if args.kind == Kind::Compose {
         "Change the operations and requests to those of your service, then"
     } else if args.kind == Kind::Application {
-        "Install PostgreSQL and Redis, run `pip install flask celery redis 'psycopg[binary]'`, and then"
+        "Install PostgreSQL and Redis, run `pip install flask 'celery[redis]' 'psycopg[binary]'`, and then"
     } else {
         "Next"
     };

@@ -1,6 +1,8 @@
 //! What a run finds out beyond its [`Record`](super::record::Record), which is a released struct and cannot grow.
 
 use super::{doubt::Doubt, explanations::HarmlessLines};
+use checkers::properties::{Ending, WaitBound, Waited};
+use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Notes {
@@ -8,6 +10,58 @@ pub(crate) struct Notes {
     pub(crate) doubts: Vec<Doubt>,
     /// From the starts of this run that succeeded.
     pub(crate) harmless_lines: HarmlessLines,
+    pub(crate) settling: Settling,
+}
+
+/// How the wait for late effects went. Times are in nanoseconds since the final reads began.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Settling {
+    /// The wait that ended while an effect was still missing.
+    pub(crate) given_up: Option<Waited>,
+    /// For how long a missing effect had been awaited, if the run ended during that wait.
+    pub(crate) awaited_ns: Option<u64>,
+    /// When the final reads last showed something new.
+    pub(crate) last_effect_ns: Option<u64>,
+    /// Whether `settled` probes had held before the final reads.
+    pub(crate) probes: bool,
+    /// Whether a search left out the wait for duplicates.
+    pub(crate) skipped_duplicates: bool,
+}
+
+impl Settling {
+    /// The field of the guards' `stats` in `results.json` that has it.
+    pub(crate) const STAT: &str = "settling";
+    /// Without probes, an effect that comes sooner than this is not worth a remark.
+    const PROMPT: u64 = 1_000_000_000;
+
+    /// Whether a search gave up early, so that what the run reports as lost may only be late.
+    pub(crate) fn is_cut(&self) -> bool {
+        self.given_up.is_some_and(|waited| waited.bound == Some(WaitBound::Search))
+    }
+
+    /// Whether `tribunal run` would have waited longer.
+    pub(crate) fn is_shortened(&self) -> bool {
+        self.is_cut() || self.skipped_duplicates
+    }
+
+    /// How long a missing effect was awaited, and how to wait longer.
+    pub(crate) fn loss_in_words(&self) -> Option<String> {
+        Ending::Stable(self.given_up?).wait()
+    }
+
+    /// When the last effect came, if that was late.
+    pub(crate) fn arrival_in_words(&self) -> Option<String> {
+        let ns = self.last_effect_ns.filter(|ns| self.probes || *ns >= Self::PROMPT)?;
+        let arrived = format!("an effect arrived {:.1} s after", ns as f64 / 1e9);
+        Some(match self.probes {
+            true => format!(
+                "{arrived} the `settled` probes had held, so the probes missed it; they should also count work that is \
+                 in flight or waits for redelivery"
+            ),
+            false => format!("{arrived} the final reads began"),
+        })
+    }
 }
 
 impl Notes {

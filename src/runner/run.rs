@@ -81,7 +81,7 @@ pub(crate) struct InterimChecks {
     /// Whether the replicas have converged.
     pub(crate) convergence: fn(&RunPlan, &Book) -> Option<checkers::Validity>,
     /// Whether it lacks an effect that may still come.
-    pub(crate) lacks_effects: fn(&RunPlan, &Book) -> bool,
+    pub(crate) lacks_effects: fn(&RunPlan, &Book) -> worker::Lacks,
 }
 
 /// What a run needs from outside.

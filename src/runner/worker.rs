@@ -36,7 +36,8 @@ pub use arrivals::Arrivals;
 use checkers::{Kind, Meta, Op, Process, Ret, Value, convergence::NO_COPY, properties::CatchUp};
 pub use final_reads::final_reads;
 pub(crate) use final_reads::{
-    LacksEffects, Repeats, Unfinished, note as note_ending, note_cut_short, read_until_stable,
+    Lacks, LacksEffects, LossWait, Repeats, Unfinished, note as note_ending, note_cut_short,
+    read_until_stable,
 };
 use nemesis::Timeline;
 use parking_lot::Mutex;

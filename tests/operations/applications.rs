@@ -62,10 +62,17 @@ fn a_backlog_is_waited_for_with_and_without_a_probe() {
 
 #[test]
 fn a_lost_job_is_named_with_the_time_that_was_waited() {
-    let (dir, _node) = pipeline(JOBS, "loses", false, "final-reads: 9s, settle: 2m");
+    let (dir, _node) = pipeline(JOBS, "loses", false, "final-reads: 9s, settle: 5s");
     let (verdict, output) = verdict(&dir, "eventual");
     assert_eq!(verdict["anomalies"][0]["name"], "lost", "{output}");
     assert!(output.contains("1 acknowledged write lost") && output.contains("Tribunal waited"), "{output}");
+    let reason = verdict["reason"].as_str().unwrap();
+    assert!(
+        ["after an hour", "`bounds.settle`", "`visibility_timeout`"].iter().all(|it| reason.contains(it)),
+        "{reason}"
+    );
+    let stable = history(dir.path()).into_iter().find(|event| event["f"] == "final-reads-stable").unwrap();
+    assert!(stable["value"]["waited_ns"].as_u64().unwrap() >= 5_000_000_000, "{stable}");
     assert_eq!(command(dir.path(), "check store/latest").0, 1);
 }
 
@@ -89,7 +96,7 @@ fn nothing_is_lost_if_the_probes_never_hold() {
 #[test]
 fn a_result_that_changes_with_every_read_is_no_backlog() {
     let workload = r#"{check: [python3, -c, 'print("{\"valid\": false}")'], operations: {ticket: {}}}"#;
-    let (dir, _node) = pipeline(workload, "none", false, "final-reads: 9s, settle: 2m");
+    let (dir, _node) = pipeline(workload, "none", false, "final-reads: 9s, settle: 4s");
     let (verdict, output) = verdict(&dir, "check");
     assert_eq!(verdict["valid"], false, "{output}");
 }

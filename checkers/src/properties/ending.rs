@@ -37,12 +37,34 @@ pub struct Waited {
     pub waited_ns: u64,
     /// For how long the final reads had not changed.
     pub unchanged_ns: u64,
+    /// What ended the wait for a missing effect, if the test allows late ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bound: Option<WaitBound>,
+}
+
+/// What ends the wait for an effect that may be late.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum WaitBound {
+    /// `bounds.settle`.
+    Settle,
+    /// `bounds.final-reads`, because the test sets that and not `bounds.settle`.
+    FinalReads,
+    /// A search, which has not waited as long as the test asks.
+    Search,
 }
 
 impl Waited {
     /// With times in nanoseconds.
     pub fn new(probes: bool, waited_ns: u64, unchanged_ns: u64) -> Waited {
-        Waited { probes, waited_ns, unchanged_ns }
+        Waited { probes, waited_ns, unchanged_ns, bound: None }
+    }
+
+    /// The same for a test that allows late effects.
+    #[must_use]
+    pub fn with_bound(self, bound: Option<WaitBound>) -> Waited {
+        Waited { bound, ..self }
     }
 }
 
@@ -94,15 +116,31 @@ impl Ending {
 
     /// A sentence for the report of a loss.
     pub fn wait(self) -> Option<String> {
-        let Ending::Stable(Waited { probes, waited_ns, unchanged_ns }) = self else { return None };
+        let Ending::Stable(Waited { probes, waited_ns, unchanged_ns, bound }) = self else { return None };
         let [waited, unchanged] = [waited_ns, unchanged_ns].map(|ns| format!("{:.1} s", ns as f64 / 1e9));
-        Some(match probes {
-            true => {
-                format!("The `settled` probes held, and the final reads then did not change for {unchanged}")
+        let held = if probes { "The `settled` probes held. " } else { "" };
+        let waited = format!(
+            "{held}Tribunal waited {waited}, and the final reads did not change in the last {unchanged}"
+        );
+        let broker = "A broker may redeliver a job later than that (Celery on Redis: after an hour)";
+        let timeout =
+            "shorten the broker's redelivery timeout (Celery: `visibility_timeout`; NATS: `ack_wait`)";
+        Some(match bound {
+            Some(WaitBound::Settle) => {
+                format!("{waited}. {broker}. To rule that out, raise `bounds.settle` or {timeout}")
             }
-            false => format!(
-                "Tribunal waited {waited}, and the final reads did not change in the last {unchanged}; if the \
-                 system can pause for longer, declare `settled` probes or raise `bounds.final-reads`"
+            Some(WaitBound::FinalReads) => format!(
+                "{waited}, by the test's own `bounds.final-reads`. {broker}. To rule that out, set `bounds.settle` or {timeout}"
+            ),
+            Some(WaitBound::Search) => format!(
+                "{waited}. This run of a search did not wait for all of `bounds.settle`, so what is missing may only \
+                 be late; `tribunal run` on its test waits in full"
+            ),
+            None if probes => {
+                format!("{waited}; if the system can pause for longer, raise `bounds.final-reads`")
+            }
+            None => format!(
+                "{waited}; if the system can pause for longer, declare `settled` probes or raise `bounds.final-reads`"
             ),
         })
     }

@@ -11,7 +11,7 @@ use crate::{
         notes::Notes,
         record::Record,
     },
-    scenario::{Test, claims::EVENTUAL, plan::RunPlan},
+    scenario::{Test, plan::RunPlan},
     time,
     trial::images::execute_in_memory,
 };
@@ -151,7 +151,7 @@ impl<'a> Cluster<'a> {
             }
         };
         let limit = Span::ms(limit.as_millis().next_multiple_of(100).try_into().unwrap_or(u64::MAX));
-        let may_lag = patience == Patience::Long && test.system.claims().as_deref() == Some(EVENTUAL);
+        let may_lag = patience == Patience::Long && (test.is_eventual() || test.allows_late_effects());
         let mut test = test.clone();
         let bounds = &mut test.bounds;
         bounds.set_up = limit.min(bounds.set_up.max(bounds.heal));

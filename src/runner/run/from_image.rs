@@ -135,7 +135,7 @@ async fn check(
     let test = &trial.plan.scenario;
     let read = || async move {
         time::sleep(test.workload().rest().max(test.profile().rest)).await;
-        match read_after_recovery(trial, shared).await {
+        match read_after_recovery(trial, progress, shared).await {
             0 => Ok(()),
             left => Err(format!(
                 "{left} reads got no response within {}{}",
@@ -146,7 +146,8 @@ async fn check(
     };
     progress.phase("recovering from the image");
     recovery.start(read).await?;
-    if !can_write {
+    // A second round would wait for the same lost effect again.
+    if !can_write || trial.notes.lock().settling.given_up.is_some() {
         return Ok(());
     }
     progress.phase("writing and reading again");

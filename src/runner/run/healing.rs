@@ -4,7 +4,7 @@ use super::{
     Trial, all_ready, interrupted,
     load::{End, Load},
     set_up::ActiveRun,
-    settling::{read_final_state, wait_for_probes},
+    settling::{loss_wait, note_awaited, read_final_state, wait_for_probes},
 };
 use crate::{
     runner::{
@@ -19,7 +19,7 @@ use crate::{
     scenario::recovery::NodeAnomaly,
     time,
 };
-use checkers::{Kind, Meta, Op, Process};
+use checkers::{Kind, Meta, Op, Process, Validity, properties::Waited};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
 
@@ -94,7 +94,7 @@ async fn aftermath(
             return;
         }
         let _ = phase.send(Some(worker::FINAL));
-        return agreement(trial).await;
+        return agreement(trial, progress, record).await;
     }
     let scenario = &trial.plan.scenario;
     let rest = scenario.workload().rest().max(scenario.profile().rest);
@@ -131,16 +131,35 @@ async fn note_lost_service(trial: &Trial, mut failures: Vec<String>) {
 }
 
 /// Waits until replicas have converged, or have diverged for good, or the bound for final reads is
-/// up. What decides is the checker itself, on what was written down so far.
-async fn agreement(trial: &Trial) {
-    let started = time::now();
+/// up. What decides is the checker itself, on what was written down so far. If effects may be late,
+/// a violation is given all of `bounds.settle` to go away.
+async fn agreement(trial: &Trial, progress: &Progress, record: &mut Record) {
+    let (started, mut limit) = (time::now(), trial.plan.scenario.bounds.final_reads.ns());
+    let (least, bound) = loss_wait(trial).unzip();
     let mut pause = Duration::from_millis(200);
-    while time::now() - started < trial.plan.scenario.bounds.final_reads.ns() {
+    while time::now() - started < limit {
         let (book, plan, look) = (trial.book.clone(), trial.plan.clone(), time::now());
         let check = trial.checks.convergence;
         let judged = time::busy(move || check(&plan, &book));
-        if judged.await.flatten().is_some_and(|validity| validity != checkers::Validity::Unknown) {
-            return;
+        let (validity, waited) = (judged.await.flatten(), look - started);
+        match (validity, least) {
+            (Some(Validity::Invalid), Some(least)) if waited < least => {
+                note_awaited(trial, progress, Some(waited));
+                limit = limit.max(least.saturating_add(trial.plan.scenario.bounds.final_reads.ns()));
+                pause = Duration::from_secs(1);
+            }
+            (Some(Validity::Invalid), Some(_)) => {
+                let unchanged = trial.plan.scenario.bounds.stand_still.ns().min(waited);
+                let settling = &mut trial.notes.lock().settling;
+                settling.given_up = Some(Waited::new(false, waited, unchanged).with_bound(bound));
+                settling.awaited_ns = None;
+                return record.warnings.extend(settling.loss_in_words());
+            }
+            (Some(Validity::Valid | Validity::Invalid), _) => {
+                let settling = &mut trial.notes.lock().settling;
+                return settling.last_effect_ns = settling.awaited_ns.take();
+            }
+            _ => {}
         }
         // The longer the history, the less often it is looked at. In virtual time a look takes
         // none.

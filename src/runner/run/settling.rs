@@ -5,14 +5,18 @@ use crate::{
     runner::{
         doubt::{Cause, Doubt},
         journal::Book,
+        options::Waits,
         progress::Progress,
         record::Record,
-        worker::{self, LacksEffects, Repeats, Shared},
+        worker::{self, Lacks, LacksEffects, LossWait, Repeats, Shared},
     },
-    scenario::{BoundsSection, Test},
+    scenario::Test,
     time,
 };
-use checkers::{Op, properties::Ending};
+use checkers::{
+    Op,
+    properties::{Ending, WaitBound, Waited},
+};
 use futures_util::FutureExt;
 use nemesis::{AnyKind, FaultKind, Receipt, Span};
 use std::{sync::Arc, time::Duration};
@@ -33,65 +37,126 @@ pub(super) async fn read_final_state(
 ) {
     let (test, began) = (&trial.plan.scenario, shared.clock.now());
     let bounds = &test.bounds;
-    let is_real = matches!(trial.book, Book::File(_)) && !trial.defendant.is_simulated();
     let lacks_effects = || lacks_effects(trial, shared).boxed();
     let needs_checker = needs_checker(test);
     let mut repeats = Repeats::within(bounds.final_reads.ns());
-    repeats.lacks_effects = (is_real && needs_checker).then_some(&lacks_effects as LacksEffects<'_>);
+    repeats.lacks_effects = (is_real(trial) && needs_checker).then_some(&lacks_effects as LacksEffects<'_>);
     match wait_for_probes(trial, shared).await {
         Some(true) => repeats = repeats.after_probes(began),
         Some(false) => {
             read_unsettled(shared, repeats).await;
             return;
         }
-        None if is_real && (needs_checker || test.is_eventual() && !test.has_built_in_system()) => {
-            repeats.limit = repeats.limit.saturating_add(further_time(bounds));
-            repeats.watch = Some(ONE_REPEAT.min(repeats.patience));
-            let had_faults = !record.all_faults().is_empty();
-            if had_faults {
-                // A worker that was started again may take this long to begin.
-                repeats.first_patience *= 2;
-            }
-            // Work that a fault interrupted may be done again. A search has no time to wait for that.
-            if let Some((worker, until)) = redelivery(test, &record.all_faults())
-                .filter(|_| trial.options.waits == crate::runner::options::Waits::Full)
-            {
-                let why = format!(
-                    "{worker} crashed, and without `settled` probes its jobs are given {} (`bounds.settle`) to be \
-                     delivered again",
-                    bounds.settle()
-                );
-                progress.phase(&format!("waiting: {why}"));
-                time::sleep(Duration::from_nanos(until.saturating_sub(shared.clock.now()))).await;
-                (repeats.since, repeats.first_patience) = (Some(began), repeats.patience);
-                record.warnings.push(why);
-            } else if had_faults && test.is_eventual() && record.paced.is_none() {
-                repeats.watch = Some(repeats.patience);
-                record.warnings.push(format!(
-                    "without `settled` probes, an effect is not seen if it comes after a pause of over {:.0} s, \
-                     such as that of a job which a broker delivers again",
-                    repeats.patience as f64 / 1e9
-                ));
-            }
+        None if is_real(trial) && (needs_checker || test.is_eventual() && !test.has_built_in_system()) => {
+            watch_without_probes(trial, progress, &mut repeats, record);
         }
         None => {}
     }
-    let left = final_reads(shared, repeats).await;
+    let (left, limit) = await_late_effects(trial, progress, shared, repeats).await;
     if left.unanswered > 0 {
         let (count, error) = (left.unanswered, shared.last_error(worker::FINAL));
         let why = format!("{count} final reads got no response within {}{error}", bounds.final_reads);
         trial.doubt(Doubt::new(Cause::System, why));
     } else if left.is_changing && repeats.watch.is_some() {
-        let key = if repeats.limit > repeats.round { "settle" } else { "final-reads" };
-        let seconds = repeats.limit as f64 / 1e9;
+        let (key, seconds) =
+            (if limit > repeats.round { "settle" } else { "final-reads" }, limit as f64 / 1e9);
         let why =
             format!("the final reads had not stopped changing after {seconds:.0} s; raise `bounds.{key}`");
         trial.doubt(Doubt::new(Cause::System, why));
     }
 }
 
+/// Lengthens the final reads of a system that gives no other sign of its pending work.
+fn watch_without_probes(trial: &Trial, progress: &Progress, repeats: &mut Repeats<'_>, record: &mut Record) {
+    let (test, faults) = (&trial.plan.scenario, record.all_faults());
+    repeats.limit = repeats.limit.saturating_add(test.bounds.late_wait().ns());
+    repeats.watch = Some(ONE_REPEAT.min(repeats.patience));
+    if faults.is_empty() {
+        return;
+    }
+    // A worker that was started again may take this long to begin.
+    repeats.first_patience *= 2;
+    let waits_for_duplicates = match trial.options.waits {
+        Waits::Full => true,
+        Waits::ForLosses => test.bounds.settle.is_some(),
+        Waits::Short => false,
+    };
+    // Work that a fault interrupted may be done again.
+    let redelivery = redelivery(test, &faults);
+    trial.notes.lock().settling.skipped_duplicates = redelivery.is_some() && !waits_for_duplicates;
+    if let Some((worker, until)) = redelivery.filter(|_| waits_for_duplicates) {
+        let why = format!(
+            "{worker} crashed, and without `settled` probes its jobs are given {} (`bounds.settle`) to be delivered again",
+            test.bounds.settle()
+        );
+        progress.phase(&format!("waiting: {why}"));
+        (repeats.not_before, repeats.first_patience) = (until, repeats.patience);
+        record.warnings.push(why);
+    } else if test.is_eventual() && record.paced.is_none() {
+        repeats.watch = Some(repeats.patience);
+        record.warnings.push(format!(
+            "without `settled` probes, a duplicate is not seen if it comes after a pause of over {:.0} s, such as \
+             that of a job which a broker delivers again",
+            repeats.patience as f64 / 1e9
+        ));
+    }
+}
+
+/// The final reads, which go on for all of `bounds.settle` while an effect is missing that may be late. Also
+/// returns their limit.
+async fn await_late_effects(
+    trial: &Trial,
+    progress: &Progress,
+    shared: &Arc<Shared>,
+    repeats: Repeats<'_>,
+) -> (worker::Unfinished, u64) {
+    let Some((least, bound)) = loss_wait(trial) else {
+        return (final_reads(shared, repeats, None).await, repeats.limit);
+    };
+    let on_round = |awaited| note_awaited(trial, progress, awaited);
+    let limit = repeats.limit.max(repeats.round.saturating_add(least));
+    let loss_wait = Some(LossWait { least, bound, on_round: &on_round });
+    let left = final_reads(shared, Repeats { limit, ..repeats }, loss_wait).await;
+    let full = trial.plan.scenario.loss_wait().ns();
+    let settling = &mut trial.notes.lock().settling;
+    // A search has taken no shortcut if the reads took that long anyway.
+    let is_full = |waited: &Waited| waited.bound == Some(WaitBound::Search) && waited.unchanged_ns >= full;
+    settling.given_up =
+        left.given_up.map(|it| if is_full(&it) { it.with_bound(Some(WaitBound::Settle)) } else { it });
+    settling.awaited_ns = None;
+    settling.last_effect_ns = left.last_change;
+    settling.probes = repeats.probed.is_some();
+    (left, limit)
+}
+
+/// For how many nanoseconds this run awaits a missing effect, and why no longer. `None` if none may be late.
+pub(super) fn loss_wait(trial: &Trial) -> Option<(u64, WaitBound)> {
+    let test = Some(&trial.plan.scenario).filter(|test| is_real(trial) && test.allows_late_effects())?;
+    Some(match (test.loss_wait().ns(), trial.options.waits) {
+        (0, _) if test.bounds.settle.is_none() => (0, WaitBound::FinalReads),
+        (_, Waits::Short) => (0, WaitBound::Search),
+        (least, Waits::Full | Waits::ForLosses) => (least, WaitBound::Settle),
+    })
+}
+
+/// Notes for how long a missing effect has been awaited, in case the run is ended meanwhile.
+pub(super) fn note_awaited(trial: &Trial, progress: &Progress, awaited: Option<u64>) {
+    let before = std::mem::replace(&mut trial.notes.lock().settling.awaited_ns, awaited);
+    if awaited.is_some() && before.is_none() {
+        let limit = trial.plan.scenario.bounds.settle();
+        progress.phase(&format!(
+            "waiting: an effect is missing, and is given {limit} (`bounds.settle`) to arrive"
+        ));
+    }
+}
+
+/// Whether the run has real nodes and a stored history.
+fn is_real(trial: &Trial) -> bool {
+    matches!(trial.book, Book::File(_)) && !trial.defendant.is_simulated()
+}
+
 /// The final reads of a run that continues from a crash image. Returns how many got no response.
-pub(super) async fn read_after_recovery(trial: &Trial, shared: &Arc<Shared>) -> usize {
+pub(super) async fn read_after_recovery(trial: &Trial, progress: &Progress, shared: &Arc<Shared>) -> usize {
     let (test, began) = (&trial.plan.scenario, shared.clock.now());
     let lacks_effects = || lacks_effects(trial, shared).boxed();
     let plain = Repeats::within(test.bounds.final_reads.ns());
@@ -99,12 +164,12 @@ pub(super) async fn read_after_recovery(trial: &Trial, shared: &Arc<Shared>) -> 
     let repeats = match poll(trial, shared, test.bounds.settle().min(test.bounds.final_reads)).await {
         Some(Ok(())) => Repeats { lacks_effects, ..plain }.after_probes(began),
         Some(Err(_)) => return read_unsettled(shared, plain).await,
-        None if test.is_eventual() && lacks_effects.is_some() => {
+        None if (test.is_eventual() || test.allows_late_effects()) && lacks_effects.is_some() => {
             Repeats { lacks_effects, watch: Some(0), ..plain }
         }
         None => plain,
     };
-    final_reads(shared, repeats).await.unanswered
+    await_late_effects(trial, progress, shared, repeats).await.0.unanswered
 }
 
 /// Whether the `settled` probes held in time, if there are any.
@@ -119,17 +184,16 @@ pub(super) async fn wait_for_probes(trial: &Trial, shared: &Shared) -> Option<bo
 /// One round, which may still show a duplicate. Returns how many reads got no response.
 async fn read_unsettled(shared: &Arc<Shared>, repeats: Repeats<'_>) -> usize {
     let left =
-        final_reads(shared, Repeats { patience: 0, first_patience: 0, lacks_effects: None, ..repeats }).await;
+        final_reads(shared, Repeats { patience: 0, first_patience: 0, lacks_effects: None, ..repeats }, None)
+            .await;
     worker::note_ending(shared, Ending::Unsettled);
     left.unanswered
 }
 
 /// The worker that was the last to crash, and until when a broker may deliver its jobs again.
-/// Reads show nothing meanwhile: neither that a job is late, nor that it will take effect twice.
+/// Until then, reads cannot show that a job will not take effect twice.
 fn redelivery(test: &Test, faults: &[Receipt<AnyKind>]) -> Option<(String, u64)> {
-    let is_short = test.bounds.settle.is_none() && further_time(&test.bounds) == 0;
-    let applies = !is_short;
-    let workers = applies.then(|| test.system.definition().workers())?;
+    let workers = (!test.bounds.late_wait().is_zero()).then(|| test.system.definition().workers())?;
     let crashes = faults.iter().filter(|fault| fault.kind.built_in().is_some_and(FaultKind::is_crash));
     let hit = crashes.flat_map(|fault| fault.targets.iter().map(|node| (fault.end_ns, node)));
     let (end, node) = hit.filter(|(_, node)| workers.iter().any(|worker| **worker == ***node)).max()?;
@@ -139,13 +203,6 @@ fn redelivery(test: &Test, faults: &[Receipt<AnyKind>]) -> Option<(String, u64)>
 /// Whether only a checker can tell that an effect is missing.
 fn needs_checker(test: &Test) -> bool {
     test.check_command().is_some() || test.own_operations().is_some() && test.is_eventual()
-}
-
-/// Without probes, `bounds.settle` is for final reads that still change. Its default does not lengthen a
-/// bound that the test has chosen.
-fn further_time(bounds: &BoundsSection) -> u64 {
-    let is_chosen = bounds.final_reads != BoundsSection::default().final_reads;
-    if is_chosen && bounds.settle.is_none() { 0 } else { bounds.settle().ns() }
 }
 
 /// `None` if the system has no probes. The error says which did not hold last.
@@ -171,21 +228,25 @@ async fn poll(trial: &Trial, shared: &Shared, limit: Span) -> Option<Result<(), 
     }
 }
 
-async fn lacks_effects(trial: &Trial, shared: &Shared) -> bool {
+async fn lacks_effects(trial: &Trial, shared: &Shared) -> Lacks {
     shared.journal.written().await;
     let (book, plan, check) = (trial.book.clone(), trial.plan.clone(), trial.checks.lacks_effects);
-    time::busy(move || check(&plan, &book)).await.unwrap_or(true)
+    time::busy(move || check(&plan, &book)).await.unwrap_or(Lacks::Perhaps)
 }
 
 /// Reads everything through every node, with a few connections to each.
-async fn final_reads(shared: &Arc<Shared>, repeats: Repeats<'_>) -> worker::Unfinished {
+async fn final_reads(
+    shared: &Arc<Shared>,
+    repeats: Repeats<'_>,
+    loss_wait: Option<LossWait<'_>>,
+) -> worker::Unfinished {
     let connections = if shared.client_programs { 2 } else { 8 };
     let ops = shared.arrivals.final_ops();
     // The reads of one key stay together, since they are repeated together.
     let keys: Vec<&[Op]> = ops.chunk_by(|a, b| a.key().is_some() && a.key() == b.key()).collect();
     let parts = || keys.chunks(keys.len().div_ceil(connections).max(1));
     let lists = (0..shared.voters).flat_map(|node| parts().map(move |part| (node, part.concat()))).collect();
-    worker::read_until_stable(shared, lists, repeats).await
+    worker::read_until_stable(shared, lists, repeats, loss_wait).await
 }
 
 #[cfg(test)]

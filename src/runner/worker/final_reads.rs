@@ -4,16 +4,37 @@ use super::{Connection, FINAL, HOLD_BACK, Shared, is_told};
 use crate::{adapter::hooks::is_read, time::sleep};
 use checkers::{
     Kind, Meta, Op, Process, Ret,
-    properties::{Ending, Waited},
+    properties::{Ending, WaitBound, Waited},
 };
 use futures_util::future::BoxFuture;
 use serde_json::Value as Json;
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 use workloads::Outcome;
 
-/// Says whether the history so far lacks an effect that may still come.
-pub(crate) type LacksEffects<'a> = &'a (dyn Fn() -> BoxFuture<'a, bool> + Sync);
+/// The pause between two rounds of a long wait, which must not fill the history with reads.
+const SLOW: Duration = Duration::from_secs(1);
+
+/// Whether the history so far lacks an effect that may still come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lacks {
+    No,
+    /// The checkers have no verdict.
+    Perhaps,
+    Yes,
+}
+
+pub(crate) type LacksEffects<'a> = &'a (dyn Fn() -> BoxFuture<'a, Lacks> + Sync);
+
+/// The wait for an effect that is still missing when the final reads have stopped changing.
+#[derive(Clone, Copy)]
+pub(crate) struct LossWait<'a> {
+    /// The reads go on until they have taken so long, in nanoseconds.
+    pub(crate) least: u64,
+    pub(crate) bound: WaitBound,
+    /// Is told after each round for how long the reads have gone on, if that is only because of this wait.
+    pub(crate) on_round: &'a (dyn Fn(Option<u64>) + Sync),
+}
 
 /// For how long final reads are repeated. Times are in nanoseconds.
 #[derive(Clone, Copy)]
@@ -30,8 +51,8 @@ pub(crate) struct Repeats<'a> {
     pub(crate) watch: Option<u64>,
     /// When the `settled` probes were first polled, if they held.
     pub(crate) probed: Option<u64>,
-    /// When the wait for a redelivery began, if there was one.
-    pub(crate) since: Option<u64>,
+    /// Until when they go on in any case, since a redelivery may repeat an effect. By the run's clock.
+    pub(crate) not_before: u64,
     /// For workloads whose generator cannot tell.
     pub(crate) lacks_effects: Option<LacksEffects<'a>>,
 }
@@ -47,7 +68,7 @@ impl Repeats<'_> {
             first_patience: patience,
             watch: None,
             probed: None,
-            since: None,
+            not_before: 0,
             lacks_effects: None,
         }
     }
@@ -73,6 +94,10 @@ pub(crate) struct Unfinished {
     pub(crate) unanswered: usize,
     /// Whether they reached their limit before they had stopped changing.
     pub(crate) is_changing: bool,
+    /// How long they took, if they ended although an effect was missing.
+    pub(crate) given_up: Option<Waited>,
+    /// When they last showed something new, in nanoseconds since they began.
+    pub(crate) last_change: Option<u64>,
 }
 
 /// Sends each operation through one node until it is answered, or the time is up. Returns how many
@@ -82,14 +107,16 @@ pub(crate) struct Unfinished {
 /// anything new for a third of the time. Checkers report a loss only then.
 pub async fn final_reads(shared: Arc<Shared>, node: usize, ops: Vec<Op>, until: u64) -> usize {
     let repeats = Repeats::within(until.saturating_sub(shared.clock.now()));
-    read_until_stable(&shared, vec![(node, ops)], repeats).await.unanswered
+    read_until_stable(&shared, vec![(node, ops)], repeats, None).await.unanswered
 }
 
-/// Sends each list of operations through a connection to its node, all lists at once.
+/// Sends each list of operations through a connection to its node, all lists at once. `loss_wait` is for tests
+/// that allow late effects.
 pub(crate) async fn read_until_stable(
     shared: &Arc<Shared>,
     lists: Vec<(usize, Vec<Op>)>,
     repeats: Repeats<'_>,
+    loss_wait: Option<LossWait<'_>>,
 ) -> Unfinished {
     let began = shared.clock.now();
     let end = began.saturating_add(repeats.limit);
@@ -98,7 +125,7 @@ pub(crate) async fn read_until_stable(
     let mut readers: Vec<Reader> = lists.into_iter().map(reader).collect();
     let has_reads = !readers.is_empty();
     // The answer of `lacks_effects`, and the last change before it.
-    let mut checked: Option<(u64, bool)> = None;
+    let mut checked: Option<(u64, Lacks)> = None;
     let mut is_repeat = false;
     loop {
         let until = end.min(shared.clock.now().saturating_add(repeats.round));
@@ -111,7 +138,7 @@ pub(crate) async fn read_until_stable(
         if results.iter().any(Result::is_err) {
             note(shared, Ending::CutShort);
             let unanswered = results.into_iter().filter_map(Result::err).sum();
-            return Unfinished { unanswered, is_changing: unanswered == 0 };
+            return Unfinished { unanswered, is_changing: unanswered == 0, ..Unfinished::default() };
         }
         readers.extend(rest.into_iter().filter(|reader| !reader.ops.is_empty()));
         let change = shared.catch_up.lock().last_change().filter(|change| *change >= began);
@@ -120,24 +147,35 @@ pub(crate) async fn read_until_stable(
             0 => true,
             needed => is_repeat && now - changed >= needed,
         };
-        let mut is_done = readers.is_empty() || is_stable(results.contains(&Ok(true)));
+        let mut lacks = if results.contains(&Ok(true)) { Lacks::Yes } else { Lacks::No };
+        let mut is_done = readers.is_empty() || is_stable(lacks == Lacks::Yes);
         if let Some(lacks_effects) = repeats.lacks_effects.filter(|_| is_done && !readers.is_empty())
-            && !is_stable(true)
+            && lacks == Lacks::No
+            && (!is_stable(true) || loss_wait.is_some())
         {
             if checked.is_none_or(|(after, _)| after != changed) {
                 checked = Some((changed, lacks_effects().await));
             }
-            is_done = checked == Some((changed, false));
+            lacks = checked.map_or(lacks, |(_, lacks)| lacks);
+            is_done = lacks == Lacks::No || is_stable(true);
         }
-        if is_done {
+        let wait = loss_wait.filter(|_| lacks == Lacks::Yes);
+        let for_loss = wait.map_or(0, |wait| began.saturating_add(wait.least).saturating_sub(now));
+        let for_duplicates = if readers.is_empty() { 0 } else { repeats.not_before.saturating_sub(now) };
+        loss_wait.inspect(|wait| (wait.on_round)((is_done && for_loss > 0).then_some(now - began)));
+        let left = Duration::from_nanos(for_loss.max(for_duplicates));
+        if is_done && left.is_zero() {
+            let waited =
+                Waited::new(repeats.probed.is_some(), now - repeats.probed.unwrap_or(began), now - changed);
+            let waited = waited.with_bound(wait.map(|wait| wait.bound));
             if is_repeat || has_reads && repeats.probed.is_some() {
-                let waited = now - repeats.probed.or(repeats.since).unwrap_or(began);
-                note(shared, Ending::Stable(Waited::new(repeats.probed.is_some(), waited, now - changed)));
+                note(shared, Ending::Stable(waited));
             }
-            return Unfinished::default();
+            let last_change = change.map(|change| change - began);
+            return Unfinished { given_up: wait.map(|_| waited), last_change, ..Unfinished::default() };
         }
         is_repeat = true;
-        sleep(5 * HOLD_BACK).await;
+        sleep(if is_done { SLOW.min(left) } else { 5 * HOLD_BACK }).await;
     }
 }
 
