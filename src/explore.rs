@@ -5,13 +5,14 @@
 //!         └────────────── a failed run that no finding explains ─▶ shrink ─▶ finding
 //! ```
 //! Reading order: `subject` and `repertoire` (what is explored), `images`, `agenda` (what runs next), `probes`,
-//! `messages`, `swarm` and `patterns` (the experiments), `rate`, `coverage`, `findings`, `summary`, `report`.
+//! `messages`, `swarm` and `patterns` (the experiments), `rate`, `coverage`, `findings`, `outages`, `summary`, `report`.
 
 mod agenda;
 mod coverage;
 mod findings;
 mod images;
 mod messages;
+mod outages;
 mod page;
 mod patterns;
 mod probes;
@@ -31,7 +32,7 @@ use crate::{
     exit::Refused,
     lab::Lab,
     scenario::{Test, claims},
-    shrink::{Limits, Original, faults_in_words, shrink},
+    shrink::{Limits, Original, Shrunk, faults_in_words, shrink},
 };
 use agenda::{Agenda, Health, MAIN, Turn};
 use anyhow::{Result, anyhow};
@@ -120,15 +121,15 @@ pub(crate) fn explore(
 }
 
 /// Whether a finding decides the verdict. A hang, and whatever was seen on a cluster that earlier runs
-/// had used, must have recurred on another.
+/// had used, must have recurred on another. A loss must have outlasted the full wait.
 fn stands(finding: &Finding, jobs: usize) -> bool {
     let symptom = &finding.sighting.symptom;
     let is_hang = symptom.checker == recovery::NAME && symptom.anomaly == recovery::DOES_NOT_RECOVER;
     // Reuse ends at the first such failure, but each job may be on a used cluster then.
     let doubtful = if finding.run.reused_cluster { jobs } else { 1 };
-    let has_recurred = finding.occurrences as usize > doubtful
-        || finding.shrunk.as_ref().is_some_and(|it| it.last.is_some());
-    has_recurred || !is_hang && !finding.run.reused_cluster
+    let has_recurred =
+        finding.occurrences as usize > doubtful || finding.shrunk.as_ref().is_some_and(Shrunk::has_recurred);
+    finding.has_waited() && (has_recurred || !is_hang && !finding.run.reused_cluster)
 }
 
 struct Campaign<'a> {
@@ -317,7 +318,7 @@ impl Campaign<'_> {
 
     /// Runs an experiment, and files its failure if no finding explains it.
     fn run(&self, Turn { phase, mut experiment, origin }: Turn, deferred: bool) -> RunSummary {
-        experiment.options.fired_points.get_or_insert_with(|| self.agenda.lock().fired_points.clone());
+        self.agenda.lock().complete(&mut experiment.options);
         let Experiment { name, test, options } = &experiment;
         let workload = &test.workload.name;
         let label = match phase {
@@ -341,6 +342,7 @@ impl Campaign<'_> {
             agenda.ended(origin, &experiment, &run);
         }
         agenda.note_messages(origin, &run);
+        agenda.note_probe(phase, origin, &experiment, &run);
         agenda.log.note(phase, name, workload, &run);
         for name in &self.settings.ignore {
             *agenda.log.ignored.entry(name.clone()).or_default() +=
@@ -379,17 +381,18 @@ impl Campaign<'_> {
         let time = if self.settings.fail_fast {
             self.left()
         } else {
-            (self.left() / 2).max(self.left().min(Duration::from_secs(120)))
+            let wait = finding.run.settling.given_up.map_or(Duration::ZERO, |_| finding.test.loss_wait().0);
+            ((self.left() / 2).max(Duration::from_secs(120)) + wait).min(self.left())
         };
         let seed = self.settings.seed.wrapping_add(finding.id as u64 * 10_000);
         let limits =
             Limits { deadline: self.lab.elapsed() + time, confirmations: CONFIRMATIONS, jobs: 1, seed };
-        if let Ok(original) = Original::new(&finding.test, &finding.run, &finding.sighting) {
-            let mut shrunk = shrink(self.lab, &original, &limits);
+        let test = Test { name: format!("{}-{}", self.subject.name, finding.id), ..finding.test.clone() };
+        if let Ok(original) = Original::new(&test, &finding.run, &finding.sighting) {
+            let shrunk = shrink(self.lab, &original, &limits);
             if let Some(run) = &shrunk.run {
                 finding.exposure = Exposure::of(&shrunk.test, Some(run));
                 finding.symptoms = shrunk.symptoms.clone();
-                shrunk.test.name = format!("{}-{}", self.subject.name, finding.id);
                 finding.file = shrunk.file().unwrap_or(finding.file);
                 let faults =
                     Some(faults_in_words(&shrunk.test).join(", ")).filter(|faults| !faults.is_empty());
@@ -423,15 +426,15 @@ impl Campaign<'_> {
         let has_faults =
             subject.is_live() && !subject.repertoire.kinds.is_empty() || subject.explores_messages();
         let needs_images = subject.phases.contains(&Phase::CrashImages) || self.settings.fail_on_first_start;
+        let outages = [agenda.log.outages(), images.outages.clone()].concat();
         let reason = match () {
             () if !findings.is_empty() => None,
             () if interrupted => Some("it was interrupted".to_owned()),
             () if !finished => Some("it has not finished".to_owned()),
-            () if !unconfirmed.is_empty() => {
-                Some("a failure was seen once, and not confirmed on a new cluster".to_owned())
-            }
-            () => images
-                .suspicion()
+            () if !unconfirmed.is_empty() => Some("a failure was seen, and not confirmed".to_owned()),
+            () => outages::doubt(&outages)
+                .or_else(|| agenda.log.awaited_loss())
+                .or_else(|| images.suspicion())
                 .or_else(|| images.doubt(models, self.settings.fail_on_first_start).filter(|_| needs_images))
                 .or_else(|| agenda.log.doubt(has_faults, &subject.demanded, crash_images.as_ref()))
                 .or_else(|| coverage.doubt()),
@@ -461,6 +464,7 @@ impl Campaign<'_> {
             findings,
             first_start_findings,
             unconfirmed,
+            outages,
             coverage,
             crash_images,
             log: agenda.log.clone(),

@@ -1,9 +1,10 @@
 //! Reduces a failed run of any system to the fewest faults and nodes that show the same anomaly.
 //!
 //! Reading order: `original` and `suspects` (the failed run), `related` (what counts as the same failure),
-//! `candidate` (its smaller tests), `trials` (their runs), `search`. This file has the result.
+//! `candidate` (its smaller tests), `trials` (their runs), `search`, `confirm`. This file has the result.
 
 mod candidate;
+mod confirm;
 mod original;
 mod related;
 mod search;
@@ -53,6 +54,16 @@ impl fmt::Display for Rate {
     }
 }
 
+impl Rate {
+    /// The end of a sentence about another rate, if there were any such replays.
+    pub(crate) fn of_shorter_replays(self) -> String {
+        match self.runs {
+            0 => String::new(),
+            runs => format!(" with the full wait, and in {} of {runs} shorter replays", self.failures),
+        }
+    }
+}
+
 /// How large a test is.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Size {
@@ -88,7 +99,9 @@ pub(crate) struct Shrunk {
     pub(crate) faults: Vec<String>,
     /// In runs that were made after the test was chosen. Of the original, in the replays of its faults.
     pub(crate) reproduced: Rate,
-    /// `None` if one of those runs failed.
+    /// In further runs, which did not wait as long for late effects.
+    pub(crate) shorter_replays: Rate,
+    /// `None` if one of the runs of `reproduced` failed.
     pub(crate) unconfirmed: Option<Unconfirmed>,
     /// Whether it also failed with the system's `failover` to settle in; `None` if that was not tried.
     pub(crate) after_settling: Option<bool>,
@@ -96,6 +109,8 @@ pub(crate) struct Shrunk {
     pub(crate) complete: bool,
     /// Whether a test with fewer faults failed too, but never again.
     pub(crate) smaller_failed_once: bool,
+    /// Whether this is the original test because a smaller one failed only with a shorter wait.
+    pub(crate) smaller_was_late: bool,
     /// The runs that the search took, without those of `reproduced`.
     pub(crate) search_runs: u32,
     pub(crate) before: Size,
@@ -120,12 +135,21 @@ impl Shrunk {
         let why = match self.unconfirmed {
             Some(Unconfirmed::OutOfTime) => "out of time",
             Some(Unconfirmed::Interrupted) => "interrupted",
-            Some(Unconfirmed::NotReproduced) | None => return self.reproduced.to_string(),
+            Some(Unconfirmed::NotReproduced) | None => {
+                return format!("{}{}", self.reproduced, self.shorter_replays.of_shorter_replays());
+            }
         };
         match self.reproduced.runs {
             0 => format!("not confirmed: {why}"),
             _ => format!("not confirmed: {why} ({})", self.reproduced),
         }
+    }
+
+    /// Whether the anomaly appeared again, in a run that waited long enough to show it.
+    pub(crate) fn has_recurred(&self) -> bool {
+        let is_proof =
+            |(run, seen): (&RunSummary, &Sighting)| !run.settling.is_cut() || !seen.symptom.may_be_late();
+        self.run.as_ref().zip(self.last.as_ref()).is_some_and(is_proof)
     }
 
     /// What limits the result.
@@ -138,7 +162,18 @@ impl Shrunk {
             (!shrunk && replayed, "It did not appear again, so this is the original test."),
             (!shrunk && !replayed, "This is the original test."),
             (shrunk && replayed, "It appeared during the search, but in none of the confirming runs."),
-            (shrunk && !self.complete, "The search ended early, so a smaller test may exist."),
+            (
+                self.smaller_was_late,
+                "A smaller test failed only with a shorter wait than `bounds.settle`, so it was not taken.",
+            ),
+            (
+                shrunk && !self.has_recurred(),
+                "The smaller test has failed only with a shorter wait than `bounds.settle`, so what it misses may only be late.",
+            ),
+            (
+                shrunk && !self.complete && !self.smaller_was_late,
+                "The search ended early, so a smaller test may exist.",
+            ),
             (self.smaller_failed_once, "A test with fewer faults failed once, but not again."),
             (
                 self.after_settling == Some(false),

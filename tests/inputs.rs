@@ -90,6 +90,8 @@ const TABLE: &str = "
 --rate 1e12               | load.rate                | 1e12              |
 --time-limit 20           | load.time-limit          | 20s               | bemhpa
 --time-limit 10000h       | load.time-limit          | 10000h            |
+                          | load.all-fail-over       | true              | bemhpa
+                          | bounds.fixed             | [heal]            |
                           | load.pace                | constant          | bemhpa
                           | load.op-timeout          | 3s                | bemhpa
                           | load.attempt-timeout     | 100ms             |

@@ -4,14 +4,16 @@ use super::facts::Facts;
 use crate::{
     analysis::{
         finding::{Finding, ranked},
-        guards::{self, Guard},
+        guards::{self, Guard, GuardKind},
         judge::Results,
-        recovery, verdict,
+        recovery, restarts, verdict,
     },
     diagnostic::notice,
     exit::{self, Refused},
     report,
-    runner::{executed::Executed, record::Record, service::Capacity},
+    runner::{
+        doubt::Doubt, executed::Executed, notes::Settling, record::Record, run::NoProgress, service::Capacity,
+    },
     scenario::{faults::removes_leader, pacing::Paced},
     sim::Judged,
 };
@@ -37,6 +39,11 @@ impl Symptom {
     /// Whether this is the name of its checker or of its anomaly.
     pub(crate) fn is_called(&self, name: &str) -> bool {
         self.checker == name || self.anomaly == name
+    }
+
+    /// Whether it could be gone after a longer wait for missing effects.
+    pub(crate) fn may_be_late(&self) -> bool {
+        self.anomaly != DUPLICATED && ![recovery::NAME, restarts::NAME].contains(&&*self.checker)
     }
 }
 
@@ -172,6 +179,11 @@ pub(crate) struct RunSummary {
     pub(crate) messages: Vec<MessageCount>,
     #[serde(skip)]
     pub(crate) warnings: Vec<String>,
+    /// The guards about nodes that exited or stayed down, where that is not reported as a violation.
+    #[serde(skip)]
+    pub(crate) outages: Vec<Guard>,
+    #[serde(skip)]
+    pub(crate) settling: Settling,
 }
 
 impl RunSummary {
@@ -198,7 +210,22 @@ impl RunSummary {
             false => (Outcome::Failed, exit::FAILED),
         };
         let (name, reason, objection) = (name.to_owned(), format!("{error:#}"), format!("{error:#}"));
-        RunSummary { name, seed, exit_code, finished: true, reason, outcome, objection, ..Default::default() }
+        let unserved = error
+            .is::<NoProgress>()
+            .then(|| Guard { outage: true, ..Guard::new(GuardKind::NoSuccess, &reason) });
+        let outages = error.downcast_ref::<Doubt>().map(Guard::of_doubt).or(unserved);
+        let outages = outages.into_iter().filter(|guard| guard.outage).collect();
+        RunSummary {
+            name,
+            seed,
+            exit_code,
+            finished: true,
+            reason,
+            outcome,
+            objection,
+            outages,
+            ..Default::default()
+        }
     }
 
     /// One seed of `tribunal sim`, which is not stored.
@@ -237,6 +264,7 @@ impl RunSummary {
             Some(first) => first.headline.clone(),
             None => doubts.filter(|_| outcome != Outcome::Valid).collect::<Vec<_>>().join("; "),
         };
+        let settling = run.checkers.get(guards::NAME).and_then(|verdict| verdict.stats.get(Settling::STAT));
         let untroubled = run.troubles.is_empty() && outcome != Outcome::CutShort;
         let answered = run.coverage.map_or(0, |coverage| coverage.all.ok + coverage.all.refused);
         RunSummary {
@@ -260,6 +288,8 @@ impl RunSummary {
             points: run.triggers.points.into_iter().map(|point| (point.name, point.fired)).collect(),
             messages: run.triggers.messages,
             warnings: run.warnings,
+            outages: guards.iter().filter(|guard| guard.outage).cloned().collect(),
+            settling: settling.and_then(|json| Settling::deserialize(json).ok()).unwrap_or_default(),
             reason: objection.clone(),
             objection,
             ..RunSummary::default()

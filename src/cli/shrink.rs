@@ -188,7 +188,8 @@ fn summary(shrunk: &Shrunk) -> String {
     let outcome = if shrunk.unconfirmed.is_none() { "SHRUNK" } else { "UNCONFIRMED: shrunk" };
     let mut out = format!("{outcome} in {} runs; {}\n\n", shrunk.search_runs, shrunk.confirmation());
     out += &fitted(&["", "original", "shrunk"], &rows, 0, WIDTH);
-    for caveat in shrunk.caveats() {
+    let wait = shrunk.run.as_ref().and_then(|run| run.settling.loss_in_words()).map(|wait| wait + ".");
+    for caveat in shrunk.caveats().into_iter().chain(wait.as_deref()) {
         out += &format!("\n{}", paragraph(caveat, "  ", "  "));
     }
     out

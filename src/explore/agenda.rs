@@ -4,7 +4,7 @@ use super::{
     Settings,
     coverage::{Coverage, Entry, Points, Probes, State, unfired},
     findings::Findings,
-    messages::Messages,
+    messages::{self, Messages},
     patterns::PATTERNS,
     probes::{self, Load, Probe},
     rate,
@@ -15,12 +15,13 @@ use super::{
 };
 use crate::{
     campaign::{Outcome, RunSummary},
+    runner::options::{RunOptions, Waits},
     scenario::{Test, plan::stream},
     trial::swarm::one_of,
 };
 use nemesis::{FiredPoints, Span};
 use rand::{RngExt, seq::SliceRandom};
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 /// How often a turn of the swarm is drawn before it is given up.
 const DRAWS: u32 = 8;
@@ -70,7 +71,11 @@ pub(super) struct Agenda<'a> {
     probes: Probes,
     points: Points,
     /// Shared by all runs, so that each goes after the points that have fired least.
-    pub(super) fired_points: FiredPoints,
+    fired_points: FiredPoints,
+    /// By name, the other runs of the phase `probes`, and whether one has had a verdict.
+    other_probes: BTreeMap<String, bool>,
+    /// A run with the first outage, which nothing else would repeat.
+    to_repeat: Option<(Phase, Experiment)>,
     messages: Messages,
     /// Whether a cluster may serve several probes.
     reuses_clusters: bool,
@@ -91,6 +96,8 @@ impl<'a> Agenda<'a> {
             probes: Probes::default(),
             points: Points::default(),
             fired_points: FiredPoints::default(),
+            other_probes: BTreeMap::new(),
+            to_repeat: None,
             messages: Messages::default(),
             reuses_clusters: true,
             swarm_turn: settings.shard.0 as u64,
@@ -190,6 +197,40 @@ impl<'a> Agenda<'a> {
         Some(Turn { phase: Phase::Probe, experiment, origin: Some(Origin::Sweep(at)) })
     }
 
+    /// Adds what depends on the earlier runs to the options of the next.
+    pub(super) fn complete(&self, options: &mut RunOptions) {
+        options.fired_points.get_or_insert_with(|| self.fired_points.clone());
+        // Once a loss has outlasted the full wait, later ones get that only when they are confirmed.
+        let is_loss = |run: &RunSummary| run.outcome == Outcome::Invalid && run.settling.given_up.is_some();
+        if self.log.runs.iter().any(|it| is_loss(&it.run)) {
+            options.waits = Waits::Short;
+        }
+    }
+
+    /// Counts a run that is not among the listed probes. Call it before the run is logged.
+    pub(super) fn note_probe(
+        &mut self,
+        phase: Phase,
+        origin: Option<Origin>,
+        experiment: &Experiment,
+        run: &RunSummary,
+    ) {
+        if phase == Phase::Probe
+            && !matches!(origin, Some(Origin::Probe(_)))
+            && run.outcome != Outcome::NoEffect
+        {
+            *self.other_probes.entry(experiment.name.clone()).or_default() |=
+                matches!(run.outcome, Outcome::Valid | Outcome::Invalid);
+        }
+        if phase != Phase::Baseline
+            && origin.is_none()
+            && !run.outages.is_empty()
+            && self.log.outages().is_empty()
+        {
+            self.to_repeat = Some((phase, experiment.clone()));
+        }
+    }
+
     /// Learns the message points of any run.
     pub(super) fn note_messages(&mut self, origin: Option<Origin>, run: &RunSummary) {
         self.messages.note(if let Some(Origin::Sweep(at)) = origin { Some(at) } else { None }, run);
@@ -218,14 +259,22 @@ impl<'a> Agenda<'a> {
         let probes: Duration = self.probes.outstanding().map(|entry| entry.load.0 + overhead).sum();
         let points = unfired(&self.log.crash_points).filter(|point| !self.points.given_up.contains(*point));
         let sweeps = self.messages.outstanding(&self.main_terrain(), self.settings.shard);
+        let mut others = self.other_probes.clone();
+        let due = sweeps.iter().map(|(kind, ..)| messages::name_of(kind));
+        for name in due.chain(self.as_written.iter().map(|_| OWN_PLAN.to_owned())) {
+            others.entry(name).or_default();
+        }
         let sweeps: Duration = sweeps.iter().map(|(.., load)| load.0 + overhead).sum();
-        Coverage::new(&self.probes, &self.log, probes + sweeps + PER_POINT * points.count() as u32)
+        Coverage::new(&self.probes, &others, &self.log, probes + sweeps + PER_POINT * points.count() as u32)
     }
 
     /// The next experiment that `fits` into the `left` milliseconds.
     pub(super) fn next(&mut self, left: u64, fits: &dyn Fn(Span) -> bool) -> Option<Turn> {
         self.usable().first()?;
         let turn = |phase, experiment| Turn { phase, experiment, origin: None };
+        if let Some((phase, experiment)) = self.to_repeat.take().filter(|(_, it)| fits(it.load())) {
+            return Some(turn(phase, experiment));
+        }
         if let Some(test) = self.as_written.take_if(|test| fits(test.load.time_limit)) {
             return Some(turn(Phase::Probe, self.seeded(Experiment::new(OWN_PLAN, test), "as written")));
         }

@@ -110,12 +110,15 @@ pub(crate) struct Coverage {
 }
 
 impl Coverage {
-    pub(super) fn new(probes: &Probes, log: &Log, rest: Duration) -> Self {
+    /// `others` are the remaining runs of the phase `probes`, such as those at message points, by name. Each says
+    /// whether it has a verdict.
+    pub(super) fn new(probes: &Probes, others: &BTreeMap<String, bool>, log: &Log, rest: Duration) -> Self {
         let (fired, messages) = (&log.crash_points, &log.message_points);
         let count = |holds: fn(State) -> bool| probes.0.iter().filter(|entry| holds(entry.state)).count();
         Coverage {
-            probes: count(|state| state != State::Inapplicable),
-            probes_with_verdict: count(|state| state == State::Decided),
+            probes: count(|state| state != State::Inapplicable) + others.len(),
+            probes_with_verdict: count(|state| state == State::Decided)
+                + others.values().filter(|it| **it).count(),
             points_seen: fired.len(),
             points_fired: fired.len() - unfired(fired).count(),
             message_points_seen: messages.len(),

@@ -151,6 +151,18 @@ impl Finding {
         self.shrunk.as_ref().is_some_and(|shrunk| shrunk.run.is_some())
     }
 
+    /// Whether a run has shown it that did not give up on late effects early.
+    pub(super) fn has_waited(&self) -> bool {
+        !self.run.settling.is_cut()
+            || !self.sighting.symptom.may_be_late()
+            || self.shrunk.as_ref().is_some_and(Shrunk::has_recurred)
+    }
+
+    /// Whether merging `other` into this one loses no evidence.
+    fn is_as_certain_as(&self, other: &Finding) -> bool {
+        (self.is_confirmed() || !other.is_confirmed()) && (self.has_waited() || !other.has_waited())
+    }
+
     /// Whether its faults are known to be necessary.
     fn is_minimal(&self) -> bool {
         self.shrunk.as_ref().is_some_and(|shrunk| shrunk.complete && shrunk.unconfirmed.is_none())
@@ -259,9 +271,7 @@ impl Findings {
             }
         };
         let same = |other: &&mut Finding| {
-            other.stage == Stage::Done
-                && (other.is_confirmed() || !finding.is_confirmed())
-                && is_duplicate(&finding, other)
+            other.stage == Stage::Done && other.is_as_certain_as(&finding) && is_duplicate(&finding, other)
         };
         if let Some(twin) = self.0.iter_mut().find(same) {
             twin.occurrences += finding.occurrences;
@@ -270,7 +280,7 @@ impl Findings {
         // One that was confirmed stays if this one was not.
         let is_explained = |other: &mut Finding| {
             other.stage != Stage::Shrinking
-                && (finding.is_confirmed() || !other.is_confirmed())
+                && finding.is_as_certain_as(other)
                 && is_duplicate(other, &finding)
         };
         let merged: Vec<Finding> = self.0.extract_if(.., is_explained).collect();

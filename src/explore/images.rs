@@ -17,7 +17,7 @@ pub(super) mod report;
 #[cfg(test)]
 mod tests;
 
-use super::{Settings, summary::Reported};
+use super::{Settings, outages::Outage, summary::Reported};
 use crate::{
     analysis::restarts,
     campaign::{Runner, Symptom},
@@ -74,6 +74,7 @@ pub(super) struct State {
     last_doubt: Option<String>,
     /// The failures that were neither confirmed nor refuted. They stand in the way of a pass.
     suspects: u32,
+    pub(super) outages: Vec<Outage>,
     /// Why images prove nothing about this system.
     pub(super) obstacle: Option<String>,
     reported: Duration,
@@ -288,7 +289,7 @@ impl Job<'_> {
         let control = match self.cluster.calibrate(test, &rest) {
             Checked::Passed => rest,
             // Either the system loses data at any kill, or its images are unfaithful.
-            Checked::Failed(_, why) | Checked::Unknown(why) => {
+            Checked::Failed(_, why) | Checked::Unknown(why, _) => {
                 let again = Arc::new(self.record(workload, None, FIRST_LOAD / 4)?.at_rest());
                 let is_at_fault =
                     |symptoms: &[Symptom]| symptoms.iter().all(|it| it.anomaly != "does-not-serve");
@@ -388,8 +389,15 @@ impl Job<'_> {
         }
         let mut state = self.phase.state.lock();
         match &checked {
-            Checked::Unknown(_) if self.phase.runner.is_interrupted() => return Ok(()),
-            Checked::Unknown(why) if image.manifest.had_served => state.last_doubt = Some(why.clone()),
+            Checked::Unknown(..) if self.phase.runner.is_interrupted() => return Ok(()),
+            Checked::Unknown(why, guards) if image.manifest.had_served => {
+                let what = format!(
+                    "crash image: {}",
+                    self.pool[choice.recording].describe(choice.shot, choice.model)
+                );
+                state.outages.extend(Outage::of(what, guards, None));
+                state.last_doubt = Some(why.clone());
+            }
             _ => {}
         }
         state.coverage.finish(&self.pool, &choice, &checked);
@@ -426,6 +434,7 @@ impl Job<'_> {
         if phase.is_decided() {
             return Ok(Some(Checked::Unknown(
                 "it failed once, and there was no time to confirm that".to_owned(),
+                vec![],
             )));
         }
         let id = phase.found.fetch_add(1, Relaxed) + 1;
@@ -450,7 +459,7 @@ impl Job<'_> {
             }
         };
         // State outside the data directories, or an overloaded machine, would make this one fail too.
-        if let Checked::Failed(_, why) | Checked::Unknown(why) =
+        if let Checked::Failed(_, why) | Checked::Unknown(why, _) =
             self.cluster.check(&its_test, &control, Patience::Long)
         {
             evidence::delete(&finding, &phase.settings.directory);

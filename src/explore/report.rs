@@ -1,21 +1,28 @@
 //! A campaign's [`Summary`] as text, as one HTML page and as JUnit XML.
 
-use super::summary::{Logged, Reported, Summary};
+use super::{
+    outages::Outage,
+    summary::{Logged, Reported, Summary},
+};
 use crate::{
     campaign::Outcome,
     lab::minutes,
     report::{
         columns::{Table, WIDTH, fitted, paragraph},
-        html::{shell, table},
+        html::{shell, table, with_logs},
         junit::text as xml_text,
         link,
         text::{counterexample, word},
     },
+    shrink::Rate,
 };
 use checkers::Validity;
 use maud::html;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use std::{path::Path, time::Duration};
+
+const OUTAGES: &str = "Nodes that exited or stayed down";
+const SHOWN_OUTAGES: usize = 3;
 
 fn count(n: usize, what: &str) -> String {
     format!("{n} {what}{}", if n == 1 { "" } else { "s" })
@@ -63,7 +70,8 @@ fn facts(f: &Reported) -> Vec<String> {
         count(f.nodes, "node")
     )];
     let rate = (f.reproduced.runs > 0).then(|| {
-        format!(" Its test file reproduced it in {} of {} runs.", f.reproduced.failures, f.reproduced.runs)
+        let (Rate { failures, runs }, shorter) = (f.reproduced, f.shorter_replays.of_shorter_replays());
+        format!(" Its test file reproduced it in {failures} of {runs} runs{shorter}.")
     });
     facts.push(format!(
         "First seen after {}, and in {} of the search.{}",
@@ -71,6 +79,7 @@ fn facts(f: &Reported) -> Vec<String> {
         count(f.occurrences as usize, if f.image.is_some() { "image" } else { "run" }),
         rate.unwrap_or_default()
     ));
+    facts.extend(f.wait.iter().map(|wait| format!("{wait}.")));
     facts.extend(f.image.iter().flat_map(|image| image.facts()));
     facts.extend((!also.is_empty()).then(|| format!("Also seen: {}.", also.join(", "))));
     facts.extend(f.caveats.iter().map(ToString::to_string));
@@ -118,10 +127,40 @@ fn notes(s: &Summary) -> Vec<String> {
         .ignored
         .iter()
         .map(|(name, runs)| format!("Ignored: {name}, in {}.", count(*runs as usize, "run")));
+    let late = s.log.latest_arrival().and_then(|settling| settling.arrival_in_words());
+    let late = late.filter(|late| !s.log.warnings.contains(late));
+    let skipped = s.log.runs.iter().filter(|it| it.run.settling.skipped_duplicates).count();
+    let skipped = (skipped > 0).then(|| {
+        format!(
+            "after a crash of a worker, {} did not wait for duplicates that a later redelivery may cause; to wait for \
+             them, declare `settled` probes or set `bounds.settle`",
+            count(skipped, "run")
+        )
+    });
     (s.crash_images.iter().flat_map(|images| images.notes()))
         .chain(ignored)
-        .chain(s.log.warnings.iter().map(|warning| format!("Warning: {warning}.")))
+        .chain(
+            s.log.warnings.iter().chain(&late).chain(&skipped).map(|warning| format!("Warning: {warning}.")),
+        )
         .collect()
+}
+
+/// The outages that a report shows, and a sentence about the others.
+fn shown_outages(s: &Summary) -> (Vec<&Outage>, Option<String>) {
+    // Those of whole runs come first, and have a report of their own.
+    let shown = Vec::from_iter(s.outages.iter().take(SHOWN_OUTAGES));
+    let more = s.outages.len() - shown.len();
+    (shown, (more > 0).then(|| format!("{more} more are in explore.json.")))
+}
+
+fn outages_as_text(s: &Summary) -> String {
+    let ((shown, more), mut out) = (shown_outages(s), String::new());
+    for outage in shown {
+        out += &format!("\n{}", paragraph(&outage.title(), "  ", "  "));
+        outage.messages.iter().for_each(|message| out += &paragraph(message, "    ", "    "));
+        out.extend(outage.folder.iter().map(|folder| format!("    {}\n", folder.display())));
+    }
+    out + &more.map(|more| format!("\n  {more}\n")).unwrap_or_default()
 }
 
 fn all_findings(s: &Summary) -> impl Iterator<Item = (&'static str, &Reported)> {
@@ -139,6 +178,9 @@ pub(crate) fn text(s: &Summary, folder: &Path, command: &dyn Fn(&Path) -> String
     for (title, Table { header, rows, numbers }) in tables(s) {
         out += &format!("\n{title}\n\n{}", fitted(&header, &rows, numbers, WIDTH));
     }
+    if !s.outages.is_empty() {
+        out += &format!("\n{OUTAGES}\n{}", outages_as_text(s));
+    }
     for (kind, f) in all_findings(s) {
         out += &format!("\n{kind} {}: {}\n\n", f.id, f.sighting.title);
         out += &paragraph(&f.sighting.headline, "  ", "  ");
@@ -153,6 +195,17 @@ pub(crate) fn page(s: &Summary) -> String {
     let header = html! { p.summary { (headline(s)) } @for note in notes(s) { p { (note) } } };
     let main = html! {
         @for (kind, f) in all_findings(s) { (super::page::finding(kind, f, &facts(f))) }
+        @if !s.outages.is_empty() {
+            @let (shown, more) = shown_outages(s);
+            section {
+                h2 { (OUTAGES) }
+                @for outage in shown {
+                    h3 { a href=[link(outage.folder.as_deref())] { (outage.title()) } }
+                    @for message in &outage.messages { (with_logs(message)) }
+                }
+                @if let Some(more) = more { p.quiet { (more) } }
+            }
+        }
         @for (title, rows) in tables(s) { section.prose[rows.numbers == 0] { h2 { (title) } (table(&rows)) } }
         @if let Some(images) = &s.crash_images { (images.coverage()) }
         details {
@@ -199,7 +252,12 @@ pub(crate) fn junit(s: &Summary) -> String {
         add(name, TestCaseStatus::skipped(), &f.sighting.headline, &facts(f).join("\n"));
     }
     if s.valid == Validity::Unknown {
-        add("the campaign".to_owned(), TestCaseStatus::non_success(NonSuccessKind::Error), &headline(s), "");
+        add(
+            "the campaign".to_owned(),
+            TestCaseStatus::non_success(NonSuccessKind::Error),
+            &headline(s),
+            &outages_as_text(s),
+        );
     }
     for row in s.tried.iter().filter(|row| row.invalid == 0) {
         let doubtful = s.log.runs.iter().find(|it| it.what == row.what && it.run.outcome != Outcome::Valid);

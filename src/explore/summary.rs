@@ -4,9 +4,12 @@ use super::{
     coverage::Coverage,
     findings::Finding,
     images::{ImageEvidence, ImageSummary},
+    outages::Outage,
 };
 use crate::{
+    analysis::guards::{Guard, GuardKind},
     campaign::{Outcome, RunSummary, Sighting, Symptom},
+    runner::notes::Settling,
     shrink::{Rate, Shrunk},
 };
 use checkers::Validity;
@@ -38,8 +41,9 @@ pub(crate) struct Summary {
     pub(crate) findings: Vec<Reported>,
     /// Those of crashes before the system first served, which do not decide the verdict.
     pub(crate) first_start_findings: Vec<Reported>,
-    /// Failures that count only if they recur on a new cluster, and have not.
+    /// Failures that count only if they recur on a new cluster or with the full wait, and have not.
     pub(crate) unconfirmed: Vec<Reported>,
+    pub(crate) outages: Vec<Outage>,
     pub(crate) coverage: Coverage,
     pub(crate) crash_images: Option<ImageSummary>,
     #[serde(flatten)]
@@ -157,7 +161,12 @@ pub(crate) struct Reported {
     pub(crate) nodes: usize,
     /// Whether it appeared again in a later run.
     pub(crate) confirmed: bool,
+    /// In runs of its file as `tribunal run` makes them.
     pub(crate) reproduced: Rate,
+    /// In further runs, which did not wait as long for late effects.
+    pub(crate) shorter_replays: Rate,
+    /// How long a missing effect was awaited, and how to wait longer.
+    pub(crate) wait: Option<String>,
     pub(crate) caveats: Vec<&'static str>,
     pub(crate) occurrences: u32,
     pub(crate) found_after_seconds: u64,
@@ -183,14 +192,18 @@ impl Reported {
     pub(super) fn of(finding: &Finding) -> Reported {
         let shrunk = finding.shrunk.as_ref();
         let test = shrunk.map_or(&finding.test, |shrunk| &shrunk.test);
-        let sighting = shrunk.and_then(|shrunk| shrunk.last.clone()).unwrap_or(finding.sighting.clone());
+        let recurred = shrunk.filter(|shrunk| shrunk.has_recurred());
+        let sighting = recurred.and_then(|shrunk| shrunk.last.clone()).unwrap_or(finding.sighting.clone());
+        let run = recurred.and_then(|shrunk| shrunk.run.as_ref()).unwrap_or(&finding.run);
         Reported {
             id: finding.id,
             also: finding.symptoms.iter().filter(|other| **other != sighting.symptom).cloned().collect(),
             workload: test.workload.name.clone(),
             faults: finding.faults(),
             nodes: test.node_names().len(),
-            confirmed: shrunk.is_some_and(|shrunk| shrunk.last.is_some()),
+            confirmed: recurred.is_some(),
+            shorter_replays: shrunk.map(|shrunk| shrunk.shorter_replays).unwrap_or_default(),
+            wait: run.settling.loss_in_words().filter(|_| sighting.symptom.may_be_late()),
             reproduced: shrunk.map(|shrunk| shrunk.reproduced).unwrap_or_default(),
             caveats: match shrunk.filter(|shrunk| shrunk.search_runs + shrunk.reproduced.runs > 0) {
                 Some(shrunk) => shrunk.caveats(),
@@ -201,7 +214,7 @@ impl Reported {
             test_file: test_file(finding.id, &sighting),
             test: finding.file.clone(),
             first_run: finding.run.folder.clone(),
-            run: shrunk.and_then(|shrunk| shrunk.run.as_ref()).unwrap_or(&finding.run).folder.clone(),
+            run: run.folder.clone(),
             shrink: shrunk.cloned(),
             image: None,
             sighting,
@@ -228,6 +241,36 @@ impl Log {
         }
         let (what, workload) = (what.to_owned(), workload.to_owned());
         self.runs.push(Logged { phase, what, workload, run: Arc::new(run.clone()) });
+    }
+
+    pub(super) fn outages(&self) -> Vec<Outage> {
+        let of = |Logged { phase, what, run, .. }: &Logged| {
+            // A workload that never succeeds without faults is listed as not tried.
+            let counts = |guard: &&Guard| *phase != Phase::Baseline || guard.kind != GuardKind::NoSuccess;
+            Outage::of(
+                format!("{}: {what}", phase.name()),
+                run.outages.iter().filter(counts),
+                run.folder.clone(),
+            )
+        };
+        self.runs.iter().filter_map(of).collect()
+    }
+
+    /// The wait of the run whose last effect came latest.
+    pub(super) fn latest_arrival(&self) -> Option<Settling> {
+        self.runs.iter().map(|it| it.run.settling).max_by_key(|settling| settling.last_effect_ns)
+    }
+
+    /// Why there is no pass if the budget ended a wait for a missing effect. That does not apply while the effect
+    /// was no later than others that have arrived.
+    pub(super) fn awaited_loss(&self) -> Option<String> {
+        let usual = self.latest_arrival().and_then(|settling| settling.last_effect_ns);
+        let longest = self.runs.iter().filter_map(|it| it.run.settling.awaited_ns).max();
+        let seconds = longest.filter(|_| longest > usual)? / 1_000_000_000;
+        Some(format!(
+            "an effect had been missing for {seconds} s when the budget ran out, and may be lost or only late; raise \
+             --budget, or lower `bounds.settle`"
+        ))
     }
 
     pub(super) fn tried(&self) -> Vec<Tried> {

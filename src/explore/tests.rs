@@ -349,3 +349,111 @@ fn a_fault_on_messages_needs_roles() {
     let why = subject(REGISTER, &["drop-reply"]).map(drop).unwrap_err().to_string();
     assert!(why.contains("between roles"), "{why}");
 }
+
+#[test]
+fn runs_at_message_points_count_as_probes() {
+    let mut subject = subject(SHOP, &["kill", "drop-reply", "drop-request"]).unwrap();
+    (subject.repertoire.crash_points, subject.phases) = (false, vec![Phase::Probe]);
+    let fired = Mutex::default();
+    let lab = Altered(Scripted::new(|_| None), |_, made: (&Test, &RunOptions), run: &mut RunSummary| {
+        with_messages(&fired, made, run)
+    });
+    let summary =
+        explore(&lab, &subject, &Settings { budget: Duration::from_secs(30), ..settings(0) }, &|_| {})
+            .unwrap();
+    let valid = summary.tried.iter().filter(|row| row.phase == Phase::Probe && row.valid > 0).count();
+    assert!(valid >= 2 && summary.coverage.probes > valid, "{:?}", summary.tried);
+    assert_eq!(summary.coverage.probes_with_verdict, valid);
+}
+
+#[test]
+fn a_node_that_stays_down_is_shown_and_prevents_a_pass_if_that_recurs() {
+    use crate::{
+        analysis::guards::Guard,
+        runner::doubt::{Cause, Doubt, Outage},
+    };
+    let message = format!("n1 exited unexpectedly{}", hosts::quote_log("the <lock> is held"));
+    let guard = Guard::of_doubt(&Doubt::of_outage(Cause::Machine, Outage::Exit("n1".into()), message));
+    for (times, valid) in [(1, Validity::Valid), (2, Validity::Unknown)] {
+        let exits = |earlier: usize, _: (&Test, &RunOptions), run: &mut RunSummary| {
+            if (1..=times).contains(&earlier) {
+                (run.outcome, run.outages) = (Outcome::Unknown, vec![guard.clone()]);
+            }
+        };
+        let summary = probes_only(exits, false);
+        assert_eq!((summary.valid, summary.outages.len()), (valid, times));
+        let text = report::text(&summary, "".as_ref(), &|_| String::new());
+        assert!(text.contains("the machine") && text.contains("the <lock> is held"), "{text}");
+        assert!(report::page(&summary).contains("<pre>the &lt;lock&gt; is held</pre>"));
+    }
+}
+
+const JOBS: &str = "{workload: set, bounds: {settle: 1m}, cluster: {nodes: 1}, \
+    system: {name: jobs, claims: eventual, start: [cat], add: {post: '/{{ key }}/{{ value }}'}, \
+    read: {get: '/{{ key }}', value: body}}}";
+
+/// A campaign against a system in which a kill leaves an effect missing. `is_lost` says, given the number of kills,
+/// whether that never arrives. Also returns how many runs waited for a loss in full.
+fn late_effects(is_lost: fn(usize) -> bool) -> (Summary, usize) {
+    use crate::runner::options::Waits;
+    use checkers::properties::{WaitBound, Waited};
+    let mut subject = subject(JOBS, &["kill"]).unwrap();
+    (subject.repertoire.crash_points, subject.phases) = (false, vec![Phase::Probe]);
+    let full_waits = AtomicUsize::new(0);
+    let missing = Scripted::new(|attempt| Some(("lost", attempt.faults.last()?.at)));
+    let lab = Altered(missing, |_, (_, options): (&Test, &RunOptions), run: &mut RunSummary| {
+        let bound = match options.waits {
+            _ if run.sightings.is_empty() => return,
+            Waits::Short => WaitBound::Search,
+            _ if is_lost(run.effects.len()) => WaitBound::Settle,
+            _ => return (run.outcome, run.sightings) = (Outcome::Valid, vec![]),
+        };
+        full_waits.fetch_add(usize::from(bound == WaitBound::Settle), Relaxed);
+        run.settling.given_up = Some(Waited::new(false, 60_000_000_000, 0).with_bound(Some(bound)));
+    });
+    let summary = explore(&lab, &subject, &Settings { fail_fast: true, ..settings(20) }, &|_| {}).unwrap();
+    (summary, full_waits.load(Relaxed))
+}
+
+#[test]
+fn a_late_effect_is_no_finding() {
+    assert_eq!(late_effects(|_| false).0.valid, Validity::Valid);
+}
+
+#[test]
+fn a_loss_is_confirmed_once_with_the_full_wait_and_its_shorter_replays_are_labelled() {
+    let (summary, full_waits) = late_effects(|_| true);
+    let [finding] = &summary.findings[..] else { panic!("{:#?}", summary.findings) };
+    // The other is the run that found it.
+    assert_eq!((full_waits, finding.confirmed, finding.faults.len()), (2, true, 1));
+    let text = report::text(&summary, "".as_ref(), &|_| String::new());
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    for expected in
+        ["1 of 1 runs with the full wait, and in 4 of 4 shorter replays", "waited 60.0 s", "after an hour"]
+    {
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
+fn a_smaller_test_whose_effect_is_only_late_is_not_the_file_of_a_finding() {
+    let (summary, _) = late_effects(|kills| kills > 1);
+    let [finding] = &summary.findings[..] else { panic!("{:#?}", summary.findings) };
+    assert!(installed::parse("file", &finding.test).unwrap().plan().unwrap().steps.len() > 1);
+    assert!(
+        finding.confirmed && finding.caveats.iter().any(|it| it.contains("shorter wait")),
+        "{finding:#?}"
+    );
+}
+
+#[test]
+fn a_wait_for_a_missing_effect_that_the_budget_ends_is_no_pass() {
+    for (arrived, valid) in [(20, Validity::Unknown), (45, Validity::Valid)] {
+        let cut = |earlier: usize, _: (&Test, &RunOptions), run: &mut RunSummary| match earlier {
+            1 => run.settling.last_effect_ns = Some(arrived * 1_000_000_000),
+            2 => (run.outcome, run.settling.awaited_ns) = (Outcome::CutShort, Some(30_000_000_000)),
+            _ => {}
+        };
+        assert_eq!(probes_only(cut, false).valid, valid, "{arrived}");
+    }
+}

@@ -77,7 +77,10 @@ impl Lab for RealLab {
             run.objection = why.to_owned();
         }
         let load = run.paced.as_ref().map_or(test.load.time_limit, |paced| paced.length);
-        if let Some(overhead) = (self.elapsed() - began).checked_sub(load.0) {
+        // Only runs that lose something take this time, and those who plan them allow for it.
+        let lost = run.settling.given_up.filter(|_| !run.settling.is_cut()).map_or(0, |it| it.waited_ns);
+        let lost = Duration::from_nanos(lost);
+        if let Some(overhead) = (self.elapsed() - began).checked_sub(load.0 + lost) {
             let mut all = self.overheads.lock();
             all.push(overhead);
             all.sort_unstable();
@@ -92,7 +95,8 @@ impl Lab for RealLab {
         let cut = if reason.chars().nth(REASON).is_some() { "…" } else { "" };
         let reason: String = reason.chars().take(REASON).collect();
         let reason = if reason.is_empty() { reason } else { format!(" ({reason}{cut})") };
-        self.say(&format!("{label}: {}{reason}", run.outcome));
+        let short = if run.settling.is_cut() { ", after a shorter wait" } else { "" };
+        self.say(&format!("{label}: {}{short}{reason}", run.outcome));
         run
     }
 

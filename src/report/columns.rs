@@ -9,6 +9,13 @@
 /// Reports are at most so many characters wide, unless a single word is longer.
 pub(crate) const WIDTH: usize = 80;
 
+/// The indentation of the lines of a log that a message quotes.
+pub(super) const QUOTED: &str = "    ";
+
+pub(super) fn is_quoted(line: &str) -> bool {
+    line.starts_with(QUOTED)
+}
+
 /// Columns of words, and behind them columns of figures.
 pub(crate) struct Table {
     pub(crate) header: Vec<&'static str>,
@@ -41,11 +48,14 @@ pub(crate) fn lines(text: &str, width: usize) -> Vec<String> {
 }
 
 /// A paragraph with `first` before its first line and as much room before the others as `others`
-/// says.
+/// says. The lines of a log that it quotes stay whole.
 pub(crate) fn paragraph(text: &str, first: &str, others: &str) -> String {
     let room = WIDTH.saturating_sub(length(first).max(length(others)));
     let mut out = String::new();
-    for (i, line) in lines(text, room).into_iter().enumerate() {
+    let wrapped = text
+        .split('\n')
+        .flat_map(|line| if is_quoted(line) { vec![line.to_owned()] } else { lines(line, room) });
+    for (i, line) in wrapped.enumerate() {
         out += format!("{}{line}", if i == 0 { first } else { others }).trim_end();
         out.push('\n');
     }
@@ -104,6 +114,15 @@ mod tests {
         assert!(text.lines().all(fits), "{text}");
         assert_eq!(text.split_whitespace().collect::<Vec<_>>(), long.split_whitespace().collect::<Vec<_>>());
         assert_eq!(paragraph("", "  ", ""), "\n");
+    }
+
+    #[test]
+    fn a_quoted_log_keeps_its_lines() {
+        let log = format!("{}end\nlast", "word ".repeat(30));
+        let text = paragraph(&format!("n1 exited{}\nnext", hosts::quote_log(&log)), "", "  ");
+        let expected =
+            format!("n1 exited\n    the end of its log:\n      {}\n  next\n", log.replace('\n', "\n      "));
+        assert_eq!(text, expected);
     }
 
     #[test]

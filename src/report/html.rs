@@ -10,7 +10,7 @@
 //! No fonts, no requests: the page can be mailed. Without scripts it says the same.
 
 use super::{
-    columns::Table,
+    columns::{QUOTED, Table, is_quoted},
     content::{self, About, Content, Part, Section},
     counterexample, cycle, distribution, effects, messages,
     overview::{self, Mark, Palette},
@@ -90,6 +90,20 @@ struct Evidence<'a> {
     first: usize,
 }
 
+/// A message as paragraphs. The lines of a log that it quotes stay as they are.
+pub(crate) fn with_logs(message: &str) -> Markup {
+    let lines = Vec::from_iter(message.lines());
+    html! {
+        @for part in lines.chunk_by(|a, b| is_quoted(a) && is_quoted(b)) {
+            @if is_quoted(part[0]) {
+                pre { (Vec::from_iter(part.iter().map(|line| &line[QUOTED.len()..])).join("\n")) }
+            } @else {
+                p { (part[0]) }
+            }
+        }
+    }
+}
+
 fn page(r: &Results, plan: &RunPlan, store: &Store, operations: &[Operation]) -> Markup {
     let Content { headline, summary, reasons, sections } = content::of(r);
     // With a violation the header stays short, so that its operations are on the first screen.
@@ -98,7 +112,7 @@ fn page(r: &Results, plan: &RunPlan, store: &Store, operations: &[Operation]) ->
     let header = html! {
         @if let Some(headline) = &headline { p.summary { (headline) } }
         p.summary[headline.is_none()] { (summary) }
-        @for reason in reasons { p { (reason) } }
+        @for reason in reasons { (with_logs(reason)) }
     };
     let palette = Palette::of(r);
     let evidence = content::with_anomalies(r).into_iter().flat_map(|verdict| {
@@ -134,7 +148,7 @@ fn page(r: &Results, plan: &RunPlan, store: &Store, operations: &[Operation]) ->
         section {
             h2 { "Timeline" }
             (overview::draw(r, operations, replicas::divergent_keys(r).as_ref(), &marks, &palette))
-            @for reason in later { p.quiet { (reason) } }
+            @for reason in later { @if reason.contains('\n') { (with_logs(reason)) } @else { p.quiet { (reason) } } }
         }
         @for section in &sections {
             @match section.about {
@@ -255,7 +269,7 @@ fn found(v: &Verdict, evidence: &Evidence<'_>) -> Markup {
         section.found {
             @if let Some(lead) = &lead { (lead) }
             h3 { (v.checker) ": " span class=(word) { (word) } }
-            @if let Some(reason) = &v.reason { p { (reason) } }
+            @if let Some(reason) = &v.reason { (with_logs(reason)) }
             @if let Some(words) = v.stats.get("still_holds").and_then(|holds| holds["words"].as_str()) { p { (words) } }
             @if !others.is_empty() {
                 details.context {

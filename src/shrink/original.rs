@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     campaign::{RunSummary, Sighting},
-    runner::executed::Executed,
+    runner::{executed::Executed, notes::Settling, options::Waits},
     scenario::{ObjectivesSection, Test},
 };
 use nemesis::{LinkShape, NodeName, Span};
@@ -21,6 +21,8 @@ pub(crate) struct Original {
     pub(super) test: Test,
     pub(super) steps: Vec<Executed>,
     pub(super) sighting: Sighting,
+    /// How long the runs of smaller tests wait. They may do without a wait that this run did not need.
+    pub(super) waits: Waits,
     pub(super) links: LinkShape,
     pub(super) one_at_a_time: bool,
     pub(super) leaders: Vec<(Span, NodeName)>,
@@ -44,6 +46,11 @@ impl Original {
             test: Test { seed: Some(run.seed), objectives: ObjectivesSection::default(), ..test.clone() },
             steps: run.executed.clone().ok_or("the run does not have its executed plan")?,
             sighting: sighting.clone(),
+            waits: match run.settling {
+                Settling { given_up: Some(_), .. } if sighting.symptom.may_be_late() => Waits::Short,
+                Settling { skipped_duplicates: true, .. } => Waits::ForLosses,
+                _ => Waits::Full,
+            },
             links: plan.links,
             one_at_a_time: plan.one_at_a_time,
             leaders: run.leaders.clone(),

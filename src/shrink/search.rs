@@ -12,6 +12,7 @@
 use super::{
     Limits, Original, Rate, Shrunk, Size, Unconfirmed,
     candidate::Candidate,
+    confirm::{Confirmation, confirm, further_wait},
     executed_in_words, faults_in_words, related_sighting,
     trials::{Purpose, Trials},
 };
@@ -111,7 +112,10 @@ impl Search<'_> {
         let (best, batches) = (self.best(), self.limits.confirmations.div_ceil(self.limits.jobs as u32));
         let estimate = self.estimate(&best);
         let each = self.trials.tally(&best).and_then(|tally| tally.takes).unwrap_or(estimate);
-        (each * batches.saturating_sub(1) + each.max(estimate)).min(self.budget / 3)
+        // A wait that would leave the search no time is not attempted.
+        let wait =
+            Some(further_wait(&self.trials)).filter(|wait| *wait <= self.budget / 4 * 3).unwrap_or_default();
+        wait + (each * batches.saturating_sub(1) + each.max(estimate)).min((self.budget - wait) / 3)
     }
 
     /// Makes a candidate that has failed the best, less the steps that its latest failure did without.
@@ -498,7 +502,7 @@ impl Search<'_> {
     }
 
     /// The result if no candidate failed.
-    fn unreproduced(mut self) -> Shrunk {
+    fn unreproduced(&mut self) -> Shrunk {
         let original = self.original;
         let runs = self.replays().iter().map(|form| self.counts(form).1).sum();
         let size = size(&original.test, original.steps.len());
@@ -509,10 +513,12 @@ impl Search<'_> {
             faults: executed_in_words(&original.steps, &original.sighting),
             reproduced: Rate { failures: 0, runs },
             unconfirmed: Some(self.unconfirmed(!self.trials.out_of_time || runs >= REPLAYS)),
+            shorter_replays: Rate::default(),
+            smaller_was_late: false,
             after_settling: None,
             complete: false,
             smaller_failed_once: false,
-            search_runs: self.trials.runs - runs,
+            search_runs: self.trials.runs.saturating_sub(runs),
             before: size.clone(),
             after: size,
             original: original.sighting.clone(),
@@ -530,27 +536,46 @@ impl Search<'_> {
         let failed_seed = self.trials.tally(&best).and_then(|tally| Some(tally.last.as_ref()?.seed));
         let seed = failed_seed.filter(|_| test.cluster.on == Environment::Sim);
         let test = Test { seed, ..Test::clone(&test) };
-        let reproduced = self.trials.confirm(&best, test.seed);
-        let unconfirmed = self.unconfirmed(reproduced.runs >= self.limits.confirmations);
-        let after_settling = if reproduced.failures > 0 { self.settle() } else { None };
+        let confirmation = confirm(&mut self.trials, &test);
+        if confirmation.failed.is_none() && confirmation.runs() > 0 && evidence.settling.is_cut() {
+            return self.fall_back();
+        }
+        let after_settling = if confirmation.failed.is_some() { self.settle() } else { None };
         let tally = self.trials.tally(&best).map(std::mem::take).unwrap_or_default();
-        let (run, mut symptoms) = (tally.last.unwrap_or(evidence), tally.symptoms);
-        symptoms.extend(run.sightings.iter().map(|seen| seen.symptom.clone()));
-        Shrunk {
+        let mut shrunk = Shrunk {
             faults: faults_in_words(&test),
-            reproduced,
-            unconfirmed: (reproduced.failures == 0).then_some(unconfirmed),
+            symptoms: tally.symptoms,
             after_settling,
             complete,
             smaller_failed_once: self.given_up.iter().any(|steps| steps.len() < best.steps.len()),
-            search_runs: self.trials.runs - reproduced.runs,
-            before: size(&original.test, original.steps.len()),
             after: size(&test, best.steps.len()),
-            original: original.sighting.clone(),
-            last: related_sighting(&run, &original.sighting.symptom).cloned(),
-            symptoms,
-            run: Some(run),
             test,
+            ..self.unreproduced()
+        };
+        self.add(confirmation, Some(tally.last.unwrap_or(evidence)), &mut shrunk);
+        shrunk
+    }
+
+    /// The original test, since the smaller one failed only for lack of patience.
+    fn fall_back(mut self) -> Shrunk {
+        let mut shrunk = Shrunk { smaller_was_late: true, ..self.unreproduced() };
+        let confirmation = confirm(&mut self.trials, &self.original.test);
+        self.add(confirmation, None, &mut shrunk);
+        shrunk
+    }
+
+    /// Completes a result with the runs of its file. `evidence` is a run of the search in which its test failed.
+    fn add(&self, confirmation: Confirmation, evidence: Option<RunSummary>, shrunk: &mut Shrunk) {
+        let unconfirmed = self.unconfirmed(confirmation.runs() >= self.limits.confirmations);
+        shrunk.unconfirmed = confirmation.failed.is_none().then_some(unconfirmed);
+        shrunk.search_runs = self.trials.runs.saturating_sub(confirmation.runs());
+        shrunk.reproduced = confirmation.exact;
+        shrunk.shorter_replays = confirmation.shorter;
+        shrunk.symptoms.extend(confirmation.symptoms);
+        shrunk.run = confirmation.failed.or(evidence);
+        if let Some(run) = &shrunk.run {
+            shrunk.symptoms.extend(run.sightings.iter().map(|seen| seen.symptom.clone()));
+            shrunk.last = related_sighting(run, &self.original.sighting.symptom).cloned();
         }
     }
 }

@@ -4,7 +4,7 @@ use super::{Limits, Original, Rate, Suspects, call_of, candidate::Candidate, rel
 use crate::{
     campaign::{Outcome, RunSummary, Symptom, run_jobs},
     lab::Lab,
-    runner::options::{RunOptions, Waits},
+    runner::options::RunOptions,
     scenario::{Test, claims},
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -41,9 +41,9 @@ pub(super) enum Purpose {
 }
 
 pub(super) struct Trials<'a> {
-    lab: &'a dyn Lab,
-    original: &'a Original,
-    limits: &'a Limits,
+    pub(super) lab: &'a dyn Lab,
+    pub(super) original: &'a Original,
+    pub(super) limits: &'a Limits,
     /// Candidates that differ may be the same test, so these are by test.
     tallies: Vec<(Arc<Test>, Tally)>,
     /// The steps whose crash point was not reached when no crash came before them.
@@ -109,7 +109,8 @@ impl<'a> Trials<'a> {
             Purpose::Settling => "settling",
         };
         let began = self.lab.elapsed();
-        let runs = self.run(&test, wanted, reserve, first_seed, why);
+        let runs =
+            self.run((&test, &RunOptions::of_search(self.original.waits)), wanted, reserve, first_seed, why);
         let (took, made) = (self.lab.elapsed() - began, !runs.is_empty());
         runs.iter().for_each(|run| self.note_crash_points(c, run));
         let (target, length) = (&self.original.sighting.symptom, test.load.time_limit.0);
@@ -139,34 +140,10 @@ impl<'a> Trials<'a> {
         true
     }
 
-    /// Measures the rate of the final test, in runs that decide nothing else. A run without a verdict
-    /// did not reproduce the anomaly. Every run has `seed`, if the test's file has one.
-    pub(super) fn confirm(&mut self, c: &Candidate, seed: Option<u64>) -> Rate {
-        let (mut rate, wanted) = (Rate::default(), self.limits.confirmations);
-        let Some(test) = self.original.test(c).map(|test| Test { seed, ..Test::clone(&test) }) else {
-            return rate;
-        };
-        while rate.runs < wanted {
-            let runs = self.run(&test, wanted - rate.runs, Duration::ZERO, None, "confirming");
-            if runs.is_empty() {
-                break;
-            }
-            rate.runs += runs.len() as u32;
-            let target = &self.original.sighting.symptom;
-            for run in runs.into_iter().filter(|run| related_sighting(run, target).is_some()) {
-                rate.failures += 1;
-                if let Some(tally) = self.tally(c) {
-                    tally.note(run);
-                }
-            }
-        }
-        rate
-    }
-
     /// Makes one batch of runs, and returns those that came to their end.
-    fn run(
+    pub(super) fn run(
         &mut self,
-        test: &Test,
+        (test, options): (&Test, &RunOptions),
         wanted: u32,
         reserve: Duration,
         first_seed: Option<u64>,
@@ -181,11 +158,7 @@ impl<'a> Trials<'a> {
         let fresh = self.limits.seed.wrapping_add(u64::from(self.runs));
         let work = |i: usize| {
             let seed = test.seed.or(first_seed.filter(|_| i == 0)).unwrap_or(fresh.wrapping_add(i as u64));
-            let run = lab.run(
-                &Test { seed: Some(seed), fail_fast, ..test.clone() },
-                &RunOptions::of_search(Waits::ForLosses),
-                &label,
-            );
+            let run = lab.run(&Test { seed: Some(seed), fail_fast, ..test.clone() }, options, &label);
             run.delete_data();
             run
         };

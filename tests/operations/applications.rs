@@ -77,6 +77,22 @@ fn a_lost_job_is_named_with_the_time_that_was_waited() {
 }
 
 #[test]
+fn a_job_that_is_delivered_late_is_not_lost_although_the_probe_held() {
+    let (dir, _node) = pipeline(JOBS, "late", true, "final-reads: 9s, settle: 1m");
+    let (verdict, output) = verdict(&dir, "eventual");
+    assert!(verdict["valid"] == true && output.contains("so the probes missed it"), "{output}");
+    let settling = &results(dir.path())["checkers"]["guards"]["stats"]["settling"];
+    assert!((3e9..30e9).contains(&settling["last_effect_ns"].as_f64().unwrap()), "{settling}");
+}
+
+#[test]
+fn an_explicit_bound_for_the_final_reads_is_not_lengthened() {
+    let (dir, _node) = pipeline(JOBS, "loses", true, "final-reads: 9s");
+    let (verdict, output) = verdict(&dir, "eventual");
+    assert!(verdict["valid"] == false && output.contains("set `bounds.settle`"), "{output}");
+}
+
+#[test]
 fn a_job_that_ran_twice_is_named() {
     let (dir, _node) = pipeline(JOBS, "repeats", true, "");
     let (verdict, output) = verdict(&dir, "eventual");

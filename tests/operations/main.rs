@@ -3,6 +3,7 @@
 mod applications;
 #[path = "../common/mod.rs"]
 mod common;
+mod exits;
 mod starting;
 
 use common::{ended_well, joined, results, run, tribunal};

@@ -1,11 +1,12 @@
 """A client program that is its own system, in a locked file: a job queue and two accounts.
 
-Progress depends on requests, not on time. With a third argument it is the probe, and prints the backlog.
+Progress depends on requests, not on time, except that `late` hides one job for four seconds. With a third argument it is the probe, and prints the backlog.
 """
 
 import fcntl
 import json
 import sys
+import time
 from typing import Any
 
 Message = dict[str, Any]
@@ -17,15 +18,20 @@ def work(state: Message) -> None:
     done = 0 if bug == "stuck" else (len(state["jobs"]) + 1) // 2
     state["effects"] += state["jobs"][:done]
     del state["jobs"][:done]
+    if 0 < state.get("redelivery", 0) < time.time():
+        state["effects"].append(1)
+        state["redelivery"] = 0
 
 
 def invoke(state: Message, op: Message) -> object:
     if op["f"] == "submit":
-        copies = {"loses": 0, "repeats": 2}.get(bug, 1) if op["value"] == 1 else 1
+        copies = {"loses": 0, "late": 0, "repeats": 2}.get(bug, 1) if op["value"] == 1 else 1
         state["jobs"] += [op["value"]] * copies
         return None
     if op["f"] == "effects":
         effects = sorted(state["effects"])
+        if bug == "late" and len(effects) > 20:
+            state.setdefault("redelivery", time.time() + 4)
         work(state)
         return effects
     if op["f"] == "pay":

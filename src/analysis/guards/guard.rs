@@ -120,7 +120,13 @@ impl Guard {
         };
         let mut verdict = match tripped {
             [] => Verdict::valid(NAME),
-            _ => Verdict::unknown(NAME, messages(|_| true).join("; ")),
+            [earlier @ .., last] => {
+                // A message that ends with a log must not run into the next.
+                let ended = |guard: &Guard| {
+                    guard.message.clone() + if guard.message.contains('\n') { "\n" } else { "; " }
+                };
+                Verdict::unknown(NAME, earlier.iter().map(ended).collect::<String>() + &last.message)
+            }
         };
         let unseen = tripped.iter().filter(|guard| guard.kind == GuardKind::FaultWithoutEffect);
         let underserved = Some(messages(GuardKind::is_underserved)).filter(|all| !all.is_empty());

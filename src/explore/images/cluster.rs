@@ -35,7 +35,8 @@ pub(super) enum Checked {
     Passed,
     /// With the first anomaly in words.
     Failed(Vec<Symptom>, String),
-    Unknown(String),
+    /// With the guards that it tripped.
+    Unknown(String, Vec<Guard>),
 }
 
 /// How long a system may take to recover, in relation to an image that passes.
@@ -169,7 +170,7 @@ impl<'a> Cluster<'a> {
         };
         match self.run(test, run, Kept::default()) {
             Ok((_, _, verdicts)) => self.summarize(&verdicts),
-            Err(error) => Checked::Unknown(format!("{error:#}")),
+            Err(error) => Checked::Unknown(format!("{error:#}"), vec![]),
         }
     }
 
@@ -214,7 +215,9 @@ impl<'a> Cluster<'a> {
             (Some(first), _) => {
                 Checked::Failed(found.into_iter().map(|(symptom, _)| symptom).collect(), first)
             }
-            (None, Some(doubt)) => Checked::Unknown(doubt.reason.clone().unwrap_or_default()),
+            (None, Some(doubt)) => {
+                Checked::Unknown(doubt.reason.clone().unwrap_or_default(), Guard::all_in(&verdicts[0]))
+            }
             (None, None) => Checked::Passed,
         }
     }

@@ -162,7 +162,7 @@ impl Coverage {
                 for &model in models.iter().filter(|model| !of_first_start || **model == Model::Kill) {
                     let is_spent = match shot.checks.get(&model) {
                         None => false,
-                        Some((count, Checked::Unknown(_), _)) => *count >= ATTEMPTS,
+                        Some((count, Checked::Unknown(..), _)) => *count >= ATTEMPTS,
                         Some((count, ..)) => model != Model::TornWrite || *count >= DRAWS,
                     };
                     if is_spent || point.has_failed(model) {
@@ -206,7 +206,7 @@ impl Coverage {
         match checked {
             Checked::Passed => counts.valid += 1,
             Checked::Failed(..) => counts.invalid += 1,
-            Checked::Unknown(_) => {
+            Checked::Unknown(..) => {
                 counts.inconclusive += 1;
                 point.begun.entry((pool[choice.recording].workload, choice.model)).or_default().1 += 1;
             }

@@ -16,7 +16,7 @@ use crate::{
         CrashImage, Location,
         tape::{Tape, Taped},
     },
-    runner::options::RunOptions,
+    runner::options::{RunOptions, Waits},
     scenario::{NemesisSection, Test},
     shrink::Rate,
     trial::time_of_day,
@@ -114,28 +114,36 @@ impl Failure<'_> {
                 |seen: &&Sighting| !phase.settings.ignore.iter().any(|name| seen.symptom.is_called(name));
             run.sightings.iter().find(is_heeded).cloned()
         };
-        let replay = |is_moved: bool| {
-            let test = Test { recover_from: Some(directory.clone()), ..test.clone() };
-            let options =
-                RunOptions { site: (!is_moved).then(|| cluster.site.clone()), ..RunOptions::default() };
-            let run = phase.lab.run(&test, &options, &format!("replay of image {}", self.id));
+        let file = Test { recover_from: Some(std::path::absolute(&directory)?), ..test.clone() };
+        let replayed = phase.lab.read(&file.brief("")?, &file).map_err(anyhow::Error::msg)?;
+        let replay = |is_moved: bool, waits| {
+            let options = RunOptions {
+                site: (!is_moved).then(|| cluster.site.clone()),
+                waits,
+                ..RunOptions::default()
+            };
+            let run = phase.lab.run(&replayed, &options, &format!("replay of image {}", self.id));
             run.delete_data();
             run
         };
         // A lesser finding is not worth two runs, each of which may wait for a whole set-up.
         let is_lesser = !image.manifest.had_served && !phase.settings.fail_on_first_start;
         cluster.site.load(&Default::default())?;
-        let first = replay(is_lesser && self.is_movable);
+        let first = replay(is_lesser && self.is_movable, Waits::Full);
         let Some(sighting) = heeded(&first) else {
             let _ = fs::remove_dir_all(&directory);
             let has_verdict = matches!(first.outcome, Outcome::Valid | Outcome::Invalid);
-            return Ok(Err(if has_verdict { Checked::Passed } else { Checked::Unknown(first.objection) }));
+            return Ok(Err(if has_verdict {
+                Checked::Passed
+            } else {
+                Checked::Unknown(first.objection, first.outages)
+            }));
         };
         let fails_again = |run: &RunSummary| run.sighting(&sighting.symptom).is_some();
         cluster.site.load(&Default::default())?;
-        let moved = (self.is_movable && !is_lesser).then(|| replay(true)).filter(fails_again);
+        let moved = (self.is_movable && !is_lesser).then(|| replay(true, Waits::Short)).filter(fails_again);
         let is_pinned = if is_lesser { !self.is_movable } else { moved.is_none() };
-        let second = moved.or_else(|| (!is_lesser).then(|| replay(false)));
+        let second = moved.or_else(|| (!is_lesser).then(|| replay(false, Waits::Short)));
         let second = second.filter(|run| run.outcome != Outcome::CutShort);
         let (directory_then, ports) = (cluster.site.directory().to_owned(), cluster.site.ports());
         image.manifest.site = is_pinned.then_some(Location { directory: directory_then, ports });
@@ -168,6 +176,12 @@ impl Failure<'_> {
                 "The nodes also wrote files outside their data directories, which the image lacks.",
             ),
         ];
+        let rate = |is_shortened: bool| {
+            let runs = || {
+                [&first].into_iter().chain(&second).filter(|run| run.settling.is_shortened() == is_shortened)
+            };
+            Rate { failures: runs().filter_map(heeded).count() as u32, runs: runs().count() as u32 }
+        };
         let shot = &self.recorded.shots[self.choice.shot];
         Ok(Ok(Reported {
             id: self.id,
@@ -181,16 +195,15 @@ impl Failure<'_> {
             faults,
             nodes: test.node_names().len(),
             confirmed: true,
-            reproduced: Rate {
-                failures: 1 + u32::from(second.as_ref().and_then(heeded).is_some()),
-                runs: 1 + u32::from(second.is_some()),
-            },
+            reproduced: rate(false),
+            shorter_replays: rate(true),
+            wait: first.settling.loss_in_words(),
             caveats: caveats.into_iter().filter_map(|(applies, caveat)| applies.then_some(caveat)).collect(),
             occurrences: 1,
             found_after_seconds: phase.lab.elapsed().as_secs(),
             test: file.brief(&format!("{comment}\nThis test recovers from the image of that crash."))?,
             first_run: first.folder.clone(),
-            run: first.folder,
+            run: first.folder.clone(),
             shrink: None,
             image: Some(ImageEvidence {
                 directory: format!("{FINDINGS}/{name}"),

@@ -349,7 +349,7 @@ impl Recorded {
         let applies = |(other, checked): &&(Choice, Checked)| match checked {
             Checked::Passed => acknowledged(shot) <= acknowledged(other.shot),
             Checked::Failed(..) => acknowledged(shot) >= acknowledged(other.shot),
-            Checked::Unknown(_) => false,
+            Checked::Unknown(..) => false,
         };
         self.results.get(&identity(image))?.iter().find(applies).cloned()
     }
