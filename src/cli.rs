@@ -78,7 +78,7 @@ Set RUST_LOG, for example to tribunal=debug, for a diagnostic log on stderr.";
 #[derive(Debug, Subcommand)]
 enum Command {
     // Write and run tests.
-    /// Write a commented test file to start from, for HTTP, gRPC, a client program or a Compose file
+    /// Write a commented test file to start from, for HTTP, gRPC, a client program, a Compose file, an embedded engine or an application
     Init(init::Args),
     /// Invoke each operation and declared fault of a system once, and show how the responses are
     /// interpreted

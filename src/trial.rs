@@ -89,13 +89,16 @@ const ONLY_BUNDLED: &str = "only the bundled cluster can be simulated: use `on: 
 
 /// Refuses what no machine could do, for `--dry-run`.
 pub(crate) fn refuse_anywhere(plan: &RunPlan) -> Result<()> {
-    if plan.scenario.cluster.on == Environment::Sim {
-        return sim::unsupported(plan).map_or(Ok(()), |why| Err(Refused(why).into()));
+    let (test, on) = (&plan.scenario, plan.scenario.cluster.on);
+    if on == Environment::Sim {
+        sim::unsupported(plan).map_or(Ok(()), |why| Err(Refused(why)))?;
+    } else {
+        refuse_unsupported(
+            plan,
+            &*test.system.adapter(PathBuf::new(), String::new(), plan.seed, &plan.nodes),
+        )?;
     }
-    refuse_unsupported(
-        plan,
-        &*plan.scenario.system.adapter(PathBuf::new(), String::new(), plan.seed, &plan.nodes),
-    )
+    doctor::refusal_anywhere(on, &plan.faults.needs()).map_or(Ok(()), |why| Err(Refused(why).into()))
 }
 
 /// Refuses what the system does not support on real nodes.

@@ -492,3 +492,21 @@ fn try_reads_the_compose_file_of_its_flag() {
     let (code, stderr) = with_test("", &["try", "etcd", "--compose", "absent.yaml", "--service", "a"]);
     assert!(code == 254 && stderr.contains("absent.yaml"), "{stderr}");
 }
+
+#[test]
+fn a_dry_run_refuses_what_no_machine_could_inject() {
+    let folder = tempfile::tempdir().unwrap();
+    for flags in
+        ["--nemesis loss", "--nemesis cpu-limit", "--nemesis twin --on sim", "--nemesis twin --on netns"]
+    {
+        let (code, _, stderr) =
+            run(tribunal(folder.path()).args(["run", "--dry-run"]).args(flags.split(' ')));
+        assert!(code == 254 && stderr.contains("cannot do here"), "{flags}: {stderr}");
+    }
+}
+
+#[test]
+fn the_budget_of_shrink_has_one_default() {
+    let (_, help, _) = run(tribunal(".".as_ref()).args(["shrink", "--help"]));
+    assert!(help.contains("[default: 10m]") && !help.contains("15m"), "{help}");
+}

@@ -27,7 +27,7 @@ const REPEATS: usize = 5;
 
 #[derive(Debug, clap::Args)]
 #[command(
-    mut_arg("budget", |arg| arg.default_value("10m")),
+    mut_arg("budget", |arg| arg.default_value("10m").help("How long to shrink and confirm")),
     mut_arg("seed", |arg| arg.help("The first seed of the new runs [default: random]")),
     mut_arg("store", |arg| arg.help("The directory in which the new runs are stored [default: RUN/shrink]")),
 )]

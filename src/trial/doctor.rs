@@ -18,6 +18,10 @@ use nemesis::{Capability, Trigger};
 use sorted::Set;
 use std::{cell::RefCell, collections::BTreeMap, fmt::Write};
 
+const NO_LIMITS: &str = "CPU and memory limits need the Docker engine: use docker";
+const NO_PACKETS: &str = "the links of `process` are TCP proxies, which lose, duplicate, reorder and corrupt no packets: \
+    use netns, docker or ssh";
+
 /// Whether something can be done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
@@ -99,12 +103,31 @@ pub(crate) fn cluster_refusal(cluster: &ClusterSection, needs: &Set<Capability>)
             Answer::No(why) => why,
             _ => return None,
         };
-        let what = Capability::ALL.iter().find(|(c, _)| c == need).map_or("promotion", |(_, what)| what);
-        Some(format!(
-            "the plan needs `{what}`, which a cluster `--on {on}` cannot do here: {why}; `tribunal doctor` shows what \
-             can be done"
-        ))
+        Some(cannot(*need, on, &why))
     })
+}
+
+/// Why no machine can carry out a test, if so.
+pub(crate) fn refusal_anywhere(on: Environment, needs: &Set<Capability>) -> Option<String> {
+    use {Capability::*, Environment::*};
+    needs.iter().find_map(|need| {
+        let why = match (on, need) {
+            (Sim, _) => sim::supports(*need).err()?,
+            (Process, Loss | Scramble) => NO_PACKETS.to_owned(),
+            (Process | Netns | Ssh, Cpu | Memory) => NO_LIMITS.to_owned(),
+            (Netns | Docker | Ssh, Twin) => NO_TWINS.to_owned(),
+            // Kubernetes has a check of its own, which a dry run makes too.
+            _ => return None,
+        };
+        Some(cannot(*need, on, &why))
+    })
+}
+
+fn cannot(need: Capability, on: Environment, why: &str) -> String {
+    let what = Capability::ALL.iter().find(|(c, _)| *c == need).map_or("promotion", |(_, what)| what);
+    format!(
+        "the plan needs `{what}`, which a cluster `--on {on}` cannot do here: {why}; `tribunal doctor` shows what can be done"
+    )
 }
 
 /// This machine. What it can do is tried when it is first asked for.
@@ -122,7 +145,7 @@ impl Here {
     }
 
     fn answer(&self, on: Environment, capability: Capability) -> Answer {
-        let limits = || Answer::No("CPU and memory limits need the Docker engine: use docker".to_owned());
+        let limits = || Answer::No(NO_LIMITS.to_owned());
         if capability == Capability::Twin && !matches!(on, Environment::Process | Environment::Sim) {
             return Answer::No(NO_TWINS.to_owned());
         }
@@ -130,11 +153,7 @@ impl Here {
             Environment::Process => match capability {
                 // Members are stored with one address each, so all nodes must use the same.
                 Capability::Twin | Capability::Members => trap::possible().into(),
-                Capability::Loss | Capability::Scramble => Answer::No(
-                    "the links of `process` are TCP proxies, which lose, duplicate, reorder and corrupt no packets: use \
-                     netns, docker or ssh"
-                        .to_owned(),
-                ),
+                Capability::Loss | Capability::Scramble => Answer::No(NO_PACKETS.to_owned()),
                 Capability::Cpu | Capability::Memory => limits(),
                 _ => self.data(capability).into(),
             },
@@ -158,7 +177,8 @@ impl Here {
                     _ => Answer::Theirs,
                 },
             },
-            Environment::Kubernetes => kubernetes::unsupported(capability, false).map_or(Answer::Theirs, |why| Answer::No(why.to_owned())),
+            Environment::Kubernetes => kubernetes::unsupported(capability, false)
+                .map_or(Answer::Theirs, |why| Answer::No(why.to_owned())),
             Environment::Sim => sim::supports(capability).into(),
         }
     }

@@ -84,7 +84,8 @@ pub(in crate::cli) struct CommonFlags {
     #[arg(long, value_name = "BYTES", hide_short_help = true, help_heading = heading::LOAD)]
     pub(in crate::cli) value_size: Option<ValueSize>,
     /// The consistency model to check, in place of the system's default: an isolation level for
-    /// transactions; `linearizable`, `sequential`, `causal` or a session guarantee for registers
+    /// transactions; `linearizable`, `sequential`, `causal` or a session guarantee for registers; `regular` for
+    /// sets; `eventual` if effects may come late
     #[arg(long, visible_alias = "consistency-models", value_name = "MODEL", value_delimiter = ',', help_heading = heading::CHECKING)]
     pub(in crate::cli) claims: Vec<String>,
     #[command(flatten)]
