@@ -259,6 +259,9 @@ pub(crate) struct Declared {
     /// The test's `workload.operations` and `initial` as text, if it has them.
     #[serde(skip)]
     declaration: Option<Arc<str>>,
+    /// Those of the test's `workload.operations` that change something.
+    #[serde(skip)]
+    declared_writes: Vec<String>,
     /// Who has created its nodes. It follows from the test's section `cluster`.
     #[serde(skip)]
     origin: connection::Origin,
@@ -310,6 +313,7 @@ impl Default for Declared {
             operations: vec![],
             version: vec![],
             declaration: None,
+            declared_writes: vec![],
             origin: connection::Origin::default(),
             requests: BTreeMap::new(),
         }
@@ -341,7 +345,7 @@ impl Declared {
                 _ => {
                     // Whether the workload has such an operation is checked later.
                     let Some(requests) = map.next_value().ok().filter(Steps::resembles) else {
-                        let known: Vec<&str> = FIELDS.iter().copied().chain(OPERATIONS).collect();
+                        let known: Vec<&str> = FIELDS.iter().copied().chain(["file-system"]).chain(OPERATIONS).collect();
                         return Err(de::Error::unknown_field(&field, known.leak()));
                     };
                     it.requests
@@ -374,6 +378,20 @@ impl Declared {
         if let Some(all) = all.filter(|all| !all.is_empty() && operations.contains(&"settled")) {
             let listed = std::mem::take(&mut self.settled).listed;
             self.requests.insert("settled".to_owned(), Steps { all, listed });
+        }
+    }
+
+    /// Takes the last request of each writing operation to change something even if it is a GET, so that it is
+    /// not sent twice.
+    fn mark_writes(&mut self) {
+        for (name, steps) in &mut self.requests {
+            let writes = match self.declaration {
+                Some(_) => self.declared_writes.contains(name),
+                None => OPERATIONS.contains(&&**name) && !["read", "contains", "poll"].contains(&&**name),
+            };
+            if let Some(last) = steps.all.last_mut().filter(|_| writes) {
+                last.safe.get_or_insert(false);
+            }
         }
     }
 

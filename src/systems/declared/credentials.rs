@@ -3,7 +3,10 @@
 use super::{Request, html, path};
 use hosts::secrets;
 use minijinja::Value;
+use regex::Regex;
+use reqwest::Url;
 use serde_json::Value as Json;
+use std::sync::LazyLock;
 
 /// Parts of names that mean a credential wherever they occur.
 const CERTAIN: [&str; 12] = [
@@ -40,6 +43,11 @@ fn is_credential(name: &str, source: Source) -> bool {
         && (CERTAIN.iter().any(|part| name.contains(part)) || source >= Source::Setup && in_login())
 }
 
+/// Whether a name that often means data, such as `key`, may also mean a credential.
+fn may_be_credential(name: &str) -> bool {
+    ["key", "code", "state"].iter().any(|end| name.to_ascii_lowercase().ends_with(end))
+}
+
 /// Whether a text under this name looks like a random token, and not like an id, an address or a time.
 fn looks_random(name: &str, text: &str) -> bool {
     let is_uuid = text.len() == 36 && text.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
@@ -47,7 +55,7 @@ fn looks_random(name: &str, text: &str) -> bool {
         .iter()
         .any(|end| name.to_lowercase().ends_with(end));
     text.len() >= 16
-        && !is_uuid
+        && (!is_uuid || may_be_credential(name))
         && !is_id
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=._-~|".contains(&byte))
         && !text.starts_with('/')
@@ -76,13 +84,39 @@ pub(super) fn hide_cookie(name: &str, value: &str) {
     }
 }
 
+/// Masks the tokens in a URL that a login leads to.
+pub(super) fn hide_in_url(url: &Url) {
+    let parameters = url.path().split(';').skip(1).chain(url.query()).chain(url.fragment());
+    for (name, value) in parameters.flat_map(|all| all.split('&')).filter_map(|pair| pair.split_once('=')) {
+        let value = percent_encoding::percent_decode_str(value).decode_utf8_lossy();
+        let is_named = is_credential(name, Source::Login) || may_be_credential(name);
+        if is_named && value.len() >= secrets::SHORTEST_TOKEN && !value.starts_with('/')
+            || looks_random(name, &value)
+        {
+            hide(&value);
+        }
+    }
+    let segments = Vec::from_iter(url.path().split('/'));
+    for pair in segments.windows(2) {
+        // Without digits it is more likely the name of a page.
+        if looks_random(pair[0].trim_end_matches('s'), pair[1]) && pair[1].contains(char::is_numeric) {
+            hide(pair[1]);
+        }
+    }
+}
+
 /// Masks the tokens in a response, also those that nothing keeps.
 pub(super) fn hide_in_body(body: &str, source: Source) {
     match serde_json::from_str(body) {
         Ok(json) => hide_in_json("", &json, source),
         Err(_) if body.contains('<') => {
-            let tokens = html::fields(body).filter(|field| is_credential(&field.name, source));
-            tokens
+            let forms = html::forms(body);
+            let actions = forms.iter().filter(|form| source >= Source::Setup && form.action.contains(['?', ';']));
+            let actions = actions.filter_map(|form| Url::parse("http://host/").ok()?.join(&form.action).ok());
+            actions.for_each(|url| hide_in_url(&url));
+            let fields = forms.iter().flat_map(|form| &form.fields);
+            fields
+                .filter(|field| is_credential(&field.name, source))
                 .filter(|field| field.value.len() >= secrets::SHORTEST_TOKEN)
                 .for_each(|field| hide(&field.value));
         }
@@ -110,17 +144,21 @@ pub(super) struct Sent(Vec<(String, String)>);
 
 impl Sent {
     pub(super) fn of(system: &super::Declared) -> Sent {
+        static PARAMETER: LazyLock<Regex> = LazyLock::new(|| {
+            Regex::new(r"[?&]([A-Za-z0-9_.-]+)=\{\{ *([A-Za-z0-9_.]+)").expect("the pattern is valid")
+        });
         let mut all = Vec::new();
         for request in &system.all_requests() {
             let fields = request
                 .fields()
                 .flat_map(|(name, tree)| tree.templates().into_iter().map(move |it| (name, it)));
             for (name, template) in system.headers(request).chain(fields) {
-                if is_credential(name, Source::Setup) {
-                    all.extend(template.paths().into_iter().map(|path| (name.clone(), path)));
-                }
+                all.extend(template.paths().into_iter().map(|path| (name.clone(), path)));
             }
+            let query = request.line().into_iter().flat_map(|(_, it)| PARAMETER.captures_iter(it.written.source()));
+            all.extend(query.map(|found| (found[1].to_owned(), found[2].to_owned())));
         }
+        all.retain(|(name, _)| is_credential(name, Source::Setup) || may_be_credential(name));
         all.sort();
         all.dedup();
         Sent(all)
@@ -131,11 +169,14 @@ impl Sent {
         let last = expression.trim_end_matches(['\'', '"', ']', ')']).rsplit(['.', '[', '(']).next();
         let is_named = is_credential(name, source) || last.is_some_and(|last| is_credential(last, source));
         value.as_str().filter(|_| is_named).into_iter().for_each(hide);
-        for (_, path) in self.0.iter().filter(|(place, _)| is_credential(place, source)) {
+        for (place, path) in &self.0 {
+            let is_token = |text: &&str| {
+                is_credential(place, source) || source >= Source::Setup && looks_random(place, text)
+            };
             let mut parts = path.split('.');
             if parts.next() == Some(name) {
                 let part = parts.try_fold(value.clone(), |value, name| value.get_attr(name).ok());
-                part.as_ref().and_then(Value::as_str).into_iter().for_each(hide);
+                part.as_ref().and_then(Value::as_str).filter(is_token).into_iter().for_each(hide);
             }
         }
     }
@@ -172,5 +213,25 @@ mod tests {
             .iter()
             .for_each(|(n, v)| hide_cookie(n, v));
         assert_eq!(secrets::mask("light 1714564800 s:ab/cd.ef"), "light 1714564800 ***");
+    }
+
+    #[test]
+    fn tokens_in_urls_and_keys_are_masked() {
+        for (url, masked) in [
+            ("/callback?code=c0ffee%2B77&next=/dashboard/overview", "/callback?code=***&next=/dashboard/overview"),
+            ("/home;jsessionid=5EED0001AA#access_token=5eed0002aa", "/home;jsessionid=***#access_token=***"),
+            ("/enter/5eed0003aabbccddeeff/account-overview-page", "/enter/***/account-overview-page"),
+            ("/users/5eed0004aabbccddeeff?tab=overview", "/users/5eed0004aabbccddeeff?tab=overview"),
+        ] {
+            hide_in_url(&format!("http://a{url}").parse().unwrap());
+            assert_eq!(secrets::mask(url), masked);
+        }
+        let text = "system: {name: x, at: ['a:1'], read: {get: '/{{ team }}?n=1&key={{ k }}', value: body}}";
+        let test = crate::installed::file("test", text).unwrap().scenario;
+        let sent = Sent::of(test.system.get().unwrap());
+        let [key, team] = [1, 2].map(|n| format!("5eed000{n}-0000-4000-8000-0c2f6b1e9a11"));
+        sent.hide_kept("k", "body.k", &key.as_str().into(), Source::Setup);
+        sent.hide_kept("team", "body.team", &team.as_str().into(), Source::Setup);
+        assert_eq!(secrets::mask(&format!("{key} {team}")), format!("*** {team}"));
     }
 }

@@ -72,7 +72,7 @@ impl Question {
         let response = Response::of_call(reply, body, scope.clone());
         self.note_response(|| response.text());
         if purpose.needs_login() {
-            self.check_login(request, &response, None)?;
+            self.check_login(request, &response, None).await?;
         }
         self.classify(request, &response, purpose, None).map(|()| response)
     }

@@ -10,32 +10,55 @@ pub(super) struct Field {
     pub(super) name: String,
     pub(super) value: String,
     pub(super) is_password: bool,
+    /// Whether it asks for a password that the user chooses now.
+    pub(super) is_new_password: bool,
+}
+
+/// A `form` element, or the fields between two of them.
+#[derive(Default)]
+pub(super) struct Form {
+    pub(super) action: String,
+    pub(super) fields: Vec<Field>,
 }
 
 static PATTERNS: LazyLock<[Regex; 3]> = LazyLock::new(|| {
     [
-        r#"(?s)<!--.*?-->|<(?i-u:input|meta)[ \t\r\n]((?:"[^"]*"|'[^']*'|[^>])*)>"#,
+        r#"(?s)<!--.*?-->|<((?i-u:input|meta|/?form))(?:[ \t\r\n]((?:"[^"]*"|'[^']*'|[^>])*))?>"#,
         r#"([A-Za-z0-9_:.@-]+)[ \t\r\n]*=[ \t\r\n]*(?:"([^"]*)"|'([^']*)'|([^ \t\r\n]+))"#,
         "&(?:#([0-9]+)|#[xX]([0-9a-fA-F]+)|(amp|lt|gt|quot|apos));",
     ]
     .map(|pattern| Regex::new(pattern).expect("the pattern is valid"))
 });
 
-pub(super) fn fields(page: &str) -> impl Iterator<Item = Field> {
+pub(super) fn forms(page: &str) -> Vec<Form> {
     let [element, attribute, _] = &*PATTERNS;
-    element.captures_iter(page).filter_map(|found| {
-        let mut field = Field::default();
-        for pair in attribute.captures_iter(found.get(1)?.as_str()) {
-            let text = unescape(pair.iter().skip(2).flatten().next()?.as_str());
+    let (mut all, mut form) = (Vec::new(), Form::default());
+    for found in element.captures_iter(page) {
+        let Some(tag) = found.get(1) else { continue };
+        let (mut field, mut action) = (Field::default(), String::new());
+        for pair in attribute.captures_iter(found.get(2).map_or("", |it| it.as_str())) {
+            let text = unescape(pair.iter().skip(2).flatten().next().map_or("", |it| it.as_str()));
             match pair[1].to_ascii_lowercase().as_str() {
                 "name" => field.name = text,
                 "value" | "content" => field.value = text,
-                "type" => field.is_password = text.eq_ignore_ascii_case("password"),
+                "type" => field.is_password = text.trim_end_matches('/').eq_ignore_ascii_case("password"),
+                "autocomplete" => field.is_new_password = text.eq_ignore_ascii_case("new-password"),
+                "action" => action = text,
                 _ => {}
             }
         }
-        Some(field)
-    })
+        if tag.as_str().to_ascii_lowercase().ends_with("form") {
+            all.push(std::mem::replace(&mut form, Form { action, fields: Vec::new() }));
+        } else {
+            form.fields.push(field);
+        }
+    }
+    all.push(form);
+    all
+}
+
+pub(super) fn fields(page: &str) -> impl Iterator<Item = Field> {
+    forms(page).into_iter().flat_map(|form| form.fields)
 }
 
 fn unescape(text: &str) -> String {

@@ -1,12 +1,12 @@
 //! Sends a declared HTTP request, and follows its redirects without taking credentials out of the cluster.
 
 use super::{
-    Request,
+    Request, credentials,
     path::encode,
     question::{Purpose, Question, Unclear},
     request::ARGUMENTS,
     response::Response,
-    template::{Template, Tree},
+    template::{Expression, Template, Tree},
 };
 use crate::{
     adapter::exchange,
@@ -48,25 +48,72 @@ impl Question {
             self.note_response(|| {
                 [answer.status.as_str(), " ", &String::from_utf8_lossy(&answer.body)].concat()
             });
-            let follows = ["GET", "HEAD"].contains(&rendered.method) && purpose != Purpose::Probe;
-            let (elsewhere, moved) = (answer.elsewhere.clone(), answer.moved.clone().filter(|_| follows));
+            let (elsewhere, moved) = (answer.elsewhere.clone(), answer.moved.clone());
             let response =
                 Response::new(request, answer, scope.clone()).located(|to| resolve(&rendered.url, to));
             let requested = response.redirect().and_then(|_| Url::parse(&rendered.url).ok());
             let path = requested.as_ref().map(Url::path);
-            if purpose.needs_login() {
-                self.check_login(request, &response, path)?;
+            if matches!(purpose, Purpose::Setup { .. }) {
+                response.redirect().into_iter().for_each(credentials::hide_in_url);
             }
-            let location = match elsewhere {
+            if purpose.needs_login() {
+                self.check_login(request, &response, Some(&rendered.url)).await?;
+            } else if purpose != Purpose::Probe && rendered.method == "GET" {
+                self.note_login_page(&response, &rendered.url);
+            }
+            // A 301 or 302 may follow the request's effect, unless it leads to the same request elsewhere.
+            let is_same = || response.redirect().zip(requested.as_ref()).is_some_and(is_same_elsewhere);
+            let follows = || {
+                ["GET", "HEAD"].contains(&rendered.method)
+                    && purpose != Purpose::Probe
+                    && (self.is_safe(request) || is_same())
+            };
+            // Some frameworks send a 307 after a form, which the test can say by naming it in `ok`.
+            let is_result = |ok: &Expression| {
+                ok.0.source().contains(&format!("status == {}", response.status()))
+                    && response.holds(ok) == Ok(true)
+            };
+            let location = match elsewhere.filter(|_| !request.ok.as_ref().is_some_and(is_result)) {
                 Some(location) => location,
                 None => match (self.classify(request, &response, purpose, path), moved) {
-                    (Err(Unclear::Info(_)), Some(location)) => location,
+                    (Err(Unclear::Info(_)), Some(location)) if follows() => location,
                     (classified, _) => return classified.map(|()| response),
                 },
             };
             self.redirect(request, &mut rendered, &location)?;
         }
         Err(Unclear::Fail(format!("it was redirected more than {MOST_REDIRECTS} times")))
+    }
+
+    /// Gets a page of the cluster with the client's cookies, as a browser does after a redirect. `None` if the
+    /// page is elsewhere or does not come.
+    pub(super) async fn visit(&self, url: &Url) -> Option<Response> {
+        let url = self.reachable(url.clone());
+        if url.scheme() != self.access.scheme() || !self.is_in_cluster(&url) {
+            return None;
+        }
+        let (request, url) = (Request::default(), String::from(url));
+        let mut headers = self.headers(&request, &self.nodes, Purpose::Step).unwrap_or_default();
+        headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
+        let rendered = Rendered { method: "GET", url, headers, body: String::new(), is_outside: false };
+        let answer = self.transmit(&rendered).await.ok()?;
+        self.hide_tokens(&request, Purpose::Step, answer.status.is_success(), &answer.body);
+        self.note_response(|| [answer.status.as_str(), " ", &String::from_utf8_lossy(&answer.body)].concat());
+        let response = Response::new(&request, answer, self.nodes.clone());
+        Some(response.located(|to| resolve(&rendered.url, to)))
+    }
+
+    /// Follows the redirects after a login, since one of them may set the session's cookie. It stops at a
+    /// page that one of the `later` steps gets itself.
+    pub(super) async fn follow_login(&self, response: &Response, later: &[&Request]) {
+        let mut next = response.redirect().cloned();
+        for _ in 0..MOST_REDIRECTS {
+            let Some(url) = next.filter(|url| !later.iter().any(|step| self.requests_page(step, url))) else {
+                return;
+            };
+            next = self.visit(&url).await.and_then(|page| page.redirect().cloned());
+            next.iter().for_each(credentials::hide_in_url);
+        }
     }
 
     fn render<'a>(
@@ -194,6 +241,11 @@ impl Question {
         }
         url
     }
+}
+
+/// Whether a redirect changes only the node or a trailing slash.
+fn is_same_elsewhere((to, from): (&Url, &Url)) -> bool {
+    to != from && to.query() == from.query() && super::logged_out::is_page(to, from.path())
 }
 
 /// The body of a form. A field that is nil is left out, and a list repeats its field.

@@ -1,51 +1,152 @@
 //! Recognises a response that asks the client to log in again.
+//!
+//! A write that is sent twice, or acknowledged although it was refused, makes a correct system look broken.
+//! So a refusal is certain only if the protocol or the test says so. A login page is only a sign: a server
+//! may also show it after carrying out the request, and the outcome is then unknown.
 
 use super::{
-    Request,
+    Request, html,
     question::{Question, Unclear},
     response::Response,
 };
 use reqwest::Url;
 
-/// Whether a URL is that of a path, whatever their queries.
+/// What the paths of login pages end with, without punctuation.
+const LOGIN_NAMES: [&str; 6] = ["login", "logon", "signin", "sso", "authorize", "authenticate"];
+
+/// Whether a URL is that of a path, whatever their queries and a servlet's `;jsessionid=`.
 pub(super) fn is_page(url: &Url, path: &str) -> bool {
-    let path = path.split('?').next().unwrap_or_default();
-    url.path().trim_end_matches('/') == path.trim_end_matches('/')
+    bare(url.path()) == bare(path)
+}
+
+fn bare(path: &str) -> &str {
+    path.split(['?', ';']).next().unwrap_or_default().trim_end_matches('/')
+}
+
+/// As `/accounts/login/`, `/users/sign_in`, `/wp-login.php` and `/session/new` are.
+fn is_named_like_login(path: &str) -> bool {
+    let path = bare(path).to_lowercase();
+    let last = path.rsplit('/').next().and_then(|name| name.split('.').next()).unwrap_or_default();
+    let words = [&last.replace(['-', '_'], ""), last.rsplit(['-', '_']).next().unwrap_or_default()];
+    words.iter().any(|word| LOGIN_NAMES.contains(word))
+        || path.ends_with("session/new")
+        || path.ends_with("sessions/new")
 }
 
 impl Question {
-    /// `path` is that of the request, if it was sent by HTTP.
-    pub(super) fn check_login(
+    /// `requested` is the URL of the request, if it was sent by HTTP.
+    pub(super) async fn check_login(
         &self,
         request: &Request,
         response: &Response,
-        path: Option<&str>,
+        requested: Option<&str>,
     ) -> Result<(), Unclear> {
         if self.spec.session.is_none() {
             return Ok(());
         }
-        let refused = |why, certain| Err(Unclear::LoggedOut { why, certain });
-        let is_declared = self.spec.logged_out.as_ref().is_some_and(|it| response.holds(it) == Ok(true));
-        let is_result =
-            || request.ok.as_ref().is_some_and(|ok| ok.0.wants("status") && response.holds(ok) == Ok(true));
-        if is_declared || response.is_unauthenticated() && !is_result() {
-            return refused(response.summary(), true);
+        let holds = |expression| response.holds(expression) == Ok(true);
+        let is_result = || request.ok.as_ref().is_some_and(|ok| ok.0.wants("status") && holds(ok));
+        if self.spec.logged_out.iter().any(holds) || response.is_unauthenticated() && !is_result() {
+            return Err(Unclear::LoggedOut { why: response.summary(), certain: true });
         }
-        let Some((target, path)) = response.redirect().zip(path) else { return Ok(()) };
-        let leads_to = |step: &Request| {
-            let page = step.line().and_then(|(_, page)| page.render(&self.nodes).ok());
-            page.is_some_and(|page| is_page(target, &page))
+        let status = response.status();
+        let (why, condition) = match response.redirect().zip(requested) {
+            Some((target, requested)) if self.is_login_page(target, requested).await => (
+                format!("{status} to the login page {}", bare(target.path())),
+                format!("status == {status} and '{}' in headers.location", bare(target.path())),
+            ),
+            // A page may have a login form for other reasons; `ok` can tell by the rest of the page.
+            None if self.has_login_form(response)
+                && !request.ok.as_ref().is_some_and(|ok| response.holds_because_of_body(ok)) =>
+            {
+                (format!("{status} with a login form"), "'TEXT OF THE LOGIN PAGE' in body".to_owned())
+            }
+            _ => return Ok(()),
         };
-        // A login page is told where to send the user afterwards, as in `?next=/cart`.
-        let comes_back =
-            target.query_pairs().any(|(_, value)| target.join(&value).is_ok_and(|url| is_page(&url, path)));
-        let steps = self.spec.session_requests();
-        let is_login = steps.iter().any(|step| step.sends_password() && leads_to(step));
-        if is_login || comes_back && steps.iter().any(leads_to) {
-            // Otherwise the redirect may have followed the request's effect.
-            let certain = comes_back || self.is_safe(request);
-            return refused(format!("{} to the login page {}", response.status(), target.path()), certain);
+        let is_declared =
+            || response.is_ok(request) != Ok(true) && request.fail.iter().chain(&self.spec.fail).any(holds);
+        // These two statuses say that the request has not been carried out.
+        if self.is_safe(request) || ["307", "308"].contains(&status) || is_declared() {
+            return Err(Unclear::LoggedOut { why, certain: true });
         }
-        Ok(())
+        Err(self.doubtful_refusal(&why, &condition))
+    }
+
+    /// An unknown outcome, with the `condition` under which the test can declare it a refusal.
+    pub(super) fn doubtful_refusal(&self, why: &str, condition: &str) -> Unclear {
+        let why = format!("{why}; if such a request never takes effect, add `logged-out: \"{condition}\"`");
+        self.state.logins.note_doubt(|| self.access.redact(why.clone()));
+        Unclear::LoggedOut { why, certain: false }
+    }
+
+    /// Remembers where `session` is shown the login form.
+    pub(super) fn note_login_page(&self, response: &Response, url: &str) {
+        if let Some(url) = Url::parse(url).ok().filter(|_| self.has_login_form(response)) {
+            self.state.logins.add_form_page(bare(url.path()));
+        }
+    }
+
+    async fn is_login_page(&self, target: &Url, requested: &str) -> bool {
+        let is_named = is_named_like_login(target.path());
+        if self.state.logins.is_form_page(bare(target.path())) {
+            // A home page may have the form only for those who are not logged in.
+            let page = if is_named { None } else { self.visit(target).await };
+            return page.is_none_or(|page| !page.is_success() || self.has_login_form(&page));
+        }
+        // A login page is told where to send the user afterwards, as in `?next=/cart`.
+        let comes_back = Url::parse(requested).is_ok_and(|requested| {
+            let mut places = target.query_pairs().filter(|(_, it)| it.starts_with('/') || it.contains("://"));
+            places.any(|(_, place)| target.join(&place).is_ok_and(|url| is_page(&url, requested.path())))
+        });
+        let steps = self.spec.session_requests();
+        let last_login = steps.iter().rposition(|step| step.sends_password()).unwrap_or(steps.len());
+        let mut before_login = steps.iter().take(last_login + 1);
+        is_named
+            || before_login.any(|step| self.requests_page(step, target) && (comes_back || step.sends_password()))
+    }
+
+    /// Whether a request of `session` goes to the page of a URL.
+    pub(super) fn requests_page(&self, step: &Request, url: &Url) -> bool {
+        let page = step.line().and_then(|(_, page)| page.render(&self.nodes).ok());
+        page.is_some_and(|page| is_page(url, &page))
+    }
+
+    /// Whether a page has a form to log in, as opposed to one that changes a password or confirms an action.
+    pub(super) fn has_login_form(&self, response: &Response) -> bool {
+        let Some(page) = response.html() else { return false };
+        html::forms(&page).iter().any(|form| {
+            let mut passwords = form.fields.iter().filter(|field| field.is_password);
+            let (Some(password), None) = (passwords.next(), passwords.next()) else { return false };
+            let steps = self.spec.session_requests().iter().filter(|step| step.sends_password());
+            let is_sent = steps.clone().flat_map(Request::fields).any(|(name, _)| *name == password.name)
+                || steps.clone().all(|step| step.fields().next().is_none())
+                || password.name.is_empty();
+            let has_user = form.fields.iter().any(|field| {
+                let name = field.name.to_lowercase();
+                field.value.is_empty() && ["user", "email", "login"].iter().any(|part| name.contains(part))
+            });
+            let action = self.origin.as_ref().and_then(|origin| origin.join(&form.action).ok());
+            let logs_in = |url: &Url| {
+                is_named_like_login(url.path()) || steps.clone().any(|step| self.requests_page(step, url))
+            };
+            let is_like_login = match action.filter(|_| !form.action.is_empty() && !form.action.starts_with(['?', '#'])) {
+                Some(action) => logs_in(&action),
+                None => is_sent,
+            };
+            is_like_login || has_user && !password.is_new_password
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_login_page_is_known_by_the_end_of_its_path() {
+        for path in ["/accounts/login/", "/users/sign_in", "/wp-login.php", "/session/new", "/Login;jsessionid=1"] {
+            assert!(super::is_named_like_login(path), "{path}");
+        }
+        for path in ["/", "/counters/", "/logins", "/login/history", "/picasso", "/orders/new"] {
+            assert!(!super::is_named_like_login(path), "{path}");
+        }
     }
 }

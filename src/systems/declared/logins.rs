@@ -64,6 +64,10 @@ struct State {
     /// The same for each key of the workload `lock`, since a client may come back to a lock that it has had.
     of_locks: BTreeMap<(Option<usize>, Key), Kept>,
     of_init: Kept,
+    /// The paths at which `session` was shown the login form.
+    form_pages: BTreeSet<String>,
+    /// How many responses may or may not have been refusals, and the first.
+    doubts: Option<(u64, String)>,
 }
 
 #[derive(Default)]
@@ -93,6 +97,27 @@ impl Logins {
 
     pub(super) fn set_init(&self, kept: Kept) {
         self.0.lock().of_init = kept;
+    }
+
+    pub(super) fn add_form_page(&self, path: &str) {
+        self.0.lock().form_pages.insert(path.to_owned());
+    }
+
+    pub(super) fn is_form_page(&self, path: &str) -> bool {
+        self.0.lock().form_pages.contains(path)
+    }
+
+    /// Counts a write that may have been refused for want of a login.
+    pub(super) fn note_doubt(&self, why: impl FnOnce() -> String) {
+        self.0.lock().doubts.get_or_insert_with(|| (0, why())).0 += 1;
+    }
+
+    /// Says how those writes can get an outcome.
+    pub(super) fn warning(&self) -> Option<String> {
+        let (count, why) = self.0.lock().doubts.clone()?;
+        Some(format!(
+            "requests that may have been refused for want of a login have an unknown outcome ({count} in all): {why}"
+        ))
     }
 
     /// Reads or changes what the operations of a client have kept, for all keys or for one lock.

@@ -144,7 +144,7 @@ impl Question {
         }
     }
 
-    /// Whether a request changes nothing.
+    /// Whether a request changes nothing. See also [`Declared::mark_writes`].
     pub(super) fn is_safe(&self, request: &Request) -> bool {
         request.safe.unwrap_or_else(|| match &request.call {
             Some(call) => self.spec.method(call).is_ok_and(|method| super::grpc::is_safe(&method)),
@@ -243,7 +243,12 @@ impl Question {
         }
         // Many frameworks answer so once a session or its CSRF token has expired.
         if response.is_forbidden() && purpose.needs_login() && self.spec.session.is_some() {
-            return Err(Unclear::LoggedOut { why: response.summary(), certain: false });
+            let (why, status) = (response.summary(), response.status());
+            let status = if request.call.is_some() { format!("'{status}'") } else { status.to_owned() };
+            return Err(match self.is_safe(request) {
+                true => Unclear::LoggedOut { why, certain: false },
+                false => self.doubtful_refusal(&why, &format!("status == {status}")),
+            });
         }
         if let Some(advice) = response.advice().filter(|_| purpose.is_operation()) {
             self.state.mapping.unclassified(response.is_success(), || {

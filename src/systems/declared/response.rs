@@ -121,6 +121,13 @@ impl Response {
         if let Raw::Http(answer) = &self.raw { Some(String::from_utf8_lossy(&answer.body)) } else { None }
     }
 
+    /// The body of an HTTP response, if it may be a web page.
+    pub(super) fn html(&self) -> Option<Cow<'_, str>> {
+        let Raw::Http(Answer { body, .. }) = &self.raw else { return None };
+        let is_json = matches!(body.trim_ascii_start().first(), Some(b'{' | b'[' | b'"'));
+        if !is_json && body.contains(&b'<') { self.page() } else { None }
+    }
+
     /// Resolves the `Location` of a redirect against the URL that was requested.
     pub(super) fn located(mut self, resolve: impl FnOnce(&str) -> Option<Url>) -> Response {
         if self.has_status(|status| matches!(status, 301..=303 | 307 | 308), &[]) {
@@ -226,6 +233,12 @@ impl Response {
 
     pub(super) fn holds(&self, expression: &Expression) -> Result<bool, String> {
         Ok(self.value(expression)?.is_true())
+    }
+
+    /// Whether an expression holds, and would not with an empty body.
+    pub(super) fn holds_because_of_body(&self, expression: &Expression) -> bool {
+        let without = merge_maps([self.parsed().scope.clone(), context! { body => "" }]);
+        self.holds(expression) == Ok(true) && !expression.0.value(&without).is_ok_and(|it| it.is_true())
     }
 
     pub(super) fn value(&self, Expression(expression): &Expression) -> Result<Value, String> {

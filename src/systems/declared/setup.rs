@@ -29,7 +29,13 @@ impl Question {
         }
         let mut response = self.send(step, &scope, purpose).await?;
         let rejected = |why| Unclear::Rejected(self.access.redact(why));
-        variables.keep(step, &mut response, kept, Source::Setup).map_err(rejected)?;
+        let source = if step.sends_password() { Source::Login } else { Source::Setup };
+        variables.keep(step, &mut response, kept, source).map_err(rejected)?;
+        // A test that keeps the `Location` follows it itself, and a ticket in it may be valid only once.
+        let keeps_location = step.keep.values().any(|it| it.0.source().to_lowercase().contains("location"));
+        if source == Source::Login && self.jar.is_some() && !keeps_location {
+            self.follow_login(&response, &steps[index + 1..]).await;
+        }
         let conditions = || steps.iter().flat_map(|step| step.condition.iter().chain(&step.done));
         for (name, expression) in &step.keep {
             let is_optional = expression.0.has_fallback() || conditions().any(|it| it.0.wants(name));

@@ -103,6 +103,10 @@ impl Definition for Declared {
             .as_ref()
             .map(|all| serde_json::json!([all, workload.initial]).to_string().into());
         test.system.edit::<Declared, _>(|declared| declared.declaration = declaration);
+        let mut writes = test.own_operations().map_or(vec![], |_| test.all_operations());
+        writes.retain(|f| test.own_operations().is_some_and(|own| !own.is_final_read(f)));
+        let writes = Vec::from_iter(writes.into_iter().map(str::to_owned));
+        test.system.edit::<Declared, _>(|declared| declared.declared_writes = writes);
         let origin = Origin::of(test);
         test.system.edit::<Declared, _>(|declared| declared.origin = origin);
         this.ignore_removal_noise(test);
@@ -344,7 +348,7 @@ impl RunHooks for DeclaredAdapter {
     }
 
     fn warning(&self) -> Option<String> {
-        self.database.as_ref()?.warning()
+        self.state.logins.warning().or_else(|| self.database.as_ref()?.warning())
     }
 
     async fn clean_up(&self, nodes: &[Node]) -> Option<String> {

@@ -191,6 +191,9 @@ impl Template {
             scope.try_iter().into_iter().flatten().map(|k| k.to_string()).collect();
         known.insert("env".to_owned());
         if let Some(name) = self.names.difference(&known.clone()).next() {
+            if let Some(mistake) = hyphenated(&self.source, name) {
+                return Some(mistake);
+            }
             let known = known.into_iter().collect::<Vec<_>>();
             let hint =
                 crate::diagnostic::did_you_mean(name, &known.iter().map(String::as_str).collect::<Vec<_>>());
@@ -204,6 +207,15 @@ impl Template {
         matches!(error.kind(), UnknownFilter | UnknownFunction | UnknownTest)
             .then(|| wrong(&self.source, &error))
     }
+}
+
+/// Explains an `unknown` variable that is only the end of a name such as `cookies.XSRF-TOKEN`.
+fn hyphenated(source: &str, unknown: &str) -> Option<String> {
+    source.split(|c: char| !c.is_alphanumeric() && !"_-.".contains(c)).find_map(|word| {
+        let (object, name) = word.rsplit_once('.')?;
+        let has_it = name.split('-').skip(1).any(|part| part == unknown);
+        has_it.then(|| format!("`{word}` is read as a subtraction: write {object}['{name}']"))
+    })
 }
 
 fn wrong(source: &str, error: &Error) -> String {
@@ -359,6 +371,8 @@ mod tests {
         assert_eq!(mistake("{{ key }}"), Ok(None));
         let said = mistake("{{ valeu }}").unwrap().unwrap();
         assert!(said.contains("`valeu` is not known here; did you mean `value`?"), "{said}");
+        let said = mistake("{{ value.XSRF-TOKEN }}").unwrap().unwrap();
+        assert_eq!(said, "`value.XSRF-TOKEN` is read as a subtraction: write value['XSRF-TOKEN']");
         assert!(mistake("{{ key|base64 }}").unwrap().is_some());
         assert!(mistake("{{ key | }}").is_err());
     }

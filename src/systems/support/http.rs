@@ -16,6 +16,8 @@ use rustls::ClientConfig;
 
 /// In bytes. A longer answer is none.
 const LONGEST_ANSWER: usize = 16 << 20;
+/// A response with more is refused. The usual limit of 100 is too low for a site with many cookies.
+const MOST_HEADERS: usize = 1000;
 
 /// Connections that one client keeps.
 #[derive(Clone)]
@@ -57,6 +59,7 @@ impl Http {
             .retry(retry::never())
             .no_proxy()
             .http1_only()
+            .http1_max_headers(MOST_HEADERS)
             .tcp_keepalive(None)
             .tcp_keepalive_interval(None)
             .tcp_keepalive_retries(None)

@@ -90,6 +90,11 @@ async fn a_refused_operation_is_sent_again_only_if_it_changed_nothing() {
         ("{put: /403}, logged-out: status == 403", 200, "ok", 2),
         ("{put: /302/login, ok: status == 302}", 200, "info", 1),
         ("{put: '/307/login?next=/307/login'}", 200, "ok", 2),
+        ("{put: '/302/login?next=/302/login'}", 200, "info", 1),
+        ("{put: '/302/login?next=/302/login'}, logged-out: status == 302", 200, "ok", 2),
+        ("{put: /302/login, fail: status == 302}", 200, "ok", 2),
+        ("{put: /302/users/sign_in, ok: status == 302}", 200, "info", 1),
+        ("{put: /307/200, ok: status == 307}", 200, "ok", 1),
         ("{put: /302/cart, ok: status == 302}", 200, "ok", 1),
         ("{get: /302/login/, value: body}", 200, "ok", 0),
     ] {
@@ -101,6 +106,76 @@ async fn a_refused_operation_is_sent_again_only_if_it_changed_nothing() {
             "{outcome:?}"
         );
     }
+}
+
+/// Responds to a PUT with `written`. `/` has the login form only without a cookie, and `/enter` always.
+async fn site(written: Option<Vec<u8>>) -> Mock {
+    const FORM: &str = "<form action=/check><input name=name><input type=password name=pw></form>";
+    Mock::start(move |request, _| match request.split(' ').take(2).collect::<Vec<_>>()[..] {
+        ["PUT", _] | ["GET", "/add"] => written.clone(),
+        ["POST", "/check"] => response(303, "Location: /hop?code=ticket-00112233\r\n", ""),
+        ["GET", "/hop?code=ticket-00112233"] => response(302, "Location: /list/\r\nSet-Cookie: sid=1\r\n", ""),
+        ["GET", "/" | "/list/"] if request.contains("sid=1") => response(200, "", "<p>Welcome"),
+        ["GET", _] => response(200, "", FORM),
+        _ => Some(vec![]),
+    })
+    .await
+}
+
+const SITE: &str = "http: {cookies: true},
+    session: [{get: /}, {get: /enter}, {post: /check, form: {name: a, pw: b, password: c}}, {get: /list/}]";
+
+#[tokio::test]
+async fn a_write_is_neither_repeated_nor_acknowledged_on_a_guess() {
+    let redirect = |to: &str| response(303, &format!("Location: {to}\r\n"), "");
+    let page = |form: &str| response(200, "", &format!("<p>Saved</p>{form}"));
+    let login = "<form action='/check?next=/pay'><input type=password name=pw></form>";
+    for (written, ok, expected) in [
+        (redirect("/list/?updated=pay"), "status == 303", "ok"),
+        (redirect("/list/?error="), "status == 303", "ok"),
+        (redirect("/list/?from=/pay"), "status == 303", "ok"),
+        (redirect("/?from=/pay"), "status == 303", "ok"),
+        (redirect("/enter"), "status == 303", "info"),
+        (redirect("/check?next=/pay"), "status == 303", "info"),
+        (redirect("https://id.example/oauth/authorize"), "status == 303", "info"),
+        (page(login), "status == 200", "info"),
+        (page(login), "'error' not in body", "info"),
+        (page(login), "'Saved' in body", "ok"),
+        (page("<form><input type=password name=pw></form>"), "status == 200", "info"),
+        (page("<form action=/x><input name=email><input type=password name=p>"), "status == 200", "info"),
+        (page("<form action=/close-account><input type=password name=pw></form>"), "status == 200", "ok"),
+        (page("<input type=password name=pw><input type=password name=again>"), "status == 200", "ok"),
+        (page("<input type=password name=pin>"), "status == 200", "ok"),
+    ] {
+        let case = format!("{} with {ok}", String::from_utf8_lossy(written.as_ref().unwrap()));
+        let server = site(written).await;
+        let system = System::new(&server, &format!("{SITE}, pay: {{put: /pay, ok: \"{ok}\"}}"));
+        let outcome = system.ask(0, own("pay")).await;
+        assert_eq!((kind(&outcome), count(&server, "PUT ")), (expected, 1), "{case}: {outcome:?}");
+        assert_eq!(system.0.warning().is_some_and(|it| it.contains("logged-out")), expected == "info", "{case}");
+    }
+}
+
+#[tokio::test]
+async fn a_get_that_writes_is_not_sent_again_after_a_redirect() {
+    for (to, request) in [("/enter", "add: {get: /add}"), ("/list/", "add: {get: /add, safe: false}")] {
+        let server = site(response(302, &format!("Location: {to}\r\n"), "")).await;
+        let add = Op::Add { key: 1.into(), value: 1.into() };
+        let outcome = System::new(&server, &format!("{SITE}, {request}")).ask(0, add).await;
+        let counts = ["GET /add", "GET /list/"].map(|text| count(&server, text));
+        assert_eq!((kind(&outcome), counts), ("info", [1, 1]), "{to}: {outcome:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_response_may_set_many_cookies() {
+    let cookies: String = (0..150).map(|number| format!("Set-Cookie: c{number}=1\r\n")).collect();
+    let server = site(response(200, &cookies, "")).await;
+    let system = System::new(&server, &format!("{SITE}, pay: {{put: /pay}}"));
+    for _ in 0..2 {
+        assert_eq!(kind(&system.ask(0, own("pay")).await), "ok");
+    }
+    assert_eq!(count(&server, "c149=1"), 1);
 }
 
 #[tokio::test]
