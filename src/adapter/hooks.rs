@@ -20,6 +20,11 @@ pub(crate) trait RunHooks: Send + Sync {
         None
     }
 
+    /// Why a kind of operation has only ever timed out, if the client knows more than that.
+    fn unanswered(&self) -> Option<String> {
+        None
+    }
+
     /// Waits, for at most `limit`, until the tester has not held up the nodes for `rest`.
     async fn quiesce(&self, _rest: Duration, _limit: Duration) -> Result<(), String> {
         Ok(())

@@ -60,7 +60,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         let options = Options { quiet: true, ..Options::new(args.store.get())? };
         ask_once(&scenario, &options).await
     })?;
-    let (text, understood) = render(&tried, scenario.own_operations(), scenario.is_eventual());
+    let (text, understood) = render(&tried, scenario.own_operations(), scenario.is_eventual(), scenario.profile().sends_requests);
     out!("{text}");
     if understood {
         let mut system = quoted(&args.system);
@@ -144,7 +144,7 @@ mod tests {
     use workloads::Outcome;
 
     fn render(asked: Vec<Asked>) -> (String, bool) {
-        super::render(&Tried { asked, ..Tried::default() }, None, false)
+        super::render(&Tried { asked, ..Tried::default() }, None, false, true)
     }
 
     #[test]
@@ -158,6 +158,7 @@ mod tests {
             trace: vec!["request  GET http://127.0.0.1:7001/kv/1".to_owned(), format!("response {answer}")],
             outcome,
             lacking: None,
+            has_response: true,
         };
         let (text, understood) = render(vec![
             asked(&write, "200 {}", Outcome::ok(Ret::Done)),

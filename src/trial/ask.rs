@@ -37,6 +37,7 @@ pub(crate) struct Asked {
     pub outcome: Outcome,
     /// The expression for its result, if the response has none of its fields.
     pub lacking: Option<String>,
+    pub has_response: bool,
 }
 
 /// All that was tried.
@@ -126,7 +127,7 @@ pub(crate) async fn ask_once(scenario: &Test, options: &Options) -> Result<Tried
         errln!("warning: {left}");
     }
     let mut tried = tried?;
-    tried.troubles.extend(state.mistake().await);
+    tried.troubles.extend(state.mistake().await.or_else(|| state.unanswered()));
     if let Some(command) = scenario.check_command() {
         let file = store.file("history.jsonl");
         let program = Program { command, history: &file, limit: scenario.bounds.check.0 };
@@ -191,7 +192,8 @@ async fn ask(
                         (!statement.result.is_empty()).then(|| format!("response {}", statement.result)),
                     );
                 }
-                all.push(Asked { op, trace, outcome, lacking: exchange.lacking });
+                let has_response = exchange.response.is_some();
+                all.push(Asked { op, trace, outcome, lacking: exchange.lacking, has_response });
                 break;
             }
             nodes.rotate_left(1);

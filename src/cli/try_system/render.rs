@@ -12,8 +12,13 @@ use nemesis::{AnyKind, Receipt};
 use serde_json::Value as Json;
 use workloads::Outcome;
 
-/// What happened, and whether all of it was understood.
-pub(super) fn render(tried: &Tried, declared: Option<&Declared>, is_eventual: bool) -> (String, bool) {
+/// What happened, and whether all of it was understood. Only a system that `has_requests` can classify responses.
+pub(super) fn render(
+    tried: &Tried,
+    declared: Option<&Declared>,
+    is_eventual: bool,
+    has_requests: bool,
+) -> (String, bool) {
     let asked = &tried.asked;
     let mut out = if tried.initialized { block("init", &tried.init, "ok") } else { String::new() };
     if !tried.session.is_empty() {
@@ -32,9 +37,11 @@ pub(super) fn render(tried: &Tried, declared: Option<&Declared>, is_eventual: bo
             Outcome::Fail(why) => (format!("fail, it did not happen: {why}"), None),
             Outcome::Info(why) => (
                 format!("unknown, it may have happened: {why}"),
-                Some(format!(
-                    "{op}: classify this response with `ok` if it succeeded, or with `fail` if it had no effect"
-                )),
+                Some(if has_requests && one.has_response {
+                    format!("{op}: classify this response with `ok` if it succeeded, or with `fail` if it had no effect")
+                } else {
+                    format!("{op}: {}", why.lines().next().unwrap_or_default())
+                }),
             ),
         };
         // In an eventually consistent system, a result after a write may be behind.

@@ -49,6 +49,7 @@ pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Vec<S
         }
         let (cold, error) = (cold.join(", no "), shared.last_error(first));
         let mut why = format!("no {cold} succeeded within {within} before the load began{error}");
+        why.extend(trial.hooks.unanswered().map(|cause| format!("\n  {cause}")));
         let log = trial.hooks.client_log().and_then(|log| log.get()).map(|log| hosts::tail(log));
         if let Some(log) = log.filter(|log| !log.is_empty()) {
             why += &format!("\n  the end of clients.log:\n    {}", log.replace('\n', "\n    "));

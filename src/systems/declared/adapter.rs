@@ -44,6 +44,7 @@ pub(crate) struct RunState {
     pub(crate) mapping: mapping::Mapping,
     pub(crate) logs: super::log_probe::NodeLogs,
     pub(super) surplus: super::pipes::Surplus,
+    pub(super) unanswered: embedded::unanswered::Unanswered,
     /// Where client programs write their standard error; the terminal if it is not set.
     pub(crate) client_log: OnceLock<PathBuf>,
     /// See [`Declared::declaration`].
@@ -92,6 +93,7 @@ impl DeclaredAdapter {
         };
         let slow_probes = spec.parts().iter().map(|part| part.probes().filter(is_slow).count()).sum();
         let state = Arc::new(RunState {
+            mapping: mapping::Mapping::new(spec.has_operations_program()),
             declaration: spec.declaration.clone(),
             variables: Variables::of(&spec),
             ..RunState::default()

@@ -7,6 +7,7 @@
 
 pub(super) mod client;
 pub(crate) mod relay;
+pub(super) mod unanswered;
 
 use super::{Declared, template};
 use crate::{
@@ -23,6 +24,8 @@ const DATA: &str = "TRIBUNAL_DATA";
 const HELLO: &str = "TRIBUNAL_HELLO";
 /// The field in which the relay tells its clients that responses cannot be matched with requests.
 const MISTAKE: &str = "tribunal-mistake";
+/// The field in which it tells a client that waits for a response what the program has printed instead.
+const STRAYS: &str = "tribunal-strays";
 
 /// How an embedded node is started.
 pub(super) struct Launch {

@@ -5,14 +5,18 @@
 
 use super::{Declared, registers::Registers};
 use crate::{adapter::exchange, expression::excerpt, operations, padding};
-use checkers::{Key, Op, Ret, Value};
+use checkers::{Key, Mop, Op, Ret, Value};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Observes results between [`Mapping::start`] and [`Mapping::finish`].
 #[derive(Debug, Default)]
-pub(crate) struct Mapping(Mutex<Option<Seen>>);
+pub(crate) struct Mapping {
+    seen: Mutex<Option<Seen>>,
+    /// Whether the results come from a program, which has no expressions or filters to change.
+    of_program: bool,
+}
 
 #[derive(Debug, Default)]
 struct Seen {
@@ -48,13 +52,17 @@ enum State {
 }
 
 impl Mapping {
+    pub(super) fn new(of_program: bool) -> Mapping {
+        Mapping { seen: Mutex::default(), of_program }
+    }
+
     pub(crate) fn start(&self, workload: &'static str) {
-        *self.0.lock() = Some(Seen { workload, ..Seen::default() });
+        *self.seen.lock() = Some(Seen { workload, registers: Registers::new(self.of_program), ..Seen::default() });
     }
 
     /// An operation is about to be sent. During warm-up there is only one at a time.
     pub(super) fn begin(&self, op: &Op) {
-        if let Some(seen) = &mut *self.0.lock() {
+        if let Some(seen) = &mut *self.seen.lock() {
             seen.registers.begin(op);
             seen.current = Some(op.clone());
         }
@@ -62,7 +70,7 @@ impl Mapping {
 
     /// Its response is `ok`, and not as a refusal.
     pub(super) fn succeeded(&self) {
-        if let Some(Seen { current: Some(op), unusable, .. }) = &mut *self.0.lock() {
+        if let Some(Seen { current: Some(op), unusable, .. }) = &mut *self.seen.lock() {
             unusable.insert((op.f().to_owned(), Part::Success), None);
         }
     }
@@ -79,16 +87,12 @@ impl Mapping {
 
     /// Its response is `ok`, but gives no result that the operation can have.
     pub(super) fn unreadable(&self, why: &str) {
-        self.note_unusable(Part::Result, |f| {
-            format!(
-                "the result of `{f}` cannot be read: {}; make `value` select the value itself",
-                excerpt(why)
-            )
-        });
+        let advice = if self.of_program { "" } else { "; make `value` select the value itself" };
+        self.note_unusable(Part::Result, |f| format!("the result of `{f}` cannot be read: {}{advice}", excerpt(why)));
     }
 
     fn note_unusable(&self, part: Part, why: impl FnOnce(&str) -> String) {
-        if let Some(Seen { current: Some(op), unusable, .. }) = &mut *self.0.lock() {
+        if let Some(Seen { current: Some(op), unusable, .. }) = &mut *self.seen.lock() {
             let slot = unusable.entry((op.f().to_owned(), part));
             slot.or_insert_with(|| Some(format!("{}\n  operation  {op}", why(op.f()))));
         }
@@ -105,7 +109,7 @@ impl Mapping {
     }
 
     fn first_unusable(&self, wanted: impl Fn(&str, Part) -> bool) -> Option<String> {
-        self.0
+        self.seen
             .lock()
             .as_ref()?
             .unusable
@@ -120,21 +124,21 @@ impl Mapping {
         ret: &Ret,
         response: impl FnOnce() -> (String, Option<&'a str>),
     ) {
-        if let Some(seen) = &mut *self.0.lock() {
+        if let Some(seen) = &mut *self.seen.lock() {
             let (text, lacking) = response();
             exchange::lacks(lacking);
-            seen.observe(op, ret, &text, lacking);
+            seen.observe(op, ret, &excerpt(&text), lacking, self.of_program);
         }
     }
 
     /// Whether each kind of result has been seen with a plausible value.
     pub(crate) fn is_confirmed(&self) -> bool {
-        self.0.lock().iter().flat_map(|seen| seen.results.values()).all(|state| *state == State::Confirmed)
+        self.seen.lock().iter().flat_map(|seen| seen.results.values()).all(|state| *state == State::Confirmed)
     }
 
     /// The likely mistake, by what was seen so far.
     pub(crate) fn suspicion(&self) -> Option<String> {
-        self.0.lock().as_ref()?.results.values().find_map(|state| match state {
+        self.seen.lock().as_ref()?.results.values().find_map(|state| match state {
             State::Suspect(why) => Some(why.clone()),
             _ => None,
         })
@@ -142,13 +146,13 @@ impl Mapping {
 
     pub(crate) fn finish(&self) -> Option<String> {
         let suspicion = self.suspicion();
-        *self.0.lock() = None;
+        *self.seen.lock() = None;
         suspicion
     }
 }
 
 impl Seen {
-    fn observe(&mut self, op: &Op, ret: &Ret, response: &str, lacking: Option<&str>) {
+    fn observe(&mut self, op: &Op, ret: &Ret, response: &str, lacking: Option<&str>, of_program: bool) {
         let f = op.f();
         self.unusable.insert((f.to_owned(), Part::NotFound), None);
         let is_blank = match ret {
@@ -166,8 +170,12 @@ impl Seen {
         let suspect =
             |why: String| State::Suspect(format!("{why}\n  operation  {op}\n  response   {response}"));
         let missing = |field: &str| {
-            lacking
-                .map(|source| suspect(format!("`{field}: {source}` of `{f}` finds nothing in any response")))
+            lacking.map(|source| {
+                suspect(match of_program {
+                    true => format!("no response to `{f}` has a result in `{field}`, although the key was written; print the result in that field"),
+                    false => format!("`{field}: {source}` of `{f}` finds nothing in any response"),
+                })
+            })
         };
         let list = ["set", "g-set", "broadcast", "append", "log", "watch"].contains(&self.workload);
         let typed = |value: &Value| match value {
@@ -175,9 +183,13 @@ impl Seen {
             Value::Int(_) | Value::Text(_) if !list && only_integers(value) => State::Confirmed,
             Value::List(_) if list && only_integers(value) => State::Confirmed,
             _ => suspect(format!(
-                "`{f}` returns {value} where the workload expects {}; convert it, for example with the filter `{}`",
+                "`{f}` returns {value} where the workload expects {}; {}",
                 if list { "a list of integers" } else { "an integer" },
-                if list { "map('int')" } else { "int" }
+                match (of_program, list) {
+                    (true, _) => "the program must print JSON numbers, as it got them",
+                    (false, true) => "convert it, for example with the filter `map('int')`",
+                    (false, false) => "convert it, for example with the filter `int`",
+                }
             )),
         };
         let written = op.key().is_some_and(|key| self.written.contains(key));
@@ -185,6 +197,12 @@ impl Seen {
         let states = match (op, ret) {
             (Op::Read { .. } | Op::Dequeue { .. }, Ret::Value(value)) => vec![("value", read(value))],
             (_, Ret::Txn(reads)) if reads.is_empty() => vec![("value", State::Open)],
+            (Op::Txn { mops }, Ret::Txn(_))
+                if lacking.is_some()
+                    && mops.iter().any(|mop| matches!(mop, Mop::Read { key } if self.written.contains(key))) =>
+            {
+                Vec::from_iter(missing("value").map(|state| ("value", state)))
+            }
             (_, Ret::Txn(reads)) => reads.iter().map(|value| ("value", typed(value))).collect(),
             (_, Ret::Swapped { swapped, found }) => {
                 let state =
@@ -217,6 +235,10 @@ impl Seen {
             || matches!(ret, Ret::Swapped { swapped: true, .. })
         {
             self.written.extend(op.key().cloned());
+        }
+        if let Op::Txn { mops } = op {
+            let writes = mops.iter().filter(|mop| !matches!(mop, Mop::Read { .. }));
+            self.written.extend(writes.map(|mop| mop.key().clone()));
         }
     }
 }

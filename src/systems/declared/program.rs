@@ -123,6 +123,15 @@ pub(super) fn masked(outcome: Outcome) -> Outcome {
     }
 }
 
+/// `value`, if a read's result seems to be in another field: `value` is that of the request, and the response has
+/// fields that no response needs.
+fn lacks(op: &Op, said: &Json) -> Option<&'static str> {
+    const USUAL: [&str; 5] = ["request", "type", "value", "node", "error"];
+    let is_read = matches!(op, Op::Read { .. } | Op::Dequeue { .. } | Op::Txn { .. });
+    let has_more = said.as_object()?.keys().any(|name| !USUAL.contains(&name.as_str()));
+    (is_read && has_more && said["value"] == words::asked(op)["value"]).then_some("value")
+}
+
 /// What a program's response says about an operation.
 pub(super) fn outcome(op: &Op, mut said: Json, state: &RunState) -> Outcome {
     for field in ["value", "found"] {
@@ -136,8 +145,8 @@ pub(super) fn outcome(op: &Op, mut said: Json, state: &RunState) -> Outcome {
     let why = || said["error"].as_str().unwrap_or("the client gave no reason").to_owned();
     match said["type"].as_str() {
         Some("ok") => words::answered(op, &said)
-            .inspect(|ret| state.mapping.observe(op, ret, || (said.to_string(), None)))
-            .inspect_err(|why| state.mapping.unreadable(why))
+            .inspect(|ret| state.mapping.observe(op, ret, || (mask(&said.to_string()).into_owned(), lacks(op, &said))))
+            .inspect_err(|why| state.mapping.unreadable(&mask(why)))
             .map_or_else(Outcome::Info, Outcome::ok),
         Some("fail") => Outcome::Fail(why()),
         Some("info") => Outcome::Info(why()),

@@ -28,9 +28,15 @@ pub(super) struct Registers {
     all: BTreeMap<Key, Register>,
     /// The register of the operation in progress, before it was sent.
     before: Register,
+    /// Whether a program responds, so that advice on requests does not apply.
+    of_program: bool,
 }
 
 impl Registers {
+    pub(super) fn new(of_program: bool) -> Registers {
+        Registers { of_program, ..Registers::default() }
+    }
+
     pub(super) fn begin(&mut self, op: &Op) {
         let Some(key) = op.key() else { return };
         self.before = self.all.get(key).cloned().unwrap_or_default();
@@ -62,14 +68,17 @@ impl Registers {
     fn advance(&mut self, op: &Op, ret: &Ret) -> Option<Evidence> {
         use Register::{Doubtful, Read, Unknown, Untouched, Written};
         let (key, before) = (op.key()?, std::mem::take(&mut self.before));
+        let advised = |what: &str, advice: &str| match self.of_program {
+            true => format!("{what}; check how the program compares the values"),
+            false => format!("{what}; {advice}"),
+        };
         let (after, evidence) = match (op, ret, &before) {
             (Op::Write { value, .. }, ..) => (Written(value.clone()), None),
             (Op::Read { .. }, Ret::Value(read), Untouched) => return self.of_untouched(key, read),
             (Op::Read { .. }, Ret::Value(read), Written(held)) if read == held => (Read(held.clone()), None),
             (Op::Read { .. }, Ret::Value(read), Doubtful(held)) if read == held => {
-                let why =
-                    "`swapped` is true for a `cas` that changed nothing; make it depend on the response";
-                (Unknown, Some(("mismatch", Some(why.to_owned()))))
+                let what = "`swapped` is true for a `cas` that changed nothing";
+                (Unknown, Some(("mismatch", Some(advised(what, "make it depend on the response")))))
             }
             (Op::Cas { expected, .. }, Ret::Swapped { swapped: true, .. }, Read(held))
                 if expected != held =>
@@ -80,14 +89,16 @@ impl Registers {
                 (Written(new.clone()), Some((if *expected == Value::Nil { "nil" } else { "match" }, None)))
             }
             (Op::Cas { expected: Value::Nil, .. }, Ret::Swapped { .. }, Untouched) => {
-                let why = "a `cas` that expects nil does not swap on a missing key; map that case, as with \
-                           `If-None-Match` or a step with `if: expected is none`";
-                (Unknown, Some(("nil", Some(why.to_owned()))))
+                let why = advised(
+                    "a `cas` that expects nil does not swap on a missing key",
+                    "map that case, as with `If-None-Match` or a step with `if: expected is none`",
+                );
+                (Unknown, Some(("nil", Some(why))))
             }
             (Op::Cas { expected, .. }, Ret::Swapped { .. }, Read(held)) if expected == held => {
-                let why = format!(
-                    "a `cas` that expects {held} does not swap, although the key holds {held}; check `swapped` \
-                     and `done`, and convert text with `int` before comparing it"
+                let why = advised(
+                    &format!("a `cas` that expects {held} does not swap, although the key holds {held}"),
+                    "check `swapped` and `done`, and convert text with `int` before comparing it",
                 );
                 (before.clone(), Some(("match", Some(why))))
             }

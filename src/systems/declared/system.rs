@@ -348,7 +348,12 @@ impl RunHooks for DeclaredAdapter {
     }
 
     fn warning(&self) -> Option<String> {
-        self.state.logins.warning().or_else(|| self.database.as_ref()?.warning())
+        let of_clients = self.state.logins.warning().or_else(|| self.state.unanswered.warning());
+        of_clients.or_else(|| self.database.as_ref()?.warning())
+    }
+
+    fn unanswered(&self) -> Option<String> {
+        self.state.unanswered.explanation()
     }
 
     async fn clean_up(&self, nodes: &[Node]) -> Option<String> {

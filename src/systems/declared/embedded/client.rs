@@ -1,6 +1,6 @@
 //! A client of an embedded system: a connection to its relay.
 
-use super::MISTAKE;
+use super::{MISTAKE, STRAYS, unanswered::Stray};
 use crate::{
     adapter::{Session, exchange},
     systems::{
@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use checkers::Op;
 use futures_util::FutureExt;
 use hosts::secrets::mask;
+use serde::Deserialize;
 use serde_json::Value as Json;
 use std::sync::Arc;
 use tokio::{
@@ -21,6 +22,8 @@ use tokio::{
 use workloads::{Client, Outcome};
 
 const ENDED: &str = "the program ended";
+/// How many lines of other output are kept for one request.
+const MOST_STRAYS: usize = 256;
 
 struct EmbeddedClient {
     address: String,
@@ -34,6 +37,40 @@ struct EmbeddedClient {
 }
 
 struct Connection(BufReader<TcpStream>);
+
+/// A request that waits for its response. A timeout drops it, which records what was printed instead.
+struct Waiting<'a> {
+    f: &'a str,
+    /// `None` once the wait has ended in another way.
+    strays: Option<Vec<Stray>>,
+    state: &'a RunState,
+}
+
+impl Waiting<'_> {
+    async fn response(mut self, connection: &mut Connection) -> Result<Json, String> {
+        loop {
+            let said = connection.response(self.state).await;
+            let Some(strays) = said.as_ref().ok().and_then(|said| said.get(STRAYS)) else {
+                self.strays = None;
+                return said.inspect(|_| self.state.unanswered.responded(self.f));
+            };
+            let all = self.strays.get_or_insert_default();
+            for Stray { text, flaw } in Vec::deserialize(strays).unwrap_or_default() {
+                if all.len() < MOST_STRAYS {
+                    all.push(Stray { text: mask(&text).into_owned(), flaw });
+                }
+            }
+        }
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        if let Some(strays) = self.strays.take() {
+            self.state.unanswered.timed_out(self.f, strays);
+        }
+    }
+}
 
 pub(in crate::systems::declared) async fn connect(
     adapter: &DeclaredAdapter,
@@ -103,7 +140,8 @@ impl EmbeddedClient {
         if let Err(error) = connection.0.write_all(format!("{request}\n").as_bytes()).await {
             return Outcome::Info(format!("{ENDED}: {error}"));
         }
-        let said = match connection.response(&self.state).await {
+        let waiting = Waiting { f: op.f(), strays: Some(Vec::new()), state: &self.state };
+        let said = match waiting.response(&mut connection).await {
             Ok(said) => said,
             Err(why) => return Outcome::Info(why),
         };

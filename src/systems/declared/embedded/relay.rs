@@ -3,7 +3,10 @@
 //!
 //! It listens only once the program has responded to hello, and it ends as the program does.
 
-use super::{DATA, HELLO, MISTAKE};
+use super::{
+    DATA, HELLO, MISTAKE, STRAYS,
+    unanswered::{Flaw, Stray},
+};
 use crate::{
     expression::excerpt,
     systems::declared::pipes::{LONGEST_LINE, is_response},
@@ -12,7 +15,7 @@ use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use std::{
-    collections::HashMap,
+    collections::{HashMap, VecDeque},
     net::SocketAddr,
     path::Path,
     process::{Command, ExitStatus, Stdio},
@@ -35,6 +38,11 @@ use tokio::{
 const NUMBER: &str = "request";
 /// How long the output of a program that has ended is read, if a child of it keeps the pipe open.
 const LAST_OUTPUT: Duration = Duration::from_millis(50);
+/// How often a client that waits is told of other output, how many such lines are kept for that, and how many
+/// bytes of each.
+const STRAY_INTERVAL: Duration = Duration::from_millis(100);
+const KEPT_STRAYS: usize = 64;
+const LONGEST_STRAY: usize = 4096;
 
 /// Given by the controller.
 #[derive(Debug, clap::Args)]
@@ -58,6 +66,16 @@ struct Requests {
     open: HashMap<u64, oneshot::Sender<Json>>,
     /// The first sign that responses cannot be trusted to belong to their requests.
     mistake: watch::Sender<Option<String>>,
+    /// The last lines that were no responses, and how many there have been.
+    strays: VecDeque<Stray>,
+    stray_count: usize,
+}
+
+/// A line of the program's output.
+enum Line {
+    Whole(String),
+    /// The beginning of one that exceeds [`LONGEST_LINE`].
+    TooLong(String),
 }
 
 /// Relays until the program ends, and then ends this process in the same way.
@@ -89,9 +107,12 @@ async fn run(args: &RelayArgs) -> Result<ExitStatus> {
         if read_hello(&mut output).await? {
             let listener = TcpListener::bind(args.listen).await;
             let listener = listener.with_context(|| format!("cannot listen on {}", args.listen))?;
-            tokio::spawn(accept(listener, queue.clone(), requests.lock().mistake.subscribe()));
+            tokio::spawn(accept(listener, queue.clone(), requests.clone()));
             while let Some(line) = read_line(&mut output).await? {
-                requests.lock().route(&line);
+                match line {
+                    Line::Whole(line) => requests.lock().route(&line),
+                    Line::TooLong(start) => requests.lock().add_stray(&start, Some(Flaw::TooLong)),
+                }
             }
         }
         anyhow::Ok(())
@@ -104,16 +125,26 @@ async fn run(args: &RelayArgs) -> Result<ExitStatus> {
     Ok(program.wait().await?)
 }
 
-/// The next line of the program's output, or a part of one that is too long. `None` at the end.
-async fn read_line(output: &mut BufReader<ChildStdout>) -> Result<Option<String>> {
+/// The next line of the program's output. `None` at the end.
+async fn read_line(output: &mut BufReader<ChildStdout>) -> Result<Option<Line>> {
+    let text = |line: &[u8]| String::from_utf8_lossy(line).trim_start_matches('\u{feff}').trim_end().to_owned();
+    let is_cut = |line: &[u8]| line.len() as u64 > LONGEST_LINE && !line.ends_with(b"\n");
     let mut line = Vec::new();
-    let length = output.take(LONGEST_LINE).read_until(b'\n', &mut line).await?;
-    Ok((length > 0).then(|| String::from_utf8_lossy(&line).trim_start_matches('\u{feff}').trim_end().into()))
+    output.take(LONGEST_LINE + 1).read_until(b'\n', &mut line).await?;
+    if !is_cut(&line) {
+        return Ok((!line.is_empty()).then(|| Line::Whole(text(&line))));
+    }
+    let start = text(&line[..LONGEST_STRAY]);
+    while is_cut(&line) {
+        line.clear();
+        output.take(LONGEST_LINE + 1).read_until(b'\n', &mut line).await?;
+    }
+    Ok(Some(Line::TooLong(start)))
 }
 
 /// Waits for the response to hello. `false` if the output ends first.
 async fn read_hello(output: &mut BufReader<ChildStdout>) -> Result<bool> {
-    while let Some(line) = read_line(output).await? {
+    while let Some(Line::Whole(line) | Line::TooLong(line)) = read_line(output).await? {
         let said: Json = serde_json::from_str(&line).unwrap_or_default();
         if said.get("hello").is_some() {
             ensure!(said["hello"] == 1, r#"the program responded {said} to hello, not {{"hello":1}}"#);
@@ -156,6 +187,25 @@ impl Requests {
         self.last
     }
 
+    /// Logs a line that is no response, and keeps it for the clients that wait.
+    fn add_stray(&mut self, line: &str, flaw: Option<Flaw>) {
+        log(line);
+        if line.is_empty() {
+            return;
+        }
+        if self.strays.len() == KEPT_STRAYS {
+            self.strays.pop_front();
+        }
+        self.strays.push_back(Stray { text: line[..line.floor_char_boundary(LONGEST_STRAY)].to_owned(), flaw });
+        self.stray_count += 1;
+    }
+
+    /// The kept lines after the first `seen` of all, which then count as seen.
+    fn strays_after(&self, seen: &mut usize) -> Vec<Stray> {
+        let new = self.stray_count - std::mem::replace(seen, self.stray_count);
+        self.strays.iter().skip(self.strays.len().saturating_sub(new)).cloned().collect()
+    }
+
     /// Passes a line of the program's output to the client that it is for, or to the log.
     fn route(&mut self, line: &str) {
         let said: Json = serde_json::from_str(line).unwrap_or_default();
@@ -165,11 +215,13 @@ impl Requests {
             None if is_response(&said) && said["type"] != "info" => "without the field `request`",
             Some(_) if said.get("type").is_some() => match number.and_then(|it| self.open.remove(&it)) {
                 Some(client) => return drop(client.send(said)),
-                None if !is_response(&said) => return log(line),
+                None if !is_response(&said) => return self.add_stray(line, None),
+                None if said[NUMBER].is_string() => "with a string as `request`, not an integer",
+                None if said[NUMBER].is_f64() => "with a floating-point number as `request`, not an integer",
                 None if number.is_some_and(|it| (1..=self.last).contains(&it)) => "twice to one request",
                 None => "to a request that it was not sent",
             },
-            _ => return log(line),
+            _ => return self.add_stray(line, Flaw::of(line)),
         };
         log(line);
         if self.mistake.borrow().is_none() {
@@ -183,14 +235,10 @@ impl Requests {
     }
 }
 
-async fn accept(
-    listener: TcpListener,
-    queue: UnboundedSender<Request>,
-    mistake: watch::Receiver<Option<String>>,
-) {
+async fn accept(listener: TcpListener, queue: UnboundedSender<Request>, requests: Arc<Mutex<Requests>>) {
     loop {
         match listener.accept().await {
-            Ok((stream, _)) => drop(tokio::spawn(serve_client(stream, queue.clone(), mistake.clone()))),
+            Ok((stream, _)) => drop(tokio::spawn(serve_client(stream, queue.clone(), requests.clone()))),
             // Descriptors are freed as clients leave.
             Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
         }
@@ -201,8 +249,9 @@ async fn accept(
 async fn serve_client(
     stream: TcpStream,
     queue: UnboundedSender<Request>,
-    mut mistake: watch::Receiver<Option<String>>,
+    requests: Arc<Mutex<Requests>>,
 ) -> Result<()> {
+    let mut mistake = requests.lock().mistake.subscribe();
     stream.set_nodelay(true)?;
     let (from, mut to) = stream.into_split();
     let mut lines = BufReader::new(from).lines();
@@ -211,12 +260,19 @@ async fn serve_client(
         to.write_all(format!("{said}\n").as_bytes()).await?;
         let exchange = async {
             let request = lines.next_line().await.ok()??;
-            let (client, response) = oneshot::channel();
+            let ((client, mut response), mut seen) = (oneshot::channel(), requests.lock().stray_count);
             queue.send((Json::Object(serde_json::from_str(&request).ok()?), client)).ok()?;
-            tokio::select! {
-                response = response => response.ok(),
-                // The client has given up.
-                _ = lines.next_line() => None,
+            loop {
+                tokio::select! {
+                    response = &mut response => return response.ok(),
+                    // The client has given up.
+                    _ = lines.next_line() => return None,
+                    () = tokio::time::sleep(STRAY_INTERVAL) => {}
+                }
+                let strays = requests.lock().strays_after(&mut seen);
+                if !strays.is_empty() {
+                    to.write_all(format!("{}\n", json!({STRAYS: strays})).as_bytes()).await.ok()?;
+                }
             }
         };
         let response = tokio::select! {
@@ -266,7 +322,8 @@ mod tests {
         for (line, expected) in [
             (r#"{"request":1,"type":"ok"}"#, "twice"),
             (r#"{"request":3,"type":"ok"}"#, "not sent"),
-            (r#"{"request":"2","type":"ok"}"#, "not sent"),
+            (r#"{"request":"2","type":"ok"}"#, "a string as `request`"),
+            (r#"{"request":2.0,"type":"ok"}"#, "floating-point"),
             (r#"{"id":2,"type":"ok"}"#, "without the field"),
         ] {
             let ([_, second], mistake) = routed(&[r#"{"request":1,"type":"ok"}"#, line]);
