@@ -24,7 +24,7 @@ fn bare(path: &str) -> &str {
 }
 
 /// As `/accounts/login/`, `/users/sign_in`, `/wp-login.php` and `/session/new` are.
-fn is_named_like_login(path: &str) -> bool {
+pub(super) fn is_named_like_login(path: &str) -> bool {
     let path = bare(path).to_lowercase();
     let last = path.rsplit('/').next().and_then(|name| name.split('.').next()).unwrap_or_default();
     let words = [&last.replace(['-', '_'], ""), last.rsplit(['-', '_']).next().unwrap_or_default()];
@@ -51,15 +51,25 @@ impl Question {
         }
         let status = response.status();
         let (why, condition) = match response.redirect().zip(requested) {
-            Some((target, requested)) if self.is_login_page(target, requested).await => (
-                format!("{status} to the login page {}", bare(target.path())),
-                format!("status == {status} and '{}' in headers.location", bare(target.path())),
-            ),
+            Some((target, requested)) if self.is_login_page(target, requested).await => {
+                let page = target.path().split(';').next().unwrap_or_default();
+                // Another path may also be that of ordinary pages.
+                let text = if is_named_like_login(page) { page } else { "TEXT OF ITS ADDRESS" };
+                (
+                    format!("{status} to the login page {page}"),
+                    format!("status == {status} and '{text}' in headers.location"),
+                )
+            }
             // A page may have a login form for other reasons; `ok` can tell by the rest of the page.
             None if self.has_login_form(response)
                 && !request.ok.as_ref().is_some_and(|ok| response.holds_because_of_body(ok)) =>
             {
-                (format!("{status} with a login form"), "'TEXT OF THE LOGIN PAGE' in body".to_owned())
+                (
+                    format!(
+                        "{status} with a login form (if an ordinary page has it, let `ok` name a text of that page)"
+                    ),
+                    "'TEXT OF THE LOGIN PAGE' in body".to_owned(),
+                )
             }
             _ => return Ok(()),
         };
@@ -87,11 +97,8 @@ impl Question {
     }
 
     async fn is_login_page(&self, target: &Url, requested: &str) -> bool {
-        let is_named = is_named_like_login(target.path());
-        if self.state.logins.is_form_page(bare(target.path())) {
-            // A home page may have the form only for those who are not logged in.
-            let page = if is_named { None } else { self.visit(target).await };
-            return page.is_none_or(|page| !page.is_success() || self.has_login_form(&page));
+        if is_named_like_login(target.path()) {
+            return true;
         }
         // A login page is told where to send the user afterwards, as in `?next=/cart`.
         let comes_back = Url::parse(requested).is_ok_and(|requested| {
@@ -101,8 +108,17 @@ impl Question {
         let steps = self.spec.session_requests();
         let last_login = steps.iter().rposition(|step| step.sends_password()).unwrap_or(steps.len());
         let mut before_login = steps.iter().take(last_login + 1);
-        is_named
-            || before_login.any(|step| self.requests_page(step, target) && (comes_back || step.sends_password()))
+        let is_of_login = before_login
+            .any(|step| self.requests_page(step, target) && (comes_back || step.sends_password()));
+        // A home page may have the form only for visitors, and one script may serve all pages.
+        let serves_more = is_of_login && !comes_back && target.query().is_some();
+        if serves_more || self.state.logins.is_form_page(bare(target.path())) {
+            return self
+                .visit(target)
+                .await
+                .is_none_or(|page| !page.is_success() || self.has_login_form(&page));
+        }
+        is_of_login
     }
 
     /// Whether a request of `session` goes to the page of a URL.
@@ -126,13 +142,16 @@ impl Question {
                 field.value.is_empty() && ["user", "email", "login"].iter().any(|part| name.contains(part))
             });
             let action = self.origin.as_ref().and_then(|origin| origin.join(&form.action).ok());
+            // One script may take all forms.
             let logs_in = |url: &Url| {
-                is_named_like_login(url.path()) || steps.clone().any(|step| self.requests_page(step, url))
+                is_named_like_login(url.path())
+                    || is_sent && steps.clone().any(|step| self.requests_page(step, url))
             };
-            let is_like_login = match action.filter(|_| !form.action.is_empty() && !form.action.starts_with(['?', '#'])) {
-                Some(action) => logs_in(&action),
-                None => is_sent,
-            };
+            let is_like_login =
+                match action.filter(|_| !form.action.is_empty() && !form.action.starts_with(['?', '#'])) {
+                    Some(action) => logs_in(&action),
+                    None => is_sent,
+                };
             is_like_login || has_user && !password.is_new_password
         })
     }
@@ -142,7 +161,9 @@ impl Question {
 mod tests {
     #[test]
     fn a_login_page_is_known_by_the_end_of_its_path() {
-        for path in ["/accounts/login/", "/users/sign_in", "/wp-login.php", "/session/new", "/Login;jsessionid=1"] {
+        for path in
+            ["/accounts/login/", "/users/sign_in", "/wp-login.php", "/session/new", "/Login;jsessionid=1"]
+        {
             assert!(super::is_named_like_login(path), "{path}");
         }
         for path in ["/", "/counters/", "/logins", "/login/history", "/picasso", "/orders/new"] {

@@ -5,6 +5,7 @@ use super::{
     Request,
     credentials::Source,
     html,
+    logged_out::{is_named_like_login, is_page},
     question::{Purpose, Question, Unclear},
     response::Response,
     variables::{Kept, is_nil},
@@ -56,7 +57,10 @@ pub(super) fn classify(request: &Request, response: &Response, path: Option<&str
     if request.ok.is_none() && request.sends_password() {
         // Web frameworks answer a wrong password with the form, or with a redirect to it.
         let has_form = response.page().is_some_and(|page| html::fields(&page).any(|field| field.is_password));
-        let returns = target.zip(path).is_some_and(|(to, from)| super::logged_out::is_page(to, from));
+        let returns = target.zip(path).is_some_and(|(to, from)| {
+            // One script may serve all pages, by their queries.
+            is_page(to, from) && (to.query().is_none() || is_named_like_login(from))
+        });
         if returns || has_form && response.is_success() {
             let status = response.status();
             return Err(Unclear::Rejected(format!(

@@ -114,8 +114,12 @@ async fn site(written: Option<Vec<u8>>) -> Mock {
     Mock::start(move |request, _| match request.split(' ').take(2).collect::<Vec<_>>()[..] {
         ["PUT", _] | ["GET", "/add"] => written.clone(),
         ["POST", "/check"] => response(303, "Location: /hop?code=ticket-00112233\r\n", ""),
-        ["GET", "/hop?code=ticket-00112233"] => response(302, "Location: /list/\r\nSet-Cookie: sid=1\r\n", ""),
-        ["GET", "/" | "/list/"] if request.contains("sid=1") => response(200, "", "<p>Welcome"),
+        ["GET", "/hop?code=ticket-00112233"] => {
+            response(302, "Location: /list/\r\nSet-Cookie: sid=1\r\n", "")
+        }
+        ["GET", "/" | "/?from=/pay" | "/check?page=1" | "/list/"] if request.contains("sid=1") => {
+            response(200, "", "<p>Welcome")
+        }
         ["GET", _] => response(200, "", FORM),
         _ => Some(vec![]),
     })
@@ -135,6 +139,8 @@ async fn a_write_is_neither_repeated_nor_acknowledged_on_a_guess() {
         (redirect("/list/?error="), "status == 303", "ok"),
         (redirect("/list/?from=/pay"), "status == 303", "ok"),
         (redirect("/?from=/pay"), "status == 303", "ok"),
+        (redirect("/check?page=1"), "status == 303", "ok"),
+        (redirect("/check?do=enter"), "status == 303", "info"),
         (redirect("/enter"), "status == 303", "info"),
         (redirect("/check?next=/pay"), "status == 303", "info"),
         (redirect("https://id.example/oauth/authorize"), "status == 303", "info"),
@@ -145,6 +151,7 @@ async fn a_write_is_neither_repeated_nor_acknowledged_on_a_guess() {
         (page("<form action=/x><input name=email><input type=password name=p>"), "status == 200", "info"),
         (page("<form action=/close-account><input type=password name=pw></form>"), "status == 200", "ok"),
         (page("<input type=password name=pw><input type=password name=again>"), "status == 200", "ok"),
+        (page("<form action=/check><input type=password name=current></form>"), "status == 200", "ok"),
         (page("<input type=password name=pin>"), "status == 200", "ok"),
     ] {
         let case = format!("{} with {ok}", String::from_utf8_lossy(written.as_ref().unwrap()));
@@ -152,7 +159,11 @@ async fn a_write_is_neither_repeated_nor_acknowledged_on_a_guess() {
         let system = System::new(&server, &format!("{SITE}, pay: {{put: /pay, ok: \"{ok}\"}}"));
         let outcome = system.ask(0, own("pay")).await;
         assert_eq!((kind(&outcome), count(&server, "PUT ")), (expected, 1), "{case}: {outcome:?}");
-        assert_eq!(system.0.warning().is_some_and(|it| it.contains("logged-out")), expected == "info", "{case}");
+        assert_eq!(
+            system.0.warning().is_some_and(|it| it.contains("logged-out")),
+            expected == "info",
+            "{case}"
+        );
     }
 }
 
