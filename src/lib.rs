@@ -53,6 +53,7 @@ mod isolation;
 mod lab;
 mod operations;
 mod padding;
+mod passwords;
 mod pods;
 mod reduce;
 mod runner;

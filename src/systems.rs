@@ -14,7 +14,7 @@ mod redis;
 pub(crate) mod section;
 pub(crate) mod shipped;
 pub(crate) mod sql;
-mod support;
+pub(crate) mod support;
 mod zookeeper;
 
 #[doc(hidden)]

@@ -345,7 +345,8 @@ impl Declared {
                 _ => {
                     // Whether the workload has such an operation is checked later.
                     let Some(requests) = map.next_value().ok().filter(Steps::resembles) else {
-                        let known: Vec<&str> = FIELDS.iter().copied().chain(["file-system"]).chain(OPERATIONS).collect();
+                        let known: Vec<&str> =
+                            FIELDS.iter().copied().chain(["file-system"]).chain(OPERATIONS).collect();
                         return Err(de::Error::unknown_field(&field, known.leak()));
                     };
                     it.requests

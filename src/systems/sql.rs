@@ -58,6 +58,11 @@ pub(crate) enum Reads {
     Replicas,
 }
 
+/// Why a connection that needs TLS fails at a server without it.
+pub(crate) const NO_TLS: &str = "the server does not support TLS";
+/// The PostgreSQL database of a test that names none.
+pub(crate) const USUAL_DATABASE: &str = "postgres";
+
 /// The settings of every SQL system with their values, the default first.
 pub(crate) const SETTINGS: [(&str, &[&str]); 2] = [
     ("isolation", &["serializable", "repeatable read", "read committed", "read uncommitted"]),
@@ -103,6 +108,14 @@ impl Dialect {
         match self {
             Dialect::Postgres => &Dialect::Postgres,
             Dialect::Mysql => &Dialect::Mysql,
+        }
+    }
+
+    /// The account on a running server, if a test names none.
+    pub(crate) fn usual_user(self) -> &'static str {
+        match self {
+            Dialect::Postgres => "postgres",
+            Dialect::Mysql => "root",
         }
     }
 

@@ -312,6 +312,9 @@ sql:
       description: Further error codes with which the server aborts a transaction for a conflict.
       type: [string, integer, array]
       items: {type: [string, integer]}
+    schema: {description: "The PostgreSQL schema of the run's table.", type: [string, "null"]}
+    options: {description: "PostgreSQL's startup parameter `options`, such as -c jit=off.", type: [string, "null"]}
+    channel-binding: {description: Whether a PostgreSQL login must be bound to its TLS connection., type: boolean}
 
 sql-form:
   enum: [upsert, update-insert, delete-insert, primary-key, secondary-index, unprepared, prepared, savepoint, range-read, pause]

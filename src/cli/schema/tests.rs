@@ -161,6 +161,8 @@ fn each_section_has_the_keys_that_the_parser_lists() {
         let error = error.unwrap().to_string();
         let mut listed: BTreeSet<&str> = error.split('`').skip(3).step_by(2).collect();
         listed.extend((name == "declared").then_some("name"));
+        // The schema has this key once, for all kinds of system.
+        listed.remove("file-system");
         assert_eq!(listed, keys.keys().map(String::as_str).collect(), "{name}");
     }
 }

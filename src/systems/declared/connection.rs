@@ -3,7 +3,7 @@
 use super::{Declared, env};
 use crate::{
     scenario::{Test, existing},
-    systems::support::access::Access,
+    systems::{sql::Dialect, support::access::Access},
 };
 use serde_json::Value as Json;
 
@@ -116,8 +116,17 @@ impl Declared {
             Some(Json::Bool(false)) => {
                 Err("`tls-verify: false` needs `tls: true`, and no `tls-ca`".to_owned())
             }
-            Some(other) => Err(format!("the setting `tls-verify` is {other}; it must be true or false")),
+            Some(_) if self.skips_name_verification() && self.string("tls-ca")?.is_some() => Ok(false),
+            Some(_) if self.skips_name_verification() => Err("`tls-verify: ca` needs `tls-ca`".to_owned()),
+            Some(other) => Err(format!(
+                "the setting `tls-verify` is {other}; it must be true or false, or for PostgreSQL ca"
+            )),
         }
+    }
+
+    fn skips_name_verification(&self) -> bool {
+        self.dialect() == Some(Dialect::Postgres)
+            && self.settings.get("tls-verify").is_some_and(|it| it == "ca")
     }
 
     /// `HOST:PORT` of each node that already runs, with the default port of a URL filled in.
@@ -144,6 +153,9 @@ impl Declared {
             password: self.password()?,
             database: self.string("database")?,
             skips_verification: self.skips_verification()?,
+            skips_name_verification: self.skips_name_verification(),
+            startup_options: self.sql.options.clone(),
+            requires_channel_binding: self.sql.channel_binding,
             cluster_secret: format!("{:032x}", rand::random::<u128>()),
             ..Access::default()
         };
@@ -184,6 +196,9 @@ impl Declared {
             Ok(access) => access,
             Err(why) => return Some(why),
         };
+        if access.requires_channel_binding && access.tls.is_none() {
+            return Some("`channel-binding` needs the setting `tls: true`".to_owned());
+        }
         if access.user.is_some()
             && access.password.is_none()
             && self.dialect().is_none()

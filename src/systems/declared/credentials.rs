@@ -111,7 +111,8 @@ pub(super) fn hide_in_body(body: &str, source: Source) {
         Ok(json) => hide_in_json("", &json, source),
         Err(_) if body.contains('<') => {
             let forms = html::forms(body);
-            let actions = forms.iter().filter(|form| source >= Source::Setup && form.action.contains(['?', ';']));
+            let actions =
+                forms.iter().filter(|form| source >= Source::Setup && form.action.contains(['?', ';']));
             let actions = actions.filter_map(|form| Url::parse("http://host/").ok()?.join(&form.action).ok());
             actions.for_each(|url| hide_in_url(&url));
             let fields = forms.iter().flat_map(|form| &form.fields);
@@ -155,7 +156,8 @@ impl Sent {
             for (name, template) in system.headers(request).chain(fields) {
                 all.extend(template.paths().into_iter().map(|path| (name.clone(), path)));
             }
-            let query = request.line().into_iter().flat_map(|(_, it)| PARAMETER.captures_iter(it.written.source()));
+            let query =
+                request.line().into_iter().flat_map(|(_, it)| PARAMETER.captures_iter(it.written.source()));
             all.extend(query.map(|found| (found[1].to_owned(), found[2].to_owned())));
         }
         all.retain(|(name, _)| is_credential(name, Source::Setup) || may_be_credential(name));
@@ -218,7 +220,10 @@ mod tests {
     #[test]
     fn tokens_in_urls_and_keys_are_masked() {
         for (url, masked) in [
-            ("/callback?code=c0ffee%2B77&next=/dashboard/overview", "/callback?code=***&next=/dashboard/overview"),
+            (
+                "/callback?code=c0ffee%2B77&next=/dashboard/overview",
+                "/callback?code=***&next=/dashboard/overview",
+            ),
             ("/home;jsessionid=5EED0001AA#access_token=5eed0002aa", "/home;jsessionid=***#access_token=***"),
             ("/enter/5eed0003aabbccddeeff/account-overview-page", "/enter/***/account-overview-page"),
             ("/users/5eed0004aabbccddeeff?tab=overview", "/users/5eed0004aabbccddeeff?tab=overview"),

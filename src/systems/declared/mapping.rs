@@ -57,7 +57,8 @@ impl Mapping {
     }
 
     pub(crate) fn start(&self, workload: &'static str) {
-        *self.seen.lock() = Some(Seen { workload, registers: Registers::new(self.of_program), ..Seen::default() });
+        *self.seen.lock() =
+            Some(Seen { workload, registers: Registers::new(self.of_program), ..Seen::default() });
     }
 
     /// An operation is about to be sent. During warm-up there is only one at a time.
@@ -88,7 +89,9 @@ impl Mapping {
     /// Its response is `ok`, but gives no result that the operation can have.
     pub(super) fn unreadable(&self, why: &str) {
         let advice = if self.of_program { "" } else { "; make `value` select the value itself" };
-        self.note_unusable(Part::Result, |f| format!("the result of `{f}` cannot be read: {}{advice}", excerpt(why)));
+        self.note_unusable(Part::Result, |f| {
+            format!("the result of `{f}` cannot be read: {}{advice}", excerpt(why))
+        });
     }
 
     fn note_unusable(&self, part: Part, why: impl FnOnce(&str) -> String) {
@@ -199,7 +202,9 @@ impl Seen {
             (_, Ret::Txn(reads)) if reads.is_empty() => vec![("value", State::Open)],
             (Op::Txn { mops }, Ret::Txn(_))
                 if lacking.is_some()
-                    && mops.iter().any(|mop| matches!(mop, Mop::Read { key } if self.written.contains(key))) =>
+                    && mops
+                        .iter()
+                        .any(|mop| matches!(mop, Mop::Read { key } if self.written.contains(key))) =>
             {
                 Vec::from_iter(missing("value").map(|state| ("value", state)))
             }

@@ -145,7 +145,9 @@ pub(super) fn outcome(op: &Op, mut said: Json, state: &RunState) -> Outcome {
     let why = || said["error"].as_str().unwrap_or("the client gave no reason").to_owned();
     match said["type"].as_str() {
         Some("ok") => words::answered(op, &said)
-            .inspect(|ret| state.mapping.observe(op, ret, || (mask(&said.to_string()).into_owned(), lacks(op, &said))))
+            .inspect(|ret| {
+                state.mapping.observe(op, ret, || (mask(&said.to_string()).into_owned(), lacks(op, &said)))
+            })
             .inspect_err(|why| state.mapping.unreadable(&mask(why)))
             .map_or_else(Outcome::Info, Outcome::ok),
         Some("fail") => Outcome::Fail(why()),

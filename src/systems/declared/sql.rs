@@ -3,6 +3,7 @@
 use super::{Commands, Declared, Template, settings::Settings};
 use crate::{
     adapter::readiness::TLS_FAILED,
+    diagnostic::did_you_mean,
     scenario::{Test, system::Given},
     systems::{
         postgres::EARLIER_START,
@@ -175,6 +176,27 @@ impl Declared {
         }
         let wrong_value = SETTINGS.iter().find_map(|(name, _)| self.wrong_value(name, &Json::Null));
         wrong_value.or_else(|| self.sql.mistake(dialect))
+    }
+
+    /// The settings of a declared SQL system that neither its client nor a template reads.
+    pub(super) fn unread_sql_settings(&self) -> Option<String> {
+        self.dialect().filter(|_| self.shipped().is_none())?;
+        let known =
+            Vec::from_iter(SETTINGS.iter().map(|it| it.0).chain(self.connection_settings().iter().copied()));
+        let unread = self.settings.keys().filter(|name| !known.contains(&name.as_str()) && !self.uses(name));
+        let described = |name: &String| {
+            let hint = match &*name.to_lowercase().replace(['-', '_'], "") {
+                "sslmode" | "ssl" => "; use `tls` and `tls-verify`".to_owned(),
+                "sslrootcert" | "sslca" => "; use `tls-ca`".to_owned(),
+                "dbname" | "db" => "; use `database`".to_owned(),
+                "host" | "port" | "url" => "; use `at`, beside `settings`".to_owned(),
+                "schema" | "options" | "channelbinding" => "; it belongs in `sql`".to_owned(),
+                _ => did_you_mean(name, &known),
+            };
+            format!("the setting `{name}` is read neither by the SQL client nor by a template{hint}")
+        };
+        let all = Vec::from_iter(unread.map(described));
+        (!all.is_empty()).then(|| format!("{}\n(the client reads {})", all.join("\n"), known.join(", ")))
     }
 
     /// A warning if `reads` changes nothing in a test.

@@ -270,7 +270,8 @@ impl Definition for Declared {
     }
 
     fn run_mistake(&self, test: &Test) -> Option<String> {
-        test.own_operations().and_then(|all| self.unmapped(all)).or_else(|| self.unsent_argument(test))
+        let unmapped = test.own_operations().and_then(|all| self.unmapped(all));
+        unmapped.or_else(|| self.unsent_argument(test)).or_else(|| self.unread_sql_settings())
     }
 
     fn addresses(&self) -> Vec<&str> {

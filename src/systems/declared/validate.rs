@@ -166,6 +166,9 @@ impl Declared {
                     "an address must not contain a login: use the settings user and password".to_owned(),
                 );
             }
+            if crate::passwords::occur_in(&address) {
+                return Some("an address in `at` must be HOST:PORT, without a password".to_owned());
+            }
             let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
             (port.is_none() || address.contains('/'))
                 .then(|| format!("`{address}` in `at` must be HOST:PORT"))

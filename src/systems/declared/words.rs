@@ -47,7 +47,8 @@ pub(crate) fn answered(op: &Op, told: &Json) -> Result<Ret, String> {
         |json: &Json| Value::deserialize(integral(json)).map_err(|e| format!("{json} is not a value: {e}"));
     let ret = match op {
         Op::Cas { .. } => {
-            let wrong = || format!("the response to a cas needs `swapped` as true or false, but it is {told}");
+            let wrong =
+                || format!("the response to a cas needs `swapped` as true or false, but it is {told}");
             let swapped = told["swapped"].as_bool().ok_or_else(wrong)?;
             Ret::Swapped { swapped, found: told.get("found").map(value).transpose()? }
         }

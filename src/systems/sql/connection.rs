@@ -106,10 +106,9 @@ impl Connection {
 pub(in crate::systems) fn user(dialect: Dialect, access: &Access) -> &str {
     let usual = match dialect {
         Dialect::Postgres if access.has_test_account => "t",
-        Dialect::Postgres => "postgres",
         // The servers of a Compose file are not set up by the built-in command.
         Dialect::Mysql if access.has_test_account && access.managed && access.key_prefix.is_empty() => "t",
-        Dialect::Mysql => "root",
+        _ => dialect.usual_user(),
     };
     access.user.as_deref().unwrap_or(usual)
 }

@@ -73,6 +73,7 @@ impl Database {
         let own_database = needs_database.then(|| own.clone().unwrap_or("tribunal".to_owned()));
         let name =
             own_database.as_ref().map(|database| format!("{database}.kv")).or(own).unwrap_or("kv".to_owned());
+        let name = setup.section.qualified(&name);
         let table = Table { dialect: setup.dialect, section: setup.section.clone(), name, key_prefix: None };
         let state = State {
             table: Arc::new(table),
@@ -249,13 +250,12 @@ impl Database {
     }
 
     async fn use_provided_table(&self, writer: &mut Connection) -> bool {
-        let prefix = &self.access.key_prefix;
+        let (prefix, name) = (&self.access.key_prefix, self.setup.section.qualified(table::PROVIDED));
         let is_usable = self.setup.dialect == Dialect::Postgres
             && !prefix.is_empty()
-            && writer.ask(&format!("SELECT k, v FROM {} LIMIT 0", table::PROVIDED)).await.is_ok();
+            && writer.ask(&format!("SELECT k, v FROM {name} LIMIT 0")).await.is_ok();
         if is_usable {
-            let (name, key_prefix) = (table::PROVIDED.to_owned(), Some(prefix.clone()));
-            let table = Table { name, key_prefix, ..Table::clone(&self.table()) };
+            let table = Table { name, key_prefix: Some(prefix.clone()), ..Table::clone(&self.table()) };
             self.state.lock().table = Arc::new(table);
         }
         is_usable
@@ -284,8 +284,13 @@ impl Database {
         let (statements, dropping) = (self.texts(Name::Drop), tokio::sync::Mutex::new(()));
         let drop_at = async |address: String| {
             let (mut connection, mut tries) = (self.open(&address).await?, 1);
-            // Behind the address that took the table, a load balancer may have replicas too.
-            while self.is_replica(&mut connection).await? {
+            // Behind the address that took the table, a load balancer may have replicas too, or servers that
+            // never got the table.
+            while self.is_replica(&mut connection).await?
+                || address == created_at
+                    && tries < BALANCED_TRIES
+                    && self.has_table(&mut connection).await == Ok(false)
+            {
                 match self.setup.dialect {
                     _ if address == created_at && tries < BALANCED_TRIES => tries += 1,
                     Dialect::Postgres if address == created_at => break,

@@ -1,7 +1,7 @@
 //! The protocol of MySQL and MariaDB, and the meaning of their error numbers.
 
 use super::{
-    Dialect,
+    Dialect, NO_TLS,
     connection::{self, Argument, Cause, Error, Reply},
 };
 use crate::{
@@ -75,7 +75,7 @@ pub(super) async fn open(access: &Access, address: &str) -> Result<Mysql, String
             _ => classified(refusal).to_string(),
         },
         mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer) => {
-            format!("{TLS_FAILED}: the server does not support TLS")
+            format!("{TLS_FAILED}: {NO_TLS}")
         }
         mysql_async::Error::Driver(
             why @ (DriverError::UnknownAuthPlugin { .. } | DriverError::CleartextPluginDisabled),

@@ -1,7 +1,7 @@
 //! PostgreSQL's protocol, and the meaning of its error codes (appendix A of its manual).
 
 use super::{
-    Dialect,
+    Dialect, NO_TLS, USUAL_DATABASE,
     connection::{self, Argument, Cause, Error, Reply},
 };
 use crate::{
@@ -19,7 +19,7 @@ use std::{pin::pin, sync::Arc};
 use tokio::net::TcpStream;
 use tokio_postgres::{
     AsyncMessage, Client, Config, NoTls, Row, SimpleQueryMessage,
-    config::SslMode,
+    config::{ChannelBinding, SslMode},
     error::{DbError, SqlState},
     tls::MakeTlsConnect,
     types::{ToSql, Type},
@@ -53,10 +53,16 @@ pub(super) async fn open(access: &Access, address: &str) -> Result<Postgres, Str
     let mut config = Config::new();
     config
         .user(connection::user(Dialect::Postgres, access))
-        .dbname(access.database.as_deref().unwrap_or("postgres"))
+        .dbname(access.database.as_deref().unwrap_or(USUAL_DATABASE))
         .application_name("tribunal");
     if let Some(password) = &access.password {
         config.password(password);
+    }
+    if let Some(options) = &access.startup_options {
+        config.options(options);
+    }
+    if access.requires_channel_binding {
+        config.channel_binding(ChannelBinding::Require);
     }
     let stream = dial(address).await?;
     let opened = match access.tls.as_deref() {
@@ -71,13 +77,14 @@ pub(super) async fn open(access: &Access, address: &str) -> Result<Postgres, Str
     opened.map_err(|error| match (error.as_db_error().map(classified), tls::explain(&error)) {
         // Class 28: invalid authorization specification.
         (Some(error), _) if error.code.starts_with("28") => access.rejected(&error.to_string()),
-        // No such database, or no right to connect to it.
-        (Some(error), _) if ["3D000", "42501"].contains(&error.code.as_str()) => {
+        // No such database, no right to connect to it, or a wrong one of the `options`.
+        (Some(error), _) if ["3D000", "42501", "42601", "42704", "22023"].contains(&error.code.as_str()) => {
             format!("{MISCONFIGURED}: {error}")
         }
         (Some(error), _) => error.to_string(),
         (None, why) if why == "password missing" => access.rejected(&why),
-        (None, why) if why == "server does not support TLS" => format!("{TLS_FAILED}: {why}"),
+        (None, why) if why == "server does not support TLS" => format!("{TLS_FAILED}: {NO_TLS}"),
+        (None, why) if why == "server did not use channel binding" => format!("{MISCONFIGURED}: {why}"),
         (None, why) => why,
     })
 }

@@ -29,6 +29,15 @@ pub(crate) struct Section {
     /// Further error codes with which the server aborts a transaction for a conflict.
     #[serde(skip_serializing_if = "Texts::is_empty")]
     pub(super) conflicts: Texts,
+    /// The PostgreSQL schema of the run's table.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) schema: Option<String>,
+    /// What PostgreSQL is sent as `options` when a connection starts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) options: Option<String>,
+    /// Whether a PostgreSQL login must be bound to its TLS connection.
+    #[serde(rename = "channel-binding", skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) channel_binding: bool,
 }
 
 /// A list of texts, which may be written as a single one. A number stands for its digits.
@@ -71,11 +80,29 @@ impl Section {
         self.forms = Some(forms);
     }
 
+    /// The name of a table in `schema`. Unlike a `search_path`, it holds behind a transaction pooler.
+    pub(super) fn qualified(&self, table: &str) -> String {
+        match &self.schema {
+            Some(schema) => format!("\"{}\".{table}", schema.replace('"', "\"\"")),
+            None => table.to_owned(),
+        }
+    }
+
     pub(super) fn longest_pause(&self) -> Duration {
         self.pause.unwrap_or(LONGEST_PAUSE).0
     }
 
     pub(crate) fn mistake(&self, dialect: Dialect) -> Option<String> {
+        let texts = [("schema", &self.schema), ("options", &self.options)];
+        let given = texts.iter().filter(|it| it.1.is_some()).map(|it| it.0);
+        let mut of_postgres = given.chain(self.channel_binding.then_some("channel-binding"));
+        if let Some(key) = of_postgres.next().filter(|_| dialect != Dialect::Postgres) {
+            return Some(format!("`{key}` applies only to the dialect postgres"));
+        }
+        let is_wrong = |text: &String| text.is_empty() || text.contains(char::is_control);
+        if let Some((key, _)) = texts.iter().find(|(_, text)| text.as_ref().is_some_and(is_wrong)) {
+            return Some(format!("`{key}` must be a non-empty text of one line"));
+        }
         if let Some(form) = self.forms.iter().flatten().find(|form| self.exclude.contains(form)) {
             return Some(format!("`{}` is both in `forms` and in `exclude`", form.name()));
         }

@@ -187,7 +187,7 @@ pub(super) fn mistake(dialect: Dialect, name: Name, texts: &[String]) -> Option<
 /// What takes the place of a placeholder.
 #[derive(Clone, Copy)]
 pub(super) enum Filling<'a> {
-    /// A name or a keyword, which never comes from a user or a server.
+    /// A name or a keyword, which is quoted already if it comes from a user.
     Word(&'a str),
     Value(&'a Argument),
 }

@@ -16,6 +16,8 @@ pub(crate) struct Survey {
     /// Whether MariaDB's `innodb_snapshot_isolation` is on.
     pub(crate) has_snapshot_isolation: bool,
     pub(crate) round_trip: Duration,
+    /// Whether it is a PostgreSQL server that takes no writes.
+    pub(crate) is_read_only: bool,
 }
 
 /// Asks the first of the servers that already run.
@@ -47,7 +49,15 @@ pub(crate) async fn survey(dialect: Dialect, access: &Access) -> Result<Survey, 
             .ask("SELECT @@innodb_snapshot_isolation")
             .await
             .is_ok_and(|reply| matches!(reply.first(), Some("1" | "ON")));
-    Ok(Survey { server: server(dialect, &version), refused, has_snapshot_isolation, round_trip })
+    let is_read_only = dialect == Dialect::Postgres
+        && connection.ask("SHOW transaction_read_only").await.is_ok_and(|reply| reply.first() == Some("on"));
+    Ok(Survey {
+        server: server(dialect, &version),
+        refused,
+        has_snapshot_isolation,
+        round_trip,
+        is_read_only,
+    })
 }
 
 async fn is_standby(connection: &mut Connection) -> bool {

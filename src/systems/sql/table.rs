@@ -15,7 +15,7 @@ pub(super) const PROVIDED: &str = "tribunal_kv";
 pub(super) struct Table {
     pub(super) dialect: Dialect,
     pub(super) section: Section,
-    /// With its database, if that is the run's own too.
+    /// With its schema, or with its database if that is the run's own too.
     pub(super) name: String,
     /// What the run's keys begin with in [`PROVIDED`], whose keys are text.
     pub(super) key_prefix: Option<String>,
@@ -33,8 +33,15 @@ impl Table {
         }
         let built_in = statements::built_in(self.dialect, name);
         match (&self.key_prefix, name) {
+            // The name of an index has no schema.
+            (None, Name::Create) => {
+                let index = format!("{}_sk", self.name.rsplit('.').next().unwrap_or_default());
+                built_in.iter().map(|text| text.replace("{{ table }}_sk", &index)).collect()
+            }
             (None, _) => built_in,
-            (Some(prefix), Name::Drop) => vec![format!("DELETE FROM {PROVIDED} WHERE k LIKE '{prefix}%'")],
+            (Some(prefix), Name::Drop) => {
+                vec![format!("DELETE FROM {{{{ table }}}} WHERE k LIKE '{prefix}%'")]
+            }
             (Some(_), _) => {
                 let without_index = |text: &String| text.replace("sk, v) VALUES ({{ key }}, ", "v) VALUES (");
                 built_in.iter().map(without_index).collect()

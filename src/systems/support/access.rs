@@ -16,6 +16,10 @@ use tokio::{
     net::TcpStream,
 };
 
+/// What to change in a test file after a login with a password, and without one, was refused.
+pub(crate) const CHECK_LOGIN: &str = "check the settings `user`, `password` and `tls`";
+pub(crate) const SET_LOGIN: &str = "set `user`, and `password` or `password-env`";
+
 /// Not `Debug`: it holds the password.
 #[derive(Default)]
 pub(crate) struct Access {
@@ -39,6 +43,11 @@ pub(crate) struct Access {
     pub(crate) identity: Option<(String, String)>,
     /// Whether any server certificate is accepted.
     pub(crate) skips_verification: bool,
+    /// Whether it may have any name, as long as a trusted CA has issued it.
+    pub(crate) skips_name_verification: bool,
+    /// For PostgreSQL: the startup parameter `options`, and whether a login needs channel binding.
+    pub(crate) startup_options: Option<String>,
+    pub(crate) requires_channel_binding: bool,
     /// The same as `tls` for declared gRPC calls.
     pub(crate) grpc_tls: Option<Arc<ClientConfig>>,
     pub(crate) authority: Option<Authority>,
@@ -74,6 +83,8 @@ impl Access {
         }
         let config = if self.skips_verification {
             tls::unverified(identity)
+        } else if self.skips_name_verification {
+            tls::with_any_name(trusted.clone(), identity)
         } else {
             tls::config(trusted.clone(), identity, None)
         };
@@ -107,10 +118,8 @@ impl Access {
     /// The error for a login that the server refused with `why`.
     pub(crate) fn rejected(&self, why: &str) -> String {
         match self.password {
-            Some(_) => format!("{LOGIN_REJECTED} (check the settings `user`, `password` and `tls`): {why}"),
-            None => format!(
-                "{NEEDS_CREDENTIALS} or another login (set `user`, and `password` or `password-env`): {why}"
-            ),
+            Some(_) => format!("{LOGIN_REJECTED} ({CHECK_LOGIN}): {why}"),
+            None => format!("{NEEDS_CREDENTIALS} or another login ({SET_LOGIN}): {why}"),
         }
     }
 

@@ -68,11 +68,15 @@ pub(super) fn config(
 ) -> Result<ClientConfig, String> {
     let name = name.map(|name| ServerName::try_from(name.to_owned())).transpose();
     let name = name.map_err(|_| "`server-name` must be a DNS name or an IP address")?;
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(trusted.iter().cloned());
-    let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build();
-    let standard = standard.map_err(|_| "there is no usable CA certificate: set `tls-ca` to a PEM file")?;
-    with_verifier(Arc::new(Verifier { standard, trusted, name }), identity)
+    with_verifier(Arc::new(Verifier { name, ..Verifier::new(trusted)? }), identity)
+}
+
+/// A configuration that verifies who has issued a server's certificate, but not its name.
+pub(super) fn with_any_name(
+    trusted: Certificates,
+    identity: Option<(&str, &str)>,
+) -> Result<ClientConfig, String> {
+    with_verifier(Arc::new(Verifier { accepts_any_name: true, ..Verifier::new(trusted)? }), identity)
 }
 
 /// A configuration that encrypts, but accepts any server.
@@ -160,6 +164,18 @@ struct Verifier {
     standard: Arc<WebPkiServerVerifier>,
     trusted: Certificates,
     name: Option<ServerName<'static>>,
+    accepts_any_name: bool,
+}
+
+impl Verifier {
+    fn new(trusted: Certificates) -> Result<Verifier, String> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(trusted.iter().cloned());
+        let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build();
+        let standard =
+            standard.map_err(|_| "there is no usable CA certificate: set `tls-ca` to a PEM file")?;
+        Ok(Verifier { standard, trusted, name: None, accepts_any_name: false })
+    }
 }
 
 impl ServerCertVerifier for Verifier {
@@ -172,16 +188,23 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let name = self.name.as_ref().unwrap_or(name);
-        match self.standard.verify_server_cert(leaf, chain, name, ocsp, now) {
+        let verified = match self.standard.verify_server_cert(leaf, chain, name, ocsp, now) {
             // The validity period is checked before this error arises.
             Err(error) if is_ca_as_end_entity(&error) => {
                 if !self.trusted.contains(leaf) {
                     return Err(CertificateError::UnknownIssuer.into());
                 }
-                verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
-                Ok(ServerCertVerified::assertion())
+                verify_server_name(&ParsedCertificate::try_from(leaf)?, name)
+                    .map(|()| ServerCertVerified::assertion())
             }
             result => result,
+        };
+        match verified {
+            // The name is checked last.
+            Err(rustls::Error::InvalidCertificate(
+                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
+            )) if self.accepts_any_name => Ok(ServerCertVerified::assertion()),
+            verified => verified,
         }
     }
 
@@ -258,17 +281,19 @@ mod tests {
             params.not_after = rcgen::date_time_ymd(year, 1, 1);
             params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().der().clone()
         });
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates([trusted.clone(), expired.clone()]);
-        let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build().unwrap();
-        let verifier = Verifier { standard, trusted: vec![trusted.clone(), expired.clone()], name: None };
-        let accepted = [(&trusted, "db"), (&trusted, "other"), (&expired, "db"), (&unknown, "db")].map(
-            |(leaf, host)| {
-                verifier
-                    .verify_server_cert(leaf, &[], &host.try_into().unwrap(), &[], UnixTime::now())
-                    .is_ok()
-            },
-        );
-        assert_eq!(accepted, [true, false, false, false]);
+        for accepts_any_name in [false, true] {
+            let verifier = Verifier {
+                accepts_any_name,
+                ..Verifier::new(vec![trusted.clone(), expired.clone()]).unwrap()
+            };
+            let accepted = [(&trusted, "db"), (&trusted, "other"), (&expired, "db"), (&unknown, "db")].map(
+                |(leaf, host)| {
+                    verifier
+                        .verify_server_cert(leaf, &[], &host.try_into().unwrap(), &[], UnixTime::now())
+                        .is_ok()
+                },
+            );
+            assert_eq!(accepted, [true, accepts_any_name, false, false]);
+        }
     }
 }

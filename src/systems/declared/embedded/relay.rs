@@ -127,7 +127,8 @@ async fn run(args: &RelayArgs) -> Result<ExitStatus> {
 
 /// The next line of the program's output. `None` at the end.
 async fn read_line(output: &mut BufReader<ChildStdout>) -> Result<Option<Line>> {
-    let text = |line: &[u8]| String::from_utf8_lossy(line).trim_start_matches('\u{feff}').trim_end().to_owned();
+    let text =
+        |line: &[u8]| String::from_utf8_lossy(line).trim_start_matches('\u{feff}').trim_end().to_owned();
     let is_cut = |line: &[u8]| line.len() as u64 > LONGEST_LINE && !line.ends_with(b"\n");
     let mut line = Vec::new();
     output.take(LONGEST_LINE + 1).read_until(b'\n', &mut line).await?;
@@ -196,7 +197,8 @@ impl Requests {
         if self.strays.len() == KEPT_STRAYS {
             self.strays.pop_front();
         }
-        self.strays.push_back(Stray { text: line[..line.floor_char_boundary(LONGEST_STRAY)].to_owned(), flaw });
+        self.strays
+            .push_back(Stray { text: line[..line.floor_char_boundary(LONGEST_STRAY)].to_owned(), flaw });
         self.stray_count += 1;
     }
 

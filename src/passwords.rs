@@ -1,0 +1,80 @@
+//! Finds passwords in what a user has written, before anything has parsed it and knows them as secrets. Pure.
+
+use regex::{Captures, Regex};
+use std::sync::LazyLock;
+
+const MASK: &str = "***";
+
+struct Patterns {
+    /// `SCHEME://USER:PASSWORD@`, up to the last `@` of the word.
+    login: Regex,
+    /// The beginning of `password=…` or `password: …`.
+    assignment: Regex,
+    /// The beginning of a URL, or of `host=… password=…`.
+    connection: Regex,
+}
+
+static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| {
+    let regex = |pattern| Regex::new(pattern).expect("the pattern is valid");
+    Patterns {
+        login: regex(r"(://[^ \t:/]*:)[^ \t]*@"),
+        assignment: regex(r#"(?i-u:password|passwd|pwd)["']?[ \t]*[=:][ \t]*"#),
+        connection: regex(concat!(
+            r#"^[ \t"']*(?:(?i-u:(?:[a-z_]*url=)?["']?(?:jdbc:|r2dbc:|(?:postgres|mysql|mariadb)[a-z0-9+]*:/))"#,
+            r"|[A-Za-z0-9+:]+://[^:/]*:(?s:.)*@",
+            r"|(?i-u:host|hostaddr|server|port|user|uid|user id|username|dbname|database|password|pwd) ?=)",
+        )),
+    }
+});
+
+/// Whether a text gives a password a value, as `password=…` and `mysql://user:…@host` do.
+pub(crate) fn occur_in(text: &str) -> bool {
+    PATTERNS.assignment.is_match(text) || PATTERNS.login.is_match(text)
+}
+
+/// Whether a text is meant as the URL or the connection string of a database, however malformed it is.
+pub(crate) fn is_connection_string(text: &str) -> bool {
+    PATTERNS.connection.is_match(text)
+}
+
+/// A line without its passwords. A template such as `{{ env.PASSWORD }}` is none, and stays.
+pub(crate) fn masked(line: &str) -> String {
+    let line = PATTERNS.login.replace_all(line, |found: &Captures<'_>| format!("{}{MASK}@", &found[1]));
+    let (mut out, mut rest) = (String::new(), &*line);
+    while let Some(found) = PATTERNS.assignment.find(rest) {
+        out += &rest[..found.end()];
+        rest = &rest[found.end()..];
+        let end = match rest.chars().next() {
+            Some(quote @ ('"' | '\'')) => {
+                let is_end = |at: &usize| rest[at + 1..].trim_start().starts_with([',', '}']);
+                rest.match_indices(quote).map(|(at, _)| at).skip(1).find(is_end).map(|at| at + 1)
+            }
+            // In a mapping on one line, a plain value has no comma.
+            _ if out.contains('{') && found.as_str().contains(':') => rest.find([',', '}']),
+            _ => None,
+        };
+        let (value, after) = rest.split_at(end.unwrap_or(rest.len()));
+        out += if value.is_empty() || value.contains("{{") { value } else { MASK };
+        rest = after;
+    }
+    out + rest
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_line_keeps_all_but_its_passwords() {
+        for (line, expected) in [
+            ("at: ['postgres://a:b@/?c@db/x']", "at: ['postgres://a:***@db/x']"),
+            ("url=mysql://db/x?password=a&b c", "url=mysql://db/x?password=***"),
+            ("{user: a, password: b c, tls: 1}", "{user: a, password: ***, tls: 1}"),
+            (r#"{"password": "b, \"c", "tls": 1}"#, r#"{"password": ***, "tls": 1}"#),
+            ("  password: b, c", "  password: ***"),
+        ] {
+            assert_eq!(super::masked(line), expected);
+        }
+        for line in ["{password: '{{ env.P }}', password-env: P}", "at: [http://db:1/x]", "password:"] {
+            assert_eq!(super::masked(line), line);
+        }
+    }
+}
