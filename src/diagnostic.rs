@@ -8,6 +8,7 @@
 //! YAML readers know where a mapping began, not always where the offending word stands; since
 //! messages name the word in backticks, it is looked up in the text.
 
+use crate::passwords;
 use std::fmt;
 
 /// How many characters of a line are quoted.
@@ -26,7 +27,9 @@ struct Place {
     file: String,
     line: usize,
     column: usize,
+    /// The line without passwords, and how many of its characters precede the mistake.
     text: String,
+    indent: usize,
 }
 
 impl std::error::Error for Diagnostic {}
@@ -40,6 +43,11 @@ impl Diagnostic {
     /// A mistake at a line and column.
     pub(crate) fn at(file: &str, text: &str, (line, column): (usize, usize), message: String) -> Self {
         Diagnostic { place: Some(Place::new(file, text, line, column)), message, hint: String::new() }
+    }
+
+    /// What is wrong, without the place.
+    pub(crate) fn message(&self) -> &str {
+        &self.message
     }
 
     pub(crate) fn with_hint(self, hint: Option<&str>) -> Self {
@@ -95,17 +103,22 @@ impl Diagnostic {
 impl Place {
     fn new(file: &str, text: &str, line: usize, column: usize) -> Self {
         let shown = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
-        Place { file: file.to_owned(), line, column, text: shown.chars().take(LONGEST_LINE).collect() }
+        let (before, masked) = (column.saturating_sub(1), passwords::masked(shown));
+        let is_unchanged = shown.chars().take(before).eq(masked.chars().take(before));
+        let shift =
+            if is_unchanged { 0 } else { masked.chars().count() as isize - shown.chars().count() as isize };
+        let text = masked.chars().take(LONGEST_LINE).collect();
+        Place { file: file.to_owned(), line, column, text, indent: before.saturating_add_signed(shift) }
     }
 }
 
 impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(place) = &self.place else { return f.write_str(&self.message) };
-        let Place { file, line, column, text } = place;
+        let Place { file, line, column, text, indent } = place;
         writeln!(f, "{file}:{line}:{column}: {}", self.message)?;
         writeln!(f, "{line:4} | {text}")?;
-        write!(f, "     | {}^ {}", " ".repeat(column.saturating_sub(1).min(LONGEST_LINE)), self.hint)
+        write!(f, "     | {}^ {}", " ".repeat((*indent).min(LONGEST_LINE)), self.hint)
     }
 }
 

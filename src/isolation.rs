@@ -2,20 +2,26 @@
 //! what the level promises.
 //!
 //! ```text
-//! URL ─▶ survey ─▶ a test for each level ─▶ Table ─▶ text, page, JSON
+//! URL, variables, files ─▶ target ─▶ survey ─▶ a test for each level ─▶ Table ─▶ text, page, JSON
 //! ```
 
+pub(crate) mod advice;
+mod libpq;
+mod mysql_client;
+pub(crate) mod parameters;
 pub(crate) mod report;
+pub(crate) mod sources;
 pub(crate) mod table;
-pub(crate) mod url;
+pub(crate) mod target;
+mod url;
 
-use self::url::{Server, Tls};
+use self::{parameters::Tls, target::Server};
 use crate::{
     installed,
     scenario::Test,
     systems::{
         declared::Declared,
-        sql::{Dialect, Form, Isolation, Reads, Survey},
+        sql::{Dialect, Form, Isolation, NO_TLS, Reads, Survey},
     },
     time,
 };
@@ -49,8 +55,24 @@ pub(crate) struct Guarantee {
 }
 
 impl Conditions {
-    /// Asks the server what it is, and settles whether TLS is used.
+    /// Asks the server what it is, and settles whether TLS is used, and which host if only one is.
     pub(crate) async fn survey(&mut self) -> Result<Survey> {
+        if !self.server.needs_writer {
+            return self.survey_first().await;
+        }
+        let (all, mut reasons) = (self.server.clone(), Vec::new());
+        for address in &all.addresses {
+            self.server = Server { addresses: vec![address.clone()], ..all.clone() };
+            match self.survey_first().await {
+                Ok(survey) if !survey.is_read_only => return Ok(survey),
+                Ok(_) => reasons.push(format!("{}: it is read-only", self.server)),
+                Err(error) => reasons.push(format!("{error:#}")),
+            }
+        }
+        bail!("no host takes writes:\n{}", reasons.join("\n"))
+    }
+
+    async fn survey_first(&mut self) -> Result<Survey> {
         let mut with_tls = String::new();
         loop {
             let test = self.test(Isolation::Serializable, Span::ms(1_000), None)?;
@@ -60,13 +82,11 @@ impl Conditions {
             match (survey.unwrap_or(Err((false, silent))), self.server.tls) {
                 (Ok(survey), _) => return Ok(survey),
                 (Err((true, why)), Tls::Preferred) => {
-                    (self.server.tls, with_tls) = (Tls::Off, format!("\nTLS was tried first: {why}"));
-                }
-                (Err((true, why)), Tls::Verified) => {
-                    bail!(
-                        "{}: {why}\nin a URL, that file is `sslrootcert`; `sslmode=require` verifies nothing",
-                        self.server
-                    )
+                    if !why.ends_with(NO_TLS) {
+                        with_tls = format!("\nTLS was tried first: {why}");
+                    }
+                    self.server.tls = Tls::Off;
+                    self.server.settings.retain(|name, _| !name.starts_with("tls-"));
                 }
                 (Err((_, why)), _) => bail!("{}: {why}{with_tls}", self.server),
             }
@@ -105,8 +125,10 @@ impl Conditions {
     pub(crate) fn test(&self, level: Isolation, time: Span, survey: Option<&Survey>) -> Result<Test> {
         let (server, round_trip) = (&self.server, survey.map(|it| it.round_trip).unwrap_or_default());
         let mut settings = json!({"isolation": level.name(), "tls": server.tls != Tls::Off});
-        if matches!(server.tls, Tls::Preferred | Tls::Required) {
-            settings["tls-verify"] = false.into();
+        match server.tls {
+            Tls::Preferred | Tls::Required => settings["tls-verify"] = false.into(),
+            Tls::Issued => settings["tls-verify"] = "ca".into(),
+            Tls::Off | Tls::Verified => {}
         }
         for (name, value) in &server.settings {
             settings[*name] = value.as_str().into();
@@ -118,7 +140,13 @@ impl Conditions {
             "seed": self.seed,
             "system": {
                 "name": "sql",
-                "sql": {"dialect": server.dialect, "exclude": self.exclude},
+                "sql": {
+                    "dialect": server.dialect,
+                    "exclude": self.exclude,
+                    "schema": server.schema,
+                    "options": server.options,
+                    "channel-binding": server.requires_channel_binding,
+                },
                 "at": server.addresses,
                 "claims": self.guarantee(level, survey).model,
                 "settings": settings,
@@ -141,6 +169,7 @@ impl Conditions {
                 .edit(|system: &mut Declared| system.set("password", password.as_str().into()));
             set.transpose().map_err(anyhow::Error::msg)?;
         }
-        Ok(file.finish()?)
+        // The place of a mistake would be in a text that the user has never seen.
+        file.finish().map_err(|mistake| anyhow::anyhow!("{}", mistake.message()))
     }
 }

@@ -10,9 +10,12 @@ use crate::{
     diagnostic::notice,
     exit,
     isolation::{
-        Conditions, report,
+        Conditions, advice,
+        parameters::Tls,
+        report,
+        sources::Machine,
         table::{self, Level, Table},
-        url::{self, Tls},
+        target::{self, Server},
     },
     report::{junit, text},
     runner::options::RunOptions,
@@ -29,8 +32,8 @@ use std::{fs, path::Path};
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
     /// postgres://USER:PASSWORD@HOST:PORT/DATABASE or mysql://…, with commas between the hosts of a cluster.
-    /// The password may be in PGPASSWORD or MYSQL_PWD instead
-    url: String,
+    /// Gaps are filled as by psql and mysql: from PGPASSWORD, PGPORT, ~/.pgpass, MYSQL_PWD, ~/.my.cnf and so on
+    pub(super) url: String,
     /// Only these levels, such as repeatable-read [default: all that the server offers]
     #[arg(long, value_name = "LEVEL,…", value_delimiter = ',', value_parser = level, help_heading = heading::LOAD)]
     levels: Vec<Isolation>,
@@ -73,8 +76,18 @@ fn claim(text: &str) -> Result<(Isolation, ConsistencyModel), String> {
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
-    let server =
-        url::parse(&args.url, &|name| std::env::var(name).ok()).map_err(anyhow::Error::msg).or_arguments()?;
+    let server = target::resolve(&args.url, &Machine).map_err(anyhow::Error::msg).or_arguments()?;
+    errln!("target: {}", server.description());
+    server.notes.iter().cloned().for_each(notice);
+    let dialect = server.dialect;
+    let reworded = |error| anyhow!(advice::reworded(&format!("{error:#}"), dialect));
+    test(args, server).map_err(|failure| match failure {
+        Failure::Arguments(error) => Failure::Arguments(reworded(error)),
+        Failure::Tester(error) => Failure::Tester(reworded(error)),
+    })
+}
+
+fn test(args: Args, server: Server) -> Result<u8, Failure> {
     let mut levels = Vec::from(Isolation::ALL);
     levels.retain(|level| args.levels.is_empty() || args.levels.contains(level));
     if let Some((level, _)) = args.claims.iter().find(|(level, _)| !levels.contains(level)) {
@@ -132,7 +145,9 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         {
             // What keeps the first level from running would keep all.
             Err(error) if runs.is_empty() => return Err(error.into()),
-            results => results.map_err(|error| format!("{error:#}")),
+            results => {
+                results.map_err(|error| advice::reworded(&format!("{error:#}"), conditions.server.dialect))
+            }
         };
         errln!("{}: {}", level.name(), results.as_ref().map_or("no verdict", Results::word));
         runs.push(results);

@@ -1,42 +1,28 @@
-//! Reads the connection URL of a SQL server. Pure. No error quotes the URL, which may hold a password.
+//! Splits the connection URL of a SQL server into parameters. Pure.
+//!
+//! No error quotes the URL. Where a part of a password may have been taken for a host, a database or a parameter,
+//! the URL is refused, since those are printed and contacted.
 
 use crate::systems::sql::Dialect;
 use percent_encoding::percent_decode_str;
-use std::{collections::BTreeMap, fmt};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Tls {
-    Off,
-    /// On if the server has it.
-    Preferred,
-    Required,
-    /// Required, with a certificate that is trusted and names the host.
-    Verified,
-}
+pub(super) const FORM: &str = "write postgres://USER:PASSWORD@HOST:PORT/DATABASE or mysql://…";
+pub(super) const ENCODE: &str = "percent-encode `/`, `?`, `&` and `@` in a password";
 
 /// Not `Debug`: it holds the password.
-#[derive(Clone, PartialEq)]
-pub(crate) struct Server {
-    pub(crate) dialect: Dialect,
-    /// `HOST:PORT` of each node.
-    pub(crate) addresses: Vec<String>,
-    /// `user`, `database` and the certificate files, under their names in a test file.
-    pub(crate) settings: BTreeMap<&'static str, String>,
-    pub(crate) password: Option<String>,
-    pub(crate) tls: Tls,
+pub(super) struct Url {
+    pub(super) dialect: Dialect,
+    /// What precedes the query, under libpq's names. Several hosts and ports have commas between them.
+    pub(super) parts: [(&'static str, String); 5],
+    pub(super) query: Vec<Parameter>,
 }
 
-impl fmt::Display for Server {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let user = self.settings.get("user").map(|user| format!("{user}@")).unwrap_or_default();
-        let database = self.settings.get("database").map(|name| format!("/{name}")).unwrap_or_default();
-        write!(f, "{}://{user}{}{database}", self.dialect.name(), self.addresses.join(","))
-    }
+pub(super) struct Parameter {
+    pub(super) name: String,
+    pub(super) value: String,
+    /// Whether it follows `password=`, and so may be the rest of a password with `&` in it.
+    pub(super) follows_password: bool,
 }
-
-const FORM: &str = "write postgres://USER:PASSWORD@HOST:PORT/DATABASE or mysql://…";
-const ENCODE: &str = "percent-encode `/`, `?` and `#` in a password";
-const PARAMETERS: &str = "user, password, dbname, sslmode, sslrootcert, sslcert, sslkey";
 
 fn decoded(text: &str) -> Result<String, String> {
     let text =
@@ -44,157 +30,89 @@ fn decoded(text: &str) -> Result<String, String> {
     Ok(text.into_owned())
 }
 
-fn address(host: &str, dialect: Dialect) -> Result<String, String> {
-    let (name, port) = match host.rsplit_once(':').filter(|_| !host.ends_with(']')) {
-        Some((name, port)) => (name, port.parse().ok().filter(|port| *port > 0)),
-        None => (host, Some(dialect.usual_port())),
-    };
-    let is_name = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
-    let is_ipv6 = name
-        .strip_prefix('[')
-        .and_then(|it| it.strip_suffix(']'))
-        .is_some_and(|it| it.parse::<std::net::Ipv6Addr>().is_ok());
-    match port {
-        Some(port) if is_ipv6 || !name.is_empty() && name.chars().all(is_name) => {
-            Ok(format!("{name}:{port}"))
+fn dialect(scheme: &str) -> Result<Dialect, String> {
+    let scheme = scheme.to_lowercase();
+    let wrappers = ["jdbc:", "r2dbc:", "aws-wrapper:"];
+    let scheme = wrappers.iter().fold(&*scheme, |scheme, it| scheme.strip_prefix(it).unwrap_or(scheme));
+    // SQLAlchemy names a driver after a plus sign.
+    match scheme.split('+').next().unwrap_or_default() {
+        "postgres" | "postgresql" | "postgis" | "pgsql" => Ok(Dialect::Postgres),
+        "mysql" | "mysql2" | "trilogy" | "mariadb" => Ok(Dialect::Mysql),
+        scheme if scheme.starts_with("tc:") => {
+            Err("a `jdbc:tc:` URL starts a container; give the URL of the running one, from getJdbcUrl()"
+                .to_owned())
         }
-        _ => Err(format!(
-            "the URL has no valid host and port (Unix sockets are not supported): {FORM}, and {ENCODE}"
-        )),
+        _ => Err(format!("the URL is not one of PostgreSQL or MySQL: {FORM}")),
     }
 }
 
-/// `variable` gives the environment, for the password.
-pub(crate) fn parse(url: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Server, String> {
-    let url = url.trim();
-    let (scheme, rest) = url
-        .strip_prefix("jdbc:")
-        .unwrap_or(url)
-        .split_once("://")
-        .ok_or(format!("this is not a URL: {FORM}"))?;
-    // SQLAlchemy names a driver after a plus sign.
-    let dialect = match scheme.to_lowercase().split('+').next() {
-        Some("postgres" | "postgresql") => Dialect::Postgres,
-        Some("mysql" | "mariadb") => Dialect::Mysql,
-        _ => return Err(format!("the URL is not one of PostgreSQL or MySQL: {FORM}")),
-    };
+/// The host of `HOST:PORT` without the brackets of an IPv6 address, and the port, which may be empty.
+pub(super) fn host_and_port(address: &str) -> (&str, &str) {
+    match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        Some((host, port)) => (host, port.strip_prefix(':').unwrap_or(port)),
+        None if address.parse::<std::net::Ipv6Addr>().is_ok() => (address, ""),
+        None => address.split_once(':').unwrap_or((address, "")),
+    }
+}
+
+fn parameters(query: &str) -> Result<Vec<Parameter>, String> {
+    let (mut all, mut follows_password) = (Vec::<Parameter>::new(), false);
+    let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+    for pair in query.split('&').filter(|it| !it.is_empty()) {
+        let Some((name, value)) = pair.split_once('=').filter(|(name, _)| is_name(name)) else {
+            return Err(format!("a parameter of the URL is not NAME=VALUE: {ENCODE}"));
+        };
+        // JDBC and SQLAlchemy write a space as a plus sign, and libpq does not.
+        let value = decoded(&if name == "options" {
+            value.replace("-c+", "-c ").replace("+-", " -")
+        } else {
+            value.to_owned()
+        })?;
+        // SQLAlchemy repeats `host` for the servers of a cluster.
+        match all.iter_mut().find(|it| it.name == name && name == "host" && value.contains(':')) {
+            Some(earlier) if !follows_password => earlier.value += &format!(",{value}"),
+            _ => all.push(Parameter { name: name.to_owned(), value, follows_password }),
+        }
+        follows_password |=
+            ["pass", "pwd"].iter().any(|it| name.to_lowercase().contains(it)) && name != "passfile";
+    }
+    Ok(all)
+}
+
+pub(super) fn parse(url: &str) -> Result<Url, String> {
+    let (scheme, rest) = url.trim().split_once("://").ok_or(format!("this is not a URL: {FORM}"))?;
+    let dialect = dialect(scheme)?;
     let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
     let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
-    // Otherwise a part of the password would be taken for a host, and contacted.
-    if database.contains('@') || query.contains('@') && !authority.contains('@') && authority.contains(':') {
-        return Err(format!("the URL has `@` after its host: {ENCODE}, and `@` elsewhere"));
-    }
     let (login, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
     let (user, password) = login.split_once(':').unwrap_or((login, ""));
-    let mut given = BTreeMap::from([("user", user), ("password", password), ("database", database)]);
-    let mut mode = None;
-    for parameter in query.split('&').filter(|it| !it.is_empty()) {
-        let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-        let setting = match name.to_lowercase().replace(['-', '_'], "").as_str() {
-            "user" => "user",
-            "password" => "password",
-            "dbname" | "database" => "database",
-            "sslrootcert" | "sslca" if value == "system" => "tls",
-            "sslrootcert" | "sslca" => "tls-ca",
-            "sslcert" => "tls-cert",
-            "sslkey" => "tls-key",
-            "sslmode" | "ssl" | "tls" => {
-                mode = Some(value.to_lowercase().replace('_', "-"));
-                continue;
-            }
-            _ => {
-                return Err(format!(
-                    "the URL's parameter `{name}` is not supported (available: {PARAMETERS})"
-                ));
-            }
-        };
-        given.insert(setting, value);
-    }
-    given.retain(|_, value| !value.is_empty());
-    let has_ca = given.remove("tls").is_some() || given.contains_key("tls-ca");
-    let has_files = has_ca || given.keys().any(|name| name.starts_with("tls-"));
-    let tls = match mode.as_deref().unwrap_or("prefer") {
-        "disable" | "disabled" | "false" if has_files => {
-            return Err("the URL turns TLS off, but names a certificate".to_owned());
-        }
-        "disable" | "disabled" | "false" => Tls::Off,
-        "allow" | "prefer" | "preferred" if !has_files => Tls::Preferred,
-        "allow" | "prefer" | "preferred" | "require" | "required" if !has_ca => Tls::Required,
-        "allow" | "prefer" | "preferred" | "require" | "required" => Tls::Verified,
-        "true" | "verify-ca" | "verify-full" | "verify-identity" => Tls::Verified,
-        _ => return Err("the URL's `sslmode` must be disable, prefer, require or verify-full".to_owned()),
+    // In `?user=app@server`, the `@` cannot be the end of a password that began before the host.
+    let may_have_at = |pair: &str| {
+        let is_login =
+            pair.starts_with("password=") || pair.starts_with("user=") && !pair.contains(['/', ':']);
+        !authority.contains(':') || is_login && !login.contains(':') && rest.contains('/')
     };
-    let usual = if dialect == Dialect::Postgres { "PGPASSWORD" } else { "MYSQL_PWD" };
-    let password = given.remove("password").map(decoded).transpose()?;
-    Ok(Server {
-        dialect,
-        addresses: hosts.split(',').map(|host| address(host, dialect)).collect::<Result<_, _>>()?,
-        password: password.or_else(|| variable(usual).filter(|password| !password.is_empty())),
-        settings: given
-            .into_iter()
-            .map(|(name, value)| Ok((name, decoded(value)?)))
-            .collect::<Result<_, String>>()?,
-        tls,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn read(url: &str) -> Result<Server, String> {
-        parse(url, &|name| (name == "MYSQL_PWD").then(|| "from-env".to_owned()))
+    if database.contains('@') || query.split('&').any(|pair| pair.contains('@') && !may_have_at(pair)) {
+        return Err(format!("the URL has `@` after its host: {ENCODE}, and `@` elsewhere"));
     }
-
-    #[test]
-    fn urls_are_read_as_other_clients_write_them() {
-        for (url, shown, password, tls) in [
-            ("postgres://db?sslmode=require", "postgres://db:5432", None, Tls::Required),
-            ("postgres://db", "postgres://db:5432", None, Tls::Preferred),
-            (
-                " postgresql://a%40b:p%2F@ss@db:1/shop\n",
-                "postgres://a@b@db:1/shop",
-                Some("p/@ss"),
-                Tls::Preferred,
-            ),
-            (
-                "postgresql+psycopg://u@[::1],b:2/?sslmode=disable",
-                "postgres://u@[::1]:5432,b:2",
-                None,
-                Tls::Off,
-            ),
-            (
-                "jdbc:mysql://db/x?user=u&password=p&sslMode=VERIFY_IDENTITY",
-                "mysql://u@db:3306/x",
-                Some("p"),
-                Tls::Verified,
-            ),
-            ("MariaDB://root:@db?ssl-ca=ca.pem", "mysql://root@db:3306", Some("from-env"), Tls::Verified),
-        ] {
-            let server = read(url).unwrap();
-            assert_eq!(
-                (&*server.to_string(), server.password.as_deref(), server.tls),
-                (shown, password, tls),
-                "{url}"
-            );
-        }
+    let has_parameters = [user, hosts, database].iter().any(|part| part.contains([';', '&', '=']));
+    if has_parameters || database.contains(':') || user.contains(char::is_whitespace) {
+        return Err(format!(
+            "the URL's user, host or database has a character that must be percent-encoded; parameters begin with `?` \
+             and have `&` between them: {FORM}"
+        ));
     }
-
-    #[test]
-    fn a_wrong_url_is_refused_without_its_password() {
-        for (url, why) in [
-            ("u:hunter2@db", "not a URL"),
-            ("redis://u:hunter2@db", "not one of PostgreSQL or MySQL"),
-            ("postgres://u:hunter2", "no valid host"),
-            ("postgres://u:12/hunter2@db/x", "percent-encode"),
-            ("postgres://u:12?hunter2@db/x", "percent-encode"),
-            ("postgres:///shop", "no valid host"),
-            ("postgres://u:hunter2@db?options=-c", "`options` is not supported"),
-            ("postgres://u:hunter2@db?sslmode=maybe", "`sslmode` must be"),
-            ("mysql://u:hunter2@db?ssl-mode=disabled&ssl-ca=a", "turns TLS off"),
-        ] {
-            let error = read(url).err().unwrap();
-            assert!(error.contains(why) && !error.contains("hunter2"), "{url}: {error}");
-        }
+    let user = decoded(user)?;
+    if user.contains(':') && !login.contains(':') {
+        return Err("the `:` between the URL's user and password must not be percent-encoded".to_owned());
     }
+    let (hosts, ports): (Vec<&str>, Vec<&str>) = hosts.split(',').map(host_and_port).unzip();
+    let parts = [
+        ("user", user),
+        ("password", decoded(password)?),
+        ("host", decoded(&hosts.join(","))?),
+        ("port", ports.join(",")),
+        ("dbname", decoded(database)?),
+    ];
+    Ok(Url { dialect, parts, query: parameters(query)? })
 }

@@ -90,11 +90,14 @@ impl Site {
     }
 
     /// Runs `tribunal`, and checks its exit code, a part of its output, and that the password appears
-    /// neither there nor in the store. `$PASSWORD` in the arguments is replaced.
+    /// neither there nor in the store. `$PASSWORD` in the arguments is replaced, and those at the start that have
+    /// the form `NAME=VALUE` are variables.
     #[track_caller]
     pub(crate) fn expect(&self, arguments: &str, code: i32, text: &str) {
         let mut command = tribunal(&self.directory.path().join("work"));
-        command.args(arguments.split_whitespace().map(|word| word.replace("$PASSWORD", PASSWORD)));
+        let words = arguments.split_whitespace().map(|word| word.replace("$PASSWORD", PASSWORD));
+        command.envs(arguments.split_whitespace().map_while(|word| word.split_once('=')));
+        command.args(words.skip_while(|word| word.contains('=')));
         let (actual, stdout, stderr) =
             run(command.env("TRIBUNAL_PASSWORD", PASSWORD).env("RUST_LOG", "tribunal=debug"));
         let output = stdout + &stderr;

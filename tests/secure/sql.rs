@@ -1,6 +1,10 @@
 //! The SQL client and the isolation table against real servers of both dialects.
 
-use crate::{CERTIFICATES, LOGIN, check_running, site::Site, started};
+use crate::{
+    CERTIFICATES, LOGIN, check_running,
+    site::{PASSWORD, Site},
+    started,
+};
 
 const AS_POSTGRES: &str = r#"if [ "$(id -u)" = 0 ]; then chown -R postgres .; as="setpriv --reuid postgres --regid postgres --init-groups"; fi"#;
 
@@ -55,6 +59,47 @@ fn postgres_behind_a_transaction_pooler_is_as_documented_and_left_as_it_was() {
 }
 
 #[test]
+fn isolation_reaches_the_server_and_the_schema_that_psql_does() {
+    let Some(mut site) = Site::new("initdb") else { return };
+    site.serve(&format!(
+        r#"mkdir pg; cp cert.pem key.pem pg; cd pg; chmod 600 key.pem; printf %s "$PASSWORD" > password
+        {AS_POSTGRES}
+        $as initdb -D data -U alice -A scram-sha-256 --pwfile password --no-sync
+        printf '%s\n' 'DROP SCHEMA public' 'CREATE SCHEMA app' | $as postgres --single -F -D data postgres
+        exec $as postgres -D data -F -p $PORT -k '' -c ssl=on -c ssl_cert_file=../cert.pem -c ssl_key_file=../key.pem"#
+    ));
+    let port = site.ports[0];
+    site.write(".pgpass", &format!("*:1:*:*:wrong\n*:{port}:*:alice:{}\n", PASSWORD.replace(':', "\\:")));
+    site.write(
+        ".pg_service.conf",
+        "[shop]\nhost=127.0.0.1\nuser=alice\ndbname=postgres\nsslrootcert=../ca.pem\n",
+    );
+    let variables = format!("HOME=.. PGSERVICE=shop PGUSER=bob PGPORT={port}");
+    let url = "postgres://?channel_binding=require&target_session_attrs=primary&options=-csearch_path%3Dapp";
+    let psql = |mode: &str, sql: &str| {
+        site.shell(&format!(
+            "chmod 600 .pgpass; cd work; for _ in $(seq 600); do pg_isready -qh localhost -p $PORT && break; sleep 0.1; done
+            {variables} PGSSLMODE={mode} psql -wAt '{url}' -c '{sql}' 2>&1 || true"
+        ))
+    };
+    let isolation =
+        |more: &str| format!("{variables} {more} isolation {url} --budget 3s --levels serializable");
+    assert_eq!(psql("verify-ca", "SELECT user, current_schema"), "alice|app");
+    let target = format!(
+        "target: postgres://alice@127.0.0.1:{port}/postgres, the first host that takes writes, schema app"
+    );
+    site.expect(&isolation("PGSSLMODE=verify-ca"), 0, &target);
+    assert_eq!(psql("verify-ca", r"SELECT count(*) FROM pg_tables WHERE schemaname = current_schema"), "0");
+    assert!(psql("verify-full", "SELECT 1").contains("does not match host name"));
+    site.expect(&isolation("PGSSLMODE=verify-full"), 255, "issued by a CA in `sslrootcert`");
+    site.expect(
+        &isolation("PGSSLMODE=verify-ca PGPASSFILE=none"),
+        255,
+        "give the password in the URL, PGPASSWORD",
+    );
+}
+
+#[test]
 fn running_mariadb_with_tls_loses_updates_at_repeatable_read() {
     let Some(mut site) = Site::new("mariadb-install-db") else { return };
     site.serve(
@@ -75,9 +120,15 @@ fn running_mariadb_with_tls_loses_updates_at_repeatable_read() {
         site.ports[0]
     ));
     site.expect("try ../t.yaml", 0, "START TRANSACTION");
-    let url = format!("mysql://bob@127.0.0.1:{}", site.ports[0]);
+    // Both clients prefer the option file to the variable.
+    site.write(".my.cnf", &format!("[client]\nuser = bob # me\nport={}\n", site.ports[0]));
+    let variables = "MYSQL_HOST=127.0.0.1 MYSQL_TCP_PORT=1";
+    assert_eq!(site.shell(&format!("HOME=$PWD {variables} mariadb -Nse 'SELECT current_user()'")), "bob@%");
+    let home = site.shell("pwd");
     site.expect(
-        &format!("isolation {url} --budget 12s --levels repeatable-read,serializable"),
+        &format!(
+            "HOME={home} {variables} isolation mysql:// --budget 12s --levels repeatable-read,serializable"
+        ),
         1,
         "with TLS",
     );
