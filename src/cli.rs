@@ -2,6 +2,7 @@
 //!
 //! Data goes to stdout, progress and errors to stderr; exit codes are those of [`exit`].
 
+mod arguments;
 mod batch;
 mod bench;
 pub(crate) mod check;
@@ -178,7 +179,8 @@ fn run_command() -> u8 {
     if let Some(path) = std::env::args_os().next().filter(|path| !Path::new(path).ends_with("tribunal")) {
         PROGRAM.get_or_init(|| batch::quoted(&path.to_string_lossy()));
     }
-    let cli = match Cli::try_parse() {
+    let words = Vec::from_iter(std::env::args_os());
+    let cli = match arguments::parse(&words) {
         Ok(cli) => cli,
         Err(e) => {
             let _ = e.print();
@@ -196,17 +198,13 @@ fn run_command() -> u8 {
     let result = result.unwrap_or_else(|panic| {
         Err(Failure::Tester(anyhow::anyhow!("the tester panicked: {}", said(&*panic))))
     });
-    match result {
-        Ok(code) => code,
-        Err(Failure::Arguments(e)) => {
-            errln!("error: {e:#}");
-            exit::BAD_ARGUMENTS
-        }
-        Err(Failure::Tester(e)) => {
-            errln!("error: {e:#}");
-            exit::FAILED
-        }
-    }
+    let (error, code) = match result {
+        Ok(code) => return code,
+        Err(Failure::Arguments(error)) => (error, exit::BAD_ARGUMENTS),
+        Err(Failure::Tester(error)) => (error, exit::FAILED),
+    };
+    errln!("error: {}", arguments::unquoted(format!("{error:#}"), &words));
+    code
 }
 
 fn carry_out(command: Command) -> Result<u8, Failure> {

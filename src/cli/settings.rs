@@ -2,7 +2,8 @@
 
 use crate::{
     diagnostic::Diagnostic,
-    scenario::{Protocol, Test, TestFile, aliases, ambiguous_duration, claims},
+    passwords,
+    scenario::{Protocol, TestFile, aliases, ambiguous_duration, claims},
     systems::{declared::Declared, declared::PASSWORD_VARIABLE},
 };
 use checkers::transactions::ConsistencyModel;
@@ -21,7 +22,7 @@ pub(super) fn apply_bin(bin: &str, test: &mut TestFile) -> Result<(), Diagnostic
 pub(super) fn redacted(argument: String) -> String {
     match argument.split_once("password=") {
         Some((flag @ ("" | "--set="), _)) => format!("{flag}password-env={PASSWORD_VARIABLE}"),
-        _ => argument,
+        _ => passwords::masked(&argument),
     }
 }
 
@@ -56,7 +57,7 @@ pub(super) fn protocol(set: &[(String, serde_json::Value)]) -> Option<Protocol> 
 }
 
 /// Of several models, one must imply the others.
-pub(super) fn apply_claim(models: &[String], s: &mut Test) -> Result<(), String> {
+pub(super) fn apply_claim(models: &[String], test: &mut TestFile) -> Result<(), String> {
     if models.is_empty() {
         return Ok(());
     }
@@ -64,8 +65,10 @@ pub(super) fn apply_claim(models: &[String], s: &mut Test) -> Result<(), String>
     let implies =
         |a: &String, b: &String| a == b || model(a).zip(model(b)).is_some_and(|(a, b)| a.implies(b));
     let strongest = models.iter().find(|a| models.iter().all(|b| implies(a, b)));
-    s.system.claim(strongest.ok_or_else(|| {
+    test.scenario.system.claim(strongest.ok_or_else(|| {
         format!("none of {} implies the others; make one run for each", models.join(", "))
     })?)?;
-    s.workload_mistake().or_else(|| claims::unverified(s)).map_or(Ok(()), Err)
+    // The system may choose the workload.
+    let s = test.with_defaults();
+    s.workload_mistake().or_else(|| claims::unverified(&s)).map_or(Ok(()), Err)
 }

@@ -60,7 +60,8 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         let options = Options { quiet: true, ..Options::new(args.store.get())? };
         ask_once(&scenario, &options).await
     })?;
-    let (text, understood) = render(&tried, scenario.own_operations(), scenario.is_eventual(), scenario.profile().sends_requests);
+    let (text, understood) =
+        render(&tried, scenario.own_operations(), scenario.is_eventual(), scenario.profile().sends_requests);
     out!("{text}");
     if understood {
         let mut system = quoted(&args.system);

@@ -99,7 +99,7 @@ impl TestFlags {
         apply_bundled(&common.bundled, &mut test)?;
         settings::apply(&common.cluster.set, &mut test)?;
         hosts.bin.iter().try_for_each(|bin| settings::apply_bin(bin, &mut test))?;
-        apply_claim(&common.claims, &mut test.scenario).map_err(Diagnostic::plain)?;
+        apply_claim(&common.claims, &mut test).map_err(Diagnostic::plain)?;
         let nodes = |per_node: bool| if per_node { test.with_defaults().cluster.nodes } else { 1 };
         let clients = common.clients.map(|clients| clients.count.saturating_mul(nodes(clients.per_node)));
         test.set("system.file-system", self.system.file_system, |s| &mut s.system.file_system);

@@ -52,7 +52,9 @@ impl Held {
 
     fn misread(&self, content: Option<&Content>, read: &Value) -> Option<String> {
         match content {
-            Some(Content::Register(written @ Value::Int(_))) if matches!(read, Value::Text(_) | Value::List(_)) => {
+            Some(Content::Register(written @ Value::Int(_)))
+                if matches!(read, Value::Text(_) | Value::List(_)) =>
+            {
                 Some(format!("{written} was written and {read} was read: `value` must be a number"))
             }
             Some(Content::Register(written)) => (written != read)

@@ -38,7 +38,9 @@ pub(super) fn render(
             Outcome::Info(why) => (
                 format!("unknown, it may have happened: {why}"),
                 Some(if has_requests && one.has_response {
-                    format!("{op}: classify this response with `ok` if it succeeded, or with `fail` if it had no effect")
+                    format!(
+                        "{op}: classify this response with `ok` if it succeeded, or with `fail` if it had no effect"
+                    )
                 } else {
                     format!("{op}: {}", why.lines().next().unwrap_or_default())
                 }),

@@ -39,6 +39,11 @@ pub(super) fn deserialize(document: &Document, registry: &Arc<Registry>) -> Resu
 
 /// Removes `system.file-system`, which every kind of system has and none reads itself.
 fn take_file_system(document: &mut Document) -> Result<FileSystem, Diagnostic> {
+    let is_scalar =
+        |name: &&str| document.root.get("system").and_then(|it| it.get(name)).is_some_and(Value::is_string);
+    if let Some(name) = ["file_system", "filesystem"].into_iter().find(is_scalar) {
+        return Err(document.error(format!("unknown field `{name}`; did you mean `file-system`?")));
+    }
     let section = document.root.get_mut("system").and_then(Value::as_mapping_mut);
     let Some(value) = section.and_then(|section| section.shift_remove("file-system")) else {
         return Ok(FileSystem::default());
