@@ -3,7 +3,10 @@
 #[path = "../common/mod.rs"]
 mod common;
 mod django;
+mod logins;
 mod mistakes;
+mod passwords;
+mod responses;
 mod variety;
 
 use common::{can, joined, results, run, tribunal};
@@ -89,6 +92,22 @@ fn a_service_with_mutual_tls_and_etags_is_tested_and_its_token_is_kept_secret() 
 }
 
 #[test]
+fn a_declared_sql_system_takes_a_claim_and_the_settings_of_its_templates() {
+    let directory = tempfile::tempdir().unwrap();
+    let text = "system: {name: x, sql: {dialect: postgres}, settings: {buffers: 1}, start: [sh, '{{ settings.buffers }}']}";
+    fs::write(directory.path().join("t.yaml"), text).unwrap();
+    let (code, stdout, stderr) = run(tribunal(directory.path()).args([
+        "run",
+        "t.yaml",
+        "--claims",
+        "read-committed",
+        "--dry-run",
+        "--json",
+    ]));
+    assert!(code == 0 && stdout.contains("append") && stdout.contains("read-committed"), "{stdout}{stderr}");
+}
+
+#[test]
 fn mistakes_are_refused_with_their_line() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("etcd.proto"), include_str!("../../examples/etcd-grpc/etcd.proto"))
@@ -99,6 +118,11 @@ fn mistakes_are_refused_with_their_line() {
     for (line, expected) in [
         ("raed: {get: /, value: body}".to_owned(), "did you mean `read`"),
         ("htpp: {headers: {a: b}}".to_owned(), "did you mean `http`"),
+        ("file_system: strict".to_owned(), "did you mean `file-system`"),
+        (
+            "http: {cookies: true, headers: {X: '{{ cookies.XSRF-TOKEN }}'}}".to_owned(),
+            "write cookies['XSRF-TOKEN']",
+        ),
         ("reserve: {get: /}".to_owned(), "workload.operations"),
         (
             "read: [{get: /, keep: {tag: headers.etag}}, {get: '/{{ tga }}', value: body}]".to_owned(),
