@@ -9,11 +9,14 @@
 //! link opens. Nothing is lost or reordered within a connection, because TCP would repair it. Over
 //! a link that is cut no new connection is accepted: it hangs, as behind a firewall that drops.
 
-use crate::{messages::Observer, timer};
+mod connection;
+#[cfg(all(test, target_os = "linux"))]
+mod transparency;
+
+use crate::{endpoint::Reset, messages::Observer};
 use anyhow::{Context, Result};
+pub(crate) use connection::splice;
 use nemesis::{Cut, Link, LinkShape, LinkStats, NodeName, Tap, grudge::CLIENTS};
-use rand::{RngExt, SeedableRng};
-use rand_chacha::ChaCha8Rng;
 use sorted::Map;
 use std::{
     collections::BTreeMap,
@@ -22,21 +25,14 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::{
-        TcpListener, TcpStream,
-        tcp::{OwnedReadHalf, OwnedWriteHalf},
-    },
-    sync::{Semaphore, mpsc, watch},
+    net::{TcpListener, TcpStream},
+    sync::watch,
     task::JoinSet,
 };
 
-/// Bytes that may be on their way on one connection before its sender has to wait.
-const IN_FLIGHT: usize = 4 << 20;
-const CHUNK: usize = 64 << 10;
 /// How many connections may wait until a proxy accepts them.
 const BACKLOG: i32 = 1024;
 /// A connection to our own machine that takes longer meets a queue that is full.
@@ -98,6 +94,14 @@ impl LinkState {
     async fn until(&self, out: bool) {
         // The sender lives in `self`.
         let _ = self.shape.subscribe().wait_for(|shape| (shape.cut == Cut::Hold) == out).await;
+    }
+
+    /// Waits while the link holds bytes. Fails if it resets connections.
+    async fn passable(&self) -> Result<(), Reset> {
+        match self.shape.subscribe().wait_for(|shape| shape.cut != Cut::Hold).await {
+            Ok(shape) if shape.cut == Cut::Open => Ok(()),
+            _ => Err(Reset),
+        }
     }
 
     fn stats(&self) -> LinkStats {
@@ -268,15 +272,16 @@ impl Door {
         let mut ours = Vec::new();
         loop {
             tokio::select! {
-                () = self.cut() => ours = self.stay_shut(&listener).await,
+                () = self.cut() => ours.extend(self.stay_shut(&listener).await),
                 accepted = listener.accept() => match accepted {
                     Ok((_, from)) if ours.contains(&from) => ours.retain(|port| *port != from),
                     Ok((near, _)) => {
                         count += 1;
                         let seed = self.seed ^ (count << 20);
-                        let (forth, back, target) = (self.forth.clone(), self.back.clone(), self.target);
+                        let links = [self.forth.clone(), self.back.clone()];
                         let observers = self.tap.as_ref().map(|(tap, link)| Observer::pair(tap, link));
-                        connections.spawn(connection(near, target, forth, back, seed, observers));
+                        let observers = observers.map_or([None, None], |pair| pair.map(Some));
+                        connections.spawn(connection::serve(near, self.target, links, seed, observers));
                     }
                     // Out of file descriptors: let some be closed.
                     Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
@@ -317,207 +322,12 @@ impl Door {
     }
 }
 
-async fn connection(
-    near: TcpStream,
-    target: SocketAddr,
-    forth: Arc<LinkState>,
-    back: Arc<LinkState>,
-    seed: u64,
-    observers: Option<[Observer; 2]>,
-) {
-    // It may have come in just before a cut.
-    for link in [&forth, &back] {
-        let mut shape = link.shape.subscribe();
-        if shape.borrow().cut != Cut::Open {
-            link.held.fetch_add(1, Relaxed);
-        }
-        // The sender may give up while it waits: then there is nothing left to connect.
-        let open = tokio::select! {
-            open = shape.wait_for(|s| s.cut != Cut::Hold) => open.map(|s| s.cut == Cut::Open).unwrap_or(false),
-            () = hung_up(&near) => return,
-        };
-        if !open {
-            link.resets.fetch_add(1, Relaxed);
-            reset(&near);
-            return;
-        }
-    }
-    let mut turned = forth.instead.subscribe();
-    let Ok(far) = TcpStream::connect(forth.end_of(target)).await else {
-        // The node does not listen: the sender sees what it would have seen without us.
-        reset(&near);
-        return;
-    };
-    let _ = near.set_nodelay(true);
-    let _ = far.set_nodelay(true);
-    let (near_read, near_write) = near.into_split();
-    let (far_read, far_write) = far.into_split();
-    let (over, _) = watch::channel(false);
-    let over = Arc::new(over);
-    let [requests, replies] = observers.map_or([None, None], |pair| pair.map(Some));
-    let pumps = async {
-        tokio::join!(
-            pump(
-                near_read,
-                far_write,
-                forth.clone(),
-                over.clone(),
-                ChaCha8Rng::seed_from_u64(seed),
-                requests
-            ),
-            pump(far_read, near_write, back, over, ChaCha8Rng::seed_from_u64(seed ^ 1), replies),
-        )
-    };
-    tokio::select! {
-        _ = pumps => {}
-        _ = turned.changed() => {}
-    }
-}
-
-async fn hung_up(stream: &TcpStream) {
-    let mut byte = [0u8; 1];
-    loop {
-        match stream.peek(&mut byte).await {
-            Ok(0) | Err(_) => return,
-            // There are bytes to be held: look again later whether their sender is still there.
-            Ok(_) => tokio::time::sleep(Duration::from_millis(100)).await,
-        }
-    }
-}
-
-fn reset(stream: &TcpStream) {
-    let _ = stream.set_zero_linger();
-}
-
-enum Item {
-    Bytes { data: Vec<u8>, read_at: Instant, due: Instant },
-    End { due: Instant },
-}
-
-/// Carries one direction of one connection.
-///
-/// Delay, jitter, bandwidth and loss of connections apply to each chunk of bytes; order is kept.
-/// The end of the connection waits in the same line as the bytes.
-async fn pump(
-    mut from: OwnedReadHalf,
-    mut to: OwnedWriteHalf,
-    link: Arc<LinkState>,
-    over: Arc<watch::Sender<bool>>,
-    mut rng: ChaCha8Rng,
-    observer: Option<Observer>,
-) {
-    let (queue, mut queued) = mpsc::unbounded_channel();
-    let room = Arc::new(Semaphore::new(IN_FLIGHT));
-    let reading = {
-        let (link, room, over) = (link.clone(), room.clone(), over.clone());
-        async move {
-            let mut buffer = vec![0u8; CHUNK];
-            let mut last = Instant::now();
-            let mut ended = over.subscribe();
-            loop {
-                let n = tokio::select! {
-                    n = from.read(&mut buffer) => n.unwrap_or(0),
-                    _ = ended.wait_for(|e| *e) => return,
-                };
-                if let Some(held) =
-                    observer.as_ref().filter(|_| n > 0).and_then(|it| it.passing(&buffer[..n]))
-                    && held.is_lost().await
-                {
-                    over.send_replace(true);
-                    return;
-                }
-                let now = Instant::now();
-                let shape = *link.shape.borrow();
-                let mut due = now + shape.delay.0;
-                if shape.jitter.0 > Duration::ZERO {
-                    due += shape.jitter.0.mul_f64(rng.random());
-                }
-                due = due.max(last);
-                if let Some(ns) = (n as u64 * 1_000_000_000).checked_div(shape.bytes_per_second) {
-                    due += Duration::from_nanos(ns);
-                }
-                last = due;
-                if n == 0 {
-                    let _ = queue.send(Item::End { due });
-                    return;
-                }
-                if shape.cut != Cut::Open {
-                    link.held.fetch_add(n as u64, Relaxed);
-                }
-                if shape.reset_probability > 0.0 && rng.random::<f64>() < shape.reset_probability {
-                    link.resets.fetch_add(1, Relaxed);
-                    over.send_replace(true);
-                    return;
-                }
-                match room.acquire_many(n as u32).await {
-                    Ok(permit) => permit.forget(),
-                    Err(_) => return,
-                }
-                if queue.send(Item::Bytes { data: buffer[..n].to_vec(), read_at: now, due }).is_err() {
-                    return;
-                }
-            }
-        }
-    };
-    let writing = async {
-        let mut shape = link.shape.subscribe();
-        let mut ended = over.subscribe();
-        let work = async {
-            while let Some(item) = queued.recv().await {
-                let due = match &item {
-                    Item::Bytes { due, .. } | Item::End { due } => *due,
-                };
-                timer::sleep_until(due).await;
-                match shape.wait_for(|s| s.cut != Cut::Hold).await {
-                    Ok(s) if s.cut == Cut::Open => {}
-                    _ => return true,
-                }
-                match item {
-                    Item::Bytes { data, read_at, due } => {
-                        if to.write_all(&data).await.is_err() {
-                            return true;
-                        }
-                        link.delivered.fetch_add(data.len() as u64, Relaxed);
-                        if due > read_at {
-                            link.delayed_chunks.fetch_add(1, Relaxed);
-                            link.delayed_ns.fetch_add(read_at.elapsed().as_nanos() as u64, Relaxed);
-                        }
-                        room.add_permits(data.len());
-                    }
-                    Item::End { .. } => {
-                        let _ = to.shutdown().await;
-                        return false;
-                    }
-                }
-            }
-            // The reader has given up the connection.
-            true
-        };
-        // A cut that resets ends connections at once, also those that carry nothing at the moment.
-        let cut = async {
-            let mut shape = link.shape.subscribe();
-            if shape.wait_for(|s| s.cut == Cut::Reset).await.is_err() {
-                std::future::pending::<()>().await;
-            }
-        };
-        let broken = tokio::select! {
-            broken = work => broken,
-            _ = ended.wait_for(|e| *e) => true,
-            () = cut => { link.resets.fetch_add(1, Relaxed); true }
-        };
-        if broken {
-            let _ = to.as_ref().set_zero_linger();
-            over.send_replace(true);
-        }
-        room.close();
-    };
-    tokio::join!(reading, writing);
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use nemesis::{NodeName, Span};
+    use std::{io::ErrorKind, time::Instant};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     struct Rig {
         net: Net,
@@ -572,9 +382,11 @@ mod tests {
     async fn a_reset_ends_established_connections_and_refuses_new_ones() {
         let mut r = rig().await;
         r.net.set(&r.forth, cut(Cut::Reset));
-        assert!(r.near.read_u8().await.is_err());
-        let mut new = TcpStream::connect(r.door).await.unwrap();
-        assert!(new.read_u8().await.is_err());
+        for end in [&mut r.near, &mut r.far] {
+            assert_eq!(end.read_u8().await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+        }
+        let new = async { TcpStream::connect(r.door).await?.read_u8().await };
+        assert_eq!(new.await.unwrap_err().kind(), ErrorKind::ConnectionReset);
         assert!(r.net.read(&r.forth).resets > 0);
     }
 
@@ -630,5 +442,35 @@ mod tests {
         r.net.set(&r.forth, LinkShape::default());
         assert_eq!(hears(&mut r.far, 5000).await, Some(9));
         assert!(r.far.read_u8().await.is_err(), "and then its end");
+    }
+
+    #[tokio::test]
+    async fn a_reset_waits_behind_the_cut_and_behind_its_bytes() {
+        let mut r = rig().await;
+        r.net.set(&r.forth, cut(Cut::Hold));
+        r.near.write_u8(9).await.unwrap();
+        r.near.set_zero_linger().unwrap();
+        drop(r.near);
+        // The proxy's write to the sender is the call that learns of the reset.
+        r.far.write_u8(1).await.unwrap();
+        assert!(tokio::time::timeout(Duration::from_millis(400), r.far.read_u8()).await.is_err());
+        r.net.set(&r.forth, LinkShape::default());
+        assert_eq!(r.far.read_u8().await.unwrap(), 9);
+        assert_eq!(r.far.read_u8().await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+    }
+
+    #[tokio::test]
+    async fn a_lost_chunk_and_a_node_that_does_not_listen_are_no_clean_end() {
+        let mut r = rig().await;
+        r.net.set(&r.forth, LinkShape { reset_probability: 1.0, ..LinkShape::default() });
+        r.near.write_u8(1).await.unwrap();
+        for end in [&mut r.near, &mut r.far] {
+            assert_eq!(end.read_u8().await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+        }
+        let deaf = tokio::net::TcpSocket::new_v4().unwrap();
+        deaf.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        let door = r.net.open_for_clients(&r.forth.to, deaf.local_addr().unwrap()).await.unwrap();
+        let new = async { TcpStream::connect(door).await?.read_u8().await };
+        assert_eq!(new.await.unwrap_err().kind(), ErrorKind::ConnectionReset);
     }
 }

@@ -3,7 +3,8 @@
 //! A port listens only while the node does. A client of a dead node is thus refused, and knows that its
 //! operation had no effect.
 
-use super::relay::{self, Relay};
+use super::relay::{self, Relay, Tunnel};
+use crate::proxy;
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
@@ -11,7 +12,6 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    io::{AsyncRead, AsyncWrite},
     net::{TcpSocket, TcpStream},
     sync::watch,
     task::JoinSet,
@@ -26,8 +26,11 @@ const ATTEMPT: Duration = Duration::from_secs(2);
 /// The address of a node's pod. `None` while it has no pod.
 pub(super) type Address = watch::Receiver<Option<Ipv4Addr>>;
 
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+/// A connection to a node.
+enum Dialled {
+    Direct(TcpStream),
+    Relayed(Tunnel),
+}
 
 /// One port of one node.
 #[derive(Clone)]
@@ -67,13 +70,18 @@ impl Target {
     }
 
     /// Carries one connection, until it ends or the pod goes. Returns whether the node was reached.
-    async fn carry(self, mut client: TcpStream) -> bool {
+    async fn carry(self, client: TcpStream) -> bool {
         let mut address = self.address.clone();
         address.mark_unchanged();
         let carry = async {
-            let Ok(mut node) = self.dial().await else { return false };
-            let _ = client.set_nodelay(true);
-            let _ = tokio::io::copy_bidirectional(&mut client, &mut node).await;
+            // A client must not take the loss of the pod for the end of a response.
+            let _ = client.set_zero_linger();
+            match self.dial().await {
+                Ok(Dialled::Direct(node)) => proxy::splice(client, node).await,
+                Ok(Dialled::Relayed(tunnel)) => tunnel.splice(client).await,
+                // A node that resets a connection at once has been reached.
+                Err(error) => return error.kind() == io::ErrorKind::ConnectionReset,
+            }
             true
         };
         tokio::select! {
@@ -82,11 +90,11 @@ impl Target {
         }
     }
 
-    async fn dial(&self) -> io::Result<Box<dyn Stream>> {
+    async fn dial(&self) -> io::Result<Dialled> {
         let address = (*self.address.borrow()).ok_or(io::ErrorKind::NotFound)?;
         Ok(match &self.relay {
-            Some(relay) => Box::new(relay.dial((address, self.port).into()).await?),
-            None => Box::new(relay::dial((address, self.port).into()).await?),
+            Some(relay) => Dialled::Relayed(relay.dial((address, self.port).into()).await?),
+            None => Dialled::Direct(relay::dial((address, self.port).into()).await?),
         })
     }
 }
@@ -136,6 +144,6 @@ mod tests {
         let mut client = timeout(Duration::from_secs(30), connect).await.unwrap();
         assert_eq!(client.read_u8().await.unwrap(), b'!');
         pod.send_replace(None);
-        assert!(client.read_u8().await.is_err());
+        assert_eq!(client.read_u8().await.unwrap_err().kind(), io::ErrorKind::ConnectionReset);
     }
 }

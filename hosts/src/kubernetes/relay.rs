@@ -3,13 +3,11 @@
 //! `kubectl port-forward` would not do: it exits at the first connection to a dead node, and the node
 //! sees such clients come from 127.0.0.1.
 
+mod tunnel;
+
 use hyper::{
-    Request, Response, StatusCode,
-    body::Incoming,
-    client::conn::http2 as client,
-    server::conn::http2 as server,
-    service::service_fn,
-    upgrade::{self, Upgraded},
+    Request, Response, StatusCode, body::Incoming, client::conn::http2 as client, header::HeaderValue,
+    server::conn::http2 as server, service::service_fn, upgrade,
 };
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use std::{convert::Infallible, io, net::SocketAddr, process::Stdio, time::Duration};
@@ -18,9 +16,13 @@ use tokio::{
     net::TcpStream,
     process::Child,
 };
+pub(super) use tunnel::Tunnel;
 
 /// Large enough that streams which nobody reads do not stall the others.
 const WINDOW: u32 = 1 << 30;
+/// The header with which each side says that it frames the bytes of a [`Tunnel`]. The tester and the image
+/// of the relay may be of different releases.
+const FRAMED: &str = "tribunal-framed";
 
 /// Serves as a relay on standard input and output until they close.
 ///
@@ -48,12 +50,17 @@ async fn tunnel(request: Request<Incoming>) -> Result<Response<String>, Infallib
         None => Err(io::ErrorKind::InvalidInput.into()),
     };
     let mut response = Response::default();
+    let is_framed = request.headers().contains_key(FRAMED);
+    response.headers_mut().insert(FRAMED, HeaderValue::from_static("1"));
     match dialled {
-        Ok(mut node) => drop(tokio::spawn(async move {
+        Ok(node) => drop(tokio::spawn(async move {
             if let Ok(client) = upgrade::on(request).await {
-                let _ = tokio::io::copy_bidirectional(&mut TokioIo::new(client), &mut node).await;
+                Tunnel::new(client, is_framed).splice(node).await;
             }
         })),
+        Err(error) if error.kind() == io::ErrorKind::ConnectionReset => {
+            *response.status_mut() = StatusCode::GONE
+        }
         Err(_) => *response.status_mut() = StatusCode::BAD_GATEWAY,
     }
     Ok(response)
@@ -61,9 +68,7 @@ async fn tunnel(request: Request<Incoming>) -> Result<Response<String>, Infallib
 
 /// Opens a connection to a node.
 pub(super) async fn dial(target: SocketAddr) -> io::Result<TcpStream> {
-    let stream = tokio::time::timeout(Duration::from_secs(10), TcpStream::connect(target)).await??;
-    stream.set_nodelay(true)?;
-    Ok(stream)
+    tokio::time::timeout(Duration::from_secs(10), crate::endpoint::connect(target)).await?
 }
 
 /// The tester's end of a relay.
@@ -103,36 +108,65 @@ impl Relay {
     }
 
     /// Opens a connection from the relay's pod.
-    pub(super) async fn dial(&self, target: SocketAddr) -> io::Result<TokioIo<Upgraded>> {
-        let request = Request::connect(target.to_string()).body(String::new()).map_err(io::Error::other)?;
+    pub(super) async fn dial(&self, target: SocketAddr) -> io::Result<Tunnel> {
+        let request = Request::connect(target.to_string()).header(FRAMED, "1");
+        let request = request.body(String::new()).map_err(io::Error::other)?;
         let response = self.sender.clone().send_request(request).await.map_err(io::Error::other)?;
-        if response.status() != StatusCode::OK {
-            return Err(io::ErrorKind::ConnectionRefused.into());
+        match response.status() {
+            StatusCode::OK => {}
+            StatusCode::GONE => return Err(io::ErrorKind::ConnectionReset.into()),
+            _ => return Err(io::ErrorKind::ConnectionRefused.into()),
         }
-        Ok(TokioIo::new(upgrade::on(response).await.map_err(io::Error::other)?))
+        let is_framed = response.headers().contains_key(FRAMED);
+        Ok(Tunnel::new(upgrade::on(response).await.map_err(io::Error::other)?, is_framed))
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use tokio::{
         io::{AsyncReadExt, AsyncWriteExt},
         net::{TcpListener, TcpSocket},
     };
 
+    async fn local() -> Relay {
+        let (ours, theirs) = tokio::io::duplex(1 << 16);
+        tokio::spawn(serve_on(theirs));
+        Relay::over(ours, None).await.unwrap()
+    }
+
+    async fn door_to(relay: Relay, target: SocketAddr) -> SocketAddr {
+        let door = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = door.local_addr().unwrap();
+        tokio::spawn(async move {
+            while let Ok((client, _)) = door.accept().await {
+                client.set_zero_linger().unwrap();
+                match relay.dial(target).await {
+                    Ok(tunnel) => drop(tokio::spawn(tunnel.splice(client))),
+                    Err(error) => assert_eq!(error.kind(), io::ErrorKind::ConnectionReset),
+                }
+            }
+        });
+        address
+    }
+
+    /// A local port that leads to `target` through a relay in this process.
+    #[cfg(target_os = "linux")]
+    pub(crate) async fn relayed(target: SocketAddr) -> SocketAddr {
+        door_to(local().await, target).await
+    }
+
     #[tokio::test]
     async fn a_refused_connection_does_not_end_the_relay() {
-        let (ours, theirs) = tokio::io::duplex(4096);
-        tokio::spawn(serve_on(theirs));
-        let relay = Relay::over(ours, None).await.unwrap();
+        let relay = local().await;
         let dead = TcpSocket::new_v4().unwrap();
         dead.bind(([127, 0, 0, 1], 0).into()).unwrap();
-        let refused = relay.dial(dead.local_addr().unwrap()).await.unwrap_err();
+        let refused = relay.dial(dead.local_addr().unwrap()).await.err().unwrap();
         assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
 
         let node = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut client = relay.dial(node.local_addr().unwrap()).await.unwrap();
+        let mut client = TcpStream::connect(door_to(relay, node.local_addr().unwrap()).await).await.unwrap();
         client.write_all(b"ping").await.unwrap();
         client.shutdown().await.unwrap();
         let mut received = String::new();

@@ -1,0 +1,252 @@
+//! Carries one connection, so that on an idle link each program sees what it would see without a proxy.
+//!
+//! Each direction is a queue of bytes, then perhaps a clean end, then perhaps a reset. All three obey the
+//! link's cuts and delays, and keep their order. Only a fault resets a connection ahead of its bytes.
+
+use super::LinkState;
+use crate::{
+    endpoint::{self, Endpoint, Reset, STALL},
+    messages::Observer,
+    timer,
+};
+use nemesis::Cut;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use std::{
+    future::pending,
+    net::SocketAddr,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::{Duration, Instant},
+};
+use tokio::{
+    net::TcpStream,
+    sync::{Notify, Semaphore, mpsc},
+};
+
+/// Bytes that may be on their way in one direction before their sender has to wait.
+const IN_FLIGHT: usize = 4 << 20;
+const CHUNK: usize = 64 << 10;
+
+/// Connects an accepted connection to `target` once both links let it through, and carries it.
+pub(super) async fn serve(
+    near: TcpStream,
+    target: SocketAddr,
+    links: [Arc<LinkState>; 2],
+    seed: u64,
+    observers: [Option<Observer>; 2],
+) {
+    let near = Endpoint::new(near);
+    // It may have come in just before a cut.
+    for link in &links {
+        if link.shape.borrow().cut != Cut::Open {
+            link.held.fetch_add(1, Relaxed);
+        }
+        if link.passable().await.is_err() {
+            link.resets.fetch_add(1, Relaxed);
+            return;
+        }
+    }
+    let mut turned = links[0].instead.subscribe();
+    // It is too late to refuse the connection, so it is reset if the node does not listen.
+    let Ok(far) = endpoint::connect(links[0].end_of(target)).await else { return };
+    tokio::select! {
+        () = carry([near, Endpoint::new(far)], [&links[0], &links[1]], seed, observers) => {}
+        _ = turned.changed() => {}
+    }
+}
+
+/// Joins two connections without a link that could be cut or delayed.
+pub(crate) async fn splice(near: TcpStream, far: TcpStream) {
+    let idle = LinkState::new();
+    carry([near, far].map(Endpoint::new), [&idle; 2], 0, [None, None]).await;
+}
+
+async fn carry(ends: [Endpoint; 2], links: [&LinkState; 2], seed: u64, observers: [Option<Observer>; 2]) {
+    let ([near, far], [requests, replies]) = (&ends, observers);
+    let (forth, back) = (Direction::new(near, far, links[0]), Direction::new(far, near, links[1]));
+    let is_clean = tokio::select! {
+        biased;
+        _ = async { tokio::join!(forth.ended.notified(), back.ended.notified()) } => true,
+        Reset = forth.run(seed, requests) => false,
+        Reset = back.run(seed ^ 1, replies) => false,
+        // Nobody is left to be told.
+        _ = async { tokio::join!(near.broken(), far.broken()) } => false,
+    };
+    if is_clean {
+        ends.into_iter().for_each(Endpoint::close);
+    }
+}
+
+enum Item {
+    Bytes(Vec<u8>),
+    End,
+    Reset,
+}
+
+struct Queued {
+    item: Item,
+    read_at: Instant,
+    due: Instant,
+}
+
+/// Why an item was not delivered.
+enum Undelivered {
+    /// The receiver has reset the connection. The other direction tells the sender.
+    ReceiverGone,
+    /// The sender has reset the connection, and the receiver takes no more bytes.
+    Stalled,
+}
+
+/// One direction of a connection.
+struct Direction<'a> {
+    from: &'a Endpoint,
+    to: &'a Endpoint,
+    link: &'a LinkState,
+    /// What is left of [`IN_FLIGHT`].
+    room: Semaphore,
+    /// Notified when the clean end has been delivered.
+    ended: Notify,
+}
+
+impl<'a> Direction<'a> {
+    fn new(from: &'a Endpoint, to: &'a Endpoint, link: &'a LinkState) -> Self {
+        Direction { from, to, link, room: Semaphore::new(IN_FLIGHT), ended: Notify::new() }
+    }
+
+    /// Forwards until the connection must be reset.
+    async fn run(&self, seed: u64, observer: Option<Observer>) -> Reset {
+        let (queue, mut queued) = mpsc::unbounded_channel();
+        // A cut that resets ends connections at once, also those that carry nothing at the moment.
+        let cut = async {
+            let _ = self.link.shape.subscribe().wait_for(|shape| shape.cut == Cut::Reset).await;
+            self.link.resets.fetch_add(1, Relaxed);
+            Reset
+        };
+        tokio::select! {
+            biased;
+            reset = cut => reset,
+            reset = self.receive(&queue, seed, observer) => reset,
+            reset = self.send(&mut queued) => reset,
+        }
+    }
+
+    /// Queues what the sender does, each chunk with the time at which it is due. Returns only if a fault
+    /// loses a chunk.
+    async fn receive(
+        &self,
+        queue: &mpsc::UnboundedSender<Queued>,
+        seed: u64,
+        observer: Option<Observer>,
+    ) -> Reset {
+        let (mut rng, mut buffer) = (ChaCha8Rng::seed_from_u64(seed), vec![0; CHUNK]);
+        let (mut last, mut has_ended) = (Instant::now(), false);
+        loop {
+            let read = if has_ended {
+                // A program that has closed its socket answers further bytes with a reset.
+                self.from.broken().await;
+                Err(Reset)
+            } else {
+                self.from.read(&mut buffer).await
+            };
+            let bytes = &buffer[..*read.as_ref().unwrap_or(&0)];
+            if let Some(held) =
+                observer.as_ref().filter(|_| !bytes.is_empty()).and_then(|it| it.passing(bytes))
+                && held.is_lost().await
+            {
+                return Reset;
+            }
+            let (read_at, shape) = (Instant::now(), *self.link.shape.borrow());
+            let mut due = read_at + shape.delay.0;
+            if shape.jitter.0 > Duration::ZERO {
+                due += shape.jitter.0.mul_f64(rng.random());
+            }
+            let sending_ns = (bytes.len() as u64 * 1_000_000_000).checked_div(shape.bytes_per_second);
+            last = due.max(last) + Duration::from_nanos(sending_ns.unwrap_or(0));
+            let item = match read {
+                Err(Reset) => Item::Reset,
+                Ok(0) => Item::End,
+                Ok(length) => {
+                    if shape.cut != Cut::Open {
+                        self.link.held.fetch_add(length as u64, Relaxed);
+                    }
+                    if shape.reset_probability > 0.0 && rng.random::<f64>() < shape.reset_probability {
+                        self.link.resets.fetch_add(1, Relaxed);
+                        return Reset;
+                    }
+                    self.room.acquire_many(length as u32).await.expect("it is never closed").forget();
+                    Item::Bytes(bytes.to_vec())
+                }
+            };
+            has_ended = matches!(item, Item::End);
+            let _ = queue.send(Queued { item, read_at, due: last });
+            if read.is_err() {
+                return pending().await;
+            }
+        }
+    }
+
+    /// Delivers the queue, up to its reset.
+    async fn send(&self, queued: &mut mpsc::UnboundedReceiver<Queued>) -> Reset {
+        while let Some(Queued { item, read_at, due }) = queued.recv().await {
+            timer::sleep_until(due).await;
+            if self.link.passable().await.is_err() {
+                self.link.resets.fetch_add(1, Relaxed);
+                break;
+            }
+            match self.deliver(&item).await {
+                Ok(()) => {}
+                Err(Undelivered::ReceiverGone) => return pending().await,
+                Err(Undelivered::Stalled) => {
+                    let _ = self.link.passable().await;
+                    break;
+                }
+            }
+            match item {
+                Item::Bytes(bytes) => {
+                    self.link.delivered.fetch_add(bytes.len() as u64, Relaxed);
+                    if due > read_at {
+                        self.link.delayed_chunks.fetch_add(1, Relaxed);
+                        self.link.delayed_ns.fetch_add(read_at.elapsed().as_nanos() as u64, Relaxed);
+                    }
+                    self.room.add_permits(bytes.len());
+                }
+                Item::End => self.ended.notify_one(),
+                Item::Reset => break,
+            }
+        }
+        Reset
+    }
+
+    async fn deliver(&self, item: &Item) -> Result<(), Undelivered> {
+        match item {
+            Item::Bytes(bytes) => {
+                let mut left = &bytes[..];
+                while !left.is_empty() {
+                    let written = self.unless_stalled(self.to.write(left)).await?;
+                    left = &left[written.map_err(|Reset| Undelivered::ReceiverGone)?..];
+                }
+            }
+            Item::End => {
+                self.unless_stalled(self.to.flush()).await?;
+                self.to.shut_down();
+            }
+            Item::Reset => self.unless_stalled(self.to.flush()).await?,
+        }
+        Ok(())
+    }
+
+    /// Waits for the receiver, but not for long after the sender's reset: the receiver may itself be
+    /// blocked in a write, which only that reset ends.
+    async fn unless_stalled<T>(&self, step: impl Future<Output = T>) -> Result<T, Undelivered> {
+        let stalled = async {
+            self.from.broken().await;
+            let delay = self.link.shape.borrow().delay.0;
+            tokio::time::sleep(delay + STALL).await;
+        };
+        tokio::select! {
+            biased;
+            done = step => Ok(done),
+            () = stalled => Err(Undelivered::Stalled),
+        }
+    }
+}
