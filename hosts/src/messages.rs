@@ -62,7 +62,7 @@ fn detect(greeting: &[u8], first: &[u8]) -> Option<Box<dyn Protocol>> {
         .or_else(|| amqp::detect(first))
         .or_else(|| mongodb::detect(first))
         .or_else(|| redis::detect(first))
-        .or_else(|| http::detect(first))
+        .or_else(|| http::detect(greeting, first))
         .or_else(|| lines::detect(first))
 }
 
@@ -86,7 +86,7 @@ impl Conversation {
     /// The request that begins in these bytes from the client. Of several, the last write or else the last.
     fn request(&mut self, bytes: &[u8]) -> Option<Request> {
         if self.position == 0 {
-            self.protocol = detect(&self.greeting, bytes);
+            self.protocol = detect(&std::mem::take(&mut self.greeting), bytes);
         }
         let begins = !std::mem::replace(&mut self.is_speaking, true);
         self.position = (self.position + u32::from(begins)).min(LAST_POSITION);
@@ -123,8 +123,8 @@ impl Conversation {
 
     /// The request whose reply begins in these bytes from the server.
     fn reply(&mut self, bytes: &[u8]) -> Option<Request> {
-        if self.position == 0 && self.greeting.is_empty() {
-            self.greeting = bytes[..bytes.len().min(16)].to_vec();
+        if self.position == 0 && self.greeting.len() < LONGEST_HEAD {
+            self.greeting.extend_from_slice(bytes);
         }
         self.is_speaking = false;
         match self.protocol.as_mut().map_or(Reply::Answer, |protocol| protocol.reply(bytes)) {

@@ -1,17 +1,21 @@
 //! HTTP/1 requests by method and path, and HTTP/2 requests, whose headers are compressed, under one name.
 
-use super::{Parsed, Protocol, Reply, big_endian, decimal, line, words};
+use super::{LONGEST_HEAD, Parsed, Protocol, Reply, big_endian, decimal, line, words};
 use nemesis::Request;
 
 const READS: [&str; 3] = ["GET", "HEAD", "OPTIONS"];
 const WRITES: [&str; 4] = ["POST", "PUT", "PATCH", "DELETE"];
 /// The segments of a path that are part of a name, with the empty one before the first slash.
 const SEGMENTS: usize = 6;
+const SWITCHING_PROTOCOLS: u16 = 101;
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-pub(super) fn detect(first: &[u8]) -> Option<Box<dyn Protocol>> {
+pub(super) fn detect(greeting: &[u8], first: &[u8]) -> Option<Box<dyn Protocol>> {
     if first.starts_with(&PREFACE[..14]) {
-        return Some(Box::new(Http2::default()));
+        // A server may send its settings before the client's preface.
+        let mut protocol = Http2::default();
+        protocol.reply(greeting);
+        return Some(Box::new(protocol));
     }
     let method = first.split(|byte| *byte == b' ').next()?;
     READS.iter().chain(&WRITES).any(|known| known.as_bytes() == method).then(|| Box::<Http1>::default() as _)
@@ -20,6 +24,10 @@ pub(super) fn detect(first: &[u8]) -> Option<Box<dyn Protocol>> {
 #[derive(Default)]
 struct Http1 {
     body: Body,
+    /// While the final response to a request is awaited: the part of a response's head that has arrived.
+    awaited: Option<Vec<u8>>,
+    /// Whether a response with status 101 has switched the connection to another protocol.
+    is_upgraded: bool,
 }
 
 /// What comes next of a chunked body.
@@ -53,6 +61,9 @@ impl Http1 {
 
 impl Protocol for Http1 {
     fn request(&mut self, bytes: &[u8]) -> Parsed {
+        if self.is_upgraded {
+            return Parsed::Unreadable;
+        }
         if self.body != Body::Nothing {
             return self.chunk(bytes);
         }
@@ -80,11 +91,31 @@ impl Protocol for Http1 {
             words::segment(method.as_bytes()),
             words::segments(path.as_bytes(), '/', SEGMENTS)
         );
+        self.awaited.get_or_insert_default();
         Parsed::Message(length + body, Some(Request::new(name, WRITES.contains(&method))))
     }
 
+    /// Skips interim responses, such as `100 Continue` and `103 Early Hints`: the request may not have taken
+    /// effect when they are sent.
     fn reply(&mut self, bytes: &[u8]) -> Reply {
-        if bytes.starts_with(b"HTTP/1.1 100") { Reply::Other } else { Reply::Answer }
+        let Some(mut head) = self.awaited.take() else { return Reply::Answer };
+        head.extend_from_slice(bytes);
+        loop {
+            let mut headers = [httparse::EMPTY_HEADER; 128];
+            let mut response = httparse::Response::new(&mut headers);
+            let (parsed, code) = (response.parse(&head), response.code);
+            self.is_upgraded = code == Some(SWITCHING_PROTOCOLS);
+            if self.is_upgraded || code.is_some_and(|code| code >= 200) {
+                return Reply::Answer;
+            }
+            match parsed {
+                Ok(httparse::Status::Complete(length)) => drop(head.drain(..length)),
+                Ok(httparse::Status::Partial) if head.len() < LONGEST_HEAD => break,
+                _ => return Reply::Answer,
+            }
+        }
+        self.awaited = Some(head);
+        Reply::Other
     }
 }
 
@@ -93,6 +124,8 @@ struct Http2 {
     has_begun: bool,
     /// The bytes that are left of the server's last frame.
     rest: usize,
+    /// The part of the header of its next frame that has arrived.
+    header: Vec<u8>,
 }
 
 /// The type of the frames that begin a request or a response, and the length of a frame's header.
@@ -110,13 +143,23 @@ impl Protocol for Http2 {
         Parsed::Message(FRAME + length, (*kind == HEADERS).then(|| Request::new("HTTP/2", true)))
     }
 
-    fn reply(&mut self, bytes: &[u8]) -> Reply {
-        let (mut at, mut reply) = (self.rest, Reply::Other);
-        while let (Some(length), Some(kind)) = (big_endian::<3>(bytes, at), bytes.get(at + 3)) {
-            reply = if *kind == HEADERS { Reply::Answer } else { reply };
-            at += FRAME + length;
+    fn reply(&mut self, mut bytes: &[u8]) -> Reply {
+        let mut reply = Reply::Other;
+        loop {
+            let skipped = self.rest.min(bytes.len());
+            let (header, after) =
+                bytes[skipped..].split_at((FRAME - self.header.len()).min(bytes.len() - skipped));
+            self.rest -= skipped;
+            self.header.extend_from_slice(header);
+            let Some(length) = big_endian::<3>(&self.header, 0).filter(|_| self.header.len() == FRAME) else {
+                return reply;
+            };
+            if self.header[3] == HEADERS {
+                reply = Reply::Answer;
+            }
+            self.header.clear();
+            self.rest = length;
+            bytes = after;
         }
-        self.rest = at.saturating_sub(bytes.len());
-        reply
     }
 }

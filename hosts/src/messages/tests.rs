@@ -157,6 +157,51 @@ fn requests_of_an_unknown_or_encrypted_protocol_are_named_by_position() {
 }
 
 #[test]
+fn an_interim_response_is_no_reply_wherever_it_is_split() {
+    let interim = "HTTP/1.1 102 Processing\r\n\r\nHTTP/1.0 103 Early Hints\r\nLink: </a.css>\r\n\r\n";
+    let (request, response) = (">POST /orders HTTP/1.1\r\n\r\n", "HTTP/1.1 201 Created\r\n\r\n");
+    for at in 1..interim.len() {
+        let [first, second] = [&interim[..at], &interim[at..]].map(|part| format!("<{part}"));
+        assert_eq!(points(&text(&[request, &first, &second])), [">POST /orders!"], "{at}");
+        for last in [&[&second[..], &format!("<{response}")][..], &[&format!("{second}{response}")]] {
+            let turns = text(&[&[request, &first], last].concat());
+            assert_eq!(points(&turns), [">POST /orders!", "<POST /orders!"], "{at}");
+        }
+    }
+}
+
+#[test]
+fn an_upgrade_is_a_reply_and_later_messages_are_named_by_position() {
+    let turns = text(&[
+        ">GET /chat HTTP/1.1\r\nUpgrade: websocket\r\n\r\n",
+        "<HTTP/1.1 101 Switching Protocols\r\n\r\n",
+        ">GET /hunter HTTP/1.1\r\n\r\n",
+        "<HTTP/1.1 100 Continue\r\n\r\n",
+    ]);
+    assert_eq!(points(&turns), [">GET /chat", "<GET /chat", ">2", "<2"]);
+}
+
+#[test]
+fn http2_replies_are_found_wherever_the_frames_are_split() {
+    // Each payload would be taken for frames of the type HEADERS by a reader that is out of step.
+    let frame = |kind: u8| [&[0, 0, 12, kind, 0, 0, 0, 0, 1][..], &[0, 0, 0, 1].repeat(3)].concat();
+    let (data, headers, settings) = (frame(0), frame(1), frame(4));
+    let preface = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &headers].concat();
+    for at in 1..data.len() {
+        let split = |frame: &[u8]| [('<', frame[..at].to_vec()), ('<', frame[at..].to_vec())];
+        let [greeting, rest] = split(&settings);
+        let mut turns = vec![greeting, ('>', preface.clone()), rest];
+        for round in 0..2 {
+            turns.extend(split(&data));
+            assert_eq!(points(&turns).len(), 2 * round + 1, "{at}");
+            turns.extend(split(&headers));
+            assert_eq!(points(&turns), [">HTTP/2!", "<HTTP/2!"].repeat(round + 1), "{at}");
+            turns.push(('>', headers.clone()));
+        }
+    }
+}
+
+#[test]
 fn a_known_secret_is_no_part_of_a_name() {
     crate::secrets::add("correct/horse-battery".to_owned());
     assert_eq!(points(&text(&[">GET /hooks/correct/horse-battery HTTP/1.1\r\n\r\n"])), [">GET /hooks/#"]);
