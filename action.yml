@@ -13,6 +13,9 @@ inputs:
   releases:
     description: The base URL of release downloads
     default: https://github.com/${{ github.action_repository }}/releases/download
+  token:
+    description: A token that may read the contents of the repository in `releases`, if that is private
+    default: ""
 runs:
   using: composite
   steps:
@@ -21,10 +24,35 @@ runs:
         VERSION: ${{ inputs.version }}
         ARGS: ${{ inputs.args }}
         RELEASES: ${{ inputs.releases }}
+        RELEASES_TOKEN: ${{ inputs.token }}
       run: |
         case "$RELEASES" in *//releases/*) echo "::error::set the input 'releases'"; exit 254;; esac
-        curl -fsSLO "$RELEASES/v$VERSION/tribunal-x86_64-linux"
-        curl -fsSLO "$RELEASES/v$VERSION/tribunal-x86_64-linux.sha256"
+        # No program inherits the token, least of all the system under test.
+        token=${RELEASES_TOKEN:-}; export -n token; unset RELEASES_TOKEN
+        if [ -z "$token" ]; then
+          download() {
+            curl -fsSLO "$RELEASES/v$VERSION/$1" ||
+              { echo "::error::cannot download $1; a private repository needs the input 'token'"; exit 254; }
+          }
+        else
+          repository=${RELEASES#"$GITHUB_SERVER_URL/"} repository=${repository%/releases/download}
+          if [[ $RELEASES != "$GITHUB_SERVER_URL/$repository/releases/download" || ! $repository =~ ^[[:alnum:]_.-]+/[[:alnum:]_.-]+$ ]]; then
+            echo "::error::with 'token', 'releases' must be $GITHUB_SERVER_URL/OWNER/NAME/releases/download"; exit 254
+          fi
+          # Only the API serves the files of a private release. curl reads the header from its input, which
+          # keeps it out of the process list, and does not pass it on when it is redirected to another host.
+          api() {
+            printf 'Authorization: Bearer %s\n' "$token" |
+              curl -fsSL -H @- -H "Accept: application/$1" "$GITHUB_API_URL/repos/$repository/releases/$2"
+          }
+          download() {
+            id=$(api vnd.github+json "tags/v$VERSION" | jq -e --arg name "$1" '.assets[] | select(.name == $name).id') &&
+              api octet-stream "assets/$id" > "$1" ||
+              { echo "::error::cannot download $1; check 'version', and that 'token' may read $repository"; exit 254; }
+          }
+        fi
+        download tribunal-x86_64-linux
+        download tribunal-x86_64-linux.sha256
         sha256sum --check tribunal-x86_64-linux.sha256
         chmod +x tribunal-x86_64-linux
         # xargs splits at spaces and honours quotes, but executes and expands nothing.

@@ -4,7 +4,16 @@
 mod common;
 
 use serde_yaml::Value;
-use std::{collections::BTreeSet, fs, path::Path, process::Command};
+use sha2::{Digest, Sha256};
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{BufRead, BufReader, Write},
+    net::TcpListener,
+    path::Path,
+    process::Command,
+    sync::mpsc,
+};
 
 /// Runs commands as a CI machine would, with a release in a folder of this machine.
 fn run(script: &str, folder: &Path) -> i32 {
@@ -42,6 +51,74 @@ fn the_action_for_github_keeps_the_store_and_writes_a_summary() {
     assert!(kept.join("latest/report.html").is_file());
     let summary = fs::read_to_string(folder.path().join("summary.md")).unwrap();
     assert_eq!(summary.matches("| VALID | register |").count(), 2, "{summary}");
+}
+
+/// Serves requests on a local port, and collects their heads.
+fn serve(respond: impl Fn(&str) -> String + Send + 'static) -> (u16, mpsc::Receiver<String>) {
+    let (listener, (seen, heads)) = (TcpListener::bind("127.0.0.1:0").unwrap(), mpsc::channel());
+    let port = listener.local_addr().unwrap().port();
+    std::thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let lines = BufReader::new(&client).lines().map_while(Result::ok);
+            let head = lines.take_while(|line| !line.is_empty()).collect::<Vec<_>>().join("\n");
+            let response = respond(&head);
+            let _ = seen.send(head);
+            client.write_all(response.as_bytes()).unwrap();
+        }
+    });
+    (port, heads)
+}
+
+#[test]
+fn the_action_downloads_a_private_release_and_gives_the_token_only_to_the_api() {
+    const PROGRAM: &str = "#!/bin/sh\nenv; echo has run\n";
+    let jq = Command::new("jq").arg("--version").output();
+    if !common::can("jq", jq.map(drop).map_err(|error| error.to_string())) {
+        return;
+    }
+    let ok = |body: &str| format!("HTTP/1.0 200 OK\r\n\r\n{body}");
+    let (storage, stored) = serve(move |_| ok(PROGRAM));
+    let (api, _) = serve(move |head| {
+        let path = head.strip_prefix("GET /repos/me/copy/releases/").unwrap_or_default().split(' ').next();
+        let sum: String = Sha256::digest(PROGRAM).iter().map(|byte| format!("{byte:02x}")).collect();
+        match (path.filter(|_| head.contains("Authorization: Bearer s3same")), head.contains("octet-stream"))
+        {
+            (Some("tags/v1.2.3"), false) => ok(
+                r#"{"assets": [{"name": "tribunal-x86_64-linux.sha256", "id": 1}, {"name": "tribunal-x86_64-linux", "id": 2}]}"#,
+            ),
+            (Some("assets/1"), true) => ok(&format!("{sum}  tribunal-x86_64-linux\n")),
+            (Some("assets/2"), true) => {
+                format!("HTTP/1.0 302 Found\r\nLocation: http://localhost:{storage}/\r\n\r\n")
+            }
+            _ => "HTTP/1.0 404 Not Found\r\n\r\n".to_owned(),
+        }
+    });
+    let (action, server) = (template("action.yml"), format!("http://127.0.0.1:{api}"));
+    let own = format!("{server}/me/copy/releases/download");
+    let foreign = format!("http://localhost:{storage}/me/copy/releases/download");
+    for (token, releases, expected, text) in [
+        ("s3same", &own, 0, "has run"),
+        ("", &own, 254, "needs the input 'token'"),
+        ("s3same-", &own.replace("copy", "other"), 254, "may read me/other"),
+        ("s3same", &foreign, 254, "'releases' must be"),
+    ] {
+        let (work, mut shell) = (tempfile::tempdir().unwrap(), Command::new("bash"));
+        shell.args(["-eo", "pipefail", "-c", action["runs"]["steps"][0]["run"].as_str().unwrap()]);
+        shell.envs([
+            ("VERSION", "1.2.3"),
+            ("RELEASES", releases),
+            ("RELEASES_TOKEN", token),
+            ("no_proxy", "*"),
+        ]);
+        shell.envs([("GITHUB_SERVER_URL", &server), ("GITHUB_API_URL", &server)]);
+        let (code, out, err) = common::run(shell.current_dir(work.path()));
+        assert!(
+            code == expected && out.contains(text) && !(out.clone() + &err).contains("s3same"),
+            "{out}{err}"
+        );
+    }
+    let heads: Vec<String> = stored.try_iter().collect();
+    assert!(heads.len() == 1 && !heads[0].contains("s3same"), "{heads:?}");
 }
 
 #[test]
