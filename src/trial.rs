@@ -253,7 +253,7 @@ pub(crate) async fn execute_with(
 }
 
 fn without_secrets(error: anyhow::Error) -> anyhow::Error {
-    match hosts::secrets::mask(&format!("{error:#}")) {
+    match hosts::secrets::mask_message(&format!("{error:#}")) {
         Cow::Borrowed(_) => error,
         Cow::Owned(masked) if error.is::<Refused>() => Refused(masked).into(),
         Cow::Owned(masked) => match error.downcast::<Doubt>() {

@@ -348,7 +348,7 @@ fn work(
     agent.undo();
     if let Some(folder) = folder {
         // There is no one left to tell of an error.
-        let _ = std::fs::remove_dir_all(folder);
+        let _ = crate::store::remove_tree(folder);
     }
     drop(record);
     drop(answers);

@@ -148,7 +148,7 @@ async fn remove(run: &str, things: &[Thing], out: &mut Cleaned) {
                 let mut tc = std::process::Command::new("tc");
                 program::quiet(tc.args(["qdisc", "del", "dev", device, "root"])).map(|_| ())
             }
-            Thing::Folder(at, _) => std::fs::remove_dir_all(at).map_err(|e| e.to_string()),
+            Thing::Folder(at, _) => crate::store::remove_tree(at).map_err(|e| e.to_string()),
             _ => continue,
         };
         note(out, thing, result);

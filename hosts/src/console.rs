@@ -75,7 +75,7 @@ macro_rules! errln {
     ($($text:tt)*) => {
         $crate::console::write(
             std::io::stderr().lock(),
-            format_args!("{}", $crate::secrets::mask(&format!($($text)*))),
+            format_args!("{}", $crate::secrets::mask_message(&format!($($text)*))),
             "\n",
         )
     };

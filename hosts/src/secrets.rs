@@ -3,17 +3,14 @@
 //! The set belongs to the process, like the environment that the secrets come from. Mask foreign text
 //! where it enters, and before it is shortened.
 
+mod files;
+mod own_words;
 mod tokens;
 
-use memchr::memmem::Finder;
+pub(crate) use files::scrub_own_words;
+pub use files::{scrub, scrub_data};
 use parking_lot::RwLock;
-use std::{
-    borrow::Cow,
-    fs::{self, File},
-    io,
-    os::unix::fs::{FileExt, MetadataExt},
-    path::Path,
-};
+use std::borrow::Cow;
 pub use tokens::SHORTEST_TOKEN;
 use tokens::Tokens;
 
@@ -22,9 +19,6 @@ static SECRETS: RwLock<Vec<(String, usize)>> = RwLock::new(Vec::new());
 
 /// Those that servers have issued. There may be thousands.
 static TOKENS: RwLock<Tokens> = RwLock::new(Tokens::new());
-
-/// How many bytes of a file are searched at a time.
-const BLOCK: usize = 1 << 20;
 
 /// Masks this text from now on.
 pub fn add(secret: String) {
@@ -48,6 +42,26 @@ pub fn mask(text: &str) -> Cow<'_, str> {
     replace(text, |_, _| Some("***".to_owned()))
 }
 
+/// [`mask`] for a message in Tribunal's own words, in which foreign text has been masked already.
+///
+/// A password such as `test` or `postgres` is also one of those words, and masking it there would garble the
+/// message and give the password away. It is masked only where it stands as a credential.
+pub fn mask_message(text: &str) -> Cow<'_, str> {
+    let mut text = TOKENS.read().replace(text, |_, _| Some("***".to_owned()));
+    for (secret, _) in SECRETS.read().iter() {
+        if text.contains(secret.as_str()) {
+            let masked = match own_words::contains(secret) {
+                true => own_words::mask_as_credential(&text, secret),
+                false => text.replace(secret.as_str(), "***"),
+            };
+            if masked != text {
+                text = Cow::Owned(masked);
+            }
+        }
+    }
+    text
+}
+
 /// The text with what `with` returns for each secret that it contains and that secret's number.
 pub fn replace(text: &str, with: impl Fn(&str, usize) -> Option<String>) -> Cow<'_, str> {
     // A token may have another secret in it, such as the user's name.
@@ -62,83 +76,30 @@ pub fn replace(text: &str, with: impl Fn(&str, usize) -> Option<String>) -> Cow<
     text
 }
 
-/// Overwrites the secrets in a file, or in all files below a directory, with as many `*`, so that
-/// offsets stay valid. Links are left alone: they may lead to the user's own files. Returns what failed.
-pub fn scrub(path: &Path) -> Vec<String> {
-    let secrets: Vec<Finder<'_>> =
-        SECRETS.read().iter().map(|(secret, _)| Finder::new(secret).into_owned()).collect();
-    let mut pending =
-        if secrets.is_empty() && TOKENS.read().longest() == 0 { vec![] } else { vec![path.to_owned()] };
-    let mut errors = Vec::new();
-    while let Some(path) = pending.pop() {
-        let done = fs::symlink_metadata(&path).and_then(|about| {
-            if about.is_dir() {
-                pending.extend(fs::read_dir(&path)?.flatten().map(|entry| entry.path()));
-            } else if about.is_file() && about.nlink() == 1 && !is_index(&path) {
-                scrub_file(&path, &secrets)?;
-            }
-            Ok(())
-        });
-        if let Some(error) = done.err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
-            errors.push(format!("{} may still contain a secret: {error}", path.display()));
-        }
-    }
-    errors
-}
-
-/// Whether a file holds only the times of a log's lines, which a numeric secret may match by chance.
-fn is_index(path: &Path) -> bool {
-    path.ends_with("nodes/zero") || path.extension().is_some_and(|extension| extension == "times")
-}
-
-fn scrub_file(path: &Path, secrets: &[Finder<'_>]) -> io::Result<()> {
-    let file = File::open(path)?;
-    let length = file.metadata()?.len();
-    // Blocks overlap by the longest secret.
-    let mut buffer =
-        vec![0; BLOCK + secrets.first().map_or(0, |it| it.needle().len()).max(TOKENS.read().longest())];
-    let mut found = Vec::new();
-    let zeros = buffer.clone();
-    for start in (0..length).step_by(BLOCK) {
-        let size = (length - start).min(buffer.len() as u64) as usize;
-        let block = &mut buffer[..size];
-        file.read_exact_at(block, start)?;
-        // Databases preallocate large files.
-        if *block == zeros[..size] {
-            continue;
-        }
-        found.extend(
-            TOKENS.read().find(block).into_iter().map(|(at, token, _)| (start + at as u64, token.len())),
-        );
-        for secret in secrets {
-            found.extend(secret.find_iter(block).map(|at| (start + at as u64, secret.needle().len())));
-        }
-    }
-    if found.is_empty() {
-        return Ok(());
-    }
-    let file = File::options().write(true).open(path)?;
-    found.into_iter().try_for_each(|(at, size)| file.write_all_at(&vec![b'*'; size], at))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn files_are_scrubbed_across_blocks_and_links_are_not_followed() {
+    fn the_longest_secret_is_masked() {
         add("hunter2".to_owned());
         add("hunter2-and-more".to_owned());
-        assert_eq!(mask("a hunter2-and-more, a hunter2"), "a ***, a ***");
-        let (inside, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (log, own) = (inside.path().join("log"), outside.path().join("own"));
-        let padding = "x".repeat(BLOCK - 3);
-        fs::write(&log, format!("{padding}hunter2 hunter2")).unwrap();
-        fs::write(&own, "hunter2").unwrap();
-        std::os::unix::fs::symlink(&own, inside.path().join("soft")).unwrap();
-        fs::hard_link(&own, inside.path().join("hard")).unwrap();
-        assert_eq!(scrub(inside.path()), [""; 0]);
-        assert_eq!(fs::read_to_string(&log).unwrap().strip_prefix(&padding), Some("******* *******"));
-        assert_eq!(fs::read_to_string(&own).unwrap(), "hunter2");
+        for mask in [mask, mask_message] {
+            assert_eq!(mask("a hunter2-and-more, a hunter2"), "a ***, a ***");
+        }
+    }
+
+    #[test]
+    fn a_password_that_is_an_own_word_is_masked_in_messages_only_as_a_credential() {
+        // Reversed, so that this program does not contain the word.
+        let foreign: String = "hsifdrowsym".chars().rev().collect();
+        ["ephemeral".to_owned(), foreign.clone()].into_iter().for_each(add);
+        let own = "an ephemeral container, ephemerally, at ephemeral://ephemeral@host";
+        assert_eq!(mask_message(own), own);
+        assert_eq!(mask("ephemeral"), "***");
+        assert_eq!(mask_message(&format!("a {foreign}")), "a ***");
+        for credential in ["x://me:ephemeral@host", "PGPASSWORD=ephemeral", r#"{"password": "ephemeral"}"#] {
+            assert_eq!(mask_message(credential), credential.replace("ephemeral", "***"));
+        }
     }
 }

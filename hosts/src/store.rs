@@ -8,15 +8,16 @@
 //! What is written at once is written to a temporary file and renamed, so that no reader sees half
 //! of it.
 
+use crate::secrets;
 use anyhow::{Context, Result, bail};
 use rustix::{
     event::{PollFd, PollFlags, poll},
     fs::{OFlags, fcntl_getfl, fcntl_setfl},
 };
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{self, File, OpenOptions, Permissions},
     io,
-    os::unix::fs::{FileTypeExt, OpenOptionsExt},
+    os::unix::fs::{FileTypeExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -126,9 +127,50 @@ impl Drop for Scrubber {
         const MASKED: [&str; 3] = ["test.yaml", "history.jsonl", "responses.jsonl"];
         let entries = fs::read_dir(self.0.folder()).into_iter().flatten().flatten();
         for entry in entries.filter(|entry| MASKED.iter().all(|name| entry.file_name() != *name)) {
-            crate::secrets::scrub(&entry.path()).iter().for_each(|error| errln!("warning: {error}"));
+            let errors = match entry.file_name().to_str() {
+                Some("data") => secrets::scrub_data(&entry.path()),
+                Some("tribunal.log") => secrets::scrub_own_words(&entry.path()),
+                _ => secrets::scrub(&entry.path()),
+            };
+            errors.iter().for_each(|error| errln!("warning: {error}"));
         }
     }
+}
+
+/// Deletes a directory in which nodes have written. Unlike [`fs::remove_dir_all`], it also deletes what is
+/// below read-only directories, which stop every user but root. It follows no symbolic links.
+pub fn remove_tree(path: impl AsRef<Path>) -> io::Result<()> {
+    let path = path.as_ref();
+    match fs::remove_dir_all(path) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+        removed => return removed,
+    }
+    let mut pending = vec![path.to_owned()];
+    while let Some(path) = pending.pop() {
+        if fs::symlink_metadata(&path)?.is_dir() {
+            // If the directory is another user's, the deletion says so.
+            let _ = fs::set_permissions(&path, Permissions::from_mode(0o700));
+            pending.extend(fs::read_dir(&path)?.flatten().map(|entry| entry.path()));
+        }
+    }
+    fs::remove_dir_all(path)
+}
+
+/// Runs a test on a thread that, like an ordinary user, has to respect permissions.
+#[cfg(test)]
+pub(crate) fn without_privileges(test: impl FnOnce() + Send) {
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            #[cfg(target_os = "linux")]
+            {
+                use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
+                let mut sets = capabilities(None).unwrap();
+                sets.effective = CapabilitySet::empty();
+                set_capabilities(None, sets).unwrap();
+            }
+            test();
+        });
+    });
 }
 
 /// How long a pipe may stay silent before its first byte: its writer may be a program that sorts
@@ -173,5 +215,21 @@ mod tests {
         fs::write(&file, "").unwrap();
         let error = format!("{:#}", Store::create(&file, "register", "t").unwrap_err());
         assert!(error.contains("file/register") && error.contains("--store"), "{error}");
+    }
+
+    #[test]
+    fn read_only_directories_are_deleted_and_links_are_not_followed() {
+        without_privileges(|| {
+            let base = tempfile::tempdir().unwrap();
+            let [data, own] = ["data", "own"].map(|name| base.path().join(name));
+            fs::create_dir_all(data.join("a/b/c")).unwrap();
+            fs::create_dir(&own).unwrap();
+            std::os::unix::fs::symlink(&own, data.join("a/link")).unwrap();
+            for (path, mode) in [(data.join("a/b"), 0), (data.join("a"), 0o555), (own.clone(), 0o555)] {
+                fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
+            }
+            remove_tree(&data).unwrap();
+            assert!(!data.exists() && own.metadata().unwrap().permissions().readonly());
+        });
     }
 }

@@ -313,7 +313,7 @@ impl RunSummary {
 
     /// Deletes the data of its nodes.
     pub(crate) fn delete_data(&self) {
-        let deleted = self.folder.as_ref().map(|folder| std::fs::remove_dir_all(folder.join("data")));
+        let deleted = self.folder.as_ref().map(|folder| hosts::store::remove_tree(folder.join("data")));
         if let Some(Err(error)) = deleted
             && error.kind() != ErrorKind::NotFound
         {

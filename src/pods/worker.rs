@@ -135,7 +135,7 @@ fn send_news(output: &mut Sender<impl Write>, sent: &mut Option<Record>) -> Resu
         send(output, &folder, entry.finished)?;
         if entry.finished {
             // Only frees space.
-            let _ = fs::remove_dir_all(Path::new(STORE).join(folder));
+            let _ = hosts::store::remove_tree(Path::new(STORE).join(folder));
         }
     }
     let text = String::from_utf8_lossy(&text).replace(&format!(" --store {STORE} --json"), "");

@@ -80,7 +80,7 @@ impl Standby {
         for (_, cluster) in all {
             cluster.end(None).await;
         }
-        let _ = fs::remove_dir_all(runs.join(HOMES));
+        let _ = hosts::store::remove_tree(runs.join(HOMES));
     }
 }
 
@@ -110,6 +110,6 @@ impl Cluster {
             let _scrubber = heir.scrubber();
             let _ = fs::rename(self.home.file("data"), heir.file("data"));
         }
-        let _ = fs::remove_dir_all(self.home.folder());
+        let _ = hosts::store::remove_tree(self.home.folder());
     }
 }

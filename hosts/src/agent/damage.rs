@@ -103,7 +103,7 @@ pub(super) fn wipe(folder: &Path) -> Result<String, String> {
         let entry = entry.map_err(failed)?;
         let is_dir = entry.file_type().map_err(failed)?.is_dir();
         let path = entry.path();
-        if is_dir { fs::remove_dir_all(&path) } else { fs::remove_file(&path) }.map_err(failed)?;
+        if is_dir { crate::store::remove_tree(&path) } else { fs::remove_file(&path) }.map_err(failed)?;
     }
     Ok(format!("all {} files were lost", files.len()))
 }

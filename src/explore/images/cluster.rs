@@ -233,7 +233,7 @@ fn in_words(anomaly: &Anomaly) -> String {
 impl Drop for Cluster<'_> {
     fn drop(&mut self) {
         let _ = self.site.load(&Default::default());
-        let _ = self.store.folder().parent().map(std::fs::remove_dir_all);
+        let _ = self.store.folder().parent().map(hosts::store::remove_tree);
         let latest = self.runner.options.store.join("latest");
         let _ = (!latest.exists()).then(|| std::fs::remove_file(latest));
     }

@@ -131,7 +131,7 @@ impl Failure<'_> {
         cluster.site.load(&Default::default())?;
         let first = replay(is_lesser && self.is_movable, Waits::Full);
         let Some(sighting) = heeded(&first) else {
-            let _ = fs::remove_dir_all(&directory);
+            let _ = hosts::store::remove_tree(&directory);
             let has_verdict = matches!(first.outcome, Outcome::Valid | Outcome::Invalid);
             return Ok(Err(if has_verdict {
                 Checked::Passed
@@ -305,5 +305,5 @@ pub(super) fn completed(finding: &Reported, points: &BTreeSet<PointKey>, images:
 
 /// Deletes the image of a finding that is not reported after all.
 pub(super) fn delete(finding: &Reported, campaign: &Path) {
-    let _ = finding.image.as_ref().map(|image| fs::remove_dir_all(campaign.join(&image.directory)));
+    let _ = finding.image.as_ref().map(|image| hosts::store::remove_tree(campaign.join(&image.directory)));
 }

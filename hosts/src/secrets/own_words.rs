@@ -1,0 +1,48 @@
+//! Recognises passwords that are also words of Tribunal's own messages, such as `test` and `postgres`.
+
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, fs::File, io, os::unix::fs::FileExt};
+
+/// How many bytes of the program are searched at a time.
+const BLOCK: usize = 1 << 20;
+/// The names that precede a credential, in lower case.
+const NAMES: [&str; 6] = ["password", "passwd", "pass", "pwd", "secret", "token"];
+
+/// Whether a secret is a plain word that occurs in this program. The program is the only complete list of
+/// the words in its messages.
+pub(super) fn contains(secret: &str) -> bool {
+    static KNOWN: Mutex<BTreeMap<String, bool>> = Mutex::new(BTreeMap::new());
+    let is_word = secret.bytes().all(|byte| byte.is_ascii_alphabetic());
+    is_word
+        && *KNOWN.lock().entry(secret.to_owned()).or_insert_with(|| is_in_program(secret).unwrap_or(false))
+}
+
+fn is_in_program(word: &str) -> io::Result<bool> {
+    let program = File::open(std::env::current_exe()?)?;
+    let (length, mut buffer) = (program.metadata()?.len(), vec![0; BLOCK + word.len()]);
+    for start in (0..length).step_by(BLOCK) {
+        let block = &mut buffer[..(length - start).min((BLOCK + word.len()) as u64) as usize];
+        program.read_exact_at(block, start)?;
+        if memchr::memmem::find(block, word.as_bytes()).is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Masks a word where it is the password of a URL, or the value of a name such as `password`. Pure.
+pub(super) fn mask_as_credential(text: &str, word: &str) -> String {
+    let (mut masked, mut done) = (String::new(), 0);
+    for (at, _) in text.match_indices(word) {
+        let (before, after) = (&text[..at], &text[at + word.len()..]);
+        let quotes = ['"', '\'', '\\', ' '];
+        let name = before.trim_end_matches(quotes).strip_suffix([':', '=']).unwrap_or_default();
+        let name = name.trim_end_matches(quotes).to_ascii_lowercase();
+        let is_value = NAMES.iter().any(|it| name.ends_with(it)) && !after.starts_with(char::is_alphanumeric);
+        if is_value || before.ends_with(':') && after.starts_with('@') {
+            masked.extend([&text[done..at], "***"]);
+            done = at + word.len();
+        }
+    }
+    masked + &text[done..]
+}
