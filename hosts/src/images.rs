@@ -17,6 +17,7 @@ mod content;
 mod disk;
 mod file;
 mod image;
+mod layout;
 mod mirror;
 mod recorder;
 #[cfg(test)]
@@ -26,5 +27,6 @@ mod site;
 mod tracer;
 
 pub use image::{Crash, Image, Snapshot};
+pub use layout::Layout;
 pub use recorder::{CallRecord, Capture, Observer, Recorder, Trace};
 pub use site::Site;

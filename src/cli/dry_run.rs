@@ -2,8 +2,9 @@
 
 use super::{Failure, flags::OutputFlags};
 use crate::{
+    runner::image::CrashImage,
     scenario::plan::RunPlan,
-    trial::{kubernetes, refuse_anywhere},
+    trial::{images, kubernetes, refuse_anywhere},
 };
 use serde_json::{Value as Json, json};
 
@@ -16,6 +17,7 @@ pub(super) fn print(
     mut fields: Json,
 ) -> Result<(), Failure> {
     refuse_anywhere(plan)?;
+    let image = images::read(plan)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let pods = runtime.block_on(kubernetes::check(plan))?;
     if output.format.json {
@@ -23,12 +25,37 @@ pub(super) fn print(
         if !pods.is_empty() {
             fields["pods"] = pods.into();
         }
+        if let Some(CrashImage { manifest, .. }) = &image {
+            fields["image"] = json!({"crashes": manifest.crashes, "events": manifest.events});
+        }
         outln!("{fields}");
+    } else if let Some(image) = &image {
+        out!("{}", describe_recovery(plan, image));
     } else {
         out!("{text}");
         pods.iter().for_each(|pod| outln!("pod       {pod}"));
     }
     Ok(())
+}
+
+/// A run that starts from a crash image has no load and no faults of its own.
+fn describe_recovery(plan: &RunPlan, CrashImage { manifest, .. }: &CrashImage) -> String {
+    let test = &plan.scenario;
+    let directory = test.recover_from.iter().map(|directory| {
+        ("image", format!("{}, after {} events of the history", directory.display(), manifest.events))
+    });
+    let site = manifest.site.iter().map(|site| {
+        ("site", format!("{} and the ports {:?}, as recorded", site.directory.display(), site.ports))
+    });
+    let head = [
+        ("test", format!("{} (seed {})", test.name, plan.seed)),
+        ("cluster", format!("{} nodes, {}", plan.nodes.len(), test.profile().summary)),
+    ];
+    let crashes = manifest.crashes.iter().map(|crash| ("crash", crash.fault.clone()));
+    let check =
+        ("check", "start the nodes on a copy of the image, then read, write and read again".to_owned());
+    let warnings = plan.warnings().into_iter().map(|warning| ("warning", warning));
+    lines(head.into_iter().chain(directory).chain(crashes).chain(site).chain([check]).chain(warnings))
 }
 
 /// Lines in the layout of [`RunPlan::describe`]. Those without a value are left out.

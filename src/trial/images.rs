@@ -15,7 +15,7 @@ use crate::{
         run::{self, Trial},
     },
     scenario::{
-        Environment,
+        Environment, Test,
         plan::RunPlan,
         system::{Prepared, RunContext},
     },
@@ -29,15 +29,23 @@ pub(crate) fn now_ms() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64)
 }
 
-/// Reads the image of `recover-from`, and claims its directory and ports if it needs them and has no `site`.
-pub(super) fn load(plan: &RunPlan, site: Option<Arc<Site>>) -> Result<Option<ImageRun>, Refused> {
-    let loaded =
-        plan.scenario.recover_from.as_deref().map(|directory| load_from(directory, plan, site)).transpose();
-    loaded.map_err(|error| Refused(format!("`recover-from`: {error:#}")))
+/// Reads the image of `recover-from`, and checks that it fits the test.
+pub(crate) fn read(plan: &RunPlan) -> Result<Option<CrashImage>, Refused> {
+    let test = &plan.scenario;
+    test.recover_from.as_deref().map(|directory| read_from(directory, test)).transpose().map_err(refused)
 }
 
-fn load_from(directory: &Path, plan: &RunPlan, site: Option<Arc<Site>>) -> Result<ImageRun> {
-    let (test, image) = (&plan.scenario, CrashImage::load(directory)?);
+/// [`read`], and claims the image's directory and ports if it needs them and has no `site`.
+pub(super) fn load(plan: &RunPlan, site: Option<Arc<Site>>) -> Result<Option<ImageRun>, Refused> {
+    read(plan)?.map(|image| claim(image, &plan.scenario, site)).transpose().map_err(refused)
+}
+
+fn refused(error: anyhow::Error) -> Refused {
+    Refused(format!("`recover-from`: {error:#}"))
+}
+
+fn read_from(directory: &Path, test: &Test) -> Result<CrashImage> {
+    let image = CrashImage::load(directory)?;
     let manifest = &image.manifest;
     if manifest.nodes != test.node_names() || manifest.workload != test.workload.name {
         let (workload, nodes) = (&manifest.workload, manifest.nodes.join(", "));
@@ -48,6 +56,11 @@ fn load_from(directory: &Path, plan: &RunPlan, site: Option<Arc<Site>>) -> Resul
     if manifest.is_masked {
         bail!("secrets in the image's files were overwritten, so a failure to recover would prove nothing");
     }
+    Ok(image)
+}
+
+fn claim(image: CrashImage, test: &Test, site: Option<Arc<Site>>) -> Result<ImageRun> {
+    let manifest = &image.manifest;
     let site = match (site, &manifest.site) {
         (None, Some(site)) => Some(Arc::new(
             Site::create(&site.directory, &site.ports)

@@ -20,6 +20,7 @@ use std::{
     },
     path::{Path, PathBuf},
     sync::Arc,
+    time::SystemTime,
 };
 
 /// How the nodes crash.
@@ -42,7 +43,7 @@ pub struct Snapshot(pub(super) Vec<(NodeName, Disk)>);
 #[derive(Clone, Default)]
 pub struct Image {
     /// Parents come first. Each path begins with the name of its node.
-    items: Vec<Item>,
+    pub(super) items: Vec<Item>,
     changed_files: Vec<String>,
     undone_entries: usize,
 }
@@ -51,7 +52,7 @@ pub struct Image {
 pub(super) struct Item {
     pub(super) path: PathBuf,
     pub(super) body: Body,
-    attributes: Attributes,
+    pub(super) attributes: Attributes,
 }
 
 #[derive(Clone)]
@@ -105,14 +106,29 @@ impl Snapshot {
 }
 
 impl Image {
-    /// Reads an image that was written to `directory`.
+    /// Reads an image that was written to `directory`. A node whose directory is missing has an empty one,
+    /// since Git and many archivers leave out empty directories.
     pub fn read(directory: &Path, nodes: &[NodeName]) -> Result<Image> {
-        let read = |node: &NodeName| {
+        let mut image = Image::default();
+        for node in nodes {
             let path = directory.join(&**node);
-            let mirror = Mirror::new(&path, FileSystem::default());
-            Ok((node.clone(), mirror.with_context(|| format!("cannot read {}", path.display()))?.disk))
-        };
-        Ok(Snapshot(nodes.iter().map(read).collect::<Result<_>>()?).image(Crash::Kill))
+            match Mirror::new(&path, FileSystem::default()) {
+                Ok(mirror) => {
+                    image.items.extend(Snapshot(vec![(node.clone(), mirror.disk)]).image(Crash::Kill).items)
+                }
+                Err(_) if matches!(path.try_exists(), Ok(false)) => {
+                    let owner = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
+                    let attributes = Attributes { mode: 0o040_700, owner, modified: SystemTime::now() };
+                    image.items.push(Item {
+                        path: PathBuf::from(&**node),
+                        body: Body::Directory,
+                        attributes,
+                    });
+                }
+                Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
+            }
+        }
+        Ok(image)
     }
 
     /// The files that lost unsynced data.

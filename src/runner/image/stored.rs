@@ -1,18 +1,20 @@
-//! A crash image as a directory: `image.json`, `history.jsonl` and `data/NODE/`.
+//! A crash image as a directory: `image.json`, `layout.json`, `history.jsonl` and `data/NODE/`.
 
 use super::{CrashImage, Manifest};
 use anyhow::{Context, Result, bail};
 use checkers::{Header, jsonl};
-use hosts::images::Image;
+use hosts::images::{Image, Layout};
 use nemesis::NodeName;
 use std::{
     fs::{self, File},
-    io::BufReader,
+    io::{BufReader, ErrorKind},
     path::Path,
 };
 
 const SCHEMA: u32 = 1;
 const MANIFEST: &str = "image.json";
+/// Missing in masked images, and in those of earlier releases.
+const LAYOUT: &str = "layout.json";
 const HISTORY: &str = "history.jsonl";
 const DATA: &str = "data";
 
@@ -21,6 +23,7 @@ impl CrashImage {
     pub(crate) fn save(&self, directory: &Path, started: String) -> Result<()> {
         let Manifest { run, seed, nodes, .. } = &self.manifest;
         self.files.write(&directory.join(DATA))?;
+        write(&directory.join(LAYOUT), &serde_json::to_vec(&self.files.layout())?)?;
         let mut history = Vec::new();
         jsonl::write_header(&mut history, &Header::new(run.clone(), *seed, started, nodes.clone()))?;
         self.history.iter().try_for_each(|event| jsonl::write_event(&mut history, event))?;
@@ -30,10 +33,16 @@ impl CrashImage {
 
     /// Overwrites the secrets in its saved files. Returns whether there were any.
     pub(crate) fn mask_saved(&self, directory: &Path) -> Result<bool> {
-        if let Some(error) = hosts::secrets::scrub(&directory.join(DATA)).pop() {
+        if let Some(error) = hosts::secrets::scrub_data(&directory.join(DATA)).pop() {
             bail!(error);
         }
-        Ok(self.manifest.read_files(directory)?.digest() != self.files.digest())
+        let is_masked = self.manifest.read_files(directory)?.digest() != self.files.digest();
+        if is_masked {
+            // It has the names as they were.
+            let layout = directory.join(LAYOUT);
+            fs::remove_file(&layout).with_context(|| format!("cannot delete {}", layout.display()))?;
+        }
+        Ok(is_masked)
     }
 
     pub(crate) fn load(directory: &Path) -> Result<CrashImage> {
@@ -52,11 +61,19 @@ impl CrashImage {
         if events.len() != manifest.events {
             bail!("{}: there are {} of {} events", within(HISTORY), events.len(), manifest.events);
         }
-        let files = manifest.read_files(directory)?;
+        let mut files = manifest.read_files(directory)?;
+        match fs::read(directory.join(LAYOUT)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            read => {
+                let layout: Layout = serde_json::from_slice(&read.with_context(|| within(LAYOUT))?)
+                    .with_context(|| within(LAYOUT))?;
+                files = files.with_layout(&layout).with_context(|| within(LAYOUT))?;
+            }
+        }
         if manifest.crashes.is_empty() || !manifest.is_masked && hex(&files) != manifest.digest {
             bail!(
-                "the files in {} are not those that were recorded; copy an image with its links and empty \
-                 directories, and start the system only on a copy",
+                "the files in {} are not those that were recorded; copy all of an image, with its hidden \
+                 files, links and empty directories, and start the system only on a copy",
                 directory.display()
             );
         }
