@@ -12,6 +12,7 @@ mod bypass;
 pub mod clean;
 mod created;
 mod forward;
+mod history;
 pub mod job;
 mod kubectl;
 mod links;

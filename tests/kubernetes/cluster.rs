@@ -4,7 +4,7 @@ use crate::common::{eventually, run};
 use serde_json::Value;
 use std::{
     path::{Path, PathBuf},
-    process::Command,
+    process::{Child, Command, Stdio},
     time::Duration,
 };
 use tempfile::TempDir;
@@ -71,6 +71,13 @@ impl Cluster {
         let (code, out, err) = run(self.script("run").args(["kubectl", "--namespace=test"]).args(arguments));
         assert_eq!(code, 0, "kubectl {arguments:?}: {err}");
         out
+    }
+
+    /// Starts `webhook.py`, which ends when its input is closed.
+    pub(crate) fn webhook(&self) -> Child {
+        let mut command = self.script("run");
+        command.arg("python3").arg(Path::new(ROOT).join("tests/kubernetes/webhook.py"));
+        command.stdin(Stdio::piped()).spawn().unwrap()
     }
 
     /// Runs `etcdctl` against the first etcd pod, and returns its output.

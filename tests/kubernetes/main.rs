@@ -46,10 +46,12 @@ mod nightly {
             ("the serializable reads of an attached etcd are stale", attached::stale_reads),
             ("no fault outlives a stopped tester", attached::stopped_tester),
             ("the wait for a replacement ends at its bound", deployment::bounded_healing),
-            ("a rollout sets an image and restores it", deployment::new_image),
+            ("a rollout sets an image that a webhook rewrites, and restores it", deployment::new_image),
+            ("clean undoes the rollout of a tester without a watchdog", deployment::cleaned_after_rollout),
             ("a rollout of a missing image is undone", deployment::missing_image),
             ("a rollout that outlasts the load is no pass", deployment::rollout_outlasts_the_load),
             ("the image of a rollout does not outlive a killed tester", deployment::killed_in_rollout),
+            ("a rollout of an earlier image leaves its revision in place", deployment::earlier_image),
             ("an unplanned deletion ends the load", deployment::unplanned_deletion),
         ]);
     }

@@ -43,7 +43,7 @@ impl Use {
 /// API group, resource, verbs, and the uses that need them.
 type Rule = (&'static str, &'static str, &'static [&'static str], &'static [Use]);
 
-const RULES: [Rule; 10] = [
+const RULES: [Rule; 12] = [
     ("", "pods", &["get", "list", "watch"], &[Use::Nodes, Use::Campaigns, Use::Attaching]),
     ("", "pods/log", &["get"], &[Use::Attaching]),
     ("", "pods/attach", &["get", "create"], &[Use::Nodes, Use::Attaching]),
@@ -53,6 +53,8 @@ const RULES: [Rule; 10] = [
     ("", "pods", &["delete"], &[Use::DeletingPods]),
     ("apps", "deployments", &["get", "list", "patch"], &[Use::RollingOut]),
     ("apps", "statefulsets", &["get", "list", "watch", "patch"], &[Use::RollingOut]),
+    ("apps", "replicasets", &["get", "list", "patch", "delete"], &[Use::RollingOut]),
+    ("apps", "controllerrevisions", &["get", "list", "patch", "delete"], &[Use::RollingOut]),
     // Optional: tells a Pod Security level that is enforced from one that only warns.
     ("", "namespaces", &["get"], &[]),
 ];
@@ -74,7 +76,16 @@ pub fn role(namespace: Option<&str>) -> String {
 /// # Errors
 /// If the API server cannot be asked.
 pub async fn lacking(kubectl: &Kubectl, uses: &[Use]) -> Result<Vec<String>, String> {
-    let needed = RULES.iter().filter(|rule| rule.3.iter().any(|it| uses.contains(it)));
+    lacking_of(kubectl, |rule| rule.3.iter().any(|it| uses.contains(it))).await
+}
+
+/// [`lacking`] for one resource, such as `replicasets.apps`.
+pub(super) async fn lacking_on(kubectl: &Kubectl, resource: &str) -> Result<Vec<String>, String> {
+    lacking_of(kubectl, |rule| resource.split_once('.') == Some((rule.1, rule.0))).await
+}
+
+async fn lacking_of(kubectl: &Kubectl, is_needed: impl Fn(&Rule) -> bool) -> Result<Vec<String>, String> {
+    let needed = RULES.iter().filter(|rule| is_needed(rule));
     let rights: Vec<_> = needed.flat_map(|rule| rule.2.iter().map(|verb| (rule.0, rule.1, *verb))).collect();
     let review = |&(group, resource, verb): &(&str, &str, &str)| {
         let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));

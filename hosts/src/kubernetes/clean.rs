@@ -6,8 +6,9 @@ use super::{
     created::START,
     job::{self, MANAGED_BY, OWNER, RUN},
     pod::{Pod, items, text},
+    restore::Extent,
     watch::Watch,
-    workload::Kind,
+    workload::{Kind, Workload},
 };
 use crate::{
     clean::Cleaned,
@@ -45,13 +46,30 @@ pub async fn clean(kubectl: &Kubectl, run: Option<&str>, only_list: bool) -> Cle
         }
     }
     for kind in [Kind::Deployment, Kind::StatefulSet] {
-        for workload in kubectl.workloads(kind).await.map_err(|why| out.failed.push(why)).unwrap_or_default()
+        let workloads = kubectl.workloads(kind).await.map_err(|why| out.failed.push(why)).unwrap_or_default();
+        // A rollback to such a revision would copy its record to the workload.
+        for revision in kubectl.revisions(kind).await.map_err(|why| out.failed.push(why)).unwrap_or_default()
         {
+            let Some(change) = revision.change().filter(|change| wanted(&change.run)) else { continue };
+            let is_in_force = |it: &Workload| it.change().is_some_and(|own| own.run == change.run);
+            if !workloads.iter().any(|it| revision.belongs_to(it) && is_in_force(it)) {
+                let thing =
+                    format!("the record of the run {} in the revision {}", change.run, revision.name());
+                match why_left(&change.owner, &change.run) {
+                    Some(why) => out.left.push(format!("{thing}: {why}")),
+                    None => note(&mut out, thing, kubectl.remove_record(&revision).await),
+                }
+            }
+        }
+        for workload in workloads {
             let Some(change) = workload.change().filter(|change| wanted(&change.run)) else { continue };
-            let thing = format!("the image {} in place of {} in {}", change.to, change.from, workload.name);
+            let thing = match change.is_restart() {
+                true => format!("the record of a restart in {}", workload.name),
+                false => format!("the image {} in place of {} in {}", change.to, change.from, workload.name),
+            };
             match why_left(&change.owner, &change.run) {
                 Some(why) => out.left.push(format!("{thing}: {why}")),
-                None => note(&mut out, thing, kubectl.restore(&workload, &change).await),
+                None => note(&mut out, thing, kubectl.restore(&workload, &change, Extent::All).await),
             }
         }
     }

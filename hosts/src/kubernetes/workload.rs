@@ -1,12 +1,16 @@
 //! Deployments and StatefulSets: what a rollout reads from them, and the patches that begin and undo it. Pure.
 
-use super::pod::{Pod, items, text};
+use super::{
+    history::History,
+    pod::{Pod, items, text},
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt;
 
 /// The annotation of a workload that has a [`Change`], as a key and as a JSON pointer.
-const RECORD: (&str, &str) = ("tribunal/rollout", "/metadata/annotations/tribunal~1rollout");
+pub(super) const RECORD: (&str, &str) = ("tribunal/rollout", "/metadata/annotations/tribunal~1rollout");
+const LIMIT: &str = "/spec/revisionHistoryLimit";
 /// What `kubectl rollout restart` sets.
 const RESTARTED: (&str, &str) = (
     "kubectl.kubernetes.io/restartedAt",
@@ -24,6 +28,14 @@ impl Kind {
         match self {
             Kind::Deployment => "deployments.apps",
             Kind::StatefulSet => "statefulsets.apps",
+        }
+    }
+
+    /// The resource in which it keeps its rollout history.
+    pub(super) fn revisions(self) -> &'static str {
+        match self {
+            Kind::Deployment => "replicasets.apps",
+            Kind::StatefulSet => "controllerrevisions.apps",
         }
     }
 }
@@ -55,14 +67,49 @@ impl fmt::Display for Name {
     }
 }
 
-/// An image that a run has set. It is recorded in the same patch, so `tribunal clean` can undo it.
+/// A rollout that a run has begun. It is recorded in the same patch, so `tribunal clean` can undo it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Change {
     pub(super) run: String,
     pub(super) owner: String,
     pub(super) container: String,
     pub(super) from: String,
+    /// The image as the API server admits it, which a webhook may have rewritten. For a restart it is `from`.
     pub(super) to: String,
+    /// Missing in the records of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) history: Option<History>,
+}
+
+impl Change {
+    /// The change in the annotations of a workload or of a revision.
+    pub(super) fn recorded_in(object: &Value) -> Option<Change> {
+        serde_json::from_str(object["metadata"]["annotations"][RECORD.0].as_str()?).ok()
+    }
+
+    pub(super) fn is_restart(&self) -> bool {
+        self.from == self.to
+    }
+
+    pub(super) fn record(&self) -> String {
+        json!(self).to_string()
+    }
+
+    fn test_record(&self) -> Value {
+        json!({"op": "test", "path": RECORD.1, "value": self.record()})
+    }
+
+    /// The JSON patch that replaces its record with that of another change.
+    pub(super) fn amend(&self, other: &Change) -> Value {
+        json!([self.test_record(), {"op": "replace", "path": RECORD.1, "value": other.record()}])
+    }
+
+    /// The JSON patch that removes its record and, if asked to, lowers a history limit that it has raised.
+    pub(super) fn forget(&self, lowers_limit: bool) -> Value {
+        let limit = self.history.as_ref().and_then(|history| history.limit).filter(|_| lowers_limit);
+        let lower = limit.map(|limit| json!({"op": "replace", "path": LIMIT, "value": limit}));
+        [self.test_record(), json!({"op": "remove", "path": RECORD.1})].into_iter().chain(lower).collect()
+    }
 }
 
 /// A workload at one moment.
@@ -84,7 +131,7 @@ impl Workload {
     }
 
     pub(super) fn change(&self) -> Option<Change> {
-        serde_json::from_str(self.json["metadata"]["annotations"][RECORD.0].as_str()?).ok()
+        Change::recorded_in(&self.json)
     }
 
     fn wanted(&self) -> u64 {
@@ -114,7 +161,7 @@ impl Workload {
         let strategy = &spec["updateStrategy"];
         let [pods, updated, _] = self.counts();
         Some(if let Some(Change { run, from, .. }) = self.change() {
-            format!("{name} still has the image of the run {run}; `tribunal clean` restores {from}")
+            format!("{name} still has a rollout of the run {run}; `tribunal clean` restores {from}")
         } else if spec["paused"] == true {
             format!("{name} is paused")
         } else if strategy["type"] == "OnDelete" {
@@ -144,39 +191,37 @@ impl Workload {
         }
     }
 
-    /// The JSON patch that makes a change, or without one restarts the pods. It fails if the spec has changed
-    /// since it was read.
-    pub(super) fn begin(&self, change: Option<&Change>, now: String) -> Value {
-        let unchanged = json!({"op": "test", "path": "/metadata/generation", "value": self.json["metadata"]["generation"]});
-        match change.and_then(|change| Some((change, self.container(&change.container)?.0))) {
-            Some((change, container)) => json!([
-                unchanged,
-                {"op": "replace", "path": format!("{container}/image"), "value": change.to},
-                self.annotate(RECORD, json!(change).to_string()),
-            ]),
-            None => json!([unchanged, self.annotate(RESTARTED, now)]),
-        }
+    /// The operation of a JSON patch that gives a container an image.
+    pub(super) fn set_image(&self, container: &str, image: &str) -> Value {
+        let (container, _) = self.container(container).unwrap_or_default();
+        json!({"op": "replace", "path": format!("{container}/image"), "value": image})
     }
 
-    /// The JSON patch that undoes a change. It fails if the image is no longer that of the change.
+    /// The JSON patch that makes a change, with `image` as the user wrote it. It fails if the spec has changed
+    /// since it was read.
+    pub(super) fn begin(&self, change: &Change, image: &str, now: String) -> Value {
+        let unchanged = json!({"op": "test", "path": "/metadata/generation", "value": self.json["metadata"]["generation"]});
+        let template = if change.is_restart() {
+            self.annotate(RESTARTED, now)
+        } else {
+            self.set_image(&change.container, image)
+        };
+        let raised = change.history.as_ref().filter(|history| history.limit.is_some());
+        let raise =
+            raised.map(|history| json!({"op": "replace", "path": LIMIT, "value": history.raised_limit()}));
+        [unchanged, template, self.annotate(RECORD, change.record())].into_iter().chain(raise).collect()
+    }
+
+    /// The JSON patch that restores the image. It fails if the image is no longer that of the change.
     pub(super) fn undo(&self, change: &Change) -> Value {
         let (container, _) = self.container(&change.container).unwrap_or_default();
-        let mut patch = vec![
-            json!({"op": "test", "path": format!("{container}/name"), "value": change.container}),
-            json!({"op": "test", "path": format!("{container}/image"), "value": change.to}),
-            json!({"op": "replace", "path": format!("{container}/image"), "value": change.from}),
-        ];
-        patch.extend(forget(change));
-        patch.into()
+        json!([
+            {"op": "test", "path": format!("{container}/name"), "value": change.container},
+            {"op": "test", "path": format!("{container}/image"), "value": change.to},
+            self.set_image(&change.container, &change.from),
+            change.test_record(),
+        ])
     }
-}
-
-/// The JSON patch that removes the record of a change.
-pub(super) fn forget(change: &Change) -> [Value; 2] {
-    [
-        json!({"op": "test", "path": RECORD.1, "value": json!(change).to_string()}),
-        json!({"op": "remove", "path": RECORD.1}),
-    ]
 }
 
 #[cfg(test)]
@@ -196,7 +241,7 @@ mod tests {
 
     fn change() -> Change {
         let [run, owner, container, from, to] = ["t1", "o", "api", "shop:1", "shop:2"].map(str::to_owned);
-        Change { run, owner, container, from, to }
+        Change { run, owner, container, from, to, history: None }
     }
 
     #[test]
@@ -221,7 +266,7 @@ mod tests {
         let stale = workload("/metadata/generation", json!(5));
         assert!(!stale.is_complete() && workload("/spec/paused", json!(false)).is_complete());
         let image = |to: &str| json!({"op": "replace", "path": "/spec/template/spec/containers/1/image", "value": to});
-        assert_eq!(stale.begin(Some(&change()), String::new())[1], image("shop:2"));
+        assert_eq!(stale.begin(&change(), "shop:2", String::new())[1], image("shop:2"));
         assert_eq!(stale.undo(&change())[2], image("shop:1"));
     }
 }

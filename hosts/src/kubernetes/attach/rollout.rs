@@ -1,7 +1,7 @@
 //! Rolling updates of the Deployments and StatefulSets that attached pods belong to.
 //!
 //! ```text
-//! arm the watchdog ─ patch ─ wait for new pods ─ … ─ restore the image ─ wait for new pods
+//! arm the watchdog ─ patch ─ wait for new pods ─ … ─ restore the image ─ wait for new pods ─ restore the history
 //! ```
 
 use super::{follow::Follower, processes::Attached, select::Chosen};
@@ -12,8 +12,9 @@ use crate::{
     kubernetes::{
         Deployment, Kubectl,
         access::{self, Use},
+        history::{History, Revision},
         pod::Pod,
-        restore,
+        restore::Extent,
         workload::{Change, Kind, Name, Workload},
     },
     owner::{Owner, fresh_run},
@@ -21,6 +22,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use nemesis::NodeName;
+use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
     time::{Duration, SystemTime},
@@ -36,8 +38,9 @@ const RESTARTS: u64 = 3;
 pub(super) struct Begun {
     step: usize,
     name: Name,
-    /// With the watchdog that undoes it if the tester ends first.
-    change: Option<(Change, OnExit)>,
+    change: Change,
+    /// Undoes it if the tester ends first.
+    watchdog: OnExit,
 }
 
 fn name_of(chosen: &Chosen) -> Result<Name, String> {
@@ -45,27 +48,64 @@ fn name_of(chosen: &Chosen) -> Result<Name, String> {
     Name::of(&chosen.pod).ok_or_else(|| format!("the pod {pod} belongs to no Deployment or StatefulSet"))
 }
 
-/// The workload as it is now, and what a rollout of `image` changes in it.
+/// A rollout that the API server has admitted in a dry run.
+struct Prepared {
+    workload: Workload,
+    change: Change,
+    /// The workload's revisions, and the JSON patch that begins the rollout.
+    revisions: Vec<Revision>,
+    patch: Value,
+}
+
 async fn prepare(
     kubectl: &Kubectl,
     all: &[&Chosen],
     target: &Chosen,
     image: Option<&str>,
     run: &str,
-) -> Result<(Workload, Option<Change>), String> {
-    let name = name_of(target)?;
+) -> Result<Prepared, String> {
+    let (name, container) = (name_of(target)?, &target.container);
     let workload = kubectl.workload(&name).await?;
     let attached = all.iter().filter(|it| Name::of(&it.pod).as_ref() == Some(&name)).count();
-    workload.obstacle(attached, &target.container).map_or(Ok(()), Err)?;
-    let from = workload.image(&target.container).unwrap_or_default().to_owned();
-    let change = image.filter(|image| *image != from).map(|image| Change {
-        run: run.to_owned(),
-        owner: Owner::this().to_string(),
-        container: target.container.clone(),
-        from,
-        to: image.to_owned(),
-    });
-    Ok((workload, change))
+    workload.obstacle(attached, container).map_or(Ok(()), Err)?;
+    let from = workload.image(container).unwrap_or_default().to_owned();
+    let restored = admitted(kubectl, &workload, container, &from).await?;
+    if restored != from {
+        return Err(format!(
+            "an admission webhook would replace the image {from} of {name} with {restored}, so it could not be restored"
+        ));
+    }
+    let to = match image {
+        Some(image) => admitted(kubectl, &workload, container, image).await?,
+        None => restored,
+    };
+    let revisions = kubectl.revisions(name.kind).await?;
+    let history = Some(History::before(&workload, &revisions, container, &to));
+    let owner = Owner::this().to_string();
+    let mut change = Change { run: run.to_owned(), owner, container: container.clone(), from, to, history };
+    loop {
+        let patch = workload.begin(&change, image.unwrap_or_default(), now());
+        match (kubectl.patch(&name, &patch, true).await, &mut change.history) {
+            (Ok(_), _) => return Ok(Prepared { workload, change, revisions, patch }),
+            // In older clusters the limit of a StatefulSet is immutable. From 2 on, the revision that is pruned
+            // is not the one that a rollback goes to.
+            (Err(_), Some(History { limit: limit @ Some(2..), .. })) if name.kind == Kind::StatefulSet => {
+                *limit = None
+            }
+            (Err(why), _) => return Err(why),
+        }
+    }
+}
+
+/// What the API server would store for an image. Webhooks pin digests and add mirrors.
+async fn admitted(
+    kubectl: &Kubectl,
+    workload: &Workload,
+    container: &str,
+    image: &str,
+) -> Result<String, String> {
+    let patched = kubectl.patch(&workload.name, &json!([workload.set_image(container, image)]), true).await?;
+    Ok(patched.image(container).unwrap_or_default().to_owned())
 }
 
 fn now() -> String {
@@ -81,14 +121,8 @@ pub(super) async fn check(deployment: &Deployment, chosen: &[Chosen]) -> Result<
             if !names.insert(name_of(target)?) {
                 continue;
             }
-            let tried = async {
-                let (workload, change) =
-                    prepare(kubectl, &all, target, image.as_deref(), &fresh_run()).await?;
-                kubectl.patch(&workload.name, &workload.begin(change.as_ref(), now()), true).await?;
-                Ok::<_, String>((workload.name, change))
-            };
-            let (name, change) = match tried.await {
-                Ok(tried) => tried,
+            let (name, change) = match prepare(kubectl, &all, target, image.as_deref(), &fresh_run()).await {
+                Ok(prepared) => (prepared.workload.name, prepared.change),
                 Err(why) if access::lacking(kubectl, &[Use::RollingOut]).await?.is_empty() => {
                     return Err(why);
                 }
@@ -96,7 +130,14 @@ pub(super) async fn check(deployment: &Deployment, chosen: &[Chosen]) -> Result<
                     return Err(format!("{why}; `tribunal doctor --role` prints a Role with all rights"));
                 }
             };
-            if change.is_some()
+            let lacking = access::lacking_on(kubectl, name.kind.revisions()).await?.join(", ");
+            if !lacking.is_empty() {
+                return Err(format!(
+                    "restoring the rollout history of {name} needs these rights, which {kubectl} lacks: {lacking}; \
+                     `tribunal doctor --role` prints a Role with all rights"
+                ));
+            }
+            if !change.is_restart()
                 && name.kind == Kind::StatefulSet
                 && !access::lacking(kubectl, &[Use::DeletingPods]).await?.is_empty()
             {
@@ -104,9 +145,9 @@ pub(super) async fn check(deployment: &Deployment, chosen: &[Chosen]) -> Result<
                     "restoring the image of {name} may need the right to delete pods, which {kubectl} lacks"
                 ));
             }
-            lines.push(match change {
-                Some(Change { from, to, .. }) => format!("rollout: {name}, from {from} to {to} and back"),
-                None => format!("rollout: {name} is restarted"),
+            lines.push(match change.is_restart() {
+                false => format!("rollout: {name}, from {} to {} and back", change.from, change.to),
+                true => format!("rollout: {name} is restarted"),
             });
         }
         if image.is_some() && names.len() > 1 {
@@ -190,6 +231,44 @@ impl Attached {
         }
     }
 
+    /// Patches a workload, with a watchdog that undoes the patch. Returns what has changed.
+    async fn begin(&self, kubectl: &Kubectl, step: usize, prepared: Prepared) -> Result<Change, String> {
+        let Prepared { workload, change, revisions, patch } = prepared;
+        let arm = |change: &Change| {
+            let watchdog =
+                OnExit::new(&kubectl.restoring(&workload, change, Extent::All), Extent::All.limit())
+                    .map_err(|error| format!("cannot start a shell: {error}"))?;
+            self.rollouts.lock().push(Begun {
+                step,
+                name: workload.name.clone(),
+                change: change.clone(),
+                watchdog,
+            });
+            Ok::<_, String>(())
+        };
+        // Armed first: the tester may end during the patch.
+        arm(&change)?;
+        let patched = kubectl.patch(&workload.name, &patch, false).await?;
+        let Some(to) = patched.image(&change.container).filter(|to| *to != change.to) else {
+            return Ok(change);
+        };
+        // A webhook has decided differently than in the dry run, for example because a tag has moved.
+        let reusable = History::before(&workload, &revisions, &change.container, to).reusable;
+        let history = change.history.clone().map(|history| History { reusable, ..history });
+        let actual = Change { to: to.to_owned(), history, ..change.clone() };
+        arm(&actual)?;
+        kubectl.patch(&workload.name, &change.amend(&actual), false).await?;
+        self.disarm(&workload.name, &change);
+        Ok(actual)
+    }
+
+    fn disarm(&self, name: &Name, change: &Change) {
+        let mut rollouts = self.rollouts.lock();
+        rollouts
+            .extract_if(.., |it| it.name == *name && it.change == *change)
+            .for_each(|it| it.watchdog.cancel());
+    }
+
     /// Lets the nodes of a workload end, or no longer. The nemesis does that for the targets only.
     fn excuse_workload(&self, name: &Name, excused: bool) {
         self.members_of(name).for_each(|(i, _)| self.excuse(i, excused));
@@ -211,23 +290,12 @@ impl Rollouts for Attached {
             if !names.insert(name.clone()) {
                 continue;
             }
-            let (workload, change) =
-                prepare(kubectl, &all, &follower.first, image, &follower.ephemeral.run).await?;
-            let patch = workload.begin(change.as_ref(), now());
-            done.push(format!(
-                "{name} has new pods{}",
-                change.as_ref().map(|it| format!(" of {}", it.to)).unwrap_or_default()
-            ));
-            // Armed first: the tester may end during the patch.
-            let arm = |change: Change| {
-                OnExit::new(&kubectl.restoring(&workload, &change), restore::LIMIT).map(|it| (change, it))
-            };
-            let change =
-                change.map(arm).transpose().map_err(|error| format!("cannot start a shell: {error}"))?;
-            self.rollouts.lock().push(Begun { step, name: name.clone(), change });
+            let prepared = prepare(kubectl, &all, &follower.first, image, &follower.ephemeral.run).await?;
             self.excuse_workload(&name, true);
             let old: BTreeSet<String> = follower.pods().into_iter().map(|pod| pod.uid).collect();
-            kubectl.patch(&name, &patch, false).await?;
+            let change = self.begin(kubectl, step, prepared).await?;
+            let of = if change.is_restart() { String::new() } else { format!(" of {}", change.to) };
+            done.push(format!("{name} has new pods{of}"));
             begun.push((name, old));
         }
         for (name, old) in &begun {
@@ -240,22 +308,14 @@ impl Rollouts for Attached {
 
     async fn roll_back(&self, step: usize) -> Result<(), String> {
         let kubectl = &self.followers[0].ephemeral.kubectl;
-        let of_step = |it: &Begun| {
-            (it.step == step).then(|| (it.name.clone(), it.change.as_ref().map(|it| it.0.clone())))
-        };
+        let of_step = |it: &Begun| (it.step == step).then(|| (it.name.clone(), it.change.clone()));
         let all: Vec<_> = self.rollouts.lock().iter().filter_map(of_step).collect();
-        for (name, change) in all.iter().filter_map(|(name, change)| Some((name, change.as_ref()?))) {
+        let mut recorded = Vec::new();
+        for (name, change) in &all {
             let failed = |why| {
                 format!("cannot restore the image {} of {name}; run `tribunal clean`: {why}", change.from)
             };
             let workload = kubectl.workload(name).await.map_err(failed)?;
-            // Without the record the patch may be on its way, so the watchdog stays.
-            if workload.change().as_ref() == Some(change) {
-                kubectl.restore(&workload, change).await.map_err(failed)?;
-                let mut rollouts = self.rollouts.lock();
-                let armed = rollouts.iter_mut().filter(|it| it.step == step && it.name == *name);
-                armed.filter_map(|it| it.change.take()).for_each(|(_, watchdog)| watchdog.cancel());
-            }
             if let Some(image) =
                 workload.image(&change.container).filter(|it| *it != change.to && *it != change.from)
             {
@@ -263,10 +323,24 @@ impl Rollouts for Attached {
                     .lock()
                     .push(format!("someone else has given {name} the image {image}, which was left alone"));
             }
+            // Without the record the patch may be on its way, so the watchdog stays.
+            if workload.change().as_ref() == Some(change) {
+                kubectl.restore(&workload, change, Extent::Spec).await.map_err(failed)?;
+                recorded.push((workload, change));
+            }
         }
         for (name, _) in &all {
             self.rolled_out(name, None).await.map_err(|why| format!("{name} has not recovered: {why}"))?;
             self.excuse_workload(name, false);
+        }
+        for (workload, change) in recorded {
+            let name = &workload.name;
+            let restored =
+                tokio::time::timeout(Extent::Spec.limit(), kubectl.restore(&workload, change, Extent::All));
+            restored.await.unwrap_or_else(|_| Err("its pods are being replaced again".to_owned())).map_err(
+                |why| format!("cannot restore the rollout history of {name}; run `tribunal clean`: {why}"),
+            )?;
+            self.disarm(name, change);
         }
         self.rollouts.lock().retain(|it| it.step != step);
         Ok(())
