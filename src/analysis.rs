@@ -6,7 +6,6 @@ mod declared_guards;
 mod digest;
 mod durability;
 pub(crate) mod errors;
-pub(crate) mod fault_warnings;
 pub(crate) mod finding;
 pub mod guards;
 pub mod judge;

@@ -7,6 +7,7 @@ pub(crate) mod doubt;
 mod excuses;
 pub(crate) mod executed;
 pub(crate) mod explanations;
+mod fault_warnings;
 pub(crate) mod hangs;
 pub(crate) mod image;
 pub mod journal;

@@ -371,6 +371,13 @@ impl Cluster for Assembly {
             Err(_) => Usage::default(),
         }
     }
+
+    async fn ran_out_of_memory(&self, node: &NodeName) -> bool {
+        match self.index("usage", node) {
+            Ok(i) => self.p.processes.ran_out_of_memory(i).await,
+            Err(_) => false,
+        }
+    }
 }
 
 #[async_trait]

@@ -103,4 +103,8 @@ pub trait Processes: Part {
     async fn usage(&self, _i: usize) -> Usage {
         Usage::default()
     }
+    /// Whether it is dead because it exceeded its memory limit.
+    async fn ran_out_of_memory(&self, _i: usize) -> bool {
+        false
+    }
 }

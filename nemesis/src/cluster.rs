@@ -539,6 +539,10 @@ pub trait Cluster: Send + Sync {
     async fn usage(&self, _node: &NodeName) -> Usage {
         Usage::default()
     }
+    /// Whether a dead node was ended by the kernel for exceeding its memory limit.
+    async fn ran_out_of_memory(&self, _node: &NodeName) -> bool {
+        false
+    }
 }
 
 fn unsupported(what: &'static str, node: &NodeName) -> ClusterError {

@@ -112,6 +112,8 @@ pub struct Nemesis {
     crashed: Arc<Mutex<BTreeSet<NodeName>>>,
     /// Nodes that may exit because of a fault on their message, with the end of that fault.
     supervised: Arc<Mutex<BTreeMap<NodeName, u64>>>,
+    /// With the step that deviated.
+    deviations: Arc<Mutex<BTreeSet<(crate::Deviation, usize)>>>,
     triggers: Triggers,
     base: LinkShape,
     /// Probes of links that nothing was done to yet.
@@ -171,6 +173,7 @@ impl Nemesis {
             recovering,
             crashed: Arc::default(),
             supervised: Arc::default(),
+            deviations: Arc::default(),
             triggers: Triggers::default(),
             base,
             calm,
@@ -246,6 +249,11 @@ impl Nemesis {
             .into_iter()
             .filter_map(|receipt| receipt.kind.built_in().map(|kind| receipt.with_kind(kind)))
             .collect()
+    }
+
+    /// How many of the faults so far have deviated from the plan in this way.
+    pub fn deviations(&self, kind: crate::Deviation) -> usize {
+        self.deviations.lock().iter().filter(|(deviation, _)| *deviation == kind).count()
     }
 
     /// [`Nemesis::run`] for a schedule that may have user-defined faults.

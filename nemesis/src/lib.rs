@@ -43,7 +43,7 @@ pub use plan::{Lane, Plan, PlanError};
 #[doc(hidden)]
 pub use point::mask as masked;
 pub use point::{After, Call};
-pub use receipt::{Effect, Receipt};
+pub use receipt::{Deviation, Effect, Receipt};
 pub use restart::Restart;
 pub use schedule::{Schedule, Step, schedule, schedule_any};
 pub use span::{Range, Span};

@@ -56,6 +56,16 @@ pub struct Receipt<K = FaultKind> {
     pub unhealed: bool,
 }
 
+/// A way in which an injected fault was not what the plan asked for; see [`crate::Nemesis::deviations`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Deviation {
+    /// The plan aimed at a role, such as the leader, that no node was known to have.
+    RandomTarget,
+    /// Nodes listen for UDP on the fault's links, and the fault affected only TCP.
+    TcpOnly,
+}
+
 /// Ends the effect of a network fault that UDP traffic could bypass.
 pub(crate) const TCP_ONLY: &str = " (TCP only: UDP was not affected)";
 
@@ -97,12 +107,13 @@ impl<K> Receipt<K> {
         }
     }
 
-    /// Whether the plan aimed at a role, such as the leader, that no node was known to have.
+    /// Whether its description mentions a [`Deviation::RandomTarget`]. A stored receipt has only that text;
+    /// during a run, use [`crate::Nemesis::deviations`].
     pub fn has_random_target(&self) -> bool {
         self.fault.contains(RANDOM_TARGET)
     }
 
-    /// Whether nodes listen for UDP on the fault's links, and the fault affected only TCP.
+    /// The same for [`Deviation::TcpOnly`].
     pub fn missed_udp(&self) -> bool {
         self.effect.what.contains(TCP_ONLY)
     }

@@ -421,7 +421,6 @@ pub(crate) fn check_stored(
         checkers.insert(verdict.checker.clone(), verdict);
     }
     record.warnings.extend(notes.settling.arrival_in_words());
-    record.warnings.extend(crate::analysis::fault_warnings::of(&record.all_faults()));
     record.warnings.extend(plan.caveats.iter().cloned().chain(leader_never_replaced(plan, &record)));
     let objectives = objectives::of_test(&plan.scenario, &checkers, &record);
     checkers.extend(objectives.map(|verdict| (verdict.checker.clone(), verdict)));

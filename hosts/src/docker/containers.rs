@@ -407,6 +407,10 @@ impl Processes for Containers {
         Ok(())
     }
 
+    async fn ran_out_of_memory(&self, i: usize) -> bool {
+        self.inspect(i).await.is_ok_and(|now| now.out_of_memory)
+    }
+
     async fn usage(&self, i: usize) -> Usage {
         let Ok(now) = self.inspect(i).await else { return Usage::default() };
         let agent = &self.all[i].agent;

@@ -67,7 +67,9 @@ impl Method for Resources {
                 }
                 _ => memory_bit(&before, &now),
             };
-            match limit_bit(node, state, hits, what) {
+            let is_out_of_memory =
+                matches!(state, NodeState::Dead(_)) && nemesis.cluster.ran_out_of_memory(node).await;
+            match limit_bit(node, state, is_out_of_memory, hits, what) {
                 Ok(words) => seen.push(words),
                 Err(words) => missing.push(words),
             }
@@ -115,10 +117,16 @@ fn memory_bit(before: &Usage, now: &Usage) -> (u64, &'static str) {
 
 /// A limit bit if the node ran into it, or the kernel ended it for that. Any other end is not the
 /// limit's doing, as far as can be told.
-fn limit_bit(node: &str, state: NodeState, hits: u64, what: &str) -> Result<String, String> {
+fn limit_bit(
+    node: &str,
+    state: NodeState,
+    is_out_of_memory: bool,
+    hits: u64,
+    what: &str,
+) -> Result<String, String> {
     match state {
         NodeState::Unknown(why) => Err(format!("what became of {node} is not known ({why})")),
-        NodeState::Dead(how) if hits > 0 || how.contains("out of memory") => {
+        NodeState::Dead(how) if hits > 0 || is_out_of_memory => {
             Ok(format!("{node} ended ({how}), {hits} {what}"))
         }
         NodeState::Dead(how) => Err(format!("{node} ended ({how}), and never came near its limit")),
@@ -133,9 +141,12 @@ mod tests {
 
     #[test]
     fn an_end_is_the_limits_doing_only_if_the_kernel_says_so() {
-        let bit = |state, hits| limit_bit("n1", state, hits, "times").is_ok();
+        let bit = |state, hits| limit_bit("n1", state, false, hits, "times").is_ok();
         let dead = |how: &str| NodeState::Dead(how.to_owned());
-        assert!(bit(dead("out of memory, exit code 137"), 0) && bit(dead("exit code 1"), 3));
+        assert!(
+            limit_bit("n1", dead("exit code 137"), true, 0, "times").is_ok() && bit(dead("exit code 1"), 3)
+        );
+        assert!(!bit(dead("exit code 2: out of memory"), 0), "a program's own words prove nothing");
         assert!(!bit(dead("exit code 1"), 0), "it may have ended for any reason");
         assert!(!bit(NodeState::Unknown("no engine".to_owned()), 9));
         assert!(bit(NodeState::Running, 1) && !bit(NodeState::Running, 0));

@@ -13,7 +13,7 @@ use crate::{
     fault::{Fault, FaultKind},
     grudge::{self, CLIENTS, Shape},
     kind::{Field, Kind, Method, lacks},
-    receipt::TCP_ONLY,
+    receipt::{Deviation, TCP_ONLY},
     schedule::{Step, sides},
     target::Target,
 };
@@ -206,6 +206,7 @@ impl Method for Links {
         };
         if run.links.iter().any(|link| nemesis.cluster.leaks_udp(link)) {
             run.receipt.effect.what += TCP_ONLY;
+            nemesis.deviations.lock().insert((Deviation::TcpOnly, step.id));
         }
     }
 

@@ -28,6 +28,7 @@ pub(crate) struct Running {
     pub(super) refused: BTreeSet<NodeName>,
     pub(super) still_in_force: bool,
     pub(super) counted_late: bool,
+    pub(super) has_random_target: bool,
     pub(super) receipt: Receipt<AnyKind>,
 }
 
@@ -48,6 +49,7 @@ impl Running {
             refused: BTreeSet::new(),
             still_in_force: false,
             counted_late: false,
+            has_random_target: false,
             receipt: Receipt {
                 step: step.id,
                 kind: step.fault.kind().into(),

@@ -7,7 +7,7 @@ use crate::{
     fault::{Fault, FaultKind},
     grudge::bridge,
     kind::Method,
-    receipt::{Effect, Receipt},
+    receipt::{Deviation, Effect, Receipt},
     schedule::Step,
     target::Target,
 };
@@ -76,6 +76,9 @@ impl Nemesis {
             Err(why) => return self.skipped(&step, why),
         };
         cue.begin(self, &mut run);
+        if run.has_random_target {
+            self.deviations.lock().insert((Deviation::RandomTarget, step.id));
+        }
         self.tell(&run, "start", None);
         let pauses = run.receipt.kind == FaultKind::Pause;
         // Such a node is down for much of the time that injecting and healing take.
@@ -159,6 +162,7 @@ impl Nemesis {
         };
         if let (Some(role), None) = (role, &leader) {
             run.receipt.fault = role::describe_as_random(&step.fault, role);
+            run.has_random_target = true;
         }
         let wanted = step.fault.target().resolve(
             &self.candidates(step.fault.target(), nodes),

@@ -272,6 +272,22 @@ async fn a_clock_whose_process_is_just_ending_is_looked_at_again() {
 }
 
 #[tokio::test]
+async fn only_a_fault_that_had_to_pick_at_random_counts_as_a_deviation() {
+    let plan =
+        "steps: [{at: 1s, for: 1s, do: {fault: kill, target: leader}}, {at: 3s, for: 1s, do: {fault: kill}}]";
+    let plan: Plan = serde_yaml::from_str(plan).unwrap();
+    let schedule = schedule(&plan, Span::ms(9000), &mut rand_chacha::ChaCha8Rng::seed_from_u64(1));
+    for (leader, expected) in [(None, 1), (Some("n2".into()), 0)] {
+        let cluster = Arc::new(Fake { leader, ..Fake::default() });
+        let nemesis =
+            Nemesis::new(cluster, Arc::new(Leap::default()), LinkShape::default(), Arc::new(|_| {}));
+        nemesis.run(&schedule, 0, CancellationToken::new()).await;
+        assert_eq!(nemesis.deviations(crate::Deviation::RandomTarget), expected);
+        assert_eq!(nemesis.deviations(crate::Deviation::TcpOnly), 0);
+    }
+}
+
+#[tokio::test]
 async fn without_a_known_leader_the_target_is_reported_as_random() {
     for (fault, expected) in [
         ("{fault: kill, target: leader}", "kill one"),

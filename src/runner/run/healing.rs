@@ -9,7 +9,7 @@ use super::{
 use crate::{
     runner::{
         doubt::{Cause, Doubt, Outage},
-        hangs,
+        fault_warnings, hangs,
         journal::Book,
         progress::Progress,
         record::Record,
@@ -26,6 +26,7 @@ use tokio::sync::watch;
 pub(super) async fn heal(run: &ActiveRun<'_>, load: &Load, record: &mut Record) {
     let ActiveRun { trial, progress, shared, .. } = run;
     progress.phase("healing");
+    record.warnings.extend(fault_warnings::of(&run.nemesis));
     run.restart_logs.learn(trial, shared, &run.exits, record);
     let (errors, faults) = (run.nemesis.heal_everything().await, record.all_faults());
     if errors.is_empty() && !faults.iter().any(|fault| fault.unhealed) {

@@ -25,6 +25,7 @@ pub(super) struct Armed {
     since_ns: u64,
     /// The step's fault in words, without the trigger.
     fault: String,
+    has_random_target: bool,
     source: Source,
 }
 
@@ -40,6 +41,7 @@ pub(super) struct Event {
     pub(super) firing: Firing,
     /// The step's fault in words, without the trigger.
     pub(super) fault: String,
+    pub(super) has_random_target: bool,
     /// Empty if the fault resolves its target as usual.
     pub(super) targets: Vec<NodeName>,
     pub(super) point: Option<Point>,
@@ -52,6 +54,7 @@ impl Nemesis {
     pub(super) async fn arm(&self, step: &Step<AnyFault>, again: Option<NodeName>) -> Result<Armed, String> {
         let (plain, target) = (step.fault.untriggered(), step.fault.target());
         let mut fault = plain.describe();
+        let mut has_random_target = false;
         let source = match step.fault.trigger().ok_or("the fault has no trigger")? {
             Trigger::LeaderChange => Source::Leader(self.triggers.leader.subscribe()),
             Trigger::Log { log } => {
@@ -78,6 +81,7 @@ impl Nemesis {
                 let leader = if plain.needs_leader() { self.cluster.leader().await } else { None };
                 if plain.needs_leader() && leader.is_none() {
                     fault = role::describe_as_random(plain, "leader");
+                    has_random_target = true;
                 }
                 let mut among = match target {
                     Target::Named(_) => self.cluster.nodes().to_vec(),
@@ -95,7 +99,7 @@ impl Nemesis {
                 Source::Calls { tripwire, nodes, caught }
             }
         };
-        Ok(Armed { since_ns: self.timeline.now(), fault, source })
+        Ok(Armed { since_ns: self.timeline.now(), fault, has_random_target, source })
     }
 
     /// Returns when the fault is due, or says that the run ended first.
@@ -112,12 +116,12 @@ impl Nemesis {
     }
 
     async fn event(&self, step: &Step<AnyFault>, armed: Armed) -> Option<Event> {
-        let (when, Armed { since_ns, fault, source }) = (step.fault.trigger()?, armed);
+        let (when, Armed { since_ns, fault, has_random_target, source }) = (step.fault.trigger()?, armed);
         let any_one = *step.fault.target() == Target::One;
         let event = |node: &NodeName, when: Trigger, targets: Vec<NodeName>| {
             let at_ns = self.timeline.now();
             let firing = Firing { step: step.id, node: node.to_string(), armed_ns: since_ns, at_ns, when };
-            Event { firing, fault, targets, point: None, held: None, message: None }
+            Event { firing, fault, has_random_target, targets, point: None, held: None, message: None }
         };
         let is_open = matches!(&step.fault, AnyFault::Triggered(fault) if fault.has_open_target());
         let chosen = |node: &NodeName| Vec::from_iter(is_open.then(|| node.clone()));

@@ -100,6 +100,7 @@ impl Cue {
         let Some(event) = &self.event else { return };
         let fault = if event.targets.is_empty() { &run.receipt.fault } else { &event.fault };
         run.receipt.fault = format!("{fault} {}", event.firing.when);
+        run.has_random_target |= event.has_random_target;
         nemesis.triggers.firings.lock().push(event.firing.clone());
         if let (Some(tripwire), Some(point)) = (&nemesis.triggers.tripwire, &event.point) {
             tripwire.fired(point);
