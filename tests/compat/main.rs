@@ -1,6 +1,8 @@
 //! What releases stored and accepted keeps working. Each directory here is frozen: its run and node
 //! data were written by that release's binary, with paths made relative. A new format version adds a directory.
 
+#[path = "a20c754/additions.rs"]
+mod additions;
 #[path = "../common/mod.rs"]
 mod common;
 #[cfg(target_os = "linux")]
@@ -8,7 +10,7 @@ mod common;
 mod paths;
 
 use common::{eventually, results, run, tribunal};
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use std::{
     fs,
     path::Path,
@@ -18,7 +20,7 @@ use std::{
 use tempfile::TempDir;
 use tribunal::Scenario;
 
-const RELEASES: [&str; 3] = ["9abe0e2", "3ca2652", "1d1d7ef"];
+const RELEASES: [&str; 4] = ["9abe0e2", "3ca2652", "1d1d7ef", "a20c754"];
 
 fn copy_of(release: &str) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
@@ -212,10 +214,43 @@ fn a_stored_crash_image_fails_as_it_did() {
     if !common::can("python3", python.map(drop).map_err(|error| error.to_string())) {
         return;
     }
-    let copy = copy_of("image-1");
-    let (code, stdout, stderr) = run(tribunal(copy.path()).args(["run", "test.yaml"]));
-    assert!(
-        code == 1 && results(copy.path())["checkers"]["linearizable"]["valid"] == false,
-        "{stdout}{stderr}"
-    );
+    for (fixture, file) in [("image-1", "test.yaml"), ("a20c754/image", "1-not-linearizable.yaml")] {
+        let copy = copy_of(fixture);
+        let (code, stdout, stderr) = run(tribunal(copy.path()).args(["run", file]));
+        assert!(
+            code == 1 && results(copy.path())["checkers"]["linearizable"]["valid"] == false,
+            "{fixture}: {stdout}{stderr}"
+        );
+    }
+}
+
+#[test]
+fn a_dry_run_shows_a_stored_crash_image_and_refuses_a_changed_or_missing_one() {
+    let copy = copy_of("a20c754/image");
+    let dry_run = |expected: i32, text: &str| {
+        let (code, stdout, stderr) =
+            run(tribunal(copy.path()).args(["run", "1-not-linearizable.yaml", "--dry-run"]));
+        let output = stdout + &stderr;
+        assert!(code == expected && output.contains(text) && !output.contains("ops/s"), "{output}");
+    };
+    dry_run(0, "power-failure at rest");
+    fs::remove_dir_all(copy.path().join("1-image/data")).unwrap();
+    dry_run(254, "not those that were recorded");
+    fs::remove_dir_all(copy.path().join("1-image")).unwrap();
+    dry_run(254, "image.json");
+}
+
+#[test]
+fn the_runs_of_a_stored_isolation_table_have_the_verdicts_that_it_gives() {
+    let copy = copy_of("a20c754/isolation");
+    let table = read(&copy.path().join("isolation.json"));
+    let levels = table["levels"].as_array().unwrap();
+    assert_eq!(levels.len(), 2);
+    for level in levels {
+        let folder = Path::new(level["report"].as_str().unwrap()).parent().unwrap();
+        let (code, stdout, stderr) = run(tribunal(copy.path()).arg("check").arg(folder));
+        assert!(code == 0 && level["valid"] == true, "{stdout}{stderr}");
+        let test = Scenario::load(copy.path().join(folder).join("test.yaml").to_str().unwrap());
+        assert!(json!(test.unwrap()).to_string().contains(level["level"].as_str().unwrap()), "{level}");
+    }
 }
