@@ -132,7 +132,7 @@ const BANS: &[Ban] = &[
             // The run's time, the timer behind it, and links.
             "src/time.rs",
             "hosts/src/timer.rs",
-            "hosts/src/proxy.rs",
+            "hosts/src/proxy/connection.rs",
             // These measure their own speed.
             "src/cli/demo/paths/measure.rs",
             "src/cli/demo/bugs.rs",

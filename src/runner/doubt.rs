@@ -49,6 +49,6 @@ impl Doubt {
     }
 
     pub(crate) fn without_secrets(self) -> Doubt {
-        self.reworded(|message| hosts::secrets::mask(message).into_owned())
+        self.reworded(|message| hosts::secrets::mask_message(message).into_owned())
     }
 }

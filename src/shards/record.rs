@@ -163,7 +163,7 @@ impl Recorder {
 
     /// A failure ends no run: `merge` then finds the run missing.
     pub(crate) fn add(&self, run: &RunSummary) {
-        let reason = hosts::secrets::mask(&run.reason).into_owned();
+        let reason = hosts::secrets::mask_message(&run.reason).into_owned();
         let entry = RunSummary { reason, folder: run.folder.as_deref().map(within_store), ..run.clone() };
         if let Err(error) = line(&entry).and_then(|line| Ok(self.0.lock().write_all(line.as_bytes())?)) {
             notice(format!("cannot write the record of this shard: {error:#}"));

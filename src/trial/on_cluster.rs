@@ -109,7 +109,7 @@ impl Run<'_> {
             }
             tokio::task::spawn_blocking(|| drop(scrubber)).await?;
             for text in &mut record.warnings {
-                *text = hosts::secrets::mask(text).into_owned();
+                *text = hosts::secrets::mask_message(text).into_owned();
             }
             conclude(plan, store.clone(), record, trial.take_notes(), of_run.clone(), &progress).await
         };
