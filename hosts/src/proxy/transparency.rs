@@ -326,6 +326,7 @@ async fn secure(
     let key = rustls::pki_types::PrivateKeyDer::Pkcs8(identity.signing_key.serialize_der().into());
     let mut roots = rustls::RootCertStore::empty();
     roots.add(identity.cert.der().clone()).unwrap();
+    #[allow(deprecated, reason = "the tester uses ring too")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let serving =
         rustls::ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
