@@ -17,6 +17,7 @@ use std::{
     io::{ErrorKind, Read, Write},
     net::{self, Shutdown},
     ops::Range,
+    process::Command,
     thread,
     time::Instant,
 };
@@ -243,6 +244,23 @@ fn compare_scripts(route: Route, seeds: Range<u64>) {
     }
 }
 
+/// Runs the test of this name in a process of its own. A child that another test starts shares all sockets
+/// until it executes its program, which would delay a close beyond the next step of a script.
+fn alone(name: &str, test: impl FnOnce()) {
+    const MARK: &str = "TRIBUNAL_TEST_IS_ALONE";
+    if std::env::var_os(MARK).is_some() {
+        return test();
+    }
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    let output = command
+        .args(["--include-ignored", "--exact", &format!("proxy::transparency::{name}")])
+        .env(MARK, "1")
+        .output()
+        .unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && text.contains(" 1 passed"), "{text}");
+}
+
 /// Asserts that an exchange has the expected result on a direct connection, and through a proxy.
 fn compare<T: PartialEq + std::fmt::Debug>(expected: T, exchange: impl Fn(&Path) -> T) {
     for route in [Route::Direct, Route::Idle, Route::DelayedAndTapped, Route::Relayed] {
@@ -252,9 +270,11 @@ fn compare<T: PartialEq + std::fmt::Debug>(expected: T, exchange: impl Fn(&Path)
 
 #[test]
 fn random_scripts_are_observed_as_on_a_direct_connection() {
-    compare_scripts(Route::Idle, 0..300);
-    compare_scripts(Route::DelayedAndTapped, 300..360);
-    compare_scripts(Route::Relayed, 360..460);
+    alone("random_scripts_are_observed_as_on_a_direct_connection", || {
+        compare_scripts(Route::Idle, 0..300);
+        compare_scripts(Route::DelayedAndTapped, 300..360);
+        compare_scripts(Route::Relayed, 360..460);
+    });
 }
 
 #[test]
@@ -309,7 +329,7 @@ fn a_killed_process_resets_its_connection_only_if_it_had_unread_bytes() {
                 server.peek(&mut [0]).unwrap();
             }
             let socket = std::os::fd::OwnedFd::from(server);
-            let mut node = std::process::Command::new("sleep").arg("60").stdin(socket).spawn().unwrap();
+            let mut node = Command::new("sleep").arg("60").stdin(socket).spawn().unwrap();
             node.kill().unwrap();
             node.wait().unwrap();
             client.read(&mut [0]).map_err(|error| error.kind())
@@ -406,14 +426,16 @@ fn http2_streams_are_echoed_and_a_reset_fails_the_open_one() {
     });
 }
 
-#[cfg(feature = "slow-tests")]
 mod nightly {
     use super::*;
 
     #[test]
+    #[ignore = "the stage `nightly` runs it"]
     fn many_more_scripts_are_observed_as_on_a_direct_connection() {
-        compare_scripts(Route::Idle, 1_000..6_000);
-        compare_scripts(Route::DelayedAndTapped, 6_000..7_000);
-        compare_scripts(Route::Relayed, 7_000..9_000);
+        alone("nightly::many_more_scripts_are_observed_as_on_a_direct_connection", || {
+            compare_scripts(Route::Idle, 1_000..6_000);
+            compare_scripts(Route::DelayedAndTapped, 6_000..7_000);
+            compare_scripts(Route::Relayed, 7_000..9_000);
+        });
     }
 }

@@ -27,7 +27,7 @@ impl Model for Shop {
 
 impl Generator for Shop {
     fn next(&mut self, _: &Asker<'_>, _: &mut dyn Rng) -> Op {
-        Op::Txn { mops: Vec::<Mop>::new() }
+        Op::Txn { mops: Vec::<Mop>::new().into() }
     }
     fn final_ops(&self) -> Vec<Op> {
         Vec::new()
@@ -76,6 +76,6 @@ impl Fault for Shop {
 fn the_parts_can_be_registered_and_called() {
     let mut shop = Shop::default();
     let _ = Tribunal::new().adapter(shop.clone()).model(shop.clone()).fault(shop.clone());
-    shop.indeterminate(&Op::Txn { mops: Vec::new() });
+    shop.indeterminate(&Op::Txn { mops: Vec::new().into() });
     assert!(shop.doubtful == 1 && shop.caveat().is_some() && !shop.is_reversible());
 }
