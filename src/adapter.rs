@@ -27,6 +27,8 @@ use hosts::capabilities::Capabilities;
 pub use hosts::{Claim, Node, Peer, system::Membership};
 pub use nodes::Nodes;
 pub use program::Program;
+#[doc(hidden)]
+pub use readiness::NotReady;
 use std::{process::Command, sync::Arc, time::Duration};
 use workloads::{Client, Config};
 
@@ -81,6 +83,12 @@ pub trait Adapter: Send + Sync {
     /// answer within a second.
     async fn ready(&self, _node: &Node) -> Result<(), String> {
         Ok(())
+    }
+
+    /// [`Adapter::ready`] with an error that says whether waiting is pointless. The built-in systems define it.
+    #[doc(hidden)]
+    async fn readiness(&self, node: &Node) -> Result<(), NotReady> {
+        Ok(self.ready(node).await?)
     }
 
     /// Whether this node claims to lead, with the rank of its claim. Used to aim faults at the

@@ -17,11 +17,12 @@ mod url;
 
 use self::{parameters::Tls, target::Server};
 use crate::{
+    adapter::readiness::Obstacle,
     installed,
     scenario::Test,
     systems::{
         declared::Declared,
-        sql::{Dialect, Form, Isolation, NO_TLS, Reads, Survey},
+        sql::{Dialect, Form, Isolation, Reads, Survey},
     },
     time,
 };
@@ -79,16 +80,18 @@ impl Conditions {
             let system = test.system.get::<Declared>().context("the system is not declared")?;
             let silent = format!("no response within {SURVEY_PATIENCE:?}; check the URL's scheme and port");
             let survey = time::timeout(SURVEY_PATIENCE, system.survey()).await;
-            match (survey.unwrap_or(Err((false, silent))), self.server.tls) {
+            match (survey.unwrap_or(Err(silent.into())), self.server.tls) {
                 (Ok(survey), _) => return Ok(survey),
-                (Err((true, why)), Tls::Preferred) => {
-                    if !why.ends_with(NO_TLS) {
+                (Err(why), Tls::Preferred)
+                    if matches!(why.obstacle, Some(Obstacle::TlsFailed | Obstacle::NoTls)) =>
+                {
+                    if why.obstacle != Some(Obstacle::NoTls) {
                         with_tls = format!("\nTLS was tried first: {why}");
                     }
                     self.server.tls = Tls::Off;
                     self.server.settings.retain(|name, _| !name.starts_with("tls-"));
                 }
-                (Err((_, why)), _) => bail!("{}: {why}{with_tls}", self.server),
+                (Err(why), _) => bail!("{}: {why}{with_tls}", self.server),
             }
         }
     }

@@ -143,8 +143,12 @@ impl Adapter for Guarded {
     }
 
     async fn ready(&self, node: &Node) -> Result<(), String> {
-        let ready = caught(async { self.adapter.ready(node).await }).await;
-        ready.unwrap_or_else(|panic| Err(self.panics.note("ready", &panic)))
+        Ok(self.readiness(node).await?)
+    }
+
+    async fn readiness(&self, node: &Node) -> Result<(), super::NotReady> {
+        let ready = caught(async { self.adapter.readiness(node).await }).await;
+        ready.unwrap_or_else(|panic| Err(self.panics.note("ready", &panic).into()))
     }
 
     async fn leader_claim(&self, node: &Node) -> Option<Claim> {

@@ -1,15 +1,78 @@
-//! The readiness errors that no retry can fix.
+//! Why a node cannot serve clients, and whether waiting could change that.
 
-/// The server wants a login, and none is configured.
-pub(crate) const NEEDS_CREDENTIALS: &str = "the server requires a password";
-/// The server refuses the configured login.
-pub(crate) const LOGIN_REJECTED: &str = "the server rejected the login";
-/// A certificate is not trusted, or only one side uses TLS.
-pub(crate) const TLS_FAILED: &str = "TLS negotiation failed";
-/// The servers do not match the test's configuration in another way.
-pub(crate) const MISCONFIGURED: &str = "the system cannot be tested as configured";
+use std::fmt::{self, Display};
 
-/// Whether no retry can fix a readiness error.
-pub(crate) fn is_permanent(why: &str) -> bool {
-    [NEEDS_CREDENTIALS, LOGIN_REJECTED, TLS_FAILED, MISCONFIGURED].iter().any(|part| why.contains(part))
+/// A mistake in the test's settings, which no retry can fix.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    /// The server wants a login, and none is configured.
+    NeedsCredentials,
+    /// The server refuses the configured login.
+    LoginRejected,
+    /// A certificate is not trusted, or the two sides cannot agree on TLS in another way.
+    TlsFailed,
+    /// TLS is on, and the server has none.
+    NoTls,
+    /// The servers do not match the test's configuration in another way.
+    Misconfigured,
+}
+
+impl Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Obstacle::NeedsCredentials => "the server requires a password",
+            Obstacle::LoginRejected => "the server rejected the login",
+            Obstacle::TlsFailed | Obstacle::NoTls => "TLS negotiation failed",
+            Obstacle::Misconfigured => "the system cannot be tested as configured",
+        })
+    }
+}
+
+impl Obstacle {
+    /// The error for this obstacle, with details.
+    pub(crate) fn because(self, why: impl Display) -> NotReady {
+        self.with_message(format!("{self}: {why}"))
+    }
+
+    pub(crate) fn with_message(self, message: String) -> NotReady {
+        NotReady { message, obstacle: Some(self) }
+    }
+}
+
+/// Why a node cannot serve clients. One that is made from text may pass with time, whatever it says.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct NotReady {
+    pub(crate) message: String,
+    pub(crate) obstacle: Option<Obstacle>,
+}
+
+impl NotReady {
+    /// Whether no retry can fix it.
+    pub(crate) fn is_permanent(&self) -> bool {
+        self.obstacle.is_some()
+    }
+
+    /// The same error in other words.
+    pub(crate) fn map(self, words: impl FnOnce(String) -> String) -> NotReady {
+        NotReady { message: words(self.message), ..self }
+    }
+}
+
+impl From<String> for NotReady {
+    fn from(message: String) -> Self {
+        NotReady { message, obstacle: None }
+    }
+}
+
+impl From<&str> for NotReady {
+    fn from(message: &str) -> Self {
+        message.to_owned().into()
+    }
+}
+
+impl From<NotReady> for String {
+    fn from(error: NotReady) -> Self {
+        error.message
+    }
 }

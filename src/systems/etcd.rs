@@ -16,7 +16,7 @@ use super::{
 };
 use crate::adapter::{
     Node,
-    readiness::{MISCONFIGURED, TLS_FAILED},
+    readiness::{NotReady, Obstacle},
 };
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -104,12 +104,12 @@ impl Speaker for Etcd {
         Some(self)
     }
 
-    async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
+    async fn ready(&self, at: &Reached<'_>) -> Result<(), NotReady> {
         let own = Member::new(at)?.cluster_id().await?;
         if let Some(first) = at.access.running.first().filter(|_| at.node.id > 1)
             && (Member { address: first.clone(), ..Member::new(at)? }).cluster_id().await? != own
         {
-            return Err(format!("{MISCONFIGURED}: it is not in the same cluster as {first}"));
+            return Err(Obstacle::Misconfigured.because(format!("it is not in the same cluster as {first}")));
         }
         Ok(())
     }
@@ -162,13 +162,15 @@ impl Member {
         STANDARD.encode(format!("{}{key}", self.access.key_prefix))
     }
 
-    async fn cluster_id(&self) -> Result<Json, String> {
+    async fn cluster_id(&self) -> Result<Json, NotReady> {
         // A linearizable read: there is a leader, and this member hears of it.
         match self.ask("kv/range", json!({"key": self.key("ready")})).await.map_err(reason) {
             Ok(response) => Ok(response["header"]["cluster_id"].clone()),
-            Err(why) if why.contains("HTTPS server") => Err(format!("{TLS_FAILED}: set `tls: true`: {why}")),
+            Err(why) if why.contains("HTTPS server") => {
+                Err(Obstacle::TlsFailed.because(format!("set `tls: true`: {why}")))
+            }
             Err(why) if auth::is_rejection(&why) => Err(self.access.rejected(&why)),
-            Err(why) => Err(why),
+            Err(why) => Err(self.access.diagnose(&self.address, why.into()).await),
         }
     }
 

@@ -18,6 +18,7 @@ mod transport;
 mod wire;
 
 use super::shipped::{Reached, Shipped, Speaker};
+use crate::adapter::readiness::NotReady;
 use async_trait::async_trait;
 use wire::{Connection, Frame};
 use workloads::Client;
@@ -65,13 +66,13 @@ impl Speaker for Maelstrom {
         true
     }
 
-    async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
+    async fn ready(&self, at: &Reached<'_>) -> Result<(), NotReady> {
         let unreachable = |error| format!("it has not responded to `init` ({error})");
         let mut line = Connection::open(at.own("main")).await.map_err(unreachable)?;
         match line.reader.next().await {
             Some(Frame::Greeting { ready: true, .. }) => Ok(()),
-            Some(_) => Err("it has not responded to `topology`".to_owned()),
-            None => Err("it has not responded to `init`".to_owned()),
+            Some(_) => Err("it has not responded to `topology`".into()),
+            None => Err("it has not responded to `init`".into()),
         }
     }
 

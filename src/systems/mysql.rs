@@ -5,6 +5,7 @@ use super::{
     sql::{Dialect, connection},
     support::access::Access,
 };
+use crate::adapter::readiness::NotReady;
 use async_trait::async_trait;
 use workloads::Client;
 
@@ -73,7 +74,7 @@ const SQL: Dialect = Dialect::Mysql;
 struct Mysql;
 
 /// Makes a server a replica of the first node, unless it is one. No server takes that from its command line.
-async fn follow_primary(at: &Reached<'_>) -> Result<(), String> {
+async fn follow_primary(at: &Reached<'_>) -> Result<(), NotReady> {
     let primary = at.node.peers.iter().find(|peer| peer.id == 1).and_then(|peer| peer.ports.get("main"));
     let Some(primary) = primary else { return Ok(()) };
     let mut connection = at.database()?.open(&at.address("main")).await?;
@@ -132,7 +133,7 @@ impl Speaker for Mysql {
         ]
     }
 
-    async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
+    async fn ready(&self, at: &Reached<'_>) -> Result<(), NotReady> {
         if at.access.managed && at.access.key_prefix.is_empty() {
             follow_primary(at).await?;
         }

@@ -9,7 +9,7 @@ use super::{
     shipped::{Reached, Shipped, Speaker},
     support::versioned::{self, Held, Store, Versioned},
 };
-use crate::adapter::readiness::{MISCONFIGURED, NEEDS_CREDENTIALS};
+use crate::adapter::readiness::{NotReady, Obstacle};
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value as Json, json};
@@ -73,7 +73,14 @@ impl Keys {
 struct Nats;
 
 fn unsupported_login() -> io::Error {
-    io::Error::other(format!("{NEEDS_CREDENTIALS} or TLS, which the built-in NATS client does not support"))
+    let obstacle = Obstacle::NeedsCredentials;
+    io::Error::other(
+        obstacle.with_message(format!("{obstacle} or TLS, which the built-in NATS client does not support")),
+    )
+}
+
+fn not_ready(error: io::Error) -> NotReady {
+    error.downcast().unwrap_or_else(|error: io::Error| error.to_string().into())
 }
 
 #[async_trait]
@@ -93,8 +100,8 @@ impl Speaker for Nats {
         )
     }
 
-    async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
-        let mut server = Server::open(at).await.map_err(|e| e.to_string())?;
+    async fn ready(&self, at: &Reached<'_>) -> Result<(), NotReady> {
+        let mut server = Server::open(at).await.map_err(not_ready)?;
         let replicas = at.setting("replicas").as_u64().unwrap_or(3).min(at.nodes());
         let (name, root) = (server.keys.stream, server.keys.prefix.split('.').next().unwrap_or_default());
         let stream = json!({
@@ -102,13 +109,15 @@ impl Speaker for Nats {
             "max_msgs_per_subject": 1, "allow_direct": true,
         });
         // Done once, however often it is asked for.
-        match server.api("STREAM.CREATE", &stream).await.map_err(|e| e.to_string())? {
+        match server.api("STREAM.CREATE", &stream).await.map_err(not_ready)? {
             Ok(made) if made["cluster"]["leader"].is_string() || at.nodes() == 1 => Ok(()),
-            Ok(_) => Err("its stream has no leader yet".to_owned()),
-            Err(code @ (OTHER_CONFIGURATION | SUBJECTS_TAKEN)) if at.access.attached => Err(format!(
-                "{MISCONFIGURED}: the stream {name} exists with other settings, or another has its subjects (error {code})"
-            )),
-            Err(code) => Err(format!("its stream is not there yet (error {code})")),
+            Ok(_) => Err("its stream has no leader yet".into()),
+            Err(code @ (OTHER_CONFIGURATION | SUBJECTS_TAKEN)) if at.access.attached => {
+                Err(Obstacle::Misconfigured.because(format!(
+                    "the stream {name} exists with other settings, or another has its subjects (error {code})"
+                )))
+            }
+            Err(code) => Err(format!("its stream is not there yet (error {code})").into()),
         }
     }
 

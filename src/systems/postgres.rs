@@ -9,6 +9,7 @@ use super::{
     },
     support::access::Access,
 };
+use crate::adapter::readiness::NotReady;
 use async_trait::async_trait;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
@@ -149,11 +150,11 @@ impl Speaker for Postgres {
         ]
     }
 
-    async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
+    async fn ready(&self, at: &Reached<'_>) -> Result<(), NotReady> {
         let mut connection = at.database()?.ready(at.node).await?;
         // Only a superuser sees the state of a standby.
         if !at.is_external() && !at.access.attached && connection.ask(IS_CURRENT).await?.rows.is_empty() {
-            return Err("the standby is not streaming WAL from the primary".to_owned());
+            return Err("the standby is not streaming WAL from the primary".into());
         }
         Ok(())
     }

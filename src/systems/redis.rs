@@ -18,6 +18,7 @@ use super::{
     support::{access::Access, encoding::to_bytes as json},
 };
 use crate::adapter::Node;
+use crate::adapter::readiness::NotReady;
 use async_trait::async_trait;
 use checkers::{Mop, Op, Ret, Value};
 use std::sync::Arc;
@@ -112,7 +113,7 @@ impl Speaker for Redis {
         ]
     }
 
-    async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
+    async fn ready(&self, at: &Reached<'_>) -> Result<(), NotReady> {
         connection::ping(at.access, &at.address("main")).await?;
         if at.access.attached {
             return primary::is_in_service(at.access, at.own("main")).await;
@@ -127,7 +128,7 @@ impl Speaker for Redis {
         if replicas >= wanted && others >= wanted {
             return Ok(());
         }
-        Err(format!("its sentinel knows {replicas} replicas and {others} sentinels of {wanted}"))
+        Err(format!("its sentinel knows {replicas} replicas and {others} sentinels of {wanted}").into())
     }
 
     async fn leads(&self, at: &Reached<'_>) -> Option<u64> {
@@ -223,7 +224,7 @@ impl Client for RedisClient {
         if self.demoted {
             match find_primary(&self.access, &self.home).await {
                 Ok(connection) => (self.connection, self.demoted) = (connection, false),
-                Err(why) => return Outcome::Fail(why),
+                Err(why) => return Outcome::Fail(why.into()),
             }
         }
         let reply = match self.connection.pipeline(&commands).await {

@@ -12,6 +12,7 @@ use super::{
     support::access::Access,
     zookeeper::ZOOKEEPER,
 };
+use crate::adapter::readiness::NotReady;
 use crate::adapter::{Node, Session};
 use async_trait::async_trait;
 use nemesis::NodeName;
@@ -83,7 +84,7 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
     }
 
     /// Whether a node can serve clients, and if not, why.
-    async fn ready(&self, at: &Reached<'_>) -> Result<(), String>;
+    async fn ready(&self, at: &Reached<'_>) -> Result<(), NotReady>;
 
     /// The term of a node that claims to lead.
     async fn leads(&self, at: &Reached<'_>) -> Option<u64>;

@@ -26,6 +26,7 @@ pub(crate) use self::{
     survey::{Survey, survey},
 };
 use super::shipped::{Reached, Speaker};
+use crate::adapter::readiness::NotReady;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use workloads::Client;
@@ -59,7 +60,7 @@ pub(crate) enum Reads {
 }
 
 /// Why a connection that needs TLS fails at a server without it.
-pub(crate) const NO_TLS: &str = "the server does not support TLS";
+const NO_TLS: &str = "the server does not support TLS";
 /// The PostgreSQL database of a test that names none.
 pub(crate) const USUAL_DATABASE: &str = "postgres";
 
@@ -164,7 +165,7 @@ impl Speaker for Dialect {
         true
     }
 
-    async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
+    async fn ready(&self, at: &Reached<'_>) -> Result<(), NotReady> {
         at.database()?.ready(at.node).await.map(drop)
     }
 

@@ -7,6 +7,7 @@ use super::{
     shipped::{Reached, Shipped, Speaker},
     support::versioned::{self, Held, Store, Versioned},
 };
+use crate::adapter::readiness::NotReady;
 use async_trait::async_trait;
 use std::io;
 use tokio::{
@@ -70,9 +71,9 @@ impl Speaker for Zookeeper {
         &[("peer", 2888), ("election", 3888), ("client", 2181)]
     }
 
-    async fn ready(&self, at: &Reached<'_>) -> Result<(), String> {
+    async fn ready(&self, at: &Reached<'_>) -> Result<(), NotReady> {
         let said = stat(at).await.map_err(|e| e.to_string())?;
-        if said.contains("Mode: ") { Ok(()) } else { Err(said.trim().to_owned()) }
+        if said.contains("Mode: ") { Ok(()) } else { Err(said.trim().into()) }
     }
 
     async fn leads(&self, at: &Reached<'_>) -> Option<u64> {

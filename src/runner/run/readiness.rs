@@ -2,7 +2,7 @@
 
 use super::exits;
 use crate::{
-    adapter::{Adapter, Node, readiness::is_permanent},
+    adapter::{Adapter, Node, NotReady},
     runner::doubt::{Cause, Doubt, Outage},
     time,
 };
@@ -19,10 +19,11 @@ pub(crate) async fn all_ready(
 ) -> Result<(), Doubt> {
     let deadline = time::now() + limit.as_nanos() as u64;
     for node in defendant.members() {
-        let mut why = "it does not respond".to_owned();
+        let mut why = NotReady::from("it does not respond");
         loop {
             let asked =
-                time::timeout(adapter.probe_time().max(Duration::from_secs(1)), adapter.ready(node)).await;
+                time::timeout(adapter.probe_time().max(Duration::from_secs(1)), adapter.readiness(node))
+                    .await;
             match asked {
                 Some(Ok(())) => break,
                 Some(Err(error)) => why = error,
@@ -43,11 +44,11 @@ pub(crate) async fn all_ready(
 pub(super) async fn failure(
     cluster: &dyn TestedCluster,
     node: &Node,
-    why: &str,
+    why: &NotReady,
     expired: Option<Duration>,
 ) -> Option<Doubt> {
-    if is_permanent(why) {
-        return Some(Doubt::new(Cause::Tester, why));
+    if why.is_permanent() {
+        return Some(Doubt::new(Cause::Tester, &why.message));
     }
     let has_deaths = !cluster.deaths().await.is_empty();
     for other in cluster.uncut().iter().filter(|_| has_deaths) {
@@ -64,6 +65,7 @@ pub(super) async fn failure(
     let ports: Vec<String> = node.ports.iter().map(|(name, address)| format!("{name} {address}")).collect();
     let ports = if ports.is_empty() { String::new() } else { format!(" (ports: {})", ports.join(", ")) };
     let log = quote_log(&cluster.log_tail(node));
-    let message = format!("{} was not ready within {limit:?}: {}{ports}{log}", node.name, why.trim_end());
+    let message =
+        format!("{} was not ready within {limit:?}: {}{ports}{log}", node.name, why.message.trim_end());
     Some(Doubt::of_outage(Cause::System, Outage::Down, message))
 }

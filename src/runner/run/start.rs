@@ -98,7 +98,7 @@ impl Starting<'_> {
                 let asked = time::timeout(Duration::from_secs(1), self.adapter.listens(node)).await;
                 let Err(why) = asked.unwrap_or_else(|| Err("it does not respond".to_owned())) else { break };
                 let expired = (time::now() >= deadline).then_some(limit);
-                readiness::failure(self.cluster, node, &why, expired).await.map_or(Ok(()), Err)?;
+                readiness::failure(self.cluster, node, &why.into(), expired).await.map_or(Ok(()), Err)?;
                 time::sleep(POLL).await;
             }
         }
@@ -109,7 +109,7 @@ impl Starting<'_> {
     async fn allow(&self, nodes: &[&Node], limit: Duration) {
         let ready = async {
             for node in nodes {
-                while let Err(why) = self.adapter.ready(node).await {
+                while let Err(why) = self.adapter.readiness(node).await {
                     if readiness::failure(self.cluster, node, &why, None).await.is_some() {
                         return;
                     }

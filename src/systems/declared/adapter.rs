@@ -13,7 +13,10 @@ use super::{
     variables::Variables,
 };
 use crate::{
-    adapter::{Adapter, Claim, Membership, Node, Session, readiness::MISCONFIGURED},
+    adapter::{
+        Adapter, Claim, Membership, Node, Session,
+        readiness::{NotReady, Obstacle},
+    },
     systems::{
         shipped::{Reached, Speaker},
         sql::Database,
@@ -166,8 +169,8 @@ impl DeclaredAdapter {
         all.into_iter().filter_map(parsed).collect()
     }
 
-    pub(super) fn access(&self) -> Result<&Arc<Access>, String> {
-        self.access.as_ref().map_err(|why| format!("{MISCONFIGURED}: {why}"))
+    pub(super) fn access(&self) -> Result<&Arc<Access>, NotReady> {
+        self.access.as_ref().map_err(|why| Obstacle::Misconfigured.because(why))
     }
 
     pub(super) fn reached<'a>(
@@ -293,8 +296,12 @@ impl Adapter for DeclaredAdapter {
     }
 
     async fn ready(&self, node: &Node) -> Result<(), String> {
+        Ok(self.readiness(node).await?)
+    }
+
+    async fn readiness(&self, node: &Node) -> Result<(), NotReady> {
         if self.spec.is_embedded() {
-            return embedded::client::ready(&self.address(node), &self.state).await;
+            return Ok(embedded::client::ready(&self.address(node), &self.state).await?);
         }
         ready::check(self, node).await
     }

@@ -2,7 +2,7 @@
 
 use super::{Commands, Declared, Template, settings::Settings};
 use crate::{
-    adapter::readiness::TLS_FAILED,
+    adapter::readiness::NotReady,
     diagnostic::did_you_mean,
     scenario::{Test, system::Given},
     systems::{
@@ -223,11 +223,11 @@ impl Declared {
         Some(changed)
     }
 
-    /// Asks the first server of `at` what it is. An error says whether it is about TLS.
-    pub(crate) async fn survey(&self) -> Result<Survey, (bool, String)> {
-        let access = self.access().map_err(|why| (false, why))?;
-        let dialect = self.dialect().ok_or((false, "the system has no SQL dialect".to_owned()))?;
-        sql::survey(dialect, &access).await.map_err(|why| (why.contains(TLS_FAILED), access.redact(why)))
+    /// Asks the first server of `at` what it is.
+    pub(crate) async fn survey(&self) -> Result<Survey, NotReady> {
+        let access = self.access()?;
+        let dialect = self.dialect().ok_or("the system has no SQL dialect")?;
+        sql::survey(dialect, &access).await.map_err(|why| why.map(|why| access.redact(why)))
     }
 }
 

@@ -1,7 +1,7 @@
 //! One connection to one Redis server. It never reconnects, and leaves timeouts to the caller.
 
 use crate::{
-    adapter::readiness::{MISCONFIGURED, TLS_FAILED, is_permanent},
+    adapter::readiness::{NotReady, Obstacle},
     systems::support::{Driver, access::Access, tls},
 };
 use redis::{AsyncConnectionConfig, RedisConnectionInfo, Value, aio::MultiplexedConnection};
@@ -46,7 +46,7 @@ pub(super) struct Connection {
 
 impl Connection {
     /// Connects to a server, logs in and selects the database.
-    pub(super) async fn open(access: &Access, address: &str) -> Result<Self, String> {
+    pub(super) async fn open(access: &Access, address: &str) -> Result<Self, NotReady> {
         let mut connection = Connection::anonymous(access, address).await?;
         if let Reply::Error(why) = connection.log_in(access).await? {
             return Err(access.rejected(&access.redact(why)));
@@ -54,20 +54,24 @@ impl Connection {
         if let Some(database) = &access.database {
             let selected = connection.query(access, &["SELECT", database]).await;
             selected.map_err(|why| {
-                if why.starts_with("ERR") { format!("{MISCONFIGURED}: `database`: {why}") } else { why }
+                if why.message.starts_with("ERR") {
+                    Obstacle::Misconfigured.because(format!("`database`: {why}"))
+                } else {
+                    why
+                }
             })?;
         }
         Ok(connection)
     }
 
     /// A sentinel may need no login although its servers do. If it does, its next reply says so.
-    pub(super) async fn open_sentinel(access: &Access, address: &str) -> Result<Self, String> {
+    pub(super) async fn open_sentinel(access: &Access, address: &str) -> Result<Self, NotReady> {
         let mut connection = Connection::anonymous(access, address).await?;
         connection.log_in(access).await?;
         Ok(connection)
     }
 
-    async fn anonymous(access: &Access, address: &str) -> Result<Self, String> {
+    async fn anonymous(access: &Access, address: &str) -> Result<Self, NotReady> {
         let info = RedisConnectionInfo::default().set_skip_set_lib_name();
         let config = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
         let opened =
@@ -85,12 +89,12 @@ impl Connection {
     }
 
     /// Sends one command. An error reply is an error.
-    pub(super) async fn query(&mut self, access: &Access, command: &[&str]) -> Result<Reply, String> {
+    pub(super) async fn query(&mut self, access: &Access, command: &[&str]) -> Result<Reply, NotReady> {
         match self.ask(command).await? {
             Reply::Error(why) if why.starts_with("NOAUTH") || why.starts_with("NOPERM") => {
                 Err(access.rejected(&why))
             }
-            Reply::Error(why) => Err(why),
+            Reply::Error(why) => Err(why.into()),
             reply => Ok(reply),
         }
     }
@@ -113,24 +117,24 @@ impl Connection {
 }
 
 /// Checks that a server responds with the configured login and TLS settings.
-pub(super) async fn ping(access: &Access, address: &str) -> Result<(), String> {
+pub(super) async fn ping(access: &Access, address: &str) -> Result<(), NotReady> {
     const SILENCE: Duration = Duration::from_millis(300);
     let pinged = async { Connection::open(access, address).await?.query(access, &["PING"]).await };
     // A server without TLS never responds to a handshake. This PING carries no credentials.
     let plaintext = async {
         sleep(SILENCE).await;
-        Connection::anonymous(&Access::default(), address).await?.ask(&["PING"]).await
+        Ok::<_, NotReady>(Connection::anonymous(&Access::default(), address).await?.ask(&["PING"]).await?)
     };
     let result = tokio::select! {
         result = pinged => result,
-        Ok(_) = plaintext, if access.tls.is_some() => Err(format!("{TLS_FAILED}: {address} does not use TLS")),
+        Ok(_) = plaintext, if access.tls.is_some() => Err(Obstacle::NoTls.because(format!("{address} does not use TLS"))),
     };
     // The alert that rejects a client certificate comes after the handshake, and a write can lose it.
     if access.tls.is_some()
-        && result.as_ref().is_err_and(|why| !is_permanent(why))
+        && result.as_ref().is_err_and(|why| !why.is_permanent())
         && let Ok(Err(error)) = timeout(SILENCE, access.connect(address).await?.read(&mut [0])).await
     {
-        return Err(tls::explain(&error));
+        return Err(tls::classify(&error));
     }
     result.map(drop)
 }

@@ -2,7 +2,10 @@
 
 use super::connection::{Connection, Reply};
 use crate::{
-    adapter::{Node, readiness::MISCONFIGURED},
+    adapter::{
+        Node,
+        readiness::{NotReady, Obstacle},
+    },
     systems::support::access::Access,
 };
 use futures_util::future::join_all;
@@ -21,7 +24,7 @@ pub(super) fn names(master: &[Reply], host: Option<&str>, address: SocketAddr) -
 
 /// Connects to the primary that the sentinel of `home` names. The connection uses the address that
 /// clients have for that node, which may be a proxy's, so that clients can be cut off.
-pub(super) async fn find_primary(access: &Access, home: &Node) -> Result<Connection, String> {
+pub(super) async fn find_primary(access: &Access, home: &Node) -> Result<Connection, NotReady> {
     if !access.running.is_empty() {
         return listed_primary(access).await;
     }
@@ -46,20 +49,20 @@ pub(super) async fn find_primary(access: &Access, home: &Node) -> Result<Connect
     }
     if !names(&master, home.host.as_deref(), listens_on) {
         let (ip, port) = (text(&master, "ip"), text(&master, "port"));
-        return Err(format!("the sentinel of {} names {ip}:{port}, which is not a node", home.name));
+        return Err(format!("the sentinel of {} names {ip}:{port}, which is not a node", home.name).into());
     }
     open_primary(access, own).await
 }
 
 /// Connects to the primary among attached pods, which need no sentinels. If they have some, that of `home`
 /// decides: a former primary claims the role until it is told otherwise.
-async fn attached_primary(access: &Access, home: &Node) -> Result<Connection, String> {
+async fn attached_primary(access: &Access, home: &Node) -> Result<Connection, NotReady> {
     let peers = home.peers.iter().map(|peer| (peer.host.as_deref(), peer.address, peer.ports["main"]));
     let peers: Vec<_> = peers.collect();
     let visit = async |address| {
         timeout(PATIENCE, open_primary(access, address))
             .await
-            .unwrap_or_else(|_| Err(format!("{address} does not respond")))
+            .unwrap_or_else(|_| Err(format!("{address} does not respond").into()))
     };
     if peers.is_empty() {
         return open_primary(access, home.port("main")).await;
@@ -78,7 +81,7 @@ async fn attached_primary(access: &Access, home: &Node) -> Result<Connection, St
         // It names an address that the pods did not have at the start.
     }
     let addresses = peers.iter().map(|(.., main)| *main).chain([home.port("main")]);
-    only_primary(join_all(addresses.map(visit)).await, "several pods claim to be the primary")
+    only_primary(join_all(addresses.map(visit)).await, "several pods claim to be the primary".into())
 }
 
 /// What the sentinel of a node says of the one primary that it monitors, under whatever name.
@@ -89,36 +92,41 @@ async fn only_master(access: &Access, node: &Node) -> Option<Vec<Reply>> {
 }
 
 /// Whether an attached server is a primary, or a replica that follows one.
-pub(super) async fn is_in_service(access: &Access, address: SocketAddr) -> Result<(), String> {
+pub(super) async fn is_in_service(access: &Access, address: SocketAddr) -> Result<(), NotReady> {
     let role = Connection::open(access, &address.to_string()).await?.ask(&["ROLE"]).await?;
     // A replica's reply has its primary's host and port, and then the state of the link.
     match &role {
         Reply::List(role) if role.first() == Some(&Reply::Text("slave".to_owned())) => match role.get(3) {
             Some(Reply::Text(link)) if link == "connected" => Ok(()),
-            _ => Err("the replica is not connected to its primary".to_owned()),
+            _ => Err("the replica is not connected to its primary".into()),
         },
         _ => Ok(()),
     }
 }
 
 /// Connects to the only primary among the servers that already run.
-async fn listed_primary(access: &Access) -> Result<Connection, String> {
+async fn listed_primary(access: &Access) -> Result<Connection, NotReady> {
     let servers = join_all(access.running.iter().map(|address| open_primary(access, address))).await;
-    only_primary(servers, &format!("{MISCONFIGURED}: `at` lists more than one primary"))
+    only_primary(servers, Obstacle::Misconfigured.because("`at` lists more than one primary"))
 }
 
-fn only_primary(servers: Vec<Result<Connection, String>>, several: &str) -> Result<Connection, String> {
-    let errors: Vec<String> = servers.iter().filter_map(|server| server.as_ref().err().cloned()).collect();
+fn only_primary(
+    servers: Vec<Result<Connection, NotReady>>,
+    several: NotReady,
+) -> Result<Connection, NotReady> {
+    let errors = || servers.iter().filter_map(|server| server.as_ref().err());
+    let message = errors().map(|error| error.message.as_str()).collect::<Vec<_>>().join("; ");
+    let none = NotReady { message, obstacle: errors().find_map(|error| error.obstacle) };
     let mut primaries = servers.into_iter().flatten();
     match (primaries.next(), primaries.next()) {
         (Some(primary), None) => Ok(primary),
-        (Some(_), Some(_)) => Err(several.to_owned()),
-        (None, _) => Err(errors.join("; ")),
+        (Some(_), Some(_)) => Err(several),
+        (None, _) => Err(none),
     }
 }
 
 /// Connects to a server if it confirms that it is a primary: a sentinel may be out of date.
-pub(super) async fn open_primary(access: &Access, address: impl Display) -> Result<Connection, String> {
+pub(super) async fn open_primary(access: &Access, address: impl Display) -> Result<Connection, NotReady> {
     let address = address.to_string();
     let mut connection = Connection::open(access, &address).await?;
     let role = connection.ask(&["ROLE"]).await?;
@@ -126,27 +134,26 @@ pub(super) async fn open_primary(access: &Access, address: impl Display) -> Resu
     let is = |name: &str| matches!(&role, Reply::List(role) if role.first() == Some(&Reply::Text(name.to_owned())));
     match &role {
         _ if is("master") => Ok(connection),
-        _ if is("sentinel") => {
-            Err(format!("{MISCONFIGURED}: {address} is a sentinel; list the Redis servers themselves"))
-        }
+        _ if is("sentinel") => Err(Obstacle::Misconfigured
+            .because(format!("{address} is a sentinel; list the Redis servers themselves"))),
         // An ordinary account may not ask, and with one server there is no choice.
         Reply::Error(_) if access.running.len() == 1 => Ok(connection),
-        Reply::Error(why) if why.starts_with("NOPERM") => Err(format!("{MISCONFIGURED}: {why}")),
-        Reply::Error(why) => Err(format!("{address}: {why}")),
-        _ => Err(format!("{address} is not a primary")),
+        Reply::Error(why) if why.starts_with("NOPERM") => Err(Obstacle::Misconfigured.because(why)),
+        Reply::Error(why) => Err(format!("{address}: {why}").into()),
+        _ => Err(format!("{address} is not a primary").into()),
     }
 }
 
 /// What the sentinel of a node says of the primary: names and values in turn.
-pub(super) async fn master(access: &Access, node: &Node) -> Result<Vec<Reply>, String> {
+pub(super) async fn master(access: &Access, node: &Node) -> Result<Vec<Reply>, NotReady> {
     let reply = async {
         let mut sentinel = Connection::open_sentinel(access, &node.port("sentinel").to_string()).await?;
         sentinel.query(access, &["SENTINEL", "MASTER", "m"]).await
     };
     match reply.await {
         Ok(Reply::List(fields)) => Ok(fields),
-        Ok(other) => Err(format!("its sentinel returned {other:?}")),
-        Err(e) => Err(format!("its sentinel: {e}")),
+        Ok(other) => Err(format!("its sentinel returned {other:?}").into()),
+        Err(e) => Err(e.map(|why| format!("its sentinel: {why}"))),
     }
 }
 

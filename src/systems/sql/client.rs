@@ -60,11 +60,11 @@ impl Client for SqlClient {
         let connection = match if at_replica { self.replica.take() } else { self.writer.take() } {
             Some(connection) => Ok(connection),
             None if at_replica => database.open(&self.home).await,
-            None => Err("the connection is closed".to_owned()),
+            None => Err("the connection is closed".into()),
         };
         let mut connection = match connection {
             Ok(connection) => connection,
-            Err(why) => return refused(Refusal::Disconnected, why),
+            Err(why) => return refused(Refusal::Disconnected, why.into()),
         };
         if connection.address != self.home {
             exchange::served_by(&connection.address);

@@ -1,6 +1,7 @@
 //! One connection to one server, in either dialect. It never reconnects, and sends nothing twice.
 
 use super::{Dialect, mysql, postgres};
+use crate::adapter::readiness::NotReady;
 use crate::systems::support::access::Access;
 use async_trait::async_trait;
 use std::fmt;
@@ -72,6 +73,12 @@ impl From<Error> for String {
     }
 }
 
+impl From<Error> for NotReady {
+    fn from(error: Error) -> NotReady {
+        error.to_string().into()
+    }
+}
+
 /// The wire protocol of a dialect.
 #[async_trait]
 pub(super) trait Driver: Send {
@@ -89,7 +96,7 @@ impl Connection {
         dialect: Dialect,
         access: &Access,
         address: &str,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NotReady> {
         let driver: Box<dyn Driver> = match dialect {
             Dialect::Postgres => Box::new(postgres::open(access, address).await?),
             Dialect::Mysql => Box::new(mysql::open(access, address).await?),

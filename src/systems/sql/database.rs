@@ -8,7 +8,10 @@ use super::{
     table::{self, Table},
 };
 use crate::{
-    adapter::{Node, readiness::MISCONFIGURED},
+    adapter::{
+        Node,
+        readiness::{NotReady, Obstacle},
+    },
     systems::support::access::Access,
     time,
 };
@@ -133,7 +136,7 @@ impl Database {
         all
     }
 
-    pub(in crate::systems) async fn open(&self, address: &str) -> Result<Connection, String> {
+    pub(in crate::systems) async fn open(&self, address: &str) -> Result<Connection, NotReady> {
         let mut connection = Connection::open(self.setup.dialect, &self.access, address).await?;
         for statement in self.texts(Name::Connect) {
             connection.ask(&statement).await.map_err(|error| failure(&statement, &error))?;
@@ -142,7 +145,7 @@ impl Database {
     }
 
     /// A server that cannot tell is taken to accept writes.
-    pub(in crate::systems) async fn is_replica(&self, connection: &mut Connection) -> Result<bool, String> {
+    pub(in crate::systems) async fn is_replica(&self, connection: &mut Connection) -> Result<bool, NotReady> {
         // Outside a transaction, a proxy may send the question to a replica behind it.
         let in_transaction = self.setup.dialect == Dialect::Mysql;
         if in_transaction {
@@ -167,7 +170,7 @@ impl Database {
 
     /// A connection to the node if it takes writes. Otherwise one to the first other node that does, and
     /// one to the node.
-    pub(super) async fn writer_for(&self, node: &Node) -> Result<(Connection, Option<Connection>), String> {
+    pub(super) async fn writer_for(&self, node: &Node) -> Result<(Connection, Option<Connection>), NotReady> {
         let addresses = self.addresses(node);
         let mut own = self.open(&addresses[0]).await?;
         if !self.is_replica(&mut own).await? {
@@ -175,7 +178,7 @@ impl Database {
         }
         let visit = async |address: &String| {
             let mut other = self.open(address).await?;
-            Ok::<_, String>((self.is_replica(&mut other).await?, other))
+            Ok::<_, NotReady>((self.is_replica(&mut other).await?, other))
         };
         let (mut visits, mut silent) = (FuturesUnordered::from_iter(addresses[1..].iter().map(visit)), None);
         while let Some(visited) = visits.next().await {
@@ -186,23 +189,25 @@ impl Database {
             }
         }
         match silent {
-            Some(why) => Err(format!("it is read-only, and no other node takes writes: {why}")),
+            Some(why) => {
+                Err(why.map(|why| format!("it is read-only, and no other node takes writes: {why}")))
+            }
             // A load balancer may have asked a standby. A real standby refuses every write, but a read-only
             // MySQL server takes those of an administrator.
             None if self.setup.dialect == Dialect::Postgres => Ok((own, None)),
-            None if self.access.running.is_empty() => Err("every node is read-only".to_owned()),
-            None => Err(format!("{MISCONFIGURED}: every node is read-only")),
+            None if self.access.running.is_empty() => Err("every node is read-only".into()),
+            None => Err(Obstacle::Misconfigured.because("every node is read-only")),
         }
     }
 
     /// Connects to a node that has the run's table. Creates the table first if it is due.
-    pub(in crate::systems) async fn ready(&self, node: &Node) -> Result<Connection, String> {
+    pub(in crate::systems) async fn ready(&self, node: &Node) -> Result<Connection, NotReady> {
         let address = self.addresses(node).swap_remove(0);
         let mut own = self.open(&address).await?;
         let created = self.state.lock().created.clone();
         if !self.has_table(&mut own).await? || matches!(created, Some((_, false))) {
             if self.state.lock().awaits_init {
-                return Err("`init` has not run yet".to_owned());
+                return Err("`init` has not run yet".into());
             }
             // A second table of the same name would hide that the nodes do not replicate.
             let has_lost_it = self.state.lock().seen.contains(&address) && !self.is_replica(&mut own).await?;
@@ -214,14 +219,14 @@ impl Database {
                 return Err(format!(
                     "the table {} was created at {at} and has not reached this node; all nodes must serve one database",
                     table.name
-                ));
+                ).into());
             }
         }
         self.state.lock().seen.insert(address);
         Ok(own)
     }
 
-    async fn has_table(&self, connection: &mut Connection) -> Result<bool, String> {
+    async fn has_table(&self, connection: &mut Connection) -> Result<bool, NotReady> {
         let statement = format!("SELECT 1 FROM {} WHERE 1 = 0", self.table().name);
         match connection.ask(&statement).await {
             Ok(_) => Ok(true),
@@ -230,7 +235,7 @@ impl Database {
         }
     }
 
-    async fn create(&self, writer: &mut Connection) -> Result<(), String> {
+    async fn create(&self, writer: &mut Connection) -> Result<(), NotReady> {
         let before = self.state.lock().created.replace((writer.address.clone(), false));
         for (at, statement) in self.texts(Name::Create).iter().enumerate() {
             match writer.ask(statement).await {
@@ -261,18 +266,17 @@ impl Database {
         is_usable
     }
 
-    fn table_failure(&self, statement: &str, error: &Error) -> String {
+    fn table_failure(&self, statement: &str, error: &Error) -> NotReady {
         let advice = match (error.cause, &self.own_database) {
             (Cause::Denied, Some(_)) => "; name a `database` in which the account may create a table",
             (Cause::Denied, None) => "; the account must be allowed to create a table",
             (Cause::ReadOnly, _) if !self.access.running.is_empty() => {
-                return format!(
-                    "{MISCONFIGURED}: no node takes writes, so there is no primary among them: {error}"
-                );
+                return Obstacle::Misconfigured
+                    .because(format!("no node takes writes, so there is no primary among them: {error}"));
             }
             _ => "",
         };
-        failure(statement, error) + advice
+        failure(statement, error).map(|why| why + advice)
     }
 
     /// Drops the table, unless it ends with the nodes' data directories. Returns a warning if it may be left.
@@ -371,9 +375,9 @@ impl Database {
 }
 
 /// Marks an error of set-up that no retry can fix.
-fn failure(statement: &str, error: &Error) -> String {
+fn failure(statement: &str, error: &Error) -> NotReady {
     match error.cause {
-        Cause::Invalid | Cause::Denied => format!("{MISCONFIGURED}: `{statement}`: {error}"),
-        _ => error.to_string(),
+        Cause::Invalid | Cause::Denied => Obstacle::Misconfigured.because(format!("`{statement}`: {error}")),
+        _ => error.to_string().into(),
     }
 }

@@ -5,7 +5,7 @@ use super::{
     connection::{self, Argument, Cause, Error, Reply},
 };
 use crate::{
-    adapter::readiness::{MISCONFIGURED, TLS_FAILED},
+    adapter::readiness::{NotReady, Obstacle},
     systems::support::{access::Access, root_cause, tls},
 };
 use async_trait::async_trait;
@@ -47,7 +47,7 @@ fn tls_options(access: &Access) -> SslOpts {
     }
 }
 
-pub(super) async fn open(access: &Access, address: &str) -> Result<Mysql, String> {
+pub(super) async fn open(access: &Access, address: &str) -> Result<Mysql, NotReady> {
     let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
     let options = OptsBuilder::default()
         .ip_or_hostname(tls::host(address))
@@ -69,23 +69,21 @@ pub(super) async fn open(access: &Access, address: &str) -> Result<Mysql, String
             1045 | 1698 if access.tls.is_some() && access.identity.is_none() => access
                 .rejected(&format!("{}; the account may require a client certificate", classified(refusal))),
             1045 | 1698 => access.rejected(&classified(refusal).to_string()),
-            3159 => format!("{TLS_FAILED}: the server requires TLS; set `tls: true`"),
+            3159 => Obstacle::TlsFailed.because("the server requires TLS; set `tls: true`"),
             // No right to the database; no such database; no account for this host.
-            1044 | 1049 | 1130 => format!("{MISCONFIGURED}: {}", classified(refusal)),
-            _ => classified(refusal).to_string(),
+            1044 | 1049 | 1130 => Obstacle::Misconfigured.because(classified(refusal)),
+            _ => classified(refusal).into(),
         },
-        mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer) => {
-            format!("{TLS_FAILED}: {NO_TLS}")
-        }
+        mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer) => Obstacle::NoTls.because(NO_TLS),
         mysql_async::Error::Driver(
             why @ (DriverError::UnknownAuthPlugin { .. } | DriverError::CleartextPluginDisabled),
         ) => access.rejected(&why.to_string()),
-        mysql_async::Error::Io(IoError::Tls(why)) => format!("{TLS_FAILED}: {why}"),
-        _ if tls::is_ca_as_server(&error) => format!(
-            "{TLS_FAILED}: the server presents a CA certificate; the MySQL client needs one that a CA in \
-             `tls-ca` has issued, or a self-signed one with CA:FALSE"
+        mysql_async::Error::Io(IoError::Tls(why)) => Obstacle::TlsFailed.because(why),
+        _ if tls::is_ca_as_server(&error) => Obstacle::TlsFailed.because(
+            "the server presents a CA certificate; the MySQL client needs one that a CA in \
+             `tls-ca` has issued, or a self-signed one with CA:FALSE",
         ),
-        _ => format!("cannot connect to {address}: {}", tls::explain(&error)),
+        _ => tls::classify(&error).map(|why| format!("cannot connect to {address}: {why}")),
     })
 }
 

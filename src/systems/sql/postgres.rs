@@ -5,7 +5,7 @@ use super::{
     connection::{self, Argument, Cause, Error, Reply},
 };
 use crate::{
-    adapter::readiness::{MISCONFIGURED, TLS_FAILED},
+    adapter::readiness::{NotReady, Obstacle},
     systems::support::{
         Driver,
         access::{Access, Stream, dial},
@@ -49,7 +49,7 @@ fn classified(error: &DbError) -> Error {
     Error { cause, code: code.to_owned(), message: error.message().to_owned() }
 }
 
-pub(super) async fn open(access: &Access, address: &str) -> Result<Postgres, String> {
+pub(super) async fn open(access: &Access, address: &str) -> Result<Postgres, NotReady> {
     let mut config = Config::new();
     config
         .user(connection::user(Dialect::Postgres, access))
@@ -70,21 +70,23 @@ pub(super) async fn open(access: &Access, address: &str) -> Result<Postgres, Str
         Some(tls) => {
             let mut connector = MakeRustlsConnect::new(tls.clone());
             let tls = MakeTlsConnect::<TcpStream>::make_tls_connect(&mut connector, tls::host(address));
-            let tls = tls.map_err(|e| format!("{TLS_FAILED}: {e}"))?;
+            let tls = tls.map_err(|e| Obstacle::TlsFailed.because(e))?;
             config.ssl_mode(SslMode::Require).connect_raw(stream, tls).await.map(drive)
         }
     };
-    opened.map_err(|error| match (error.as_db_error().map(classified), tls::explain(&error)) {
+    opened.map_err(|error| match (error.as_db_error().map(classified), tls::classify(&error)) {
         // Class 28: invalid authorization specification.
         (Some(error), _) if error.code.starts_with("28") => access.rejected(&error.to_string()),
         // No such database, no right to connect to it, or a wrong one of the `options`.
         (Some(error), _) if ["3D000", "42501", "42601", "42704", "22023"].contains(&error.code.as_str()) => {
-            format!("{MISCONFIGURED}: {error}")
+            Obstacle::Misconfigured.because(error)
         }
-        (Some(error), _) => error.to_string(),
-        (None, why) if why == "password missing" => access.rejected(&why),
-        (None, why) if why == "server does not support TLS" => format!("{TLS_FAILED}: {NO_TLS}"),
-        (None, why) if why == "server did not use channel binding" => format!("{MISCONFIGURED}: {why}"),
+        (Some(error), _) => error.into(),
+        (None, why) if why.message == "password missing" => access.rejected(&why.message),
+        (None, why) if why.message == "server does not support TLS" => Obstacle::NoTls.because(NO_TLS),
+        (None, why) if why.message == "server did not use channel binding" => {
+            Obstacle::Misconfigured.because(why)
+        }
         (None, why) => why,
     })
 }

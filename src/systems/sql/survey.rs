@@ -4,6 +4,7 @@ use super::{
     Dialect, Isolation,
     connection::{Cause, Connection},
 };
+use crate::adapter::readiness::NotReady;
 use crate::{systems::support::access::Access, time};
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ pub(crate) struct Survey {
 }
 
 /// Asks the first of the servers that already run.
-pub(crate) async fn survey(dialect: Dialect, access: &Access) -> Result<Survey, String> {
+pub(crate) async fn survey(dialect: Dialect, access: &Access) -> Result<Survey, NotReady> {
     let address = access.running.first().ok_or("there is no address")?;
     let mut connection = Connection::open(dialect, access, address).await?;
     let (mut version, mut round_trip) = (String::new(), Duration::MAX);
@@ -41,7 +42,7 @@ pub(crate) async fn survey(dialect: Dialect, access: &Access) -> Result<Survey, 
             Err(error) => refused.push((level, error.to_string())),
         }
         if let Err(error) = connection.ask("ROLLBACK").await {
-            return Err(refused.pop().map_or(error.into(), |(_, why)| why));
+            return Err(refused.pop().map_or(error.into(), |(_, why)| why.into()));
         }
     }
     let has_snapshot_isolation = dialect == Dialect::Mysql

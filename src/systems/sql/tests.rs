@@ -8,10 +8,7 @@ use super::{
     table::{decoded, element, encoded},
 };
 use crate::{
-    adapter::{
-        exchange::{self, Refusal},
-        readiness::is_permanent,
-    },
+    adapter::exchange::{self, Refusal},
     installed,
     scenario::TestFile,
     systems::support::{access::Access, mock::Mock},
@@ -264,13 +261,14 @@ async fn a_rejected_login_says_why() {
     for (message, expected, permanent) in [
         ((b'R', "\0\0\0\x0aSCRAM-SHA-256\0\0"), "requires a password", true),
         ((b'E', "SFATAL\0C28000\0Mno such role\0\0"), "28000 no such role", true),
+        ((b'E', "SFATAL\0C57P03\0Mupstream: TLS negotiation failed\0\0"), "TLS negotiation failed", false),
         ((b'E', "SFATAL\0C57P03\0Mstarting up\0\0"), "57P03 starting up", false),
     ] {
         let server = Mock::start(move |_, _| messages(&[message])).await;
         let opened =
             Connection::open(Dialect::Postgres, &Access::default(), &server.address.to_string()).await;
         let why = opened.err().unwrap();
-        assert!(why.contains(expected) && is_permanent(&why) == permanent, "{why}");
+        assert!(why.message.contains(expected) && why.is_permanent() == permanent, "{why}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! How the clients of one run reach their servers: addresses, login and TLS.
 
 use super::{authority::Authority, tls};
-use crate::adapter::readiness::{LOGIN_REJECTED, NEEDS_CREDENTIALS};
+use crate::adapter::readiness::{NotReady, Obstacle};
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use sha2::{Digest, Sha256};
@@ -10,15 +10,20 @@ use std::{
     borrow::Cow,
     collections::HashMap,
     sync::{Arc, atomic::AtomicU64},
+    time::Duration,
 };
 use tokio::{
-    io::{AsyncRead, AsyncWrite},
+    io::{AsyncRead, AsyncReadExt, AsyncWrite},
     net::TcpStream,
+    time::timeout,
 };
 
 /// What to change in a test file after a login with a password, and without one, was refused.
 pub(crate) const CHECK_LOGIN: &str = "check the settings `user`, `password` and `tls`";
 pub(crate) const SET_LOGIN: &str = "set `user`, and `password` or `password-env`";
+
+/// How long a check may take whose only purpose is a better error message.
+pub(crate) const DIAGNOSIS: Duration = Duration::from_millis(300);
 
 /// Not `Debug`: it holds the password.
 #[derive(Default)]
@@ -116,16 +121,40 @@ impl Access {
     }
 
     /// The error for a login that the server refused with `why`.
-    pub(crate) fn rejected(&self, why: &str) -> String {
+    pub(crate) fn rejected(&self, why: &str) -> NotReady {
+        use Obstacle::{LoginRejected, NeedsCredentials};
         match self.password {
-            Some(_) => format!("{LOGIN_REJECTED} ({CHECK_LOGIN}): {why}"),
-            None => format!("{NEEDS_CREDENTIALS} or another login ({SET_LOGIN}): {why}"),
+            Some(_) => LoginRejected.with_message(format!("{LoginRejected} ({CHECK_LOGIN}): {why}")),
+            None => NeedsCredentials
+                .with_message(format!("{NeedsCredentials} or another login ({SET_LOGIN}): {why}")),
         }
     }
 
     /// Connects, and completes the TLS handshake if TLS is on.
-    pub(crate) async fn connect(&self, address: &str) -> Result<Box<dyn Stream>, String> {
+    pub(crate) async fn connect(&self, address: &str) -> Result<Box<dyn Stream>, NotReady> {
         connect(self.any_tls(), address).await
+    }
+
+    /// Checks that a server accepts a connection with the TLS settings.
+    pub(crate) async fn try_connection(&self, address: &str) -> Result<(), NotReady> {
+        let mut stream = self.connect(address).await?;
+        // In TLS 1.3 a server rejects a client certificate after the handshake.
+        if self.any_tls().is_some()
+            && let Ok(Err(error)) = timeout(DIAGNOSIS, stream.read(&mut [0])).await
+        {
+            return Err(tls::classify(&error));
+        }
+        Ok(())
+    }
+
+    /// Replaces the error of a request if TLS is its cause. HTTP and gRPC clients report that only in words, and
+    /// may see a broken pipe in place of the server's alert.
+    pub(crate) async fn diagnose(&self, address: &str, why: NotReady) -> NotReady {
+        if why.is_permanent() || self.any_tls().is_none() {
+            return why;
+        }
+        let tried = timeout(2 * DIAGNOSIS, self.try_connection(address)).await;
+        tried.ok().and_then(Result::err).filter(NotReady::is_permanent).unwrap_or(why)
     }
 
     /// The TLS of whichever protocol has it.
@@ -137,11 +166,13 @@ impl Access {
 pub(super) async fn connect(
     config: Option<&Arc<ClientConfig>>,
     address: &str,
-) -> Result<Box<dyn Stream>, String> {
+) -> Result<Box<dyn Stream>, NotReady> {
     let stream = dial(address).await?;
     let Some(config) = config else { return Ok(Box::new(stream)) };
     let stream = tls::handshake(config, address, stream).await;
-    Ok(Box::new(stream.map_err(|e| format!("TLS handshake with {address}: {}", tls::explain(&e)))?))
+    Ok(Box::new(
+        stream.map_err(|e| tls::classify(&e).map(|why| format!("TLS handshake with {address}: {why}")))?,
+    ))
 }
 
 /// Opens a TCP connection.

@@ -163,7 +163,9 @@ impl Service<Uri> for Connector {
 
     fn call(&mut self, _: Uri) -> Self::Future {
         let Connector { address, tls } = self.clone();
-        Box::pin(async move { connect(tls.as_ref(), &address).await.map(TokioIo::new).map_err(NotConnected) })
+        Box::pin(async move {
+            connect(tls.as_ref(), &address).await.map(TokioIo::new).map_err(|why| NotConnected(why.message))
+        })
     }
 }
 

@@ -1,7 +1,7 @@
 //! TLS for clients. Server certificates are verified, unless a test turns that off for a SQL server.
 
 use super::root_cause;
-use crate::adapter::readiness::TLS_FAILED;
+use crate::adapter::readiness::{NotReady, Obstacle};
 use rustls::{
     CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme,
     WantsVerifier,
@@ -126,7 +126,12 @@ pub(crate) async fn is_offered(address: &str) -> bool {
 
 /// The cause of a connection error, with advice if it is about TLS.
 pub(crate) fn explain(error: &(dyn Error + 'static)) -> String {
-    let Some(error) = tls_error(error) else { return root_cause(error) };
+    classify(error).message
+}
+
+/// [`explain`], for a caller that gives up if the error is about TLS.
+pub(crate) fn classify(error: &(dyn Error + 'static)) -> NotReady {
+    let Some(error) = tls_error(error) else { return root_cause(error).into() };
     let advice = match error {
         rustls::Error::InvalidCertificate(_) => {
             "the server's certificate must name its host and be issued by a CA in `tls-ca` (or `tls.ca`)"
@@ -136,7 +141,7 @@ pub(crate) fn explain(error: &(dyn Error + 'static)) -> String {
         }
         _ => "check that the server uses TLS on this port",
     };
-    format!("{TLS_FAILED}: {error}; {advice}")
+    Obstacle::TlsFailed.because(format!("{error}; {advice}"))
 }
 
 /// Whether a certificate was refused only because it is that of a CA.
