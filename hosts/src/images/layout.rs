@@ -105,7 +105,7 @@ impl Image {
                 Kind::HardLink(_) | Kind::Special => bail!("{name} cannot be restored"),
             };
             let base = own.or(parent).expect("a node's directory is found").attributes;
-            let attributes = Attributes { mode: mode & !SET_ID | base.mode & mode & SET_ID, ..base };
+            let attributes = Attributes { mode: mode & (!SET_ID | base.mode), ..base };
             places.insert(path.clone(), image.items.len());
             image.items.push(Item { path, body, attributes });
         }

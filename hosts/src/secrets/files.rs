@@ -4,7 +4,7 @@
 //! because one of them may be the user's own. Its names here are replaced with a masked copy. Symbolic links
 //! are not followed, and holes are neither read nor filled.
 
-use super::{SECRETS, TOKENS, mask_message};
+use super::{SECRETS, TOKENS, mask_message, own_words};
 use memchr::memmem::Finder;
 use rustix::{fs::SeekFrom, io::Errno};
 use std::{
@@ -22,24 +22,24 @@ const BLOCK: usize = 1 << 20;
 
 /// Masks the secrets in a file, or in all files below a directory. Returns what failed.
 pub fn scrub(path: &Path) -> Vec<String> {
-    Scrub::run(path, usize::MAX)
+    Scrub::run(path, usize::MAX, |_| false)
 }
 
 /// [`scrub`] for a directory with a directory for each node. Below those, the nodes have chosen the names, so
 /// it also masks names and the targets of symbolic links.
 pub fn scrub_data(path: &Path) -> Vec<String> {
-    Scrub::run(path, 2)
+    Scrub::run(path, 2, |_| false)
 }
 
-/// [`scrub`] for a file of Tribunal's own messages; see [`mask_message`].
+/// [`scrub`] for a file of Tribunal's own messages, in which it leaves the words that [`mask_message`] leaves.
 pub(crate) fn scrub_own_words(path: &Path) -> Vec<String> {
-    let Ok(text) = fs::read_to_string(path) else { return scrub(path) };
-    match mask_message(&text) {
-        Cow::Borrowed(_) => vec![],
-        Cow::Owned(masked) => {
-            Vec::from_iter(fs::write(path, masked).err().map(|error| failure(path, &error)))
-        }
-    }
+    let text = String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
+    let is_own = |secret: &str| {
+        text.contains(secret)
+            && own_words::contains(secret)
+            && own_words::mask_as_credential(&text, secret) == text
+    };
+    Scrub::run(path, usize::MAX, is_own)
 }
 
 fn failure(path: &Path, error: &io::Error) -> String {
@@ -59,9 +59,14 @@ struct Scrub {
 
 impl Scrub {
     /// Names are masked from the depth `named_from` on.
-    fn run(root: &Path, named_from: usize) -> Vec<String> {
-        let secrets: Vec<_> =
-            SECRETS.read().iter().map(|(secret, _)| Finder::new(secret).into_owned()).collect();
+    fn run(root: &Path, named_from: usize, is_spared: impl Fn(&str) -> bool) -> Vec<String> {
+        let secrets: Vec<_> = {
+            let all = SECRETS.read();
+            all.iter()
+                .filter(|(secret, _)| !is_spared(secret))
+                .map(|(secret, _)| Finder::new(secret).into_owned())
+                .collect()
+        };
         if secrets.is_empty() && TOKENS.read().longest() == 0 {
             return vec![];
         }
@@ -255,6 +260,15 @@ mod tests {
         fs::write(node.join("log"), format!("{padding}hunter2 hunter2")).unwrap();
         scrubbed(&node);
         assert_eq!(read(node.join("log")).strip_prefix(&padding), Some("******* *******"));
+    }
+
+    #[test]
+    fn a_log_of_own_messages_keeps_its_words_and_its_length() {
+        let (_, own, _base) = directories();
+        add("tearing".to_owned());
+        fs::write(own.join("log"), "tearing down hunter2").unwrap();
+        assert_eq!(scrub_own_words(&own.join("log")), [""; 0]);
+        assert_eq!(read(own.join("log")), "tearing down *******");
     }
 
     #[test]
