@@ -84,6 +84,11 @@ impl Hang {
     }
 }
 
+/// Why the machine may be the reason that a system does not serve, if it is busy now.
+pub(super) async fn busy_machine(trial: &Trial, record: &Record) -> Option<String> {
+    Strain::default().doubt(record, trial.logs.first().and_then(|log| log.parent())).await
+}
+
 /// How long a healed system may take to serve again.
 fn patience(trial: &Trial, record: &Record) -> Duration {
     let test = &trial.plan.scenario;

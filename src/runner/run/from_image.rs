@@ -15,7 +15,8 @@ use crate::{
     adapter::{client_number, hooks::is_read},
     runner::{
         clock::Clock,
-        doubt::{Cause, Doubt},
+        doubt::{Cause, Doubt, Outage},
+        hangs,
         image::{
             CrashImage, ImageRun, Recording, Task,
             tape::{Tape, Taped, open_operations},
@@ -91,6 +92,19 @@ pub(super) async fn phases(
             Err(Setback::Failed(failed)) => record.failed_restarts.push(*failed),
             Err(Setback::Doubt(doubt)) => trial.doubt(doubt),
         },
+    }
+    // The bounds of a stored image are tight, so a slow start on a busy machine looks like no service.
+    if matches!(trial.book, Book::File(_))
+        && record.failed_restarts.iter().any(|failed| failed.failure == Failure::DoesNotServe)
+        && let Some(busy) = hangs::busy_machine(trial, record).await
+    {
+        for failed in record.failed_restarts.drain(..) {
+            let (error, log) = (failed.exit, hosts::quote_log(&failed.log));
+            let why = format!(
+                "the system does not serve ({error}), which is not counted as a violation: {busy}{log}"
+            );
+            trial.doubt(Doubt::of_outage(Cause::Machine, Outage::Down, why));
+        }
     }
     if record.interrupted || !record.failed_restarts.is_empty() || !trial.notes.lock().doubts.is_empty() {
         worker::note_cut_short(&shared);
