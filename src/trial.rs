@@ -98,7 +98,13 @@ pub(crate) fn refuse_anywhere(plan: &RunPlan) -> Result<()> {
             &*test.system.adapter(PathBuf::new(), String::new(), plan.seed, &plan.nodes),
         )?;
     }
-    doctor::refusal_anywhere(on, &plan.faults.needs()).map_or(Ok(()), |why| Err(Refused(why).into()))
+    match doctor::refusal_anywhere(on, &plan.faults.needs()) {
+        Some(why) if test.context.names_nemesis => return Err(Refused(why).into()),
+        // A built-in test may be meant for the simulator, and can still be looked at.
+        Some(why) => crate::diagnostic::notice(format!("a run would be refused: {why}")),
+        None => {}
+    }
+    Ok(())
 }
 
 /// Refuses what the system does not support on real nodes.

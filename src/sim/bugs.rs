@@ -36,9 +36,9 @@ pub(crate) fn file_of(
     };
     if let Some(bug) = bug {
         file.set_in("system.bug", Some(Some(bug.name.to_owned())), |s: &mut Bundled| &mut s.bug);
-        file.set("nemesis", test.is_none().then(|| NemesisSection::Named(bug.plan.to_owned())), |s| {
-            &mut s.nemesis
-        });
+        if test.is_none() {
+            file.scenario.nemesis = NemesisSection::Named(bug.plan.to_owned());
+        }
     }
     Ok(file)
 }
