@@ -221,6 +221,9 @@ impl<'a> Pair<'a> {
 }
 
 fn compare_scripts(route: Route, seeds: Range<u64>) {
+    // The nightly stage asks for further scripts.
+    let further: u64 = std::env::var("FURTHER_SCRIPTS").map_or(0, |count| count.parse().unwrap());
+    let seeds = seeds.start..seeds.end + further;
     let paths = [Route::Direct, route].map(Path::new);
     for seed in seeds {
         let (script, [mut direct, mut proxied]) = (script(seed), paths.each_ref().map(Pair::connect));
@@ -252,11 +255,8 @@ fn alone(name: &str, test: impl FnOnce()) {
         return test();
     }
     let mut command = Command::new(std::env::current_exe().unwrap());
-    let output = command
-        .args(["--include-ignored", "--exact", &format!("proxy::transparency::{name}")])
-        .env(MARK, "1")
-        .output()
-        .unwrap();
+    let output =
+        command.args(["--exact", &format!("proxy::transparency::{name}")]).env(MARK, "1").output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && text.contains(" 1 passed"), "{text}");
 }
@@ -424,18 +424,4 @@ fn http2_streams_are_echoed_and_a_reset_fails_the_open_one() {
             std::error::Error::source(&error)?.downcast_ref().map(std::io::Error::kind)
         })
     });
-}
-
-mod nightly {
-    use super::*;
-
-    #[test]
-    #[ignore = "the stage `nightly` runs it"]
-    fn many_more_scripts_are_observed_as_on_a_direct_connection() {
-        alone("nightly::many_more_scripts_are_observed_as_on_a_direct_connection", || {
-            compare_scripts(Route::Idle, 1_000..6_000);
-            compare_scripts(Route::DelayedAndTapped, 6_000..7_000);
-            compare_scripts(Route::Relayed, 7_000..9_000);
-        });
-    }
 }
