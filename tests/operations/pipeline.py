@@ -1,6 +1,7 @@
 """A client program that is its own system, in a locked file: a job queue and two accounts.
 
-Progress depends on requests, not on time, except that `late` hides one job for four seconds. With a third argument it is the probe, and prints the backlog.
+Progress depends on requests, not on time, except that `late` hides one job until four seconds after
+the first read that follows a successful probe. With a third argument it is the probe, and prints the backlog.
 """
 
 import fcntl
@@ -30,7 +31,7 @@ def invoke(state: Message, op: Message) -> object:
         return None
     if op["f"] == "effects":
         effects = sorted(state["effects"])
-        if bug == "late" and len(effects) > 20:
+        if bug == "late" and state.get("probe_held"):
             state.setdefault("redelivery", time.time() + 4)
         work(state)
         return effects
@@ -61,6 +62,7 @@ def serve(op: Message | None) -> object:
         )
         if op is None:
             work(state)
+            state["probe_held"] = not state["jobs"]
         result = len(state["jobs"]) if op is None else invoke(state, op)
         file.truncate(0)
         json.dump(state, file)
