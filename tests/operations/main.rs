@@ -76,9 +76,14 @@ fn a_double_booking_is_found_with_a_small_counterexample() {
     let (dir, _node) = shop(SEATS, "double-booking");
     for args in ["run tests/t.yaml --seed 1", "check store/latest", "run tests/t.yaml --seed 1 --fail-fast"] {
         let (code, output) = command(dir.path(), args);
-        assert!(code == 1 && output.contains("reserve of key"), "{args}: {output}");
+        // If two bookings overlap, the first client may fail to cancel before the second booking returns.
+        let is_named = output.contains("reserve of key") || output.contains("cancel of key");
+        assert!(code == 1 && is_named, "{args}: {output}");
         let anomaly = &results(dir.path())["checkers"]["linearizable"]["anomalies"][0];
-        assert!(anomaly["operations"].as_array().unwrap().len() <= 4, "{anomaly:#}");
+        let minimal = anomaly["operations"].as_array().unwrap();
+        let is_booking = |op: &Json| op["f"] == "reserve" && minimal.contains(&op["id"]);
+        assert!(minimal.len() <= 4, "{anomaly:#}");
+        assert!(anomaly["details"]["window"].as_array().unwrap().iter().any(is_booking), "{anomaly:#}");
     }
 }
 
