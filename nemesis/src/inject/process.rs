@@ -5,6 +5,7 @@
 
 use super::{Effect, MS, Nemesis, Running, all_of};
 use crate::{
+    NodeName,
     cluster::{Capability, ClusterError, NodeState},
     fault::FaultKind,
     kind::{Kind, Method},
@@ -49,6 +50,20 @@ pub(crate) const TORN_WRITE: Kind = Kind {
 
 /// A pause shorter than this is not probed by a request, which would outlast it.
 const PROBE_FROM: u64 = 600 * MS;
+/// How long a node may take to stop after SIGSTOP.
+const STOPS_WITHIN: u64 = 1000 * MS;
+
+/// The state of a node that was told to pause. A thread that was waiting for a tracer or in a held call has to
+/// be scheduled once more before it stops, so the kernel may still report it as running.
+async fn state_after_pause(nemesis: &Nemesis, node: &NodeName, deadline: u64) -> NodeState {
+    loop {
+        let state = nemesis.cluster.state(node).await;
+        if state != NodeState::Running || nemesis.timeline.now() >= deadline {
+            return state;
+        }
+        nemesis.timeline.sleep_until(nemesis.timeline.now() + 5 * MS).await;
+    }
+}
 
 struct Processes;
 
@@ -93,8 +108,12 @@ impl Method for Processes {
     async fn observe_early(&self, nemesis: &Nemesis, step: &Step, run: &mut Running, until: u64) {
         let (mut seen, mut missing) = (Vec::new(), Vec::new());
         let kind = step.fault.fault;
+        let deadline = until.min(run.receipt.start_ns + STOPS_WITHIN);
         for node in &run.targets {
-            let state = nemesis.cluster.state(node).await;
+            let state = match kind {
+                FaultKind::Pause => state_after_pause(nemesis, node, deadline).await,
+                _ => nemesis.cluster.state(node).await,
+            };
             match (kind, &state) {
                 (_, NodeState::Dead(how)) if kind.is_crash() => {
                     seen.push(format!("{node} {how}"));

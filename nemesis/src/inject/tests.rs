@@ -35,6 +35,8 @@ impl Timeline for Leap {
 struct Fake {
     nodes: Vec<NodeName>,
     state: NodeState,
+    /// How often a node is seen running before it has `state`.
+    stopping: AtomicU64,
     answers: bool,
     leader: Option<NodeName>,
     disk: fn(u64) -> DiskStats,
@@ -54,6 +56,7 @@ impl Default for Fake {
         Fake {
             nodes,
             state: NodeState::Running,
+            stopping: AtomicU64::new(0),
             answers: true,
             leader: None,
             disk,
@@ -93,7 +96,10 @@ impl Cluster for Fake {
         Ok(())
     }
     async fn state(&self, _: &NodeName) -> NodeState {
-        self.state.clone()
+        match self.stopping.fetch_update(Relaxed, Relaxed, |n| n.checked_sub(1)) {
+            Ok(_) => NodeState::Running,
+            Err(_) => self.state.clone(),
+        }
     }
     async fn link_stats(&self, _: &Link) -> LinkStats {
         (self.link)(self.looks.fetch_add(1, Relaxed))
@@ -173,6 +179,17 @@ async fn one_at_a_time_no_fault_begins_before_the_last_is_healed() {
     assert!(lasted(&receipts[1]) >= 900 * MS, "it lasts as long as planned, {receipts:?}");
     let (told, _) = two_that_overlap(false).await;
     assert_ne!(told, [phases("n1"), phases("n2")].concat(), "the control: otherwise they overlap");
+}
+
+#[tokio::test]
+async fn a_pause_counts_if_the_node_stops_a_moment_later_but_not_if_it_runs_on() {
+    for (looks, expected) in [(20, "n1 is stopped and does not answer"), (u64::MAX, "n1 is Running")] {
+        let fake =
+            Fake { state: NodeState::Paused, stopping: looks.into(), answers: false, ..Fake::default() };
+        let done = carry_out(fake, "{fault: pause, target: n1}").await;
+        assert_eq!((done.effect.seen, &*done.effect.what), (looks == 20, expected));
+        assert!(done.end_ns <= 2010 * MS, "the wait must not lengthen the pause: {done:?}");
+    }
 }
 
 #[tokio::test]
