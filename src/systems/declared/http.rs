@@ -70,7 +70,9 @@ impl Question {
             };
             // Some frameworks send a 307 after a form, which the test can say by naming it in `ok`.
             let is_result = |ok: &Expression| {
-                ok.0.source().contains(&format!("status == {}", response.status()))
+                ok.0.source()
+                    .replace(char::is_whitespace, "")
+                    .contains(&format!("status=={}", response.status()))
                     && response.holds(ok) == Ok(true)
             };
             let location = match elsewhere.filter(|_| !request.ok.as_ref().is_some_and(is_result)) {
