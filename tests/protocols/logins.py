@@ -37,6 +37,10 @@ def redirect(status: int, location: str) -> Reply:
 def refusal(method: str, path: str, has_just_expired: bool) -> Reply:
     if STYLE == "in-place":
         return 200, FORM, {}
+    if STYLE == "other-page":
+        return redirect(302, f"/welcome/?next={path}")
+    if STYLE == "single-sign-on":
+        return redirect(302, f"{ORIGIN}/oauth2/authorization/keycloak")
     if STYLE == "devise":
         return redirect(
             302, ORIGIN + (path if has_just_expired and method == "GET" else LOGIN)
@@ -63,6 +67,8 @@ def success(path: str) -> Reply:
 
 
 def reply(method: str, path: str, session: str, form: dict[str, list[str]]) -> Reply:
+    if path == "/welcome/":
+        return 200, FORM, {}
     if path == LOGIN:
         if form.get(PASSWORD) != ["open sesame"] or form.get(CSRF) != [
             "token-of-the-form"

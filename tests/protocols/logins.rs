@@ -6,12 +6,14 @@ use serde_json::json;
 use std::fs;
 
 /// A style of `logins.py`, and the `logged-out` that the manual has for it.
-const STYLES: [(&str, Option<&str>); 6] = [
+const STYLES: [(&str, Option<&str>); 8] = [
     ("django", Some("status == 302 and '/login' in headers.location")),
     ("flask-login", Some("status == 302 and '/login' in headers.location")),
     ("devise", Some("status == 302 and '/users/sign_in' in headers.location")),
     ("spring", Some("status == 302 and '/login' in headers.location or status == 403")),
     ("in-place", Some("'csrf_token' in body")),
+    ("other-page", Some("status == 302 and '/welcome/' in headers.location")),
+    ("single-sign-on", Some("status == 302 and '/oauth2/' in headers.location")),
     ("after-effect", None),
 ];
 

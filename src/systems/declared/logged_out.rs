@@ -33,6 +33,15 @@ pub(super) fn is_named_like_login(path: &str) -> bool {
         || path.ends_with("sessions/new")
 }
 
+/// Whether a URL is an authorization request of OAuth (RFC 6749, section 4.1.1) or SAML, or the path at which
+/// Spring Security makes one.
+fn starts_single_sign_on(url: &Url) -> bool {
+    let has = |wanted: &str| url.query_pairs().any(|(name, _)| name == wanted);
+    has("response_type") && has("client_id")
+        || has("SAMLRequest")
+        || ["/oauth2/authorization/", "/saml2/authenticate/"].iter().any(|part| url.path().contains(part))
+}
+
 impl Question {
     /// `requested` is the URL of the request, if it was sent by HTTP.
     pub(super) async fn check_login(
@@ -97,7 +106,7 @@ impl Question {
     }
 
     async fn is_login_page(&self, target: &Url, requested: &str) -> bool {
-        if is_named_like_login(target.path()) {
+        if is_named_like_login(target.path()) || starts_single_sign_on(target) {
             return true;
         }
         // A login page is told where to send the user afterwards, as in `?next=/cart`.
@@ -118,7 +127,9 @@ impl Question {
                 .await
                 .is_none_or(|page| !page.is_success() || self.has_login_form(&page));
         }
-        is_of_login
+        // `session` may log in through an API, and never see the page to which browsers are sent.
+        let is_unseen = comes_back && !steps.iter().any(|step| self.requests_page(step, target));
+        is_of_login || is_unseen && self.visit(target).await.is_none_or(|page| self.has_login_form(&page))
     }
 
     /// Whether a request of `session` goes to the page of a URL.
@@ -159,6 +170,21 @@ impl Question {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_redirect_to_an_identity_provider_asks_for_a_login() {
+        for (page, expected) in [
+            ("/realms/shop/protocol/openid-connect/auth?response_type=code&client_id=shop", true),
+            ("/adfs/ls/?SAMLRequest=fZJN", true),
+            ("/shop/oauth2/authorization/keycloak", true),
+            ("/saml2/authenticate/okta", true),
+            ("/invoices?client_id=7", false),
+            ("/payments/authorization/7", false),
+        ] {
+            let url = format!("http://localhost{page}").parse().unwrap();
+            assert_eq!(super::starts_single_sign_on(&url), expected, "{page}");
+        }
+    }
+
     #[test]
     fn a_login_page_is_known_by_the_end_of_its_path() {
         for path in

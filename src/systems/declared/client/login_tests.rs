@@ -95,6 +95,7 @@ async fn a_refused_operation_is_sent_again_only_if_it_changed_nothing() {
         ("{put: /302/login, fail: status == 302}", 200, "ok", 2),
         ("{put: /302/users/sign_in, ok: status == 302}", 200, "info", 1),
         ("{put: /307/200, ok: status == 307}", 200, "ok", 1),
+        ("{put: /307/200, ok: status==307}", 200, "ok", 1),
         ("{put: /302/cart, ok: status == 302}", 200, "ok", 1),
         ("{get: /302/login/, value: body}", 200, "ok", 0),
     ] {
@@ -117,7 +118,9 @@ async fn site(written: Option<Vec<u8>>) -> Mock {
         ["GET", "/hop?code=ticket-00112233"] => {
             response(302, "Location: /list/\r\nSet-Cookie: sid=1\r\n", "")
         }
-        ["GET", "/" | "/?from=/pay" | "/check?page=1" | "/list/"] if request.contains("sid=1") => {
+        ["GET", "/" | "/?from=/pay" | "/check?page=1" | "/list/" | "/done?from=/pay"]
+            if request.contains("sid=1") =>
+        {
             response(200, "", "<p>Welcome")
         }
         ["GET", _] => response(200, "", FORM),
@@ -141,6 +144,8 @@ async fn a_write_is_neither_repeated_nor_acknowledged_on_a_guess() {
         (redirect("/?from=/pay"), "status == 303", "ok"),
         (redirect("/check?page=1"), "status == 303", "ok"),
         (redirect("/check?do=enter"), "status == 303", "info"),
+        (redirect("/done?from=/pay"), "status == 303", "ok"),
+        (redirect("/welcome?next=/pay"), "status == 303", "info"),
         (redirect("/enter"), "status == 303", "info"),
         (redirect("/check?next=/pay"), "status == 303", "info"),
         (redirect("https://id.example/oauth/authorize"), "status == 303", "info"),
