@@ -293,7 +293,14 @@ impl Job<'_> {
                 let again = Arc::new(self.record(workload, None, FIRST_LOAD / 4)?.at_rest());
                 let is_at_fault =
                     |symptoms: &[Symptom]| symptoms.iter().all(|it| it.anomaly != "does-not-serve");
-                let is_real = matches!(self.cluster.check_in_place(test, &again), Checked::Failed(all, _) if is_at_fault(&all));
+                let in_place = self.cluster.check_in_place(test, &again);
+                if let Checked::Unknown(_, guards) = &in_place
+                    && !self.phase.runner.is_interrupted()
+                {
+                    let what = "crash images: a kill of the idle system, on its real files".to_owned();
+                    self.phase.state.lock().outages.extend(Outage::of(what, guards, None));
+                }
+                let is_real = matches!(in_place, Checked::Failed(all, _) if is_at_fault(&all));
                 let empty = Arc::new(recorded.empty());
                 if !is_real || self.cluster.calibrate(test, &empty) != Checked::Passed {
                     self.phase.state.lock().outside.extend(recorded.outside);

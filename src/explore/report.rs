@@ -98,9 +98,11 @@ fn tables(s: &Summary) -> Vec<(&'static str, Table)> {
         .map(|(kind, n)| vec![kind.clone(), n.injected.to_string(), n.took_effect.to_string()]);
     let mut skipped: Vec<Vec<String>> = Vec::new();
     for row in &s.not_tried {
-        match skipped.iter_mut().find(|known| known[1] == row.why) {
+        // A cell would rewrap a quoted log, so the notes have that.
+        let why = row.why.lines().next().unwrap_or_default();
+        match skipped.iter_mut().find(|known| known[1] == why) {
             Some(known) => known[0] += &format!("; {}", row.what),
-            None => skipped.push(vec![row.what.clone(), row.why.clone()]),
+            None => skipped.push(vec![row.what.clone(), why.to_owned()]),
         }
     }
     let all = [
@@ -137,7 +139,10 @@ fn notes(s: &Summary) -> Vec<String> {
             count(skipped, "run")
         )
     });
+    let is_in_headline = |why: &str| s.reason.as_ref().is_some_and(|reason| reason.contains(why));
+    let with_log = s.not_tried.iter().filter(|row| row.why.contains('\n') && !is_in_headline(&row.why));
     (s.crash_images.iter().flat_map(|images| images.notes()))
+        .chain(with_log.map(|row| format!("Not tried ({}): {}", row.what, row.why)))
         .chain(ignored)
         .chain(
             s.log.warnings.iter().chain(&late).chain(&skipped).map(|warning| format!("Warning: {warning}.")),
@@ -192,7 +197,10 @@ pub(crate) fn text(s: &Summary, folder: &Path, command: &dyn Fn(&Path) -> String
 }
 
 pub(crate) fn page(s: &Summary) -> String {
-    let header = html! { p.summary { (headline(s)) } @for note in notes(s) { p { (note) } } };
+    let headline = headline(s);
+    let (summary, log) = headline.split_once('\n').unwrap_or((&headline, ""));
+    let header =
+        html! { p.summary { (summary) } (with_logs(log)) @for note in notes(s) { (with_logs(&note)) } };
     let main = html! {
         @for (kind, f) in all_findings(s) { (super::page::finding(kind, f, &facts(f))) }
         @if !s.outages.is_empty() {

@@ -73,6 +73,15 @@ mod nightly {
     }
 
     #[test]
+    fn a_node_that_stays_down_before_the_first_crash_image_is_shown_with_its_log() {
+        let dir = store("stale-lock", &[]);
+        let (code, campaign) = explore(&dir, "crash-images");
+        assert!(code == 2 && campaign["outages"][0]["cause"] == "system", "{campaign:#}");
+        let page = fs::read_to_string(dir.path().join("store/latest/report.html")).unwrap();
+        assert!(page.contains("the lock is held</pre>") && !page.contains("the lock is held</td>"), "{page}");
+    }
+
+    #[test]
     fn the_file_of_a_finding_behind_a_banner_fails_under_run() {
         let dir = store("corrupt", &[]);
         let (code, campaign) = explore(&dir, "probes");
