@@ -1,0 +1,21 @@
+# Registers in a replicated object. With `reads: local`, reads bypass the log and may be stale.
+workload: register
+cluster: {nodes: 3}
+load: {rate: 50}
+system:
+  name: pysyncobj
+  settings: {reads: log}
+  ports: [raft, http]
+  start: [python3, pysyncobj_node.py, "{{ node.data }}", "{{ node.http }}", "{{ node.raft }}",
+    "{{ peers|map(attribute='raft') }}"]
+  version: [python3, -c, "from pysyncobj.version import VERSION; print('PySyncObj', VERSION)"]
+  failover: 3s
+  ready: {get: /status, ok: body.ready}
+  leader: {get: /status, claims: body.leader, rank: body.term}
+  read: {post: /, json: {f: "{{ 'peek' if settings.reads == 'local' else 'read' }}", key: "{{ key }}"}, value: body.old}
+  write: {post: /, json: {f: write, key: "{{ key }}", new: "{{ value }}"}}
+  cas:
+    post: /
+    json: {f: cas, key: "{{ key }}", expected: "{{ expected }}", new: "{{ new }}"}
+    swapped: body.written
+    found: body.old
