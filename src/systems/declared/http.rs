@@ -42,8 +42,15 @@ impl Question {
         purpose: Purpose,
     ) -> Result<Response, Unclear> {
         let mut rendered = self.render(request, scope, purpose)?;
-        for _ in 0..MOST_REDIRECTS {
-            let answer = self.transmit(&rendered).await?;
+        let is_operation = !matches!(purpose, Purpose::Probe | Purpose::Setup { .. });
+        // A node may redirect a write that it has already forwarded, as Vault does when it loses its leader.
+        let after_redirect = |unclear| match unclear {
+            Unclear::Fail(why) if is_operation && !self.is_safe(request) => Unclear::Info(why),
+            other => other,
+        };
+        for hop in 0..MOST_REDIRECTS {
+            let answer = self.transmit(&rendered).await;
+            let answer = if hop == 0 { answer } else { answer.map_err(after_redirect) }?;
             self.hide_tokens(request, purpose, answer.status.is_success(), &answer.body);
             self.note_response(|| {
                 [answer.status.as_str(), " ", &String::from_utf8_lossy(&answer.body)].concat()
@@ -84,7 +91,7 @@ impl Question {
             };
             self.redirect(request, &mut rendered, &location)?;
         }
-        Err(Unclear::Fail(format!("it was redirected more than {MOST_REDIRECTS} times")))
+        Err(after_redirect(Unclear::Fail(format!("it was redirected more than {MOST_REDIRECTS} times"))))
     }
 
     /// Gets a page of the cluster with the client's cookies, as a browser does after a redirect. `None` if the

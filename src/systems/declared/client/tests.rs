@@ -53,6 +53,18 @@ async fn by_path(location: String) -> Mock {
 }
 
 #[tokio::test]
+async fn a_write_whose_redirect_leads_nowhere_may_have_happened() {
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    for location in [format!("http://{}/200", closed.local_addr().unwrap()), "/307".to_owned()] {
+        let server = by_path(location).await;
+        for (request, expected) in [("{put: /307}", "info"), ("[{get: /307}, {put: /200}]", "fail")] {
+            assert_eq!(kind(&reserve(server.address, &format!("reserve: {request}")).await), expected);
+        }
+    }
+}
+
+#[tokio::test]
 async fn an_operation_fails_only_if_no_step_can_have_taken_effect() {
     let put = |status: &str| format!("{{put: /{status}, value: status == 204}}");
     for (steps, expected, puts) in [
