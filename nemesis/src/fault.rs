@@ -210,6 +210,14 @@ pub(crate) fn is_one(n: &u32) -> bool {
 }
 
 impl Fault {
+    /// The node that an `isolate-one` names.
+    pub(crate) fn isolated(&self) -> Option<&NodeName> {
+        match (&self.target, self.shape) {
+            (Target::Named(names), Some(Shape::IsolateOne)) if names.len() == 1 => names.first(),
+            _ => None,
+        }
+    }
+
     /// What the cluster must be able to do.
     pub fn needs(&self) -> Set<Capability> {
         let mut needs = self.link.map(|l| l.needs()).unwrap_or_default();
@@ -264,7 +272,9 @@ impl Fault {
     pub fn describe(&self) -> String {
         let reset = if self.reset { " (reset)" } else { "" };
         match self.shape {
-            Some(shape) if shape.of_clients() => format!("{} {shape} {}{reset}", self.fault, self.target),
+            Some(shape) if shape.of_clients() || self.isolated().is_some() => {
+                format!("{} {shape} {}{reset}", self.fault, self.target)
+            }
             Some(shape) => format!("{} {shape}{reset}", self.fault),
             None if self.fault == FaultKind::Partition => {
                 let links = self.cut.iter().map(|l| format!("{}>{}", l.from, l.to)).collect::<Vec<_>>();

@@ -21,7 +21,7 @@ pub const CLIENTS: &str = "clients";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Shape {
-    /// One random node alone.
+    /// One node alone: the one that `target` names, or a random one.
     IsolateOne,
     /// The leader alone.
     IsolateLeader,

@@ -190,6 +190,10 @@ impl<F: Planned> Step<F> {
     pub fn cut(&self, nodes: &[NodeName], special: Option<&NodeName>) -> Set<Link> {
         let mut rng = self.rng();
         let Some(fault) = self.fault.built_in() else { return Set::new() };
+        if let Some(node) = fault.isolated() {
+            let others = nodes.iter().filter(|other| *other != node).cloned().collect();
+            return explicit(&[], &[vec![node.clone()], others]);
+        }
         match fault.shape {
             Some(shape) if shape.of_clients() => {
                 from_clients(shape, &self.fault.target().resolve(nodes, special, &mut rng))

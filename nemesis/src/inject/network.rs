@@ -104,6 +104,12 @@ fn partition_mistake(fault: &Fault) -> Option<String> {
     if fault.shape.is_some() && explicit {
         return Some("a partition takes either a `shape` or links to `cut` and `groups`".to_owned());
     }
+    if fault.shape == Some(Shape::IsolateOne) && fault.target != Target::default() {
+        return fault
+            .isolated()
+            .is_none()
+            .then(|| "`isolate-one` takes the name of one node as its `target`".to_owned());
+    }
     if fault.target != Target::default() && !fault.shape.is_some_and(Shape::of_clients) {
         return Some("a partition takes a `shape`, not a `target` (those of clients take both)".to_owned());
     }
