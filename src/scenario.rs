@@ -34,6 +34,7 @@ pub mod plan;
 pub(crate) mod recovery;
 pub(crate) mod registry;
 mod roles;
+pub(crate) mod rounds;
 pub(crate) mod system;
 pub(crate) mod system_section;
 mod test;

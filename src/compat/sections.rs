@@ -279,7 +279,7 @@ impl From<&NemesisSection> for NemesisSpec {
             {
                 NemesisSpec::Inline(Box::new(plan.built_in()))
             }
-            NemesisSection::Inline(plan) => NemesisSpec::Named(serde_json::json!(plan).to_string()),
+            written => NemesisSpec::Named(serde_json::json!(written).to_string()),
         }
     }
 }

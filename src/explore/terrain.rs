@@ -197,6 +197,7 @@ impl Terrain<'_> {
         experiment.options.pacing = Some(Pacing {
             rounds: starts,
             length: Span::ms(rounds.length),
+            least_rounds: 1 + usize::from(rounds.heals_early),
             heals_early: rounds.heals_early,
             awaits_start: self.pace.has_slow_start,
         });

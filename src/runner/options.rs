@@ -48,6 +48,6 @@ impl RunOptions {
 
     /// About how long the load of a test takes.
     pub(crate) fn expected_load(&self, test: &Test) -> Span {
-        self.pacing.as_ref().map_or(test.load.time_limit, |pacing| Span(pacing.length.0 * 5 / 4))
+        self.pacing.as_ref().map_or(test.expected_load(), |pacing| Span(pacing.length.0 * 5 / 4))
     }
 }

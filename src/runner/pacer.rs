@@ -5,6 +5,8 @@
 //! ```
 //! The rest keeps enough of the load served for the guards to give a verdict.
 
+mod rounds;
+
 use super::{crashes::ExitWatch, record::Leader, service::Duty, worker::Shared};
 use crate::{
     scenario::{
@@ -38,7 +40,6 @@ const TRIGGER: u64 = 2_000 * MS;
 
 pub(super) struct Pacer {
     pub(super) plan: RunPlan,
-    pub(super) pacing: Pacing,
     pub(super) nemesis: Nemesis,
     pub(super) shared: Arc<Shared>,
     pub(super) leaders: Arc<Mutex<Vec<Leader>>>,
@@ -47,10 +48,10 @@ pub(super) struct Pacer {
 }
 
 impl Pacer {
-    pub(super) async fn run(self) -> (Vec<Receipt<AnyKind>>, Paced) {
+    pub(super) async fn run(self, pacing: &Pacing) -> (Vec<Receipt<AnyKind>>, Paced) {
         let ((start, limit), test) = (self.shared.arrivals.window(), &self.plan.scenario);
         let (mut steps, mut receipts) = (Vec::new(), Vec::new());
-        let has_started = || match self.pacing.awaits_start {
+        let has_started = || match pacing.awaits_start {
             true => self.now() >= start + 2 * LEAD && self.shared.service.lock().is_prompt,
             false => self.now() >= start + LEAD,
         };
@@ -61,14 +62,14 @@ impl Pacer {
         // A slow start is made up for like an outage.
         self.rest(self.now().saturating_sub(start + 2 * LEAD), latest).await;
         let (first, duties) = (self.now(), self.shared.service.lock().duties(self.shared.voters, u64::MAX));
-        for (done, round) in self.rounds().enumerate() {
+        for (done, round) in self.rounds(pacing).enumerate() {
             let (began, planned) = (self.now(), span(round));
-            let least = if self.pacing.heals_early { 2 } else { 1 };
-            let is_due = done < least || began - first + LEAD + planned / 2 < self.pacing.length.ns();
+            let is_due =
+                done < pacing.least_rounds || began - first + LEAD + planned / 2 < pacing.length.ns();
             if !is_due || began + planned >= limit || self.is_over() {
                 break;
             }
-            let (actual, faults) = self.inject(round, start).await;
+            let (actual, faults) = self.inject(round, start, pacing).await;
             steps.extend(actual);
             let healed = faults.iter().map(|fault| fault.end_ns).max().unwrap_or(began);
             receipts.extend(faults);
@@ -77,13 +78,18 @@ impl Pacer {
             }
             self.rest(self.now() - began, limit).await;
         }
-        let end = self.now().min(limit);
-        self.shared.arrivals.close(end);
-        (receipts, Paced { steps, length: Span::ms((end - start) / MS) })
+        (receipts, self.end_load(steps))
     }
 
-    fn rounds(&self) -> impl Iterator<Item = &[Step<AnyFault>]> {
-        let round_of = |step: &Step<AnyFault>| self.pacing.rounds.partition_point(|begin| *begin <= step.at);
+    fn end_load(&self, steps: Vec<Step<AnyFault>>) -> Paced {
+        let (start, limit) = self.shared.arrivals.window();
+        let end = self.now().min(limit);
+        self.shared.arrivals.close(end);
+        Paced { steps, length: Span::ms((end - start) / MS), shortfall: None }
+    }
+
+    fn rounds(&self, pacing: &Pacing) -> impl Iterator<Item = &[Step<AnyFault>]> {
+        let round_of = |step: &Step<AnyFault>| pacing.rounds.partition_point(|begin| *begin <= step.at);
         self.plan.schedule.steps.chunk_by(move |a, b| round_of(a) == round_of(b))
     }
 
@@ -92,6 +98,7 @@ impl Pacer {
         &self,
         round: &[Step<AnyFault>],
         start: u64,
+        pacing: &Pacing,
     ) -> (Vec<Step<AnyFault>>, Vec<Receipt<AnyKind>>) {
         let (offset, first) = (Span::ms((self.now() - start) / MS).0, round[0].at.0);
         let moved = |step: &Step<AnyFault>| Step {
@@ -103,7 +110,7 @@ impl Pacer {
         let heal = self.stop.child_token();
         let watch = async {
             match round {
-                [only] if self.pacing.heals_early => self.failover(&only.fault).await,
+                [only] if pacing.heals_early => self.failover(&only.fault).await,
                 _ if round.iter().any(|step| step.fault.trigger().is_some()) => {
                     time::sleep(Duration::from_nanos(span(round) + TRIGGER)).await;
                 }

@@ -359,7 +359,7 @@ pub(crate) async fn load_on(
     let mut moves = (1..nodes)
         .map(|i| (start + (end - start) / nodes * i, plan.home + i as usize * shared.clients))
         .peekable();
-    let mut home = plan.home;
+    let (mut home, mut was_focused) = (plan.home, false);
     let turn = |home: usize| if plan.fails_over { (home + 1) % shared.voters } else { home };
     let mut process = early.as_ref().map_or_else(|| shared.new_process(), |(process, _)| *process);
     let (mut stint, mut kind) = (Stint::default(), String::new());
@@ -391,7 +391,10 @@ pub(crate) async fn load_on(
             // A system that answers at once leaves the others no turn: neither faults nor timers.
             tokio::task::consume_budget().await;
             let now = shared.clock.now();
-            let moving = moves.next_if(|(at, _)| *at <= now);
+            let focus = shared.arrivals.focus().filter(|_| plan.fails_over);
+            let returning = std::mem::replace(&mut was_focused, focus.is_some()).then_some(plan.home);
+            let moving = focus.or(returning).filter(|node| *node != home);
+            let moving = moving.or_else(|| moves.next_if(|(at, _)| *at <= now).map(|(_, node)| node));
             let arrival =
                 if moving.is_none() { shared.arrivals.next(now, process, &session.home.name) } else { None };
             let Some((due, op)) = arrival else {
@@ -400,7 +403,7 @@ pub(crate) async fn load_on(
                     let meta = Meta { node: Some(session.home.name.clone()), phase, ..Meta::default() };
                     shared.ask(&mut *client, process, op, meta).await;
                 }
-                let Some((_, node)) = moving else { return stint };
+                let Some(node) = moving else { return stint };
                 (home, process) = (node, shared.new_process());
                 break;
             };

@@ -63,8 +63,10 @@ pub(crate) fn resolve(s: &Test) -> Result<(Plan, Vec<String>), String> {
         }
         removed.push(format!("the fault `{kind}` was removed from the plan for this cluster: {why}"));
     }
-    let nodes = s.node_names();
+    s.nemesis.rounds().and_then(|rounds| rounds.mistake(s, &plan)).map_or(Ok(()), Err)?;
+    let mut nodes = s.node_names();
     plan.validate_damage(nodes.len(), system.max_damaged_nodes(s)).map_err(|e| e.to_string())?;
+    nodes.extend(plan.names().iter().filter(|name| s.is_alias(name)).map(ToString::to_string));
     plan.validate_structure(&nodes).map_err(|e| e.to_string())?;
     limits::exceeded_by(&plan, s.load.time_limit).map_or(Ok((plan, removed)), Err)
 }
@@ -86,7 +88,7 @@ fn hold_last_image(s: &Test, plan: &mut Plan) {
 /// The plan as the test states it.
 fn written(s: &Test) -> Result<Plan, String> {
     match &s.nemesis {
-        NemesisSection::Inline(plan) => Ok(Plan::clone(plan)),
+        NemesisSection::Inline(plan) | NemesisSection::InRounds(plan, _) => Ok(Plan::clone(plan)),
         NemesisSection::Named(names) => literal(names).unwrap_or_else(|| named(names, s)),
     }
 }

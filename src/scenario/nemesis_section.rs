@@ -1,7 +1,10 @@
 //! The section `nemesis` of a test file. `faults` resolves it to a plan.
 
-use super::faults;
-use nemesis::{AnyFault, Plan};
+use super::{faults, rounds::RoundsSection};
+use nemesis::{
+    AnyFault, LinkShape, Plan, Span,
+    plan::{Explicit, Lane},
+};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;
 
@@ -13,12 +16,45 @@ pub(crate) enum NemesisSection {
     Named(String),
     /// Written out.
     Inline(Box<Plan<AnyFault>>),
+    /// Written out, with the key `rounds`.
+    InRounds(Box<Plan<AnyFault>>, Box<RoundsSection>),
+}
+
+/// The keys of a [`Plan`], which is released and cannot get another field, and `rounds`. Flattening it would lose the
+/// position of an error.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case", rename = "Plan")]
+struct Written {
+    doc: String,
+    start_after: Span,
+    links: LinkShape,
+    lanes: Vec<Lane<AnyFault>>,
+    steps: Vec<Explicit<AnyFault>>,
+    repeat_every: Span,
+    one_at_a_time: bool,
+    rounds: Option<RoundsSection>,
+}
+
+#[derive(Serialize)]
+struct WithRounds<'a> {
+    #[serde(flatten)]
+    plan: &'a Plan<AnyFault>,
+    rounds: &'a RoundsSection,
 }
 
 impl NemesisSection {
     /// A plan that is written out.
     pub(crate) fn of(plan: &Plan<AnyFault>) -> Self {
         NemesisSection::Inline(Box::new(plan.clone()))
+    }
+
+    pub(crate) fn with_rounds(plan: &Plan<AnyFault>, rounds: Option<RoundsSection>) -> Self {
+        let in_rounds = |rounds| NemesisSection::InRounds(Box::new(plan.clone()), Box::new(rounds));
+        rounds.map_or_else(|| NemesisSection::of(plan), in_rounds)
+    }
+
+    pub(crate) fn rounds(&self) -> Option<&RoundsSection> {
+        if let NemesisSection::InRounds(_, rounds) = self { Some(rounds) } else { None }
     }
 }
 
@@ -36,6 +72,7 @@ impl Serialize for NemesisSection {
                 _ => s.serialize_str(name),
             },
             NemesisSection::Inline(plan) => plan.serialize(s),
+            NemesisSection::InRounds(plan, rounds) => WithRounds { plan, rounds }.serialize(s),
         }
     }
 }
@@ -61,8 +98,10 @@ impl<'de> Deserialize<'de> for NemesisSection {
                 Ok(NemesisSection::Named(names.join(",")))
             }
             fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<NemesisSection, A::Error> {
-                let plan = Plan::deserialize(de::value::MapAccessDeserializer::new(map))?;
-                Ok(NemesisSection::of(&plan))
+                let Written { doc, start_after, links, lanes, steps, repeat_every, one_at_a_time, rounds } =
+                    Written::deserialize(de::value::MapAccessDeserializer::new(map))?;
+                let plan = Plan { doc, start_after, links, lanes, steps, repeat_every, one_at_a_time };
+                Ok(NemesisSection::with_rounds(&plan, rounds))
             }
         }
         d.deserialize_any(Either)

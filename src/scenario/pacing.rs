@@ -10,6 +10,8 @@ pub(crate) struct Pacing {
     pub(crate) rounds: Vec<Span>,
     /// No round begins after so much load.
     pub(crate) length: Span,
+    /// So many rounds are made, however long they take.
+    pub(crate) least_rounds: usize,
     /// Whether a fault is healed as soon as the system has failed over.
     pub(crate) heals_early: bool,
     /// Whether the first round waits until the system has caught up with the load.
@@ -23,6 +25,8 @@ pub struct Paced {
     pub(crate) steps: Vec<Step<AnyFault>>,
     /// The length of its load.
     pub(crate) length: Span,
+    /// Why it has not tested what `nemesis.rounds` asks for.
+    pub(crate) shortfall: Option<String>,
 }
 
 impl Paced {
@@ -37,6 +41,11 @@ impl Paced {
 }
 
 impl Test {
+    /// Whether its runs can follow the system's progress. That is seen through a client at each node.
+    pub(crate) fn can_be_paced(&self) -> bool {
+        self.has_own_nodes() && self.load.clients as usize >= self.client_nodes().len()
+    }
+
     /// The test with fixed times that repeats a paced run of this one.
     pub(crate) fn as_executed(&self, paced: &Paced) -> Test {
         let mut test = self.clone();

@@ -12,7 +12,7 @@ pub(super) mod turns;
 
 #[doc(hidden)]
 pub use crate::compat::plan::TestPlan;
-use crate::scenario::{Environment, NemesisSection, Test, claims, faults, triggers};
+use crate::scenario::{Environment, NemesisSection, Test, claims, faults, rounds::aliases, triggers};
 use anyhow::Result;
 use nemesis::{AnyFault, FaultKind, NodeName, Plan, Planned, Schedule, Span, Step};
 use rand::SeedableRng;
@@ -148,12 +148,17 @@ impl RunPlan {
         let nodes: Vec<NodeName> = scenario.node_names().into_iter().map(NodeName::from).collect();
         let mut schedule =
             nemesis::schedule_any(&faults, scenario.load.time_limit, &mut stream(seed, "nemesis"));
+        let rounds = scenario.nemesis.rounds().filter(|_| !faults.steps.is_empty());
+        if let Some(rounds) = rounds {
+            schedule.steps =
+                rounds.draw(scenario, &faults, seed).into_iter().flat_map(|round| round.steps).collect();
+        }
         let voters = nodes.len() - scenario.system.learners() as usize;
         cut_some_link(&mut schedule, &faults, &nodes[..voters]);
         let mut clients = seat(scenario.load.clients as usize, scenario.client_nodes().len());
         clients.iter_mut().for_each(|client| client.fails_over |= scenario.load.all_fail_over);
         let mut scenario = Test { seed: Some(seed), ..scenario.clone() };
-        scenario.restate_plan(NemesisSection::of(&faults));
+        scenario.restate_plan(NemesisSection::with_rounds(&faults, rounds.cloned()));
         RunPlan { scenario, seed, nodes, voters, faults, schedule, clients, stretched: None, caveats: vec![] }
     }
 
@@ -268,8 +273,15 @@ impl RunPlan {
         if self.schedule.steps.is_empty() {
             line("faults    none".to_owned());
         }
+        if let Some(rounds) = s.nemesis.rounds() {
+            line(format!("rounds    {}; the times below leave out all waits", rounds.describe()));
+        }
         for step in &self.schedule.steps {
-            line(format!("fault     {:>7} .. {:>7}  {}", step.at, step.until, step.preview(self.voters())));
+            let fault = match aliases::names(&step.fault).iter().any(|name| s.is_alias(name)) {
+                true => format!("{} (chosen when it fires)", step.fault.describe()),
+                false => step.preview(self.voters()),
+            };
+            line(format!("fault     {:>7} .. {:>7}  {fault}", step.at, step.until));
         }
         for warning in self.warnings() {
             line(format!("warning   {warning}"));

@@ -1,6 +1,6 @@
 //! The nodes of a test whose system has roles, and the names that its fault plan may use.
 
-use super::{Environment, Test};
+use super::{Environment, Test, rounds::aliases::Alias};
 use crate::diagnostic::did_you_mean;
 use hosts::Role;
 use nemesis::{AnyFault, NodeName, Plan, Planned, Target, grudge::CLIENTS};
@@ -17,6 +17,26 @@ impl Test {
     /// The roles of its system. Empty if all nodes are alike.
     pub(crate) fn roles(&self) -> Vec<Role> {
         self.system.definition().roles()
+    }
+
+    /// The nodes of each role, or all of them as one group.
+    pub(crate) fn node_groups(&self) -> Vec<Vec<NodeName>> {
+        let groups: Vec<Vec<NodeName>> = self.roles().iter().map(Role::node_names).collect();
+        if groups.is_empty() {
+            vec![self.node_names().into_iter().map(NodeName::from).collect()]
+        } else {
+            groups
+        }
+    }
+
+    /// Whether some role has several nodes.
+    pub(crate) fn has_replicas(&self) -> bool {
+        self.node_groups().iter().any(|group| group.len() > 1)
+    }
+
+    /// Whether its plan may use this name for the node with some role, as with `1st-leader`.
+    pub(crate) fn is_alias(&self, name: &str) -> bool {
+        self.nemesis.rounds().is_some() && Alias::of(name, self.node_names().len()).is_some()
     }
 
     /// The positions of the nodes that clients talk to.
@@ -73,7 +93,13 @@ impl Test {
             let of_service = of_service.map(|nodes| nodes.iter().map(|node| node.as_str().into()).collect());
             roles.iter().find(named).map(Role::node_names).or(of_service)
         };
-        for name in plan.names().iter().filter(|name| nodes_of(name).is_none()) {
+        for name in plan.names().iter().filter(|name| nodes_of(name).is_none() && !self.is_alias(name)) {
+            if Alias::of(name, usize::MAX).is_some() {
+                return Err(match self.nemesis.rounds() {
+                    Some(_) => format!("`{name}` names no node: the cluster has too few nodes"),
+                    None => format!("`{name}` names a node only in a plan with `rounds`"),
+                });
+            }
             if roles.is_empty() {
                 // Other unknown names are refused with the rest of the plan.
                 if plan.faults().any(|fault| is_target(fault, name)) {

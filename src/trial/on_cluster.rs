@@ -99,11 +99,15 @@ impl Run<'_> {
             let mut plan = trial.plan.clone();
             if let Some(paced) = &record.paced {
                 plan.restate(paced);
-                store.write("test.yaml", serde_yaml::to_string(&plan.scenario.to_stored()?)?)?;
+            }
+            // A test with rounds repeats its run better than the resulting times would.
+            let repeatable = if of_run.pacing.is_some() { &plan.scenario } else { &trial.plan.scenario };
+            if of_run.pacing.is_some() {
+                store.write("test.yaml", serde_yaml::to_string(&repeatable.to_stored()?)?)?;
             }
             if let Some(hang) = &mut record.hang {
                 if !of_run.skips_replay {
-                    replay::confirm(hang, &plan.scenario, &store, options, &progress).await;
+                    replay::confirm(hang, repeatable, &store, options, &progress).await;
                 }
                 hang.unconfirmed().into_iter().for_each(|doubt| trial.doubt(doubt));
             }

@@ -6,7 +6,7 @@ file: {type: string, pattern: '[/.]|^-$'}
 command: {type: array, items: {type: [string, number]}}
 port: {type: integer, minimum: 0, maximum: 65535}
 probability: {type: number, minimum: 0, maximum: 1}
-node-names: {type: string, pattern: '^ *n[0-9]+( *, *n[0-9]+)* *$'}
+node-names: {type: string, pattern: '^ *(n[0-9]+|[0-9]+[a-z]{2}-(leader|follower))( *, *(n[0-9]+|[0-9]+[a-z]{2}-(leader|follower)))* *$'}
 directed-link: {type: string, pattern: '.>.'}
 system-or-file: {anyOf: [{$ref: "#/definitions/system-name"}, {$ref: "#/definitions/file"}]}
 
@@ -679,6 +679,30 @@ plan:
     one-at-a-time:
       description: Delay each fault until the previous one has healed.
       type: boolean
+    rounds:
+      description: Run the steps in rounds that follow the cluster's leaders and its recovery.
+      anyOf: [{$ref: "#/definitions/rounds"}, {type: "null"}]
+
+rounds:
+  properties:
+    count: {description: "The number of rounds. Default: 1.", type: integer, minimum: 1, maximum: 1000}
+    vary: {description: Later rounds multiply or divide each interval by up to this factor., type: number, minimum: 1, maximum: 10}
+    in-turn: {description: Each round moves every node name on to the next node of its role., type: boolean}
+    await-leader:
+      description: The times of the plan that stand for the moment at which another node leads.
+      type: [array, "null"]
+      items: {$ref: "#/definitions/duration"}
+    rest: {description: The least load after each round., $ref: "#/definitions/duration"}
+    focus:
+      description: A time during which the clients that fail over send their requests to one node.
+      anyOf: [{$ref: "#/definitions/focus"}, {type: "null"}]
+
+focus:
+  required: [node, at, for]
+  properties:
+    node: {description: "A node, or an alias such as `1st-leader`.", type: string}
+    at: {description: The time of the plan at which the clients move., $ref: "#/definitions/duration"}
+    for: {description: How long they stay., $ref: "#/definitions/duration"}
 
 lane:
   required: [every, for, faults]
@@ -884,7 +908,7 @@ target:
 
 shape:
   anyOf:
-    - {const: isolate-one, description: "Isolates one random node."}
+    - {const: isolate-one, description: "Isolates the node that `target` names, or a random one."}
     - {const: isolate-leader, description: "Isolates the leader."}
     - {const: isolate-follower, description: "Isolates one follower."}
     - {const: leader-minority, description: "Puts the leader in the largest possible minority."}

@@ -141,6 +141,8 @@ fn each_section_has_the_keys_that_the_parser_lists() {
             "command-fault" => "system: {name: x, start: [x], faults: {a: {zzz: 1}}}".to_owned(),
             "availability" => "objectives: {availability: {zzz: 1}}".to_owned(),
             "latency" => "objectives: {latency: [{zzz: 1}]}".to_owned(),
+            "rounds" => "nemesis: {rounds: {zzz: 1}}".to_owned(),
+            "focus" => "nemesis: {rounds: {focus: {zzz: 1}}}".to_owned(),
             "plan" => "nemesis: {zzz: 1}".to_owned(),
             "lane" | "step" => format!("nemesis: {{{name}s: [{{zzz: 1}}]}}"),
             "fault" => in_fault("zzz: 1"),

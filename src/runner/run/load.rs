@@ -167,12 +167,17 @@ fn start_faults(
     stop: &CancellationToken,
 ) -> JoinHandle<Injected> {
     let (nemesis, plan, stop) = (run.nemesis.clone(), run.trial.plan.clone(), stop.clone());
-    let Some(pacing) = run.trial.options.pacing.clone() else {
+    let (pacing, rounds) = (run.trial.options.pacing.clone(), plan.scenario.nemesis.rounds().cloned());
+    if pacing.is_none() && rounds.is_none() {
         return tokio::spawn(async move { (nemesis.run_any(&plan.schedule, start, stop).await, None) });
-    };
+    }
     let (shared, leaders, exits) = (run.shared.clone(), observers.leaders.clone(), run.exits.clone());
+    let pacer = Pacer { plan, nemesis, shared, leaders, exits, stop };
     tokio::spawn(async move {
-        let (receipts, paced) = Pacer { plan, pacing, nemesis, shared, leaders, exits, stop }.run().await;
+        let (receipts, paced) = match pacing {
+            Some(pacing) => pacer.run(&pacing).await,
+            None => pacer.run_rounds(&rounds.unwrap_or_default()).await,
+        };
         (receipts, Some(paced))
     })
 }
@@ -223,6 +228,9 @@ fn note_faults(run: &ActiveRun<'_>, (faults, paced): Injected, is_whole: bool, r
     let due = paced.as_ref().map_or(&trial.plan.schedule.steps, |paced| &paced.steps);
     if is_whole && paced.is_some() && due.is_empty() {
         trial.doubt(Doubt::new(Cause::System, "the load ended before the system was ready for a fault"));
+    }
+    if let Some(why) = paced.as_ref().and_then(|paced| paced.shortfall.as_ref()).filter(|_| is_whole) {
+        trial.doubt(Doubt::new(Cause::System, why));
     }
     // Unlike a random fault, each of these was asked for.
     for step in due.iter().filter(|step| is_whole && step.fault.restart().is_some()) {

@@ -92,7 +92,7 @@ fn watch_without_probes(trial: &Trial, progress: &Progress, repeats: &mut Repeat
         progress.phase(&format!("waiting: {why}"));
         (repeats.not_before, repeats.first_patience) = (until, repeats.patience);
         record.warnings.push(why);
-    } else if test.is_eventual() && record.paced.is_none() {
+    } else if test.is_eventual() && trial.options.pacing.is_none() {
         repeats.watch = Some(repeats.patience);
         record.warnings.push(format!(
             "without `settled` probes, a duplicate is not seen if it comes after a pause of over {:.0} s, such as \

@@ -7,7 +7,7 @@ use sorted::Map;
 use std::collections::BTreeMap;
 use std::sync::{
     Arc,
-    atomic::{AtomicU64, Ordering::Relaxed},
+    atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
 };
 use workloads::{Asker, Generator, Pace};
 
@@ -15,6 +15,8 @@ use workloads::{Asker, Generator, Pace};
 pub struct Arrivals {
     source: Mutex<Source>,
     dropped: AtomicU64,
+    /// One more than the index of the node in focus, or 0.
+    focus: AtomicUsize,
     /// The numbers of those that are really asked, in ascending order; all if there is no list.
     only: Option<Arc<[u64]>>,
 }
@@ -81,7 +83,16 @@ impl Arrivals {
             has_writing_txns: false,
             succeeded,
         };
-        Arrivals { source: Mutex::new(source), dropped: AtomicU64::new(0), only }
+        Arrivals { source: Mutex::new(source), dropped: AtomicU64::new(0), focus: AtomicUsize::new(0), only }
+    }
+
+    /// The node to which the clients that fail over send their operations for now.
+    pub(crate) fn focus(&self) -> Option<usize> {
+        self.focus.load(Relaxed).checked_sub(1)
+    }
+
+    pub(crate) fn set_focus(&self, node: Option<usize>) {
+        self.focus.store(node.map_or(0, |node| node + 1), Relaxed);
     }
 
     /// The next operation for this process, whose client is at this node, and the time at which the
