@@ -24,6 +24,7 @@ pub(crate) mod responses;
 pub(crate) mod restarts;
 pub(crate) mod run;
 pub(crate) mod service;
+pub(crate) mod situation;
 mod starts;
 pub(crate) mod triggers;
 pub mod worker;

@@ -4,14 +4,19 @@
 mod circumstances;
 mod name;
 mod shorten;
+mod timeline;
 
 use crate::{
     adapter::exchange::{Exchange, Statement},
     operations::conflict::Conflict,
-    runner::responses::{self, Invocation},
+    runner::{
+        record::Leader,
+        responses::{self, Invocation},
+        situation::{Role, Situation},
+    },
 };
 use checkers::{Anomaly, OpOutcome, Operation, Operations, Verdict, timeline::label};
-pub(crate) use circumstances::{FaultSpan, Interval, LogLine};
+pub(crate) use circumstances::{FaultSpan, Interval};
 use hosts::FileSystem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
@@ -19,6 +24,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
 };
+pub(crate) use timeline::LogLine;
 
 const FIELD: &str = "finding";
 /// How many anomalies of a verdict get a finding, and how many of those get logs.
@@ -61,6 +67,9 @@ pub(crate) struct Row {
     pub(crate) process: u64,
     /// The node that served it.
     pub(crate) node: Option<String>,
+    /// What that node was when the operation ended, if it led or had just been replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) role: Option<Role>,
     /// The client's own node, if that is another.
     pub(crate) via: Option<String>,
     pub(crate) call: u64,
@@ -105,11 +114,24 @@ pub(crate) fn ranked(verdict: &Verdict) -> Vec<&Anomaly> {
 }
 
 /// What is known of a run apart from its history.
+#[derive(Default)]
 pub(crate) struct Run<'a> {
     pub(crate) directory: Option<&'a Path>,
     pub(crate) nodes: &'a [String],
     pub(crate) faults: Vec<Interval>,
+    pub(crate) leaders: Vec<Leader>,
+    pub(crate) load_start_ns: u64,
     pub(crate) file_system: FileSystem,
+}
+
+impl Run<'_> {
+    /// Followers are left out, since a node that has never led may not be a replica at all.
+    fn role_in(&self, row: &Row) -> Option<Role> {
+        let nodes = [self.nodes.iter().map(|node| node.as_str().into()).collect()];
+        let situation =
+            Situation::at(row.span().1, &self.leaders, &nodes).filter(|_| self.nodes.len() > 1)?;
+        situation.roles.get(row.node.as_deref()?).copied().filter(|role| *role != Role::Follower)
+    }
 }
 
 /// Adds findings to the anomalies of a verdict, and shortens its long values.
@@ -150,7 +172,8 @@ pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<
     let mut lost = Some(lost).filter(|lost| !lost.is_empty());
     for (rank, (name, operations, omitted, index)) in cases.into_iter().enumerate() {
         let anomaly = &verdict.anomalies[index];
-        let rows = rows(anomaly, &operations, &exchanges);
+        let mut rows = rows(anomaly, &operations, &exchanges);
+        rows.iter_mut().for_each(|row| row.role = run.and_then(|run| run.role_in(row)));
         let faults = run.map(|run| &run.faults[..]);
         // The first lost write speaks for all of them.
         let (headline, span) = match lost.take_if(|_| name.title == name::LOST_WRITE) {
@@ -162,10 +185,8 @@ pub(crate) fn note(verdict: &mut Verdict, all: Operations<'_>, run: Option<&Run<
             }
             None => circumstances::of_one(&name.title, anomaly, &rows, faults),
         };
-        let logs = run
-            .zip(span)
-            .filter(|_| rank < WITH_LOGS)
-            .map(|(run, span)| circumstances::logs(run, span, &rows));
+        let logs =
+            run.zip(span).filter(|_| rank < WITH_LOGS).map(|(run, span)| timeline::of(run, span, &rows));
         let (faults, omitted_faults) = circumstances::beside(&rows, faults.unwrap_or_default());
         let finding = Finding {
             title: name.title,

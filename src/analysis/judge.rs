@@ -429,6 +429,8 @@ pub(crate) fn check_stored(
     let run = finding::Run {
         directory,
         nodes: &nodes,
+        leaders: record.leaders.clone(),
+        load_start_ns: record.load_start_ns,
         faults: record.all_faults().into_iter().map(Into::into).collect(),
         file_system: plan.scenario.system.file_system(),
     };

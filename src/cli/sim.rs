@@ -297,7 +297,7 @@ fn verdicts(judged: &sim::Judged, run: &sim::Run) -> String {
     all.sort_by_key(|verdict| std::cmp::Reverse(verdict.validity));
     let mut out = String::new();
     let faults = run.record.all_faults().into_iter().map(Into::into).collect();
-    let context = finding::Run { directory: None, nodes: &[], faults, file_system: Default::default() };
+    let context = finding::Run { faults, ..Default::default() };
     for mut verdict in all {
         if verdict.checker == "linearizable" && verdict.validity == Validity::Invalid {
             judge::note_what_still_holds(&mut verdict, &run.history, Value::Nil);

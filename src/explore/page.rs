@@ -1,7 +1,7 @@
 //! One finding on the page of a campaign: its counterexample, what it needs, and its test file.
 
 use super::summary::Reported;
-use crate::report::{html::counterexample, link};
+use crate::report::{html::counterexample_with, link};
 use maud::{Markup, html};
 
 pub(super) fn finding(kind: &str, f: &Reported, facts: &[String]) -> Markup {
@@ -10,7 +10,8 @@ pub(super) fn finding(kind: &str, f: &Reported, facts: &[String]) -> Markup {
             h2 { (kind) " " (f.id) ": " (f.sighting.title) }
             p { (f.sighting.headline) }
             @if let Some(anomaly) = &f.sighting.example {
-                (counterexample(anomaly))
+                // Without a file that fails, the timeline is all that the reader has.
+                (counterexample_with(anomaly, f.reproduced.failures == 0))
             } @else if let Some(image) = &f.image {
                 pre { (image.detail) }
             }

@@ -11,11 +11,13 @@
 use super::columns::{WIDTH, fitted, paragraph};
 use crate::analysis::finding::{FaultSpan, Finding, LogLine, Row};
 use maud::{Markup, html};
+use std::collections::BTreeSet;
 
 /// The most columns of a bar in the terminal.
 const BAR: usize = 24;
 /// The most log lines in the terminal, apart from marks.
 const LOG_LINES: usize = 6;
+const MARKS: usize = 16;
 
 /// The start and end of each operation, and then of each fault, as ranks among all of them, and the
 /// highest rank. Bars overlap exactly if the operations and faults did.
@@ -147,9 +149,15 @@ pub(super) fn logs_text(finding: &Finding) -> String {
         return String::new();
     };
     let mut nearest: Vec<usize> = (0..logs.len()).filter(|i| !logs[*i].is_mark()).collect();
+    if nearest.is_empty() {
+        return String::new();
+    }
     nearest.sort_by_key(|i| logs[*i].time_ns.abs_diff(focus.time_ns));
     nearest.truncate(LOG_LINES);
-    let shown = logs.iter().enumerate().filter(|(i, line)| line.is_mark() || nearest.contains(i));
+    let mut marks: Vec<usize> = (0..logs.len()).filter(|i| logs[*i].is_mark()).collect();
+    marks.sort_by_key(|i| logs[*i].time_ns.abs_diff(focus.time_ns));
+    nearest.extend(marks.into_iter().take(MARKS));
+    let shown = logs.iter().enumerate().filter(|(i, _)| nearest.contains(i));
     let line = |(_, line): (usize, &LogLine)| {
         let source = if line.is_mark() { "--" } else { &line.source };
         paragraph(&line.text, &format!("  {:>8} {source} ", seconds(line.time_ns)), &" ".repeat(14))
@@ -204,16 +212,24 @@ pub(super) fn operations_html(finding: &Finding) -> Markup {
     }
 }
 
-pub(super) fn logs_html(finding: &Finding) -> Markup {
+/// The timeline. Each node has its own indent and colour.
+pub(super) fn logs_html(finding: &Finding, is_open: bool) -> Markup {
+    let logs = &finding.logs;
+    let nodes = BTreeSet::from_iter(logs.iter().filter(|line| !line.is_mark()).map(|line| &line.source));
     html! {
-        @if !finding.logs.is_empty() {
-            details.context {
-                summary { "Node logs around the violation" }
+        @if !logs.is_empty() {
+            details.context open[is_open] {
+                summary { "Timeline: operations, faults, leaders and node logs" }
                 ol.logs {
-                    @for line in &finding.logs {
-                        li.marked[line.is_mark()] { time { (seconds(line.time_ns)) " s" } b { (line.source) } samp { (line.text) } }
+                    @for line in logs {
+                        @let lane = nodes.iter().position(|node| **node == line.source).map(|at| at % 9);
+                        @let class = lane.map_or(format!("marked of-{}", line.source), |at| format!("s{}", at + 1));
+                        li class=(class) style=[lane.map(|at| format!("--place:{at}"))] {
+                            time { (seconds(line.time_ns)) " s" } b { (line.source) } samp { (line.text) }
+                        }
                     }
                 }
+                @if nodes.is_empty() { p.quiet { "No log line of a node is known to be from this time." } }
             }
         }
     }

@@ -306,17 +306,22 @@ fn anomaly(anomaly: &Anomaly, number: usize, evidence: &Evidence<'_>) -> Markup 
                 @if timed { " " a.back href=(format!("#t{number}")) { "on the timeline" } }
             }
             @if let Some(finding) = finding.as_ref().filter(|_| number > 1) { p { (finding.headline) "." } }
-            (explained(anomaly, evidence))
+            (explained(anomaly, evidence, false))
         }
     }
 }
 
 /// An anomaly as the report of its run shows it, without its title and headline.
 pub(crate) fn counterexample(anomaly: &Anomaly) -> Markup {
-    explained(anomaly, &Evidence { operations: &[], run: None, first: 1 })
+    counterexample_with(anomaly, false)
 }
 
-fn explained(anomaly: &Anomaly, evidence: &Evidence<'_>) -> Markup {
+/// The same, perhaps with its timeline unfolded.
+pub(crate) fn counterexample_with(anomaly: &Anomaly, opens_timeline: bool) -> Markup {
+    explained(anomaly, &Evidence { operations: &[], run: None, first: 1 }, opens_timeline)
+}
+
+fn explained(anomaly: &Anomaly, evidence: &Evidence<'_>, opens_timeline: bool) -> Markup {
     let finding = Finding::of(anomaly);
     let asked_at =
         |id: usize| match finding.iter().flat_map(|finding| &finding.operations).find(|row| row.id == id) {
@@ -342,7 +347,7 @@ fn explained(anomaly: &Anomaly, evidence: &Evidence<'_>) -> Markup {
         } @else if let Some(picture) = words::picture(anomaly) {
             pre { (picture) }
         }
-        @if let Some(finding) = &finding { (statements::html(finding)) (counterexample::logs_html(finding)) }
+        @if let Some(finding) = &finding { (statements::html(finding)) (counterexample::logs_html(finding, opens_timeline)) }
         @if let Some(run) = evidence.run.filter(|_| !messages::ways(anomaly).is_empty()) {
             details.context {
                 summary { "Request paths" }

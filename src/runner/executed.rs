@@ -1,6 +1,6 @@
 //! The fault plan as it was executed: actual times, and the nodes and links that were hit.
 
-use super::record::Record;
+use super::{record::Record, situation::Situation};
 use crate::scenario::plan::RunPlan;
 use nemesis::{AnyFault, AnyKind, FaultKind, Link, Planned, Receipt, Span, Step, Target};
 use serde::{Deserialize, Serialize};
@@ -25,6 +25,9 @@ pub struct Executed {
     /// The fault with the nodes or links that it hit, such as `kill n2`.
     #[serde(rename = "do")]
     pub done: AnyFault,
+    /// `None` if no leader was known when it began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) situation: Option<Situation>,
 }
 
 impl Executed {
@@ -41,7 +44,7 @@ impl Executed {
 
 /// The faults of a run that hit something, in the order in which they began.
 pub(crate) fn of(plan: &RunPlan, record: &Record) -> Vec<Executed> {
-    let receipts = record.all_faults();
+    let (receipts, groups) = (record.all_faults(), plan.scenario.node_groups());
     let between = |from_ns: u64, to_ns: u64| Span::ms(to_ns.saturating_sub(from_ns) / 1_000_000);
     let executed = |step: &Step<AnyFault>| {
         let receipt = receipts.iter().find(|receipt| receipt.step == step.id)?;
@@ -60,6 +63,7 @@ pub(crate) fn of(plan: &RunPlan, record: &Record) -> Vec<Executed> {
             lasts: Span(step.until.0.saturating_sub(step.at.0)),
             done: as_hit(&planned, receipt)?,
             planned,
+            situation: Situation::at(receipt.start_ns, &record.leaders, &groups),
         })
     };
     let mut all: Vec<Executed> = plan.schedule.steps.iter().filter_map(executed).collect();

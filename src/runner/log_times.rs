@@ -6,6 +6,7 @@
 use super::clock::Clock;
 use crate::time;
 use std::{
+    collections::BTreeMap,
     fs::{self, File},
     io::{BufRead, BufReader, Read, Seek, SeekFrom, Write},
     ops::RangeInclusive,
@@ -44,12 +45,12 @@ pub(super) async fn watch(logs: Vec<PathBuf>, clock: Clock, live: bool) -> Optio
     None
 }
 
-/// Up to `most` lines on each side of `moment`, with their times, as far as they are `within` a span.
+/// The lines around each of the `moments`, with their times, as far as they are `within` a span. A moment comes with the
+/// most lines on each side of it.
 pub(crate) fn around(
     log: &Path,
-    moment: u64,
+    moments: &[(u64, usize)],
     within: &RangeInclusive<u64>,
-    most: usize,
 ) -> Option<Vec<(u64, String)>> {
     let zero: u64 = fs::read_to_string(log.with_file_name("zero")).ok()?.trim().parse().ok()?;
     let parse = |line: String| {
@@ -58,6 +59,17 @@ pub(crate) fn around(
     };
     let times = BufReader::new(File::open(log.with_extension("times")).ok()?).lines();
     let times: Vec<(Option<u64>, u64)> = times.map_while(Result::ok).filter_map(parse).collect();
+    let lines = moments.iter().filter_map(|moment| near(log, &times, *moment, within)).flatten();
+    Some(BTreeMap::from_iter(lines).into_values().collect())
+}
+
+/// The same for one moment. Each line comes after its offset in the log.
+fn near(
+    log: &Path,
+    times: &[(Option<u64>, u64)],
+    (moment, most): (u64, usize),
+    within: &RangeInclusive<u64>,
+) -> Option<Vec<(u64, (u64, String))>> {
     let middle =
         times.iter().take_while(|(time, _)| *time <= Some(moment)).last().map_or(0, |(_, size)| *size);
     let (mut file, mut bytes, start) = (File::open(log).ok()?, Vec::new(), middle.saturating_sub(REACH));
@@ -71,10 +83,10 @@ pub(crate) fn around(
         let text = String::from_utf8_lossy(line.trim_ascii_end());
         lines.extend(
             time.filter(|time| !cut && !text.is_empty() && within.contains(time))
-                .map(|time| (time, text.into_owned())),
+                .map(|time| (end, (time, text.into_owned()))),
         );
     }
-    let split = lines.partition_point(|(time, _)| *time <= moment);
+    let split = lines.partition_point(|(_, (time, _))| *time <= moment);
     lines.truncate(split + most);
     Some(lines.split_off(split.saturating_sub(most)))
 }
@@ -88,10 +100,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("n1.log");
         fs::write(&log, "set-up\na\nb\nc\nd\nuntimed\n").unwrap();
-        assert_eq!(around(&log, 20, &(0..=99), 9), None);
+        assert_eq!(around(&log, &[(20, 9)], &(0..=99)), None);
         fs::write(dir.path().join("zero"), "1000").unwrap();
         fs::write(dir.path().join("n1.times"), "0 7\n1010 10\n1020 11\n1030 15\n").unwrap();
-        let show = |within, most| format!("{:?}", around(&log, 20, &within, most).unwrap());
+        let show = |within, most| format!("{:?}", around(&log, &[(20, most), (21, 1)], &within).unwrap());
         assert_eq!(show(0..=99, 9), r#"[(10, "a"), (20, "b"), (30, "c"), (30, "d")]"#);
         assert_eq!(show(0..=99, 1), r#"[(20, "b"), (30, "c")]"#);
         assert_eq!(show(15..=25, 9), r#"[(20, "b")]"#);

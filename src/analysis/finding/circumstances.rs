@@ -1,17 +1,13 @@
-//! Where and when an anomaly happened: its nodes, the faults at the time, and the logs around it.
+//! Where and when an anomaly happened: its nodes, and the faults at the time.
 //! These coincide with it; none is claimed to be its cause.
 
-use super::{Row, Run};
-use crate::{fault::ends_process, runner::log_times};
+use super::Row;
+use crate::fault::ends_process;
 use checkers::Anomaly;
 use nemesis::{AnyKind, FaultKind, Receipt};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, sync::LazyLock};
+use std::collections::BTreeSet;
 
-/// Log lines of each node, on each side of the anomaly.
-const LINES: usize = 8;
-/// How far from the anomaly they may be, in nanoseconds.
-const MARGIN: u64 = 5_000_000_000;
 const NAMED_FAULTS: usize = 3;
 /// The most faults beside the operations of a finding.
 const DRAWN_FAULTS: usize = 4;
@@ -39,11 +35,17 @@ impl From<Receipt<AnyKind>> for Interval {
 }
 
 impl Interval {
-    fn happened(&self) -> bool {
+    /// Its start and its end in words, with their times.
+    pub(super) fn marks(&self) -> [(u64, String); 2] {
+        let Interval { kind, on, start_ns, end_ns, .. } = self;
+        [(*start_ns, format!("{kind} starts: {on}")), (*end_ns, format!("{kind} ends: {on}"))]
+    }
+
+    pub(super) fn happened(&self) -> bool {
         self.end_ns > self.start_ns && self.error.is_none()
     }
 
-    fn overlaps(&self, (from, to): Span) -> bool {
+    pub(super) fn overlaps(&self, (from, to): Span) -> bool {
         self.start_ns <= to && from <= self.end_ns
     }
 
@@ -123,21 +125,6 @@ pub(super) fn beside(rows: &[Row], faults: &[Interval]) -> (Vec<FaultSpan>, usiz
         operations: hit(fault).iter().map(|row| row.id).collect(),
     };
     (all.into_iter().map(drawn).collect(), omitted)
-}
-
-/// A line of a node's log, or a mark between such lines.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct LogLine {
-    pub(crate) time_ns: u64,
-    /// A node, `fault` or `operation`.
-    pub(crate) source: String,
-    pub(crate) text: String,
-}
-
-impl LogLine {
-    pub(crate) fn is_mark(&self) -> bool {
-        matches!(self.source.as_str(), "fault" | "operation")
-    }
 }
 
 /// Text from the system under test on one line of at most `most` characters.
@@ -270,45 +257,6 @@ pub(super) fn of_lost(writes: &[Row], certain: bool, faults: Option<&[Interval]>
         text += &format!(" {}{}", when(whole), during(faults, &spans, true));
     }
     (text, whole)
-}
-
-/// The nodes' log lines around the end of a span, with faults and operations marked.
-pub(super) fn logs(run: &Run<'_>, (from, to): Span, rows: &[Row]) -> Vec<LogLine> {
-    static COLOUR: LazyLock<regex::Regex> =
-        LazyLock::new(|| regex::Regex::new("\x1b\\[[0-9;]*m").expect("it is valid"));
-    // A write may be lost at any time before the read that misses it.
-    let last = rows.iter().map(|row| row.span().1).fold(to, u64::max);
-    let within = from.saturating_sub(MARGIN)..=last.saturating_add(MARGIN);
-    let line = |time_ns, source: &str, text: &str| LogLine {
-        time_ns,
-        source: source.to_owned(),
-        text: printable(text, 300),
-    };
-    let mut lines = Vec::new();
-    let Some(directory) = run.directory else { return lines };
-    // The names may come from a stored history.
-    for node in run.nodes.iter().filter(|node| !node.contains('/')) {
-        let found = log_times::around(&directory.join(format!("nodes/{node}.log")), to, &within, LINES);
-        lines.extend(
-            found.into_iter().flatten().map(|(time, text)| line(time, node, &COLOUR.replace_all(&text, ""))),
-        );
-    }
-    if lines.is_empty() {
-        return lines;
-    }
-    let near = |fault: &&Interval| {
-        fault.happened() && fault.start_ns <= *within.end() && fault.end_ns >= *within.start()
-    };
-    for Interval { kind, on, start_ns, end_ns, .. } in run.faults.iter().rev().filter(near).take(LINES) {
-        lines.push(line(*start_ns, "fault", &format!("{kind} starts: {on}")));
-        lines.push(line(*end_ns, "fault", &format!("{kind} ends: {on}")));
-    }
-    for row in rows.iter().rev().filter(|row| within.contains(&row.span().1)).take(LINES) {
-        let mark = if row.is_marked() { "✗ " } else { "" };
-        lines.push(line(row.span().1, "operation", &format!("{mark}{}", printable(&row.label, 60))));
-    }
-    lines.sort_by_key(|line| line.time_ns);
-    lines
 }
 
 #[cfg(test)]

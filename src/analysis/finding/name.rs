@@ -239,6 +239,8 @@ mod tests {
         let under = |kind: &str, last_read: &str| {
             let fault = serde_json::json!({"kind": kind, "on": "n1", "start_ns": 15, "end_ns": 18});
             let run = Run {
+                leaders: vec![],
+                load_start_ns: 0,
                 directory: None,
                 nodes: &[],
                 faults: vec![serde_json::from_value(fault).unwrap()],

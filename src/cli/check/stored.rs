@@ -4,6 +4,7 @@ use super::input::Input;
 use crate::{
     analysis::finding,
     installed,
+    runner::record::Leader,
     scenario::{Test, plan::RunPlan},
     systems::{Bundled, declared::Declared},
 };
@@ -26,6 +27,10 @@ struct Results {
     missed_objectives: Vec<String>,
     #[serde(default)]
     faults: Vec<finding::Interval>,
+    #[serde(default)]
+    leaders: Vec<Leader>,
+    #[serde(default)]
+    load_start_ns: u64,
 }
 
 impl StoredRun {
@@ -67,8 +72,16 @@ impl StoredRun {
 
     /// Its faults, logs and responses.
     pub(super) fn context<'a>(&'a self, nodes: &'a [String]) -> Option<finding::Run<'a>> {
-        let (faults, file_system) = (self.results()?.faults, self.plan.scenario.system.file_system());
-        Some(finding::Run { directory: self.results.parent(), nodes, faults, file_system })
+        let Results { faults, leaders, load_start_ns, .. } = self.results()?;
+        let file_system = self.plan.scenario.system.file_system();
+        Some(finding::Run {
+            directory: self.results.parent(),
+            nodes,
+            faults,
+            leaders,
+            load_start_ns,
+            file_system,
+        })
     }
 
     /// The stored verdicts that kept the run from passing and are not those of its workload: the

@@ -155,7 +155,7 @@ fn a_report_shows_both_holders_of_a_lease_and_the_pause() {
     let mut verdict = reduced(&declare(COUNTER), &history);
     let pause = json!({"kind": "pause", "on": "<n1>", "start_ns": 208 * MS, "end_ns": 398 * MS});
     let faults = vec![serde_json::from_value(pause).unwrap()];
-    let run = Run { directory: None, nodes: &[], faults, file_system: Default::default() };
+    let run = Run { faults, ..Default::default() };
     finding::note(&mut verdict, history.paired().unwrap(), Some(&run));
     let anomaly = verdict.anomalies.remove(0);
     let rows = Finding::of(&anomaly).unwrap().operations;
