@@ -5,6 +5,7 @@
 //!                   └▶ worker: …
 //! ```
 
+mod cost;
 mod facts;
 pub mod seeds;
 mod summary;
@@ -16,6 +17,7 @@ use crate::{
     trial::{self, Options, standby::Standby},
 };
 use anyhow::Result;
+pub(crate) use cost::Cost;
 use parking_lot::Mutex;
 use std::sync::Arc;
 pub(crate) use summary::{Moment, Outcome, RunSummary, Sighting, Symptom};

@@ -1,15 +1,20 @@
 //! Searches a system for violations without a hand-written plan, and shrinks what it finds.
 //!
 //! ```text
-//! baseline: no faults ─▶ message points ─▶ crash images ─▶ I/O errors ─▶ probes ─▶ swarm: drawn plans
-//!         └────────────── a failed run that no finding explains ─▶ shrink ─▶ finding
+//! replays ─▶ baseline ─▶ message points ─▶ probes ─▶ swarm: drawn plans ─▶ crash images, I/O errors ─▶ swarm
+//!                └────────────── a failed run that no finding explains ─▶ shrink ─▶ finding
 //! ```
-//! Reading order: `subject` and `repertoire` (what is explored), `images`, `agenda` (what runs next), `probes`,
-//! `messages`, `swarm` and `patterns` (the experiments), `rate`, `coverage`, `findings`, `outages`, `summary`, `report`.
+//! Crash images that are cheap come right after the baseline.
+//!
+//! Reading order: `subject` and `repertoire` (what is explored), `workers`, `agenda` (what runs next), `probes`,
+//! `messages`, `swarm` and `patterns` (the experiments), `images`, `rate`, `coverage`, `findings`, `outages`, `verdict`,
+//! `summary`, `report`. `earlier`, `identity` and `replays` continue another campaign.
 
 mod agenda;
 mod coverage;
+pub(crate) mod earlier;
 mod findings;
+mod identity;
 mod images;
 mod messages;
 mod outages;
@@ -18,6 +23,7 @@ mod patterns;
 mod probes;
 mod rate;
 mod repertoire;
+mod replays;
 pub(crate) mod report;
 mod subject;
 pub(crate) mod summary;
@@ -25,18 +31,18 @@ mod swarm;
 mod terrain;
 #[cfg(test)]
 mod tests;
+mod verdict;
+mod workers;
 
 use crate::{
-    analysis::recovery,
     campaign::{Outcome, RunSummary, Sighting, run_jobs},
     exit::Refused,
-    lab::Lab,
+    lab::{Claim, Lab, MOST_CLUSTERS},
     scenario::{Test, claims},
-    shrink::{Limits, Original, Shrunk, faults_in_words, shrink},
 };
 use agenda::{Agenda, Health, MAIN, Turn};
 use anyhow::{Result, anyhow};
-use checkers::Validity;
+use earlier::{Earlier, Identity};
 use findings::{Exposure, Finding, Stage};
 use images::Deadlines;
 use nemesis::Span;
@@ -48,7 +54,7 @@ use std::{
     time::Duration,
 };
 pub(crate) use subject::Subject;
-use summary::{Phase, Reported, Skipped, Summary};
+use summary::{Phase, Skipped, Summary};
 use terrain::Experiment;
 
 /// The load of a run without faults.
@@ -59,8 +65,8 @@ const SHORT_BASELINE: Span = Span::ms(1_000);
 const QUICK_START: Duration = Duration::from_secs(1);
 /// The load of a baseline for a system that may be slow to start.
 const LONG_BASELINE: Span = Span::ms(30_000);
-/// The runs that measure the reproduction rate of a finding.
-const CONFIRMATIONS: u32 = 5;
+/// The images of a single node that is ready within this time come before the probes.
+const CHEAP_IMAGE: Duration = Duration::from_secs(2);
 /// How long crash images or I/O errors without other phases go on with further occurrences, unless it has a `--budget`.
 const QUICK: Duration = Duration::from_secs(60);
 
@@ -68,7 +74,8 @@ const QUICK: Duration = Duration::from_secs(60);
 pub(crate) struct Settings {
     pub(crate) budget: Duration,
     pub(crate) seed: u64,
-    pub(crate) jobs: usize,
+    /// The clusters at once. `None` for as many as the machine has room for.
+    pub(crate) jobs: Option<usize>,
     /// This shard, from 0, and the number of shards.
     pub(crate) shard: (usize, usize),
     /// The checkers and anomalies that are no findings.
@@ -80,6 +87,26 @@ pub(crate) struct Settings {
     pub(crate) has_default_budget: bool,
     /// The campaign's directory.
     pub(crate) directory: PathBuf,
+    pub(crate) identity: Identity,
+    /// The campaign that it continues.
+    pub(crate) earlier: Option<Earlier>,
+}
+
+impl Settings {
+    /// The most clusters at once.
+    fn workers(&self) -> usize {
+        self.jobs.unwrap_or(MOST_CLUSTERS)
+    }
+
+    /// Crash images keep a core busy instead of waiting, and each job has to make its own recordings.
+    fn image_jobs(&self) -> usize {
+        self.jobs.unwrap_or(1)
+    }
+
+    /// How many campaigns it continues.
+    fn predecessors(&self) -> u32 {
+        self.earlier.as_ref().map_or(0, |earlier| earlier.progress.campaigns)
+    }
 }
 
 /// Explores until the budget is spent or the lab is interrupted. `publish` gets the results so far
@@ -94,10 +121,13 @@ pub(crate) fn explore(
     publish: &(dyn Fn(&Summary) + Sync),
 ) -> Result<Summary> {
     let agenda = Mutex::new(Agenda::new(subject, settings));
-    let (found, images, has_short_baseline) = Default::default();
-    let campaign = Campaign { lab, subject, settings, publish, agenda, found, images, has_short_baseline };
+    let found = agenda.lock().carried.iter().map(|finding| finding.id).max().unwrap_or(0).into();
+    let (images, has_short_baseline, workers) = Default::default();
+    let campaign =
+        Campaign { lab, subject, settings, publish, agenda, found, images, has_short_baseline, workers };
+    campaign.replay_earlier();
     let first = campaign.short_baseline().or_else(|| campaign.baseline(0));
-    let starts_quickly = first.as_ref().and_then(|run| run.start_up).is_some_and(|time| time < QUICK_START);
+    let start_up = first.as_ref().and_then(|run| run.start_up);
     if let Some(RunSummary { outcome, objection: reason, .. }) = first {
         match outcome {
             Outcome::Refused => return Err(Refused(reason).into()),
@@ -107,36 +137,34 @@ pub(crate) fn explore(
     }
     let next = AtomicUsize::new(1);
     let on_all_workers =
-        |work: &(dyn Fn() + Sync)| run_jobs(0..settings.jobs, settings.jobs, |_| work(), |()| true);
+        |work: &(dyn Fn() + Sync)| run_jobs(0..settings.workers(), settings.workers(), |_| work(), |()| true);
     on_all_workers(&|| {
         // Workloads that were not asked for must leave most of the time to faults.
         let is_due =
             |at: &usize| *at < MAIN.max(subject.demanded.0.len()) || lab.elapsed() < settings.budget / 5;
         let is_decided = || settings.fail_fast && !campaign.agenda.lock().findings.0.is_empty();
-        let due = std::iter::repeat_with(|| next.fetch_add(1, Relaxed))
-            .take_while(|at| *at < subject.workloads.len() && is_due(at) && !is_decided());
-        due.for_each(|at| drop(campaign.baseline(at)));
+        let due = std::iter::repeat_with(|| (lab.claim(Claim::Search), next.fetch_add(1, Relaxed)))
+            .take_while(|(_, at)| *at < subject.workloads.len() && is_due(at) && !is_decided());
+        due.for_each(|(_slot, at)| drop(campaign.baseline(at)));
     });
     campaign.agenda.lock().plan_probes();
-    if subject.explores_messages() {
-        on_all_workers(&|| campaign.sweep_messages());
+    let replayed =
+        Vec::from_iter(campaign.agenda.lock().findings.0.iter().filter_map(Finding::masked_workload));
+    replayed.iter().for_each(|workload| campaign.unmask(workload));
+    // A failure without faults would end every run under faults, so it is dealt with before them.
+    let search = |is_due: &(dyn Fn() -> bool + Sync)| {
+        while campaign.investigate(false) {}
+        on_all_workers(&|| campaign.search(is_due));
+    };
+    // Each image costs a start of all nodes.
+    let is_single = subject.test().node_names().len() == 1;
+    let images_wait = subject.is_live() && !(is_single && start_up.is_some_and(|time| time < CHEAP_IMAGE));
+    if images_wait && lab.runner().is_some() && subject.has_images() {
+        search(&|| campaign.are_images_due());
     }
-    campaign.check_images(starts_quickly);
-    on_all_workers(&|| while campaign.investigate(false) {});
-    on_all_workers(&|| campaign.search());
+    campaign.check_images(start_up.is_some_and(|time| time < QUICK_START), images_wait);
+    search(&|| false);
     Ok(campaign.summary(&campaign.agenda.lock(), true))
-}
-
-/// Whether a finding decides the verdict. A hang, and whatever was seen on a cluster that earlier runs
-/// had used, must have recurred on another. A loss must have outlasted the full wait.
-fn stands(finding: &Finding, jobs: usize) -> bool {
-    let symptom = &finding.sighting.symptom;
-    let is_hang = symptom.checker == recovery::NAME && symptom.anomaly == recovery::DOES_NOT_RECOVER;
-    // Reuse ends at the first such failure, but each job may be on a used cluster then.
-    let doubtful = if finding.run.reused_cluster { jobs } else { 1 };
-    let has_recurred =
-        finding.occurrences as usize > doubtful || finding.shrunk.as_ref().is_some_and(Shrunk::has_recurred);
-    finding.has_waited() && (has_recurred || !is_hang && !finding.run.reused_cluster)
 }
 
 struct Campaign<'a> {
@@ -150,18 +178,30 @@ struct Campaign<'a> {
     images: Mutex<images::State>,
     /// Whether the main workload has had only a short baseline.
     has_short_baseline: AtomicBool,
+    workers: workers::Workers,
 }
 
 impl Campaign<'_> {
     fn is_over(&self) -> bool {
-        let is_done = |finding: &Finding| finding.stage == Stage::Done && stands(finding, self.settings.jobs);
+        let is_done = |finding: &Finding| finding.stage == Stage::Done && self.stands(finding);
         let has_finding = || self.agenda.lock().findings.0.iter().any(is_done);
         let has_image = || !self.images.lock().findings(self.settings).0.is_empty();
-        self.lab.is_interrupted() || self.settings.fail_fast && (has_finding() || has_image())
+        let has_replay = || self.agenda.lock().carried.iter().any(|finding| finding.confirmed);
+        self.lab.is_interrupted() || self.settings.fail_fast && (has_finding() || has_image() || has_replay())
+    }
+
+    /// Whether expensive images have waited long enough: for the probes, and for one turn of each pattern.
+    fn are_images_due(&self) -> bool {
+        let (agenda, spent) = (self.agenda.lock(), self.lab.elapsed().div_duration_f64(self.settings.budget));
+        match self.subject.phases.is_empty() {
+            true => !agenda.has_probes() && (agenda.has_tried_patterns() && spent > 0.5 || spent > 0.8),
+            // A pass needs the phases that were named.
+            false => !agenda.has_probes() || spent > 0.5,
+        }
     }
 
     /// Runs the phases `crash-images` and `io-errors`. They leave most of the budget to later phases, if there are any.
-    fn check_images(&self, starts_quickly: bool) {
+    fn check_images(&self, starts_quickly: bool, is_late: bool) {
         let (subject, settings, models) = (self.subject, self.settings, self.subject.image_models());
         let agenda = self.agenda.lock();
         let is_decided = settings.fail_fast && !agenda.findings.0.is_empty();
@@ -175,23 +215,31 @@ impl Campaign<'_> {
             return;
         };
         let (now, budget) = (self.lab.elapsed(), settings.budget);
+        if is_late && !self.lab.fits(LONG_BASELINE.min(Span(budget / 10)), budget) || self.is_over() {
+            return;
+        }
+        let after = |now: Duration, part: u32| budget.min(now + budget / part);
         // Alone, a phase has until `all`. Without a budget it does only a minute of optional work.
         let alone = |from: Duration, further: Duration, all| Deadlines {
             further: if settings.has_default_budget { from + QUICK } else { further },
             all,
         };
         let deadlines = match (subject.is_live(), errors) {
-            (true, _) => Deadlines { further: now + budget / 10, all: now + budget / 3 },
+            (true, _) if is_late && subject.phases.is_empty() => {
+                Deadlines { further: now, all: after(now, 6) }
+            }
+            (true, _) => Deadlines { further: after(now, 10), all: after(now, 3) },
             (false, Some(_)) => alone(Duration::ZERO, budget / 3, budget / 2),
             (false, None) => alone(Duration::ZERO, budget, budget),
         };
         let error_deadlines = &|now: Duration| match subject.is_live() {
-            true if subject.phases.is_empty() => Deadlines { further: now, all: now + budget / 10 },
-            true => Deadlines { further: now, all: now + budget / 3 },
+            true if subject.phases.is_empty() => Deadlines { further: now, all: after(now, 10) },
+            true => Deadlines { further: now, all: after(now, 3) },
             false => alone(if has_images { now } else { Duration::ZERO }, budget, budget),
         };
         let complete_baseline = &|at| {
             if at == 0 && self.has_short_baseline.swap(false, Relaxed) {
+                let _slot = self.lab.claim(Claim::Search);
                 self.baseline(0);
             }
         };
@@ -213,7 +261,7 @@ impl Campaign<'_> {
             publish: &|| (self.publish)(&self.summary(&self.agenda.lock(), false)),
             shared: Default::default(),
         };
-        run_jobs(1..settings.jobs + 1, settings.jobs, |job| phase.work(job), |()| true);
+        run_jobs(1..settings.image_jobs() + 1, settings.image_jobs(), |job| phase.work(job), |()| true);
         if self.images.lock().obstacle.is_none() {
             phase.report(true);
         }
@@ -328,6 +376,7 @@ impl Campaign<'_> {
             };
             tests = tests.first().map(fewer).unwrap_or_default();
             for mut test in tests.clone() {
+                let _slot = self.lab.claim(Claim::Search);
                 if let Some((_, Health::Passes)) = self.calibrate(&mut test, true) {
                     let all = self.subject.workloads[at].operations();
                     let gone: Vec<&str> =
@@ -342,37 +391,7 @@ impl Campaign<'_> {
         }
     }
 
-    /// Runs the first sweeps of the message points. In an application, those find more than any other phase.
-    fn sweep_messages(&self) {
-        while !self.is_over() {
-            if self.investigate(false) {
-                continue;
-            }
-            let fits = |load| self.lab.fits(load, self.settings.budget);
-            let Some(turn) = self.agenda.lock().sweep(true, self.left().as_millis() as u64, &fits) else {
-                return;
-            };
-            self.run(turn, false);
-        }
-    }
-
-    fn search(&self) {
-        while !self.is_over() {
-            let deferred_too = !self.agenda.lock().has_probes();
-            if self.investigate(deferred_too) {
-                continue;
-            }
-            let fits = |load| self.lab.fits(load, self.settings.budget);
-            let next = self.agenda.lock().next(self.left().as_millis() as u64, &fits);
-            match next {
-                Some(turn) => drop(self.run(turn, false)),
-                None if self.investigate(true) => {}
-                None => return,
-            }
-        }
-    }
-
-    /// Runs an experiment, and files its failure if no finding explains it.
+    /// Runs an experiment, and learns from it.
     fn run(&self, Turn { phase, mut experiment, origin }: Turn, deferred: bool) -> RunSummary {
         self.agenda.lock().complete(&mut experiment.options);
         let Experiment { name, test, options } = &experiment;
@@ -391,9 +410,8 @@ impl Campaign<'_> {
         let is_ignored = self.settings.ignore.iter().any(|name| name.ends_with(claims::LINEARIZABLE));
         let fail_fast = phase != Phase::Baseline && !is_known && !is_ignored;
         let run = self.lab.run(&Test { fail_fast, ..test.clone() }, options, &label);
-        let (heeded, exposure) = (self.heeded(&run), Exposure::of(test, Some(&run)));
         let mut agenda = self.agenda.lock();
-        agenda.pace.learn(&run);
+        agenda.pace.learn(test, &run);
         if phase != Phase::Baseline {
             agenda.ended(origin, &experiment, &run);
         }
@@ -404,8 +422,16 @@ impl Campaign<'_> {
             *agenda.log.ignored.entry(name.clone()).or_default() +=
                 u32::from(run.sightings.iter().any(|seen| seen.symptom.is_called(name)));
         }
+        let paced = run.paced.as_ref().filter(|_| options.pacing.is_some());
+        self.file(&mut agenda, paced.map_or(test.clone(), |paced| test.as_executed(paced)), &run, deferred);
+        (self.publish)(&self.summary(&agenda, false));
+        run
+    }
+
+    /// Files the failure of a run if no finding explains it.
+    fn file(&self, agenda: &mut Agenda<'_>, test: Test, run: &RunSummary, deferred: bool) {
+        let (heeded, exposure) = (self.heeded(run), Exposure::of(&test, Some(run)));
         if let Some(sighting) = agenda.findings.attribute(&heeded, &exposure) {
-            let test = run.paced.as_ref().map_or(test.clone(), |paced| test.as_executed(paced));
             let comment = format!("{} ({}). Seen once, with this seed.", sighting.title, sighting.symptom);
             agenda.findings.0.push(Finding {
                 id: self.found.fetch_add(1, Relaxed) + 1,
@@ -418,128 +444,11 @@ impl Campaign<'_> {
                 run: run.clone(),
                 found_after: self.lab.elapsed(),
                 shrunk: None,
+                replays: None,
                 occurrences: 1,
             });
         } else {
             run.delete_data();
-        }
-        (self.publish)(&self.summary(&agenda, false));
-        run
-    }
-
-    /// Shrinks the next finding that waits for it. Returns whether there was one.
-    fn investigate(&self, deferred_too: bool) -> bool {
-        let is_over = self.is_over();
-        let next = (!is_over).then(|| self.agenda.lock().findings.take(deferred_too)).flatten();
-        let Some(mut finding) = next else { return false };
-        self.lab.say(&format!("shrinking finding {}: {}", finding.id, finding.sighting.headline));
-        // Half of what is left, so that one rare failure does not end the search.
-        let time = if self.settings.fail_fast {
-            self.left()
-        } else {
-            let wait = finding.run.settling.given_up.map_or(Duration::ZERO, |_| finding.test.loss_wait().0);
-            ((self.left() / 2).max(Duration::from_secs(120)) + wait).min(self.left())
-        };
-        let seed = self.settings.seed.wrapping_add(finding.id as u64 * 10_000);
-        let limits =
-            Limits { deadline: self.lab.elapsed() + time, confirmations: CONFIRMATIONS, jobs: 1, seed };
-        let test = Test { name: format!("{}-{}", self.subject.name, finding.id), ..finding.test.clone() };
-        if let Ok(original) = Original::new(&test, &finding.run, &finding.sighting) {
-            let shrunk = shrink(self.lab, &original, &limits);
-            if let Some(run) = &shrunk.run {
-                finding.exposure = Exposure::of(&shrunk.test, Some(run));
-                finding.symptoms = shrunk.symptoms.clone();
-                finding.file = shrunk.file().unwrap_or(finding.file);
-                let faults =
-                    Some(faults_in_words(&shrunk.test).join(", ")).filter(|faults| !faults.is_empty());
-                let faults = faults.unwrap_or_else(|| "no faults".to_owned());
-                self.lab.say(&format!("finding {}: {faults}; {}", finding.id, shrunk.confirmation()));
-            }
-            finding.shrunk = Some(shrunk);
-        }
-        let masked = finding.exposure.is_fault_free().then(|| finding.test.workload.name.clone());
-        let mut agenda = self.agenda.lock();
-        agenda.findings.settle(finding).iter().for_each(|merged| merged.run.delete_data());
-        (self.publish)(&self.summary(&agenda, false));
-        drop(agenda);
-        masked.inspect(|workload| self.unmask(workload));
-        true
-    }
-
-    fn summary(&self, agenda: &Agenda<'_>, finished: bool) -> Summary {
-        let (subject, interrupted) = (self.subject, self.lab.is_interrupted());
-        let (images, models) = (self.images.lock(), subject.image_models());
-        let crash_images = images.summary(models, subject.test().system.file_system());
-        let io_errors = subject.io_errors().and_then(|plan| images.error_summary(plan));
-        let (mut findings, first_start_findings) = images.findings(self.settings);
-        findings.extend(
-            agenda.findings.0.iter().filter(|finding| stands(finding, self.settings.jobs)).map(Reported::of),
-        );
-        let unconfirmed = Vec::from_iter(
-            agenda.findings.0.iter().filter(|it| !stands(it, self.settings.jobs)).map(Reported::of),
-        );
-        let coverage = agenda.coverage(self.lab.overhead());
-        findings.sort_by_key(|finding| finding.id);
-        let has_faults =
-            subject.is_live() && !subject.repertoire.kinds.is_empty() || subject.explores_messages();
-        let needs_images = subject.phases.contains(&Phase::CrashImages) || self.settings.fail_on_first_start;
-        let needs_errors = subject.phases.contains(&Phase::IoErrors);
-        let outages = [agenda.log.outages(), images.outages.clone()].concat();
-        let reason = match () {
-            () if !findings.is_empty() => None,
-            () if interrupted => Some("it was interrupted".to_owned()),
-            () if !finished => Some("it has not finished".to_owned()),
-            () if !unconfirmed.is_empty() => Some("a failure was seen, and not confirmed".to_owned()),
-            () => outages::doubt(&outages)
-                .or_else(|| agenda.log.awaited_loss())
-                .or_else(|| images.suspicion())
-                .or_else(|| images.doubt(models, self.settings.fail_on_first_start).filter(|_| needs_images))
-                .or_else(|| images.error_doubt().filter(|_| needs_errors))
-                .or_else(|| {
-                    agenda.log.doubt(
-                        has_faults,
-                        &subject.demanded,
-                        (crash_images.as_ref(), io_errors.as_ref()),
-                    )
-                })
-                .or_else(|| coverage.doubt()),
-        };
-        let mut tried = agenda.log.tried();
-        let baselines = tried.iter().take_while(|row| row.phase == Phase::Baseline).count();
-        let of_images = crash_images.iter().flat_map(|it| it.tried());
-        tried.splice(baselines..baselines, of_images.chain(io_errors.iter().flat_map(|it| it.tried())));
-        let mut not_tried =
-            agenda.not_tried(finished, interrupted || self.settings.fail_fast && !findings.is_empty());
-        not_tried.extend(images.obstacle.as_ref().map(|why| Skipped::new("crash images", why)));
-        not_tried.extend(
-            crash_images.iter().flat_map(|it| it.not_tried(needs_images, self.settings.fail_on_first_start)),
-        );
-        not_tried.extend(io_errors.iter().flat_map(|it| it.not_tried(needs_errors)));
-        Summary {
-            valid: match (&findings[..], &reason) {
-                ([], None) => Validity::Valid,
-                ([], Some(_)) => Validity::Unknown,
-                _ => Validity::Invalid,
-            },
-            schema: 1,
-            reason,
-            name: subject.name.clone(),
-            system: subject.test().profile().title,
-            seed: self.settings.seed,
-            budget: Span(self.settings.budget),
-            seconds: self.lab.elapsed().as_secs(),
-            finished,
-            interrupted,
-            findings,
-            first_start_findings,
-            unconfirmed,
-            outages,
-            coverage,
-            crash_images,
-            io_errors,
-            log: agenda.log.clone(),
-            tried,
-            not_tried,
         }
     }
 }

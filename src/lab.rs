@@ -1,17 +1,22 @@
 //! Runs many tests within a time budget, for `shrink` and `explore`. Both see only the trait
 //! [`Lab`], so that their search can be tested without a cluster.
 
+mod concurrency;
+mod machine;
 mod real;
 #[cfg(test)]
 pub(crate) mod scripted;
+mod slots;
 
 use crate::{
     campaign::{RunSummary, Runner},
     runner::options::RunOptions,
     scenario::Test,
 };
+pub(crate) use concurrency::MOST_CLUSTERS;
 use nemesis::Span;
 pub(crate) use real::RealLab;
+pub(crate) use slots::{Claim, Slot};
 use std::time::Duration;
 
 /// While one is kept, the end of the budget does not interrupt runs, for a limited time.
@@ -40,6 +45,16 @@ pub(crate) trait Lab: Sync {
     /// Lets work that has begun finish after the budget has ended.
     fn overtime(&self) -> Overtime {
         None
+    }
+
+    /// Waits until the machine has room for a claim. Runs from several threads each need one.
+    fn claim(&self, _claim: Claim) -> Option<Slot<'_>> {
+        None
+    }
+
+    /// How many runs a shrink may start at once now.
+    fn width(&self) -> usize {
+        usize::MAX
     }
 
     /// What makes its runs, if they have real nodes.

@@ -1,13 +1,14 @@
 //! Reduces a failed run of any system to the fewest faults and nodes that show the same anomaly.
 //!
 //! Reading order: `original` and `suspects` (the failed run), `related` (what counts as the same failure),
-//! `candidate` (its smaller tests), `trials` (their runs), `search`, `confirm`. This file has the result.
+//! `candidate` and `situation` (its smaller tests), `trials` (their runs), `search`, `confirm`. This file has the result.
 
 mod candidate;
 mod confirm;
 mod original;
 mod related;
 mod search;
+mod situation;
 mod suspects;
 #[cfg(test)]
 mod tests;
@@ -21,10 +22,11 @@ use crate::{
 use nemesis::{LinkShape, Planned, Span};
 pub(crate) use original::Original;
 pub(crate) use related::{are_related, related_sighting};
-pub(crate) use search::shrink;
+pub(crate) use search::{shrink, shrink_beside};
 use serde::Serialize;
 use std::{collections::BTreeSet, fmt, time::Duration};
 pub(crate) use suspects::{Suspects, call_of};
+pub(crate) use trials::Interlude;
 
 /// What a shrink may spend.
 #[derive(Clone, Debug)]
@@ -33,6 +35,7 @@ pub(crate) struct Limits {
     pub(crate) deadline: Duration,
     /// The runs that measure the result's reproduction rate.
     pub(crate) confirmations: u32,
+    /// The most runs at once.
     pub(crate) jobs: usize,
     /// The first of the consecutive seeds of its runs.
     pub(crate) seed: u64,
@@ -95,6 +98,9 @@ pub(crate) struct Shrunk {
     /// All that its failed runs showed.
     #[serde(skip)]
     pub(crate) symptoms: BTreeSet<Symptom>,
+    /// A run on as many nodes that showed only other anomalies, and its test.
+    #[serde(skip)]
+    pub(crate) other: Option<Box<(Test, RunSummary)>>,
     /// Its faults in words. Of the original, only those that were executed before the anomaly.
     pub(crate) faults: Vec<String>,
     /// In runs that were made after the test was chosen. Of the original, in the replays of its faults.
@@ -216,5 +222,6 @@ fn outline(test: &Test) -> String {
     };
     let nodes = test.node_names().len();
     let repeated = if plan.repeat_every.is_zero() { "" } else { ", repeated" };
-    format!("{faults}{repeated}, {nodes} node{}, {}", if nodes == 1 { "" } else { "s" }, test.load.time_limit)
+    let length = test.nemesis.rounds().map_or(test.load.time_limit.to_string(), |it| it.count_in_words());
+    format!("{faults}{repeated}, {nodes} node{}, {length}", if nodes == 1 { "" } else { "s" })
 }

@@ -1,9 +1,9 @@
 //! The summary of a run: what a campaign keeps of it, prints, and bases its next steps on.
 
-use super::facts::Facts;
+use super::{Cost, facts::Facts};
 use crate::{
     analysis::{
-        finding::{Finding, ranked},
+        finding::{Finding, Row, ranked},
         guards::{self, Guard, GuardKind},
         judge::Results,
         recovery, restarts, verdict,
@@ -29,7 +29,7 @@ const DUPLICATED: &str = "duplicated";
 const LOST_UNACKNOWLEDGED: &str = "lost-unacknowledged";
 
 /// What makes two failures the same.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Symptom {
     pub(crate) checker: String,
     pub(crate) anomaly: String,
@@ -63,7 +63,7 @@ pub(crate) struct Moment {
 }
 
 /// A symptom in one run.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Sighting {
     #[serde(flatten)]
     pub(crate) symptom: Symptom,
@@ -74,6 +74,14 @@ pub(crate) struct Sighting {
     /// The anomaly that `headline` describes.
     #[serde(skip)]
     pub(crate) example: Option<Arc<Anomaly>>,
+}
+
+impl Sighting {
+    /// The node that acknowledged the lost write, or else that served the offending operation.
+    pub(crate) fn node(&self) -> Option<NodeName> {
+        let anomaly = self.example.as_ref()?;
+        decisive(anomaly, &Finding::of(anomaly)?.operations)?.node.as_deref().map(NodeName::from)
+    }
 }
 
 /// How a run ended, for a search. That excuses faults without effect, and ignores objectives.
@@ -167,6 +175,11 @@ pub(crate) struct RunSummary {
     pub(crate) start_up: Option<Duration>,
     #[serde(skip)]
     pub(crate) reused_cluster: bool,
+    /// Whether another cluster of its campaign ran at the same time.
+    #[serde(skip)]
+    pub(crate) overlapped: bool,
+    #[serde(skip)]
+    pub(crate) cost: Option<Cost>,
     #[serde(skip)]
     pub(crate) paced: Option<Paced>,
     /// Whether a guard found that too little of the load was served.
@@ -192,6 +205,7 @@ impl RunSummary {
         let record = &results.record;
         RunSummary {
             capacity: record.capacity,
+            cost: Cost::of(record),
             start_up: (!record.reused_cluster).then(|| Duration::from_nanos(record.set_up_ns)),
             reused_cluster: record.reused_cluster,
             paced: record.paced.clone(),
@@ -379,11 +393,16 @@ fn sightings(verdict: &Verdict, since_load: &dyn Fn(u64) -> Span) -> Vec<Sightin
     all
 }
 
-fn moment(anomaly: &Anomaly, finding: &Finding, since_load: &dyn Fn(u64) -> Span) -> Option<Moment> {
-    let rows = &finding.operations;
+/// The operation that tells when and where an anomaly happened.
+fn decisive<'a>(anomaly: &Anomaly, rows: &'a [Row]) -> Option<&'a Row> {
     // A loss or a duplicate may be noticed only by the final reads, long after its cause.
     let is_about_write = [LOST, DUPLICATED].contains(&&*anomaly.name);
-    let row = if is_about_write { rows.first() } else { rows.iter().find(|row| row.offending) }?;
+    if is_about_write { rows.first() } else { rows.iter().find(|row| row.offending) }
+}
+
+fn moment(anomaly: &Anomaly, finding: &Finding, since_load: &dyn Fn(u64) -> Span) -> Option<Moment> {
+    let rows = &finding.operations;
+    let row = decisive(anomaly, rows)?;
     let until = rows.iter().map(|row| row.ret.unwrap_or(row.call)).max()?;
     Some(Moment { at: since_load(row.ret.unwrap_or(row.call)), until: since_load(until) })
 }

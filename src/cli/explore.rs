@@ -18,7 +18,9 @@ use crate::{
     diagnostic::{did_you_mean, notice},
     exit,
     explore::{
-        Settings, Subject, explore, report,
+        Settings, Subject,
+        earlier::{Earlier, Identity},
+        explore, report,
         summary::{FINDINGS, Phase, Summary},
     },
     lab::{Lab, RealLab},
@@ -29,11 +31,12 @@ use crate::{
     },
     trial::{Options, folder_name, fresh_seed, time_of_day},
 };
-use anyhow::{Result, anyhow};
+use anyhow::{Context, Result, anyhow};
 use hosts::store::Store;
 use nemesis::FaultKind;
 use serde_json::json;
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
     time::Duration,
@@ -48,6 +51,9 @@ use std::{
         arg.help(help).value_name("NAME,…").value_delimiter(',').action(clap::ArgAction::Append)
     }),
     mut_arg("rate", |arg| arg.help("Operations per second [default: the test's, or adapted to the system]")),
+    mut_arg("jobs", |arg| {
+        arg.default_value(None).help("Number of clusters at once [default: as many as fit for a built-in system, otherwise 1]")
+    }),
     mut_arg("fail_fast", |arg| arg.help("Stop once the first finding has been shrunk")),
 )]
 pub(super) struct Args {
@@ -69,6 +75,9 @@ pub(super) struct Args {
     /// Anomalies or checkers whose violations are known, and are not reported
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', help_heading = heading::CHECKING)]
     ignore: Vec<String>,
+    /// Continue the campaign in this directory, or the latest one below it, after replaying its findings
+    #[arg(long = "continue", value_name = "DIR", conflicts_with = "pods", help_heading = heading::RUNS)]
+    earlier: Option<PathBuf>,
     #[command(flatten)]
     budget: BudgetFlag,
     #[command(flatten)]
@@ -109,16 +118,24 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         let hint = did_you_mean(name, &known);
         return Err(anyhow!("`--ignore {name}` names no anomaly and no checker{hint}")).or_arguments();
     }
+    let (identity, earlier) = identify(&args, &subject).or_arguments()?;
     let mut settings = Settings {
         budget: budget.0,
-        seed: args.seed.seed.or(subject.test().seed).unwrap_or_else(fresh_seed),
-        jobs: args.campaign.jobs.get(),
+        seed: args
+            .seed
+            .seed
+            .or(earlier.as_ref().map(|it| it.seed))
+            .or(subject.test().seed)
+            .unwrap_or_else(fresh_seed),
+        jobs: args.campaign.jobs.given().or((!subject.shares_nothing).then_some(1)),
         shard: shard.map_or((0, 1), |shard| (shard.number - 1, shard.of)),
         ignore: args.ignore.clone(),
         fail_fast: args.campaign.fail_fast,
         fail_on_first_start: args.fail_on_first_start,
         has_default_budget: args.budget.budget.is_none(),
         directory: PathBuf::new(),
+        identity,
+        earlier,
     };
     let tests = [Test { name: subject.name.clone(), ..subject.as_given().clone() }];
     let campaign = |shards| {
@@ -137,7 +154,7 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
             named: common.test.as_deref(),
             seed: Some(settings.seed),
             longest: each.saturating_mul(pods.count as u32),
-            jobs: settings.jobs,
+            jobs: args.campaign.jobs.get(),
             fail_fast: settings.fail_fast,
             store: root,
             json,
@@ -158,10 +175,21 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     let store = Store::create(root, &slug, &folder_name(&time_of_day()))?;
     fs::rename(store.file("nodes"), store.file(FINDINGS))?;
     settings.directory = store.folder().to_owned();
-    let lab =
-        RealLab::open(runner(&runtime, Options::new(store.file("runs"))?), read_as_run, settings.budget);
+    settings.earlier.iter().try_for_each(|earlier| earlier.copy_images(store.folder()))?;
+    let lab = RealLab::open(
+        runner(&runtime, Options::new(store.file("runs"))?),
+        read_as_run,
+        settings.budget,
+        settings.jobs,
+    );
     lab.say(&format!("exploring {} for {} with seed {}", subject.name, budget, settings.seed));
     lab.say(&format!("results so far: {}", store.file("report.html").display()));
+    if args.campaign.jobs.given().is_none()
+        && !subject.shares_nothing
+        && subject.test().shares_nodes().is_none()
+    {
+        lab.say("one cluster at a time; if the test fixes no port and no path, --jobs 3 explores faster");
+    }
     // The verdict stands, whatever becomes of the files.
     let publish = |summary: &Summary| {
         if let Err(error) = write(summary, &store, root) {
@@ -188,6 +216,29 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     Ok(exit::of(summary.valid))
 }
 
+/// What is explored, and the campaign that `--continue` names if that has explored the same.
+fn identify(args: &Args, subject: &Subject) -> Result<(Identity, Option<Earlier>)> {
+    let phases = Vec::from_iter(args.phases.iter().map(|phase| phase.name().to_owned()));
+    let [faults, phases, ignore] = [&args.faults, &phases, &args.ignore].map(BTreeSet::from_iter);
+    let shard = args.campaign.shard.map(|shard| (shard.number, shard.of));
+    let flags = json!([args.common.workload, faults, phases, ignore, args.fail_on_first_start, shard]);
+    // Identifying the program runs its `version` command.
+    let identity = match args.output.dry_run && args.earlier.is_none() {
+        true => Identity::default(),
+        false => Identity::of(subject, &flags.to_string(), &Options::new(PathBuf::new())?.program),
+    };
+    let Some(path) = &args.earlier else { return Ok((identity, None)) };
+    let earlier = Earlier::read(path, &identity, &|file| Ok(read_as_run(file, subject.test())?))
+        .with_context(|| format!("cannot continue {}", path.display()))?;
+    if identity.program.is_none() {
+        notice(
+            "the program's files are not on this machine, so it may have changed: the probes are run again"
+                .to_owned(),
+        );
+    }
+    Ok((identity, Some(earlier)))
+}
+
 /// Prints what would be searched. The runs themselves depend on what the earlier ones show.
 fn describe(subject: &Subject, settings: &Settings, output: &OutputFlags) -> Result<(), Failure> {
     let Settings { seed, jobs, shard: (shard, shards), ignore, fail_fast, .. } = settings;
@@ -197,8 +248,11 @@ fn describe(subject: &Subject, settings: &Settings, output: &OutputFlags) -> Res
     let errors =
         Vec::from_iter(subject.io_errors().iter().flat_map(|plan| &plan.errors).map(|error| error.name()));
     let (budget, shard) = (nemesis::Span(settings.budget), format!("{}/{shards}", shard + 1));
+    let clusters = jobs.map_or("as many clusters at once as fit".to_owned(), |jobs| format!("--jobs {jobs}"));
+    let continues = settings.earlier.as_ref().map(|earlier| &earlier.directory);
     let lines = [
-        ("explore", format!("{} (seed {seed}), for {budget} with --jobs {jobs}", subject.name)),
+        ("explore", format!("{} (seed {seed}), for {budget} with {clusters}", subject.name)),
+        ("continues", continues.map(|it| it.display().to_string()).unwrap_or_default()),
         ("shard", if *shards > 1 { shard.clone() } else { String::new() }),
         (
             "cluster",
@@ -213,7 +267,8 @@ fn describe(subject: &Subject, settings: &Settings, output: &OutputFlags) -> Res
     let not_tried = skipped.iter().map(|it| ("not tried", format!("{}: {}", it.what, it.why)));
     let warnings = plan.warnings().into_iter().map(|warning| ("warning", warning));
     let fields = json!({
-        "name": subject.name, "seed": seed, "budget": budget, "jobs": jobs, "shard": shard, "fail_fast": fail_fast,
+        "name": subject.name, "seed": seed, "budget": budget, "jobs": jobs.unwrap_or(1), "adapts_jobs": jobs.is_none(),
+        "shard": shard, "fail_fast": fail_fast, "continues": continues,
         "workloads": workloads, "faults": faults, "crash_images": images, "io_errors": errors, "ignore": ignore, "not_tried": skipped,
     });
     dry_run::print(&plan, output, &dry_run::lines(lines.into_iter().chain(not_tried).chain(warnings)), fields)
@@ -242,15 +297,19 @@ fn write(summary: &Summary, store: &Store, root: &Path) -> Result<()> {
     let files = tests.chain(all.filter_map(|finding| finding.markdown()));
     let mut current = Vec::new();
     for (file, text) in files {
-        fs::write(current.push_mut(store.file(file)), text)?;
+        let path = current.push_mut(store.file(file));
+        if !fs::read_to_string(&path).is_ok_and(|known| known == text) {
+            fs::write(path, text)?;
+        }
     }
+    // Before any file is removed: a campaign that is killed here can still be continued.
+    store.write("explore.json", serde_json::to_vec_pretty(summary)?)?;
     // Findings that turned out to be the same have been merged. The directories are images.
     for entry in fs::read_dir(store.file(FINDINGS))?.flatten().map(|entry| entry.path()) {
         if entry.is_file() && !current.contains(&entry) {
             fs::remove_file(entry)?;
         }
     }
-    store.write("explore.json", serde_json::to_vec_pretty(summary)?)?;
     store.write("report.html", report::page(summary))?;
     let junit = report::junit(summary);
     store.write("junit.xml", &junit)?;

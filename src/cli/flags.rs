@@ -46,12 +46,17 @@ impl SeedsFlag {
 pub(super) struct JobsFlag {
     /// Number of runs in parallel
     #[arg(long, default_value = "1", value_name = "N", value_parser = super::jobs, help_heading = heading::RUNS)]
-    jobs: NonZeroUsize,
+    jobs: Option<NonZeroUsize>,
 }
 
 impl JobsFlag {
     pub(super) fn get(&self) -> usize {
-        self.jobs.get()
+        self.given().unwrap_or(1)
+    }
+
+    /// `None` only if the command has removed the default.
+    pub(super) fn given(&self) -> Option<usize> {
+        self.jobs.map(NonZeroUsize::get)
     }
 }
 

@@ -68,7 +68,8 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let runtime = runtime()?;
     let store = args.store.store.clone().unwrap_or_else(|| folder.join("shrink"));
     let budget = args.budget.get().0;
-    let lab = RealLab::open(runner(&runtime, Options::new(store)?), read_as_run, budget);
+    let lab =
+        RealLab::open(runner(&runtime, Options::new(store)?), read_as_run, budget, Some(args.jobs.get()));
     lab.say(&format!("shrinking {}: {}", sighting.symptom, sighting.headline));
     let mut repeats = 0;
     while repeats < REPEATS && run.executed.is_none() && lab.fits(test.load.time_limit, budget) {

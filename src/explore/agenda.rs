@@ -3,13 +3,14 @@
 use super::{
     Settings,
     coverage::{Coverage, Entry, Points, Probes, State, unfired},
+    earlier::Progress,
     findings::Findings,
     messages::{self, Messages},
     patterns::PATTERNS,
     probes::{self, Load, Probe},
-    rate,
+    rate, replays,
     subject::Subject,
-    summary::{Log, Phase, Skipped},
+    summary::{Log, Phase, Reported, Skipped},
     swarm::{self, TURNS},
     terrain::{Experiment, Pace, Terrain},
 };
@@ -27,6 +28,8 @@ use std::{collections::BTreeMap, time::Duration};
 const DRAWS: u32 = 8;
 /// The first so many workloads get most of the time.
 pub(super) const MAIN: usize = 2;
+/// The first probes of a cluster: a partition, a kill, and a kill of all nodes.
+const CLASSIC_PROBES: usize = 3;
 const OWN_PLAN: &str = "the test's own plan";
 const OUT_OF_TIME: &str = "no time was left";
 
@@ -65,6 +68,9 @@ pub(super) struct Agenda<'a> {
     pub(super) workloads: Vec<(Test, Health)>,
     pub(super) pace: Pace,
     pub(super) findings: Findings,
+    /// The findings of earlier campaigns that are not among `findings`: those of images, and those that have not recurred.
+    pub(super) carried: Vec<Reported>,
+    pub(super) earlier: Progress,
     pub(super) log: Log,
     pub(super) skipped: Vec<Skipped>,
     as_written: Option<Test>,
@@ -79,16 +85,21 @@ pub(super) struct Agenda<'a> {
     messages: Messages,
     /// Whether a cluster may serve several probes.
     reuses_clusters: bool,
-    swarm_turn: u64,
+    /// The turns that this shard has had, in all of its campaigns.
+    swarm_turns: u64,
+    /// Whether no turn of the swarm fits any more.
+    is_swarm_over: bool,
 }
 
 impl<'a> Agenda<'a> {
     pub(super) fn new(subject: &'a Subject, settings: &'a Settings) -> Self {
+        let earlier = settings.earlier.as_ref().map(|it| it.progress.clone()).unwrap_or_default();
         Agenda {
             subject,
             settings,
             workloads: subject.workloads.iter().map(|test| (test.clone(), Health::Untested)).collect(),
-            pace: Pace::new(subject.test()),
+            pace: Pace { election: earlier.election_ms, ..Pace::new(subject.test()) },
+            carried: settings.earlier.iter().flat_map(|it| &it.findings).map(replays::pending).collect(),
             findings: Findings::default(),
             log: Log::default(),
             skipped: subject.skipped.clone(),
@@ -100,7 +111,9 @@ impl<'a> Agenda<'a> {
             to_repeat: None,
             messages: Messages::default(),
             reuses_clusters: true,
-            swarm_turn: settings.shard.0 as u64,
+            swarm_turns: earlier.swarm_turns,
+            is_swarm_over: false,
+            earlier,
         }
     }
 
@@ -130,6 +143,51 @@ impl<'a> Agenda<'a> {
                 Entry { position, probe, load, state: State::Pending, tries: 0 }
             })
             .collect();
+        if self.main_terrain().is_cluster() {
+            // Those that take no longer than the first keep their order, which is by how much they reveal.
+            let first = self.probes.0.first().map(|entry| entry.load).unwrap_or_default();
+            self.probes.0.sort_by_key(|entry| entry.load.max(first));
+        }
+        self.skip_decided_probes();
+    }
+
+    /// Counts the verdicts of earlier campaigns. Without a swarm, the probes start over once all have one.
+    fn skip_decided_probes(&mut self) {
+        let decided = &mut self.earlier.probes;
+        let is_open = |entry: &Entry| !entry.load.is_zero() && !decided.contains(&entry.probe.name);
+        if !self.subject.runs(Phase::Swarm) && !self.probes.0.iter().any(is_open) {
+            decided.clear();
+        }
+        for entry in self.probes.0.iter_mut().filter(|entry| decided.contains(&entry.probe.name)) {
+            entry.state = State::Decided;
+        }
+        if self.as_written.take_if(|_| decided.contains(OWN_PLAN)).is_some() {
+            self.other_probes.insert(OWN_PLAN.to_owned(), true);
+        }
+    }
+
+    /// The work of the search so far, with that of earlier campaigns.
+    pub(super) fn progress(&self) -> Progress {
+        let mut progress = self.earlier.clone();
+        let listed =
+            self.probes.0.iter().filter(|entry| entry.state == State::Decided).map(|entry| &entry.probe.name);
+        let others = self.other_probes.iter().filter(|(_, has_verdict)| **has_verdict).map(|(name, _)| name);
+        progress.probes.extend(listed.chain(others).cloned());
+        progress.faults.extend(
+            self.log.faults.iter().filter(|(_, it)| it.took_effect > 0).map(|(kind, _)| kind.clone()),
+        );
+        Progress {
+            identity: self.settings.identity.clone(),
+            campaigns: progress.campaigns + 1,
+            swarm_turns: self.swarm_turns,
+            election_ms: self.pace.election,
+            ..progress
+        }
+    }
+
+    /// Whether the swarm has had a turn for each pattern, or will have no more.
+    pub(super) fn has_tried_patterns(&self) -> bool {
+        self.swarm_turns >= TURNS as u64 || self.is_swarm_over || !self.subject.runs(Phase::Swarm)
     }
 
     pub(super) fn has_probes(&self) -> bool {
@@ -189,7 +247,7 @@ impl<'a> Agenda<'a> {
     }
 
     /// A run that is after message points, perhaps only among those that come before all other phases.
-    pub(super) fn sweep(&mut self, only_early: bool, left: u64, fits: &dyn Fn(Span) -> bool) -> Option<Turn> {
+    fn sweep(&mut self, only_early: bool, left: u64, fits: &dyn Fn(Span) -> bool) -> Option<Turn> {
         self.usable().first().filter(|_| self.subject.explores_messages())?;
         let (terrain, shard) = (self.main_terrain(), self.settings.shard);
         let (at, experiment) = self.messages.next(&terrain, shard, (only_early, left / 2), fits)?;
@@ -275,28 +333,64 @@ impl<'a> Agenda<'a> {
         if let Some((phase, experiment)) = self.to_repeat.take().filter(|(_, it)| fits(it.load())) {
             return Some(turn(phase, experiment));
         }
-        if let Some(test) = self.as_written.take_if(|test| fits(test.load.time_limit)) {
+        // In an application, these find more than any other phase. A continued campaign has had them, and a system
+        // with a leader gets its failover first.
+        let is_early = self.earlier.probes.is_empty()
+            && !(self.main_terrain().sees_elections() && self.probes.next() == Some(0));
+        if let Some(sweep) = is_early.then(|| self.sweep(true, left, fits)).flatten() {
+            return Some(sweep);
+        }
+        if let Some(test) = self.as_written.take_if(|test| fits(test.expected_load())) {
             return Some(turn(Phase::Probe, self.seeded(Experiment::new(OWN_PLAN, test), "as written")));
+        }
+        while self.is_pattern_due(left) {
+            if let Some(experiment) = self.swarm(true, fits) {
+                return Some(turn(Phase::Swarm, experiment));
+            }
         }
         if let Some(probe) = self.probe(left, fits).or_else(|| self.sweep(false, left, fits)) {
             return Some(probe);
         }
-        if let Some(experiment) = self.unfired_points(left, fits) {
+        // Replication hides most of what the rare crash points of one node can break.
+        let may_crash = self.has_tried_patterns() || !self.main_terrain().is_cluster();
+        if let Some(experiment) = may_crash.then(|| self.unfired_points(left, fits)).flatten() {
             return Some(turn(Phase::Probe, experiment));
         }
+        let (has_swarm, turns) = (
+            left > swarm::SHORTEST && self.subject.runs(Phase::Swarm) && !self.is_swarm_over,
+            self.swarm_turns,
+        );
         // If every pattern repeats a known finding, those are run too.
-        let novelty =
-            [true, false].into_iter().filter(|_| left > swarm::SHORTEST && self.subject.runs(Phase::Swarm));
+        let novelty = [true, false].into_iter().filter(|_| has_swarm);
         let found = novelty.flat_map(|novel| [novel; TURNS]).find_map(|novel| self.swarm(novel, fits));
+        if found.is_none() {
+            // These turns are left to a campaign that continues this one.
+            (self.swarm_turns, self.is_swarm_over) = (turns, true);
+        }
         found.map(|experiment| turn(Phase::Swarm, experiment))
     }
 
+    /// Whether a pattern goes before the next probe. In a cluster they alternate after the classic probes, as long as
+    /// that leaves ample time for all probes.
+    fn is_pattern_due(&self, left: u64) -> bool {
+        let begun = self.probes.0.iter().filter(|entry| entry.state != State::Pending).count();
+        let needed: Duration = self.probes.outstanding().map(|entry| entry.load.0).sum();
+        (self.swarm_turns as usize) < (begun + 1).saturating_sub(CLASSIC_PROBES).min(PATTERNS.len())
+            && 2 * needed + Duration::from_secs(60) < Duration::from_millis(left)
+            && self.subject.runs(Phase::Swarm)
+            && self.subject.test().has_replicas()
+    }
+
     fn swarm(&mut self, novel: bool, fits: &dyn Fn(Span) -> bool) -> Option<Experiment> {
-        let (seed, number) = (self.settings.seed, self.swarm_turn);
-        self.swarm_turn += self.settings.shard.1 as u64;
+        let (shard, shards) = self.settings.shard;
+        let (seed, number) = (self.settings.seed, shard as u64 + self.swarm_turns * shards as u64);
+        self.swarm_turns += 1;
         // Each round has every turn once, so that a short campaign misses no pattern by chance.
         let mut turns: Vec<usize> = (0..TURNS).collect();
-        turns.shuffle(&mut stream(seed, &format!("round {}", number / TURNS as u64)));
+        // The first has the patterns before the random faults, which find less.
+        if number >= TURNS as u64 {
+            turns.shuffle(&mut stream(seed, &format!("round {}", number / TURNS as u64)));
+        }
         let (turn, role) = (turns[number as usize % TURNS], format!("swarm {number}"));
         let (rng, usable) = (&mut stream(seed, &role), self.usable());
         let draw = |_| {
@@ -311,7 +405,7 @@ impl<'a> Agenda<'a> {
     /// An experiment with the seed that its role has in this campaign.
     pub(super) fn seeded(&self, mut experiment: Experiment, role: &str) -> Experiment {
         let seed: u32 = stream(self.settings.seed, &format!("seed of {role}")).random();
-        experiment.test.seed = Some(seed.into());
+        experiment.test.seed = Some(seed.wrapping_add(self.earlier.campaigns).into());
         experiment
     }
 
@@ -362,7 +456,8 @@ impl<'a> Agenda<'a> {
                 let applies =
                     (0..DRAWS).any(|_| swarm::draw(self.terrain(self.subject.test()), turn, rng).is_some());
                 let why = match applies {
-                    true if self.swarm_turn > TURNS as u64 => "it did not fit, or would repeat a finding",
+                    true if self.earlier.swarm_turns > 0 => "it had no turn in this campaign",
+                    true if self.swarm_turns >= TURNS as u64 => "it did not fit, or would repeat a finding",
                     true => pending,
                     false => "it needs several nodes, a leader or faults that this test lacks",
                 };

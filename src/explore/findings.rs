@@ -1,6 +1,8 @@
 //! Groups failed runs into findings, by their anomaly and the faults that it needs. Pure.
 
+use super::replays::Replays;
 use crate::{
+    analysis::{recovery, restarts},
     campaign::{RunSummary, Sighting, Symptom},
     runner::executed::Executed,
     scenario::Test,
@@ -142,13 +144,28 @@ pub(super) struct Finding {
     /// The smallest test file so far.
     pub(super) file: String,
     pub(super) shrunk: Option<Shrunk>,
+    /// If it is of an earlier campaign, and its file has failed again.
+    pub(super) replays: Option<Replays>,
     /// The runs of the search that showed it.
     pub(super) occurrences: u32,
 }
 
 impl Finding {
     fn is_confirmed(&self) -> bool {
-        self.shrunk.as_ref().is_some_and(|shrunk| shrunk.run.is_some())
+        self.shrunk.as_ref().is_some_and(|shrunk| shrunk.run.is_some()) || self.replays.is_some()
+    }
+
+    /// Whether its evidence is a history that no correct system gives, however slowly it runs.
+    pub(super) fn is_independent_of_speed(&self) -> bool {
+        self.sighting.example.as_ref().is_some_and(|anomaly| !anomaly.operations.is_empty())
+            && ![recovery::NAME, restarts::NAME].contains(&&*self.sighting.symptom.checker)
+            && self.run.settling.given_up.is_none()
+            && !self.test.samples_replicas()
+    }
+
+    /// The workload that it is known to fail without faults.
+    pub(super) fn masked_workload(&self) -> Option<String> {
+        (self.stage == Stage::Done && self.exposure.is_fault_free()).then(|| self.test.workload.name.clone())
     }
 
     /// Whether a run has shown it that did not give up on late effects early.
@@ -160,20 +177,26 @@ impl Finding {
 
     /// Whether merging `other` into this one loses no evidence.
     fn is_as_certain_as(&self, other: &Finding) -> bool {
-        (self.is_confirmed() || !other.is_confirmed()) && (self.has_waited() || !other.has_waited())
+        let has_failed_alone = |it: &Finding| {
+            !it.run.overlapped || it.shrunk.as_ref().is_some_and(|shrunk| shrunk.reproduced.failures > 0)
+        };
+        (self.is_confirmed() || !other.is_confirmed())
+            && (has_failed_alone(self) || !has_failed_alone(other))
+            && (self.has_waited() || !other.has_waited())
     }
 
     /// Whether its faults are known to be necessary.
-    fn is_minimal(&self) -> bool {
+    pub(super) fn is_minimal(&self) -> bool {
         self.shrunk.as_ref().is_some_and(|shrunk| shrunk.complete && shrunk.unconfirmed.is_none())
+            || self.replays.is_some_and(|replays| replays.was_finished)
     }
 
     /// Its faults in words. Until it is shrunk, those that its run executed before the anomaly.
     pub(super) fn faults(&self) -> Vec<String> {
         match (&self.shrunk, &self.run.executed) {
             (Some(shrunk), _) => shrunk.faults.clone(),
-            (None, Some(steps)) => executed_in_words(steps, &self.sighting),
-            (None, None) => faults_in_words(&self.test),
+            (None, Some(steps)) if self.replays.is_none() => executed_in_words(steps, &self.sighting),
+            (None, _) => faults_in_words(&self.test),
         }
     }
 
@@ -183,7 +206,20 @@ impl Finding {
 
     /// Whether a run had all that this needs.
     fn may_explain(&self, symptom: &Symptom, exposure: &Exposure) -> bool {
-        self.shows(symptom) && exposure.includes(&self.exposure)
+        // A run with further faults may give the file that this one lacks.
+        let may_be_rare = self.test.has_replicas()
+            && matches!(self.stage, Stage::Shrinking | Stage::Done)
+            && !self.is_reliable()
+            && !self.exposure.is_fault_free();
+        self.shows(symptom)
+            && exposure.includes(&self.exposure)
+            && (!may_be_rare || exposure.has_kinds_of(&self.exposure))
+    }
+
+    /// Whether its file has failed in at least a third of its runs.
+    fn is_reliable(&self) -> bool {
+        let rate = self.shrunk.as_ref().map(|shrunk| shrunk.reproduced).or(self.replays.map(|it| it.rate));
+        rate.is_some_and(|rate| rate.failures > 0 && 3 * rate.failures >= rate.runs)
     }
 
     /// Whether, moreover, nothing in the run points to another cause.
@@ -196,7 +232,11 @@ impl Finding {
         // No test could tell another cause from one that is present in most runs.
         let is_everywhere =
             self.exposure.is_fault_free() && rate.is_none_or(|rate| 2 * rate.failures >= rate.runs);
-        let is_near = nearest.iter().any(|cause| own.iter().any(|need| cause.includes(need)));
+        // In a cluster, a kill and a power failure tend to show different bugs: one of the protocol, and a missing sync.
+        let is_alike = |cause: &Cause, need: &Cause| {
+            cause.includes(need) && (cause.kind == need.kind || need.on.is_empty())
+        };
+        let is_near = nearest.iter().any(|cause| own.iter().any(|need| is_alike(cause, need)));
         self.may_explain(symptom, exposure) && (nearest.is_empty() || is_near || is_everywhere)
     }
 }
@@ -240,15 +280,16 @@ impl Findings {
         let masks = |known: &Finding| {
             known.exposure.workload == exposure.workload && exposure.includes(&known.exposure)
         };
-        self.0.iter().filter(|known| !known.exposure.is_fault_free()).any(masks)
+        self.0.iter().filter(|known| !known.exposure.is_fault_free() && known.is_reliable()).any(masks)
     }
 
     /// Takes the next finding to shrink. It waits while one with its symptom is being shrunk, which
-    /// may turn out to explain it.
-    pub(super) fn take(&mut self, deferred_too: bool) -> Option<Finding> {
+    /// may turn out to explain it, and unless it `may_join` while any is.
+    pub(super) fn take(&mut self, deferred_too: bool, may_join: bool) -> Option<Finding> {
         let is_due = |finding: &Finding| {
-            let busy =
-                |other: &Finding| other.stage == Stage::Shrinking && other.shows(&finding.sighting.symptom);
+            let busy = |other: &Finding| {
+                other.stage == Stage::Shrinking && (!may_join || other.shows(&finding.sighting.symptom))
+            };
             (finding.stage == Stage::Waiting || deferred_too && finding.stage == Stage::Deferred)
                 && !self.0.iter().any(busy)
         };
@@ -331,6 +372,7 @@ mod tests {
                 found_after: Duration::ZERO,
                 file: String::new(),
                 shrunk: Some(shrunk),
+                replays: None,
                 occurrences: 1,
                 sighting,
                 test,

@@ -172,7 +172,7 @@ impl Phase<'_> {
     /// Notes the budget with which the work that is `left` would have been done too, by all jobs. The phase had
     /// until `deadline`.
     fn note_needed_budget(&self, left: Duration, deadline: Duration) {
-        let needed = self.lab.elapsed() + left.mul_f64(1.2) / self.settings.jobs as u32;
+        let needed = self.lab.elapsed() + left.mul_f64(1.2) / self.settings.image_jobs() as u32;
         let budget = needed.as_secs_f64()
             * self.settings.budget.div_duration_f64(deadline.max(Duration::from_secs(1))).max(1.0);
         let step = if budget < 120.0 { 10 } else { 60 };

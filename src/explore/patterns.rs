@@ -2,7 +2,7 @@
 //! drawn targets and times. Pure.
 
 use super::terrain::{Script, Terrain, fault};
-use crate::trial::swarm::one_of;
+use crate::{scenario::rounds::aliases::Alias, trial::swarm::one_of};
 use nemesis::FaultKind;
 use rand::{RngExt, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
@@ -11,7 +11,8 @@ use serde_json::{Value as Json, json};
 /// `None` if it does not apply to the system.
 pub(super) type Pattern = fn(&mut Draw<'_, '_>) -> Option<Script>;
 
-pub(super) const PATTERNS: [(&str, Pattern); 9] = [
+pub(super) const PATTERNS: [(&str, Pattern); 10] = [
+    ("restart of the majority that replaced a leader", majority_restarts),
     ("restart during a partition", restart_during_partition),
     ("heal towards a deposed leader", heal_towards_deposed_leader),
     ("second crash during recovery", second_crash),
@@ -26,6 +27,8 @@ pub(super) const PATTERNS: [(&str, Pattern); 9] = [
 pub(super) struct Draw<'a, 'b> {
     pub(super) terrain: &'a Terrain<'b>,
     pub(super) rng: &'a mut ChaCha8Rng,
+    /// The time of the script that stands for the election of another leader, if it waits for one.
+    pub(super) elected_at: Option<u64>,
 }
 
 impl Draw<'_, '_> {
@@ -39,6 +42,16 @@ impl Draw<'_, '_> {
     pub(super) fn election(&mut self) -> u64 {
         let time = self.terrain.pace.time_to_elect();
         self.between(time + 300, 2 * time + 500)
+    }
+
+    /// A time at which the successor of a leader that went away at `from` has served for a moment, and its name.
+    /// Where elections can be seen, the script waits for this one.
+    fn successor(&mut self, from: u64) -> (u64, String) {
+        if !self.terrain.sees_elections() {
+            return (from + self.election(), "leader".to_owned());
+        }
+        let elected = *self.elected_at.insert(from + self.terrain.pace.time_to_elect());
+        (elected + self.between(400, 1_500), Alias::Leader(1).to_string())
     }
 
     /// The leader, or a node of some role, or any node.
@@ -78,6 +91,18 @@ impl Draw<'_, '_> {
     }
 }
 
+/// All nodes that know of a new leader restart, just as the old one returns. They must not follow it.
+fn majority_restarts(d: &mut Draw<'_, '_>) -> Option<Script> {
+    d.terrain.sees_elections().then_some(())?;
+    let ((at, successor), peers) = (d.successor(0), d.terrain.replicas().saturating_sub(2));
+    let nodes =
+        Vec::from_iter([successor].into_iter().chain((0..peers).map(|it| Alias::Follower(it).to_string())));
+    Some(vec![
+        (0, at + 50, d.terrain.isolate("leader")),
+        (at, d.between(100, 600), d.crash(&nodes.join(","))),
+    ])
+}
+
 fn restart_during_partition(d: &mut Draw<'_, '_>) -> Option<Script> {
     d.in_cluster()?;
     let (isolated, other) = (d.victim(), d.node());
@@ -89,6 +114,7 @@ fn restart_during_partition(d: &mut Draw<'_, '_>) -> Option<Script> {
 /// The old leader returns just as its successor goes away.
 fn heal_towards_deposed_leader(d: &mut Draw<'_, '_>) -> Option<Script> {
     let [old, new] = d.by_role(["leader", "leader"])?;
+    let (first, new) = if d.terrain.has_leader() { d.successor(0) } else { (d.election(), new) };
     let mut away = |target: &str| {
         let ways = [
             d.terrain.isolate(target),
@@ -96,10 +122,10 @@ fn heal_towards_deposed_leader(d: &mut Draw<'_, '_>) -> Option<Script> {
             fault(FaultKind::Pause, target),
             d.crash(target),
         ];
-        (d.election(), one_of(d.rng, &ways))
+        one_of(d.rng, &ways)
     };
-    let ((first, deposing), (second, removing)) = (away(&old), away(&new));
-    Some(vec![(0, first + 100, deposing), (first, second, removing)])
+    let (deposing, removing) = (away(&old), away(&new));
+    Some(vec![(0, first + 100, deposing), (first, d.election(), removing)])
 }
 
 fn second_crash(d: &mut Draw<'_, '_>) -> Option<Script> {
@@ -119,13 +145,13 @@ fn second_crash(d: &mut Draw<'_, '_>) -> Option<Script> {
 /// then reaches only the old leader.
 fn witness_restarts(d: &mut Draw<'_, '_>) -> Option<Script> {
     d.with_leader()?;
-    let (crash, down) = (200 + d.election(), d.between(300, 600));
-    let end = crash + down + d.terrain.pace.quiet;
+    let ((crash, successor), down) = (d.successor(200), d.between(300, 600));
+    let end = crash + down + d.between(d.terrain.pace.quiet, 3 * d.terrain.pace.quiet);
     Some(vec![
         (0, end, json!({"fault": "partition", "shape": "leader-bridge"})),
         (200, crash + down - 200, fault(FaultKind::Pause, "leader")),
         (crash, down, d.crash("bridge")),
-        (crash + 50, end - crash - 50, d.terrain.isolate("leader")),
+        (crash + 50, end - crash - 50, d.terrain.isolate(&successor)),
     ])
 }
 

@@ -1,8 +1,11 @@
 //! The fixed list of runs with one kind of fault each, the most revealing first. Pure.
 
 use super::terrain::{Experiment, LEAD, Rounds, Terrain, Victim, fault, step};
-use crate::trial::swarm::{MIXES, retry};
-use nemesis::{AnyKind, FaultKind};
+use crate::{
+    scenario::faults::removes_leader,
+    trial::swarm::{MIXES, retry},
+};
+use nemesis::{AnyFault, AnyKind, FaultKind, Planned};
 use serde_json::{Value as Json, json};
 
 /// The length of the probe of crash points, in milliseconds.
@@ -39,6 +42,10 @@ enum Times {
     Brief,
     /// Once, for longer than `failover`.
     Long,
+    /// Once on each target, for the time of an election or for longer than `failover`.
+    InTurn {
+        is_long: bool,
+    },
     Once,
     /// The fault's `link` applies to all links throughout.
     Throughout,
@@ -66,6 +73,9 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
             };
             let verb = if kind == Partition { "isolate" } else { kind.name() };
             let long = if matches!(times, Times::Long) { " beyond failover" } else { "" };
+            // Any of them may be a primary, which is replaced only if it stays away for long enough.
+            let is_in_turn = kind == Partition && victim.targets.len() > 1 && !terrain.has_leader();
+            let times = if is_in_turn { Times::InTurn { is_long: !long.is_empty() } } else { times };
             probe(
                 &format!("{verb} {}{long}", victim.name),
                 load,
@@ -75,8 +85,7 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
         };
         victims.iter().filter(|_| kind != Partition || terrain.is_cluster()).map(of).collect::<Vec<_>>()
     };
-    let mut all = Vec::from_iter(crash_points(terrain, "crash points"));
-    all.extend(each(Partition, Load::Reads, Times::Short));
+    let mut all = each(Partition, Load::Reads, Times::Short);
     all.extend(each(Kill, Load::Durable, Times::Short));
     if terrain.is_cluster() {
         all.push(probe("kill all nodes", Load::Durable, Times::Brief, vec![fault(Kill, "all")]));
@@ -115,6 +124,8 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
             vec![terrain.isolate("follower")],
         ));
     }
+    let at = if terrain.is_cluster() { all.len() } else { 0 };
+    all.splice(at..at, crash_points(terrain, "crash points"));
     let is_claimed = |fault: &Json| {
         fault["fault"].as_str().is_some_and(|kind| repertoire.kinds.contains(&kind.to_owned().into()))
     };
@@ -130,10 +141,23 @@ impl Probe {
         let repeats = matches!(self.times, Times::Short | Times::Brief);
         let lengths = match self.times {
             Times::Short if terrain.is_paced() && terrain.is_cluster() => {
-                vec![pace.time_to_elect().max(3_000), 1_000, 3_000, 300]
+                vec![self.until_failover(&terrain).min(most).max(3_000), 1_000, 3_000, 300]
             }
             Times::Short if terrain.is_paced() => vec![1_000, 300, 2_000, 300],
             Times::Short => vec![1_000, 3_000, 2_000],
+            Times::InTurn { is_long } => {
+                let lasts = if is_long { pace.long() } else { pace.time_to_elect().max(4_000) };
+                let count = self.faults.len().min((most / lasts).max(1) as usize);
+                let scripts =
+                    self.faults[..count].iter().map(|fault| vec![(0, lasts, fault.clone())]).collect();
+                let rounds = Rounds {
+                    scripts,
+                    length: LEAD + count as u64 * lasts * 5 / 4,
+                    least: count,
+                    heals_early: false,
+                };
+                return terrain.with_rounds(&self.name, &rounds, json!({"one-at-a-time": true}));
+            }
             Times::Brief => vec![200; 4],
             Times::Long if self.load == Load::Flood => vec![2 * pace.failover],
             Times::Long => vec![pace.long()],
@@ -166,8 +190,30 @@ impl Probe {
         };
         let length =
             if repeats { LENGTH.max(1_500 * self.faults.len() as u64) } else { LEAD + lengths[0] * 5 / 4 };
-        let rounds = Rounds { scripts: (0..count).map(script).collect(), length, heals_early: repeats };
+        let rounds = Rounds {
+            scripts: (0..count).map(script).collect(),
+            length,
+            least: 1 + usize::from(repeats),
+            heals_early: repeats,
+        };
         terrain.with_rounds(&self.name, &rounds, json!({"one-at-a-time": true}))
+    }
+
+    /// The longest that its first fault lasts, in milliseconds. It is healed as soon as another node has taken over.
+    fn until_failover(&self, terrain: &Terrain<'_>) -> u64 {
+        let (pace, fault) = (terrain.pace, serde_json::from_value::<AnyFault>(self.faults[0].clone()));
+        match fault.ok().filter(removes_leader) {
+            // The first partition measures how long an election takes.
+            Some(fault)
+                if pace.election.is_none()
+                    && terrain.sees_elections()
+                    && fault.kind() == FaultKind::Partition =>
+            {
+                pace.long()
+            }
+            Some(_) => pace.time_to_elect(),
+            None => pace.time_to_elect().min(4_000),
+        }
     }
 
     fn shape_load(&self, Terrain { subject, test, .. }: &mut Terrain<'_>) {
@@ -178,7 +224,10 @@ impl Probe {
                 subject.vary(test, &["workload.ops-per-key"], |test| test.workload.ops_per_key = 20)
             }
             Load::Reads => {
-                subject.vary(test, &["workload.mix"], |test| test.remix(MIXES[1]));
+                // A set shows lost writes rather than stale reads, so it keeps its writes.
+                if !test.operations().contains(&"add") {
+                    subject.vary(test, &["workload.mix"], |test| test.remix(MIXES[1]));
+                }
                 subject.vary(test, &["load.clients"], |test| test.load.clients *= 2);
             }
             Load::Retries if !test.system.definition().deduplicates() => {}

@@ -73,16 +73,19 @@ fn facts(f: &Reported) -> Vec<String> {
         f.workload,
         count(f.nodes, "node")
     )];
+    facts.extend(f.rounds.iter().map(|rounds| format!("Its test file has {rounds}.")));
     let rate = (f.reproduced.runs > 0).then(|| {
         let (Rate { failures, runs }, shorter) = (f.reproduced, f.shorter_replays.of_shorter_replays());
-        format!(" Its test file reproduced it in {failures} of {runs} runs{shorter}.")
+        format!("Its test file reproduced it in {failures} of {runs} runs{shorter}.")
     });
-    facts.push(format!(
-        "First seen after {}, and in {} of the search.{}",
-        minutes(Duration::from_secs(f.found_after_seconds)),
-        count(f.occurrences as usize, if f.image.is_some() { "image" } else { "run" }),
-        rate.unwrap_or_default()
-    ));
+    let seen = (f.occurrences > 0).then(|| {
+        format!(
+            "First seen after {}, and in {} of the search.",
+            minutes(Duration::from_secs(f.found_after_seconds)),
+            count(f.occurrences as usize, if f.image.is_some() { "image" } else { "run" }),
+        )
+    });
+    facts.extend(seen.into_iter().chain(rate).reduce(|seen, rate| format!("{seen} {rate}")));
     facts.extend(f.wait.iter().map(|wait| format!("{wait}.")));
     facts.extend(f.image.iter().flat_map(|image| image.facts()));
     facts.extend((!also.is_empty()).then(|| format!("Also seen: {}.", also.join(", "))));
@@ -145,7 +148,11 @@ fn notes(s: &Summary) -> Vec<String> {
     });
     let is_in_headline = |why: &str| s.reason.as_ref().is_some_and(|reason| reason.contains(why));
     let with_log = s.not_tried.iter().filter(|row| row.why.contains('\n') && !is_in_headline(&row.why));
-    (s.crash_images.iter().flat_map(|images| images.notes()))
+    let continued = s.continues.as_ref().map(|directory| {
+        let (campaigns, time) = (s.progress.campaigns, minutes(Duration::from_secs(s.progress.seconds)));
+        format!("It continues {}. The {campaigns} campaigns have taken {time} together.", directory.display())
+    });
+    (continued.into_iter().chain(s.crash_images.iter().flat_map(|images| images.notes())))
         .chain(s.io_errors.iter().map(|errors| errors.note()))
         .chain(with_log.map(|row| format!("Not tried ({}): {}", row.what, row.why)))
         .chain(ignored)

@@ -47,6 +47,8 @@ pub(crate) struct Subject {
     pub(super) demanded: (Vec<String>, Vec<String>),
     /// Those of `--phases`. Without any, all run.
     pub(super) phases: Vec<Phase>,
+    /// Whether its clusters certainly do not disturb each other.
+    pub(crate) shares_nothing: bool,
     fixed: Vec<&'static str>,
 }
 
@@ -159,6 +161,7 @@ impl Subject {
         };
         let tested = tests.iter().take(workloads.len()).map(|test| test.workload.name.clone()).collect();
         Ok(Subject {
+            shares_nothing: tests.iter().all(Test::shares_nothing),
             workloads: tests.into_iter().map(explored).collect(),
             as_written: as_written.map(explored),
             repertoire,
@@ -199,6 +202,11 @@ impl Subject {
     /// Whether faults are injected into running nodes.
     pub(super) fn is_live(&self) -> bool {
         self.runs(Phase::Probe) || self.runs(Phase::Swarm)
+    }
+
+    /// Whether the phase `crash-images` or `io-errors` runs.
+    pub(super) fn has_images(&self) -> bool {
+        !self.image_models().is_empty() || self.io_errors().is_some()
     }
 
     /// The crashes of which images are checked.

@@ -2,9 +2,11 @@
 
 use super::{
     coverage::Coverage,
+    earlier::Progress,
     findings::Finding,
     images::{BugReport, ErrorSummary, ImageEvidence, ImageSummary},
     outages::Outage,
+    replays::RECURRED,
 };
 use crate::{
     analysis::guards::{Guard, GuardKind},
@@ -51,6 +53,9 @@ pub(crate) struct Summary {
     pub(crate) log: Log,
     pub(crate) tried: Vec<Tried>,
     pub(crate) not_tried: Vec<Skipped>,
+    /// The directory of the campaign that it continues.
+    pub(crate) continues: Option<PathBuf>,
+    pub(crate) progress: Progress,
 }
 
 /// What the runs of the search did. Those that shrink a finding are not among them.
@@ -77,6 +82,8 @@ pub(crate) struct Injected {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Phase {
+    #[value(skip)]
+    Replay,
     Baseline,
     CrashImages,
     IoErrors,
@@ -93,6 +100,7 @@ impl Phase {
 
     pub(crate) fn name(self) -> &'static str {
         match self {
+            Phase::Replay => "replay",
             Phase::Baseline => "baseline",
             Phase::CrashImages => "crash-images",
             Phase::IoErrors => "io-errors",
@@ -161,9 +169,13 @@ pub(crate) struct Reported {
     pub(crate) also: Vec<Symptom>,
     pub(crate) workload: String,
     pub(crate) faults: Vec<String>,
+    /// How its file repeats those, in words.
+    pub(crate) rounds: Option<String>,
     pub(crate) nodes: usize,
     /// Whether it appeared again in a later run.
     pub(crate) confirmed: bool,
+    /// Whether its shrink came to an end, with a file that fails.
+    pub(crate) finished: bool,
     /// In runs of its file as `tribunal run` makes them.
     pub(crate) reproduced: Rate,
     /// In further runs, which did not wait as long for late effects.
@@ -208,13 +220,19 @@ impl Reported {
             also: finding.symptoms.iter().filter(|other| **other != sighting.symptom).cloned().collect(),
             workload: test.workload.name.clone(),
             faults: finding.faults(),
+            rounds: test.nemesis.rounds().map(|rounds| rounds.describe()),
             nodes: test.node_names().len(),
-            confirmed: recurred.is_some(),
+            confirmed: recurred.is_some() || finding.replays.is_some(),
+            finished: finding.is_minimal(),
             shorter_replays: shrunk.map(|shrunk| shrunk.shorter_replays).unwrap_or_default(),
             wait: run.settling.loss_in_words().filter(|_| sighting.symptom.may_be_late()),
-            reproduced: shrunk.map(|shrunk| shrunk.reproduced).unwrap_or_default(),
+            reproduced: shrunk
+                .map(|shrunk| shrunk.reproduced)
+                .or(finding.replays.map(|it| it.rate))
+                .unwrap_or_default(),
             caveats: match shrunk.filter(|shrunk| shrunk.search_runs + shrunk.reproduced.runs > 0) {
                 Some(shrunk) => shrunk.caveats(),
+                None if finding.replays.is_some() => vec![RECURRED],
                 None => vec!["It has not been shrunk. `tribunal shrink` does that, given its run."],
             },
             occurrences: finding.occurrences,

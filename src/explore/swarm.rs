@@ -25,7 +25,7 @@ pub(super) fn draw(mut terrain: Terrain<'_>, turn: usize, rng: &mut ChaCha8Rng) 
         terrain.is_cluster() && terrain.subject.repertoire.has(FaultKind::Slow) && rng.random_ratio(1, 2);
     let delays = [("2ms", "8ms"), ("4ms", "2ms"), ("12ms", "4ms")];
     let (delay, jitter) = if slow { one_of(rng, &delays) } else { ("0s", "0s") };
-    let mut draw = Draw { terrain: &terrain, rng };
+    let mut draw = Draw { terrain: &terrain, rng, elected_at: None };
     let (name, rounds) = match PATTERNS.get(turn) {
         Some((name, pattern)) => (*name, repeated(&mut draw, pattern)?),
         None => {
@@ -36,6 +36,7 @@ pub(super) fn draw(mut terrain: Terrain<'_>, turn: usize, rng: &mut ChaCha8Rng) 
     let plan = json!({"links": {"delay": delay, "jitter": jitter}});
     match rounds.scripts[0].is_empty() {
         true => terrain.with_plan(name, &plan, LENGTH),
+        false if let Some(at) = draw.elected_at => terrain.with_election(name, &rounds.scripts[0], at, plan),
         false => terrain.with_rounds(name, &rounds, plan),
     }
 }
@@ -84,7 +85,7 @@ fn repeated(draw: &mut Draw<'_, '_>, script: impl Fn(&mut Draw<'_, '_>) -> Optio
             length_of(script) + if draw.terrain.is_paced() { 300 } else { draw.terrain.rest_after(script) };
     }
     let length = LENGTH.max(LEAD + length_of(&scripts[0]) * 5 / 4);
-    Some(Rounds { scripts, length, heals_early: false })
+    Some(Rounds { scripts, length, least: 1, heals_early: false })
 }
 
 /// One to three of these faults, which overlap at random.

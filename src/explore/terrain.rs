@@ -4,10 +4,10 @@ use super::subject::Subject;
 use crate::{
     campaign::RunSummary,
     runner::options::{RunOptions, Waits},
-    scenario::{NemesisSection, Test, pacing::Pacing, plan::RunPlan},
+    scenario::{NemesisSection, Test, pacing::Pacing, plan::RunPlan, rounds::RoundsSection},
     trial::swarm::shipped_faults,
 };
-use nemesis::{AnyFault, AnyKind, Capability, FaultKind, Plan, Span, Target};
+use nemesis::{AnyKind, Capability, FaultKind, NodeName, Span, Target};
 use serde_json::{Value as Json, json};
 
 /// The load before the first fault, in milliseconds.
@@ -21,6 +21,8 @@ pub(super) struct Rounds {
     pub(super) scripts: Vec<Script>,
     /// About how long they are to take if they are paced, in milliseconds. The others are left out then.
     pub(super) length: u64,
+    /// So many are run however long they take.
+    pub(super) least: usize,
     pub(super) heals_early: bool,
 }
 
@@ -36,7 +38,8 @@ pub(super) struct Pace {
     /// The longest change of leader that was seen.
     pub(super) election: Option<u64>,
     pub(super) failover: u64,
-    pub(super) has_leader: bool,
+    /// The position of a node that was seen to lead.
+    pub(super) leader: Option<usize>,
     /// Whether it keeps up with the load only some time after it is ready.
     pub(super) has_slow_start: bool,
 }
@@ -47,16 +50,18 @@ impl Pace {
             quiet: 1_500,
             election: None,
             failover: test.system.failover_ns() / 1_000_000,
-            has_leader: false,
+            leader: None,
             has_slow_start: false,
         }
     }
 
-    pub(super) fn learn(&mut self, run: &RunSummary) {
+    pub(super) fn learn(&mut self, test: &Test, run: &RunSummary) {
         // A system that is slow to start is slow to restart.
         let start_up = run.start_up.filter(|_| run.effects.is_empty()).unwrap_or_default();
         self.quiet = self.quiet.max((start_up.as_millis() as u64).min(self.failover / 2));
-        self.has_leader |= !run.leaders.is_empty();
+        let position =
+            |(_, leader): &(Span, NodeName)| test.node_names().iter().position(|node| **node == **leader);
+        self.leader = self.leader.or(run.leaders.first().and_then(position));
         self.election = self.election.max(run.election().map(|time| time.ns() / 1_000_000));
         if run.starved && !run.effects.is_empty() && run.paced.is_none() {
             self.quiet = (self.quiet * 3 / 2).min(self.failover.max(4_000));
@@ -114,7 +119,20 @@ impl Terrain<'_> {
     }
 
     pub(super) fn has_leader(&self) -> bool {
-        self.pace.has_leader && self.is_cluster()
+        self.pace.leader.is_some() && self.is_cluster()
+    }
+
+    /// Whether a script can wait for another leader.
+    pub(super) fn sees_elections(&self) -> bool {
+        // A system that has to be told to promote a replica may never elect one.
+        let elects = self.pace.election.is_some() || !self.subject.repertoire.has(FaultKind::Promote);
+        elects && self.has_leader() && self.is_paced() && !self.pace.has_slow_start && self.replicas() > 2
+    }
+
+    /// The number of nodes in the leader's role.
+    pub(super) fn replicas(&self) -> usize {
+        let sizes = self.test.node_groups().into_iter().flat_map(|group| vec![group.len(); group.len()]);
+        sizes.take(self.pace.leader.unwrap_or(0) + 1).last().unwrap_or(0)
     }
 
     /// The leader if it is known, and each role; otherwise each node.
@@ -136,10 +154,9 @@ impl Terrain<'_> {
 
     /// Cuts a node, or `leader` or `follower`, off from the other nodes.
     pub(super) fn isolate(&self, target: &str) -> Json {
-        let others: Vec<String> = self.test.node_names().into_iter().filter(|node| node != target).collect();
         match target {
             "leader" | "follower" => json!({"fault": "partition", "shape": format!("isolate-{target}")}),
-            node => json!({"fault": "partition", "groups": [[node], others]}),
+            node => json!({"fault": "partition", "shape": "isolate-one", "target": node}),
         }
     }
 
@@ -169,9 +186,8 @@ impl Terrain<'_> {
         }
     }
 
-    /// Whether its runs can follow the system's progress. That is seen through a client at each node.
     pub(super) fn is_paced(&self) -> bool {
-        self.test.has_own_nodes() && self.test.load.clients as usize >= self.test.client_nodes().len()
+        self.test.can_be_paced()
     }
 
     /// The time after a script in a plan with fixed times. Most of the load must be served, even by a
@@ -197,17 +213,36 @@ impl Terrain<'_> {
         experiment.options.pacing = Some(Pacing {
             rounds: starts,
             length: Span::ms(rounds.length),
-            least_rounds: 1 + usize::from(rounds.heals_early),
+            least_rounds: rounds.least,
             heals_early: rounds.heals_early,
             awaits_start: self.pace.has_slow_start,
         });
         Some(experiment)
     }
 
+    /// The experiment that repeats a script, whose time `elected_at` waits for another leader.
+    pub(super) fn with_election(
+        &self,
+        name: &str,
+        script: &Script,
+        elected_at: u64,
+        mut plan: Json,
+    ) -> Option<Experiment> {
+        let (length, await_leader) = (length_of(script), vec![Span::ms(LEAD + elected_at)]);
+        let count = (15_000 / length).clamp(1, 3);
+        plan["steps"] = script.iter().map(|(at, lasts, fault)| step(LEAD + at, *lasts, fault)).collect();
+        plan["rounds"] =
+            json!(RoundsSection { count: count as u32, vary: 1.5, await_leader, ..Default::default() });
+        self.with_plan(name, &plan, 30_000 + 5 * count * (length + self.pace.failover))
+    }
+
     /// The experiment with a plan, if the system and this machine allow it.
     pub(super) fn with_plan(&self, name: &str, plan: &Json, limit: u64) -> Option<Experiment> {
-        let plan: Plan<AnyFault> = serde_json::from_value(plan.clone()).ok()?;
-        let mut test = Test { nemesis: NemesisSection::of(&plan), ..self.test.clone() };
+        let nemesis: NemesisSection = serde_json::from_value(plan.clone()).ok()?;
+        let (NemesisSection::Inline(plan) | NemesisSection::InRounds(plan, _)) = nemesis.clone() else {
+            return None;
+        };
+        let mut test = Test { nemesis, ..self.test.clone() };
         // A system that writes many files at its first start is much slower on a trapped or simulated disk.
         if plan.traps_files() || plan.needs().contains(&Capability::PowerFailure) {
             self.subject.vary(&mut test, &["bounds.set-up"], |test| test.bounds.set_up = Span::ms(120_000));

@@ -1,12 +1,17 @@
 //! Campaigns against scripted systems whose bugs are known.
 
+#[cfg(feature = "slow-tests")]
+mod scheduling;
+
 use super::*;
 use crate::{
+    analysis::recovery,
     installed,
     lab::scripted::{Attempt, Scripted},
     runner::options::RunOptions,
     scenario::TestFile,
 };
+use checkers::Validity;
 use nemesis::{FaultKind, Planned, Target};
 use std::collections::BTreeSet;
 
@@ -29,13 +34,15 @@ fn settings(minutes: u64) -> Settings {
     Settings {
         budget: Duration::from_secs(60 * minutes),
         seed: 1,
-        jobs: 1,
+        jobs: Some(1),
         shard: (0, 1),
         ignore: vec![],
         fail_fast: false,
         fail_on_first_start: false,
         has_default_budget: false,
         directory: PathBuf::new(),
+        identity: Identity::default(),
+        earlier: None,
     }
 }
 
@@ -56,7 +63,8 @@ fn a_correct_system_gets_baselines_then_probes_then_every_pattern() {
     assert_eq!(summary.valid, Validity::Valid);
     let mut phases: Vec<Phase> = summary.log.runs.iter().map(|run| run.phase).collect();
     phases.dedup();
-    assert_eq!(phases, [Phase::Baseline, Phase::Probe, Phase::Swarm]);
+    assert_eq!(phases[..4], [Phase::Baseline, Phase::Probe, Phase::Swarm, Phase::Probe]);
+    assert_eq!(summary.coverage.probes_with_verdict, summary.coverage.probes);
     for (name, _) in patterns::PATTERNS {
         assert!(summary.tried.iter().any(|row| row.what == name), "{name}: {:?}", summary.not_tried);
     }
@@ -100,7 +108,7 @@ fn a_bug_that_needs_overlapping_faults_is_found_once() {
         finding.faults[0].starts_with("partition") && finding.faults[1].starts_with("kill all"),
         "{finding:?}"
     );
-    assert_eq!((finding.faults.len(), finding.reproduced.failures, summary.valid), (2, 5, Validity::Invalid));
+    assert_eq!((finding.faults.len(), finding.reproduced.failures, summary.valid), (2, 3, Validity::Invalid));
     let file = installed::parse("file", &finding.test).unwrap();
     assert_eq!(file.plan().unwrap().steps.len(), 2);
 
@@ -265,9 +273,12 @@ fn a_probe_without_a_verdict_is_repeated_on_a_new_cluster() {
 
 #[test]
 fn points_that_have_not_fired_get_runs_of_their_own_and_are_listed() {
-    let alter = |earlier: usize, (test, _): (&Test, &RunOptions), run: &mut RunSummary| {
+    let runs = AtomicUsize::new(0);
+    let alter = |_, (test, _): (&Test, &RunOptions), run: &mut RunSummary| {
         if test.plan().unwrap().traps_files() {
-            run.points = [("late".to_owned(), u64::from(earlier > 1)), ("never".to_owned(), 0)].into();
+            run.points =
+                [("late".to_owned(), u64::from(runs.fetch_add(1, Relaxed) > 0)), ("never".to_owned(), 0)]
+                    .into();
         }
     };
     let summary = probes_only(alter, true);

@@ -1,6 +1,6 @@
 //! The [`Lab`] that runs tests for real, and prints a line for each.
 
-use super::{Lab, Overtime, minutes};
+use super::{Claim, Lab, Overtime, Slot, concurrency::next_limit, machine::CpuTime, minutes, slots::Slots};
 use crate::{
     campaign::{Outcome, RunSummary, Runner},
     diagnostic::Diagnostic,
@@ -11,7 +11,15 @@ use crate::{
 };
 use indicatif::ProgressBar;
 use parking_lot::Mutex;
-use std::{fs, path::Path, sync::Arc, time::Duration};
+use std::{
+    fs,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 use tokio::sync::{RwLock, watch};
 
 /// The most characters of a reason that a progress line shows.
@@ -19,6 +27,9 @@ const REASON: usize = 160;
 
 /// How long a budget can be exceeded for the sake of an [`Overtime`].
 const MOST_OVERTIME: Duration = Duration::from_secs(120);
+
+/// The least time between two changes to the number of clusters, so that the first can show its effect.
+const ADJUSTMENT: Duration = Duration::from_secs(3);
 
 /// How `tribunal run` reads a test file. See [`Lab::read`].
 pub(crate) type Reader = fn(&Path, &Test) -> Result<Test, Diagnostic>;
@@ -36,11 +47,16 @@ pub(crate) struct RealLab {
     running: Mutex<Vec<String>>,
     spinner: ProgressBar,
     standby: Arc<Standby>,
+    slots: Slots,
+    /// When the number of clusters was last adjusted, if it is not fixed.
+    adjusted: Option<Mutex<(Duration, CpuTime)>>,
+    started: AtomicUsize,
 }
 
 impl RealLab {
-    /// A lab that ends its runs when the runner is interrupted, and once `budget` is spent.
-    pub(crate) fn open(mut runner: Runner, reader: Reader, budget: Duration) -> RealLab {
+    /// A lab that ends its runs when the runner is interrupted, and once `budget` is spent. It runs `jobs`
+    /// clusters at once, or else as many as the machine has room for.
+    pub(crate) fn open(mut runner: Runner, reader: Reader, budget: Duration, jobs: Option<usize>) -> RealLab {
         let (ctrl_c, (stop, interrupt)) = (runner.options.interrupt.clone(), watch::channel(false));
         let mut pressed = ctrl_c.clone();
         let overtime = Arc::<RwLock<()>>::default();
@@ -63,7 +79,29 @@ impl RealLab {
             overheads: Mutex::default(),
             running: Mutex::default(),
             standby: Arc::default(),
+            slots: Slots::new(jobs.unwrap_or(1)),
+            adjusted: CpuTime::now().filter(|_| jobs.is_none()).map(|cpu| Mutex::new((Duration::ZERO, cpu))),
+            started: AtomicUsize::new(0),
             spinner: progress::of_work("starting", None),
+        }
+    }
+
+    /// Learns from a run that is ending how many clusters the machine has room for.
+    fn adjust(&self, run: &RunSummary) {
+        let Some((adjusted, cost)) = self.adjusted.as_ref().zip(run.cost) else { return };
+        let (since, cpu) = &mut *adjusted.lock();
+        let Some(headroom) = (self.elapsed() >= *since + ADJUSTMENT).then(|| cpu.advance()).flatten() else {
+            return;
+        };
+        let (old, running) = (self.slots.limit(), self.running.lock().len());
+        let new = next_limit(old, running, cost, headroom);
+        *since = self.elapsed();
+        if new != old {
+            self.slots.set_limit(new);
+            self.say(&format!(
+                "clusters at once: {new}{}",
+                if new < old { ", since the machine is busy" } else { "" }
+            ));
         }
     }
 
@@ -76,9 +114,15 @@ impl RealLab {
 
 impl Lab for RealLab {
     fn run(&self, test: &Test, options: &RunOptions, label: &str) -> RunSummary {
-        self.show(|running| running.push(label.to_owned()));
+        let (mut others, mut number) = (0, 0);
+        self.show(|running| {
+            (others, number) = (running.len(), self.started.fetch_add(1, Relaxed) + 1);
+            running.push(label.to_owned());
+        });
         let began = self.elapsed();
         let (mut run, _) = self.runner.run_with(test, options, Some(self.standby.clone()));
+        run.overlapped = others > 0 || self.started.load(Relaxed) > number;
+        self.adjust(&run);
         if run.outcome == Outcome::CutShort {
             // The guards of a partial run say nothing about the system.
             let why = if self.is_interrupted() { "it was interrupted" } else { "the budget ran out" };
@@ -137,6 +181,18 @@ impl Lab for RealLab {
 
     fn overtime(&self) -> Overtime {
         self.overtime.clone().try_read_owned().ok()
+    }
+
+    fn claim(&self, claim: Claim) -> Option<Slot<'_>> {
+        let slot = self.slots.claim(claim);
+        if claim == Claim::Alone {
+            self.runner.runtime.block_on(self.standby.clear(&self.runner.options.store));
+        }
+        slot
+    }
+
+    fn width(&self) -> usize {
+        self.slots.width()
     }
 
     fn runner(&self) -> Option<&Runner> {

@@ -8,6 +8,7 @@ use crate::{
     scenario::{
         Test,
         plan::{RunPlan, stream},
+        rounds::aliases::Bindings,
     },
 };
 use nemesis::{AnyFault, Effect, FaultKind, NodeName, Planned, Receipt, Span, Step};
@@ -59,11 +60,16 @@ impl Scripted {
 impl Lab for Scripted {
     fn run(&self, test: &Test, options: &RunOptions, _: &str) -> RunSummary {
         assert_eq!(test.mistake().or_else(|| test.bundled_mistake()), None);
-        let plan = RunPlan::new(test, test.seed.unwrap()).unwrap();
+        let mut plan = RunPlan::new(test, test.seed.unwrap()).unwrap();
         assert_eq!(plan.left_out(), Vec::<String>::new());
         self.tests.lock().push(test.clone());
         *self.elapsed.lock() += self.estimate(options.expected_load(test));
         let (leader, mut record) = (NodeName::from("n1"), Record::default());
+        let awaits = test.nemesis.rounds().map_or(0, |rounds| rounds.await_leader.len());
+        let mut bindings = Bindings::new(test.node_groups(), 0);
+        for step in &mut plan.schedule.steps {
+            step.fault = bindings.fault(&step.fault, &plan.nodes[..=awaits]).unwrap();
+        }
         let receipt = |step: &Step<AnyFault>| Receipt {
             step: step.id,
             kind: step.fault.kind(),

@@ -162,6 +162,16 @@ pub(crate) trait Definition: Any + Send + Sync {
         false
     }
 
+    /// Whether its nodes certainly use only the ports and directories that their run gives them.
+    fn shares_nothing(&self) -> bool {
+        false
+    }
+
+    /// The programs and scripts that its commands name.
+    fn program_files(&self) -> Vec<std::path::PathBuf> {
+        Vec::new()
+    }
+
     /// The forms among which its clients choose for each step of an operation, if they have several.
     fn forms(&self) -> Vec<&'static str> {
         Vec::new()

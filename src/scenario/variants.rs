@@ -1,6 +1,6 @@
 //! The changes that `shrink` and `explore` make to a test.
 
-use super::{Test, unused};
+use super::{Environment, Test, unused};
 use workloads::Mix;
 
 impl Test {
@@ -82,6 +82,16 @@ impl Test {
         }
     }
 
+    /// Whether its runs certainly have no port and no path in common. Any code of the user's may fix one.
+    pub(crate) fn shares_nothing(&self) -> bool {
+        matches!(self.cluster.on, Environment::Process | Environment::Netns)
+            && self.system.definition().shares_nothing()
+            && self.shares_nodes().is_none()
+            && self.check_command().is_none()
+            && self.extra_checkers().is_empty()
+            && self.registry().faults.own().next().is_none()
+    }
+
     /// Whether it is valid, and none of its keys is without effect.
     pub(crate) fn is_runnable(&self) -> bool {
         let of_load = |key: &str| key.starts_with("workload.") || key.starts_with("load.");
@@ -101,6 +111,20 @@ mod tests {
             test = fewer;
             let declared = test.own_operations().unwrap();
             assert!(test.operations().iter().any(|op| declared.rule(op).unwrap().is_checked()));
+        }
+    }
+
+    #[test]
+    fn only_unchanged_built_in_systems_certainly_share_nothing() {
+        for (test, expected) in [
+            ("{}", true),
+            ("system: {name: redis, settings: {wait: 1}}", true),
+            ("{system: etcd, cluster: {base-port: 21000}}", false),
+            ("system: {name: redis, start: [redis-server, --pidfile, /tmp/one]}", false),
+            ("{system: {name: mysql, settings: {flags: --pid-file=/tmp/one}}, cluster: {nodes: 1}}", false),
+            ("system: {name: mine, start: [cat], client: [cat]}", false),
+        ] {
+            assert_eq!(installed::parse("t", test).unwrap().shares_nothing(), expected, "{test}");
         }
     }
 

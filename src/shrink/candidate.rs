@@ -35,12 +35,21 @@ pub(super) struct Candidate {
     pub(super) stretch: u32,
     /// The load goes on for about this long, and the steps are repeated meanwhile. Zero for once.
     pub(super) repeat_for: Duration,
+    /// The steps are stated by role or taken through the nodes, as `situation` describes.
+    pub(super) rounds: Option<Repetition>,
     /// The load goes on for the system's `failover` after the last fault.
     pub(super) settles: bool,
     /// The size of each group of nodes.
     pub(super) nodes: Vec<usize>,
     /// The forms of the system's operations.
     pub(super) forms: Vec<&'static str>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Repetition {
+    pub(super) count: u32,
+    /// Whether the load is aimed at the node and the moment of the anomaly.
+    pub(super) is_focused: bool,
 }
 
 /// A step of the original, and how it is simplified.
@@ -54,6 +63,16 @@ pub(super) struct Kept {
     pub(super) as_kill: bool,
     /// Its crash point is in a file with any suffix, in place of one that may be a hexadecimal number.
     pub(super) any_suffix: bool,
+}
+
+impl Kept {
+    /// A fault as a kill, if this step is to be one.
+    pub(super) fn simplified(&self, fault: &AnyFault) -> Option<AnyFault> {
+        match self.as_kill && fault.kind().built_in().is_some_and(FaultKind::cuts_power) {
+            true => edited(fault, |fault| fault["fault"] = "kill".into()),
+            false => Some(fault.clone()),
+        }
+    }
 }
 
 impl Candidate {
@@ -114,7 +133,7 @@ impl Original {
         test.nemesis = if plan == Plan::empty() {
             NemesisSection::Named("none".to_owned())
         } else {
-            NemesisSection::of(&plan)
+            NemesisSection::with_rounds(&plan, self.in_rounds(c).map(|(_, rounds)| rounds))
         };
         let planned = RunPlan::new(&test, 0)
             .ok()
@@ -138,6 +157,13 @@ impl Original {
     }
 
     fn lay_out(&self, c: &Candidate) -> Option<(Plan<AnyFault>, Duration)> {
+        if c.rounds.is_some() {
+            // The limit is only an upper bound, with room for slow elections and recoveries.
+            let ((plan, rounds), failover) =
+                (self.in_rounds(c)?, Duration::from_nanos(self.test.system.failover_ns()));
+            let limit = 3 * rounds.expected_load(&plan) + (2 + rounds.count) * failover;
+            return Some((plan, Duration::from_secs((limit.as_secs() + 1).next_multiple_of(60))));
+        }
         let links =
             if c.links && c.nodes.iter().sum::<usize>() > 1 { self.links } else { LinkShape::default() };
         let mut plan =
@@ -223,20 +249,17 @@ impl Original {
             false => by_role(),
         };
         let file = call_of(&fault).and_then(|call| self.numbered(&call.file, kept.any_suffix));
-        edited(&fault, |fault| {
+        edited(&kept.simplified(&fault)?, |fault| {
             if kept.untriggered {
                 fault.remove("when");
             } else if let Some(file) = file {
                 fault["when"]["file"] = file.into();
             }
-            if kept.as_kill && ["power-failure", "torn-write"].iter().any(|kind| fault["fault"] == *kind) {
-                fault["fault"] = "kill".into();
-            }
         })
     }
 
     /// Whether a candidate has the bridge whose middle node a step hit.
-    fn has_bridge(&self, step: &Executed, c: &Candidate) -> bool {
+    pub(super) fn has_bridge(&self, step: &Executed, c: &Candidate) -> bool {
         c.steps.iter().map(|kept| &self.steps[kept.index]).any(|other| {
             other.done.kind() == FaultKind::Partition
                 && (is_bridge(&other.planned) || is_fixed(&other.planned))
@@ -306,7 +329,10 @@ impl Original {
             kept.sort_unstable();
             renamed.extend(kept.into_iter().map(|(_, node)| node.clone()).zip(&mut names));
         }
-        plan.expand_names(&|name| renamed.get(name).into_iter().cloned().collect());
+        let is_alias = |name: &&NodeName| !self.groups.iter().any(|group| group.contains(name));
+        plan.expand_names(&|name| {
+            renamed.get(name).or(Some(name).filter(is_alias)).into_iter().cloned().collect()
+        });
         let aimless = plan.faults().any(|fault| fault.target() == &Target::Named(vec![]));
         let nodes: Vec<NodeName> = test.node_names().into_iter().map(NodeName::from).collect();
         let cuts_nothing = |step: &Explicit<AnyFault>| {
@@ -329,7 +355,7 @@ fn is_bridge(fault: &AnyFault) -> bool {
 }
 
 /// The node that all links have in common.
-fn centre(links: &[Link]) -> Option<&NodeName> {
+pub(super) fn centre(links: &[Link]) -> Option<&NodeName> {
     let first = links.first()?;
     let common = |node: &&NodeName| {
         &***node != CLIENTS && links.iter().all(|link| link.from == **node || link.to == **node)

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     campaign::{RunSummary, Sighting},
     runner::{executed::Executed, notes::Settling, options::Waits},
-    scenario::{ObjectivesSection, Test},
+    scenario::{Environment, ObjectivesSection, Test},
 };
 use nemesis::{LinkShape, NodeName, Span};
 use parking_lot::Mutex;
@@ -28,6 +28,8 @@ pub(crate) struct Original {
     pub(super) leaders: Vec<(Span, NodeName)>,
     /// The nodes of each role, or all of them as one group.
     pub(super) groups: Vec<Vec<NodeName>>,
+    /// The load before the first of several rounds.
+    pub(super) lead: Duration,
     /// The names of the crash points that its nodes reached.
     pub(super) points: Vec<String>,
     /// The tests that were laid out so far; the search asks for each many times.
@@ -38,10 +40,9 @@ impl Original {
     /// The run of a test, in which `sighting` is to be kept.
     pub(crate) fn new(test: &Test, run: &RunSummary, sighting: &Sighting) -> Result<Original, String> {
         let plan = test.plan()?;
-        let mut groups: Vec<Vec<NodeName>> = test.roles().iter().map(hosts::Role::node_names).collect();
-        if groups.is_empty() {
-            groups.push(test.node_names().into_iter().map(NodeName::from).collect());
-        }
+        // A paced run has waited for a slow start, and an unpaced one may have idled.
+        let first = run.executed.iter().flatten().next().filter(|_| run.paced.is_some());
+        let lead = first.map_or(2, |step| step.at.0.as_secs().max(1));
         Ok(Original {
             test: Test { seed: Some(run.seed), objectives: ObjectivesSection::default(), ..test.clone() },
             steps: run.executed.clone().ok_or("the run does not have its executed plan")?,
@@ -54,7 +55,8 @@ impl Original {
             links: plan.links,
             one_at_a_time: plan.one_at_a_time,
             leaders: run.leaders.clone(),
-            groups,
+            groups: test.node_groups(),
+            lead: Duration::from_secs(lead),
             points: run.points.keys().cloned().collect(),
             tests: Mutex::default(),
         })
@@ -81,6 +83,7 @@ impl Original {
             links: true,
             stretch: 1,
             repeat_for: Duration::ZERO,
+            rounds: None,
             settles: false,
             nodes: self.groups.iter().map(Vec::len).collect(),
             forms: self.test.system.definition().forms(),
@@ -89,12 +92,12 @@ impl Original {
 
     /// All that was executed, at the recorded times.
     pub(super) fn everything(&self) -> Candidate {
-        Candidate { recorded: Some(self.test.load.time_limit.0), ..self.only(0..self.steps.len()) }
+        Candidate { recorded: Some(self.test.expected_load().0), ..self.only(0..self.steps.len()) }
     }
 
     /// What was executed until the anomaly first appeared, at the recorded times.
     pub(super) fn until_anomaly(&self) -> Candidate {
-        let (suspects, full) = (self.suspects(), self.test.load.time_limit.0);
+        let (suspects, full) = (self.suspects(), self.test.expected_load().0);
         let load = suspects.first_complete().map_or(full, |at| full.min(at + at / 4));
         Candidate { recorded: Some(load), ..self.only(suspects.in_time()) }
     }
@@ -110,6 +113,10 @@ impl Original {
             return [0, 2, 6, 12].map(|count| of(0..count)).to_vec();
         }
         let longer = Candidate { stretch: 2, ..of(0..1) };
+        // A smaller test of a real cluster is less likely to fail, so it is tried only once this one has.
+        if self.test.has_replicas() && self.test.cluster.on != Environment::Sim {
+            return vec![self.pattern()];
+        }
         vec![of(0..0), of(0..1), self.pattern(), of(1..2), of(0..2), longer, of(2..3), of(0..4)]
     }
 

@@ -7,22 +7,24 @@
 //!   └▶ shorter faults ─▶ measure the rate
 //! ```
 //! Real runs are not deterministic. One failure accepts a candidate. To be rejected, it must pass under
-//! three times the load in which the best candidate fails once.
+//! three times the load in which the best candidate fails once. Failures of clusters take the way of `rounds`.
+
+mod rounds;
 
 use super::{
     Limits, Original, Rate, Shrunk, Size, Unconfirmed,
     candidate::Candidate,
     confirm::{Confirmation, confirm, further_wait},
     executed_in_words, faults_in_words, related_sighting,
-    trials::{Purpose, Trials},
+    trials::{Between, Purpose, Trials},
 };
 use crate::{
     campaign::RunSummary,
-    lab::Lab,
+    lab::{Claim, Lab},
     reduce::reduce,
     scenario::{Environment, Test},
 };
-use nemesis::Planned;
+use nemesis::{Planned, Span};
 use std::time::Duration;
 
 /// A test that fails as often as the best passes under this many times the load of one failure with a
@@ -42,19 +44,36 @@ const SHORTEST: Duration = Duration::from_millis(250);
 
 /// Shrinks a failed run until nothing more can be removed, the time is up or the lab is interrupted.
 pub(crate) fn shrink(lab: &dyn Lab, original: &Original, limits: &Limits) -> Shrunk {
+    shrink_beside(lab, original, limits, None)
+}
+
+/// The same within a campaign, which gets a turn `between` the steps.
+pub(crate) fn shrink_beside(
+    lab: &dyn Lab,
+    original: &Original,
+    limits: &Limits,
+    between: Option<Between<'_>>,
+) -> Shrunk {
+    let _priority = lab.claim(Claim::Priority);
     let mut search = Search {
         lab,
         original,
         limits,
         budget: limits.deadline.saturating_sub(lab.elapsed()),
-        trials: Trials::new(lab, original, limits),
+        trials: Trials::new(lab, original, limits, between),
         accepted: vec![],
         given_up: vec![],
+        too_rare: vec![],
     };
     if !search.reproduce() {
         return search.unreproduced();
     }
-    let complete = search.converge();
+    search.trials.out_of_time = false;
+    search.reduce_in_rounds();
+    if search.best().rounds.is_none() {
+        search.converge();
+    }
+    let complete = !search.trials.out_of_time;
     search.shorten();
     search.conclude(complete)
 }
@@ -69,6 +88,8 @@ struct Search<'a> {
     accepted: Vec<(Candidate, RunSummary)>,
     /// Sets of steps that failed once, and then in no form.
     given_up: Vec<Vec<usize>>,
+    /// Patterns that fail, but much more rarely than a larger one.
+    too_rare: Vec<Candidate>,
 }
 
 /// How a candidate fared in runs that followed its choice.
@@ -87,11 +108,11 @@ impl Search<'_> {
     }
 
     fn length(&self, c: &Candidate) -> Duration {
-        self.original.test(c).map_or(Duration::ZERO, |test| test.load.time_limit.0)
+        self.original.test(c).map_or(Duration::ZERO, |test| test.expected_load().0)
     }
 
     fn estimate(&self, c: &Candidate) -> Duration {
-        self.original.test(c).map_or(Duration::ZERO, |test| self.lab.estimate(test.load.time_limit))
+        self.original.test(c).map_or(Duration::ZERO, |test| self.lab.estimate(test.expected_load()))
     }
 
     /// The failures and the misses of a candidate.
@@ -109,7 +130,7 @@ impl Search<'_> {
         if self.accepted.is_empty() {
             return Duration::ZERO;
         }
-        let (best, batches) = (self.best(), self.limits.confirmations.div_ceil(self.limits.jobs as u32));
+        let (best, batches) = (self.best(), self.limits.confirmations);
         let estimate = self.estimate(&best);
         let each = self.trials.tally(&best).and_then(|tally| tally.takes).unwrap_or(estimate);
         // A wait that would leave the search no time is not attempted.
@@ -175,6 +196,9 @@ impl Search<'_> {
 
     /// Finds a first candidate that fails.
     fn reproduce(&mut self) -> bool {
+        if self.original.suits_rounds() {
+            return self.reproduce_in_rounds();
+        }
         let replays = self.replays();
         // Guesses must not take the time of the first replay.
         let replay = replays.first().map(|form| self.estimate(form)).filter(|time| *time <= self.budget / 2);
@@ -193,16 +217,18 @@ impl Search<'_> {
     }
 
     /// Minimises, makes the result reliable, and tries harder to remove each of its faults, until that
-    /// changes nothing. Returns whether there was time for all that.
-    fn converge(&mut self) -> bool {
-        self.trials.out_of_time = false;
+    /// changes nothing.
+    fn converge(&mut self) {
         self.minimise();
         loop {
             self.make_reliable();
+            if self.best().rounds.is_some() {
+                return self.reduce_in_rounds();
+            }
             let before = self.best().indexes();
             self.until_stable(Self::remove_each_fault);
             if self.best().indexes() == before {
-                return !self.trials.out_of_time;
+                return;
             }
             self.minimise();
         }
@@ -362,7 +388,7 @@ impl Search<'_> {
         loop {
             let steps = self.best().indexes();
             self.strengthen();
-            if self.best().indexes() == steps {
+            if self.best().indexes() == steps || self.best().rounds.is_some() {
                 return;
             }
         }
@@ -424,15 +450,14 @@ impl Search<'_> {
         let steps = self.best().indexes();
         let Some(at) = self.accepted.iter().rposition(|(c, _)| c.steps.len() > steps.len()) else { return };
         if self.check(&self.accepted[at].0.clone(), 0) == Reliability::Reliable {
-            self.given_up.push(steps);
-            self.accepted.truncate(at + 1);
+            self.go_back_to(at);
         }
     }
 
     /// Shortens the faults, or their repetition, as far as the test stays reliable.
     fn shorten(&mut self) {
         let long = self.best();
-        if self.check(&long, 1) != Reliability::Reliable {
+        if long.rounds.is_some() || self.check(&long, 1) != Reliability::Reliable {
             return;
         }
         let each = self.load(&long).1;
@@ -505,11 +530,15 @@ impl Search<'_> {
     /// The result if no candidate failed.
     fn unreproduced(&mut self) -> Shrunk {
         let original = self.original;
-        let runs = self.replays().iter().map(|form| self.counts(form).1).sum();
+        let runs = match original.suits_rounds() {
+            true => self.trials.tallies().map(|(_, tally)| tally.misses).sum(),
+            false => self.replays().iter().map(|form| self.counts(form).1).sum(),
+        };
         let size = size(&original.test, original.steps.len());
         Shrunk {
             test: original.test.clone(),
             run: None,
+            other: self.trials.other.clone(),
             symptoms: Default::default(),
             faults: executed_in_words(&original.steps, &original.sighting),
             reproduced: Rate { failures: 0, runs },
@@ -527,7 +556,7 @@ impl Search<'_> {
         }
     }
 
-    /// Measures the best candidate. Nothing is chosen after that, which would bias its rate.
+    /// Measures the best candidate. If that leads to another choice, its rate is measured anew.
     fn conclude(mut self, complete: bool) -> Shrunk {
         let (original, best) = (self.original, self.best());
         let (Some(test), Some((_, evidence))) = (original.test(&best), self.accepted.last().cloned()) else {
@@ -541,7 +570,27 @@ impl Search<'_> {
         if confirmation.failed.is_none() && confirmation.runs() > 0 && evidence.settling.is_cut() {
             return self.fall_back();
         }
-        let after_settling = if confirmation.failed.is_some() { self.settle() } else { None };
+        // The load of other clusters may have been what made the smaller test fail.
+        let larger =
+            self.accepted.iter().rposition(|(c, _)| c.rounds.is_some() && c.steps.len() > best.steps.len());
+        if let Some(at) = larger.filter(|_| confirmation.failed.is_none() && !confirmation.is_cut_short) {
+            self.go_back_to(at);
+            return self.conclude(complete);
+        }
+        if !confirmation.is_cut_short && self.add_rounds(confirmation.exact) {
+            return self.conclude(complete);
+        }
+        // Rounds end only once the system serves again, so only a recent write that the final reads miss may be late.
+        let failover = test.system.failover_ns();
+        let may_be_unsettled = |run: &RunSummary| {
+            let mut moments =
+                related_sighting(run, &original.sighting.symptom).into_iter().flat_map(|it| &it.moments);
+            run.paced.as_ref().is_none_or(|paced| {
+                moments.all(|it| it.until > paced.length && it.until.ns() < it.at.ns() + failover)
+            })
+        };
+        let after_settling =
+            if confirmation.failed.as_ref().is_some_and(may_be_unsettled) { self.settle() } else { None };
         let tally = self.trials.tally(&best).map(std::mem::take).unwrap_or_default();
         let mut shrunk = Shrunk {
             faults: faults_in_words(&test),
@@ -567,7 +616,7 @@ impl Search<'_> {
 
     /// Completes a result with the runs of its file. `evidence` is a run of the search in which its test failed.
     fn add(&self, confirmation: Confirmation, evidence: Option<RunSummary>, shrunk: &mut Shrunk) {
-        let unconfirmed = self.unconfirmed(confirmation.runs() >= self.limits.confirmations);
+        let unconfirmed = self.unconfirmed(!confirmation.is_cut_short);
         shrunk.unconfirmed = confirmation.failed.is_none().then_some(unconfirmed);
         shrunk.search_runs = self.trials.runs.saturating_sub(confirmation.runs());
         shrunk.reproduced = confirmation.exact;
@@ -582,5 +631,9 @@ impl Search<'_> {
 }
 
 fn size(test: &Test, faults: usize) -> Size {
-    Size { faults, nodes: test.node_names().len(), time_limit: test.load.time_limit }
+    Size {
+        faults,
+        nodes: test.node_names().len(),
+        time_limit: Span::ms(test.expected_load().0.as_millis() as u64),
+    }
 }

@@ -1,5 +1,7 @@
 //! The search against scripted systems whose minimal failure is known.
 
+mod clusters;
+
 use super::*;
 use crate::{
     installed,
@@ -68,7 +70,7 @@ fn one_fault_is_found_in_few_runs_and_stated_by_role() {
 #[test]
 fn a_failure_without_faults_keeps_none() {
     let shrunk = shrunk(|_| Some(("stale", Span::ms(9000))), 1);
-    assert_eq!((shrunk.after.faults, shrunk.after.nodes, shrunk.search_runs), (0, 1, 7));
+    assert_eq!((shrunk.after.faults, shrunk.after.nodes, shrunk.search_runs), (0, 1, 6));
 }
 
 #[test]
@@ -144,8 +146,8 @@ fn a_named_node_survives_the_removal_of_others() {
         hit.filter(|_| attempt.test.cluster.nodes >= 3).map(|fault| ("lost", fault.at))
     };
     let test = "{name: t, nemesis: {steps: [{at: 9s, for: 1s, do: {fault: power-failure, target: n5}}]}}";
-    let shrunk = shrink(&Scripted::new(script), &failed(test, script, 0), &limits(0));
-    assert_eq!(shrunk.faults, ["kill n3 at 2s for 250ms"]);
+    let original = Original { leaders: vec![], ..failed(test, script, 0) };
+    assert_eq!(shrink(&Scripted::new(script), &original, &limits(0)).faults, ["kill n3 at 2s for 1s"]);
 }
 
 #[cfg(feature = "slow-tests")]
@@ -192,7 +194,7 @@ fn at_crash_point(attempt: &Attempt<'_>) -> Option<(&'static str, Span)> {
 fn without_time_for_a_replay_it_is_not_said_to_be_gone() {
     let original = failed(&format!("{{name: t, nemesis: {PLAN}}}"), kill_after_partition, 0);
     let shrunk =
-        shrink(&Scripted::new(|_| None), &original, &Limits { deadline: Span::ms(20_000).0, ..limits(0) });
+        shrink(&Scripted::new(|_| None), &original, &Limits { deadline: Span::ms(5_000).0, ..limits(0) });
     assert_eq!((shrunk.unconfirmed, shrunk.reproduced.runs), (Some(Unconfirmed::OutOfTime), 0));
     assert_eq!(shrunk.caveats(), ["It was not confirmed: out of time.", "This is the original test."]);
     assert!(shrunk.file().unwrap().contains("Not confirmed: out of time."));
@@ -299,7 +301,7 @@ fn a_rare_failure_is_repeated_within_a_run_and_keeps_its_roles() {
         let limits = Limits { deadline: Duration::from_secs(7_200), ..limits(seed) };
         let shrunk = shrink(&Scripted::new(script), &failed(test, script, seed), &limits);
         assert_eq!(kinds(&shrunk), ["partition", "kill"], "seed {seed}");
-        assert!(!shrunk.test.plan().unwrap().repeat_every.is_zero(), "{shrunk:?}");
+        assert!(shrunk.test.nemesis.rounds().unwrap().count > 1, "{shrunk:?}");
         assert!(shrunk.reproduced.failures >= 5, "{shrunk:?}");
     }
 }

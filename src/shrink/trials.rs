@@ -3,7 +3,7 @@
 use super::{Limits, Original, Rate, Suspects, call_of, candidate::Candidate, related_sighting};
 use crate::{
     campaign::{Outcome, RunSummary, Symptom, run_jobs},
-    lab::Lab,
+    lab::{Claim, Lab},
     runner::options::RunOptions,
     scenario::{Test, claims},
 };
@@ -20,6 +20,8 @@ pub(super) struct Tally {
     repeated: u32,
     /// The load of its failures and misses. Where every moment is a new chance, only until the anomaly.
     pub(super) load: Duration,
+    /// The same in rounds. A test without them has one.
+    pub(super) rounds: u32,
     /// How long its latest runs took, on average.
     pub(super) takes: Option<Duration>,
     /// It cannot be run, or has lost to a more reliable test.
@@ -40,35 +42,64 @@ pub(super) enum Purpose {
     Settling,
 }
 
+/// A moment between two steps of a shrink, at which its campaign may do other work.
+pub(crate) struct Interlude {
+    pub(crate) has_recurred: bool,
+    /// Work that takes longer than until then would cost the shrink its next step.
+    pub(crate) until: Duration,
+}
+
+pub(super) type Between<'a> = &'a (dyn Fn(Interlude) + Sync);
+
 pub(super) struct Trials<'a> {
+    /// `None` outside a campaign.
+    pub(super) between: Option<Between<'a>>,
     pub(super) lab: &'a dyn Lab,
     pub(super) original: &'a Original,
     pub(super) limits: &'a Limits,
     /// Candidates that differ may be the same test, so these are by test.
-    tallies: Vec<(Arc<Test>, Tally)>,
+    tallies: Vec<(Arc<Test>, Candidate, Tally)>,
     /// The steps whose crash point was not reached when no crash came before them.
     need_crash: BTreeSet<usize>,
     /// The steps whose crash point was not reached although nothing was missing.
     unreached: BTreeSet<usize>,
+    /// See [`Shrunk::other`](super::Shrunk::other).
+    pub(super) other: Option<Box<(Test, RunSummary)>>,
     pub(super) runs: u32,
     /// Whether a run was not made for lack of time.
     pub(super) out_of_time: bool,
 }
 
 impl<'a> Trials<'a> {
-    pub(super) fn new(lab: &'a dyn Lab, original: &'a Original, limits: &'a Limits) -> Self {
+    pub(super) fn new(
+        lab: &'a dyn Lab,
+        original: &'a Original,
+        limits: &'a Limits,
+        between: Option<Between<'a>>,
+    ) -> Self {
         let (tallies, need_crash, unreached, runs, out_of_time) = Default::default();
-        Trials { lab, original, limits, tallies, need_crash, unreached, runs, out_of_time }
+        Trials {
+            other: None,
+            between,
+            lab,
+            original,
+            limits,
+            tallies,
+            need_crash,
+            unreached,
+            runs,
+            out_of_time,
+        }
     }
 
     /// `None` if the candidate is no valid test.
     pub(super) fn tally(&mut self, c: &Candidate) -> Option<&mut Tally> {
         let test = self.original.test(c)?;
-        let at = self.tallies.iter().position(|(known, _)| *known == test).unwrap_or_else(|| {
-            self.tallies.push((test, Tally::default()));
+        let at = self.tallies.iter().position(|(known, ..)| *known == test).unwrap_or_else(|| {
+            self.tallies.push((test, c.clone(), Tally::default()));
             self.tallies.len() - 1
         });
-        Some(&mut self.tallies[at].1)
+        Some(&mut self.tallies[at].2)
     }
 
     /// A candidate in a form in which its crash points can be reached, as far as runs have shown.
@@ -93,80 +124,113 @@ impl<'a> Trials<'a> {
         c.keeping(&used.map(|at| c.steps[at].index).collect::<Vec<_>>())
     }
 
+    /// The candidates so far, one for each distinct test.
+    pub(super) fn tallies(&self) -> impl Iterator<Item = (&Candidate, &Tally)> {
+        self.tallies.iter().map(|(_, c, tally)| (c, tally))
+    }
+
     /// Runs a candidate up to `wanted` times in parallel, if `reserve` is left afterwards. Returns
     /// whether it did.
     pub(super) fn sample(&mut self, c: &Candidate, wanted: u32, reserve: Duration, purpose: Purpose) -> bool {
-        let (Some(test), Some(tally)) = (self.original.test(c), self.tally(c).filter(|it| !it.abandoned))
-        else {
-            return false;
-        };
-        // The original's seed has the best chance, above all in a simulation.
-        let is_first = tally.failures + tally.misses + tally.repeated == 0;
-        let first_seed = self.original.test.seed.filter(|_| is_first && purpose != Purpose::Checking);
+        self.sample_each(&vec![c.clone(); wanted as usize], reserve, purpose)
+    }
+
+    /// The same for the first few of these candidates, as many as can run at once.
+    pub(super) fn sample_each(&mut self, all: &[Candidate], reserve: Duration, purpose: Purpose) -> bool {
+        let longest = all.iter().filter_map(|c| self.original.test(c)).map(|test| test.expected_load()).max();
+        let Some(needed) = longest.map(|load| reserve + self.lab.estimate(load)) else { return false };
+        if let Some(between) = self.between.filter(|_| purpose != Purpose::Settling) {
+            let has_recurred = self.tallies().any(|(_, tally)| tally.failures > 0);
+            between(Interlude { has_recurred, until: self.limits.deadline.saturating_sub(needed) });
+        }
+        let (mut batch, width) = (Vec::new(), self.limits.jobs.min(self.lab.width()));
+        for c in all {
+            let runs = self.tally(c).filter(|tally| !tally.abandoned).map(|tally| tally.runs());
+            let Some((test, runs)) = self.original.test(c).zip(runs) else { continue };
+            if batch.len() < width && self.fits(&test, reserve) {
+                // The original's seed has the best chance, above all in a simulation.
+                let is_first =
+                    runs == 0 && purpose != Purpose::Checking && batch.iter().all(|(other, _)| *other != c);
+                batch.push((c, self.seeded(&test, self.original.test.seed.filter(|_| is_first))));
+            }
+        }
         let why = match purpose {
             Purpose::Trying => "trying",
             Purpose::Checking => "checking",
             Purpose::Settling => "settling",
         };
-        let began = self.lab.elapsed();
-        let runs =
-            self.run((&test, &RunOptions::of_search(self.original.waits)), wanted, reserve, first_seed, why);
-        let (took, made) = (self.lab.elapsed() - began, !runs.is_empty());
-        runs.iter().for_each(|run| self.note_crash_points(c, run));
-        let (target, length) = (&self.original.sighting.symptom, test.load.time_limit.0);
-        let Some(tally) = self.tally(c).filter(|_| made) else { return false };
-        tally.takes = Some(tally.takes.map_or(took, |earlier| (earlier + took) / 2));
-        for run in runs {
-            if purpose == Purpose::Checking {
-                tally.checked.runs += 1;
-                tally.checked.failures += u32::from(related_sighting(&run, target).is_some());
-            }
-            let decided = matches!(run.outcome, Outcome::Valid | Outcome::Invalid | Outcome::NoEffect)
-                || run.passed.contains(&target.checker);
-            if let Some(sighting) = related_sighting(&run, target) {
-                let seen = Suspects::new(run.executed.as_deref().unwrap_or_default(), sighting);
-                let first = seen.moments().iter().map(|moment| moment.at.0).min();
-                tally.load += first.filter(|_| c.is_repeated() || c.steps.is_empty()).unwrap_or(length);
-                tally.failures += 1;
-                tally.note(run);
-            } else if matches!(run.outcome, Outcome::Refused | Outcome::Failed) && tally.failures == 0 {
-                tally.abandoned = true;
-            } else if decided || purpose != Purpose::Trying || tally.repeated > tally.misses {
-                (tally.misses, tally.load) = (tally.misses + 1, tally.load + length);
-            } else {
-                tally.repeated += 1;
-            }
+        let options = RunOptions::of_search(self.original.waits);
+        let runs = run_jobs(batch.iter(), width, |(_, test)| self.run(test, &options, why), |_| true);
+        self.out_of_time |= runs.iter().any(Option::is_none);
+        let has_run = runs.iter().any(Option::is_some);
+        for ((c, test), (run, took)) in batch.iter().zip(runs).filter_map(|(made, run)| Some((made, run?))) {
+            self.note_crash_points(c, &run);
+            self.count((c, test), run, took, purpose);
         }
-        true
+        has_run
     }
 
-    /// Makes one batch of runs, and returns those that came to their end.
-    pub(super) fn run(
-        &mut self,
-        (test, options): (&Test, &RunOptions),
-        wanted: u32,
-        reserve: Duration,
-        first_seed: Option<u64>,
-        why: &str,
-    ) -> Vec<RunSummary> {
-        if !self.lab.fits(test.load.time_limit, self.limits.deadline.saturating_sub(reserve)) {
-            self.out_of_time = true;
-            return vec![];
+    fn count(&mut self, (c, test): (&Candidate, &Test), run: RunSummary, took: Duration, purpose: Purpose) {
+        let (target, length) = (&self.original.sighting.symptom, test.expected_load().0);
+        let is_other = run.outcome == Outcome::Invalid && related_sighting(&run, target).is_none();
+        if is_other && test.cluster.nodes == self.original.test.cluster.nodes {
+            self.other = Some(Box::new((test.clone(), run.clone())));
         }
-        let (lab, jobs, label) = (self.lab, self.limits.jobs, format!("{why} {}", super::outline(test)));
-        let fail_fast = self.original.sighting.symptom.checker == claims::LINEARIZABLE;
-        let fresh = self.limits.seed.wrapping_add(u64::from(self.runs));
-        let work = |i: usize| {
-            let seed = test.seed.or(first_seed.filter(|_| i == 0)).unwrap_or(fresh.wrapping_add(i as u64));
-            let run = lab.run(&Test { seed: Some(seed), fail_fast, ..test.clone() }, options, &label);
-            run.delete_data();
-            run
+        let Some(tally) = self.tally(c) else { return };
+        tally.takes = Some(tally.takes.map_or(took, |earlier| (earlier + took) / 2));
+        if purpose == Purpose::Checking {
+            tally.checked.runs += 1;
+            tally.checked.failures += u32::from(related_sighting(&run, target).is_some());
+        }
+        let decided = matches!(run.outcome, Outcome::Valid | Outcome::Invalid | Outcome::NoEffect)
+            || run.passed.contains(&target.checker);
+        let executed = run.executed.as_deref().unwrap_or_default();
+        let rounds_until = |time: Duration| {
+            let last = executed.iter().rfind(|step| step.start().0 <= time);
+            last.and_then(|step| step.step.checked_div(c.steps.len())).map_or(1, |round| round as u32 + 1)
         };
-        let mut runs = run_jobs(0..jobs.min(wanted as usize), jobs, work, |_| true);
-        self.runs += runs.len() as u32;
-        self.out_of_time |= runs.iter().any(|run| run.outcome == Outcome::CutShort);
-        runs.retain(|run| run.outcome != Outcome::CutShort);
-        runs
+        if let Some(sighting) = related_sighting(&run, target) {
+            let first = Suspects::new(executed, sighting).moments().iter().map(|moment| moment.at.0).min();
+            tally.load += first.filter(|_| c.is_repeated() || c.steps.is_empty()).unwrap_or(length);
+            tally.rounds += rounds_until(first.unwrap_or(Duration::MAX));
+            tally.failures += 1;
+            tally.note(run);
+        } else if matches!(run.outcome, Outcome::Refused | Outcome::Failed) && tally.failures == 0 {
+            tally.abandoned = true;
+        } else if decided || purpose != Purpose::Trying || tally.repeated > tally.misses {
+            (tally.misses, tally.load) = (tally.misses + 1, tally.load + length);
+            tally.rounds += rounds_until(Duration::MAX);
+        } else {
+            tally.repeated += 1;
+        }
+    }
+
+    /// Whether its runs end at their first violation.
+    pub(super) fn fails_fast(&self) -> bool {
+        self.original.sighting.symptom.checker == claims::LINEARIZABLE
+    }
+
+    /// Whether a run of this test would leave `reserve`.
+    pub(super) fn fits(&mut self, test: &Test, reserve: Duration) -> bool {
+        let fits = self.lab.fits(test.expected_load(), self.limits.deadline.saturating_sub(reserve));
+        self.out_of_time |= !fits;
+        fits
+    }
+
+    /// The test of the next run. Unless it has a seed, it gets this one or a fresh one.
+    pub(super) fn seeded(&mut self, test: &Test, seed: Option<u64>) -> Test {
+        let fresh = self.limits.seed.wrapping_add(u64::from(self.runs));
+        self.runs += 1;
+        let fail_fast = self.fails_fast();
+        Test { seed: test.seed.or(seed).or(Some(fresh)), fail_fast, ..test.clone() }
+    }
+
+    /// A run and the time that it took, if it came to its end.
+    pub(super) fn run(&self, test: &Test, options: &RunOptions, why: &str) -> Option<(RunSummary, Duration)> {
+        let (_slot, began) = (self.lab.claim(Claim::Shrink), self.lab.elapsed());
+        let run = self.lab.run(test, options, &format!("{why} {}", super::outline(test)));
+        run.delete_data();
+        (run.outcome != Outcome::CutShort).then(|| (run, self.lab.elapsed() - began))
     }
 
     /// Learns from the crash points that a run did not reach.
@@ -193,6 +257,10 @@ impl<'a> Trials<'a> {
 }
 
 impl Tally {
+    pub(super) fn runs(&self) -> u32 {
+        self.failures + self.misses + self.repeated
+    }
+
     fn note(&mut self, failed: RunSummary) {
         self.symptoms.extend(failed.sightings.iter().map(|seen| seen.symptom.clone()));
         self.last = Some(failed);

@@ -138,6 +138,10 @@ impl Definition for Bundled {
         self.settings_mistake()
     }
 
+    fn shares_nothing(&self) -> bool {
+        true
+    }
+
     fn is_bundled(&self) -> bool {
         true
     }

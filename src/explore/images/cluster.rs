@@ -5,6 +5,7 @@ use crate::{
     adapter::hooks::ManualStart,
     analysis::{guards::Guard, judge, recovery, verdict},
     campaign::{Runner, Symptom},
+    lab::{Claim, Lab},
     runner::{
         explanations::HarmlessLines,
         image::{CrashImage, ImageRun, Task},
@@ -50,6 +51,7 @@ pub(super) enum Patience {
 }
 
 pub(super) struct Cluster<'a> {
+    lab: &'a dyn Lab,
     runner: &'a Runner,
     ignore: &'a [String],
     pub(super) site: Arc<Site>,
@@ -70,10 +72,16 @@ pub(super) struct Cluster<'a> {
 }
 
 impl<'a> Cluster<'a> {
-    pub(super) fn new(runner: &'a Runner, ignore: &'a [String], job: usize) -> Result<Self> {
+    pub(super) fn new(
+        lab: &'a dyn Lab,
+        runner: &'a Runner,
+        ignore: &'a [String],
+        job: usize,
+    ) -> Result<Self> {
         let store = Store::create(&runner.options.store, &format!("images-{job}"), "logs")?;
         let site = Arc::new(Site::create(&store.folder().with_file_name("data"), &[])?);
         Ok(Cluster {
+            lab,
             runner,
             ignore,
             site,
@@ -185,6 +193,7 @@ impl<'a> Cluster<'a> {
     fn run(&self, test: &Test, run: ImageRun, history: Kept) -> Result<(Record, Notes, Vec<Verdict>)> {
         let test = Test { recover_from: Some(PathBuf::new()), ..test.clone() };
         let (plan, options) = (RunPlan::new(&test, run.image.manifest.seed)?, self.runner.options.clone());
+        let _slot = self.lab.claim(Claim::Search);
         let execution = execute_in_memory(plan.clone(), run, history.clone(), self.store.clone(), options);
         let (record, notes) = self.runner.runtime.block_on(self.runner.runtime.spawn(execution))??;
         if notes.doubts.is_empty() && record.failed_restarts.is_empty() && !record.interrupted {

@@ -180,6 +180,8 @@ fn reported(phase: &Phase<'_>, id: usize, test: &Test, run: &RunSummary, sightin
         faults: Vec::new(),
         nodes: test.node_names().len(),
         confirmed: true,
+        finished: true,
+        rounds: None,
         reproduced: Rate { failures: 1, runs: 1 },
         shorter_replays: Rate::default(),
         wait: run.settling.loss_in_words(),

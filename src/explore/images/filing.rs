@@ -12,6 +12,7 @@ use crate::{
     analysis::recovery,
     campaign::{Outcome, RunSummary, Symptom},
     explore::{outages::Outage, summary::Reported},
+    lab::Claim,
     runner::options::RunOptions,
 };
 use std::sync::atomic::Ordering::Relaxed;
@@ -84,6 +85,7 @@ impl Job<'_> {
             "crash images: confirming a failure after {}",
             image.manifest.faults().join(", then ")
         ));
+        let _alone = phase.lab.claim(Claim::Alone);
         let (control, its_test) = self.control.clone().expect("the first recording has a control");
         let is_movable =
             *self.is_movable.get_or_insert_with(|| self.cluster.passes_elsewhere(&its_test, &control));
@@ -143,6 +145,7 @@ impl Job<'_> {
         let test =
             evidence::live_error(&phase.tests[recorded.workload], recorded, &format!("{}-{id}", phase.name));
         let read = test.and_then(|test| phase.lab.read(&test.brief("").ok()?, &test).ok());
+        let _alone = phase.lab.claim(Claim::Alone);
         let run = read
             .as_ref()
             .map(|test| phase.lab.run(test, &RunOptions::default(), &format!("replay of error {id}")));

@@ -71,8 +71,11 @@ impl<'a> Job<'a> {
         Ok(Job {
             phase,
             number,
-            cluster: Cluster::new(phase.runner, &phase.settings.ignore, number)?,
-            rng: stream(phase.settings.seed, &format!("crash images {} {number}", phase.settings.shard.0)),
+            cluster: Cluster::new(phase.lab, phase.runner, &phase.settings.ignore, number)?,
+            rng: stream(
+                phase.settings.seed.wrapping_add(phase.settings.predecessors().into()),
+                &format!("crash images {} {number}", phase.settings.shard.0),
+            ),
             pool: Vec::new(),
             postponed: Vec::new(),
             control: None,

@@ -135,12 +135,30 @@ impl Declared {
         words.flat_map(split).collect()
     }
 
-    /// The first program or script of `start` that is not a launcher, or else the launcher.
-    fn own_program(&self) -> Option<PathBuf> {
+    /// The files that the words of its commands name.
+    pub(super) fn named_files(&self) -> Vec<PathBuf> {
         let file = |word: &String| {
             self.on_path(word).or_else(|| std::path::absolute(word).ok().filter(|p| p.is_file()))
         };
-        let files: Vec<PathBuf> = self.command_words().iter().filter_map(file).collect();
+        self.command_words().iter().filter_map(file).collect()
+    }
+
+    /// Whether it is a built-in server, with no command and no server flag of the user's.
+    pub(super) fn runs_only_built_in_commands(&self) -> bool {
+        let is_as_shipped = |it: Declared| {
+            (&it.start, &it.before, &it.env, &it.files, &it.client)
+                == (&self.start, &self.before, &self.env, &self.files, &self.client)
+                && (&it.roles, &it.init, &it.faults) == (&self.roles, &self.init, &self.faults)
+                && (&it.ready, &it.leader, &it.promote, &it.settled)
+                    == (&self.ready, &self.leader, &self.promote, &self.settled)
+                && it.settings.get("flags") == self.settings.get("flags")
+        };
+        self.server().is_some() && self.built_in().is_some_and(is_as_shipped)
+    }
+
+    /// The first program or script of `start` that is not a launcher, or else the launcher.
+    fn own_program(&self) -> Option<PathBuf> {
+        let files = self.named_files();
         let launches = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             LAUNCHERS.contains(&name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))

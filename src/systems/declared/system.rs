@@ -298,6 +298,14 @@ impl Definition for Declared {
         Some(Arc::new(changed))
     }
 
+    fn shares_nothing(&self) -> bool {
+        self.runs_only_built_in_commands()
+    }
+
+    fn program_files(&self) -> Vec<std::path::PathBuf> {
+        self.parts().iter().flat_map(Declared::named_files).collect()
+    }
+
     fn only_shares_name(&self) -> bool {
         Declared::only_shares_name(self)
     }

@@ -1,0 +1,60 @@
+//! Failures that depend on the roles of nodes.
+
+use super::*;
+
+/// A run of three nodes with these steps and leaders, whose anomaly came with its last fault.
+fn original(steps: &str, leaders: &[(u64, &str)]) -> Original {
+    let test = format!("{{name: t, cluster: {{nodes: 3}}, nemesis: {{steps: [{steps}]}}}}");
+    let leaders = leaders.iter().map(|(since, node)| (Span::ms(*since), (*node).into())).collect();
+    Original { leaders, ..failed(&test, |attempt| Some(("lost", attempt.faults.last()?.at)), 0) }
+}
+
+#[test]
+fn names_and_times_become_roles_and_elections() {
+    let original = original(
+        "{at: 9s, for: 4s, do: {fault: partition, groups: [[n2], [n1, n3]]}}, \
+         {at: 11400ms, for: 200ms, do: {fault: kill, target: 'n2,n3'}}, \
+         {at: 12s, for: 1s, do: {fault: pause, target: n1}}",
+        &[(0, "n1"), (5_000, "n2"), (11_100, "n3")],
+    );
+    let test = original.test(&original.reproductions()[0]).unwrap();
+    assert_eq!(test.nemesis.rounds().unwrap().await_leader, [Span::ms(4_100)]);
+    assert_eq!(
+        faults_in_words(&test),
+        [
+            "partition isolate-one 1st-leader at 2s for 4s",
+            "kill 1st-leader,2nd-leader at 4.4s for 200ms",
+            "pause 1st-follower at 5s for 1s",
+        ]
+    );
+}
+
+#[test]
+fn without_a_known_leader_the_fault_reaches_whichever_node_is_the_primary() {
+    let on_primary: Script = |attempt| {
+        let primary = format!("n{}", 1 + (attempt.luck * 3.0) as u32);
+        let hit = attempt.faults.iter().find(|fault| fault.done.target().to_string() == primary)?;
+        (attempt.test.cluster.nodes == 3).then_some(("lost", hit.at))
+    };
+    let original = original("{at: 9s, for: 2s, do: {fault: pause, target: n3}}", &[]);
+    for seed in 0..4 {
+        let lab = Scripted::new(on_primary);
+        let shrunk = shrink(&lab, &original, &limits(seed));
+        assert!(
+            shrunk.test.nemesis.rounds().unwrap().in_turn && shrunk.reproduced.failures == 10,
+            "{shrunk:?}"
+        );
+    }
+}
+
+#[test]
+fn nothing_is_removed_from_a_test_that_has_not_failed() {
+    let steps =
+        "{at: 2s, for: 3s, do: {fault: pause, target: n1}}, {at: 3s, for: 1s, do: {fault: kill, target: n2}}";
+    let lab = Scripted::new(|_| None);
+    let shrunk = shrink(&lab, &original(steps, &[(0, "n1")]), &limits(0));
+    assert_eq!(shrunk.unconfirmed, Some(Unconfirmed::NotReproduced));
+    assert!(
+        lab.tests.lock().iter().all(|test| test.plan().unwrap().steps.len() == 2 && test.cluster.nodes == 3)
+    );
+}
