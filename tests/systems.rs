@@ -7,6 +7,8 @@
 
 #[path = "systems/bench.rs"]
 mod bench;
+#[path = "systems/clusters.rs"]
+mod clusters;
 mod common;
 #[path = "systems/explore.rs"]
 mod explore;

@@ -201,6 +201,26 @@ fn a_stored_campaign_is_read_and_a_new_one_has_its_fields() {
 }
 
 #[test]
+fn a_stored_campaign_can_be_continued() {
+    let copy = copy_of("progress-1");
+    let explore = |more: &str| {
+        let args =
+            format!("explore register --on sim --bug follower-reads --rate 20 --fail-fast --json {more}");
+        let (code, stdout, stderr) = run(tribunal(copy.path()).args(args.split(' ')));
+        (code, serde_json::from_str::<Json>(&stdout).expect(&stderr))
+    };
+    // The program under test is this build, so the stored hash cannot match.
+    let file = copy.path().join("explore.json");
+    let mut stored = read(&file);
+    stored["progress"]["identity"]["program"] =
+        explore("--budget 1s").1["progress"]["identity"]["program"].take();
+    fs::write(file, stored.to_string()).unwrap();
+    let (code, new) = explore("--continue .");
+    assert_eq!((code, &new["progress"]["campaigns"]), (1, &json!(2)));
+    assert_eq!(new["findings"][0]["test"], stored["findings"][0]["test"]);
+}
+
+#[test]
 fn stored_shards_can_be_merged() {
     let copy = copy_of("shards-1");
     let (code, stdout, stderr) = run(tribunal(copy.path()).args(["merge", "."]));
