@@ -72,31 +72,6 @@ fn rounds_whose_roles_no_node_has_are_no_pass_and_a_focus_moves_clients() {
 }
 
 #[test]
-fn a_loss_on_an_isolated_primary_gets_a_file_that_fails_again_and_outlives_its_campaign() {
-    if !can("redis-server") {
-        return;
-    }
-    let directory = directory_with("{system: redis, workload: set, load: {rate: 50}}");
-    let (directory, explore) =
-        (directory.path(), "explore test.yaml --faults partition --fail-fast --seed 1");
-    let first = json(directory, explore, 1);
-    let finding = first["findings"].as_array().unwrap().iter().find(|it| it["finished"] == true).unwrap();
-    let file: Json = serde_yaml::from_str(finding["test"].as_str().unwrap()).unwrap();
-    let [step] = &file["nemesis"]["steps"].as_array().unwrap()[..] else { panic!("{file}") };
-    assert_eq!(step["do"]["shape"], "isolate-leader");
-    let page = fs::read_to_string(directory.join("store/latest/report.html")).unwrap();
-    for part in ["partition starts", "is seen to lead", "class=\"s1\"", "of-operation"] {
-        assert!(page.contains(part), "{part}");
-    }
-
-    let no_time = json(directory, &format!("{explore} --continue store/latest --budget 1s"), 2);
-    assert!(no_time["unconfirmed"].as_array().unwrap().iter().any(|it| it["test"] == finding["test"]));
-    fs::remove_dir_all(directory.join(first["folder"].as_str().unwrap())).unwrap();
-    let third = json(directory, &format!("{explore} --continue store/test-explore"), 1);
-    assert_eq!((&third["runs"][0]["phase"], &third["progress"]["campaigns"]), (&"replay".into(), &3.into()));
-}
-
-#[test]
 fn only_a_campaign_of_the_same_test_and_program_is_continued() {
     if !can("python3") {
         return;
@@ -116,4 +91,36 @@ fn only_a_campaign_of_the_same_test_and_program_is_continued() {
     refused("--continue nowhere", "no such directory");
     fs::write(&script, format!("{}# changed\n", include_str!("replica.py"))).unwrap();
     refused("--continue store/latest", "program has changed");
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn a_loss_on_an_isolated_primary_gets_a_file_that_fails_again_and_outlives_its_campaign() {
+        if !can("redis-server") {
+            return;
+        }
+        let directory = directory_with("{system: redis, workload: set, load: {rate: 50}}");
+        let (directory, explore) =
+            (directory.path(), "explore test.yaml --faults partition --fail-fast --seed 1");
+        let first = json(directory, explore, 1);
+        let finding = first["findings"].as_array().unwrap().iter().find(|it| it["finished"] == true).unwrap();
+        let file: Json = serde_yaml::from_str(finding["test"].as_str().unwrap()).unwrap();
+        let [step] = &file["nemesis"]["steps"].as_array().unwrap()[..] else { panic!("{file}") };
+        assert_eq!(step["do"]["shape"], "isolate-leader");
+        let page = fs::read_to_string(directory.join("store/latest/report.html")).unwrap();
+        for part in ["partition starts", "is seen to lead", "class=\"s1\"", "of-operation"] {
+            assert!(page.contains(part), "{part}");
+        }
+
+        let no_time = json(directory, &format!("{explore} --continue store/latest --budget 1s"), 2);
+        assert!(no_time["unconfirmed"].as_array().unwrap().iter().any(|it| it["test"] == finding["test"]));
+        fs::remove_dir_all(directory.join(first["folder"].as_str().unwrap())).unwrap();
+        let third = json(directory, &format!("{explore} --continue store/test-explore"), 1);
+        assert_eq!(
+            (&third["runs"][0]["phase"], &third["progress"]["campaigns"]),
+            (&"replay".into(), &3.into())
+        );
+    }
 }
