@@ -31,7 +31,7 @@ const WIDE: usize = 6;
 pub(super) struct Workers {
     /// Those in [`Campaign::search`].
     active: AtomicUsize,
-    /// Under `--fail-fast`, whether a shrink is about to end the campaign, so that a further search is in vain.
+    /// Under `--fail-fast`, whether a shrink is about to end the campaign, so that the search can stop.
     is_concluding: AtomicBool,
     /// Each shrink holds it for reading, so that a worker can wait for their end.
     shrinks: RwLock<()>,
