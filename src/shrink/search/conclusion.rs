@@ -94,9 +94,8 @@ impl Search<'_> {
             self.go_back_to(at);
             return self.conclude(complete);
         }
-        if !confirmation.is_cut_short && self.add_rounds(confirmation.exact) {
-            return self.conclude(complete);
-        }
+        let (test, confirmation) = self.lengthen(test, confirmation);
+        let best = self.best();
         // Rounds end only once the system serves again, so only a recent write that the final reads miss may be late.
         let failover = test.system.failover_ns();
         let may_be_unsettled = |run: &RunSummary| {
@@ -121,6 +120,23 @@ impl Search<'_> {
         };
         self.add(confirmation, Some(tally.last.unwrap_or(evidence)), &mut shrunk);
         shrunk
+    }
+
+    /// Adds rounds to a file that fails too rarely. A file that has failed is not given up for one that has not.
+    fn lengthen(&mut self, mut test: Test, mut confirmation: Confirmation) -> (Test, Confirmation) {
+        while !confirmation.is_cut_short
+            && let Some(longer) = self.with_more_rounds(confirmation.exact)
+            && let Some(file) = self.original.test(&longer)
+        {
+            let file = Test { seed: test.seed, ..Test::clone(&file) };
+            let again = confirm(&mut self.trials, &file);
+            if again.failed.is_none() && confirmation.failed.is_some() {
+                break;
+            }
+            self.accept_longer(longer);
+            (test, confirmation) = (file, again);
+        }
+        (test, confirmation)
     }
 
     /// The original test, since the smaller one failed only for lack of patience.

@@ -86,23 +86,20 @@ impl Search<'_> {
     }
 
     /// More rounds of the best test need not have failed themselves.
-    fn accept_longer(&mut self, c: Candidate) {
+    pub(super) fn accept_longer(&mut self, c: Candidate) {
         self.accepted.extend(self.accepted.last().map(|(_, run)| (c, run.clone())));
     }
 
-    /// Gives the best test more rounds if its file has failed in at most half of its runs, and there is time to
-    /// measure that again. Returns whether it did.
-    pub(super) fn add_rounds(&mut self, rate: Rate) -> bool {
+    /// The best test with more rounds, if its file has failed in at most half of its runs, and there is time to
+    /// measure that again.
+    pub(super) fn with_more_rounds(&self, rate: Rate) -> Option<Candidate> {
         let best = self.best();
         let longer = self.with_rounds(&best, 3 * best.round_count());
         let end = self.lab.elapsed() + self.estimate(&longer) * self.limits.confirmations;
         let is_due = 2 * rate.failures <= rate.runs
             && 2 * longer.round_count() >= 3 * best.round_count()
             && end <= self.limits.deadline;
-        if is_due {
-            self.accept_longer(longer);
-        }
-        is_due
+        is_due.then_some(longer)
     }
 
     /// The fewest rounds with which a pattern has failed, of those that are at least its own.

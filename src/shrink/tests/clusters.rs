@@ -58,3 +58,18 @@ fn nothing_is_removed_from_a_test_that_has_not_failed() {
         lab.tests.lock().iter().all(|test| test.plan().unwrap().steps.len() == 2 && test.cluster.nodes == 3)
     );
 }
+
+#[test]
+fn a_file_that_has_failed_is_kept_if_a_longer_one_does_not() {
+    let rounds = |test: &Test| test.nemesis.rounds().map_or(0, |rounds| rounds.count);
+    let lab = Scripted::new(move |attempt| {
+        let fails = attempt.test.cluster.nodes == 3 && (1..=4).contains(&rounds(attempt.test));
+        // The search takes the first few seeds, and the confirmation the next ten.
+        let is_lucky = attempt.test.seed.is_some_and(|seed| seed < 6 || seed == 10);
+        (fails && is_lucky).then_some(("lost", attempt.faults.first()?.at))
+    });
+    let original = original("{at: 9s, for: 2s, do: {fault: kill, target: n1}}", &[(0, "n1")]);
+    let shrunk = shrink(&lab, &original, &limits(0));
+    assert!(lab.tests.lock().iter().filter(|test| rounds(test) > 4).count() >= 10, "{shrunk:?}");
+    assert!(shrunk.unconfirmed.is_none() && rounds(&shrunk.test) <= 4, "{shrunk:?}");
+}
