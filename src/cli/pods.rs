@@ -121,16 +121,18 @@ impl Pods {
         for test in request.tests {
             refuse_anywhere(&RunPlan::new(test, request.campaign.first_seed)?)?;
         }
-        let own = ["--pods", "--copy", "--context", "--namespace", "--image", "--store", "--seed"];
+        let own = ["--pods", "--copy", "--context", "--namespace", "--image", "--store", "--seed", "--jobs"];
         let mut arguments = without(program_arguments()?, &own, &["--json"]);
         let command = arguments.remove(0);
         let directory = std::env::current_dir()?;
         let mut inputs = Inputs::new(directory.clone(), &self.copy)?;
         let arguments = inputs.of_arguments(&arguments, request.named);
         let seed = request.seed.map(|seed| format!("--seed={seed}"));
+        // A pod requests resources for so many clusters, and must not take what else its machine has to spare.
+        let jobs = format!("--jobs={}", request.jobs);
         let order = Order {
             version: crate::version::VERSION.to_owned(),
-            arguments: [command].into_iter().chain(seed).chain(arguments).collect(),
+            arguments: [command, jobs].into_iter().chain(seed).chain(arguments).collect(),
             directory,
             environment: variables(&serde_yaml::to_string(request.tests)?, |name| std::env::var(name).ok()),
             input_bytes: 0,
