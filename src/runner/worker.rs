@@ -360,7 +360,10 @@ pub(crate) async fn load_on(
         .map(|i| (start + (end - start) / nodes * i, plan.home + i as usize * shared.clients))
         .peekable();
     let (mut home, mut was_focused) = (plan.home, false);
-    let turn = |home: usize| if plan.fails_over { (home + 1) % shared.voters } else { home };
+    let turn = |home: usize| match plan.fails_over {
+        true => shared.arrivals.focus().unwrap_or((home + 1) % shared.voters),
+        false => home,
+    };
     let mut process = early.as_ref().map_or_else(|| shared.new_process(), |(process, _)| *process);
     let (mut stint, mut kind) = (Stint::default(), String::new());
     // Whether each operation goes to the client's own node only.
