@@ -34,6 +34,9 @@ pub(crate) struct Progress {
     /// How many turns the swarm has had.
     pub(crate) swarm_turns: u64,
     pub(crate) election_ms: Option<u64>,
+    /// The runs in which a node exited or stayed down without a finding.
+    #[serde(default)]
+    pub(crate) outages: usize,
     /// What looked like a failure and has no file to replay. More time does not make that a pass.
     pub(crate) suspicion: Option<String>,
 }

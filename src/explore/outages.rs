@@ -47,9 +47,11 @@ impl Outage {
     }
 }
 
-/// Why a campaign with these outages is no pass. A single one may be an accident of the machine.
-pub(super) fn doubt(outages: &[Outage]) -> Option<String> {
-    (outages.len() > 1).then(|| {
-        format!("a node exited or stayed down {} times, without a certain explanation", outages.len())
-    })
+/// Why a campaign with these outages, and so many in those that it continues, is no pass. A single one may be an
+/// accident of the machine.
+pub(super) fn doubt(outages: &[Outage], earlier: usize) -> Option<String> {
+    let count = outages.len() + earlier;
+    let scope = if earlier > 0 { format!(" ({earlier} in earlier campaigns)") } else { String::new() };
+    (count > 1)
+        .then(|| format!("a node exited or stayed down {count} times{scope}, without a certain explanation"))
 }

@@ -64,10 +64,13 @@ impl Campaign<'_> {
         let needs_errors = subject.phases.contains(&Phase::IoErrors);
         let outages = [agenda.log.outages(), images.outages.clone()].concat();
         let earlier = &agenda.earlier;
-        let suspicion =
-            outages::doubt(&outages).or_else(|| agenda.log.awaited_loss()).or_else(|| images.suspicion());
+        let suspicion = outages::doubt(&outages, earlier.outages)
+            .or_else(|| agenda.log.awaited_loss())
+            .or_else(|| images.suspicion());
+        let all_outages = earlier.outages + outages.len();
         let mut demanded = subject.demanded.clone();
         demanded.1.retain(|kind| !earlier.faults.contains(kind));
+        let inherited = |why| format!("in an earlier campaign, {why}. Only one without --continue can pass");
         let reason = match () {
             () if !findings.is_empty() => None,
             () if interrupted => Some("it was interrupted".to_owned()),
@@ -75,7 +78,7 @@ impl Campaign<'_> {
             () if !unconfirmed.is_empty() => Some("a failure was seen, and not confirmed".to_owned()),
             () => suspicion
                 .clone()
-                .or_else(|| earlier.suspicion.as_ref().map(|why| format!("in an earlier campaign, {why}")))
+                .or_else(|| earlier.suspicion.as_ref().map(inherited))
                 .or_else(|| images.doubt(models, self.settings.fail_on_first_start).filter(|_| needs_images))
                 .or_else(|| images.error_doubt().filter(|_| needs_errors))
                 .or_else(|| {
@@ -91,8 +94,13 @@ impl Campaign<'_> {
         let mut not_tried =
             agenda.not_tried(finished, interrupted || self.settings.fail_fast && !findings.is_empty());
         not_tried.extend(images.obstacle.as_ref().map(|why| Skipped::new("crash images", why)));
-        let had_no_turn = !models.is_empty() && crash_images.is_none() && images.obstacle.is_none();
-        not_tried.extend(had_no_turn.then(|| Skipped::new("crash images", "they have not had their turn")));
+        for (phase, is_missing) in [
+            ("crash images", !models.is_empty() && crash_images.is_none()),
+            ("I/O errors", subject.io_errors().is_some() && io_errors.is_none()),
+        ] {
+            let had_no_turn = is_missing && images.obstacle.is_none();
+            not_tried.extend(had_no_turn.then(|| Skipped::new(phase, "they have not had their turn")));
+        }
         not_tried.extend(
             crash_images.iter().flat_map(|it| it.not_tried(needs_images, self.settings.fail_on_first_start)),
         );
@@ -125,6 +133,7 @@ impl Campaign<'_> {
             continues: self.settings.earlier.as_ref().map(|earlier| earlier.directory.clone()),
             progress: Progress {
                 seconds: earlier.seconds + self.lab.elapsed().as_secs(),
+                outages: all_outages,
                 suspicion: earlier.suspicion.clone().or(suspicion),
                 ..agenda.progress()
             },

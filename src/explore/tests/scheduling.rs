@@ -96,3 +96,25 @@ fn another_anomaly_that_appears_in_place_of_the_first_becomes_a_finding() {
     let findings = Vec::from_iter(summary.findings.iter().map(|it| (&*it.sighting.title, it.finished)));
     assert_eq!(findings, [("once", false), ("lost", true)]);
 }
+
+#[test]
+fn outages_add_up_over_continued_campaigns() {
+    use crate::{
+        analysis::guards::Guard,
+        runner::doubt::{Cause, Doubt, Outage},
+    };
+    let doubt = Doubt::of_outage(Cause::Machine, Outage::Exit("n1".into()), "n1 exited".to_owned());
+    let with_one_outage = |settings: &Settings| {
+        let exits = |earlier: usize, _: (&Test, &RunOptions), run: &mut RunSummary| {
+            if earlier == 1 {
+                (run.outcome, run.outages) = (Outcome::Unknown, vec![Guard::of_doubt(&doubt)]);
+            }
+        };
+        let subject = subject(REGISTER, &["kill"]).unwrap();
+        explore(&Altered(Scripted::new(|_| None), exits), &subject, settings, &|_| {}).unwrap()
+    };
+    let first = with_one_outage(&lasting(200));
+    let second = with_one_outage(&continuing(&first, 200));
+    assert_eq!((first.valid, second.valid), (Validity::Valid, Validity::Unknown));
+    assert_eq!((second.outages.len(), second.progress.outages), (1, 2));
+}
