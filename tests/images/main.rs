@@ -110,11 +110,19 @@ fn path_of(finding: &Json, file: &Json) -> String {
 #[test]
 fn sqlite_loses_its_last_commit_if_the_deletion_of_its_journal_is_not_synced() {
     let Some(place) = Workplace::new() else { return };
-    let finding =
-        place.find("sqlite.yaml --set journal=delete --file-system ordered --faults power-failure --rate 30");
+    let test = "sqlite.yaml --set journal=delete --file-system ordered --faults power-failure --rate 30";
+    let finding = place.find(test);
     let image = &finding["image"];
     assert!(image["file_system"] == "ordered" && image["undone_entries"] != 0, "{finding}");
     place.replay(&finding, &finding["test_file"]);
+    let continued =
+        place.explore(&format!("{test} --fail-fast --continue {}", path_of(&finding, &"".into())), 1);
+    assert_eq!(
+        (&continued["runs"][0]["phase"], &continued["findings"][0]["test"]),
+        (&"replay".into(), &finding["test"])
+    );
+    // The new campaign has its own copy of the image.
+    place.json(&format!("run {}", path_of(&continued, &finding["test_file"])), 1);
 
     let (file, directory) =
         (path_of(&finding, &finding["test_file"]), path_of(&finding, &image["directory"]));

@@ -191,3 +191,20 @@ fn hits(fault: &AnyFault, leader: &NodeName) -> bool {
         || shape.is_some_and(|shape| shape.needs_leader() && shape != Shape::IsolateFollower)
         || aliases::names(fault).contains(leader)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pass_needs_all_rounds_and_half_of_them_as_planned() {
+        let section: RoundsSection = serde_yaml::from_str("count: 2").unwrap();
+        let missed = || Some("no other node led".to_owned());
+        assert!(shortfall(&section, &[None]).unwrap().starts_with("only 1 of 2 rounds"));
+        assert_eq!(shortfall(&section, &[None, missed()]), None);
+        assert_eq!(
+            shortfall(&section, &[missed(), missed()]).unwrap(),
+            "in 2 of 2 rounds, no other node led"
+        );
+    }
+}
