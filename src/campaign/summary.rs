@@ -368,9 +368,14 @@ fn sightings(verdict: &Verdict, since_load: &dyn Fn(u64) -> Span) -> Vec<Sightin
         let unacknowledged = anomaly.name == LOST && anomaly.details["acknowledged"] == false;
         let symptom = symptom(if unacknowledged { LOST_UNACKNOWLEDGED } else { &anomaly.name });
         let finding = Finding::of(anomaly);
-        let moment = match verdict.checker == recovery::NAME {
-            true => moment_of_recovery(anomaly, since_load),
-            false => finding.as_ref().and_then(|finding| moment(anomaly, finding, since_load)),
+        let moment = match &*verdict.checker {
+            recovery::NAME => moment_of_recovery(anomaly, since_load),
+            // It names the step of its crash instead.
+            restarts::NAME => None,
+            _ => finding
+                .as_ref()
+                .and_then(|finding| moment(anomaly, finding, since_load))
+                .or_else(|| moment_of_samples(anomaly, since_load)),
         };
         if let Some(known) = all.iter_mut().find(|known| known.symptom == symptom) {
             known.moments.extend(moment);
@@ -407,9 +412,28 @@ fn moment(anomaly: &Anomaly, finding: &Finding, since_load: &dyn Fn(u64) -> Span
     Some(Moment { at: since_load(row.ret.unwrap_or(row.call)), until: since_load(until) })
 }
 
+/// The last of the samples of nodes that contradict each other.
+fn moment_of_samples(anomaly: &Anomaly, since_load: &dyn Fn(u64) -> Span) -> Option<Moment> {
+    let at = since_load(anomaly.details["times_ns"].as_array()?.iter().filter_map(Json::as_u64).max()?);
+    Some(Moment { at, until: at })
+}
+
 /// A crash, or the last success before a hang. Any fault after that may have made the hang last.
 fn moment_of_recovery(anomaly: &Anomaly, since_load: &dyn Fn(u64) -> Span) -> Option<Moment> {
     let at = anomaly.details["times_ns"][0].as_u64()?;
     let until = anomaly.details["healed_ns"].as_u64().map_or(at, |healed| healed.max(at));
     Some(Moment { at: since_load(at), until: since_load(until) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_anomaly_without_operations_happens_at_its_last_sample() {
+        let mut anomaly = Anomaly::new("two-values", "", []);
+        anomaly.details = serde_json::json!({"times_ns": [3, 5]});
+        let seen = sightings(&Verdict::from_anomalies("nodes", [anomaly]), &Span::ms);
+        assert_eq!(seen[0].moments, [Moment { at: Span::ms(5), until: Span::ms(5) }]);
+    }
 }
