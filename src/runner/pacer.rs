@@ -45,6 +45,8 @@ pub(super) struct Pacer {
     pub(super) leaders: Arc<Mutex<Vec<Leader>>>,
     pub(super) exits: Arc<ExitWatch>,
     pub(super) stop: CancellationToken,
+    /// How long the nodes took to start, which a restart may take again.
+    pub(super) set_up_ns: u64,
 }
 
 impl Pacer {
@@ -66,7 +68,9 @@ impl Pacer {
             let (began, planned) = (self.now(), span(round));
             let is_due =
                 done < pacing.least_rounds || began - first + LEAD + planned / 2 < pacing.length.ns();
-            if !is_due || began + planned >= limit || self.is_over() {
+            // A round whose recovery the time limit cuts off would cost the run its verdict.
+            let usual = (began - first) / done.max(1) as u64;
+            if !is_due || began + planned.max(usual) >= limit || self.is_over() {
                 break;
             }
             let (actual, faults) = self.inject(round, start, pacing).await;
@@ -149,7 +153,7 @@ impl Pacer {
 
     /// Whether the system serves again what it served before the faults.
     async fn recover(&self, duties: &[Duty], healed: u64) -> bool {
-        let deadline = healed + 2 * self.plan.scenario.system.failover_ns().max(5 * LEAD);
+        let deadline = healed + 2 * (self.plan.scenario.system.failover_ns() + self.set_up_ns).max(5 * LEAD);
         self.until(deadline, || self.shared.service.lock().unmet(duties, healed).is_empty()).await
     }
 

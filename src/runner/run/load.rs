@@ -103,7 +103,7 @@ pub(super) async fn apply(
     let resources = Sampler::new(trial.defendant.clone(), client_log.cloned(), clock);
     let sampling =
         matches!(trial.book, Book::File(_)).then(|| observers.tasks.spawn(resources.clone().watch()));
-    let faults = start_faults(run, &observers, start, &stop);
+    let faults = start_faults(run, &observers, record, &stop);
 
     let end = wait_for_end(run, &mut clients, record).await;
     record.load_end_ns = clock.now();
@@ -163,16 +163,17 @@ fn start_observers(ActiveRun { trial, shared, .. }: &ActiveRun<'_>) -> Observers
 fn start_faults(
     run: &ActiveRun<'_>,
     observers: &Observers,
-    start: u64,
+    record: &Record,
     stop: &CancellationToken,
 ) -> JoinHandle<Injected> {
+    let (start, set_up_ns) = (record.load_start_ns, record.set_up_ns);
     let (nemesis, plan, stop) = (run.nemesis.clone(), run.trial.plan.clone(), stop.clone());
     let (pacing, rounds) = (run.trial.options.pacing.clone(), plan.scenario.nemesis.rounds().cloned());
     if pacing.is_none() && rounds.is_none() {
         return tokio::spawn(async move { (nemesis.run_any(&plan.schedule, start, stop).await, None) });
     }
     let (shared, leaders, exits) = (run.shared.clone(), observers.leaders.clone(), run.exits.clone());
-    let pacer = Pacer { plan, nemesis, shared, leaders, exits, stop };
+    let pacer = Pacer { plan, nemesis, shared, leaders, exits, stop, set_up_ns };
     tokio::spawn(async move {
         let (receipts, paced) = match pacing {
             Some(pacing) => pacer.run(&pacing).await,
