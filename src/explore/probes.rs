@@ -97,6 +97,13 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
         vec![fault(PowerFailure, "all")],
     ));
     all.extend(each(Pause, Load::Retries, Times::Short));
+    if terrain.test.has_replicas() {
+        // A leader that can only send gets no acknowledgement for writes that its successor then commits.
+        let shapes: &[&str] =
+            if terrain.has_leader() { &["leader-deaf", "leader-mute"] } else { &["one-way"] };
+        let faults = shapes.iter().map(|shape| json!({"fault": Partition, "shape": shape})).collect();
+        all.push(probe("one-way partitions", Load::Durable, Times::Short, faults));
+    }
     let probed = [Kill, Partition, Pause, PowerFailure, Restart, Slow].map(AnyKind::from);
     for kind in repertoire.kinds.iter().filter(|kind| !probed.contains(kind)) {
         let once = kind.built_in().is_some_and(|kind| kind.damages() || kind == FaultKind::Promote);
