@@ -384,7 +384,7 @@ impl Campaign<'_> {
                     let what = format!("{} under faults, in the workload {name}", gone.join(", "));
                     let mut agenda = self.agenda.lock();
                     agenda.skipped.push(Skipped::new(what, "that fails without faults"));
-                    agenda.workloads[at] = (test, Health::Passes);
+                    agenda.replace_failing_workload(at, test);
                     return;
                 }
             }

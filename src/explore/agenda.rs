@@ -151,6 +151,19 @@ impl<'a> Agenda<'a> {
         self.skip_decided_probes();
     }
 
+    /// Replaces a workload that fails without faults by one that does not. That failure may have ended runs before
+    /// their faults could show another, so the failed probes and the swarm's turns are due again.
+    pub(super) fn replace_failing_workload(&mut self, at: usize, test: Test) {
+        let runs = self.log.runs.iter().filter(|it| it.workload == test.workload.name);
+        for failed in runs.filter(|it| it.run.outcome == Outcome::Invalid) {
+            if failed.phase == Phase::Swarm {
+                self.swarm_turns = self.earlier.swarm_turns;
+            }
+            self.probes.reopen(&failed.what);
+        }
+        self.workloads[at] = (test, Health::Passes);
+    }
+
     /// Counts the verdicts of earlier campaigns. Without a swarm, the probes start over once all have one.
     fn skip_decided_probes(&mut self) {
         let decided = &mut self.earlier.probes;
@@ -307,6 +320,12 @@ impl<'a> Agenda<'a> {
         let is_its = |(known, _): &(Test, Health)| known.workload.name == test.workload.name;
         if let Some(at) = self.workloads.iter().position(is_its) {
             let (known, asked) = (&mut self.workloads[at].0, self.subject.workloads[at].load.rate);
+            // The workload was replaced during this run.
+            if run.outcome == Outcome::Invalid
+                && test.operations().iter().any(|op| !known.operations().contains(op))
+            {
+                self.probes.reopen(&experiment.name);
+            }
             let rate = rate::adjust(known.load.rate, asked, test.load.rate, run);
             self.subject.vary(known, &["load.rate"], |test| test.load.rate = rate);
         }

@@ -57,6 +57,13 @@ impl Probes {
         };
     }
 
+    /// Makes a probe that has a verdict due again.
+    pub(super) fn reopen(&mut self, name: &str) {
+        for entry in self.0.iter_mut().filter(|it| it.probe.name == name && it.state == State::Decided) {
+            (entry.state, entry.tries) = (State::Pending, 0);
+        }
+    }
+
     /// Those that more time would give a run.
     pub(super) fn outstanding(&self) -> impl Iterator<Item = &Entry> {
         self.0

@@ -118,3 +118,18 @@ fn outages_add_up_over_continued_campaigns() {
     assert_eq!((first.valid, second.valid), (Validity::Valid, Validity::Unknown));
     assert_eq!((second.outages.len(), second.progress.outages), (1, 2));
 }
+
+#[test]
+fn a_probe_that_a_failure_without_faults_has_ended_is_repeated() {
+    let has_begun = AtomicBool::new(false);
+    let lab = Scripted::new(move |attempt| {
+        // The baseline misses it, so it first appears in a probe.
+        let is_masked = has_begun.swap(true, Relaxed) && attempt.test.operations().contains(&"cas");
+        is_masked.then_some(("lost", Span::ms(0)))
+    });
+    let mut subject = subject(REGISTER, &["kill"]).unwrap();
+    subject.phases = vec![Phase::Probe];
+    let summary = explore(&lab, &subject, &settings(10), &|_| {}).unwrap();
+    let runs = summary.log.runs.iter().filter(|it| it.what == "kill the leader");
+    assert_eq!(Vec::from_iter(runs.map(|it| it.run.outcome)), [Outcome::Invalid, Outcome::Valid]);
+}
