@@ -33,7 +33,7 @@ CASES = {
     "redis-wait": f"{REDIS} --workload set --set wait=1",
     "redis-stale-primary": f"{REDIS} --workload register --set wait=1 --claims linearizable",
     "postgres-lost-writes": "--system postgres --workload set --rate 100",
-    "nats-isolated-leader": "--system nats --workload register --rate 50 --claims linearizable",
+    "nats-isolated-leader": "../../benches/nats-reads.yaml",
     "pysyncobj": "pysyncobj.yaml",
     "valkey-cluster": "valkey-cluster.yaml",
     "patroni-async": "patroni.yaml --set synchronous=false",
@@ -54,6 +54,7 @@ class Result:
     file: str | None = None
     faults: list[str] = field(default_factory=list)
     is_minimal: bool = False
+    anomaly: str = ""
     exit_codes: list[int] = field(default_factory=list)
 
     def is_reproducible(self) -> bool:
@@ -93,7 +94,8 @@ def explore(args: argparse.Namespace, name: str) -> Result:
     file = store / "finding.yaml"
     file.write_text(best["test"])
     is_minimal = bool(done and best["shrink"]["complete"])
-    return Result(best["found_after_seconds"], seconds if done else None, str(file), best["faults"], is_minimal)
+    finished = seconds if done else None
+    return Result(best["found_after_seconds"], finished, str(file), best["faults"], is_minimal, best["title"])
 
 
 def measure(args: argparse.Namespace, name: str) -> Result:
@@ -119,7 +121,8 @@ def minutes(seconds: float | None) -> str:
 def row(name: str, result: Result) -> str:
     faults = "; ".join(result.faults) + ("" if result.is_minimal or not result.faults else " (not fully shrunk)")
     rate = f"{result.exit_codes.count(1)} of {len(result.exit_codes)}"
-    return f"| `{name}` | {minutes(result.first_failure)} | {minutes(result.finished)} | {faults} | {rate} |"
+    times = f"{minutes(result.first_failure)} | {minutes(result.finished)}"
+    return f"| `{name}` | {result.anomaly} | {times} | {faults} | {rate} |"
 
 
 def summary(results: list[Result]) -> str:
@@ -155,7 +158,7 @@ def main() -> None:
     if not args.tribunal.is_file():
         parser.error(f"there is no file {args.tribunal}")
     claim_output(args)
-    print("| Case | First failure | Finished file | Faults | Fails |\n|---|---|---|---|---|", flush=True)
+    print("| Case | Anomaly | First failure | Finished file | Faults | Fails |\n|---|---|---|---|---|---|", flush=True)
     results = []
     for name in args.cases or CASES:
         results.append(measure(args, name))
