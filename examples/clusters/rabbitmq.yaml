@@ -1,5 +1,5 @@
 # Quorum queues with manual acknowledgements. With `confirms: false`, a message counts as enqueued once it is sent.
-# Queues are not replaced during a run: one whose declaration is cut short by a kill may be left without a leader.
+# Queues are not replaced during a run: a crash just after a declaration loses the queue, which would hide other bugs.
 workload: {name: queue, ops-per-key: 100000}
 cluster: {nodes: 3}
 load: {rate: 50, op-timeout: 3s}
