@@ -2,7 +2,7 @@
 //!
 //! A process group is not enough: every PostgreSQL backend calls `setsid`, and so does every daemon.
 //! The tree is the group, all descendants, and the orphans that still carry the node's mark. Without
-//! `/proc` it is the group alone.
+//! `/proc` the mark cannot be read, so an orphan belongs to it only if it was seen with its parent.
 
 use crate::{
     process_table::{self, Entry},
@@ -107,7 +107,11 @@ impl ProcessTree {
 
     /// Signals the process group only, which needs no scan of the process table.
     pub(crate) fn signal_group(&self, signal: Signal) -> io::Result<()> {
-        ignore_exited(kill_process_group(Pid::from_child(&self.root), signal))
+        match kill_process_group(Pid::from_child(&self.root), signal) {
+            // macOS answers so for a group whose processes have exited but are not yet reaped.
+            Err(Errno::PERM) if cfg!(target_os = "macos") => Ok(()),
+            result => ignore_exited(result),
+        }
     }
 
     /// Sends SIGSTOP to every process, including those forked meanwhile.
@@ -190,7 +194,7 @@ impl ProcessTree {
             }
         }
         if rest.is_empty() {
-            // For systems without `/proc`. The group is usually empty, which some report as EPERM.
+            // In case the table is unreadable. The group is usually empty, which some report as EPERM.
             let _ = self.signal_group(Signal::KILL);
             self.phase = Phase::Exited(status);
             return Ok(Some(status));
