@@ -1,4 +1,4 @@
-# What a plain .ci/run does, with the stages in parallel.
+# What a plain .ci/run does, with the stages in parallel, and a test on macOS.
 name: CI
 
 on:
@@ -39,3 +39,6 @@ jobs:
     uses: ./.github/workflows/stage.yml
     with:
       stage: ${{ matrix.stage }}
+
+  macos:
+    uses: ./.github/workflows/macos.yml
