@@ -1,5 +1,5 @@
 //! Follows the README, the tutorial and the guides as a reader would, each from an empty directory.
-//! Needs root, Docker, python3 and jq. Comments directly above a code block say what to expect:
+//! Needs root, Docker, python3, pytest and jq. Comments directly above a code block say what to expect:
 //!
 //! | comment | meaning |
 //! |---|---|
@@ -9,6 +9,8 @@
 //! | `<!-- output: excerpt -->` | the previous command printed the block, except where it has `…` |
 //! | `<!-- skip: REASON -->` | why the commands cannot run here |
 
+#[path = "manual/findings.rs"]
+mod findings;
 #[path = "manual/pages.rs"]
 mod pages;
 
