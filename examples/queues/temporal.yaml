@@ -1,0 +1,19 @@
+doc: Every job that Temporal has accepted takes effect in the end.
+workload: set
+system:
+  name: temporal
+  claims: eventual
+  env: {STORE: "{{ roles.store[0].main }}", LEDGER: "{{ roles.ledger[0].main }}"}
+  version: [python3, -c, "from importlib.metadata import version; print('Temporal SDK', version('temporalio'))"]
+  roles:
+    store:
+      start: [temporal, server, start-dev, --headless, --ip, "{{ node.main|host }}", --port, "{{ node.main|port }}",
+        --db-filename, "{{ node.data }}/db", --sqlite-pragma, journal_mode=wal, --sqlite-pragma, synchronous=full]
+    ledger: {start: [python3, job_ledger.py, "{{ node.data }}", "{{ node.main }}"]}
+    worker: {ports: [], start: [sh, supervise.sh, python3, temporal_jobs.py, worker], ready: {log: Starting worker}}
+    api: {clients: true, start: [python3, temporal_jobs.py, api, "{{ node.main }}"]}
+  add: {put: "/items/{{ key }}/{{ value }}"}
+  read: {get: "/items/{{ key }}", value: body}
+  settled: {get: /backlog, ok: body == 0}
+load: {clients: 4, rate: 10, op-timeout: 2s}
+bounds: {settle: 90s}
