@@ -16,7 +16,7 @@ mod sql;
 mod tests;
 mod words;
 
-use nemesis::{HeldMessage, Link, Request, Side, Tap};
+use nemesis::{Batch, HeldMessage, Link, Request, Side, Tap};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
@@ -30,6 +30,10 @@ enum Parsed {
     /// The length of a message or of a part of one, which may not have arrived in full, and its name if it
     /// is a request that matters.
     Message(usize, Option<Request>),
+    /// The same for a message with any number of requests, such as a text of SQL statements.
+    Requests(usize, Vec<Request>),
+    /// The same for a request that the server does not answer.
+    OneWay(usize, Request),
     Incomplete,
     Unreadable,
 }
@@ -42,6 +46,11 @@ trait Protocol: Send {
     /// Looks at what the server sends at once.
     fn reply(&mut self, _bytes: &[u8]) -> Reply {
         Reply::Answer
+    }
+
+    /// The length of the server's message that begins here, if a delivery may follow it in the same write.
+    fn reply_length(&self, _bytes: &[u8]) -> Option<usize> {
+        None
     }
 }
 
@@ -79,59 +88,76 @@ struct Conversation {
     /// How often the client has begun to speak, and whether it spoke last.
     position: u32,
     is_speaking: bool,
-    unanswered: Option<Request>,
+    /// The requests of the last write that await a reply.
+    unanswered: Batch,
 }
 
 impl Conversation {
-    /// The request that begins in these bytes from the client. Of several, the last write or else the last.
-    fn request(&mut self, bytes: &[u8]) -> Option<Request> {
+    /// The requests that begin in these bytes from the client.
+    fn request(&mut self, bytes: &[u8]) -> Batch {
         if self.position == 0 {
             self.protocol = detect(&std::mem::take(&mut self.greeting), bytes);
         }
         let begins = !std::mem::replace(&mut self.is_speaking, true);
         self.position = (self.position + u32::from(begins)).min(LAST_POSITION);
-        let request = match self.read(bytes) {
-            Some(requests) => requests.into_iter().max_by_key(|request| request.writes)?,
-            None if !begins => return None,
-            None if self.position == LAST_POSITION => Request::new(format!("{LAST_POSITION}+"), false),
-            None => Request::new(self.position.to_string(), false),
+        let by_position = |name: String| vec![(Request::new(name, false), true)];
+        let mut requests = match self.read(bytes) {
+            Some(requests) => requests,
+            None if !begins => vec![],
+            None if self.position == LAST_POSITION => by_position(format!("{LAST_POSITION}+")),
+            None => by_position(self.position.to_string()),
         };
-        Some(self.unanswered.insert(request).clone())
+        let Some(main) = (0..requests.len()).max_by_key(|at| requests[*at].0.writes) else {
+            return Batch::default();
+        };
+        let main = Some(requests.remove(main).0);
+        let answered = requests.iter().filter(|(_, gets_reply)| *gets_reply);
+        self.unanswered = Batch::new(main.clone(), answered.map(|(request, _)| request.clone()));
+        Batch::new(main, requests.into_iter().map(|(request, _)| request))
     }
 
-    /// `None` if the connection cannot be read, or no longer.
-    fn read(&mut self, bytes: &[u8]) -> Option<Vec<Request>> {
+    /// Each request, with whether it gets a reply. `None` if the connection cannot be read, or no longer.
+    fn read(&mut self, bytes: &[u8]) -> Option<Vec<(Request, bool)>> {
         let (mut protocol, mut head) = (self.protocol.take()?, std::mem::take(&mut self.head));
         let skipped = self.rest.min(bytes.len());
         self.rest -= skipped;
         head.extend_from_slice(&bytes[skipped..]);
         let (mut left, mut requests) = (&head[..], Vec::new());
         while !left.is_empty() {
-            match protocol.request(left) {
-                Parsed::Message(length, request) => {
-                    requests.extend(request);
-                    self.rest = length.saturating_sub(left.len());
-                    left = &left[length.clamp(1, left.len())..];
-                }
+            let (length, found, gets_reply) = match protocol.request(left) {
+                Parsed::Message(length, request) => (length, Vec::from_iter(request), true),
+                Parsed::Requests(length, requests) => (length, requests, true),
+                Parsed::OneWay(length, request) => (length, vec![request], false),
                 Parsed::Incomplete if left.len() < LONGEST_HEAD => break,
                 Parsed::Incomplete | Parsed::Unreadable => return None,
-            }
+            };
+            requests.extend(found.into_iter().map(|request| (request, gets_reply)));
+            self.rest = length.saturating_sub(left.len());
+            left = &left[length.clamp(1, left.len())..];
         }
         (self.protocol, self.head) = (Some(protocol), left.to_vec());
         Some(requests)
     }
 
-    /// The request whose reply begins in these bytes from the server.
-    fn reply(&mut self, bytes: &[u8]) -> Option<Request> {
+    /// The requests whose replies begin in these bytes from the server.
+    fn reply(&mut self, mut bytes: &[u8]) -> Batch {
         if self.position == 0 && self.greeting.len() < LONGEST_HEAD {
             self.greeting.extend_from_slice(bytes);
         }
         self.is_speaking = false;
-        match self.protocol.as_mut().map_or(Reply::Answer, |protocol| protocol.reply(bytes)) {
-            Reply::Answer => self.unanswered.take(),
-            Reply::Delivery(delivery) => Some(delivery),
-            Reply::Other => None,
+        let Some(protocol) = &mut self.protocol else { return std::mem::take(&mut self.unanswered) };
+        let mut batch = match protocol.reply(bytes) {
+            Reply::Answer => std::mem::take(&mut self.unanswered),
+            Reply::Delivery(delivery) => Batch::new(Some(delivery), []),
+            Reply::Other => Batch::default(),
+        };
+        while let Some(length) = protocol.reply_length(bytes).filter(|length| *length < bytes.len()) {
+            bytes = &bytes[length..];
+            if let Reply::Delivery(delivery) = protocol.reply(bytes) {
+                batch.others.push(delivery);
+            }
         }
+        batch
     }
 }
 
@@ -158,10 +184,10 @@ impl Observer {
     /// These bytes are about to pass. They must wait if a fault begins at them.
     pub(crate) fn passing(&self, bytes: &[u8]) -> Option<HeldMessage> {
         let mut conversation = self.conversation.lock();
-        let request =
+        let batch =
             if self.side == Side::Request { conversation.request(bytes) } else { conversation.reply(bytes) };
         drop(conversation);
-        self.tap.message(&self.link, self.side, &request?)
+        self.tap.messages(&self.link, self.side, &batch)
     }
 }
 

@@ -42,7 +42,7 @@ pub use inject::{Firing, LogFollower, Logs, Nemesis, Notice, Timeline};
 #[doc(hidden)]
 pub use io_error::TrappedCall;
 pub use io_error::{CallFault, IoError};
-pub use message::{MessageFault, MessageKind, MessagePattern, MessagePoint, Request, Side};
+pub use message::{Batch, MessageFault, MessageKind, MessagePattern, MessagePoint, Request, Side};
 pub use plan::{Lane, Plan, PlanError};
 #[doc(hidden)]
 pub use point::mask as masked;

@@ -6,7 +6,7 @@
 //! ```
 //! A name has no values and no count, so it means the same place in the application in every run.
 
-use crate::{AnyKind, Fault, Planned, Target, fault, point::glob};
+use crate::{AnyKind, Fault, Link, Planned, Target, fault, point::glob};
 use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
 use std::fmt;
 
@@ -42,6 +42,24 @@ impl Request {
     }
 }
 
+/// The messages that a program writes at once. A fault at one of them holds or loses them all.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Batch {
+    /// The one that patterns prefer: a client's last write or else its last request, or a server's first message.
+    pub main: Option<Request>,
+    /// The rest, in order.
+    pub others: Vec<Request>,
+}
+
+impl Batch {
+    /// A batch of these messages.
+    pub fn new(main: Option<Request>, others: impl IntoIterator<Item = Request>) -> Self {
+        Batch { main, others: Vec::from_iter(others) }
+    }
+}
+
 /// A request or its reply, between two roles.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -62,7 +80,7 @@ impl MessagePoint {
     /// The pattern that aims at this point again.
     pub(crate) fn pattern(&self, nth: u32) -> MessagePattern {
         let MessagePoint { from, to, request: Request { name, after, .. }, side } = self.clone();
-        MessagePattern { side, name, after, from, to, nth }
+        MessagePattern { side, name, after, from, to, nth, batched: false }
     }
 }
 
@@ -88,20 +106,35 @@ pub struct MessagePattern {
     pub to: Option<String>,
     /// Which matching message fires, counted from when the trigger is armed.
     pub nth: u32,
+    /// Whether all messages of a write are as good as its main one.
+    pub(crate) batched: bool,
+}
+
+/// How well a message matches a pattern.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fit {
+    Exact,
+    /// It is not the main message of its write, or its path goes on with ids. Releases up to `a20c754` did not
+    /// match these, so they count only in a run without an exact match.
+    Loose,
 }
 
 impl MessagePattern {
-    /// Whether it selects a message at this point, on a connection between these nodes.
-    pub(crate) fn selects(&self, point: &MessagePoint, from: &str, to: &str) -> bool {
+    /// Whether it selects a message at this point, on a connection that was opened along `link`.
+    pub(crate) fn fit(&self, point: &MessagePoint, link: &Link, is_main: bool) -> Option<Fit> {
         let is_end = |wanted: &Option<String>, role: &Option<String>, node: &str| {
             wanted.as_deref().is_none_or(|wanted| wanted == node || Some(wanted) == role.as_deref())
         };
         let follows = |wanted: &String| point.request.after.as_ref().is_some_and(|it| begins(it, wanted));
-        self.side == point.side
-            && is_end(&self.from, &point.from, from)
-            && is_end(&self.to, &point.to, to)
-            && begins(&point.request.name, &self.name)
-            && self.after.as_ref().is_none_or(follows)
+        let is_there = self.side == point.side
+            && is_end(&self.from, &point.from, &link.from)
+            && is_end(&self.to, &point.to, &link.to)
+            && self.after.as_ref().is_none_or(follows);
+        let mut shortened = std::iter::successors(is_there.then_some(&*point.request.name), |name| {
+            name.strip_suffix(['/', '#']).filter(|rest| rest.contains('/'))
+        });
+        let left_out = shortened.position(|name| begins(name, &self.name))?;
+        Some(if left_out == 0 && (is_main || self.batched) { Fit::Exact } else { Fit::Loose })
     }
 }
 
@@ -137,6 +170,9 @@ impl Serialize for MessagePattern {
         keys.serialize_entry(if self.side == Side::Request { "request" } else { "reply" }, &self.name)?;
         for (key, value) in [("after", &self.after), ("from", &self.from), ("to", &self.to)] {
             value.iter().try_for_each(|value| keys.serialize_entry(key, value))?;
+        }
+        if self.batched {
+            keys.serialize_entry("batched", &true)?;
         }
         if self.nth > 1 {
             keys.serialize_entry("nth", &self.nth)?;

@@ -1,18 +1,18 @@
 //! Decides at which message between two nodes a triggered fault begins.
 //!
 //! ```text
-//! api ─ COMMIT ─▶ link proxy ─▶ Tap::message ─┬─ no armed step wants it ─▶ db
+//! api ─ COMMIT ─▶ link proxy ─▶ Tap::messages ┬─ no armed step wants it ─▶ db
 //!                                             └─ held ─▶ the step ─▶ delivered late, or lost
 //! ```
 //! It has no clock and does no I/O: hosts report the messages, and the steps keep the time.
 
 use crate::{
     AnyKind, FiredPoints, Link, NodeName,
-    message::{MessagePattern, MessagePoint, Request, Side},
+    message::{Batch, Fit, MessagePattern, MessagePoint, Request, Side},
 };
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::oneshot;
 
 /// Bounds the memory that an application with endless new paths or tables can take.
@@ -52,6 +52,8 @@ struct State {
     /// Points count only during the load: most messages of a first start never come again.
     counting: bool,
     points: BTreeMap<MessagePoint, Counts>,
+    /// The messages since the nodes started, each with whether it was the main one of its write.
+    known: BTreeSet<(MessagePoint, Link, bool)>,
     /// By step.
     armed: BTreeMap<usize, Armed>,
 }
@@ -75,18 +77,50 @@ struct Armed {
 pub(crate) enum Aim {
     /// One at a point where this kind of fault has begun least often, on one side or on either.
     LeastFired(AnyKind, Option<Side>),
-    /// With how often each matching point was reached.
-    Pattern(MessagePattern, BTreeMap<MessagePoint, u32>),
+    Pattern(Search),
+}
+
+/// Counts the messages that match a pattern.
+#[derive(Debug)]
+pub(crate) struct Search {
+    pattern: MessagePattern,
+    /// Whether the load has run for long enough to show its usual messages.
+    knows_load: bool,
+    has_exact_match: bool,
+    /// How often each matching point was reached.
+    reached: BTreeMap<MessagePoint, u32>,
+}
+
+impl Search {
+    pub(crate) fn new(pattern: MessagePattern, knows_load: bool) -> Self {
+        Search { pattern, knows_load, has_exact_match: false, reached: BTreeMap::new() }
+    }
+
+    /// If this is the wanted message, the pattern that aims at it again.
+    fn offer(&mut self, point: &MessagePoint, link: &Link, is_main: bool) -> Option<MessagePattern> {
+        match self.pattern.fit(point, link, is_main)? {
+            Fit::Loose if self.has_exact_match || !self.knows_load => return None,
+            Fit::Exact if !self.has_exact_match => {
+                (self.has_exact_match, self.reached) = (true, BTreeMap::new())
+            }
+            Fit::Exact | Fit::Loose => {}
+        }
+        *self.reached.entry(point.clone()).or_default() += 1;
+        let batched = self.pattern.batched || !is_main;
+        let is_due = self.reached.values().sum::<u32>() >= self.pattern.nth;
+        is_due.then(|| MessagePattern { batched, ..point.pattern(self.reached[point]) })
+    }
 }
 
 /// The message that an armed step was waiting for.
 #[derive(Debug)]
 pub(crate) struct Caught {
-    pub(crate) point: MessagePoint,
+    /// Those of all messages in its write.
+    pub(crate) points: BTreeSet<MessagePoint>,
     /// From the node that sent the request to the one that received it.
     pub(crate) link: Link,
-    /// Which message at this point it was, since the step was armed.
-    pub(crate) nth: u32,
+    /// The pattern that aims at it again.
+    pub(crate) again: MessagePattern,
     /// Sending on this loses the message. Dropping it delivers the message.
     pub(crate) lose: oneshot::Sender<()>,
 }
@@ -112,28 +146,50 @@ impl Tap {
 
     /// A request, or the reply to it, is about to pass a connection that was opened along `link`.
     pub fn message(&self, link: &Link, side: Side, request: &Request) -> Option<HeldMessage> {
-        let mut state = self.state.lock();
-        let State { counting: true, points, armed } = &mut *state else { return None };
+        self.messages(link, side, &Batch::new(Some(request.clone()), []))
+    }
+
+    /// [`Tap::message`] for all that is written at once.
+    pub fn messages(&self, link: &Link, side: Side, batch: &Batch) -> Option<HeldMessage> {
         let [from, to] = [&link.from, &link.to].map(|node| self.roles.get(node).cloned());
         let is_point = !self.has_services || from != to;
-        let point = MessagePoint { from, to, request: request.clone(), side };
-        if is_point && (points.len() < MOST_POINTS || points.contains_key(&point)) {
-            let counts = points.entry(point.clone()).or_default();
-            (counts.seen, counts.is_absent) = (counts.seen + 1, false);
+        let point = |request: &Request| MessagePoint {
+            from: from.clone(),
+            to: to.clone(),
+            request: request.clone(),
+            side,
+        };
+        let others = batch.others.iter().map(|request| (point(request), false));
+        let all = Vec::from_iter(batch.main.iter().map(|request| (point(request), true)).chain(others));
+        let State { counting, points, known, armed } = &mut *self.state.lock();
+        for (point, is_main) in &all {
+            if known.len() < MOST_POINTS * 10 {
+                known.insert((point.clone(), link.clone(), *is_main));
+            }
+            if *counting && is_point && (points.len() < MOST_POINTS || points.contains_key(point)) {
+                let counts = points.entry(point.clone()).or_default();
+                (counts.seen, counts.is_absent) = (counts.seen + 1, false);
+            }
         }
-        let (step, nth) = armed.iter_mut().find_map(|(step, armed)| match &mut armed.aim {
-            Aim::LeastFired(kind, side) => {
-                (is_point && self.due(points, kind, *side).contains(&point)).then_some((*step, 1))
-            }
-            Aim::Pattern(pattern, reached) if pattern.selects(&point, &link.from, &link.to) => {
-                *reached.entry(point.clone()).or_default() += 1;
-                (reached.values().sum::<u32>() >= pattern.nth).then(|| (*step, reached[&point]))
-            }
-            Aim::Pattern(..) => None,
+        if !*counting || all.is_empty() {
+            return None;
+        }
+        let (step, again) = armed.iter_mut().find_map(|(step, armed)| {
+            let again = match &mut armed.aim {
+                Aim::LeastFired(kind, side) => {
+                    let due = self.due(points, kind, *side);
+                    let (point, is_main) = all.iter().find(|(point, _)| is_point && due.contains(point))?;
+                    MessagePattern { batched: !is_main, ..point.pattern(1) }
+                }
+                Aim::Pattern(search) => {
+                    all.iter().find_map(|(point, is_main)| search.offer(point, link, *is_main))?
+                }
+            };
+            Some((*step, again))
         })?;
-        let (lose, lost) = oneshot::channel();
+        let (points, (lose, lost)) = (all.into_iter().map(|(point, _)| point).collect(), oneshot::channel());
         // If the step has ended meanwhile, the message goes on.
-        armed.remove(&step)?.caught.send(Caught { point, link: link.clone(), nth, lose }).ok()?;
+        armed.remove(&step)?.caught.send(Caught { points, link: link.clone(), again, lose }).ok()?;
         Some(HeldMessage(lost))
     }
 
@@ -172,15 +228,25 @@ impl Tap {
         self.state.lock().counting = counting;
     }
 
-    pub(crate) fn arm(&self, step: usize, aim: Aim) -> oneshot::Receiver<Caught> {
+    pub(crate) fn arm(&self, step: usize, mut aim: Aim) -> oneshot::Receiver<Caught> {
+        let mut state = self.state.lock();
+        if let Aim::Pattern(Search { pattern, has_exact_match, .. }) = &mut aim {
+            let mut fits =
+                state.known.iter().filter_map(|(point, link, is_main)| pattern.fit(point, link, *is_main));
+            *has_exact_match = fits.any(|fit| fit == Fit::Exact);
+        }
         let (caught, receiver) = oneshot::channel();
-        self.state.lock().armed.insert(step, Armed { aim, caught });
+        state.armed.insert(step, Armed { aim, caught });
         receiver
     }
 
-    /// Stops waiting for the points that are due for a step, until they are seen again.
+    /// Stops waiting for the points that are due for a step, until they are seen again. A pattern may now
+    /// take a loose match.
     pub(crate) fn relax(&self, step: usize) {
         let State { points, armed, .. } = &mut *self.state.lock();
+        if let Some(Armed { aim: Aim::Pattern(search), .. }) = armed.get_mut(&step) {
+            search.knows_load = true;
+        }
         let Some(Armed { aim: Aim::LeastFired(kind, side), .. }) = armed.get(&step) else { return };
         for point in self.due(points, kind, *side) {
             points.entry(point).and_modify(|counts| counts.is_absent = true);
@@ -227,7 +293,7 @@ mod tests {
     fn fire(tap: &Tap, kind: FaultKind) -> Option<String> {
         let mut caught = tap.arm(0, Aim::LeastFired(kind.into(), None));
         transaction(tap);
-        let point = caught.try_recv().ok()?.point;
+        let point = caught.try_recv().ok()?.points.pop_first()?;
         tap.fired(&kind.into(), &point);
         Some(point.to_string())
     }
@@ -272,7 +338,7 @@ mod tests {
         else {
             panic!("the pattern is valid")
         };
-        let _armed = tap.arm(0, Aim::Pattern(pattern, BTreeMap::new()));
+        let _armed = tap.arm(0, Aim::Pattern(Search::new(pattern, true)));
         let held = [
             ("api2>db", Side::Reply, "COMMIT"),
             ("api1>db", Side::Reply, "COMMIT"),
@@ -285,5 +351,43 @@ mod tests {
             held.map(|(link, side, name)| send(&tap, link, side, name)),
             [false, false, false, false, true, false]
         );
+    }
+
+    /// The index of the write at which a trigger fires if it is armed after the first, and its exact form. The
+    /// messages of a write are separated by `+`, with the main one first.
+    fn fires_at(when: &str, knows_load: bool, writes: &[&str]) -> Option<String> {
+        let tap = counting(&FiredPoints::default());
+        let write = |text: &&str| {
+            let mut all = text.split('+').map(|name| Request::new(name, true));
+            tap.messages(&"api1>db".parse().unwrap(), Side::Request, &Batch::new(all.next(), all)).is_some()
+        };
+        let Ok(Trigger::Message(pattern)) = serde_yaml::from_str(when) else { panic!("{when}") };
+        write(&writes[0]);
+        let mut caught = tap.arm(0, Aim::Pattern(Search::new(pattern, knows_load)));
+        let at = 1 + writes[1..].iter().position(write)?;
+        let MessagePattern { name, batched, .. } = caught.try_recv().unwrap().again;
+        Some(format!("{at} {name}{}", if batched { " batched" } else { "" }))
+    }
+
+    #[test]
+    fn a_loose_match_fires_only_in_a_run_without_an_exact_one() {
+        let cases: [(&str, &[&str], Option<&str>); 8] = [
+            ("POST /charge", &["A", "POST /charges/#", "POST /charge/#/#"], Some("2 POST /charge/#/#")),
+            ("POST /charge", &["A", "POST /charge/#/refund"], None),
+            ("POST /charge", &["POST /charge", "POST /charge/#", "POST /charge"], Some("2 POST /charge")),
+            ("ACK", &["A", "FETCH+ACK"], Some("1 ACK batched")),
+            ("ACK", &["ACK", "FETCH+ACK", "ACK"], Some("2 ACK")),
+            ("ACK, batched: true", &["ACK", "FETCH+ACK"], Some("1 ACK batched")),
+            ("ACK, nth: 2", &["A", "FETCH+ACK", "ACK+ACK", "ACK"], Some("3 ACK")),
+            ("EVALSHA", &["A", "EVALSHA 0123abcd"], Some("1 EVALSHA 0123abcd")),
+        ];
+        for (when, writes, expected) in cases {
+            assert_eq!(
+                fires_at(&format!("{{request: {when}}}"), true, writes).as_deref(),
+                expected,
+                "{when}"
+            );
+        }
+        assert_eq!(fires_at("{request: ACK}", false, &["A", "FETCH+ACK", "ACK"]).unwrap(), "2 ACK");
     }
 }

@@ -129,6 +129,7 @@ struct Keys {
     reply: Option<Name>,
     from: Option<String>,
     to: Option<String>,
+    batched: Option<bool>,
 }
 
 /// The name of a request, or its position.
@@ -152,13 +153,14 @@ impl Keys {
             ("reply", self.reply.is_some()),
             ("from", self.from.is_some()),
             ("to", self.to.is_some()),
+            ("batched", self.batched.is_some()),
         ];
         let stray = given.iter().find(|(key, is_given)| *is_given && *key != form && !others.contains(key));
         stray.map_or(Ok(()), |(key, _)| Err(format!("`{form}` cannot be combined with `{key}`")))
     }
 
     fn message(&self, form: &str, side: Side, name: &Name) -> Result<Trigger, String> {
-        self.only(form, &["after", "nth", "from", "to"])?;
+        self.only(form, &["after", "nth", "from", "to", "batched"])?;
         let words = |key: &str, text: &str| match text.split_whitespace().collect::<Vec<_>>().join(" ") {
             words if words.is_empty() => Err(format!("`{key}` is empty")),
             words => Ok(words),
@@ -169,7 +171,15 @@ impl Keys {
         };
         let after = self.after.as_deref().map(|after| words("after", after)).transpose()?;
         let (from, to, nth) = (self.from.clone(), self.to.clone(), self.nth.unwrap_or(1));
-        Ok(Trigger::Message(MessagePattern { side, name, after, from, to, nth }))
+        Ok(Trigger::Message(MessagePattern {
+            side,
+            name,
+            after,
+            from,
+            to,
+            nth,
+            batched: self.batched == Some(true),
+        }))
     }
 }
 

@@ -8,6 +8,9 @@ const HEADER: &[u8] = b"AMQP\0\0\x09\x01";
 const METHOD: u8 = 1;
 const HEARTBEAT: u8 = 8;
 const DELIVER: (usize, usize) = (60, 60);
+/// `basic.ack`, `basic.reject` and `basic.nack` get no reply.
+const ONE_WAY: [(usize, usize); 3] = [(60, 80), (60, 90), (60, 120)];
+const FRAME_END: u8 = 0xce;
 /// The ids of class and method, the name, and whether it writes. Others only set up a connection.
 const METHODS: [((usize, usize), &str, bool); 8] = [
     ((40, 10), "exchange.declare", false),
@@ -38,7 +41,12 @@ impl Protocol for Amqp {
             (_, None, _) | (METHOD, _, None) => Parsed::Incomplete,
             (kind, Some(size), ids) => {
                 let known = METHODS.iter().find(|(known, ..)| kind == METHOD && Some(*known) == ids);
-                Parsed::Message(size + 8, known.map(|(_, name, writes)| Request::new(*name, *writes)))
+                match known.map(|(_, name, writes)| Request::new(*name, *writes)) {
+                    Some(request) if ids.is_some_and(|ids| ONE_WAY.contains(&ids)) => {
+                        Parsed::OneWay(size + 8, request)
+                    }
+                    request => Parsed::Message(size + 8, request),
+                }
             }
         }
     }
@@ -51,5 +59,9 @@ impl Protocol for Amqp {
             Some(&HEARTBEAT) => Reply::Other,
             _ => Reply::Answer,
         }
+    }
+
+    fn reply_length(&self, bytes: &[u8]) -> Option<usize> {
+        Some(big_endian::<4>(bytes, 3)? + 8).filter(|length| bytes.get(length - 1) == Some(&FRAME_END))
     }
 }

@@ -37,7 +37,7 @@ fn command(word: &str) -> Option<(Purpose, Payload)> {
 }
 
 pub(super) fn detect(first: &[u8]) -> Option<Box<dyn Protocol>> {
-    matches!(Lines.request(first), Parsed::Message(..)).then(|| Box::new(Lines) as _)
+    matches!(Lines.request(first), Parsed::Message(..) | Parsed::OneWay(..)).then(|| Box::new(Lines) as _)
 }
 
 struct Lines;
@@ -58,7 +58,12 @@ impl Protocol for Lines {
             _ => word.to_owned(),
         };
         let request = (purpose != Purpose::Connects).then(|| Request::new(name, purpose == Purpose::Writes));
-        size.map_or(Parsed::Unreadable, |size| Parsed::Message(length + size, request))
+        let lacks_inbox = matches!((word, parts.len()), ("PUB", 3) | ("HPUB", 4));
+        match (size, request) {
+            (None, _) => Parsed::Unreadable,
+            (Some(size), Some(request)) if lacks_inbox => Parsed::OneWay(length + size, request),
+            (Some(size), request) => Parsed::Message(length + size, request),
+        }
     }
 
     fn reply(&mut self, bytes: &[u8]) -> Reply {
@@ -69,6 +74,16 @@ impl Protocol for Lines {
                 Reply::Delivery(Request::new(format!("SUB {}", subject_name(subject)), true))
             }
             _ => Reply::Answer,
+        }
+    }
+
+    fn reply_length(&self, bytes: &[u8]) -> Option<usize> {
+        let (text, length) = line(bytes)?;
+        let mut words = text.split(u8::is_ascii_whitespace);
+        match words.next()? {
+            b"MSG" | b"HMSG" => Some(length + decimal(words.next_back()?)? + 2),
+            b"PING" | b"PONG" | b"+OK" => Some(length),
+            _ => None,
         }
     }
 }

@@ -40,22 +40,22 @@ impl Protocol for MySql {
             return if is_plain { Parsed::Message(length, None) } else { Parsed::Unreadable };
         }
         let id = little_endian::<4>(packet, 5).unwrap_or_default();
-        let mut request = None;
+        let mut requests = Vec::new();
         // Only a command has the sequence number 0. Passwords do not.
         match &packet[3..] {
             // The two numbers say that the query has no attributes.
             [0, QUERY, 0, 1, text @ ..] | [0, QUERY, text @ ..] => {
-                request = self.transaction.execute(&sql::statements(text, true));
+                requests = self.transaction.execute(&sql::statements(text, true));
             }
             [0, PREPARE, text @ ..] => (self.latest, self.awaits_id) = (sql::statements(text, true), true),
             [0, EXECUTE, ..] => {
                 let statements = if id == LATEST { Some(&self.latest) } else { self.prepared.get(&id) };
-                request = statements.and_then(|statements| self.transaction.execute(statements));
+                requests = self.transaction.execute(statements.map_or(&[], Vec::as_slice));
             }
             [0, CLOSE, ..] => drop(self.prepared.remove(&id)),
             _ => {}
         }
-        Parsed::Message(length, request)
+        Parsed::Requests(length, requests)
     }
 
     fn reply(&mut self, bytes: &[u8]) -> Reply {

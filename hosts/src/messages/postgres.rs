@@ -46,17 +46,17 @@ impl Protocol for Postgres {
         let Some(message) = beginning(bytes, length) else { return Parsed::Incomplete };
         let mut texts = message[5..].split(|byte| *byte == 0);
         let (first, second) = (texts.next().unwrap_or_default(), texts.next().unwrap_or_default());
-        let mut request = None;
+        let mut requests = Vec::new();
         match bytes[0] {
-            b'Q' => request = self.transaction.execute(&sql::statements(first, false)),
+            b'Q' => requests = self.transaction.execute(&sql::statements(first, false)),
             b'P' if self.prepared.len() < MOST_PREPARED || self.prepared.contains_key(first) => {
                 self.prepared.insert(first.to_vec(), sql::statements(second, false));
             }
             b'B' => self.bound = self.prepared.get(second).cloned().unwrap_or_default(),
-            b'E' => request = self.transaction.execute(&self.bound),
+            b'E' => requests = self.transaction.execute(&self.bound),
             b'C' if first.starts_with(b"S") => drop(self.prepared.remove(&first[1..])),
             _ => {}
         }
-        Parsed::Message(length, request)
+        Parsed::Requests(length, requests)
     }
 }

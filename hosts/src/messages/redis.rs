@@ -1,11 +1,13 @@
 //! The commands of Redis and its relatives, with the prefix of their key if it has one: `SET lock:`.
+//! A script is named by the beginning of its SHA-1, and a function by its name.
 
 use super::{
-    Parsed, Protocol, Reply, decimal, line,
+    LONGEST_HEAD, Parsed, Protocol, Reply, decimal, line,
     sql::{Effect, Statement, Transaction},
     words,
 };
 use nemesis::Request;
+use sha1::{Digest, Sha1};
 
 /// Commands that change the key in their first argument.
 const WRITES: [&str; 44] = [
@@ -58,6 +60,8 @@ const WRITES: [&str; 44] = [
 const OTHER_WRITES: [&str; 7] = ["BLMPOP", "EVAL", "EVALSHA", "FCALL", "LMPOP", "XAUTOCLAIM", "XREADGROUP"];
 /// Commands that only set up a connection.
 const HANDSHAKE: [&str; 4] = ["AUTH", "CLIENT", "HELLO", "SELECT"];
+/// The hexadecimal digits of a script's SHA-1 that are part of its name.
+const DIGITS: usize = 8;
 
 pub(super) fn detect(first: &[u8]) -> Option<Box<dyn Protocol>> {
     matches!(first, [b'*', b'1'..=b'9', ..]).then(|| Box::<Redis>::default() as _)
@@ -74,6 +78,25 @@ struct Redis {
 fn header(bytes: &[u8], marker: u8) -> Result<(usize, usize), Parsed> {
     let (text, length) = line(bytes).ok_or(Parsed::Incomplete)?;
     Ok((text.strip_prefix(&[marker]).and_then(decimal).ok_or(Parsed::Unreadable)?, length))
+}
+
+/// What tells a script or a function from others, given its command and that command's arguments.
+fn script(command: &str, arguments: &[u8]) -> Result<Option<String>, Parsed> {
+    let name: fn(&[u8]) -> Option<String> = match command.trim_end_matches("_RO") {
+        "EVAL" => |text| Some(format!("{:x}", Sha1::digest(text))[..DIGITS].to_owned()),
+        "EVALSHA" => |hash| {
+            let is_hash = hash.len() == 40 && hash.iter().all(u8::is_ascii_hexdigit);
+            is_hash.then(|| String::from_utf8_lossy(&hash[..DIGITS]).to_ascii_lowercase())
+        },
+        "FCALL" => |name| Some(words::identifier(name)),
+        _ => return Ok(None),
+    };
+    let (size, length) = header(arguments, b'$')?;
+    // Waiting for more would make the connection unreadable.
+    if size > LONGEST_HEAD - 1024 {
+        return Ok(None);
+    }
+    Ok(name(arguments.get(length..length + size).ok_or(Parsed::Incomplete)?))
 }
 
 impl Redis {
@@ -102,10 +125,14 @@ impl Redis {
             if let Some(colon) = memchr::memchr(b':', key).filter(|colon| *colon > 0) {
                 name = format!("{name} {}:", words::segment(&key[..colon]));
             }
+        } else if count > 1
+            && let Some(script) = script(&name, &bytes[end..])?
+        {
+            name = format!("{name} {script}");
         }
         self.arguments = count.saturating_sub(1);
-        let request = (!is_handshake).then(|| self.transaction.execute(&[Statement { name, effect }]));
-        Ok(Parsed::Message(end, request.flatten()))
+        let requests = (!is_handshake).then(|| self.transaction.execute(&[Statement { name, effect }]));
+        Ok(Parsed::Requests(end, requests.unwrap_or_default()))
     }
 }
 

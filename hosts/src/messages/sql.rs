@@ -54,10 +54,9 @@ pub(super) struct Transaction {
 }
 
 impl Transaction {
-    /// The request that executes these statements.
-    pub(super) fn execute(&mut self, statements: &[Statement]) -> Option<Request> {
-        let requests: Vec<Request> = statements.iter().map(|statement| self.follow(statement)).collect();
-        requests.into_iter().max_by_key(|request| request.writes)
+    /// A request for each of these statements.
+    pub(super) fn execute(&mut self, statements: &[Statement]) -> Vec<Request> {
+        statements.iter().map(|statement| self.follow(statement)).collect()
     }
 
     fn follow(&mut self, statement: &Statement) -> Request {
@@ -82,10 +81,10 @@ impl Transaction {
 /// The statements of a text. `has_escapes` says whether a backslash escapes a quote.
 pub(super) fn statements(text: &[u8], has_escapes: bool) -> Vec<Statement> {
     let tokens = tokens(text, has_escapes);
-    tokens.split(|token| token == ";").filter_map(statement).collect()
+    tokens.split(|token| token == ";").filter_map(|tokens| statement(tokens, text)).collect()
 }
 
-fn statement(tokens: &[String]) -> Option<Statement> {
+fn statement(tokens: &[String], text: &[u8]) -> Option<Statement> {
     let is = |at: usize, word: &str| tokens.get(at).is_some_and(|token| token.eq_ignore_ascii_case(word));
     let find = |word: &str, from: usize| (from..tokens.len()).find(|at| is(*at, word));
     let verb_at = |at: usize| WRITES.into_iter().chain(OTHERS).find(|verb| is(at, verb));
@@ -103,9 +102,15 @@ fn statement(tokens: &[String]) -> Option<Statement> {
         verb_at(at).is_none().then(|| words::identifier(token.as_bytes()))
     };
     let behind = |word: &str| Some(format!("{verb} {word} {}", table(find(word, start)? + 1)?));
+    // A queue that lives in stored functions sends nothing but `SELECT function(…)`.
+    let function = || {
+        memchr::memmem::find(text, format!("{}(", tokens.get(1)?).as_bytes())?;
+        Some(format!("{verb} {}", table(1)?))
+    };
     let name = match verb {
         "INSERT" | "REPLACE" | "MERGE" => behind("INTO"),
-        "SELECT" | "WITH" | "DELETE" => behind("FROM"),
+        "SELECT" => behind("FROM").or_else(function),
+        "WITH" | "DELETE" => behind("FROM"),
         "UPDATE" | "CALL" => table(start + 1).map(|table| format!("{verb} {table}")),
         "START" => Some("BEGIN".to_owned()),
         "END" => Some("COMMIT".to_owned()),

@@ -7,13 +7,18 @@ use rand_chacha::ChaCha8Rng;
 /// What one side sends at once: `>` from the client, `<` from the server.
 type Turn = (char, Vec<u8>);
 
-/// The points of a conversation, with `!` for a write.
+/// The points of a conversation, with `!` for a write, and `+` before those that only share a turn.
 fn points(turns: &[Turn]) -> Vec<String> {
     let mut conversation = Conversation::default();
+    let name = |request: &Request| {
+        let after = request.after.as_ref().map(|after| format!(" after {after}")).unwrap_or_default();
+        format!("{}{after}{}", request.name, if request.writes { "!" } else { "" })
+    };
     let point = |(side, bytes): &Turn| {
-        let request = if *side == '>' { conversation.request(bytes) } else { conversation.reply(bytes) }?;
-        let after = request.after.map(|after| format!(" after {after}")).unwrap_or_default();
-        Some(format!("{side}{}{after}{}", request.name, if request.writes { "!" } else { "" }))
+        let batch = if *side == '>' { conversation.request(bytes) } else { conversation.reply(bytes) };
+        let others = batch.others.iter().map(|request| format!(" +{}", name(request)));
+        let names = String::from_iter(batch.main.iter().map(name).chain(others));
+        (!names.is_empty()).then(|| format!("{side}{names}"))
     };
     turns.iter().filter_map(point).collect()
 }
@@ -71,12 +76,12 @@ fn mysql() -> Vec<Turn> {
     ]
 }
 
+fn command(words: &str) -> String {
+    let bulks: Vec<String> = words.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+    format!("*{}\r\n{}", bulks.len(), bulks.concat())
+}
+
 fn redis() -> Vec<Turn> {
-    let command = |words: &str| {
-        let bulks: Vec<String> =
-            words.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
-        format!("*{}\r\n{}", bulks.len(), bulks.concat())
-    };
     text(&[
         &format!(">{}", command("AUTH hunter:hunter")),
         "<+OK\r\n",
@@ -133,7 +138,7 @@ fn requests_are_named_by_their_protocol_and_never_by_values() {
             ">SQL",
         ],
         &[">SELECT FROM carts", "<SELECT FROM carts", ">UPDATE jobs!", ">COMMIT after UPDATE jobs!"],
-        &[">SET session:!", "<SET session:!", ">EXEC after ZREM!", "<SUBSCRIBE!"],
+        &[">SET session:!", "<SET session:!", ">EXEC after ZREM! +MULTI +ZREM +GET", "<SUBSCRIBE!"],
         &[">basic.publish!", "<basic.publish!", "<basic.consume!"],
         &[">insert orders!"],
         &[">PUB orders.new!", "<PUB orders.new!", "<SUB jobs.#!"],
@@ -143,6 +148,51 @@ fn requests_are_named_by_their_protocol_and_never_by_values() {
     {
         assert_eq!(points(turns), expected);
     }
+}
+
+#[test]
+fn each_message_of_a_write_is_named_and_only_those_with_an_inbox_have_a_reply() {
+    let turns = text(&[
+        ">PUB $JS.ACK.jobs.1 0\r\n\r\nPUB a _INBOX.a 0\r\n\r\nPUB $JS.API.CONSUMER.MSG.NEXT _INBOX.b 1\r\n1\r\n",
+        "<MSG _INBOX.a 1 14\r\nMSG hunter 1 0\r\nPING\r\nMSG jobs.new 2 $JS.ACK.jobs.2 0\r\n\r\n",
+    ]);
+    assert_eq!(
+        points(&turns),
+        [
+            ">PUB $JS.API.CONSUMER.MSG! +PUB $JS.ACK! +PUB a!",
+            "<PUB $JS.API.CONSUMER.MSG! +PUB a! +SUB jobs.new!"
+        ]
+    );
+    let mut turns = amqp();
+    let heartbeat_and_delivery = [&turns[3].1[..], &turns[5].1].concat();
+    turns.push(('<', heartbeat_and_delivery));
+    assert_eq!(points(&turns)[3], "< +basic.consume!");
+}
+
+#[test]
+fn scripts_and_functions_are_told_apart_wherever_they_are_split() {
+    for (words, name) in [
+        ("EVAL return(1) 0 hunter", "EVAL 930269f3!"),
+        ("evalsha 930269f31393d0be681588b6ab08dccee7d6bb67 0 hunter", "EVALSHA 930269f3!"),
+        ("EVALSHA_RO 930269f31393d0be681588b6ab08dccee7d6bb67 0", "EVALSHA_RO 930269f3"),
+        ("EVALSHA hunter 0", "EVALSHA!"),
+        ("FCALL take_job 0 hunter", "FCALL take_job!"),
+    ] {
+        let bytes = command(words);
+        for at in 2..bytes.len() {
+            let turns = [&bytes[..at], &bytes[at..]].map(|part| ('>', part.into()));
+            assert_eq!(points(&turns), [format!(">{name}")], "{at}");
+        }
+    }
+    let long = command(&format!("EVAL {} 0", "x".repeat(LONGEST_HEAD))) + &command("PING");
+    let turns = Vec::from_iter(long.as_bytes().chunks(1000).map(|part| ('>', part.to_vec())));
+    assert_eq!(points(&turns), [">EVAL!", ">PING"]);
+    let statements =
+        sql::statements(b"SELECT finish_job('hunter'); SELECT 17; SELECT count(*) FROM jobs", false);
+    assert_eq!(
+        Vec::from_iter(statements.iter().map(|statement| &statement.name)),
+        ["SELECT finish_job", "SELECT", "SELECT FROM jobs"]
+    );
 }
 
 #[test]

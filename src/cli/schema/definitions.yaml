@@ -820,6 +820,9 @@ when:
     to:
       description: The role or node that receives it.
       type: string
+    batched:
+      description: "Whether every message of a write matches, even in a run where the pattern also matches the main one of a write. Default: false."
+      type: boolean
     nth:
       description: "Which matching call or message fires. Default: 1."
       type: integer

@@ -5,7 +5,7 @@ use crate::{
     AnyFault, MessagePattern, NodeName, Planned, Step, Tap, Target, TrappedCall, Trigger, Tripwire,
     inject::{Nemesis, healing::LIMIT, role},
     point::Point,
-    tap::{self, Aim},
+    tap::{self, Aim, Search},
     trigger::{CallPattern, HOLD},
     tripwire::Caught,
 };
@@ -69,7 +69,8 @@ impl Nemesis {
                 let aim = match when {
                     Trigger::Message(pattern) => {
                         let side = side.unwrap_or(pattern.side);
-                        Aim::Pattern(MessagePattern { side, ..pattern.clone() }, Default::default())
+                        let knows_load = step.at.ns() >= PATIENCE;
+                        Aim::Pattern(Search::new(MessagePattern { side, ..pattern.clone() }, knows_load))
                     }
                     _ => Aim::LeastFired(plain.kind(), side),
                 };
@@ -142,7 +143,7 @@ impl Nemesis {
                     biased;
                     caught = &mut caught => {
                         let caught = caught.ok()?;
-                        let (sender, exact) = (&caught.link.from, caught.point.pattern(caught.nth));
+                        let (sender, exact) = (&caught.link.from, caught.again.clone());
                         let event = event(sender, Trigger::Message(exact), chosen(sender));
                         return Some(Event { message: Some(caught), ..event });
                     }

@@ -109,7 +109,7 @@ impl Cue {
         if let (Some(tap), Some(caught), Some(message)) =
             (nemesis.cluster.tap(), &event.message, &mut self.message)
         {
-            tap.fired(&run.receipt.kind, &caught.point);
+            caught.points.iter().for_each(|point| tap.fired(&run.receipt.kind, point));
             run.receipt.fault = message.fault.describe();
             message.fate = Fate::of(&message.fault, run.targets.contains(&caught.link.from));
         }
