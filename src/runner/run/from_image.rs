@@ -108,7 +108,13 @@ pub(super) async fn phases(
             trial.doubt(Doubt::of_outage(Cause::Machine, Outage::Down, why));
         }
     }
-    if record.interrupted || !record.failed_restarts.is_empty() || !trial.notes.lock().doubts.is_empty() {
+    // A recording has no final reads, so an effect that its last read lacks may still be on its way.
+    let may_lag = matches!(run.task, Task::Record(_)) && (test.is_eventual() || test.allows_late_effects());
+    if may_lag
+        || record.interrupted
+        || !record.failed_restarts.is_empty()
+        || !trial.notes.lock().doubts.is_empty()
+    {
         worker::note_cut_short(&shared);
     }
     if let Task::Record(recording) = &run.task {
