@@ -13,6 +13,7 @@ mod on_cluster;
 mod replay;
 pub(crate) mod standby;
 pub(crate) mod swarm;
+pub(crate) mod untrapped;
 
 #[doc(hidden)]
 pub use crate::compat::functions::{drive_null, put_on_trial, run_test, run_test as try_bundled};
@@ -87,7 +88,7 @@ impl Options {
 
 const ONLY_BUNDLED: &str = "only the bundled cluster can be simulated: use `on: process`";
 
-/// Refuses what no machine could do, for `--dry-run`.
+/// Refuses what no machine could do, for `--dry-run`. Without seccomp it also refuses what this one cannot.
 pub(crate) fn refuse_anywhere(plan: &RunPlan) -> Result<()> {
     let (test, on) = (&plan.scenario, plan.scenario.cluster.on);
     if on == Environment::Sim {
@@ -97,6 +98,9 @@ pub(crate) fn refuse_anywhere(plan: &RunPlan) -> Result<()> {
             plan,
             &*test.system.adapter(PathBuf::new(), String::new(), plan.seed, &plan.nodes),
         )?;
+    }
+    if let Some(why) = untrapped::reason(test).and_then(|_| refusal_here(plan)) {
+        return Err(Refused(why).into());
     }
     match doctor::refusal_anywhere(on, &plan.faults.needs()) {
         Some(why) if test.context.names_nemesis => return Err(Refused(why).into()),
@@ -198,18 +202,24 @@ async fn refuse_the_impossible(plan: &RunPlan, adapter: &dyn Adapter) -> Result<
     if plan.scenario.kubernetes().is_some() {
         return Ok(kubernetes::check(plan).await.map(drop)?);
     }
-    let (cluster, needs) = (plan.scenario.cluster.clone(), plan.faults.needs());
-    let traps = plan.faults.traps_files();
-    let untrapped = move |on| {
-        let why = traps.then(|| doctor::traps_files(on))?.err()?;
-        Some(format!("the plan has a fault that is triggered by file system calls, and {why}"))
-    };
+    let plan = plan.clone();
     // Trying takes its time, on a thread that serves no tasks.
-    let refusal = move || doctor::cluster_refusal(&cluster, &needs).or_else(|| untrapped(cluster.on));
-    match tokio::task::spawn_blocking(refusal).await? {
+    match tokio::task::spawn_blocking(move || refusal_here(&plan)).await? {
         Some(why) => Err(Refused(why).into()),
         None => Ok(()),
     }
+}
+
+/// Why this machine cannot carry out a plan outside Kubernetes, if so.
+fn refusal_here(plan: &RunPlan) -> Option<String> {
+    let test = &plan.scenario;
+    let without_traps = || {
+        let why = plan.faults.traps_files().then(|| doctor::traps_files(test.cluster.on))?.err()?;
+        Some(format!("the plan has a fault that is triggered by file system calls, and {why}"))
+    };
+    doctor::cluster_refusal(&test.cluster, &plan.faults.needs())
+        .or_else(without_traps)
+        .or_else(|| untrapped::DirectLinks::of(test)?.refusal(&plan.faults))
 }
 
 /// A seed for a run that was given none.
@@ -388,7 +398,9 @@ fn blueprint(
         plan.faults.needs(),
         options.program.clone(),
     )?;
-    let around = around.with_file_system(plan.scenario.system.file_system());
+    let around = around
+        .with_file_system(plan.scenario.system.file_system())
+        .with_proxied_peers(plan.scenario.cluster.proxy_peers);
     Ok(Some(around.with_roles(plan.scenario.roles()).with_interrupt(options.interrupt.clone())))
 }
 

@@ -82,6 +82,7 @@ const TABLE: &str = "
 --node-image kv           | cluster.image            | kv                |
 --attach app=kv           | cluster.attach           | app=kv            |
 --container kv            | cluster.container        | kv                |
+                          | cluster.proxy-peers      | true              |
                           | cluster.relay            | true              |
 --service a               | cluster.services         | [a]               |
 --compose c.yaml          | cluster.compose          | c.yaml            |

@@ -60,7 +60,7 @@ pub struct Assembly {
     names: Vec<NodeName>,
     /// The nodes as clients reach them, where that is not how they are.
     faces: Option<Vec<Node>>,
-    /// The nodes with their own addresses, if `Parts::members` has those of forwarded ports.
+    /// The nodes with the addresses that they use, if the tester uses others.
     behind: Option<Vec<Node>>,
     away: members::Away,
     /// Whether a power failure undid writes that a call unknown to the disk may have synced.
@@ -90,6 +90,11 @@ impl Assembly {
     pub(crate) fn forwarded(mut self, forwarded: Option<Vec<Node>>) -> Self {
         self.behind = forwarded.map(|forwarded| std::mem::replace(&mut self.p.members, forwarded));
         self
+    }
+
+    /// The nodes are started with these addresses of their peers, if any are given. The tester uses the real ones.
+    pub(crate) fn with_node_views(self, views: Option<Vec<Node>>) -> Self {
+        Assembly { behind: views, ..self }
     }
 
     /// Replaces the part that is torn down last.
@@ -131,6 +136,7 @@ impl Assembly {
     }
 
     async fn launch(&self, i: usize, command: Option<Command>) -> Result<(), String> {
+        self.p.network.starting().await;
         self.p.processes.start(i, command.map(|command| self.with_clients(command))).await?;
         self.p.network.started(i).await?;
         if let Ok(pid) = self.pid(i).await {

@@ -56,6 +56,7 @@ pub struct Blueprint {
     file_system: FileSystem,
     tripwire: Option<Arc<Tripwire>>,
     pub(crate) tap: Option<Arc<Tap>>,
+    pub(crate) proxies_peers: bool,
     pub(crate) site: Option<Arc<Site>>,
     recorder: Option<Arc<Recorder>>,
     pub(crate) interrupt: Interrupt,
@@ -92,6 +93,7 @@ impl Blueprint {
             file_system: FileSystem::default(),
             tripwire,
             tap: None,
+            proxies_peers: false,
             site: None,
             recorder: None,
             interrupt,
@@ -119,6 +121,13 @@ impl Blueprint {
     #[must_use]
     pub fn with_tap(self, tap: Option<Arc<Tap>>) -> Self {
         Blueprint { tap, ..self }
+    }
+
+    /// Where connections cannot be trapped, gives nodes the addresses of proxies for those of their own role too.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_proxied_peers(self, proxies_peers: bool) -> Self {
+        Blueprint { proxies_peers, ..self }
     }
 
     /// Chooses what a power failure does to directory entries.

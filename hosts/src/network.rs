@@ -11,6 +11,9 @@ use std::{net::Ipv4Addr, sync::Arc};
 pub trait Network: Part {
     /// Sets what links do from now on.
     async fn shape(&self, links: &Map<Link, LinkShape>) -> Result<(), String>;
+    /// A node is about to start, and must find every other node that listens already.
+    #[doc(hidden)]
+    async fn starting(&self) {}
     /// A node was started: its network may be a new one, into which what is in force must be put.
     async fn started(&self, _i: usize) -> Result<(), String> {
         Ok(())
@@ -75,6 +78,14 @@ impl Network for Net {
             }
         }
         Ok(())
+    }
+
+    async fn starting(&self) {
+        self.probe_closed_ports().await;
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        Vec::from_iter(self.silent_cuts())
     }
 
     fn leaks_udp(&self, link: &Link) -> bool {

@@ -27,10 +27,7 @@ use nemesis::{Capability, Link};
 use sorted::Map;
 use std::{
     net::{Ipv4Addr, SocketAddr, SocketAddrV4},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::Arc,
 };
 
 /// Claims ports and opens proxies; starts nothing yet. With `base_port`, the ports are that one and
@@ -61,22 +58,28 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
         }
         ports.push(own);
     }
+    let trapped = tokio::task::spawn_blocking(trap::possible).await?;
+    let untrapped = trapped.as_ref().err().filter(|_| !adapter.heeds_peers());
+    let is_explicit = untrapped.is_some() && needs_explicit_proxies(&around);
     let mut targets = Map::new();
-    for from in names {
+    for (sender, from) in names.iter().enumerate() {
         for (i, (to, own)) in names.iter().zip(&ports).enumerate().filter(|(_, (to, _))| *to != from) {
+            // Members of a cluster may have to agree on their addresses, so they keep the real ones by default.
+            let is_direct =
+                is_explicit && !around.proxies_peers && around.role_of(sender) == around.role_of(i);
             // Nodes that heed `peers` reach each other by that port only.
-            let used = own.iter().filter(|(kind, _)| !adapter.heeds_peers() || **kind == peer_port(i));
+            let used = own
+                .iter()
+                .filter(|(kind, _)| !is_direct && (!adapter.heeds_peers() || **kind == peer_port(i)));
             targets.insert(Link::new(from, to), used.map(|(_, address)| *address).collect::<Vec<_>>());
         }
     }
     crate::descriptors::reserve_for_links(targets.values().map(Vec::len).sum());
-    let mut net = Net::tapped(&targets, *seed, around.tap.clone()).await?;
-    // The probe forks, which is too slow for the many short runs of crash images.
-    static IS_POSSIBLE: AtomicBool = AtomicBool::new(false);
-    let trapped =
-        if IS_POSSIBLE.load(Relaxed) { Ok(()) } else { tokio::task::spawn_blocking(trap::possible).await? };
-    IS_POSSIBLE.store(trapped.is_ok(), Relaxed);
-    net.bypassed = trapped.as_ref().err().filter(|_| !adapter.heeds_peers()).cloned();
+    let mut net = match is_explicit {
+        true => Net::explicit(&targets, *seed, around.tap.clone()).await?,
+        false => Net::tapped(&targets, *seed, around.tap.clone()).await?,
+    };
+    net.bypassed = untrapped.filter(|_| !is_explicit).cloned();
     let mut doors = Vec::new();
     if around.needs.contains(&Capability::Clients) {
         for (i, (name, own)) in names.iter().zip(&ports).enumerate() {
@@ -99,11 +102,11 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
                 let address = match &trapped {
                     Ok(()) => own,
                     // Each node is told other addresses.
-                    Err(_) => net.door_to(&Link::new(name, to), own).context("a link without a proxy")?,
+                    Err(_) => net.door_to(&Link::new(name, to), own).unwrap_or(own),
                 };
-                Ok(Peer { name: to.clone(), host: None, id, address, ports: ports.clone() })
+                Peer { name: to.clone(), host: None, id, address, ports: ports.clone() }
             });
-        let peers = peers.collect::<Result<Vec<_>>>()?;
+        let peers = peers.collect();
         let data = disks.folder(id as usize - 1);
         members.push(Node { name: name.clone(), host: None, id, ports: own.clone(), peers, data });
     }
@@ -139,6 +142,7 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
     let faces = members.iter().zip(&doors).map(face).collect::<Vec<_>>();
     let children = Children::new(&around.run, names.iter().map(place).collect());
     let children = children.with_twins(twins).with_traps(around.node_traps(&members)?);
+    let views = is_explicit.then(|| members.iter().map(|node| through_proxies(node, &net)).collect());
     let assembly = Assembly::new(Parts {
         adapter: adapter.clone(),
         members,
@@ -152,8 +156,29 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
             _claims: claims,
             _record: around.record,
         }),
-    });
+    })
+    .with_node_views(views);
     Ok(if faces.is_empty() { assembly } else { assembly.with_faces(faces) })
+}
+
+/// Whether the run affects or reads links that explicit proxies can carry. Otherwise nodes keep their real addresses.
+fn needs_explicit_proxies(around: &Blueprint) -> bool {
+    use Capability::{Cut, Delay, Rate, Reset};
+    let uses_links =
+        around.tap.is_some() || around.needs.iter().any(|need| matches!(need, Cut | Delay | Rate | Reset));
+    around.proxies_peers || uses_links && around.roles().len() > 1
+}
+
+/// A node with the addresses of its proxies in place of its peers' own.
+fn through_proxies(node: &Node, net: &Net) -> Node {
+    let mut view = node.clone();
+    for peer in &mut view.peers {
+        let link = Link::new(&node.name, &peer.name);
+        for (_, address) in peer.ports.iter_mut() {
+            *address = net.door_to(&link, *address).unwrap_or(*address);
+        }
+    }
+    view
 }
 
 /// What goes last: the ports, and the agent, if the plan needed one.

@@ -10,16 +10,19 @@
 //! a link that is cut no new connection is accepted: it hangs, as behind a firewall that drops.
 
 mod connection;
+mod explicit;
 #[cfg(all(test, target_os = "linux"))]
 mod transparency;
 
 use crate::{endpoint::Reset, messages::Observer};
 use anyhow::{Context, Result};
 pub(crate) use connection::splice;
+use explicit::PortState;
 use nemesis::{Cut, Link, LinkShape, LinkStats, NodeName, Tap, grudge::CLIENTS};
 use sorted::Map;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
+    io,
     net::{Ipv4Addr, SocketAddr, SocketAddrV4},
     sync::{
         Arc,
@@ -28,7 +31,7 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    net::{TcpListener, TcpStream},
+    net::{TcpListener, TcpStream, UdpSocket},
     sync::watch,
     task::JoinSet,
 };
@@ -51,6 +54,7 @@ pub struct LinkState {
     delayed_ns: AtomicU64,
     /// The receiver has bound a UDP port. Datagrams bypass the proxies.
     udp_receiver: AtomicBool,
+    was_cut: AtomicBool,
 }
 
 impl LinkState {
@@ -64,6 +68,7 @@ impl LinkState {
             delayed_chunks: AtomicU64::new(0),
             delayed_ns: AtomicU64::new(0),
             udp_receiver: AtomicBool::new(false),
+            was_cut: AtomicBool::new(false),
         }
     }
 
@@ -142,6 +147,8 @@ pub struct Net {
     /// Why nodes do not come by the proxies, if so.
     pub(crate) bypassed: Option<String>,
     pub(crate) tap: Option<Arc<Tap>>,
+    /// The ports behind [explicit] proxies.
+    ports: BTreeMap<SocketAddr, Arc<PortState>>,
     tasks: JoinSet<()>,
 }
 
@@ -158,9 +165,7 @@ impl Net {
         seed: u64,
         tap: Option<Arc<Tap>>,
     ) -> Result<Net> {
-        let links: BTreeMap<Link, Arc<LinkState>> =
-            targets.keys().map(|l| (l.clone(), Arc::new(LinkState::new()))).collect();
-        let mut net = Net { links, doors: BTreeMap::new(), bypassed: None, tap, tasks: JoinSet::new() };
+        let mut net = Net::without_proxies(targets, tap);
         let mut seed = seed;
         for (link, targets) in targets {
             for &target in targets {
@@ -170,6 +175,69 @@ impl Net {
             }
         }
         Ok(net)
+    }
+
+    fn without_proxies(targets: &Map<Link, Vec<SocketAddr>>, tap: Option<Arc<Tap>>) -> Net {
+        let links = targets.keys().map(|link| (link.clone(), Arc::new(LinkState::new()))).collect();
+        Net {
+            links,
+            doors: BTreeMap::new(),
+            bypassed: None,
+            tap,
+            ports: BTreeMap::new(),
+            tasks: JoinSet::new(),
+        }
+    }
+
+    /// [`Net::tapped`] for nodes that are given the proxies' addresses in place of each other's.
+    pub(crate) async fn explicit(
+        targets: &Map<Link, Vec<SocketAddr>>,
+        seed: u64,
+        tap: Option<Arc<Tap>>,
+    ) -> Result<Net> {
+        let mut net = Net::without_proxies(targets, tap);
+        for (link, targets) in targets {
+            for &target in targets {
+                let claim = crate::ports::claim_any()?;
+                let address = SocketAddr::from((Ipv4Addr::LOCALHOST, claim.port));
+                let datagrams = UdpSocket::bind(address)
+                    .await
+                    .with_context(|| format!("cannot open a proxy for the link {link}"))?;
+                let port =
+                    net.ports.entry(target).or_insert_with(|| Arc::new(PortState::new(target))).clone();
+                let door = net.new_door(link, target, seed.wrapping_add(net.doors.len() as u64));
+                net.tasks.spawn(async move {
+                    tokio::join!(door.accept_while_open(claim, port), door.forward_datagrams(datagrams));
+                });
+                net.doors.insert((link.clone(), target), address);
+            }
+        }
+        net.tasks.extend(net.ports.values().cloned().map(PortState::watch));
+        Ok(net)
+    }
+
+    /// Opens the explicit proxies of the nodes that have just begun to listen.
+    pub(crate) async fn probe_closed_ports(&self) {
+        for port in self.ports.values() {
+            if !port.is_open() {
+                port.probe().await;
+            }
+        }
+    }
+
+    /// A warning about the nodes that were cut off from each other, but never used an explicit proxy between them.
+    pub(crate) fn silent_cuts(&self) -> Option<String> {
+        let is_silent = |link: &Link| self.is_unused(link) && self.read(link).resets == 0;
+        let cut = self.links.iter().filter(|(_, state)| state.was_cut.load(Relaxed)).map(|(link, _)| link);
+        let silent = cut.filter(|link| is_silent(link) && is_silent(&Link::new(&link.to, &link.from)));
+        let pair = |Link { from, to }: &Link| format!("{} and {}", from.min(to), from.max(to));
+        let pairs = Vec::from_iter(BTreeSet::from_iter(silent.map(pair))).join(", ");
+        (!self.ports.is_empty() && !pairs.is_empty()).then(|| {
+            format!(
+                "the cuts between {pairs} do not count: their proxies carried no traffic. Connections cannot be \
+                 trapped here, so nodes that learn each other's real addresses stay connected"
+            )
+        })
     }
 
     /// Opens a proxy between the clients and one port of a node, and returns where the clients must
@@ -196,17 +264,20 @@ impl Net {
             .await
             .with_context(|| format!("cannot open a proxy for the link {link}"))?;
         let address = listener.local_addr()?;
+        self.tasks.spawn(self.new_door(link, target, seed).accept(listener));
+        Ok(address)
+    }
+
+    fn new_door(&self, link: &Link, target: SocketAddr, seed: u64) -> Door {
         let back = Link::new(&link.to, &link.from);
-        let door = Door {
+        Door {
             forth: self.links[link].clone(),
             // A link whose way back is no link of its own (a probe's) is never cut there.
             back: self.links.get(&back).cloned().unwrap_or_else(|| Arc::new(LinkState::new())),
             target,
             seed,
             tap: self.tap.clone().filter(|_| &*link.from != CLIENTS).map(|tap| (tap, link.clone())),
-        };
-        self.tasks.spawn(door.accept(listener));
-        Ok(address)
+        }
     }
 
     /// Where the sender of a link must connect to reach this address of its receiver.
@@ -234,6 +305,7 @@ impl Net {
     /// Changes what a link does. False if there is no such link.
     pub fn set(&self, link: &Link, shape: LinkShape) -> bool {
         self.links.get(link).is_some_and(|state| {
+            state.was_cut.fetch_or(shape.cut != Cut::Open, Relaxed);
             state.shape.send_replace(shape);
             true
         })
@@ -266,28 +338,32 @@ struct Door {
 }
 
 impl Door {
+    /// Carries the connection with this number. Fails if the node cannot be reached.
+    fn serve(&self, near: TcpStream, number: u64) -> impl Future<Output = io::Result<()>> + use<> {
+        let links = [self.forth.clone(), self.back.clone()];
+        let observers = self.tap.as_ref().map(|(tap, link)| Observer::pair(tap, link));
+        let observers = observers.map_or([None, None], |pair| pair.map(Some));
+        connection::serve(near, self.target, links, self.seed ^ (number << 20), observers)
+    }
+
     async fn accept(self, listener: TcpListener) {
         let mut connections = JoinSet::new();
         let mut count = 0u64;
         let mut ours = Vec::new();
         loop {
             tokio::select! {
-                () = self.cut() => ours.extend(self.stay_shut(&listener).await),
-                accepted = listener.accept() => match accepted {
-                    Ok((_, from)) if ours.contains(&from) => ours.retain(|port| *port != from),
-                    Ok((near, _)) => {
-                        count += 1;
-                        let seed = self.seed ^ (count << 20);
-                        let links = [self.forth.clone(), self.back.clone()];
-                        let observers = self.tap.as_ref().map(|(tap, link)| Observer::pair(tap, link));
-                        let observers = observers.map_or([None, None], |pair| pair.map(Some));
-                        connections.spawn(connection::serve(near, self.target, links, seed, observers));
-                    }
-                    // Out of file descriptors: let some be closed.
-                    Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
-                },
-                Some(_) = connections.join_next() => {}
-            }
+                            () = self.cut() => ours.extend(self.stay_shut(&listener).await),
+                            accepted = listener.accept() => match accepted {
+                                Ok((_, from)) if ours.contains(&from) => ours.retain(|port| *port != from),
+                                Ok((near, _)) => {
+                                    count += 1;
+            connections.spawn(self.serve(near, count));
+                                }
+                                // Out of file descriptors: let some be closed.
+                                Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
+                            },
+                            Some(_) = connections.join_next() => {}
+                        }
         }
     }
 }

@@ -275,7 +275,13 @@ fn listens(address: impl Into<SocketAddr>) -> bool {
 /// # Errors
 /// Why not, in words.
 pub fn possible() -> Result<(), String> {
-    attempt("connections")
+    // The probe forks, which is too slow for the many short runs of crash images.
+    static HAS_WORKED: std::sync::OnceLock<()> = std::sync::OnceLock::new();
+    if HAS_WORKED.get().is_none() {
+        attempt("connections")?;
+        let _ = HAS_WORKED.set(());
+    }
+    Ok(())
 }
 
 /// The same for file system calls.
@@ -291,6 +297,7 @@ fn attempt(what: &str) -> Result<(), String> {
         let why = match error.raw_os_error() {
             Some(libc::EBUSY) => "a supervisor of this kind is there already",
             Some(libc::EPERM | libc::EACCES) => "it is not allowed; see kernel.yama.ptrace_scope",
+            Some(libc::ENOSYS) => "the kernel lacks it, or a sandbox has disabled it",
             _ => "it needs Linux 5.5",
         };
         format!("the nodes' {what} cannot be trapped with seccomp: {error} ({why})")

@@ -1,7 +1,7 @@
 //! When a pass would mean nothing because a trigger did not fire.
 
 use super::guards::{Guard, GuardKind};
-use crate::{runner::record::Record, scenario::plan::RunPlan};
+use crate::{runner::record::Record, scenario::plan::RunPlan, trial::untrapped};
 use nemesis::{AnyFault, Planned};
 
 /// A guard for each triggered fault of the plan that fired less often than it has explicit steps, or
@@ -21,6 +21,13 @@ pub(super) fn unfired(plan: &RunPlan, record: &Record) -> Vec<Guard> {
         let hint = match () {
             () if when.traps_files() && seen.points.is_empty() => {
                 ": no node changed a file in its data directory during the load"
+            }
+            () if when.reads_messages()
+                && seen.messages.is_empty()
+                && untrapped::reason(&plan.scenario).is_some() =>
+            {
+                ": no message passed a proxy during the load. Connections cannot be trapped here, so each role must \
+                 dial the addresses in `roles.NAME`"
             }
             () if when.reads_messages() && seen.messages.is_empty() => {
                 ": no message passed between roles during the load"

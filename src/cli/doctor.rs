@@ -53,7 +53,7 @@ fn machine() {
     let systems = "on process, links between nodes of other systems than the bundled cluster";
     match hosts::trap::possible() {
         Ok(()) => outln!("{systems}: yes"),
-        Err(why) => outln!("{systems}: no, {why}"),
+        Err(why) => outln!("{systems}: only between roles or with `cluster.proxy-peers`, since {why}"),
     }
     let triggers = "on process and netns, crash points";
     match doctor::traps_files(Environment::Process) {

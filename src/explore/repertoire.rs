@@ -8,7 +8,7 @@ use super::{
 use crate::{
     diagnostic::did_you_mean,
     scenario::{Test, system::RunContext, triggers},
-    trial::{doctor, swarm::shipped_faults},
+    trial::{doctor, swarm::shipped_faults, untrapped::DirectLinks},
 };
 use nemesis::{
     AnyFault, AnyKind, Capability, FaultKind, IoError, LinkShape, MessageKind, Plan, Span, Trigger,
@@ -41,6 +41,7 @@ pub(super) struct Repertoire {
     /// The names of the faults that those two phases test, if they run.
     pub(super) imaged: Vec<&'static str>,
     able: Set<Capability>,
+    direct_links: Option<DirectLinks>,
 }
 
 impl Repertoire {
@@ -115,6 +116,10 @@ impl Repertoire {
         let traps = doctor::traps_files(test.cluster.on);
         skipped.extend(traps.as_ref().err().filter(|_| crashes).map(|why| Skipped::new("crash points", why)));
         let able = doctor::test_abilities(test);
+        let direct_links = DirectLinks::of(test);
+        skipped.extend(direct_links.iter().filter_map(|links| {
+            Some(Skipped::new(format!("faults on {}", links.within_roles()?), links.explanation()))
+        }));
         // A partition can lose or delay any message.
         if asked.is_empty() && kinds.contains(&FaultKind::Partition.into()) {
             on_messages.extend(MessageKind::ALL.iter().map(|kind| kind.name().to_owned()).filter(on_message));
@@ -139,6 +144,7 @@ impl Repertoire {
                 errors,
                 imaged,
                 able,
+                direct_links,
             },
             skipped,
         ))
@@ -151,6 +157,7 @@ impl Repertoire {
     pub(super) fn permits(&self, plan: &Plan<AnyFault>) -> bool {
         plan.kinds().iter().all(|kind| self.kinds.contains(kind) || self.at_messages.contains(kind))
             && plan.needs().iter().all(|need| self.able.contains(need) || *need == Capability::Promote)
+            && self.direct_links.as_ref().is_none_or(|links| links.refusal(plan).is_none())
             && (self.crash_points || !plan.traps_files())
             && (self.has(FaultKind::Slow) || plan.links == LinkShape::default())
     }

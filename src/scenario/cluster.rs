@@ -58,6 +58,10 @@ pub(crate) struct ClusterSection {
     /// Whether clients reach the pods through an agent (kubernetes).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) relay: Option<bool>,
+    /// Whether the nodes of one role may be given proxies' addresses for each other, where connections cannot
+    /// be trapped.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) proxy_peers: bool,
 }
 
 impl Default for ClusterSection {
@@ -79,6 +83,7 @@ impl Default for ClusterSection {
             attach: None,
             container: None,
             relay: None,
+            proxy_peers: false,
         }
     }
 }

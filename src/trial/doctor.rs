@@ -80,7 +80,8 @@ pub(crate) fn test_abilities(test: &Test) -> Set<Capability> {
 pub(crate) fn test_refusal(test: &Test, needs: &Set<Capability>) -> Option<String> {
     match test.kubernetes() {
         Some(_) => super::kubernetes::refusal(test, needs),
-        None => cluster_refusal(&test.cluster, needs),
+        None => cluster_refusal(&test.cluster, needs)
+            .or_else(|| super::untrapped::DirectLinks::of(test)?.refusal_of_needs(needs)),
     }
 }
 

@@ -41,6 +41,8 @@ pub(super) fn is_eligible(plan: &RunPlan, options: &RunOptions) -> bool {
     options.shares_cluster
         && test.cluster.on == Environment::Process
         && test.has_own_nodes()
+        // Without traps, the plan decides which addresses the roles are given.
+        && (test.roles().len() < 2 || super::untrapped::reason(test).is_none())
         && test.workload().is_relocatable()
         && !test.samples_replicas()
         && test.check_command().is_none()

@@ -34,7 +34,7 @@ pub(super) async fn serve(
     links: [Arc<LinkState>; 2],
     seed: u64,
     observers: [Option<Observer>; 2],
-) {
+) -> std::io::Result<()> {
     let near = Endpoint::new(near);
     // It may have come in just before a cut.
     for link in &links {
@@ -43,16 +43,17 @@ pub(super) async fn serve(
         }
         if link.passable().await.is_err() {
             link.resets.fetch_add(1, Relaxed);
-            return;
+            return Ok(());
         }
     }
     let mut turned = links[0].instead.subscribe();
     // It is too late to refuse the connection, so it is reset if the node does not listen.
-    let Ok(far) = endpoint::connect(links[0].end_of(target)).await else { return };
+    let far = endpoint::connect(links[0].end_of(target)).await?;
     tokio::select! {
         () = carry([near, Endpoint::new(far)], [&links[0], &links[1]], seed, observers) => {}
         _ = turned.changed() => {}
     }
+    Ok(())
 }
 
 /// Joins two connections without a link that could be cut or delayed.

@@ -490,6 +490,9 @@ cluster:
     relay:
       description: "Whether clients go through a relay pod. Default: if pod addresses are out of reach (kubernetes)."
       type: [boolean, "null"]
+    proxy-peers:
+      description: Without seccomp, whether the nodes of one role get proxies' addresses for each other, so that they can be partitioned.
+      type: boolean
 
 load:
   properties:
