@@ -39,6 +39,7 @@ pub(crate) mod system;
 pub(crate) mod system_section;
 mod test;
 pub(crate) mod triggers;
+pub(crate) mod untrapped;
 mod unused;
 mod validation;
 mod variants;

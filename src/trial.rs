@@ -13,7 +13,6 @@ mod on_cluster;
 mod replay;
 pub(crate) mod standby;
 pub(crate) mod swarm;
-pub(crate) mod untrapped;
 
 #[doc(hidden)]
 pub use crate::compat::functions::{drive_null, put_on_trial, run_test, run_test as try_bundled};
@@ -32,7 +31,7 @@ use crate::{
         responses,
         run::{self, Trial},
     },
-    scenario::{Environment, Test, compose, plan::RunPlan, system::RunContext},
+    scenario::{Environment, Test, compose, plan::RunPlan, system::RunContext, untrapped},
     sim,
     systems::null::Null,
     trial::helper::serve_if_asked,
@@ -135,6 +134,12 @@ fn refuse_unsupported(plan: &RunPlan, adapter: &dyn Adapter) -> Result<()> {
         format!("`when: {{log: …}}` needs the nodes' logs, but the tester does not start the nodes of {name}")
     } else if let Some(why) = plan.unsupported_trigger(plan.scenario.cluster.on) {
         why
+    } else if plan.scenario.cluster.compose.is_some()
+        && plan.faults.reads_messages()
+        && needs.contains(&Capability::Scramble)
+    {
+        "under Compose, a plan with message points cannot also duplicate, reorder or corrupt packets"
+            .to_owned()
     } else if let Some(why) = compose::mistake(&plan.scenario) {
         why
     } else if !plan.scenario.matrix.is_empty() {
@@ -400,6 +405,7 @@ fn blueprint(
     )?;
     let around = around
         .with_file_system(plan.scenario.system.file_system())
+        .with_compose(compose::options(&plan.scenario))
         .with_proxied_peers(plan.scenario.cluster.proxy_peers);
     Ok(Some(around.with_roles(plan.scenario.roles()).with_interrupt(options.interrupt.clone())))
 }

@@ -83,6 +83,7 @@ const TABLE: &str = "
 --attach app=kv           | cluster.attach           | app=kv            |
 --container kv            | cluster.container        | kv                |
                           | cluster.proxy-peers      | true              |
+                          | cluster.set-up           | [a]               |
                           | cluster.relay            | true              |
 --service a               | cluster.services         | [a]               |
 --compose c.yaml          | cluster.compose          | c.yaml            |

@@ -9,6 +9,7 @@ use super::{
 use crate::{
     FileSystem, HostSpec, Role,
     agent::Extension,
+    docker::compose,
     file_watch::FileWatch,
     images::{Recorder, Site},
     interrupt::Interrupt,
@@ -57,6 +58,7 @@ pub struct Blueprint {
     tripwire: Option<Arc<Tripwire>>,
     pub(crate) tap: Option<Arc<Tap>>,
     pub(crate) proxies_peers: bool,
+    pub(crate) compose: compose::Options,
     pub(crate) site: Option<Arc<Site>>,
     recorder: Option<Arc<Recorder>>,
     pub(crate) interrupt: Interrupt,
@@ -93,6 +95,7 @@ impl Blueprint {
             file_system: FileSystem::default(),
             tripwire,
             tap: None,
+            compose: compose::Options::default(),
             proxies_peers: false,
             site: None,
             recorder: None,
@@ -116,7 +119,7 @@ impl Blueprint {
         Blueprint { tripwire, ..self }
     }
 
-    /// Reports the messages between nodes to `tap`. Only `process` does that.
+    /// Reports the messages between nodes to `tap`. Only `process` and Compose do that.
     #[doc(hidden)]
     #[must_use]
     pub fn with_tap(self, tap: Option<Arc<Tap>>) -> Self {
@@ -128,6 +131,13 @@ impl Blueprint {
     #[must_use]
     pub fn with_proxied_peers(self, proxies_peers: bool) -> Self {
         Blueprint { proxies_peers, ..self }
+    }
+
+    /// Applies to the project in `spec.compose`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_compose(self, compose: compose::Options) -> Self {
+        Blueprint { compose, ..self }
     }
 
     /// Chooses what a power failure does to directory entries.

@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     interrupt::INTERRUPTED,
+    kubernetes::route::Route,
     machine,
     owner::{Owner, Record},
 };
@@ -40,6 +41,7 @@ use std::{
     process::Command,
     sync::Arc,
 };
+use tokio::task::JoinSet;
 
 /// The first two bytes of the subnets.
 const SUBNETS: [u8; 2] = [10, 214];
@@ -54,12 +56,15 @@ pub const OWNER: &str = "tribunal.owner";
 
 /// Makes the network and the holders; starts no node yet.
 ///
-/// The engine must be this machine's: clients reach the containers by their addresses, and data
+/// Except with Compose, the engine must be this machine's: clients reach the containers by their addresses, and data
 /// folders are mounted from here.
 pub async fn prepare(mut around: Blueprint) -> Result<Assembly> {
     engine::answers().await.map_err(|why| anyhow::anyhow!("`--on docker` cannot be used here: {why}"))?;
     let interrupt = around.interrupt.clone();
-    let holders = interrupt.or_abandon(image::of_program(&around.program)).await.context(INTERRUPTED)??;
+    let holders = match &around.compose.tribunal_image {
+        Some(image) => image.clone(),
+        None => interrupt.or_abandon(image::of_program(&around.program)).await.context(INTERRUPTED)??,
+    };
     let image = around.spec.image.clone().unwrap_or_else(|| holders.clone());
     let mut project = None;
     if let Some(file) = &around.spec.compose {
@@ -237,6 +242,10 @@ pub(super) struct Scaffold {
     agents: Mutex<Vec<Arc<Agent>>>,
     /// Containers that are no nodes, each with the file for its log.
     pub(super) bystanders: Mutex<Vec<(String, PathBuf)>>,
+    /// The link proxies of a Compose project. One that fails returns the reason.
+    proxies: Mutex<JoinSet<String>>,
+    /// The clients' way to a Compose project, if it is through a relay.
+    route: Mutex<Option<Route>>,
     _record: Option<Record>,
 }
 
@@ -246,6 +255,8 @@ impl Scaffold {
             run: run.to_owned(),
             agents: Mutex::default(),
             bystanders: Mutex::default(),
+            proxies: Mutex::default(),
+            route: Mutex::default(),
             _record: record,
         }
     }
@@ -261,7 +272,11 @@ impl Scaffold {
 impl Part for Arc<Scaffold> {
     async fn tear_down(&self) -> Vec<String> {
         let agents = std::mem::take(&mut *self.agents.lock());
-        let mut left = Vec::new();
+        let mut proxies = std::mem::take(&mut *self.proxies.lock());
+        let mut left = Vec::from_iter(std::iter::from_fn(|| proxies.try_join_next()).flatten());
+        let route = self.route.lock().take().filter(Route::is_broken);
+        left.extend(route.map(|_| "the stream to the clients' relay broke during the run".to_owned()));
+        proxies.shutdown().await;
         // The last first: agents in containers end with them anyhow.
         for agent in agents.iter().rev() {
             left.extend(agent.close().await);

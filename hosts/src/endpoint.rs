@@ -38,7 +38,11 @@ pub(crate) struct Endpoint {
 /// Connects to a program. Unlike [`TcpStream::connect`], it keeps the bytes of a server that has already
 /// replied and reset the connection.
 pub(crate) async fn connect(target: SocketAddr) -> io::Result<TcpStream> {
-    let socket = Socket::new(Domain::for_address(target), Type::STREAM, None)?;
+    connect_from(Socket::new(Domain::for_address(target), Type::STREAM, None)?, target).await
+}
+
+/// [`connect`] with a socket that the caller has prepared.
+pub(crate) async fn connect_from(socket: Socket, target: SocketAddr) -> io::Result<TcpStream> {
     socket.set_nonblocking(true)?;
     match socket.connect(&target.into()) {
         Err(error) if Errno::from_io_error(&error) != Some(Errno::INPROGRESS) => return Err(error),

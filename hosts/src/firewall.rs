@@ -17,7 +17,7 @@ use crate::agent::Request;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use nemesis::{
-    Capability, Cut, Link, LinkShape, LinkStats, NodeName, Probe, grudge::CLIENTS, inject::all_links,
+    Capability, Cut, Link, LinkShape, LinkStats, NodeName, Probe, Tap, grudge::CLIENTS, inject::all_links,
 };
 use parking_lot::RwLock;
 use rules::{ANSWERS, Clients, Rules};
@@ -92,6 +92,7 @@ pub struct Firewall {
     /// Links over which no train arrived although nothing was done to them: a stranger's firewall
     /// lets none through.
     untrusted: Set<Link>,
+    tap: Option<Arc<Tap>>,
 }
 
 /// What an environment knows beyond the nodes.
@@ -138,8 +139,9 @@ impl Firewall {
                     Some(Clients { addresses, ports: client_ports.clone() })
                 }
             });
-            let shaping =
-                Shaping::open(run, spot, spots.iter().find(|other| other.name != spot.name)).await?;
+            // With several networks nothing is shaped, and a node in an internal one has no route to the others.
+            let peer = spots.iter().find(|other| other.name != spot.name && further.is_empty());
+            let shaping = Shaping::open(run, spot, peer).await?;
             states.push(Mutex::new(State { incoming: Map::new(), counted: Map::new(), shaping }));
         }
         let mut firewall = Firewall {
@@ -155,6 +157,7 @@ impl Firewall {
             abilities: BTreeMap::new(),
             clients,
             untrusted: Set::new(),
+            tap: None,
         };
         for i in 0..firewall.spots.len() {
             firewall.refresh(i, &mut *firewall.states[i].lock().await).await?;
@@ -183,6 +186,11 @@ impl Firewall {
     /// For nodes that come back in new networks.
     pub fn with_doors(self, doors: Box<dyn AgentOpener>) -> Firewall {
         Firewall { doors: Some(doors), ..self }
+    }
+
+    /// For nodes with link proxies in front of them, which report to `tap`.
+    pub(crate) fn with_tap(self, tap: Option<Arc<Tap>>) -> Firewall {
+        Firewall { tap, ..self }
     }
 
     /// A node as it is at the moment.
@@ -340,6 +348,10 @@ impl Network for Firewall {
             state.shaping.set(&self.spot(i), &self.chain, to, self.spot(to).address, shape).await?;
         }
         Ok(())
+    }
+
+    fn tap(&self) -> Option<Arc<Tap>> {
+        self.tap.clone()
     }
 
     fn client_addresses(&self) -> Set<Ipv4Addr> {

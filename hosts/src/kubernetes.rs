@@ -22,7 +22,7 @@ mod pod;
 mod proof;
 pub mod relay;
 mod restore;
-mod route;
+pub(crate) mod route;
 mod watch;
 mod workload;
 

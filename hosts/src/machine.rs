@@ -140,7 +140,7 @@ pub fn docker_nodes() -> Result<(), String> {
     let info = output(Command::new("docker").args(["info", "--format", "{{json .}}"]), ENGINE);
     if info.is_ok_and(|info| crate::docker::engine::is_rootless(&info.stdout)) {
         return Err("the Docker engine is rootless, so clients cannot reach its containers by address; \
-                    use an engine that runs as root, or `--on netns`"
+                    use an engine that runs as root, a Compose file, or `--on netns`"
             .to_owned());
     }
     Ok(())

@@ -11,6 +11,7 @@
 
 mod connection;
 mod explicit;
+pub(crate) mod remote;
 #[cfg(all(test, target_os = "linux"))]
 mod transparency;
 

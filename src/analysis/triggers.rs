@@ -1,7 +1,10 @@
 //! When a pass would mean nothing because a trigger did not fire.
 
 use super::guards::{Guard, GuardKind};
-use crate::{runner::record::Record, scenario::plan::RunPlan, trial::untrapped};
+use crate::{
+    runner::record::Record,
+    scenario::{plan::RunPlan, untrapped},
+};
 use nemesis::{AnyFault, Planned};
 
 /// A guard for each triggered fault of the plan that fired less often than it has explicit steps, or

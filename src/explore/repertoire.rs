@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     diagnostic::did_you_mean,
-    scenario::{Test, system::RunContext, triggers},
-    trial::{doctor, swarm::shipped_faults, untrapped::DirectLinks},
+    scenario::{Test, system::RunContext, triggers, untrapped::DirectLinks},
+    trial::{doctor, swarm::shipped_faults},
 };
 use nemesis::{
     AnyFault, AnyKind, Capability, FaultKind, IoError, LinkShape, MessageKind, Plan, Span, Trigger,
@@ -165,7 +165,10 @@ impl Repertoire {
 
 /// Why a test has no message points.
 fn message_obstacle(test: &Test) -> Option<String> {
-    let unsupported = || triggers::unsupported(&Trigger::MessagePoint, test.cluster.on).map(str::to_owned);
+    let unsupported = || {
+        triggers::unsupported(&Trigger::MessagePoint, test.cluster.on, test.cluster.compose.is_some())
+            .map(str::to_owned)
+    };
     let no_roles =
         (test.roles().len() < 2).then(|| "message points lie between roles; see `roles`".to_owned());
     no_roles.or_else(unsupported).or_else(|| match test.has_own_nodes() {

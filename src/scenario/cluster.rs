@@ -27,6 +27,9 @@ pub(crate) struct ClusterSection {
     /// many nodes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) services: Vec<String>,
+    /// The one-shot services of the compose file that must succeed before the test begins.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) set_up: Vec<String>,
     /// On which ports the nodes listen, by the adapter's names for them, where that is not ours to
     /// say (docker, compose).
     #[serde(skip_serializing_if = "Map::is_empty")]
@@ -46,7 +49,7 @@ pub(crate) struct ClusterSection {
     /// The namespace of the pods (kubernetes).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) namespace: Option<String>,
-    /// The image of the agents (kubernetes).
+    /// The image of the agents (kubernetes, compose).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) tribunal_image: Option<String>,
     /// The label selectors of pods that exist already (kubernetes).
@@ -55,7 +58,7 @@ pub(crate) struct ClusterSection {
     /// The container of those pods that runs the node (kubernetes).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) container: Option<PerRole>,
-    /// Whether clients reach the pods through an agent (kubernetes).
+    /// Whether clients reach the nodes through an agent (kubernetes, compose).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) relay: Option<bool>,
     /// Whether the nodes of one role may be given proxies' addresses for each other, where connections cannot
@@ -73,6 +76,7 @@ impl Default for ClusterSection {
             image: None,
             compose: None,
             services: vec![],
+            set_up: vec![],
             ports: Map::new(),
             hosts: vec![],
             ssh_key: None,
@@ -120,7 +124,13 @@ impl ClusterSection {
             return Some(format!("`{field}` is for `on: {whose}`, and this is `on: {on}`"));
         }
         // Programs that are given it would take it for one of their own options.
-        if let Some(bad) = self.image.iter().chain(&self.services).find(|name| name.starts_with('-')) {
+        if let Some(bad) = self
+            .image
+            .iter()
+            .chain(&self.tribunal_image)
+            .chain(&self.services)
+            .find(|name| name.starts_with('-'))
+        {
             return Some(format!(
                 "`{bad}` is not a valid name for an image or a service: it looks like an option"
             ));
@@ -136,6 +146,7 @@ impl ClusterSection {
                 Some("`compose` needs `services`: which of them are the nodes".to_owned())
             }
             (None, false) => Some("`services` needs a `compose` file".to_owned()),
+            (None, _) if !self.set_up.is_empty() => Some("`set-up` needs a `compose` file".to_owned()),
             _ => None,
         }
     }

@@ -2,11 +2,13 @@
 
 use super::Test;
 use crate::diagnostic::did_you_mean;
-use hosts::docker::services::{self, Service};
+use hosts::docker::{
+    compose::Options,
+    services::{self, Service},
+};
 use std::path::Path;
 
-/// The service of this name among those of `file`, if it can be a node.
-pub(crate) fn node<'a>(all: &'a [Service], name: &str, file: &Path) -> Result<&'a Service, String> {
+fn find<'a>(all: &'a [Service], name: &str, file: &Path) -> Result<&'a Service, String> {
     let Some(service) = all.iter().find(|service| service.name == name) else {
         let names: Vec<&str> = all.iter().map(|service| service.name.as_str()).collect();
         let hint = did_you_mean(name, &names);
@@ -16,17 +18,42 @@ pub(crate) fn node<'a>(all: &'a [Service], name: &str, file: &Path) -> Result<&'
             names.join(", ")
         ));
     };
+    Ok(service)
+}
+
+/// The service of this name among those of `file`, if it can be a node.
+pub(crate) fn node<'a>(all: &'a [Service], name: &str, file: &Path) -> Result<&'a Service, String> {
+    let service = find(all, name, file)?;
     service
         .obstacle
         .as_ref()
         .map_or(Ok(service), |why| Err(format!("the service `{name}` cannot be a node: {why}")))
 }
 
-/// What is wrong with `cluster.compose` or `cluster.services`. This runs Compose.
+/// What is wrong with `cluster.compose`, `cluster.services` or `cluster.set-up`. This runs Compose.
 pub(crate) fn mistake(test: &Test) -> Option<String> {
     let file = test.cluster.compose.as_ref()?;
     let check = |all: Vec<Service>| {
+        for name in &test.cluster.set_up {
+            let service = find(&all, name, file)?;
+            if let Some(why) = service.obstacle.as_ref().filter(|_| !service.is_started) {
+                return Err(format!("the service `{name}` of `cluster.set-up` would not run: {why}"));
+            } else if test.cluster.services.contains(name)
+                || test.roles().iter().any(|role| role.name == *name)
+            {
+                return Err(format!(
+                    "the service `{name}` is in `cluster.set-up`, so it cannot be a node too"
+                ));
+            }
+        }
         test.cluster.services.iter().try_for_each(|name| node(&all, name, file).map(drop))
     };
     services::list(file).and_then(check).err()
+}
+
+pub(crate) fn options(test: &Test) -> Options {
+    let mut options = Options::default();
+    (options.set_up, options.set_up_limit) = (test.cluster.set_up.clone(), test.bounds.set_up.0);
+    (options.tribunal_image, options.relay) = (test.cluster.tribunal_image.clone(), test.cluster.relay);
+    options
 }

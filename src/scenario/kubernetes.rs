@@ -63,10 +63,10 @@ impl Test {
             let given = [
                 ("context", keys.context.is_some()),
                 ("namespace", keys.namespace.is_some()),
-                ("tribunal-image", keys.tribunal_image.is_some()),
+                ("tribunal-image", keys.tribunal_image.is_some() && keys.compose.is_none()),
                 ("attach", keys.attach.is_some()),
                 ("container", keys.container.is_some()),
-                ("relay", keys.relay.is_some()),
+                ("relay", keys.relay.is_some() && keys.compose.is_none()),
             ];
             let (key, _) = given.into_iter().find(|(_, given)| *given)?;
             return Some(format!("`{key}` is for `on: kubernetes`, and this is `on: {}`", self.cluster.on));

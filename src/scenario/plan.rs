@@ -175,7 +175,7 @@ impl RunPlan {
     /// Why no machine can serve the plan's triggers for this kind of cluster, if so.
     pub(crate) fn unsupported_trigger(&self, on: Environment) -> Option<String> {
         self.faults.faults().find_map(|fault| {
-            let why = triggers::unsupported(fault.trigger()?, on)?;
+            let why = triggers::unsupported(fault.trigger()?, on, self.scenario.cluster.compose.is_some())?;
             Some(format!("the plan has `{}`, and {why}", fault.describe()))
         })
     }

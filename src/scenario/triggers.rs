@@ -57,12 +57,13 @@ fn log_mistake(plan: &Plan<AnyFault>) -> Option<String> {
 }
 
 /// Why no machine can serve a trigger for this kind of cluster, if so.
-pub(crate) fn unsupported(trigger: &Trigger, on: Environment) -> Option<&'static str> {
+pub(crate) fn unsupported(trigger: &Trigger, on: Environment, has_compose: bool) -> Option<&'static str> {
     match (on, trigger) {
+        (Environment::Docker, _) if has_compose && trigger.reads_messages() => None,
         (Environment::Netns | Environment::Docker | Environment::Ssh | Environment::Kubernetes, _)
             if trigger.reads_messages() =>
         {
-            Some("messages are read only by the link proxies of `--on process`")
+            Some("messages are read only by the link proxies of `--on process` and of Compose")
         }
         (Environment::Process | Environment::Netns, _)
         | (Environment::Docker | Environment::Ssh | Environment::Kubernetes, Trigger::LeaderChange) => None,

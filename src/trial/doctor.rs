@@ -10,7 +10,7 @@
 #[doc(hidden)]
 pub use crate::compat::functions::machine_refusal as refusal;
 use crate::{
-    scenario::{ClusterSection, Environment, Test, triggers},
+    scenario::{ClusterSection, Environment, Test, triggers, untrapped::DirectLinks},
     sim,
 };
 use hosts::{docker::compose::DATA_IS_ITS_OWN, kubernetes, machine, processes::NO_TWINS, trap};
@@ -62,15 +62,13 @@ pub fn examine() -> Vec<Kind> {
 
 /// What a cluster can do here, as far as that is known before anything is made.
 pub(crate) fn abilities(on: Environment) -> Set<Capability> {
-    let here = Here::default();
-    let can = |capability: &Capability| !matches!(here.answer(on, *capability), Answer::No(_));
-    Capability::ALL.iter().map(|(capability, _)| *capability).filter(can).collect()
+    Here::default().abilities(on)
 }
 
 /// [`abilities`] for the cluster of a test.
 pub(crate) fn test_abilities(test: &Test) -> Set<Capability> {
     if test.kubernetes().is_none() {
-        return abilities(test.cluster.on);
+        return Here::for_cluster(&test.cluster).abilities(test.cluster.on);
     }
     let all = Capability::ALL.iter().map(|(capability, _)| *capability);
     all.filter(|capability| kubernetes::unsupported(*capability, test.is_attached()).is_none()).collect()
@@ -80,20 +78,21 @@ pub(crate) fn test_abilities(test: &Test) -> Set<Capability> {
 pub(crate) fn test_refusal(test: &Test, needs: &Set<Capability>) -> Option<String> {
     match test.kubernetes() {
         Some(_) => super::kubernetes::refusal(test, needs),
-        None => cluster_refusal(&test.cluster, needs)
-            .or_else(|| super::untrapped::DirectLinks::of(test)?.refusal_of_needs(needs)),
+        None => {
+            cluster_refusal(&test.cluster, needs).or_else(|| DirectLinks::of(test)?.refusal_of_needs(needs))
+        }
     }
 }
 
 /// Whether faults can be triggered by file system calls here, and if not, why.
 pub(crate) fn traps_files(on: Environment) -> Result<(), String> {
-    triggers::unsupported(&Trigger::CrashPoint, on)
+    triggers::unsupported(&Trigger::CrashPoint, on, false)
         .map_or_else(trap::possible_for_files, |why| Err(why.to_owned()))
 }
 
 /// Why this machine cannot carry out a test, if that is known before anything is made.
 pub(crate) fn cluster_refusal(cluster: &ClusterSection, needs: &Set<Capability>) -> Option<String> {
-    let (here, on) = (Here::default(), cluster.on);
+    let (here, on) = (Here::for_cluster(cluster), cluster.on);
     if let Answer::No(why) = here.answer(on, Capability::Processes) {
         return Some(format!("`--on {on}` cannot be used here: {why}"));
     }
@@ -136,6 +135,20 @@ fn cannot(need: Capability, on: Environment, why: &str) -> String {
 struct Here(RefCell<BTreeMap<&'static str, Result<(), String>>>);
 
 impl Here {
+    fn for_cluster(cluster: &ClusterSection) -> Here {
+        let here = Here::default();
+        // Clients can reach a Compose project through a relay, so any engine will do.
+        if cluster.compose.is_some() && cluster.relay != Some(false) {
+            let _ = here.tried("docker", machine::docker);
+        }
+        here
+    }
+
+    fn abilities(&self, on: Environment) -> Set<Capability> {
+        let can = |capability: &Capability| !matches!(self.answer(on, *capability), Answer::No(_));
+        Capability::ALL.iter().map(|(capability, _)| *capability).filter(can).collect()
+    }
+
     fn tried(&self, what: &'static str, attempt: impl FnOnce() -> Result<(), String>) -> Result<(), String> {
         let known = self.0.borrow().get(what).cloned();
         known.unwrap_or_else(|| {

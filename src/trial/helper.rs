@@ -51,6 +51,9 @@ pub(crate) struct AgentArgs {
     /// Only relay the clients' connections
     #[arg(long)]
     relay: bool,
+    /// Only proxy the connections from other services
+    #[arg(long)]
+    intercept: bool,
 }
 
 #[derive(Debug, Parser)]
@@ -72,6 +75,7 @@ impl Helper {
             Helper::Agent(args) if args.hold => agent::hold(),
             Helper::Agent(AgentArgs { install: Some(directory), .. }) => agent::install(&directory)?,
             Helper::Agent(args) if args.relay => hosts::kubernetes::relay::serve()?,
+            Helper::Agent(args) if args.intercept => agent::intercept()?,
             Helper::Agent(args) if args.lease => agent::serve_with_lease(&args.run, args.folder.as_deref())?,
             Helper::Agent(args) => agent::serve(&args.run, args.folder.as_deref())?,
         }

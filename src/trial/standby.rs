@@ -7,7 +7,7 @@ use super::{folder_name, time_of_day};
 use crate::{
     adapter::{guarded::Guarded, hooks::RunHooks},
     runner::options::RunOptions,
-    scenario::{Environment, Test, plan::RunPlan},
+    scenario::{Environment, Test, plan::RunPlan, untrapped},
 };
 use anyhow::Result;
 use hosts::{TestedCluster, store::Store};
@@ -42,7 +42,7 @@ pub(super) fn is_eligible(plan: &RunPlan, options: &RunOptions) -> bool {
         && test.cluster.on == Environment::Process
         && test.has_own_nodes()
         // Without traps, the plan decides which addresses the roles are given.
-        && (test.roles().len() < 2 || super::untrapped::reason(test).is_none())
+        && (test.roles().len() < 2 || untrapped::reason(test).is_none())
         && test.workload().is_relocatable()
         && !test.samples_replicas()
         && test.check_command().is_none()

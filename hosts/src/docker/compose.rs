@@ -6,40 +6,47 @@
 //! ```
 //! A container that starts again has a new network namespace: the old side container is left with a
 //! dead one, so a new one is made and the faults in force are put back, a moment after the start.
+//! A run that reads messages cannot afford that moment, and starts the services in the networks of holders.
 //! The data of the services is their own: faults of the disk are refused.
 
-use super::{
-    OWNER, RUN, Scaffold, clocks,
-    containers::{Container, Containers, save_log},
-    engine::{BUILDING, docker, output, subnet_is_taken},
-    enter, hold, services,
-};
-use crate::{
-    Blueprint,
-    agents::Agent,
-    assembly::{Assembly, Parts},
-    deaths,
-    disks::{Disks, Folder},
-    firewall::{AgentOpener, Firewall, LinkEnd, Options},
-    owner::Owner,
-};
+mod command;
+mod holders;
+mod join;
+mod proxies;
+mod start;
+
+use super::{OWNER, RUN, Scaffold, containers::save_log, engine::docker, services};
+use crate::{Blueprint, assembly::Assembly, deaths, owner::Owner};
 use anyhow::{Context, Result, bail};
-use async_trait::async_trait;
-use nemesis::NodeName;
+use command::{Compose, Listed};
 use serde_yaml::{Mapping, Value};
+use start::Started;
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    net::Ipv4Addr,
+    collections::BTreeSet,
     path::{Path, PathBuf},
     sync::Arc,
+    time::{Duration, Instant},
 };
-use tokio::sync::Mutex;
 
 /// Why no fault of the disk is injected.
 pub const DATA_IS_ITS_OWN: &str =
     "a compose project manages its own data; test the image with `cluster: {image: …}` instead";
-/// Subnets that are tried.
-const ATTEMPTS: u8 = 16;
+const STATE: &str = "{{.State.Status}} {{.State.ExitCode}}";
+
+/// What a test says about its Compose project, beyond [`crate::HostSpec`].
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// The one-shot services that must succeed before the test begins.
+    pub set_up: Vec<String>,
+    /// How long each may take.
+    pub set_up_limit: Duration,
+    /// An image with Tribunal, in place of one that is made from this program.
+    pub tribunal_image: Option<String>,
+    /// Whether clients go through a relay. By default they do if the engine's containers are out of reach.
+    pub relay: Option<bool>,
+}
 
 /// The names that Compose looks for, in its order.
 pub const USUAL_NAMES: [&str; 4] =
@@ -62,9 +69,7 @@ pub fn files(file: &Path) -> Vec<PathBuf> {
 /// The project as Compose resolves it, with `include`, `extends`, merge keys and variables applied.
 pub(super) async fn config(file: &Path, run: &str) -> Result<String> {
     std::fs::metadata(file).with_context(|| format!("cannot read {}", file.display()))?;
-    Compose { project: format!("tribunal-{run}"), files: files(file), variables: vec![] }
-        .run(&["config"])
-        .await
+    Compose::new(run, file).run(&["config"]).await
 }
 
 /// Starts the project, given its [`config`], and joins its services.
@@ -74,60 +79,45 @@ pub(super) async fn build(
     ground: &Arc<Scaffold>,
     side: &str,
 ) -> Result<Assembly> {
-    let Some(file) = &around.spec.compose else { bail!("no compose file was given") };
-    let project = format!("tribunal-{}", around.run);
-    let override_file = around.store.file("compose-labels.yaml");
-    let mut compose =
-        Compose { project, files: [files(file), vec![override_file.clone()]].concat(), variables: vec![] };
-    // Values may be secrets, so the stored file only refers to them.
-    let mut environment = Vec::new();
-    for (service, variables) in services::environment(&around)? {
-        for (name, value) in variables {
-            let variable = format!("TRIBUNAL_ENV_{}", compose.variables.len());
-            environment.push((service.clone(), name, format!("${{{variable}}}")));
-            compose.variables.push((variable, value));
+    let Started { services: node_services, holders } = start::project(&around, config, ground, side).await?;
+    let containers = command::containers(&around.run).await?;
+    let of_service =
+        |service| containers.iter().filter(move |it| it.service == service).map(|it| it.id.clone());
+    let ids = Vec::from_iter(node_services.into_iter().flat_map(of_service));
+    require_count(&around, ids.len())?;
+    let others = Vec::from_iter(
+        containers
+            .iter()
+            .filter(|it| !ids.contains(&it.id) && holders.iter().all(|(holder, _)| *holder != it.service)),
+    );
+    ground
+        .bystanders
+        .lock()
+        .extend(others.iter().map(|it| (it.id.clone(), around.store.node_log(&it.name()))));
+    for container in others {
+        if around.compose.set_up.contains(&container.service) {
+            await_completion(container, &around).await?;
         }
     }
-    let scales: Vec<String> =
-        around.roles().iter().map(|role| format!("--scale={}={}", role.name, role.nodes)).collect();
-    let up: Vec<&str> = ["up", "-d"].into_iter().chain(scales.iter().map(String::as_str)).collect();
-    // The containers of a scaled service cannot have a fixed address.
-    let mut single = around.spec.services.clone();
-    single.retain(|service| !around.roles().iter().any(|role| role.name == *service && role.nodes > 1));
-    let first = around.run.bytes().fold(0u8, u8::wrapping_add);
-    for attempt in 0..ATTEMPTS {
-        let subnet = first.wrapping_add(attempt * 16);
-        let mut added =
-            override_for(config, &around.run, &single, subnet).with_context(|| file.display().to_string())?;
-        for (service, name, value) in &environment {
-            set(&mut added, &["services", service, "environment", name], value.as_str().into());
-        }
-        std::fs::write(&override_file, serde_yaml::to_string(&added)?)?;
-        match compose.run(&up).await {
-            Ok(_) => break,
-            Err(why) if subnet_is_taken(&why.to_string()) && attempt + 1 < ATTEMPTS => {}
-            Err(why) => return Err(why),
-        }
-    }
-    let ids = compose.containers(&around.spec.services, around.names.len()).await?;
-    note_bystanders(&compose, &ids, &around, ground).await?;
     for role in around.roles().to_vec() {
         let first =
             (0..ids.len()).find(|i| around.role_of(*i) == Some(&role)).context("a role has no node")?;
         services::number_ports(&mut around, &role, &exposed_ports(&ids[first]).await?);
-        for id in ids[first..].iter().take(role.nodes as usize).filter(|_| role.nodes > 1) {
-            pin_address(id, &role.name).await?;
+        for id in
+            ids[first..].iter().take(role.nodes as usize).filter(|_| role.nodes > 1 && holders.is_empty())
+        {
+            start::pin_address(id, &role.name).await?;
         }
     }
     services::require_client_ports(&around)?;
     let around = &Arc::new(around);
-    let joined = join(around, ground, side, &ids).await;
+    let joined = join::assemble(around, ground, side, &ids, holders).await;
     if joined.is_err() {
         // A service that exits can make any step fail, and is the better explanation.
         for (id, name) in ids.iter().zip(&around.names) {
             // A restart policy may just have started it once more.
-            let _ = tokio::time::timeout(std::time::Duration::from_secs(2), docker(&["wait", id])).await;
-            let state = docker(&["inspect", "--format", "{{.State.Status}} {{.State.ExitCode}}", id]).await;
+            let _ = tokio::time::timeout(Duration::from_secs(2), docker(&["wait", id])).await;
+            let state = docker(&["inspect", "--format", STATE, id]).await;
             if let Some(("exited" | "restarting", code)) = state.unwrap_or_default().split_once(' ') {
                 let log = around.store.node_log(name);
                 save_log(id, &log).await;
@@ -138,53 +128,43 @@ pub(super) async fn build(
     joined
 }
 
-/// Has the logs of the project's other containers kept too.
-async fn note_bystanders(
-    compose: &Compose,
-    nodes: &[String],
-    around: &Blueprint,
-    ground: &Scaffold,
-) -> Result<()> {
-    const FORMAT: &str =
-        r#"{{.ID}} {{.Label "com.docker.compose.service"}}-{{.Label "com.docker.compose.container-number"}}"#;
-    let project = format!("label=com.docker.compose.project={}", compose.project);
-    let listed = docker(&["ps", "--all", "--no-trunc", "--filter", &project, "--format", FORMAT]).await;
-    for (id, name) in listed.map_err(anyhow::Error::msg)?.lines().filter_map(|line| line.split_once(' ')) {
-        if !nodes.iter().any(|node| id.starts_with(node)) {
-            ground.bystanders.lock().push((id.to_owned(), around.store.node_log(name)));
+fn require_count(around: &Blueprint, containers: usize) -> Result<()> {
+    if containers != around.names.len() {
+        bail!(
+            "the services {} have {containers} containers, but the test is for {} nodes: name other services, scale \
+             them, or set `nodes`",
+            around.spec.services.join(", "),
+            around.names.len()
+        );
+    }
+    Ok(())
+}
+
+/// Waits until a container of a one-shot service has done its work.
+async fn await_completion(container: &Listed, around: &Blueprint) -> Result<()> {
+    let (limit, began) = (around.compose.set_up_limit, Instant::now());
+    let failure = loop {
+        // Its restart policy is still in force, so it may try again until its database is there.
+        let state =
+            docker(&["inspect", "--format", STATE, &container.id]).await.map_err(anyhow::Error::msg)?;
+        match state.split_once(' ') {
+            Some(("exited", "0")) => return Ok(()),
+            Some(("exited", code)) => break format!("failed with exit code {code}"),
+            _ if began.elapsed() > limit => {
+                break format!(
+                    "did not end within {limit:?} (`bounds.set-up`); if it keeps running, make it a role"
+                );
+            }
+            _ => tokio::time::sleep(Duration::from_millis(200)).await,
         }
-    }
-    Ok(())
-}
-
-/// Makes a container of a scaled service keep its address, which two that restart together could swap.
-async fn pin_address(id: &str, service: &str) -> Result<()> {
-    const FORMAT: &str = "{{range $name, $n := .NetworkSettings.Networks}}{{$name}} {{$n.IPAddress}}{{range $n.Aliases}} {{.}}{{end}};{{end}}";
-    let text = docker(&["inspect", "--format", FORMAT, id]).await.map_err(anyhow::Error::msg)?;
-    for network in text.split(';') {
-        pin_in_network(id, service, network).await?;
-    }
-    Ok(())
-}
-
-/// `text` is the network's name, and the container's address and aliases in it.
-async fn pin_in_network(id: &str, service: &str, text: &str) -> Result<()> {
-    // One that has exited has no address, and is reported later.
-    let [network, address, aliases @ ..] = &text.split_whitespace().collect::<Vec<_>>()[..] else {
-        return Ok(());
     };
-    if address.parse::<Ipv4Addr>().is_err() {
-        return Ok(());
-    }
-    docker(&["network", "disconnect", network, id]).await.map_err(anyhow::Error::msg)?;
-    let aliases = aliases.iter().chain([&service]).flat_map(|alias| ["--alias", alias]);
-    let connect: Vec<&str> =
-        ["network", "connect"].into_iter().chain(aliases).chain([*network, id]).collect();
-    // The engine fixes addresses only in networks with a configured subnet.
-    if docker(&[&connect[..], &["--ip", address]].concat()).await.is_err() {
-        docker(&connect).await.map_err(anyhow::Error::msg)?;
-    }
-    Ok(())
+    let log = around.store.node_log(&container.name());
+    save_log(&container.id, &log).await;
+    bail!(
+        "the service {} of `cluster.set-up` {failure}{}",
+        container.service,
+        crate::quote_log(&crate::tail(&log))
+    )
 }
 
 /// The TCP ports that a container's image exposes, in ascending order.
@@ -193,181 +173,6 @@ async fn exposed_ports(id: &str) -> Result<Vec<u16>> {
     let text = docker(&["inspect", "--format", FORMAT, id]).await.map_err(anyhow::Error::msg)?;
     let ports = text.split_whitespace().filter_map(|port| port.strip_suffix("/tcp")?.parse().ok());
     Ok(BTreeSet::from_iter(ports).into_iter().collect())
-}
-
-/// Puts a side container into the network of each of the running containers.
-async fn join(
-    around: &Arc<Blueprint>,
-    ground: &Arc<Scaffold>,
-    side: &str,
-    ids: &[String],
-) -> Result<Assembly> {
-    // An engine that starts what has ended would hide deaths, and put nodes into networks without
-    // their faults.
-    let update = ["update", "--restart=no"].into_iter().chain(ids.iter().map(String::as_str));
-    docker(&update.collect::<Vec<_>>()).await.map_err(anyhow::Error::msg)?;
-    let (mut addresses, mut further) = (Vec::new(), BTreeMap::new());
-    for (id, name) in ids.iter().zip(&around.names) {
-        let mut all = addresses_of(id).await.with_context(|| format!("{name} cannot be a node"))?;
-        addresses.push(all.remove(0));
-        further.extend((!all.is_empty()).then(|| (name.clone(), all)));
-    }
-    let doors = Side {
-        around: around.clone(),
-        ground: ground.clone(),
-        image: side.to_owned(),
-        ids: ids.to_vec(),
-        seen: Mutex::default(),
-    };
-    let mut spots = Vec::new();
-    for (i, name) in around.names.iter().enumerate() {
-        let agent = doors.open(i).await.map_err(anyhow::Error::msg)?.context("a service does not run")?;
-        spots.push(LinkEnd { name: name.clone(), address: addresses[i], agent });
-    }
-    let container = |(i, name): (usize, &NodeName)| Container {
-        name: name.clone(),
-        container: ids[i].clone(),
-        create: None,
-        log: around.store.node_log(name),
-        agent: spots[i].agent.clone(),
-    };
-    let containers = around.names.iter().enumerate().map(container).collect();
-    let options = Options { further, ..Options::default() };
-    let firewall = Firewall::open_for(&around.run, spots, around.client_ports(), options)
-        .await
-        .map_err(anyhow::Error::msg)?;
-    let members = around.members(&addresses, |_| PathBuf::new())?;
-    let folder = |_: &NodeName| Folder { backing: PathBuf::new(), mount: None, agent: None };
-    Ok(Assembly::new(Parts {
-        adapter: around.adapter.clone(),
-        members,
-        logs: around.names.iter().map(|n| around.store.node_log(n)).collect(),
-        processes: Box::new(Containers::running(containers)),
-        network: Box::new(firewall.with_doors(Box::new(doors))),
-        disks: Disks::new(around.names.iter().map(folder).collect(), Some(DATA_IS_ITS_OWN.to_owned())),
-        clocks: clocks(around, ground, side).await?,
-        ground: Box::new(ground.clone()),
-    }))
-}
-
-/// A container's address in each of its networks; at least one.
-async fn addresses_of(id: &str) -> Result<Vec<Ipv4Addr>> {
-    const FORMAT: &str = "{{range .NetworkSettings.Networks}}{{.IPAddress}} {{.GlobalIPv6Address}} {{end}}";
-    let text = docker(&["inspect", "--format", FORMAT, id]).await.map_err(anyhow::Error::msg)?;
-    // A partition would leave an IPv6 address connected.
-    let all: Result<Vec<Ipv4Addr>, _> = text.split_whitespace().map(str::parse).collect();
-    all.ok()
-        .filter(|all| !all.is_empty())
-        .with_context(|| format!("it needs IPv4 addresses and no others, and has: {text}"))
-}
-
-/// Makes side containers.
-struct Side {
-    around: Arc<Blueprint>,
-    ground: Arc<Scaffold>,
-    image: String,
-    ids: Vec<String>,
-    /// The process and the addresses of each service when its side container was made.
-    seen: Mutex<BTreeMap<usize, (String, Vec<Ipv4Addr>)>>,
-}
-
-#[async_trait]
-impl AgentOpener for Side {
-    async fn open(&self, i: usize) -> Result<Option<Arc<Agent>>, String> {
-        let (id, name) = (&self.ids[i], &self.around.names[i]);
-        let pid = docker(&["inspect", "--format", "{{.State.Pid}}", id]).await?;
-        let words = |e: anyhow::Error| format!("{e:#}");
-        let mut seen = self.seen.lock().await;
-        let before = seen.get(&i).cloned();
-        if pid == "0" || before.as_ref().is_some_and(|(known, _)| *known == pid) {
-            return Ok(None);
-        }
-        let address = addresses_of(id).await.map_err(words)?;
-        if let Some((_, was)) = before.as_ref().filter(|(_, was)| *was != address) {
-            return Err(format!(
-                "it came back with the addresses {address:?} instead of {was:?}; give the services fixed addresses \
-                 (`ipv4_address` in the compose file)"
-            ));
-        }
-        let side = format!("tribunal-{}-{name}-net", self.around.run);
-        if before.is_some() {
-            docker(&["rm", "--force", &side]).await?;
-        }
-        hold(&self.around, &self.image, &side, &["--network", &format!("container:{id}")])
-            .await
-            .map_err(words)?;
-        let agent = enter(&self.around, name, &side).await.map_err(words)?;
-        seen.insert(i, (pid, address));
-        Ok(Some(self.ground.keep(agent)))
-    }
-}
-
-/// The compose command with its project.
-struct Compose {
-    project: String,
-    files: Vec<PathBuf>,
-    /// Added to its environment.
-    variables: Vec<(String, String)>,
-}
-
-impl Compose {
-    async fn run(&self, arguments: &[&str]) -> Result<String> {
-        let [program, first @ ..] = &command().await?[..] else { bail!("no compose command") };
-        let mut command = tokio::process::Command::new(program);
-        command.args(first).args(["--project-name", &self.project]);
-        for file in &self.files {
-            command.arg("--file").arg(file);
-        }
-        command.args(arguments).envs(self.variables.iter().cloned());
-        let shown = format!("{program} {}", arguments.join(" "));
-        let out = output(command, &shown, BUILDING).await.map_err(anyhow::Error::msg)?;
-        if !out.status.success() {
-            let said = String::from_utf8_lossy(&out.stderr);
-            bail!("`{shown}` of {} failed: {}", self.files[0].display(), said.trim());
-        }
-        Ok(String::from_utf8_lossy(&out.stdout).into_owned())
-    }
-
-    /// The containers of the services, in their order; those of a scaled service by their numbers.
-    async fn containers(&self, services: &[String], wanted: usize) -> Result<Vec<String>> {
-        const NUMBER: &str = "{{index .Config.Labels \"com.docker.compose.container-number\"}}";
-        let mut all = Vec::new();
-        for service in services {
-            let listed = self.run(&["ps", "-a", "-q", service]).await?;
-            let mut numbered = Vec::new();
-            for id in listed.split_whitespace() {
-                let number =
-                    docker(&["inspect", "--format", NUMBER, id]).await.map_err(anyhow::Error::msg)?;
-                numbered.push((number.parse::<u32>().unwrap_or(0), id.to_owned()));
-            }
-            numbered.sort();
-            all.extend(numbered.into_iter().map(|(_, id)| id));
-        }
-        if all.len() != wanted {
-            bail!(
-                "the services {} have {} containers, but the test is for {wanted} nodes: name other services, scale \
-                 them, or set `nodes`",
-                services.join(", "),
-                all.len()
-            );
-        }
-        Ok(all)
-    }
-}
-
-/// `docker compose`, or `docker-compose` where that is older.
-async fn command() -> Result<Vec<String>> {
-    if docker(&["compose", "version"]).await.is_ok() {
-        return Ok(vec!["docker".to_owned(), "compose".to_owned()]);
-    }
-    match crate::program::find("docker-compose") {
-        Some(path) => Ok(vec![path.to_string_lossy().into_owned()]),
-        None => {
-            bail!(
-                "neither `docker compose` nor `docker-compose` is installed (Debian's package docker-compose)"
-            )
-        }
-    }
 }
 
 /// On which ports the services listen, as far as the file says so: `expose`, and the containers'

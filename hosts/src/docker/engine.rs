@@ -4,7 +4,7 @@
 //! any other.
 
 use std::{process::Stdio, time::Duration};
-use tokio::process::Command;
+use tokio::{io::AsyncWriteExt, process::Command};
 
 /// How long the engine may take for a command.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -34,13 +34,37 @@ pub async fn docker<S: AsRef<str>>(arguments: &[S]) -> Result<String, String> {
 /// Runs a command that speaks to the engine and returns what it said, within a limit; after that it
 /// is ended.
 pub(super) async fn output(
+    command: Command,
+    shown: &str,
+    limit: Duration,
+) -> Result<std::process::Output, String> {
+    output_given(command, None, shown, limit).await
+}
+
+/// [`output`] with a text on standard input.
+pub(super) async fn output_given(
     mut command: Command,
+    input: Option<&str>,
     shown: &str,
     limit: Duration,
 ) -> Result<std::process::Output, String> {
     // Not of our process group: a Ctrl-C must not end what is needed to heal.
-    command.stdin(Stdio::null()).process_group(0).kill_on_drop(true);
-    match tokio::time::timeout(limit, command.output()).await {
+    command
+        .stdin(if input.is_some() { Stdio::piped() } else { Stdio::null() })
+        .process_group(0)
+        .kill_on_drop(true);
+    let run = async {
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+        let pipe = child.stdin.take().zip(input);
+        let write = async {
+            if let Some((mut pipe, input)) = pipe {
+                // A command that reads less reports why.
+                let _ = pipe.write_all(input.as_bytes()).await;
+            }
+        };
+        tokio::join!(write, child.wait_with_output()).1
+    };
+    match tokio::time::timeout(limit, run).await {
         Ok(out) => out.map_err(|e| format!("cannot run `{shown}`: {e}")),
         Err(_) => Err(format!(
             "`{shown}` did not end within {} s: the engine does not respond; see `docker version` and DOCKER_HOST",
@@ -65,6 +89,14 @@ pub(crate) fn is_rootless(info: &[u8]) -> bool {
     let info: serde_json::Value = serde_json::from_slice(info).unwrap_or_default();
     let mut options = info["SecurityOptions"].as_array().into_iter().flatten();
     options.any(|option| option == "name=rootless") || info["host"]["security"]["rootless"] == true
+}
+
+/// Whether this machine has no route to the engine's containers, which are in a virtual machine or a user namespace.
+pub(super) async fn is_out_of_reach() -> Result<bool, String> {
+    let info = docker(&["info", "--format", "{{json .}}"]).await?;
+    let is_desktop = serde_json::from_str(&info)
+        .is_ok_and(|info: serde_json::Value| info["OperatingSystem"] == "Docker Desktop");
+    Ok(!cfg!(target_os = "linux") || is_desktop || is_rootless(info.as_bytes()))
 }
 
 #[cfg(test)]

@@ -25,6 +25,12 @@ pub struct Service {
     pub obstacle: Option<String>,
     /// The number of its networks.
     pub networks: usize,
+    /// Whether `compose up` starts it.
+    #[doc(hidden)]
+    pub is_started: bool,
+    /// Its keys in the file.
+    #[doc(hidden)]
+    pub definition: Value,
 }
 
 /// The services of a compose file, as Compose resolves it. Each file is resolved once.
@@ -45,7 +51,15 @@ pub fn list(file: &Path) -> Result<Vec<Service>, String> {
             if let Some(name) = name.as_str().filter(|name| services.iter().all(|known| known.name != *name))
             {
                 let (name, obstacle) = (name.to_owned(), Some(inactive(&profiles(service))));
-                services.push(Service { name, replicas: 0, can_be_node: false, obstacle, networks: 0 });
+                services.push(Service {
+                    name,
+                    replicas: 0,
+                    can_be_node: false,
+                    obstacle,
+                    networks: 0,
+                    is_started: false,
+                    definition: service.clone(),
+                });
             }
         }
         Ok(services)
@@ -81,7 +95,7 @@ fn inactive(profiles: &[&str]) -> String {
     format!("its profile {} is not active; set COMPOSE_PROFILES", profiles.join(" or "))
 }
 
-fn parse(config: &str) -> Result<Vec<Service>> {
+pub(super) fn parse(config: &str) -> Result<Vec<Service>> {
     let project: Value = serde_yaml::from_str(config).context("`compose config` printed invalid YAML")?;
     let all = project["services"].as_mapping().context("it has no services")?;
     let service = |(name, service): (&Value, &Value)| {
@@ -106,7 +120,15 @@ fn parse(config: &str) -> Result<Vec<Service>> {
             () => None,
         };
         let (name, replicas, networks) = (name.to_owned(), replicas.try_into().ok()?, networks.unwrap_or(1));
-        Some(Service { name, replicas, can_be_node: obstacle.is_none(), obstacle, networks })
+        Some(Service {
+            name,
+            replicas,
+            can_be_node: obstacle.is_none(),
+            obstacle,
+            networks,
+            is_started: is_active && replicas > 0,
+            definition: service.clone(),
+        })
     };
     Ok(all.iter().filter_map(service).collect())
 }

@@ -72,14 +72,14 @@ pub(super) async fn dial(target: SocketAddr) -> io::Result<TcpStream> {
 }
 
 /// The tester's end of a relay.
-pub(super) struct Relay {
+pub(crate) struct Relay {
     sender: client::SendRequest<String>,
     _process: Option<Child>,
 }
 
 impl Relay {
     /// Starts a command that ends in [`serve`].
-    pub(super) async fn open(command: std::process::Command) -> io::Result<Relay> {
+    pub(crate) async fn open(command: std::process::Command) -> io::Result<Relay> {
         let mut command = tokio::process::Command::from(command);
         command.process_group(0).kill_on_drop(true);
         let mut process =

@@ -23,10 +23,10 @@ pub(super) fn out_of_reach(without_relay: &str) -> String {
 
 /// The way to all pods of a run.
 #[derive(Default)]
-pub(super) struct Route {
+pub(crate) struct Route {
     relay: Option<Arc<Relay>>,
     /// The addresses from which the nodes see clients come, as far as they are known.
-    pub(super) sources: Vec<Ipv4Addr>,
+    pub(crate) sources: Vec<Ipv4Addr>,
     ports: JoinSet<()>,
 }
 
@@ -66,7 +66,12 @@ impl Route {
             "--relay",
         ]);
         let relay = Relay::open(command).await.map_err(|error| format!("cannot open the relay: {error}"))?;
-        Ok(Route { relay: Some(Arc::new(relay)), sources: vec![address], ports: JoinSet::new() })
+        Ok(Route::through(relay, vec![address]))
+    }
+
+    /// The way through a relay that has these addresses.
+    pub(crate) fn through(relay: Relay, sources: Vec<Ipv4Addr>) -> Route {
+        Route { relay: Some(Arc::new(relay)), sources, ports: JoinSet::new() }
     }
 
     pub(super) fn is_relayed(&self) -> bool {
@@ -74,12 +79,12 @@ impl Route {
     }
 
     /// Whether clients have lost their way to all pods.
-    pub(super) fn is_broken(&self) -> bool {
+    pub(crate) fn is_broken(&self) -> bool {
         self.relay.as_ref().is_some_and(|relay| relay.is_broken())
     }
 
     /// The nodes with local ports in place of their own.
-    pub(super) fn forward(&mut self, nodes: &[Node], addresses: Vec<Address>) -> Result<Vec<Node>, String> {
+    pub(crate) fn forward(&mut self, nodes: &[Node], addresses: Vec<Address>) -> Result<Vec<Node>, String> {
         let mut local: Vec<Map<&'static str, SocketAddr>> = Vec::new();
         for (node, address) in nodes.iter().zip(addresses) {
             let mut ports = Map::new();

@@ -27,6 +27,19 @@ use tokio::{
 const IN_FLIGHT: usize = 4 << 20;
 const CHUNK: usize = 64 << 10;
 
+/// Sees the bytes of one direction before they pass, and may hold them.
+pub(super) trait Inspector: Send + Sync {
+    /// Returns when the bytes may pass, or with true if they are lost.
+    fn loses(&self, bytes: &[u8]) -> impl Future<Output = bool> + Send;
+}
+
+impl Inspector for Observer {
+    async fn loses(&self, bytes: &[u8]) -> bool {
+        let Some(held) = self.passing(bytes) else { return false };
+        held.is_lost().await
+    }
+}
+
 /// Connects an accepted connection to `target` once both links let it through, and carries it.
 pub(super) async fn serve(
     near: TcpStream,
@@ -59,10 +72,15 @@ pub(super) async fn serve(
 /// Joins two connections without a link that could be cut or delayed.
 pub(crate) async fn splice(near: TcpStream, far: TcpStream) {
     let idle = LinkState::new();
-    carry([near, far].map(Endpoint::new), [&idle; 2], 0, [None, None]).await;
+    carry([near, far].map(Endpoint::new), [&idle; 2], 0, [None::<Observer>, None]).await;
 }
 
-async fn carry(ends: [Endpoint; 2], links: [&LinkState; 2], seed: u64, observers: [Option<Observer>; 2]) {
+pub(super) async fn carry(
+    ends: [Endpoint; 2],
+    links: [&LinkState; 2],
+    seed: u64,
+    observers: [Option<impl Inspector>; 2],
+) {
     let ([near, far], [requests, replies]) = (&ends, observers);
     let (forth, back) = (Direction::new(near, far, links[0]), Direction::new(far, near, links[1]));
     let is_clean = tokio::select! {
@@ -115,7 +133,7 @@ impl<'a> Direction<'a> {
     }
 
     /// Forwards until the connection must be reset.
-    async fn run(&self, seed: u64, observer: Option<Observer>) -> Reset {
+    async fn run(&self, seed: u64, observer: Option<impl Inspector>) -> Reset {
         let (queue, mut queued) = mpsc::unbounded_channel();
         // A cut that resets ends connections at once, also those that carry nothing at the moment.
         let cut = async {
@@ -137,7 +155,7 @@ impl<'a> Direction<'a> {
         &self,
         queue: &mpsc::UnboundedSender<Queued>,
         seed: u64,
-        observer: Option<Observer>,
+        observer: Option<impl Inspector>,
     ) -> Reset {
         let (mut rng, mut buffer) = (ChaCha8Rng::seed_from_u64(seed), vec![0; CHUNK]);
         let (mut last, mut has_ended) = (Instant::now(), false);
@@ -150,9 +168,8 @@ impl<'a> Direction<'a> {
                 self.from.read(&mut buffer).await
             };
             let bytes = &buffer[..*read.as_ref().unwrap_or(&0)];
-            if let Some(held) =
-                observer.as_ref().filter(|_| !bytes.is_empty()).and_then(|it| it.passing(bytes))
-                && held.is_lost().await
+            if let Some(observer) = observer.as_ref().filter(|_| !bytes.is_empty())
+                && observer.loses(bytes).await
             {
                 return Reset;
             }

@@ -39,6 +39,8 @@ enum Route {
     DelayedAndTapped,
     /// The relay of Kubernetes.
     Relayed,
+    /// Through a proxy that asks the tester about each chunk.
+    Remote,
 }
 
 /// A server's socket, and the address at which clients reach it.
@@ -69,6 +71,7 @@ impl Path {
                 Some(Arc::new(Tap::new(Default::default(), BTreeMap::new()))),
                 LinkShape { delay: Span::ms(1), jitter: Span::ms(1), ..LinkShape::default() },
             ),
+            Route::Remote => (runtime.block_on(remote::in_process(target)), None),
             Route::Relayed => (runtime.block_on(crate::kubernetes::relay::tests::relayed(target)), None),
         };
         Path { server, door, net, runtime }
@@ -274,6 +277,7 @@ fn random_scripts_are_observed_as_on_a_direct_connection() {
         compare_scripts(Route::Idle, 0..300);
         compare_scripts(Route::DelayedAndTapped, 300..360);
         compare_scripts(Route::Relayed, 360..460);
+        compare_scripts(Route::Remote, 460..520);
     });
 }
 

@@ -477,7 +477,7 @@ cluster:
       description: The namespace (kubernetes).
       anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
     tribunal-image:
-      description: An image with Tribunal, iptables and iproute2 (kubernetes).
+      description: An image with Tribunal, iptables and iproute2 (kubernetes, compose).
       anyOf: [{$ref: "#/definitions/scalar"}, {type: "null"}]
     attach:
       description: The label selector of existing pods, or one for each role (kubernetes).
@@ -488,8 +488,12 @@ cluster:
       type: [string, object, "null"]
       additionalProperties: {type: string}
     relay:
-      description: "Whether clients go through a relay pod. Default: if pod addresses are out of reach (kubernetes)."
+      description: "Whether clients go through a relay. Default: if the nodes' addresses are out of reach (kubernetes, compose)."
       type: [boolean, "null"]
+    set-up:
+      description: The one-shot services, such as a migration, that must succeed before the test begins (compose).
+      type: array
+      items: {$ref: "#/definitions/scalar"}
     proxy-peers:
       description: Without seccomp, whether the nodes of one role get proxies' addresses for each other, so that they can be partitioned.
       type: boolean

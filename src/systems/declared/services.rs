@@ -29,7 +29,8 @@ impl Declared {
             planned.iter().any(|name| number(name) == Some(true))
         };
         let others = all.iter().filter(|service| {
-            service.can_be_node && service.networks <= 1 && !declared || is_planned(&service.name)
+            let keeps_running = service.can_be_node && !test.cluster.set_up.contains(&service.name);
+            keeps_running && service.networks <= 1 && !declared || is_planned(&service.name)
         });
         for name in listed.iter().chain(others.map(|service| &service.name)) {
             if roles.iter().all(|(known, _)| known != name) {
