@@ -175,6 +175,19 @@ fn turso_cannot_be_opened_after_a_kill_during_a_checkpoint() {
 }
 
 #[test]
+fn an_effect_may_be_late_under_an_eventual_claim() {
+    let Some(place) = Workplace::new() else { return };
+    let (code, stdout, stderr) =
+        place.tribunal("explore queue.yaml --phases crash-images --budget 40s --json");
+    let campaign: Json = serde_json::from_str(&stdout).expect(&stderr);
+    let mut points = campaign["crash_images"]["points"].as_array().into_iter().flatten();
+    assert!(
+        code != 1 && points.any(|point| point["images"]["kill"]["valid"].as_u64() > Some(0)),
+        "{campaign}"
+    );
+}
+
+#[test]
 fn state_outside_the_data_directory_gives_no_verdict() {
     let Some(place) = Workplace::new() else { return };
     // The file belongs to one cluster, or every cluster finds what the last one left in it.
@@ -249,6 +262,12 @@ mod nightly {
         assert!(
             place.explore("leased.yaml --set mode=in-place --budget 15s", 1)["seconds"].as_u64() > Some(15)
         );
+    }
+
+    #[test]
+    fn a_job_that_is_accepted_before_it_is_stored_is_lost() {
+        let Some(place) = Workplace::new() else { return };
+        assert_eq!(place.find("queue.yaml --set mode=late-write")["anomaly"], "lost");
     }
 
     #[test]

@@ -107,7 +107,8 @@ fn unseen(readers: &IndexMap<Reader, Attempts>) -> impl Iterator<Item = &Reader>
 impl FinalReads {
     /// Before any operation of this history is noted.
     pub(super) fn of(history: &History) -> FinalReads {
-        FinalReads { ending: Ending::of(history), ..FinalReads::default() }
+        let ending = Ending::of(history);
+        FinalReads { ending, are_planned: ending == Ending::CutShort, ..FinalReads::default() }
     }
 
     /// Takes note of any operation, in the order of invocation.

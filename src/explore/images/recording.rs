@@ -13,7 +13,7 @@ use crate::{
     time,
     trial::images::now_ms,
 };
-use checkers::Event;
+use checkers::{Event, properties::Ending};
 use hosts::{
     FileSystem,
     images::{CallRecord, Recorder, Snapshot},
@@ -183,6 +183,8 @@ impl Recorded {
         let trace = trace.map_err(|error| Unusable::Trouble(format!("{error:#}")))?;
         (manifest.recorded_ms, manifest.has_no_leases) = (now_ms(), cluster.has_no_leases);
         manifest.harmless_lines.extend(&cluster.harmless_lines.lock());
+        // The history of an image goes on, and gets final reads of its own.
+        sampler.history.lock().retain(|event| Some(&event.op) != Ending::CutShort.event().as_ref());
         sampler.count();
         sampler.shoot(sampler.stage, trace.calls.len(), false, trace.end);
         let history = std::mem::take(&mut *sampler.history.lock());

@@ -108,6 +108,9 @@ pub(super) async fn phases(
             trial.doubt(Doubt::of_outage(Cause::Machine, Outage::Down, why));
         }
     }
+    if let Task::Record(recording) = &run.task {
+        recording.recorder.stop();
+    }
     // A recording has no final reads, so an effect that its last read lacks may still be on its way.
     let may_lag = matches!(run.task, Task::Record(_)) && (test.is_eventual() || test.allows_late_effects());
     if may_lag
@@ -116,9 +119,6 @@ pub(super) async fn phases(
         || !trial.notes.lock().doubts.is_empty()
     {
         worker::note_cut_short(&shared);
-    }
-    if let Task::Record(recording) = &run.task {
-        recording.recorder.stop();
     }
     shared.responses.iter().for_each(Responses::flush);
     record.journal_failed = journal.failed();
