@@ -110,7 +110,7 @@ impl Original {
             self.only(suspects.with_earlier_crashes(ranked.iter().copied().take(ranks.end).skip(ranks.start)))
         };
         if suspects.are_at_messages() {
-            return [0, 2, 6, 12].map(|count| of(0..count)).to_vec();
+            return [4, 12].map(|count| of(0..count)).to_vec();
         }
         let longer = Candidate { stretch: 2, ..of(0..1) };
         // A smaller test of a real cluster is less likely to fail, so it is tried only once this one has.

@@ -129,7 +129,10 @@ impl Search<'_> {
         if self.accepted.is_empty() {
             return Duration::ZERO;
         }
-        let (best, batches) = (self.best(), self.limits.confirmations);
+        let best = self.best();
+        // Finding the one message that matters is worth more than a second confirmation.
+        let seeks_message = best.steps.len() > 1 && self.original.suspects().are_at_messages();
+        let batches = if seeks_message { 1 } else { self.limits.confirmations };
         let estimate = self.estimate(&best);
         let each = self.trials.tally(&best).and_then(|tally| tally.takes).unwrap_or(estimate);
         // A wait that would leave the search no time is not attempted.
@@ -201,6 +204,9 @@ impl Search<'_> {
         let replays = self.replays();
         // Guesses must not take the time of the first replay.
         let replay = replays.first().map(|form| self.estimate(form)).filter(|time| *time <= self.budget / 2);
+        // Faults at messages repeat well, so there a guess is nearly as likely to fail, and far more useful.
+        let replay =
+            replay.filter(|_| self.original.steps.is_empty() || !self.original.suspects().are_at_messages());
         let mut guesses = self.original.guesses().into_iter();
         if guesses.any(|guess| self.attempt_leaving(guess, 1, replay.unwrap_or_default())) {
             return true;
