@@ -14,7 +14,7 @@ tag=$2
 fail() { echo "error: $*" >&2; exit 1; }
 
 [ "$(uname -s)" = Linux ] || fail "the image is made of this machine's files, which must be Linux's; on other systems \
-build docker/Dockerfile with a registry at hand and give the image with 'cluster: {image: …}'"
+build docker/Dockerfile with a registry at hand and test a Compose file with 'cluster: {tribunal-image: …}'"
 [ -x "$program" ] || fail "$program cannot be run"
 PATH="$PATH:/usr/sbin:/sbin"
 for tool in docker iptables iptables-restore tc ip ldd tar; do

@@ -90,6 +90,7 @@ impl LinkState {
     }
 
     /// Whether new connections are kept out at the moment. One that is counts as held.
+    #[cfg(target_os = "linux")]
     pub(crate) fn keeps_out(&self) -> bool {
         let cut = self.shape.borrow().cut == Cut::Hold;
         self.held.fetch_add(cut.into(), Relaxed);

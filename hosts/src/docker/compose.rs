@@ -155,7 +155,7 @@ async fn await_completion(container: &Listed, around: &Blueprint) -> Result<()> 
                     "did not end within {limit:?} (`bounds.set-up`); if it keeps running, make it a role"
                 );
             }
-            _ => tokio::time::sleep(Duration::from_millis(200)).await,
+            _ => drop(tokio::time::timeout(Duration::from_secs(1), docker(&["wait", &container.id])).await),
         }
     };
     let log = around.store.node_log(&container.name());

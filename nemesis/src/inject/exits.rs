@@ -44,7 +44,7 @@ impl Nemesis {
     /// Starts supervised nodes that have exited. Returns once the steps are `done` and none is left.
     pub(super) async fn restart_supervised(&self, done: &CancellationToken, stop: &CancellationToken) {
         while !done.is_cancelled() || !self.supervised.lock().is_empty() {
-            let nodes = self.supervised.lock().clone();
+            let (nodes, began) = (self.supervised.lock().clone(), self.timeline.now());
             for (node, until) in nodes {
                 let has_exited = self.exit_of(&node).await.is_some();
                 // A failure shows when everything is healed, since that starts the node too.
@@ -57,7 +57,9 @@ impl Nemesis {
                     self.cluster.excuse(&node, false);
                 }
             }
-            self.timeline.sleep_until(self.timeline.now() + POLL).await;
+            // Asking a Docker engine takes processor time from the nodes, so slow looks are rarer.
+            let now = self.timeline.now();
+            self.timeline.sleep_until(now + (8 * (now - began)).clamp(POLL, 10 * POLL)).await;
         }
     }
 }
