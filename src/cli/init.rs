@@ -68,22 +68,17 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         Kind::Grpc => (include_str!("init/grpc.yaml").replace("PROGRAM", &own_path()?), &[PROTO][..]),
         Kind::Embedded => (include_str!("../../examples/engines/sqlite.yaml").to_owned(), &ENGINE[..]),
         Kind::Application => (include_str!("../../examples/jobs/jobs.yaml").to_owned(), &APPLICATION[..]),
-        Kind::Compose => {
-            // Containers take longer to start again.
-            let around = [&WORKLOAD.replace("time-limit: 8s", "time-limit: 20s"), REQUESTS];
-            (
-                compose::test_file(args.compose.as_deref(), &args.service, &args.output, around)
-                    .or_arguments()?,
-                &[][..],
-            )
-        }
+        Kind::Compose => (
+            compose::test_file(args.compose.as_deref(), &args.service, &args.output).or_arguments()?,
+            &[][..],
+        ),
     };
     let name = args.output.to_string_lossy();
     let name = quoted(&if name.contains(['/', '.']) { name.into_owned() } else { format!("./{name}") });
     let mut commands = format!("{0} try {name}\n{0} run {name}", program());
     if args.kind == Kind::Embedded {
         commands += &format!("\n{} explore {name} --phases crash-images", program());
-    } else if args.kind == Kind::Application {
+    } else if matches!(args.kind, Kind::Application | Kind::Compose) {
         commands += &format!("\n{} explore {name}", program());
     }
     let text = format!("# A test for Tribunal. `tribunal schema` describes every key.\n\n{text}");

@@ -1,5 +1,8 @@
 //! A test file for the services of a Compose file.
 
+mod purpose;
+
+use super::{REQUESTS, WORKLOAD};
 use crate::{installed, scenario::compose};
 use anyhow::{Context, Result, bail};
 use hosts::docker::{
@@ -7,37 +10,22 @@ use hosts::docker::{
     services::{self, Service},
 };
 use nemesis::{Target, grudge::CLIENTS};
+use purpose::{Project, Purpose};
 use serde_json::json;
 use serde_yaml::Value;
 use std::path::{Path, PathBuf};
 
-/// Images that an application uses, and its clients do not.
-const BACKENDS: [&str; 11] = [
-    "postgres",
-    "mysql",
-    "mariadb",
-    "redis",
-    "valkey",
-    "mongo",
-    "etcd",
-    "nats",
-    "kafka",
-    "rabbitmq",
-    "memcached",
-];
+const AT_MESSAGES: &str =
+    "# Drops the messages between the services, and kills their senders.\nnemesis: message-points\n";
 
-/// A test file for `output`, with `workload` before its sections and `requests` after them.
-pub(super) fn test_file(
-    file: Option<&Path>,
-    clients: &[String],
-    output: &Path,
-    [workload, requests]: [&str; 2],
-) -> Result<String> {
+/// A test file for `output`.
+pub(super) fn test_file(file: Option<&Path>, clients: &[String], output: &Path) -> Result<String> {
     let usual = || USUAL_NAMES.into_iter().map(Path::new).find(|path| path.is_file());
     let file =
         file.or_else(usual).context("there is no compose.yaml here; give the path of a Compose file")?;
-    let (resolved, written) =
-        (services::list(file).map_err(anyhow::Error::msg)?, Value::Mapping(services::written(file)));
+    let resolved = services::list(file).map_err(anyhow::Error::msg)?;
+    let project =
+        Project(resolved.iter().filter(|it| it.is_started).map(|it| (&*it.name, &it.definition)).collect());
     for name in clients {
         compose::node(&resolved, name, file).map_err(anyhow::Error::msg)?;
     }
@@ -45,23 +33,32 @@ pub(super) fn test_file(
     if let [_, overrides] = &files(file)[..] {
         notes += &format!("{} is applied too\n", overrides.display());
     }
-    let mut names = Vec::new();
-    for service in &resolved {
-        match obstacle(service) {
-            Some(why) => notes += &format!("the service {} is not a node: {why}\n", service.name),
-            None => names.push(&*service.name),
+    let (mut nodes, mut set_up) = (Vec::new(), Vec::new());
+    for service @ Service { name, definition, .. } in &resolved {
+        if service.is_started
+            && !clients.contains(name)
+            && project.purpose(name, definition) == Purpose::SetUp
+        {
+            notes += &format!(
+                "the service {name} is not a node: it is taken for set-up that runs to completion\n"
+            );
+            set_up.push(name.as_str());
+        } else if let Some(why) = obstacle(service) {
+            notes += &format!("the service {name} is not a node: {why}\n");
+        } else {
+            nodes.push((name.as_str(), definition));
         }
     }
+    let names = Vec::from_iter(nodes.iter().map(|(name, _)| *name));
     let clients = match clients {
         [] => {
-            let as_written = |service: &'_ Service| &written[&*service.name];
-            let (nodes, others): (Vec<&Service>, Vec<&Service>) =
-                resolved.iter().partition(|it| names.contains(&&*it.name));
-            let mut guessed =
-                guess_clients(&Vec::from_iter(nodes.iter().map(|it| (&*it.name, as_written(it)))));
+            let mut guessed = project.fronts(&nodes);
+            let fronts = Vec::from_iter(
+                resolved.iter().filter(|it| project.is_front(&it.name, &it.definition)).map(|it| &*it.name),
+            );
             // If the application cannot be a node, its database or its worker is no substitute.
-            if others.iter().any(|it| is_front(as_written(it))) {
-                guessed.retain(|name| is_front(&written[*name]));
+            if fronts.iter().any(|name| !names.contains(name)) {
+                guessed.retain(|name| fronts.contains(name));
             }
             guessed
         }
@@ -73,7 +70,20 @@ pub(super) fn test_file(
             file.display()
         );
     }
-    let text = |path: &Path| [workload, &sections(path, &names, &clients), requests].concat();
+    let (workload, nemesis, requests) = match project.is_asynchronous(&clients) {
+        true => (
+            include_str!("jobs-workload.yaml").to_owned(),
+            AT_MESSAGES.to_owned(),
+            include_str!("jobs-requests.yaml"),
+        ),
+        // Containers take longer to start again.
+        false => {
+            (WORKLOAD.replace("time-limit: 8s", "time-limit: 20s"), one_fault(&names, &clients), REQUESTS)
+        }
+    };
+    let roles = roles(&project, &nodes, &clients);
+    let text =
+        |path: &Path| format!("{workload}{}\n{nemesis}\n{roles}{requests}", cluster(path, &nodes, &set_up));
     let test = installed::file("the test file", &text(file))?.with_defaults();
     if let Some(why) = test.mistake().or_else(|| test.bundled_mistake()) {
         bail!("the services of {} cannot be the nodes of a test: {why}", file.display());
@@ -94,62 +104,61 @@ fn obstacle(service: &Service) -> Option<String> {
         .or_else(|| is_reserved.then(|| "its name has a meaning in fault plans".to_owned()))
 }
 
-/// `cluster`, `nemesis` and the start of `system`.
-fn sections(file: &Path, names: &[&str], clients: &[&str]) -> String {
+fn cluster(file: &Path, nodes: &[(&str, &Value)], set_up: &[&str]) -> String {
+    let mut text = format!("cluster:\n  on: docker\n  compose: {}\n", json!(file));
+    if !set_up.is_empty() {
+        text += &format!(
+            "  # These run once, and must succeed before the test begins.\n  set-up: {}\n",
+            json!(set_up)
+        );
+    }
+    // The first port of this image opens long before the broker does.
+    let is_rabbitmq = |service: &Value| {
+        service["image"].as_str().and_then(|image| image.rsplit('/').next()?.split(':').next())
+            == Some("rabbitmq")
+    };
+    let brokers = nodes.iter().filter(|(_, service)| is_rabbitmq(service) && !purpose::is_published(service));
+    let ports = serde_json::Map::from_iter(brokers.map(|(name, _)| (format!("{name}.main"), json!(5672))));
+    match ports.is_empty() {
+        true => text + "  # ports: {app.main: 8080}       # if the service exposes no port, or several\n",
+        false => format!("{text}  ports: {}\n", json!(ports)),
+    }
+}
+
+fn one_fault(names: &[&str], clients: &[&str]) -> String {
     let others: Vec<&str> = names.iter().copied().filter(|name| !clients.contains(name)).collect();
     let fault = match others[..] {
         [] => format!("{{fault: kill, target: {}}}", json!(clients[0])),
         _ => format!("{{fault: partition, groups: [{}, {}]}}", json!(clients), json!(others)),
     };
-    let role = |name: &&str| {
-        format!("    {}: {{{}}}\n", json!(name), if clients.contains(name) { "clients: true" } else { "" })
-    };
-    let roles: String = names.iter().map(role).collect();
-    let path = json!(file);
     format!(
-        "cluster:
-  on: docker
-  compose: {path}
-  # ports: {{app.main: 8080}}       # if the service exposes no port, or several
-
-nemesis:
+        "nemesis:
   # A fault can name any service, or one replica of it, such as app1.
   steps:
     - {{at: 3s, for: 1s, do: {fault}}}
-
-system:
-  name: my-application
-  # Each role is the service of that name. `clients` marks those that get the requests.
-  roles:
-{roles}"
+"
     )
 }
 
-fn is_backend(service: &Value) -> bool {
-    let image = service["image"].as_str().and_then(|image| image.rsplit('/').next()).unwrap_or_default();
-    BACKENDS.iter().any(|backend| image.starts_with(backend))
-}
-
-fn is_published(service: &Value) -> bool {
-    !(service["ports"].is_null() && service["expose"].is_null())
-}
-
-fn is_front(service: &Value) -> bool {
-    is_published(service) && !is_backend(service)
-}
-
-/// The services that look most like the front of the application.
-fn guess_clients<'a>(services: &[(&'a str, &Value)]) -> Vec<&'a str> {
-    let rank = |(name, service): &(&str, &Value)| {
-        let needs = |other: &Value| {
-            let needed = &other["depends_on"];
-            needed.get(name).is_some()
-                || needed.as_sequence().is_some_and(|all| all.iter().any(|n| n == name))
+/// The start of `system`.
+fn roles(project: &Project<'_>, nodes: &[(&str, &Value)], clients: &[&str]) -> String {
+    let role = |(name, service): &(&str, &Value)| {
+        let keys = match project.purpose(name, service) {
+            _ if clients.contains(name) => "clients: true",
+            // It may share the application's image, and with that a port on which it never listens.
+            Purpose::Worker => "ports: []",
+            _ => "",
         };
-        (!is_backend(service), is_published(service), !services.iter().any(|(_, other)| needs(other)))
+        format!("    {}: {{{keys}}}\n", json!(name))
     };
-    let best = services.iter().map(rank).max();
-    services.iter().filter(|service| Some(rank(service)) == best).map(|(name, _)| *name).collect()
+    format!(
+        "system:
+  name: my-application
+  # Each role is the service of that name. `clients` marks those that get the requests, and `ports: []` a worker.
+  roles:
+{}",
+        String::from_iter(nodes.iter().map(role))
+    )
 }
 
 /// The path of `file` from the directory of `output`.
