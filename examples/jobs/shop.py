@@ -28,8 +28,8 @@ if BUG not in ("none", "early-ack", "dual-write", "blind-retry"):
     sys.exit(f"there is no bug `{BUG}`")
 BROKER = f"redis://{os.environ['BROKER']}"
 SCHEMA = """
-    CREATE TABLE orders (id int PRIMARY KEY GENERATED ALWAYS AS IDENTITY, customer int, item int);
-    CREATE TABLE outbox (id int PRIMARY KEY, sent timestamptz DEFAULT now())
+    CREATE TABLE IF NOT EXISTS orders (id int PRIMARY KEY GENERATED ALWAYS AS IDENTITY, customer int, item int);
+    CREATE TABLE IF NOT EXISTS outbox (id int PRIMARY KEY, sent timestamptz DEFAULT now())
 """
 
 celery = Celery("shop", broker=BROKER)
@@ -120,6 +120,18 @@ def relay() -> None:
             log.exception("the relay will try again")
 
 
+def migrate() -> None:
+    """Creates the tables, once the database accepts connections."""
+    while True:
+        try:
+            with database() as db:
+                db.execute(SCHEMA)
+            return
+        except psycopg.OperationalError as error:
+            log.warning("waiting for the database: %s", error)
+            time.sleep(0.3)
+
+
 def ledger() -> sqlite3.Connection:
     db = sqlite3.connect(os.environ["LEDGER"])
     db.execute("CREATE TABLE IF NOT EXISTS charges (key TEXT PRIMARY KEY, customer, item)")
@@ -146,8 +158,7 @@ if __name__ == "__main__":
     logging.getLogger("werkzeug").setLevel(logging.ERROR)
     match sys.argv[1:]:
         case ["migrate"]:
-            with database() as connection:
-                connection.execute(SCHEMA)
+            migrate()
         case ["relay"]:
             relay()
         case [service, address]:

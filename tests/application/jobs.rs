@@ -5,13 +5,13 @@ use std::{fs, os::unix::fs::PermissionsExt};
 use tempfile::TempDir;
 
 /// Each bug, with one fault that exposes it.
-const BUGS: [(&str, &str); 3] = [
+pub(super) const BUGS: [(&str, &str); 3] = [
     ("early-ack", "{fault: kill, when: {request: POST /charges, from: worker}}"),
     ("dual-write", "{fault: drop-request, when: {request: LPUSH, from: api}}"),
     ("blind-retry", "{fault: drop-reply, when: {request: POST /charges}}"),
 ];
 
-fn example() -> TempDir {
+pub(super) fn example() -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o777)).unwrap();
     assert_eq!(run(tribunal(directory.path()).args(["init", "application"])).0, 0);
@@ -26,7 +26,7 @@ fn execute(example: &TempDir, command: &str, flags: &[&str], expected: i32) -> S
     stdout
 }
 
-fn plan(faults: &[&str]) -> String {
+pub(super) fn plan(faults: &[&str]) -> String {
     let steps = faults.iter().map(|fault| format!("{{at: 1s, for: 200ms, do: {fault}}}"));
     format!("{{one-at-a-time: true, steps: [{}]}}", steps.collect::<Vec<_>>().join(", "))
 }

@@ -2,9 +2,12 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod compose;
 mod jobs;
 mod messages;
 mod seats;
+#[cfg(target_os = "linux")]
+mod without_seccomp;
 
 use common::{can, eventually, joined, processes_in, results, run, tribunal};
 use serde_json::Value as Json;

@@ -64,7 +64,18 @@ fn as_processes_without_root() {
 }
 
 /// Removes an image.
-struct Image(String);
+pub(super) struct Image(pub(super) String);
+
+impl Image {
+    /// Builds that of an example.
+    pub(super) fn of(example: &str) -> Image {
+        let image = Image(format!("tribunal-test-{example}:{}", std::process::id()));
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/application/image.sh");
+        let (code, _, stderr) = run(Command::new(script).args([&image.0, example]));
+        assert_eq!(code, 0, "{stderr}");
+        image
+    }
+}
 
 impl Drop for Image {
     fn drop(&mut self) {
@@ -77,10 +88,7 @@ fn under_compose() {
     if !can("docker", hosts::machine::docker()) {
         return;
     }
-    let (example, image) = (example(), Image(format!("tribunal-test-seats:{}", std::process::id())));
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/application/image.sh");
-    let (code, _, stderr) = run(Command::new(script).arg(&image.0));
-    assert_eq!(code, 0, "{stderr}");
+    let (example, image) = (example(), Image::of("seats"));
     let command = || {
         let mut command = crate::common::tribunal(example.path());
         command.args(["run", "seats.yaml", "--compose", "compose.yaml"]).env("SEATS_IMAGE", &image.0);
