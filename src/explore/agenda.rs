@@ -273,7 +273,7 @@ impl<'a> Agenda<'a> {
         options.fired_points.get_or_insert_with(|| self.fired_points.clone());
         // Once a loss has outlasted the full wait, later ones get that only when they are confirmed.
         let is_loss = |run: &RunSummary| run.outcome == Outcome::Invalid && run.settling.given_up.is_some();
-        if self.log.runs.iter().any(|it| is_loss(&it.run)) {
+        if self.log.runs.iter().any(|it| is_loss(&it.run)) && !self.log.probes_miss_work() {
             options.waits = Waits::Short;
         }
     }

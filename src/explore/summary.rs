@@ -290,6 +290,13 @@ impl Log {
         self.runs.iter().filter_map(of).collect()
     }
 
+    /// Whether an effect has come so long after the `settled` probes held that a shorter wait could miss the next.
+    pub(super) fn probes_miss_work(&self) -> bool {
+        const LATE_NS: u64 = 2_000_000_000;
+        self.latest_arrival()
+            .is_some_and(|settling| settling.probes && settling.last_effect_ns > Some(LATE_NS))
+    }
+
     /// The wait of the run whose last effect came latest.
     pub(super) fn latest_arrival(&self) -> Option<Settling> {
         self.runs.iter().map(|it| it.run.settling).max_by_key(|settling| settling.last_effect_ns)

@@ -406,6 +406,11 @@ const JOBS: &str = "{workload: set, bounds: {settle: 1m}, cluster: {nodes: 1}, \
 /// A campaign against a system in which a kill leaves an effect missing. `is_lost` says, given the number of kills,
 /// whether that never arrives. Also returns how many runs waited for a loss in full.
 fn late_effects(is_lost: fn(usize) -> bool) -> (Summary, usize) {
+    late_effects_after(None, is_lost)
+}
+
+/// The same if each run sees an effect so long after its probes have held.
+fn late_effects_after(last_effect_ns: Option<u64>, is_lost: fn(usize) -> bool) -> (Summary, usize) {
     use crate::runner::options::Waits;
     use checkers::properties::{WaitBound, Waited};
     let mut subject = subject(JOBS, &["kill"]).unwrap();
@@ -413,6 +418,7 @@ fn late_effects(is_lost: fn(usize) -> bool) -> (Summary, usize) {
     let full_waits = AtomicUsize::new(0);
     let missing = Scripted::new(|attempt| Some(("lost", attempt.faults.last()?.at)));
     let lab = Altered(missing, |_, (_, options): (&Test, &RunOptions), run: &mut RunSummary| {
+        (run.settling.probes, run.settling.last_effect_ns) = (last_effect_ns.is_some(), last_effect_ns);
         let bound = match options.waits {
             _ if run.sightings.is_empty() => return,
             Waits::Short => WaitBound::Search,
@@ -453,6 +459,16 @@ fn a_smaller_test_whose_effect_is_only_late_is_not_the_file_of_a_finding() {
     assert!(installed::parse("file", &finding.test).unwrap().plan().unwrap().steps.len() > 1);
     assert!(
         finding.confirmed && finding.caveats.iter().any(|it| it.contains("shorter wait")),
+        "{finding:#?}"
+    );
+}
+
+#[test]
+fn no_wait_is_shortened_once_the_probes_have_missed_work() {
+    let (summary, _) = late_effects_after(Some(7_000_000_000), |kills| kills > 1);
+    let [finding] = &summary.findings[..] else { panic!("{:#?}", summary.findings) };
+    assert!(
+        finding.confirmed && !finding.caveats.iter().any(|it| it.contains("shorter wait")),
         "{finding:#?}"
     );
 }

@@ -108,7 +108,10 @@ impl Campaign<'_> {
     fn shrink(&self, finding: &Finding) -> Option<Shrunk> {
         let (settings, began) = (self.settings, self.lab.elapsed());
         let test = Test { name: format!("{}-{}", self.subject.name, finding.id), ..finding.test.clone() };
-        let original = Original::new(&test, &finding.run, &finding.sighting).ok()?;
+        let mut original = Original::new(&test, &finding.run, &finding.sighting).ok()?;
+        if self.agenda.lock().log.probes_miss_work() {
+            original.await_losses_in_full();
+        }
         // One rare failure must leave time for the others. The search in rounds gives up by itself.
         let wait = finding.run.settling.given_up.map_or(Duration::ZERO, |_| finding.test.loss_wait().0);
         let share = (self.left() * 2 / 3).max(Duration::from_secs(180)) + wait;

@@ -62,6 +62,13 @@ impl Original {
         })
     }
 
+    /// Does without the shorter wait, for a system whose effects are known to come after a pause.
+    pub(crate) fn await_losses_in_full(&mut self) {
+        if self.waits == Waits::Short {
+            self.waits = Waits::ForLosses;
+        }
+    }
+
     pub(super) fn suspects(&self) -> Suspects<'_> {
         Suspects::new(&self.steps, &self.sighting)
     }
