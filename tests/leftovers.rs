@@ -138,6 +138,30 @@ fn docker_leaves_nothing() {
     }
 }
 
+/// Kills a run that has holders, proxies and images of its own.
+fn a_killed_compose_run_with_proxies_is_cleaned(project: &Path, services: &[&str]) {
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = tribunal(folder.path());
+    command
+        .args(["run", "register", "--nemesis", "message-points", "--compose"])
+        .arg(project.join("compose.yaml"));
+    let mut child = command.args(services).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let name = || {
+        let log =
+            std::fs::read_to_string(run_folder(folder.path(), "register")?.join("tribunal.log")).ok()?;
+        log.contains(" started ").then(|| run_named_in(&log))
+    };
+    eventually("a fault has begun", LIMIT, || {
+        assert!(child.try_wait().unwrap().is_none(), "the run ended by itself");
+        name().is_some()
+    });
+    child.kill().unwrap();
+    child.wait().unwrap();
+    let (code, stdout, stderr) = run(tribunal(folder.path()).arg("clean"));
+    assert_eq!(code, 0, "{stdout}\n{stderr}");
+    nothing_is_left_by(&name().unwrap(), &stdout);
+}
+
 /// A project that builds its image and wants everything started again: neither outlives the run,
 /// nor hides a kill.
 #[test]
@@ -167,6 +191,7 @@ fn a_compose_project_that_builds_leaves_nothing() {
     let (code, stdout, stderr) = run(tribunal(folder.path()).args(args).args(services));
     let log = std::fs::read_to_string(run_folder(folder.path(), "register").unwrap().join("tribunal.log"));
     nothing_is_left_by(&run_named_in(&log.unwrap()), &format!("{stdout}\n{stderr}"));
+    a_killed_compose_run_with_proxies_is_cleaned(folder.path(), &services);
     assert!(Command::new("docker").args(["image", "rm", &image]).status().unwrap().success());
     assert_eq!(code, 0, "{stdout}\n{stderr}");
     // Only this test has started it: it was down for three seconds, at least one of the two times.

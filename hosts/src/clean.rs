@@ -124,6 +124,15 @@ async fn remove(run: &str, things: &[Thing], out: &mut Cleaned) {
         .filter_map(|t| if let Thing::Process(pid, ..) = t { Some(*pid) } else { None })
         .collect();
     end_processes(run, &processes).await;
+    // One of them may have been Compose, which was still starting containers.
+    if things.iter().any(|thing| matches!(thing, Thing::Network(..))) {
+        let filter = format!("label={}={run}", docker::RUN);
+        let late = docker::engine::docker(&["ps", "--all", "--quiet", "--filter", &filter]).await;
+        for id in late.unwrap_or_default().lines() {
+            let removed = docker::engine::docker(&["rm", "--force", "--volumes", id]).await;
+            note(out, &Thing::Container(id.to_owned(), id.to_owned()), removed.map(drop));
+        }
+    }
     for thing in things {
         let result = match thing {
             Thing::Process(..) => Ok(()),

@@ -223,8 +223,11 @@ impl Found {
         let ids: BTreeSet<String> = images.unwrap_or_default().lines().map(str::to_owned).collect();
         if !ids.is_empty() {
             let label = |name: &str| format!("{{{{index .Config.Labels \"{name}\"}}}}");
-            let format =
-                format!("{{{{.Id}}}}\t{{{{join .RepoTags \" \"}}}}\t{}\t{}", label(RUN), label(OWNER));
+            let format = format!(
+                "{{{{.Id}}}}\t{{{{range $i, $tag := .RepoTags}}}}{{{{if $i}}}} {{{{end}}}}{{{{$tag}}}}{{{{end}}}}\t{}\t{}",
+                label(RUN),
+                label(OWNER)
+            );
             let inspect = ["image", "inspect", "--format", &format].map(str::to_owned).into_iter().chain(ids);
             self.listed(docker(&inspect.collect::<Vec<_>>()).await, Thing::Image);
         }

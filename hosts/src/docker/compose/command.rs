@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 /// The compose command with its project.
 pub(super) struct Compose {
-    project: String,
+    run: String,
     pub(super) files: Vec<PathBuf>,
     /// Added to its environment.
     pub(super) variables: Vec<(String, String)>,
@@ -16,18 +16,17 @@ pub(super) struct Compose {
 
 impl Compose {
     pub(super) fn new(run: &str, file: &Path) -> Self {
-        Compose {
-            project: format!("tribunal-{run}"),
-            files: super::files(file),
-            variables: vec![],
-            resolved: None,
-        }
+        Compose { run: run.to_owned(), files: super::files(file), variables: vec![], resolved: None }
     }
 
     pub(super) async fn run(&self, arguments: &[&str]) -> Result<String> {
         let [program, first @ ..] = &command().await?[..] else { bail!("no compose command") };
         let mut command = tokio::process::Command::new(program);
-        command.args(first).args(["--project-name", &self.project]);
+        // The variable lets `clean` find a Compose that has outlived its run.
+        command
+            .args(first)
+            .args(["--project-name", &format!("tribunal-{}", self.run)])
+            .env("TRIBUNAL_RUN", &self.run);
         if self.resolved.is_some() {
             let directory = std::path::absolute(&self.files[0])?.with_file_name("");
             command.args(["--file", "-", "--project-directory"]).arg(directory);
