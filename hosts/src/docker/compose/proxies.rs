@@ -17,6 +17,8 @@ use tokio::{
 };
 
 const CHAIN: &str = "TRIB-proxy";
+/// Selects the connections to ports that listen, so that the kernel refuses the others as usual.
+const IF_LISTENING: &str = "-m socket --nowildcard";
 
 /// Starts the proxy for the connections that come along `links`, which are listed by their senders' addresses. The
 /// future serves it, and returns only if it fails.
@@ -40,11 +42,16 @@ pub(super) async fn start(
         greeting == GREETING,
         "the link proxy in {holder} did not start; its image must have this release of Tribunal"
     );
-    let restored =
-        agent.run(&["iptables-restore", "-w", "10", "--noflush"], Some(rules(links.keys().copied()))).await;
-    restored.map_err(|why| {
-        anyhow!("message points need NAT and `xt_socket` in the kernel of the Docker engine: {why}")
-    })?;
+    let redirect = |condition| {
+        agent.run(&["iptables-restore", "-w", "10", "--noflush"], Some(rules(links.keys(), condition)))
+    };
+    if redirect(IF_LISTENING).await.is_err() {
+        redirect("")
+            .await
+            .map_err(|why| anyhow!("message points need NAT in the kernel of the Docker engine: {why}"))?;
+        static WARNING: std::sync::Once = std::sync::Once::new();
+        WARNING.call_once(|| errln!("warning: the Docker engine's kernel lacks `xt_socket`, so closed ports reset connections instead of refusing them"));
+    }
     let failure = format!("the link proxy in {holder} ended during the run");
     Ok(async move {
         remote::observe(output, input, tap, links).await;
@@ -61,17 +68,16 @@ pub(super) async fn exempt_last_hop(agent: &Agent) -> Result<String, String> {
     agent.run(&["iptables", "-w", "10", "-I", "INPUT", "1", "-i", "lo", "-j", "ACCEPT"], None).await
 }
 
-/// Only connections to a port that listens are redirected, so the kernel refuses the others as usual.
-fn rules(senders: impl Iterator<Item = Ipv4Addr>) -> String {
+fn rules<'a>(senders: impl Iterator<Item = &'a Ipv4Addr>, condition: &str) -> String {
     let of_sender = |sender: Ipv4Addr| {
         format!(
-            "-A {CHAIN} -s {sender}/32 -p tcp -m socket --nowildcard -j REDIRECT --to-ports {PORT}\n\
+            "-A {CHAIN} -s {sender}/32 -p tcp {condition} -j REDIRECT --to-ports {PORT}\n\
              -A POSTROUTING -o lo -m mark --mark {:#x} -j SNAT --to-source {sender}\n",
             u32::from(sender)
         )
     };
     format!(
         "*nat\n:{CHAIN} - [0:0]\n-A PREROUTING -j {CHAIN}\n{}COMMIT\n",
-        String::from_iter(senders.map(of_sender))
+        String::from_iter(senders.copied().map(of_sender))
     )
 }
