@@ -8,7 +8,7 @@ use super::{
     outages,
     summary::{Phase, Reported, Skipped, Summary},
 };
-use crate::{analysis::recovery, campaign::RunSummary};
+use crate::{analysis::recovery, campaign::RunSummary, scenario::untrapped};
 use checkers::Validity;
 use nemesis::Span;
 
@@ -50,6 +50,15 @@ impl Campaign<'_> {
         unconfirmed
     }
 
+    /// Without traps, roles that seem to exchange no messages may have dialled around the proxies.
+    fn bypassed_proxies(&self, agenda: &Agenda<'_>) -> Option<String> {
+        let is_silent = self.subject.explores_messages() && agenda.log.message_points.is_empty();
+        let why = is_silent.then(|| untrapped::reason(self.subject.test()))??;
+        Some(format!(
+            "no message passed a proxy, and {why}: each role must dial the addresses in `roles.NAME`"
+        ))
+    }
+
     pub(super) fn summary(&self, agenda: &Agenda<'_>, finished: bool) -> Summary {
         let (subject, interrupted) = (self.subject, self.lab.is_interrupted());
         let (images, models) = (self.images.lock(), subject.image_models());
@@ -84,6 +93,7 @@ impl Campaign<'_> {
                 .or_else(|| {
                     agenda.log.doubt(has_faults, &demanded, (crash_images.as_ref(), io_errors.as_ref()))
                 })
+                .or_else(|| self.bypassed_proxies(agenda))
                 .or_else(|| coverage.doubt()),
         };
         let mut tried = agenda.log.tried();

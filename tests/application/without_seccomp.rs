@@ -90,6 +90,16 @@ mod nightly {
     use super::*;
 
     #[test]
+    fn roles_that_dial_around_the_proxies_give_no_pass() {
+        let shop = shop("");
+        let text =
+            read(&shop, "shop.yaml").replace(r#"DB: "{{ roles.db[0].main }}""#, "DB: '127.0.0.1:9370'");
+        fs::write(shop.path().join("shop.yaml"), text + "cluster: {base-port: 9370}").unwrap();
+        let report = execute(&shop, "explore shop.yaml --faults kill --budget 1m", None, 2);
+        assert!(report.contains("no message passed a proxy"), "{report}");
+    }
+
+    #[test]
     fn explore_finds_each_bug() {
         for (bug, _) in BUGS {
             execute(
