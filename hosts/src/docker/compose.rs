@@ -25,7 +25,7 @@ use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// Why no fault of the disk is injected.
@@ -142,20 +142,23 @@ fn require_count(around: &Blueprint, containers: usize) -> Result<()> {
 
 /// Waits until a container of a one-shot service has done its work.
 async fn await_completion(container: &Listed, around: &Blueprint) -> Result<()> {
-    let (limit, began) = (around.compose.set_up_limit, Instant::now());
-    let failure = loop {
-        // Its restart policy is still in force, so it may try again until its database is there.
-        let state =
-            docker(&["inspect", "--format", STATE, &container.id]).await.map_err(anyhow::Error::msg)?;
-        match state.split_once(' ') {
-            Some(("exited", "0")) => return Ok(()),
-            Some(("exited", code)) => break format!("failed with exit code {code}"),
-            _ if began.elapsed() > limit => {
-                break format!(
-                    "did not end within {limit:?} (`bounds.set-up`); if it keeps running, make it a role"
-                );
+    let exit_code = async {
+        loop {
+            // Its restart policy is still in force, so it may try again until its database is there.
+            let state = docker(&["inspect", "--format", STATE, &container.id]).await?;
+            if let Some(code) = state.strip_prefix("exited ") {
+                return Ok::<_, String>(code.to_owned());
             }
-            _ => drop(tokio::time::timeout(Duration::from_secs(1), docker(&["wait", &container.id])).await),
+            let _ = tokio::time::timeout(Duration::from_secs(1), docker(&["wait", &container.id])).await;
+        }
+    };
+    let limit = around.compose.set_up_limit;
+    let failure = match tokio::time::timeout(limit, exit_code).await {
+        Ok(Ok(code)) if code == "0" => return Ok(()),
+        Ok(Ok(code)) => format!("failed with exit code {code}"),
+        Ok(Err(why)) => bail!(why),
+        Err(_) => {
+            format!("did not end within {limit:?} (`bounds.set-up`); if it keeps running, make it a role")
         }
     };
     let log = around.store.node_log(&container.name());
