@@ -82,7 +82,7 @@ const TABLE: &str = "
 --node-image kv           | cluster.image            | kv                |
 --attach app=kv           | cluster.attach           | app=kv            |
 --container kv            | cluster.container        | kv                |
-                          | cluster.proxy-peers      | true              |
+                          | cluster.proxy-peers      | true              | bemhpa
                           | cluster.set-up           | [a]               |
                           | cluster.relay            | true              |
 --service a               | cluster.services         | [a]               |
