@@ -16,7 +16,7 @@ system:
     relay: {ports: [], start: [python3, shop.py, relay]}
     worker:
       ports: []
-      start: [python3, -m, celery, -A, shop.celery, worker, -c, "2", -l, info, --without-gossip, --without-mingle, --without-heartbeat]
+      start: [python3, shop.py, worker, -c, "2", -l, info, --without-gossip, --without-mingle, --without-heartbeat]
       ready: {log: "ready\\."}
     api: {clients: true, start: [python3, shop.py, api, "{{ node.main }}"]}
   init: [python3, shop.py, migrate]

@@ -161,6 +161,8 @@ if __name__ == "__main__":
             migrate()
         case ["relay"]:
             relay()
+        case ["worker", *_]:
+            celery.worker_main(sys.argv[1:])
         case [service, address]:
             host, port = address.rsplit(":", 1)
             {"api": api, "payments": payments}[service].run(host, int(port))
