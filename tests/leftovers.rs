@@ -149,9 +149,9 @@ fn a_killed_compose_run_with_proxies_is_cleaned(project: &Path, services: &[&str
     let name = || {
         let log =
             std::fs::read_to_string(run_folder(folder.path(), "register")?.join("tribunal.log")).ok()?;
-        log.contains(" started ").then(|| run_named_in(&log))
+        log.contains("warming up").then(|| run_named_in(&log))
     };
-    eventually("a fault has begun", LIMIT, || {
+    eventually("the nodes serve", LIMIT, || {
         assert!(child.try_wait().unwrap().is_none(), "the run ended by itself");
         name().is_some()
     });
