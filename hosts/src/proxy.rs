@@ -354,18 +354,18 @@ impl Door {
         let mut ours = Vec::new();
         loop {
             tokio::select! {
-                            () = self.cut() => ours.extend(self.stay_shut(&listener).await),
-                            accepted = listener.accept() => match accepted {
-                                Ok((_, from)) if ours.contains(&from) => ours.retain(|port| *port != from),
-                                Ok((near, _)) => {
-                                    count += 1;
-            connections.spawn(self.serve(near, count));
-                                }
-                                // Out of file descriptors: let some be closed.
-                                Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
-                            },
-                            Some(_) = connections.join_next() => {}
-                        }
+                () = self.cut() => ours.extend(self.stay_shut(&listener).await),
+                accepted = listener.accept() => match accepted {
+                    Ok((_, from)) if ours.contains(&from) => ours.retain(|port| *port != from),
+                    Ok((near, _)) => {
+                        count += 1;
+                        connections.spawn(self.serve(near, count));
+                    }
+                    // Out of file descriptors: let some be closed.
+                    Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
+                },
+                Some(_) = connections.join_next() => {}
+            }
         }
     }
 }
