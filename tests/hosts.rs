@@ -282,7 +282,8 @@ fn docker_limits_processors_and_memory() {
         return;
     }
     let faults = [
-        "fault: cpu-limit, target: leader, limit: {cpus: 0.05}",
+        // Heartbeats alone exceed this limit, so it takes effect even while the load is stalled.
+        "fault: cpu-limit, target: leader, limit: {cpus: 0.01}",
         // Nodes have grown by now, so that each exceeds this limit.
         "fault: memory-limit, target: leader, limit: {memory-mb: 6}",
         "fault: memory-limit, target: follower, limit: {memory-mb: 6}",
