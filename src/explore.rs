@@ -25,6 +25,7 @@ mod rate;
 mod repertoire;
 mod replays;
 pub(crate) mod report;
+mod role_traffic;
 mod subject;
 pub(crate) mod summary;
 mod swarm;

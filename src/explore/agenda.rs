@@ -82,7 +82,7 @@ pub(super) struct Agenda<'a> {
     other_probes: BTreeMap<String, bool>,
     /// A run with the first outage, which nothing else would repeat.
     to_repeat: Option<(Phase, Experiment)>,
-    messages: Messages,
+    pub(super) messages: Messages,
     /// Whether a cluster may serve several probes.
     reuses_clusters: bool,
     /// The turns that this shard has had, in all of its campaigns.

@@ -198,6 +198,11 @@ impl Messages {
         kinds.into_iter().map(|(kind, (count, each))| (kind, count, Span::ms(each * count as u64))).collect()
     }
 
+    /// The sending and the receiving role of each point.
+    pub(super) fn role_pairs(&self) -> BTreeSet<(String, String)> {
+        self.points.keys().filter_map(|point| point.from.clone().zip(point.to.clone())).collect()
+    }
+
     /// Each point in words, with how often each kind of fault began there.
     pub(super) fn fired(&self) -> BTreeMap<String, BTreeMap<String, u64>> {
         let mut all = BTreeMap::<_, BTreeMap<_, _>>::new();

@@ -6,6 +6,7 @@ use super::{
     earlier::Progress,
     findings::Finding,
     outages,
+    role_traffic::RoleTraffic,
     summary::{Phase, Reported, Skipped, Summary},
 };
 use crate::{analysis::recovery, campaign::RunSummary, scenario::untrapped};
@@ -50,13 +51,19 @@ impl Campaign<'_> {
         unconfirmed
     }
 
-    /// Without traps, roles that seem to exchange no messages may have dialled around the proxies.
-    fn bypassed_proxies(&self, agenda: &Agenda<'_>) -> Option<String> {
-        let is_silent = self.subject.explores_messages() && agenda.log.message_points.is_empty();
-        let why = is_silent.then(|| untrapped::reason(self.subject.test()))??;
-        Some(format!(
-            "no message passed a proxy, and {why}: each role must dial the addresses in `roles.NAME`"
-        ))
+    /// What the proxies saw, and why nodes can dial around them. `None` if they cannot.
+    fn untrapped_traffic(&self, agenda: &Agenda<'_>) -> Option<(RoleTraffic, String)> {
+        let test = self.subject.test();
+        let why = self.subject.explores_messages().then(|| untrapped::reason(test))??;
+        let (roles, portless) = (test.roles(), test.system.definition().workers());
+        let workers =
+            roles.iter().filter(|role| role.node_names().iter().all(|node| portless.contains(node)));
+        let traffic = RoleTraffic {
+            roles: roles.iter().map(|role| role.name.clone()).collect(),
+            workers: workers.map(|role| role.name.clone()).collect(),
+            seen: agenda.messages.role_pairs(),
+        };
+        Some((traffic, why))
     }
 
     pub(super) fn summary(&self, agenda: &Agenda<'_>, finished: bool) -> Summary {
@@ -80,6 +87,13 @@ impl Campaign<'_> {
         let mut demanded = subject.demanded.clone();
         demanded.1.retain(|kind| !earlier.faults.contains(kind));
         let inherited = |why| format!("in an earlier campaign, {why}. Only one without --continue can pass");
+        let untrapped = self.untrapped_traffic(agenda);
+        let bypass = untrapped.as_ref().and_then(|(traffic, why)| {
+            Some(format!(
+                "{}, and {why}: each role must dial the addresses in `roles.NAME`",
+                traffic.doubt()?
+            ))
+        });
         let reason = match () {
             () if !findings.is_empty() => None,
             () if interrupted => Some("it was interrupted".to_owned()),
@@ -93,7 +107,7 @@ impl Campaign<'_> {
                 .or_else(|| {
                     agenda.log.doubt(has_faults, &demanded, (crash_images.as_ref(), io_errors.as_ref()))
                 })
-                .or_else(|| self.bypassed_proxies(agenda))
+                .or(bypass)
                 .or_else(|| coverage.doubt()),
         };
         let mut tried = agenda.log.tried();
@@ -103,6 +117,11 @@ impl Campaign<'_> {
         tried.splice(baselines..baselines, of_images.chain(io_errors.iter().flat_map(|it| it.tried())));
         let mut not_tried =
             agenda.not_tried(finished, interrupted || self.settings.fail_fast && !findings.is_empty());
+        not_tried.extend(untrapped.and_then(|(traffic, why)| {
+            let pairs = Some(traffic.silent_pairs()).filter(|pairs| !pairs.is_empty())?.join(", ");
+            let why = format!("none passed a proxy; any sent to a real address were missed, since {why}");
+            Some(Skipped::new(format!("messages between {pairs}"), why))
+        }));
         not_tried.extend(images.obstacle.as_ref().map(|why| Skipped::new("crash images", why)));
         for (phase, is_missing) in [
             ("crash images", !models.is_empty() && crash_images.is_none()),

@@ -100,6 +100,21 @@ mod nightly {
     }
 
     #[test]
+    fn one_role_that_dials_around_its_proxy_gives_no_pass() {
+        for (port, is_direct) in [("9380", true), ("{{ roles.db[0].main|port }}", false)] {
+            let shop = shop("");
+            let worker = format!("[sh, -c, 'while :; do redis-cli -p {port} ping; sleep 0.2; done']");
+            let text = read(&shop, "shop.yaml").replace(r#"[sleep, "3600"]"#, &worker);
+            fs::write(shop.path().join("shop.yaml"), text + "cluster: {base-port: 9380}").unwrap();
+            let words = "explore shop.yaml --faults drop-reply --budget 1m";
+            let report = execute(&shop, words, None, if is_direct { 2 } else { 0 });
+            for part in ["passed a proxy between [db, app] and [worker]", "messages between db and worker"] {
+                assert_eq!(report.contains(part), is_direct, "{part}: {report}");
+            }
+        }
+    }
+
+    #[test]
     fn explore_finds_each_bug() {
         for (bug, _) in BUGS {
             execute(
