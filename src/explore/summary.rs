@@ -314,6 +314,12 @@ impl Log {
         ))
     }
 
+    /// Why there is no pass if a backlog never drained. A worker that hangs after one kind of fault shows only this way.
+    pub(super) fn pending_work(&self) -> Option<String> {
+        let Logged { what, run, .. } = self.runs.iter().find(|it| it.run.settling.probes_timed_out)?;
+        Some(format!("work may be stuck or only slow after the run `{what}`: {}", run.objection))
+    }
+
     pub(super) fn tried(&self) -> Vec<Tried> {
         let mut all: Vec<Tried> = Vec::new();
         for Logged { phase, what, run, .. } in &self.runs {

@@ -484,3 +484,15 @@ fn a_wait_for_a_missing_effect_that_the_budget_ends_is_no_pass() {
         assert_eq!(probes_only(cut, false).valid, valid, "{arrived}");
     }
 }
+
+#[test]
+fn one_backlog_that_never_drains_is_no_pass() {
+    for (timed_out, valid) in [(true, Validity::Unknown), (false, Validity::Valid)] {
+        let stall = |earlier: usize, _: (&Test, &RunOptions), run: &mut RunSummary| {
+            if earlier == 2 {
+                (run.outcome, run.settling.probes_timed_out) = (Outcome::Unknown, timed_out);
+            }
+        };
+        assert_eq!(probes_only(stall, false).valid, valid, "{timed_out}");
+    }
+}

@@ -82,6 +82,7 @@ impl Campaign<'_> {
         let earlier = &agenda.earlier;
         let suspicion = outages::doubt(&outages, earlier.outages)
             .or_else(|| agenda.log.awaited_loss())
+            .or_else(|| agenda.log.pending_work())
             .or_else(|| images.suspicion());
         let all_outages = earlier.outages + outages.len();
         let mut demanded = subject.demanded.clone();

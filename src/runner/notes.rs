@@ -28,6 +28,8 @@ pub(crate) struct Settling {
     pub(crate) last_effect_ns: Option<u64>,
     /// Whether `settled` probes had held before the final reads.
     pub(crate) probes: bool,
+    /// Whether `settled` probes still did not hold at the end of `bounds.settle`.
+    pub(crate) probes_timed_out: bool,
     /// Whether a search left out the wait for duplicates.
     pub(crate) skipped_duplicates: bool,
 }

@@ -185,6 +185,7 @@ pub(super) async fn wait_for_probes(trial: &Trial, shared: &Shared) -> Option<bo
     let Err(why) = poll(trial, shared, limit).await? else { return Some(true) };
     let why = format!("the `settled` probes did not hold within {limit} (`bounds.settle`): {why}");
     trial.doubt(Doubt::new(Cause::System, why));
+    trial.notes.lock().settling.probes_timed_out = true;
     Some(false)
 }
 
