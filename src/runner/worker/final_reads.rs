@@ -214,6 +214,8 @@ impl Reader {
         lagging.sort();
         let is_watched = |op: &Op| keeps_all && (is_read(op) || matches!(op, Op::Custom { .. }));
         ops.retain(|op| is_watched(op) || lagging.binary_search(&op.key().cloned()).is_ok());
+        // Under a limit on connections, another reader may be waiting for this one's.
+        self.connection.take_if(|_| ops.is_empty());
         self.ops = ops;
         Ok(!lagging.is_empty())
     }
