@@ -1,6 +1,8 @@
 //! Chooses a checker for a history from its operations.
 
-use crate::{History, Model, ModelName, Mop, Op, OpOutcome, Operation, Operations, Ret, Value};
+use crate::{
+    History, Model, ModelName, Mop, Op, OpOutcome, Operation, Operations, Ret, Value, transactions::predicate,
+};
 
 /// A checker that fits a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +36,8 @@ pub fn checker(history: &History) -> Detected {
             operations.iter().find_map(|operation| transaction_checker(&operation)).unwrap_or("rw-register"),
             None,
         )
+    } else if has(&[predicate::READ, predicate::WRITE]) {
+        (predicate::NAME, None)
     } else if has(&["send", "poll"]) {
         ("log", None)
     } else if has(&["echo"]) {

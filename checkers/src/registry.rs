@@ -19,6 +19,7 @@ pub static CHECKERS: &[Entry] = &[
     sequential::ENTRY,
     transactions::APPENDS,
     transactions::REGISTERS,
+    transactions::predicate::ENTRY,
     convergence::ENTRY,
     final_set::ENTRY,
     set_full::ENTRY,

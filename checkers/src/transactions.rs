@@ -21,6 +21,7 @@ mod keys;
 mod list_append;
 mod models;
 mod orders;
+pub mod predicate;
 mod reasons;
 mod rw_register;
 pub(crate) mod scc;

@@ -180,7 +180,7 @@ fn outcome(txns: &Transactions, txn: u32) -> &'static str {
     }
 }
 
-fn nodes_json(txns: &Transactions, nodes: &[u32]) -> Vec<Json> {
+pub(super) fn nodes_json(txns: &Transactions, nodes: &[u32]) -> Vec<Json> {
     let node = |(i, &txn): (usize, &u32)| {
         let end = txns.end[txn as usize];
         json!({

@@ -14,7 +14,7 @@ use super::{
     Options, atomic,
     components::{Level, Suspects, suspects},
     cycles::{Class, Cycle},
-    graph::{Graph, touching},
+    graph::{Edge, Graph, touching},
     input::{Datatype, Transactions, TxnOutcome},
     keys::{Inference, KeyIndex, Learned},
     list_append::ListAppend,
@@ -102,7 +102,7 @@ fn judge_claim(txns: &Transactions, index: &KeyIndex, options: &Options, budget:
         Datatype::RwRegister => keys.and(KeyAssumptions::of(model)),
     };
     // Where nothing is found with more edges, nothing is found with fewer.
-    let mut strict = judge_by(txns, index, claimed, Some(model), budget);
+    let mut strict = judge_by(txns, index, claimed, Some(model), vec![], budget);
     if strict.order == Answer::Unknown && keeps_more(txns, index, model, budget) {
         strict.order = Answer::Some;
     }
@@ -110,7 +110,7 @@ fn judge_claim(txns: &Transactions, index: &KeyIndex, options: &Options, budget:
     if claimed == keys || nothing && strict.learned.cut_keys.is_empty() {
         return strict;
     }
-    let mut found = judge_by(txns, index, keys, None, budget);
+    let mut found = judge_by(txns, index, keys, None, vec![], budget);
     let guilty = found.counts().iter().any(|(kind, _)| model.forbids(*kind));
     found.by_claim = (!guilty).then(|| Box::new(strict));
     found
@@ -123,8 +123,18 @@ fn keeps_more(txns: &Transactions, index: &KeyIndex, model: ConsistencyModel, bu
     if stronger == model {
         return false;
     }
-    let found = judge_by(txns, index, KeyAssumptions::of(stronger), Some(stronger), budget);
+    let found = judge_by(txns, index, KeyAssumptions::of(stronger), Some(stronger), vec![], budget);
     found.order == Answer::Some && found.is_innocent(stronger) && found.learned.cut_keys.is_empty()
+}
+
+/// Finds all there is in lists that have further dependencies.
+pub(super) fn with_edges(
+    txns: &Transactions,
+    index: &KeyIndex,
+    further: Vec<Edge>,
+    budget: &Budget,
+) -> Found {
+    judge_by(txns, index, KeyAssumptions::default(), None, further, budget)
 }
 
 /// Finds all there is if keys are as assumed.
@@ -133,6 +143,7 @@ fn judge_by(
     index: &KeyIndex,
     keys: KeyAssumptions,
     claim: Option<ConsistencyModel>,
+    further: Vec<Edge>,
     budget: &Budget,
 ) -> Found {
     let mut pieces: Vec<Learned> = match txns.datatype {
@@ -142,7 +153,7 @@ fn judge_by(
         }
     };
     let mut edges: Vec<_> = pieces.iter_mut().map(|piece| std::mem::take(&mut piece.edges)).collect();
-    edges.push(touching(txns));
+    edges.extend([touching(txns), further]);
     let mut all = Learned::default();
     for piece in pieces {
         all.crowds.extend(piece.crowds);

@@ -107,9 +107,13 @@ impl Boundary {
         found: impl IntoIterator<Item = Phenomenon>,
     ) -> Boundary {
         let found = found.into_iter().fold(0u64, |set, phenomenon| set | 1 << phenomenon as u64);
-        let out = |m: ConsistencyModel| {
+        Boundary::excluding(|m| {
             TABLES.forbidden[m.0 as usize] & found != 0 || model.is_some_and(|model| m.implies(model))
-        };
+        })
+    }
+
+    /// Of the models that are ruled `out`.
+    pub(super) fn excluding(out: impl Fn(ConsistencyModel) -> bool) -> Boundary {
         let weaker_out =
             |m: ConsistencyModel| ConsistencyModel::all().any(|w| w != m && m.implies(w) && out(w));
         let (not, also_not): (Vec<_>, Vec<_>) =

@@ -72,7 +72,7 @@ impl<'a> Reasons<'a> {
         }
     }
 
-    fn dependency(&mut self, a: u32, b: u32, kind: EdgeKind, names: &Namer<'_>) -> Option<Reason> {
+    pub(super) fn dependency(&mut self, a: u32, b: u32, kind: EdgeKind, names: &Namer<'_>) -> Option<Reason> {
         let keys = |txn| {
             let mut keys: Vec<u32> = self.txns.mops_of(txn).iter().map(|mop| mop.key).collect();
             keys.sort_unstable();

@@ -92,7 +92,7 @@ pub(super) fn verdict(
     verdict
 }
 
-fn describe(
+pub(super) fn describe(
     stats: &mut Map<String, Json>,
     model: ConsistencyModel,
     counts: &[(Phenomenon, usize)],
