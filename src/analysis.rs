@@ -8,6 +8,7 @@ mod durability;
 pub(crate) mod errors;
 pub(crate) mod finding;
 pub mod guards;
+pub(crate) mod integrity;
 pub mod judge;
 pub mod objectives;
 pub(crate) mod program;

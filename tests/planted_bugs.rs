@@ -89,9 +89,11 @@ fn own_bug(workload: &str) -> (&'static str, &'static str) {
 
 #[test]
 fn each_workload_finds_a_bug_that_register_misses() {
-    // The bundled cluster keeps nothing of an echo.
-    let others =
-        WORKLOADS.iter().map(|workload| workload.name()).filter(|name| !["register", "echo"].contains(name));
+    // The bundled cluster keeps nothing of an echo, and has no predicates.
+    let others = WORKLOADS
+        .iter()
+        .map(|workload| workload.name())
+        .filter(|name| !["register", "echo", "predicate"].contains(name));
     let cases = others.flat_map(|name| [(name, own_bug(name)), ("register", own_bug(name))]);
     let cases: BTreeSet<_> = cases.collect();
     for_each(cases.into_iter().collect(), |(workload, (bug, plan))| {
@@ -111,7 +113,8 @@ fn each_workload_finds_a_bug_that_register_misses() {
 
 #[test]
 fn every_workload_finds_the_correct_cluster_valid() {
-    let names = WORKLOADS.iter().map(|workload| workload.name()).filter(|name| *name != "echo");
+    let names =
+        WORKLOADS.iter().map(|workload| workload.name()).filter(|name| !["echo", "predicate"].contains(name));
     for_each(names.collect(), |workload| {
         for (seed, plan) in (1..).zip(["none", "chaos", "storm"]) {
             let mut scenario = Scenario::load(workload).unwrap();

@@ -20,6 +20,19 @@ pub(crate) struct Exchange {
     pub(crate) statements: Vec<Statement>,
     /// Why the operation failed, if that changes how its client goes on.
     pub(crate) refusal: Option<Refusal>,
+    pub(crate) corruption: Option<Corruption>,
+}
+
+/// Damaged data that an operation has met, and that nothing in the test explains.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Corruption {
+    pub(crate) anomaly: &'static str,
+    pub(crate) error: String,
+}
+
+impl Corruption {
+    pub(crate) const REPORTED: &str = "reported-corruption";
+    pub(crate) const UNDECODABLE: &str = "undecodable-value";
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,6 +106,11 @@ pub(crate) fn statement_result(result: &str) {
 /// Notes [`Exchange::refusal`].
 pub(crate) fn refused(kind: Refusal) {
     let _ = CURRENT.try_with(|current| current.borrow_mut().refusal = Some(kind));
+}
+
+/// Notes [`Exchange::corruption`].
+pub(crate) fn met(corruption: Corruption) {
+    let _ = CURRENT.try_with(|current| current.borrow_mut().corruption = Some(corruption));
 }
 
 /// Notes what an inner [`capture`] has returned.

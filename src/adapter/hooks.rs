@@ -1,7 +1,7 @@
 //! What a system may observe of its run, and contribute to it, apart from operations.
 
 use async_trait::async_trait;
-use checkers::{Mop, Op};
+use checkers::{Mop, Op, transactions::predicate};
 use hosts::{Node, TestedCluster};
 use std::{
     path::PathBuf,
@@ -121,6 +121,7 @@ pub(crate) trait MappingCheck: Sync {
 pub(crate) fn is_read(op: &Op) -> bool {
     match op {
         Op::Txn { mops } => mops.iter().all(|mop| matches!(mop, Mop::Read { .. })),
+        Op::Custom { f, .. } => &**f == predicate::READ,
         _ => matches!(op, Op::Read { .. }),
     }
 }

@@ -1,8 +1,9 @@
 //! The names that the anomalies of a test can have, so that a misspelt one can be refused.
 
 use super::{durability, recovery, restarts};
+use crate::adapter::exchange::Corruption;
 use crate::scenario::Test;
-use checkers::transactions::PHENOMENA;
+use checkers::transactions::predicate;
 
 /// Those of the built-in checkers, apart from the phenomena of transactions and those that are named
 /// after their checker.
@@ -28,7 +29,8 @@ pub(crate) fn names(test: &Test) -> Option<Vec<&str>> {
             .chain(BUILT_IN.split(' ')),
     );
     all.extend([recovery::NAME, recovery::CRASHED, recovery::DOES_NOT_RECOVER]);
-    all.extend(PHENOMENA.iter().map(|phenomenon| phenomenon.name));
+    all.extend([super::integrity::NAME, Corruption::REPORTED, Corruption::UNDECODABLE]);
+    predicate::anomalies().for_each(|name| all.push(name));
     Some(all)
 }
 

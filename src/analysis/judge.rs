@@ -361,7 +361,7 @@ pub(crate) fn check_stored(
 ) -> Result<Results> {
     let (file, directory) = (history, history.parent());
     let passed_online = record.online.as_ref().is_some_and(|seen| seen.validity == Validity::Valid);
-    let digest = (passed_online && needs_whole_history(plan).is_none())
+    let digest = (passed_online && notes.corruption.is_empty() && needs_whole_history(plan).is_none())
         .then(|| Contents::digest(file, plan, &record))
         .transpose()?
         // The evidence of an anomaly is drawn from the whole history.

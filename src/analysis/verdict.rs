@@ -40,6 +40,7 @@ pub(crate) fn assess(
     verdicts.extend(record.inside.clone());
     verdicts.extend(restarts::verdict(&record.failed_restarts));
     verdicts.extend(recovery::verdict(record));
+    verdicts.extend(super::integrity::verdict(&notes.corruption, operations));
     let doubts = notes.doubts.iter().map(Guard::of_doubt);
     if plan.scenario.recover_from.is_some() {
         if verdicts.iter().all(|verdict| verdict.validity == Validity::Valid) {

@@ -175,7 +175,11 @@ impl Step {
         let performance = window.analyser.finish();
 
         let aborts = record.refuses_by_design.is_some()
-            || subject.test.operations().iter().any(|f| ["txn", "transfer"].contains(f));
+            || subject
+                .test
+                .operations()
+                .iter()
+                .any(|f| ["txn", "transfer", checkers::transactions::predicate::WRITE].contains(f));
         let asked = |series: &Series| series.ok + series.fail + series.info;
         // Which operations were dropped is not recorded.
         let dropped = |series: &Series| {

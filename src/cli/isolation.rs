@@ -7,27 +7,34 @@ use super::{
 };
 use crate::{
     analysis::judge::Results,
+    campaign::Runner,
     diagnostic::notice,
     exit,
     isolation::{
-        Conditions, advice,
+        Conditions, Identity, Load, advice,
+        level::{Level, Run, Runs},
         parameters::Tls,
         report,
         sources::Machine,
-        table::{self, Level, Table},
+        table::{self, Table},
         target::{self, Server},
     },
     report::{junit, text},
     runner::options::RunOptions,
-    systems::sql::{Form, Isolation},
+    scenario::Test,
+    systems::sql::{Form, Isolation, Survey},
+    time,
     trial::{Options, folder_name, fresh_seed, time_of_day},
 };
 use anyhow::{Result, anyhow};
-use checkers::transactions::ConsistencyModel;
+use checkers::{Validity, transactions::ConsistencyModel};
 use hosts::store::Store;
 use nemesis::Span;
 use serde_json::json;
-use std::{fs, path::Path};
+use std::{collections::BTreeMap, fs, path::Path, time::Duration};
+
+/// The schedules of a level may always take so long, which is enough for all of them at a server nearby.
+const SCHEDULE_TIME: Duration = Duration::from_secs(15);
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -40,6 +47,9 @@ pub(super) struct Args {
     /// Leave out these forms of statements, such as savepoint
     #[arg(long, value_name = "FORM,…", value_delimiter = ',', value_parser = form, help_heading = heading::LOAD)]
     exclude: Vec<Form>,
+    /// MySQL's storage engine [default: InnoDB], or PostgreSQL's table access method
+    #[arg(long, value_name = "NAME", help_heading = heading::LOAD)]
+    engine: Option<String>,
     /// Number of concurrent connections
     #[arg(long, default_value_t = 10, value_name = "N", value_parser = clap::value_parser!(u32).range(2..), help_heading = heading::LOAD)]
     clients: u32,
@@ -52,6 +62,9 @@ pub(super) struct Args {
     /// Hold a level to another consistency model than the documented one, as in repeatable-read=read-committed
     #[arg(long, value_name = "LEVEL=MODEL,…", value_delimiter = ',', value_parser = claim, help_heading = heading::CHECKING)]
     claims: Vec<(Isolation, ConsistencyModel)>,
+    /// Further error codes with which the server aborts a transaction for a conflict, such as 9007
+    #[arg(long, value_name = "CODE,…", value_delimiter = ',', help_heading = heading::CHECKING)]
+    conflicts: Vec<String>,
     #[command(flatten)]
     seed: SeedFlag,
     #[command(flatten)]
@@ -93,17 +106,20 @@ fn test(args: Args, server: Server) -> Result<u8, Failure> {
     if let Some((level, _)) = args.claims.iter().find(|(level, _)| !levels.contains(level)) {
         return Err(anyhow!("--claims names {}, which is not among --levels", level.name())).or_arguments();
     }
-    let Args { claims, exclude, clients, rate, output, .. } = args;
+    let Args { claims, exclude, engine, conflicts, clients, rate, output, .. } = args;
     let mut conditions = Conditions {
         server,
         claims,
         exclude,
+        engine,
+        conflicts,
         clients,
         rate,
         seed: args.seed.seed.unwrap_or_else(fresh_seed),
     };
-    let each = |levels: &[Isolation]| Span(args.budget.0 / levels.len().max(1) as u32);
-    let first = conditions.test(levels[0], each(&levels), None).or_arguments()?;
+    let (budget, mut loads) = (args.budget.0, vec![Load::Append, Load::Predicate]);
+    let each = Span(budget / (levels.len() * loads.len()) as u32);
+    let first = conditions.test(levels[0], loads[0], each, None).or_arguments()?;
     if output.dry_run {
         let held = levels
             .iter()
@@ -112,7 +128,11 @@ fn test(args: Args, server: Server) -> Result<u8, Failure> {
         match output.format.json {
             true => outln!("{}", json!({"url": url, "levels": held, "test": first.to_stored()?})),
             false => {
-                outln!("# {url}: holds {}\n{}", held.join(", "), first.brief("The test of the first level:")?)
+                outln!(
+                    "# {url}: holds {}\n{}",
+                    held.join(", "),
+                    first.brief("The first test of the first level:")?
+                )
             }
         }
         return Ok(exit::VALID);
@@ -120,11 +140,14 @@ fn test(args: Args, server: Server) -> Result<u8, Failure> {
     let runtime = runtime()?;
     let survey = runtime.block_on(conditions.survey())?;
     let refused = survey.refused.iter().filter(|(level, _)| levels.contains(level));
-    let not_offered: std::collections::BTreeMap<_, _> =
-        refused.map(|(level, why)| (level.name(), why.clone())).collect();
-    if let Some((level, why)) = not_offered.first_key_value().filter(|_| !args.levels.is_empty()) {
-        return Err(anyhow!("the server does not offer {level}: {why}")).or_arguments();
-    }
+    let mut not_offered = BTreeMap::from_iter(refused.map(|(level, why)| (level.name(), why.clone())));
+    let demand_named_levels = |not_offered: &BTreeMap<&str, String>| match not_offered.first_key_value() {
+        Some((level, why)) if !args.levels.is_empty() => {
+            Err(anyhow!("the server does not offer {level}: {why}")).or_arguments()
+        }
+        _ => Ok(()),
+    };
+    demand_named_levels(&not_offered)?;
     levels.retain(|level| !not_offered.contains_key(level.name()));
 
     let root = output.store.get();
@@ -132,38 +155,56 @@ fn test(args: Args, server: Server) -> Result<u8, Failure> {
     fs::remove_dir(store.file("nodes"))?;
     let runner = runner(&runtime, Options { quiet: true, ..Options::new(store.file("runs"))? });
     errln!("testing {} at {} for about {}", survey.server, conditions.server, args.budget);
-    let mut runs: Vec<Result<Results, String>> = Vec::new();
-    for level in &levels {
-        if runner.is_interrupted() {
-            runs.push(Err("the command was interrupted".to_owned()));
+    let began = time::now();
+    let identity = runtime.block_on(identify(&conditions, survey, &levels))?;
+    loads.retain(|load| *load == Load::Append || !identity.engine.is_provided);
+    let mut scheduled = Vec::new();
+    for &level in &levels {
+        let time = SCHEDULE_TIME.max(budget / (2 * levels.len()) as u32);
+        let report =
+            runtime.block_on(conditions.schedules(level, &identity, time, &|| runner.is_interrupted()));
+        if let Some(why) = report.not_offered {
+            not_offered.insert(level.name(), why);
             continue;
         }
-        let test = conditions.test(*level, each(&levels), Some(&survey)).or_arguments()?;
-        let results = match runner
-            .run_with(&test, &RunOptions { explains_allowed: true, ..RunOptions::default() }, None)
-            .1
-        {
-            // What keeps the first level from running would keep all.
-            Err(error) if runs.is_empty() => return Err(error.into()),
-            results => {
-                results.map_err(|error| advice::reworded(&format!("{error:#}"), conditions.server.dialect))
-            }
-        };
-        errln!("{}: {}", level.name(), results.as_ref().map_or("no verdict", Results::word));
-        runs.push(results);
-    }
-    let level = |(level, run): (&Isolation, &Result<Results, String>)| {
-        let guarantee = conditions.guarantee(*level, Some(&survey));
-        match run {
-            Ok(results) => Level::of(*level, &guarantee, results),
-            Err(why) => Level::untested(*level, &guarantee, why.clone()),
+        if report.run > 0 {
+            errln!("{}: {} schedules, {} with an anomaly", level.name(), report.run, report.seen.len());
         }
-    };
-    let levels: Vec<Level> = levels.iter().zip(&runs).map(level).collect();
+        scheduled.push((level, report));
+    }
+    demand_named_levels(&not_offered)?;
+
+    // Slow schedules do not take the time that the workloads need.
+    let least = (budget / 2).max(budget.min(2 * SCHEDULE_TIME));
+    let left = budget.saturating_sub(Duration::from_nanos(time::now() - began)).max(least);
+    let each = Span(left / (scheduled.len() * loads.len()).max(1) as u32);
+    let (mut levels, mut runs) = (Vec::new(), Vec::<Run>::new());
+    for (level, report) in scheduled {
+        for &load in &loads {
+            let test = conditions.test(level, load, each, Some(&identity)).or_arguments()?;
+            let results = match run(&runner, &test) {
+                // What keeps the first workload from running would keep all.
+                Err(error) if runs.is_empty() && report.run == 0 && !runner.is_interrupted() => {
+                    return Err(error.into());
+                }
+                results => results,
+            };
+            runs.push((
+                load,
+                results.map_err(|error| advice::reworded(&format!("{error:#}"), conditions.server.dialect)),
+            ));
+        }
+        let own = Runs::of(&runs[runs.len() - loads.len()..]);
+        let level = Level::of(level, &conditions.guarantee(level, Some(&identity)), report, own);
+        errln!("{}: {}", level.level, text::word(level.valid));
+        levels.push(level);
+    }
     let table = Table {
         valid: Table::verdict(&levels),
         schema: 1,
-        server: survey.server.clone(),
+        has_manual: identity.has_manual(),
+        server: identity.survey.server,
+        engine: identity.engine.name,
         url: conditions.server.to_string(),
         tls: conditions.server.tls != Tls::Off,
         seed: conditions.seed,
@@ -182,15 +223,43 @@ fn test(args: Args, server: Server) -> Result<u8, Failure> {
     Ok(table.exit_code())
 }
 
-fn write(table: &Table, runs: &[Result<Results, String>], store: &Store, root: &Path) -> Result<()> {
+/// If no table can be created, the engine stays unknown, and the first run says why.
+async fn identify(
+    conditions: &Conditions,
+    survey: Survey,
+    levels: &[Isolation],
+) -> Result<Identity, Failure> {
+    let level = levels.last().copied().unwrap_or(Isolation::ReadCommitted);
+    let engine = match (conditions.engine(level, &survey).await, &conditions.engine) {
+        (Err(why), Some(asked)) => return Err(anyhow!("--engine {asked}: {why}")).or_arguments(),
+        (engine, _) => engine.unwrap_or_default(),
+    };
+    match (&conditions.engine, &engine.name, &engine.default) {
+        (Some(asked), Some(name), _) if !asked.eq_ignore_ascii_case(name) => {
+            return Err(anyhow!("--engine {asked}: the server gave the table the engine {name}"))
+                .or_arguments();
+        }
+        (None, Some(name), Some(default)) if !default.eq_ignore_ascii_case(name) => {
+            notice(format!("{name} is tested; for the server's default engine, pass --engine {default}"));
+        }
+        _ => {}
+    }
+    Ok(Identity { survey, engine })
+}
+
+fn run(runner: &Runner, test: &Test) -> Result<Results> {
+    anyhow::ensure!(!runner.is_interrupted(), "the command was interrupted");
+    runner.run_with(test, &RunOptions { explains_allowed: true, ..RunOptions::default() }, None).1
+}
+
+fn write(table: &Table, runs: &[Run], store: &Store, root: &Path) -> Result<()> {
     store.write(table::FILE, serde_json::to_vec_pretty(table)?)?;
     store.write("report.html", report::page(table))?;
-    let named = table
-        .levels
-        .iter()
-        .zip(runs)
-        .map(|(level, run)| run.as_ref().map_err(|why| (level.level.to_owned(), &**why)));
-    let junit = junit::render(&Vec::from_iter(named));
+    // A run that missed what nobody has promised is no failure. Its level's case says so.
+    let results = runs.iter().filter_map(|(_, results)| results.as_ref().ok());
+    let results = results.filter(|it| table.has_manual || it.valid != Validity::Invalid);
+    let verdicts = Vec::from_iter(table.levels.iter().map(Level::verdict));
+    let junit = junit::render_after("isolation", &verdicts, &Vec::from_iter(results.map(Ok)));
     store.write("junit.xml", &junit)?;
     Ok(fs::write(root.join("junit.xml"), junit)?)
 }

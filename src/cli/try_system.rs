@@ -155,6 +155,7 @@ mod tests {
             Op::Read { key: 1.into(), mode: Default::default() },
         );
         let asked = |op: &Op, answer: &str, outcome| Asked {
+            has_sql_error: false,
             op: op.clone(),
             trace: vec!["request  GET http://127.0.0.1:7001/kv/1".to_owned(), format!("response {answer}")],
             outcome,

@@ -77,7 +77,11 @@ impl Subject {
         let mut skipped = Vec::new();
         let is_quick = (runs(Phase::CrashImages) || runs(Phase::IoErrors)) && !is_live;
         let chosen = !workloads.is_empty() || file.sets("workload") || named && !file.is_users() || is_quick;
-        for workload in WORKLOADS.into_iter().filter(|_| !chosen && file.scenario.profile().any_workload) {
+        let mut usual = Vec::from(WORKLOADS);
+        if !file.scenario.system.definition().forms().is_empty() {
+            usual.insert(1, checkers::transactions::predicate::NAME);
+        }
+        for workload in usual.into_iter().filter(|_| !chosen && file.scenario.profile().any_workload) {
             let test = match load(Some(workload)).map_err(Into::into).and_then(|file| without_faults(&file)) {
                 Ok(test) if test.workload.name == tests[0].workload.name => continue,
                 Ok(test) => test,

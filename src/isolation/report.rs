@@ -1,50 +1,84 @@
 //! The isolation table for a terminal and as a page.
 
-use super::table::{Level, Table};
+use super::{
+    anomalies::{self, USUAL},
+    level::{Cell, LADDER, Level},
+    table::Table,
+};
 use crate::{
     analysis::finding::Finding,
     report::{
         columns::{self, WIDTH, fitted, paragraph},
         count, html, text,
     },
+    systems::sql::schedule::Sighting,
 };
-use checkers::{Validity, transactions::PHENOMENA};
+use checkers::{Anomaly, Validity};
 use maud::html;
 
-/// The anomalies that always have a row, with their usual names.
-const USUAL: [(&str, &str); 9] = [
-    ("G0", "dirty write"),
-    ("G1a", "aborted read"),
-    ("G1b", "intermediate read"),
-    ("G1c", "circular flow"),
-    ("lost-update", ""),
-    ("internal", "unrepeatable read"),
-    ("G-single", "read skew"),
-    ("G-nonadjacent", ""),
-    ("G2-item", "write skew"),
-];
-const LEGEND: &str =
-    "✗ marks what the documented model forbids. An anomaly that was not seen may still be possible.";
+const LEGEND: &str = "✗ marks what the expected model forbids. An anomaly that was not seen may still be \
+ possible. A model is named only if all that it forbids was tested.";
+const BY_HAND: &str =
+    "To repeat it, open a terminal for each of T1, T2 and so on, and paste each line into its own.";
+/// The most schedules of a level that a terminal gets.
+const PRINTED: usize = 3;
 
-fn anomalies(table: &Table) -> columns::Table {
-    let is_seen = |name: &&str| table.levels.iter().any(|level| level.anomalies.contains_key(*name));
-    let others =
-        PHENOMENA.iter().map(|entry| entry.name).filter(|name| USUAL.iter().all(|usual| usual.0 != *name));
-    let row = |(name, usual): (&str, &str)| {
-        let cell = |level: &Level| match level.anomalies.get(name) {
-            Some(seen) if level.forbidden.iter().any(|it| it == name) => format!("✗ {}", count(*seen)),
-            Some(seen) => count(*seen),
-            None if level.valid == Validity::Unknown => "?".to_owned(),
-            None => "-".to_owned(),
+fn rows(table: &Table) -> impl Iterator<Item = &'static str> {
+    anomalies::all().filter(|name| table.levels.iter().any(|level| level.cells.contains_key(name)))
+}
+
+fn cells(table: &Table, names: impl Iterator<Item = &'static str>) -> columns::Table {
+    let row = |name: &str| {
+        let cell = |level: &Level| match level.cell(name) {
+            Cell::Seen if level.forbidden.contains(&name) => "seen ✗",
+            Cell::Seen => "seen",
+            Cell::NotSeen => "not seen",
+            Cell::NotTested => "not tested",
         };
-        let title = if usual.is_empty() { name.to_owned() } else { format!("{name} ({usual})") };
-        [title].into_iter().chain(table.levels.iter().map(cell)).collect()
+        let usual = USUAL.iter().find(|it| it.0 == name && !it.1.is_empty());
+        let title = usual.map_or(name.to_owned(), |it| format!("{name} ({})", it.1));
+        [title].into_iter().chain(table.levels.iter().map(cell).map(str::to_owned)).collect()
     };
     columns::Table {
         header: ["anomaly"].into_iter().chain(table.levels.iter().map(|level| level.level)).collect(),
-        rows: USUAL.into_iter().chain(others.filter(is_seen).map(|name| (name, ""))).map(row).collect(),
+        rows: names.map(row).collect(),
         numbers: 0,
     }
+}
+
+/// The rows for a terminal: the usual ones, and those that rule out a model at some level which these leave.
+fn telling_rows(table: &Table) -> impl Iterator<Item = &'static str> {
+    let tells = |level: &Level, name: &str| {
+        let violates = |model, name: &str| level.cell(name) == Cell::Seen && anomalies::forbids(model, name);
+        let models = LADDER.iter().chain([&level.documented]).flat_map(|name| name.parse());
+        models
+            .filter(|model| violates(*model, name))
+            .any(|model| !USUAL.iter().any(|it| violates(model, it.0)))
+    };
+    rows(table).filter(move |name| {
+        anomalies::is_usual(name)
+            || anomalies::is_corruption(name)
+            || table.levels.iter().any(|it| tells(it, name))
+    })
+}
+
+/// The first variant of each schedule that showed a forbidden anomaly, or of each that showed an allowed one.
+fn sightings(level: &Level, forbidden: bool) -> Vec<&Sighting> {
+    let mut all: Vec<&Sighting> = Vec::new();
+    for seen in level.schedules.seen.iter().filter(|it| level.forbidden.contains(&it.anomaly) == forbidden) {
+        if all.iter().all(|it| it.title != seen.title) {
+            all.push(seen);
+        }
+    }
+    all
+}
+
+fn title(example: &Anomaly) -> String {
+    Finding::of(example).map_or(example.name.clone(), |finding| finding.title)
+}
+
+fn server(table: &Table) -> String {
+    format!("{}, engine {}", table.server, table.engine.as_deref().unwrap_or("unknown"))
 }
 
 /// Breaks each title after its first word, so that no row needs a second line.
@@ -58,13 +92,13 @@ fn with_narrow_header(mut table: columns::Table) -> columns::Table {
 fn models(table: &Table) -> columns::Table {
     let row = |level: &Level| {
         let (strongest, verdict) = match level.valid {
-            Validity::Unknown => ("?", "unknown"),
+            Validity::Unknown => (level.strongest.unwrap_or("?"), "unknown"),
             Validity::Valid => (level.strongest.unwrap_or("none"), "ok"),
             Validity::Invalid => (level.strongest.unwrap_or("none"), "WEAKER"),
         };
         Vec::from([level.level, strongest, level.documented, verdict].map(str::to_owned))
     };
-    let header = vec!["level", "strongest not violated", "documented", "verdict"];
+    let header = vec!["level", "strongest not violated", "expected", "verdict"];
     columns::Table { header, rows: table.levels.iter().map(row).collect(), numbers: 0 }
 }
 
@@ -73,30 +107,44 @@ fn headline(table: &Table) -> String {
         let all = table.levels.iter().filter(|level| level.valid == validity);
         Vec::from_iter(all.map(|level| level.level)).join(", ")
     };
+    let documented = if table.has_manual { "documented" } else { "expected" };
     match table.valid {
-        Validity::Valid => "no level is weaker than documented".to_owned(),
-        Validity::Invalid => format!("weaker than documented: {}", with(Validity::Invalid)),
+        Validity::Valid => format!("no level is weaker than {documented}"),
+        Validity::Invalid => format!("weaker than {documented}: {}", with(Validity::Invalid)),
         Validity::Unknown if table.levels.is_empty() => "it offers no isolation level".to_owned(),
         Validity::Unknown => format!("no verdict: {}", with(Validity::Unknown)),
     }
 }
 
-fn tested(level: &Level) -> String {
-    let unknown =
-        if level.unknown > 0 { format!(", {} unknown", count(level.unknown)) } else { String::new() };
-    format!("{} transactions committed, {} aborted{unknown}.", count(level.committed), count(level.aborted))
+fn tested(Level { runs, schedules, .. }: &Level) -> String {
+    let unknown = if runs.unknown > 0 { format!(", {} unknown", count(runs.unknown)) } else { String::new() };
+    let (committed, aborted) = (count(runs.committed), count(runs.aborted));
+    format!("{} schedules; {committed} transactions committed, {aborted} aborted{unknown}.", schedules.run)
 }
 
 /// What else there is to say about a level.
 fn remarks(level: &Level) -> Vec<String> {
-    let source = (level.valid == Validity::Invalid)
-        .then(|| format!("The source of {}: {}.", level.documented, level.source));
-    let reason = level.reason.iter().map(|reason| format!("No verdict: {reason}."));
-    source
-        .into_iter()
-        .chain(reason)
-        .chain(level.warnings.iter().map(|it| format!("Warning: {it}.")))
-        .collect()
+    let (mut all, schedules) = (Vec::new(), &level.schedules);
+    // Hermitage marks these as R/O.
+    let needs_write = |name: &&str| {
+        let mut seen = schedules.seen.iter().filter(|it| it.anomaly == *name).peekable();
+        seen.peek().is_some() && seen.all(|it| !it.read_only)
+    };
+    let names = Vec::from_iter(["PMP", "G-single", "G-single-predicate"].into_iter().filter(needs_write));
+    if !names.is_empty() {
+        all.push(format!("In the schedules, only transactions that write or lock saw {}.", names.join(", ")));
+    }
+    if level.valid == Validity::Invalid {
+        all.push(format!("The source of {}: {}.", level.documented, level.source));
+    }
+    all.extend(level.reason.iter().map(|reason| format!("No verdict: {reason}.")));
+    all.extend(schedules.reason.iter().map(|why| format!("Not all schedules had an outcome: {why}.")));
+    all.extend(schedules.refused.first().map(|why| format!("The server refused some variants: {why}.")));
+    if schedules.out_of_time > 0 {
+        all.push(format!("{} further variants need a larger --budget.", schedules.out_of_time));
+    }
+    all.extend(level.runs.warnings.iter().map(|it| format!("Warning: {it}.")));
+    all
 }
 
 fn not_offered(table: &Table) -> impl Iterator<Item = String> {
@@ -109,32 +157,49 @@ fn address(table: &Table) -> String {
 
 pub(crate) fn text(table: &Table) -> String {
     let mut out =
-        paragraph(&format!("{} {}: {}", text::word(table.valid), table.server, headline(table)), "", "  ");
+        paragraph(&format!("{} {}: {}", text::word(table.valid), server(table), headline(table)), "", "  ");
     out += &paragraph(&address(table), "  ", "  ");
-    for columns::Table { header, rows, numbers } in [with_narrow_header(anomalies(table)), models(table)] {
+    for columns::Table { header, rows, numbers } in
+        [with_narrow_header(cells(table, telling_rows(table))), models(table)]
+    {
         out += &format!("\n{}", fitted(&header, &rows, numbers, WIDTH));
     }
     out += &format!("\n{}\n", paragraph(LEGEND, "  ", "  "));
+    out.extend(
+        telling_rows(table)
+            .map(|name| paragraph(&format!("{name}: {}.", anomalies::meaning(name)), "  ", "    ")),
+    );
+    out.push('\n');
     for level in &table.levels {
         let all = [tested(level)].into_iter().chain(remarks(level));
         out += &paragraph(&format!("{}: {}", level.level, Vec::from_iter(all).join(" ")), "  ", "    ");
     }
     out.extend(not_offered(table).map(|line| paragraph(&line, "  ", "    ")));
-    for level in table.levels.iter().filter(|level| level.valid == Validity::Invalid) {
-        if let Some(example) = level.examples.first() {
-            let title = Finding::of(example).map_or(example.name.clone(), |finding| finding.title);
-            out += &format!("\n{title} at {}\n{}", level.level, text::counterexample(example));
+    for level in &table.levels {
+        let seen = sightings(level, true);
+        for Sighting { anomaly, title, variant, sql, .. } in seen.iter().take(PRINTED) {
+            out += &format!("\n{anomaly} at {}\n", level.level);
+            out += &paragraph(&format!("In this schedule, {title} ({variant}). {BY_HAND}"), "  ", "  ");
+            // Lines stay whole, so that they can be pasted.
+            out.extend(sql.lines().map(|line| format!("    {line}\n")));
+        }
+        let example = level.runs.examples.iter().find(|it| level.forbidden.contains(&&*it.name));
+        if let Some(example) = example.filter(|_| seen.is_empty()) {
+            out += &format!("\n{} at {}\n{}", title(example), level.level, text::counterexample(example));
         }
     }
     out + &format!("\nReport\n  {}/report.html\n", table.folder)
 }
 
 pub(crate) fn page(table: &Table) -> String {
-    let header = html! { p.summary { (table.server) ": " (headline(table)) "." } p { (address(table)) } };
+    let header = html! { p.summary { (server(table)) ": " (headline(table)) "." } p { (address(table)) } };
+    let mut glossed = cells(table, rows(table));
+    glossed.header.push("meaning");
+    glossed.rows.iter_mut().zip(rows(table)).for_each(|(row, name)| row.push(anomalies::meaning(name)));
     let main = html! {
         section {
             h2 { "Anomalies at each level" }
-            (html::table(&anomalies(table)))
+            (html::table(&glossed))
             p.quiet { (LEGEND) }
             h2 { "Consistency models" }
             (html::table(&models(table)))
@@ -143,16 +208,29 @@ pub(crate) fn page(table: &Table) -> String {
         @for level in &table.levels {
             section {
                 h2 { (level.level) }
-                p { (tested(level)) @if let Some(report) = &level.report { " " a href=(report) { "Report of this run" } } }
+                p {
+                    (tested(level))
+                    @for (workload, report) in [("append", &level.runs.report), ("predicate", &level.runs.predicate_report)] {
+                        @if let Some(report) = report { " " a href=(report) { "Report of the workload " (workload) } "." }
+                    }
+                }
                 @for remark in remarks(level) { p { (remark) } }
-                @for (at, example) in level.examples.iter().enumerate() {
-                    @let is_forbidden = level.forbidden.contains(&example.name);
-                    details.context open[is_forbidden && at == 0] {
-                        summary {
-                            (Finding::of(example).map_or(example.name.clone(), |finding| finding.title))
-                            @if is_forbidden { ", " span.invalid { "forbidden" } } @else { ", allowed" }
+                @for is_forbidden in [true, false] {
+                    @let mark = html! { @if is_forbidden { ", " span.invalid { "forbidden" } } @else { ", allowed" } };
+                    @let seen = sightings(level, is_forbidden);
+                    @for (at, Sighting { anomaly, title, variant, sql, .. }) in seen.iter().enumerate() {
+                        details.context open[is_forbidden && at == 0] {
+                            summary { "Schedule: " (title) " (" (anomaly) ")" (mark) }
+                            p.quiet { "Variant: " (variant) ". " (BY_HAND) }
+                            pre.wide { (sql) }
                         }
-                        (html::counterexample(example))
+                    }
+                    @let examples = level.runs.examples.iter().filter(|it| level.forbidden.contains(&&*it.name) == is_forbidden);
+                    @for (at, example) in examples.enumerate() {
+                        details.context open[is_forbidden && at == 0 && seen.is_empty()] {
+                            summary { (title(example)) (mark) }
+                            (html::counterexample(example))
+                        }
                     }
                 }
             }

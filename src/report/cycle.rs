@@ -45,6 +45,8 @@ struct Edge {
     values: Vec<Value>,
     /// The read that shows it, by its place in its transaction.
     read: Option<usize>,
+    /// The same for the write, if it is a statement with a predicate.
+    write: Option<usize>,
 }
 
 /// What one of several reads found.
@@ -119,9 +121,9 @@ fn writes(anomaly: &Anomaly, nodes: &[Node]) -> Vec<(usize, usize)> {
 fn arrow<'a>(edge: &'a Edge, nodes: &[Node]) -> Arrow<'a> {
     let write = |node: usize, value: Option<&Value>| write(&nodes[node], edge.key.as_ref()?, value?);
     let (from, to) = match edge.kind.as_str() {
-        "ww" => (write(edge.from, edge.values.first()), write(edge.to, edge.values.last())),
-        "wr" => (write(edge.from, edge.values.first()), edge.read),
-        "rw" => (edge.read, write(edge.to, edge.values.last())),
+        "ww" => (write(edge.from, edge.values.first()), edge.write.or(write(edge.to, edge.values.last()))),
+        "wr" => (edge.write.or(write(edge.from, edge.values.first())), edge.read),
+        "rw" => (edge.read, edge.write.or(write(edge.to, edge.values.last()))),
         _ => (None, None),
     };
     Arrow { edge, from, to }

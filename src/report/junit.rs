@@ -11,7 +11,21 @@ pub type Run<'a> = Result<&'a Results, (String, &'a str)>;
 
 /// The document: a suite for each run.
 pub fn render(runs: &[Run<'_>]) -> String {
-    let mut report = Report::new("tribunal");
+    with_runs(Report::new("tribunal"), runs)
+}
+
+/// The same after a suite of further verdicts.
+pub(crate) fn render_after(name: &str, verdicts: &[Verdict], runs: &[Run<'_>]) -> String {
+    let case = |it: &Verdict| {
+        TestCase::new(format!("{name}: {}", it.checker), outcome(it, &it.validity.to_string()))
+    };
+    let (mut report, mut suite) = (Report::new("tribunal"), TestSuite::new(name));
+    suite.add_test_cases(verdicts.iter().map(case));
+    report.add_test_suite(suite);
+    with_runs(report, runs)
+}
+
+fn with_runs(mut report: Report, runs: &[Run<'_>]) -> String {
     report.add_test_suites(runs.iter().map(|run| match run {
         Ok(results) => suite(results),
         Err((name, why)) => without_results(&text(name), why),

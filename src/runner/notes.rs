@@ -1,7 +1,7 @@
 //! What a run finds out beyond its [`Record`](super::record::Record), which is a released struct and cannot grow.
 
-use super::{doubt::Doubt, explanations::HarmlessLines};
-use crate::adapter::hooks::ManualStart;
+use super::{doubt::Doubt, explanations::HarmlessLines, responses::Invocation};
+use crate::adapter::{exchange::Corruption, hooks::ManualStart};
 use checkers::properties::{Ending, WaitBound, Waited};
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +14,17 @@ pub(crate) struct Notes {
     pub(crate) settling: Settling,
     /// How to start each node by hand, if the run is not stored.
     pub(crate) starts: Vec<ManualStart>,
+    /// The first operations that have met corruption.
+    pub(crate) corruption: Vec<(Invocation, Corruption)>,
+}
+
+impl Notes {
+    pub(super) fn note_corruption(&mut self, operation: Invocation, corruption: Corruption) {
+        const KEPT: usize = 10;
+        if self.corruption.len() < KEPT {
+            self.corruption.push((operation, corruption));
+        }
+    }
 }
 
 /// How the wait for late effects went. Times are in nanoseconds since the final reads began.

@@ -118,7 +118,7 @@ pub(crate) struct Trial {
     /// list.
     pub(crate) only: Option<Arc<[u64]>>,
     /// Filled during the run.
-    pub(crate) notes: Mutex<Notes>,
+    pub(crate) notes: Arc<Mutex<Notes>>,
 }
 
 impl Trial {
@@ -147,7 +147,7 @@ impl Trial {
             fail_fast: false,
             online: false,
             only: None,
-            notes: Mutex::default(),
+            notes: Arc::default(),
         }
     }
 
@@ -190,7 +190,8 @@ pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     }
     let ended = ended.unwrap_or_else(|panic| Err(anyhow!("the tester panicked: {panic}")));
     if let Err(mut error) = ended {
-        if record.load_start_ns == 0 && (record.crashes.is_empty() || !error.is::<NoProgress>()) {
+        let has_finding = !record.crashes.is_empty() || !trial.notes.lock().corruption.is_empty();
+        if record.load_start_ns == 0 && (!has_finding || !error.is::<NoProgress>()) {
             if let Some(NoProgress(why)) = error.downcast_mut() {
                 // A node that exited during warm-up explains why nothing succeeded.
                 let mut deaths = trial.defendant.deaths().await;
@@ -286,6 +287,7 @@ fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
             .unwrap_or_default(),
         service: Mutex::default(),
         errors: Mutex::default(),
+        notes: trial.notes.clone(),
         catch_up: Mutex::default(),
         lateness: worker::Lateness::default(),
     }

@@ -176,6 +176,7 @@ pub struct Shared {
     pub(crate) service: Mutex<Service>,
     /// The last error outside the load, by operation, by phase, and of [`CONNECT`].
     pub(crate) errors: Mutex<BTreeMap<String, (u64, String)>>,
+    pub(crate) notes: Arc<Mutex<super::notes::Notes>>,
 }
 
 /// How late clients that were free asked what was due: the tester's fault, not the system's.
@@ -289,6 +290,9 @@ impl Shared {
                 }
                 self.journal.record(who, kind, op, None, meta);
             }
+        }
+        if let Some(corruption) = exchange.corruption.take() {
+            self.notes.lock().note_corruption((process, call), corruption);
         }
         let refusal = exchange.refusal.take().filter(|_| matches!(outcome, Outcome::Fail(_)));
         if let Some(responses) = &self.responses {

@@ -32,7 +32,9 @@ pub(crate) fn checker_for<'a>(checker: &'a str, claim: &str) -> Option<&'a str> 
     let claim = model.map_or(claim, |model| model.name());
     let implies = |weaker: &str| model.zip(weaker.parse().ok()).is_some_and(|(m, w)| m == w || m.implies(w));
     match (checker, claim) {
-        ("list-append" | "rw-register", _) => model.filter(|model| model.is_judged()).map(|_| checker),
+        ("list-append" | "rw-register" | "predicate", _) => {
+            model.filter(|model| model.is_judged()).map(|_| checker)
+        }
         // Money on its way is not seen, until all has arrived.
         ("bank", EVENTUAL) => Some("final-bank"),
         ("bank" | "long-fork", _) => {
@@ -88,7 +90,7 @@ pub(super) fn mistake(s: &Test) -> Option<String> {
     }
     let isolation =
         checker_for("list-append", &claim).is_some() && s.system.inspect().operations().contains(&"txn");
-    let strict = [LINEARIZABLE, "counter", "list-append", "rw-register"];
+    let strict = [LINEARIZABLE, "counter", "list-append", "rw-register", "predicate"];
     let demands_more = s.workload().checkers().iter().any(|checker| strict.contains(checker));
     unverified(s).filter(|_| demands_more && !isolation)
 }

@@ -46,6 +46,7 @@ zoo! {
     "postgres-serializable-g2", ["--claims", "snapshot-isolation"], fixed in [11, 0, 9], [12, 0, 4];
     "postgres-long-fork", ["--set", "reads=primary"];
     "mysql-lost-update", ["--set", "isolation=serializable"];
+    "mariadb-snapshot-phantom", ["--set", "isolation=serializable"];
     "galera-stale-read", ["--set", "sync-wait=1"];
     "galera-savepoint", ["--set", "binlog=true"];
     "nats-isolated-leader", ["--claims", "sequential"];

@@ -533,7 +533,7 @@ fn sample_operation(f: &str) -> Json {
         "acquire" | "release" => json!({"f": f, "key": 5, "value": null}),
         "use" => json!({"f": f, "key": 5, "value": 1}),
         "generate" => json!({"f": f, "key": 6}),
-        "transfer" => json!({"f": f, "value": {"from": 1, "to": 2, "amount": 1}}),
+        "transfer" => json!({"f": f, "value": {"from": 10, "to": 11, "amount": 1}}),
         "send" | "poll" => json!({"f": f, "key": 9, "value": 0}),
         "append" => json!({"f": f, "key": 7, "value": 1}),
         "add" | "remove" | "contains" => json!({"f": f, "key": 8, "value": 1}),

@@ -8,9 +8,13 @@
 mod client;
 pub(super) mod connection;
 mod database;
+mod engine;
 mod forms;
+mod integrity;
 mod mysql;
 mod postgres;
+mod rows;
+pub(crate) mod schedule;
 mod section;
 mod statements;
 mod survey;
@@ -21,13 +25,16 @@ mod transaction;
 
 pub(crate) use self::{
     database::{Database, Setup},
+    engine::Engine,
     forms::Form,
     section::Section,
     survey::{Survey, survey},
+    table::Extra,
 };
 use super::shipped::{Reached, Speaker};
 use crate::adapter::readiness::NotReady;
 use async_trait::async_trait;
+use checkers::transactions::predicate;
 use serde::{Deserialize, Serialize};
 use workloads::Client;
 
@@ -143,7 +150,7 @@ impl Dialect {
 #[async_trait]
 impl Speaker for Dialect {
     fn operations(&self) -> &'static [&'static str] {
-        &["read", "write", "cas", "add", "txn", "generate", "transfer"]
+        &["read", "write", "cas", "add", "txn", "generate", "transfer", predicate::READ, predicate::WRITE]
     }
 
     fn dialect(&self) -> Option<Dialect> {
@@ -174,7 +181,7 @@ impl Speaker for Dialect {
     }
 
     async fn connect(&self, at: &Reached<'_>) -> Result<Box<dyn Client>, String> {
-        let (writer, replica) = at.database()?.writer_for(at.node).await?;
+        let (writer, replica) = at.database()?.writer_among(&at.database()?.addresses(at.node)).await?;
         client(at, writer, replica)
     }
 }
@@ -188,4 +195,18 @@ pub(super) fn client(
     let database = at.database()?.clone();
     let home = database.addresses(at.node).swap_remove(0);
     Ok(Box::new(client::SqlClient::new(database, home, at.workload(), writer, replica)))
+}
+
+/// Finds out the storage engine of a server that already runs, with a table that is dropped again.
+pub(crate) async fn engine(database: &Database) -> Result<Engine, String> {
+    database.with_table(async |mut writer| engine::of(database, &mut writer).await).await
+}
+
+/// Runs the fixed schedules on a server that already runs.
+pub(crate) async fn schedules(database: &Database, plan: &schedule::Plan<'_>) -> schedule::Report {
+    let run = async |connection::Connection { address, driver }| {
+        drop(driver);
+        schedule::run(database, &address, plan).await
+    };
+    database.with_table(run).await.unwrap_or_else(schedule::Report::not_run)
 }

@@ -38,6 +38,8 @@ pub(crate) struct Asked {
     /// The expression for its result, if the response has none of its fields.
     pub lacking: Option<String>,
     pub has_response: bool,
+    /// Whether one of its SQL statements failed, for another reason than a conflict.
+    pub has_sql_error: bool,
 }
 
 /// All that was tried.
@@ -66,15 +68,17 @@ pub(crate) async fn ask_once(scenario: &Test, options: &Options) -> Result<Tried
     let system = scenario.system.get::<Declared>().context("the system is not declared in a file")?;
     let trace = Trace::default();
     let adapter = DeclaredAdapter::new(system.clone(), plan.run_name(), Some(trace.clone()));
-    let adapter = adapter.for_run(0, scenario.load.op_timeout.0);
+    let adapter = adapter.for_run(0, scenario);
     // Low keys may hold a user's data, and what this command writes may outlive it.
     let outlives = scenario.is_deployed() || scenario.profile().data == Data::Persistent;
     let unused = || rand::random_range(1_000_000..1_000_000_000);
     let key = if outlives { unused() } else { 0 };
     let ops: Vec<_> = match scenario.own_operations() {
-        None => {
-            adapter.samples(unused()).into_iter().map(|(workload, op)| (workload, shift(op, key))).collect()
-        }
+        None => adapter
+            .samples(scenario, unused())
+            .into_iter()
+            .map(|(workload, op)| (workload, shift(op, key)))
+            .collect(),
         Some(declared) => {
             let workload = scenario.workload().name();
             adapter.state.mapping.start(workload);
@@ -193,7 +197,17 @@ async fn ask(
                     );
                 }
                 let has_response = exchange.response.is_some();
-                all.push(Asked { op, trace, outcome, lacking: exchange.lacking, has_response });
+                let has_sql_error = kind == Kind::Fail
+                    && !exchange.statements.is_empty()
+                    && exchange.refusal != Some(exchange::Refusal::Conflict);
+                all.push(Asked {
+                    has_sql_error,
+                    op,
+                    trace,
+                    outcome,
+                    lacking: exchange.lacking,
+                    has_response,
+                });
                 break;
             }
             nodes.rotate_left(1);

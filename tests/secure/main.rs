@@ -49,7 +49,7 @@ fn running_postgres_with_scram_and_tls() {
         exec $as postgres -D data -p $PORT -k "$PWD" -F -l --ssl_cert_file=../cert.pem --ssl_key_file=../key.pem --ssl_ca_file=../ca.pem"#,
     );
     check_running(&site, "{name: postgres, at: ['HOST'], settings: {database: shop, SETTINGS}}");
-    site.expect("try ../t.yaml", 0, "transfer");
+    site.expect("try ../t.yaml", 0, "'100'");
     site.expect("run ../t.yaml --set database=absent", 255, "does not exist");
     assert_eq!(site.shell(r#"psql -h "$PWD/pg" -p $PORT -U alice shop -Atc 'TABLE kv'"#), "1|mine");
     let tables = "SELECT tablename FROM pg_tables WHERE schemaname = 'public'";

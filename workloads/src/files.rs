@@ -55,6 +55,7 @@ pub const ZOO: &[(&str, &str)] = &[
     ("zoo/postgres-serializable-g2", include_str!("../zoo/postgres-serializable-g2.yaml")),
     ("zoo/postgres-long-fork", include_str!("../zoo/postgres-long-fork.yaml")),
     ("zoo/mysql-lost-update", include_str!("../zoo/mysql-lost-update.yaml")),
+    ("zoo/mariadb-snapshot-phantom", include_str!("../zoo/mariadb-snapshot-phantom.yaml")),
     ("zoo/galera-stale-read", include_str!("../zoo/galera-stale-read.yaml")),
     ("zoo/galera-savepoint", include_str!("../zoo/galera-savepoint.yaml")),
     ("zoo/nats-isolated-leader", include_str!("../zoo/nats-isolated-leader.yaml")),

@@ -27,6 +27,7 @@ pub mod log;
 pub mod long_fork;
 pub mod maelstrom;
 pub mod pace;
+mod predicate;
 pub mod queue;
 pub mod register;
 mod section;
@@ -120,6 +121,7 @@ pub const WORKLOADS: &[&dyn Workload] = &[
     &counter::G_COUNTER,
     &echo::Echo,
     &convergence::Convergence,
+    &predicate::Predicate,
 ];
 
 /// What Maelstrom calls some of them.

@@ -37,9 +37,10 @@ pub(super) fn of(
         "G1a" => Some(ABORTED_READ),
         "G1b" => Some("Intermediate read"),
         "G1c" => Some("Circular information flow"),
+        "PMP" => Some("Phantom"),
         _ => of_cycle(&anomaly.details["edges"], shown),
     };
-    let adya = name.starts_with('G') && anomaly.details.get("cycle").is_some();
+    let adya = (name.starts_with('G') || name == "PMP") && anomaly.details.get("cycle").is_some();
     let title = match (usual, name) {
         (Some(usual), _) if adya => format!("{usual} ({name})"),
         (Some(usual), _) => usual.to_owned(),
@@ -71,7 +72,7 @@ pub(super) fn is_acknowledged_write(verdict: &Verdict, o: &Operation) -> bool {
     // That checker calls only writes lost.
     let is_write = verdict.checker == eventual::NAME
         || matches!(o.op.f(), "add" | "enqueue" | "send")
-        || o.op.class() == Op::WRITING_TXN;
+        || [Op::WRITING_TXN, checkers::transactions::predicate::WRITE].contains(&o.op.class());
     matches!(o.outcome, OpOutcome::Ok(_)) && is_write
 }
 
@@ -80,6 +81,13 @@ fn of_cycle(edges: &Json, shown: &[Operation]) -> Option<&'static str> {
     let [a, b] = &edges.as_array()?[..] else { return None };
     let mut kinds = [a["kind"].as_str()?, b["kind"].as_str()?];
     kinds.sort_unstable();
+    if a["predicate"] == true || b["predicate"] == true {
+        return match kinds {
+            ["rw", "rw"] => Some("Write skew on a predicate"),
+            ["rw", "wr"] => Some("Read skew on a predicate"),
+            _ => None,
+        };
+    }
     let writes = |o: &Operation| match &o.op {
         Op::Txn { mops } => {
             mops.iter().filter(|mop| !matches!(mop, Mop::Read { .. })).map(|mop| mop.key().clone()).collect()

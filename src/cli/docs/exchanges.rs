@@ -2,7 +2,10 @@
 //! every response goes through the parser for client programs.
 
 use crate::systems::declared::words;
-use checkers::{Op, jsonl};
+use checkers::{
+    Op, jsonl,
+    transactions::predicate::{self, Statement},
+};
 use rand::SeedableRng;
 use serde_json::{Value as Json, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,6 +70,28 @@ fn list(value: &mut Json) -> &mut Vec<Json> {
 
 fn number(value: &Json) -> i64 {
     value.as_i64().unwrap_or(0)
+}
+
+/// Applies a transaction with predicates to the tables of its key.
+fn rows(tables: &mut Json, op: &Op) -> Json {
+    let apply = |statement: Statement| {
+        let (rows, mut found) = (list(&mut tables[statement.table().to_string()]), Vec::new());
+        if let Statement::Insert(_, k, sk, u) = statement {
+            rows.push(json!([k, sk, u, [k]]));
+        }
+        let Some((column, low, high)) = statement.filter() else { return found };
+        let matches = |row: &Json| (low..=high).contains(&number(&row[column as usize]));
+        for row in rows.iter_mut().filter(|row| matches(row)) {
+            if let Statement::Update(_, _, write, sk) = statement {
+                row[1] = sk.unwrap_or(number(&row[1])).into();
+                list(&mut row[3]).push(write.into());
+            }
+            found.push(row.clone());
+        }
+        rows.retain(|row| !(matches!(statement, Statement::Delete(..)) && matches(row)));
+        found
+    };
+    ok(Json::from_iter(Statement::all_of(op).unwrap().into_iter().map(apply)))
 }
 
 struct Store {
@@ -161,6 +186,10 @@ impl Store {
             "generate" => ("Return a unique id.", ok(sequence)),
             "echo" => ("Return the payload.", ok(value)),
             "txn" => self.transaction(value),
+            predicate::READ => ("Return the rows [k, sk, u, writes] of each statement.", rows(held, op)),
+            predicate::WRITE => {
+                ("Run the statements as one transaction. sql.md explains them.", rows(held, op))
+            }
             other => panic!("the operation {other} has no example"),
         }
     }

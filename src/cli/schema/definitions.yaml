@@ -312,6 +312,7 @@ sql:
       description: Further error codes with which the server aborts a transaction for a conflict.
       type: [string, integer, array]
       items: {type: [string, integer]}
+    engine: {description: "MySQL's storage engine [default: InnoDB], or PostgreSQL's table access method.", type: [string, "null"]}
     schema: {description: "The PostgreSQL schema of the run's table.", type: [string, "null"]}
     options: {description: "PostgreSQL's startup parameter `options`, such as -c jit=off.", type: [string, "null"]}
     channel-binding: {description: Whether a PostgreSQL login must be bound to its TLS connection., type: boolean}

@@ -34,7 +34,9 @@ pub(super) fn render(
         let (how, mend) = match outcome {
             Outcome::Ok(Ret::Done, _) => ("ok".to_owned(), None),
             Outcome::Ok(ret, _) => (format!("ok: {ret}"), None),
-            Outcome::Fail(why) => (format!("fail, it did not happen: {why}"), None),
+            Outcome::Fail(why) => {
+                (format!("fail, it did not happen: {why}"), one.has_sql_error.then(|| format!("{op}: {why}")))
+            }
             Outcome::Info(why) => (
                 format!("unknown, it may have happened: {why}"),
                 Some(if has_requests && one.has_response {

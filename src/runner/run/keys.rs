@@ -127,6 +127,7 @@ async fn probe(shared: &Shared, scenario: &Test, first: i64) -> Found {
             let expected = declared.and_then(|declared| declared.returns(declared.initial(), op).ok()?);
             if matches!((&ret, expected), (Ret::Custom(result), Some(expected)) if normalized(result) != expected)
                 || matches!(&ret, Ret::Value(value) if used(value))
+                || matches!(&ret, Ret::Custom(results) if declared.is_none() && has_rows(results))
                 || matches!(&ret, Ret::Txn(all) if all.iter().any(used))
             {
                 return Found::Data(format!("{op} returned {ret}").chars().take(200).collect());
@@ -136,6 +137,11 @@ async fn probe(shared: &Shared, scenario: &Test, first: i64) -> Found {
         return Found::Empty;
     }
     Found::Unknown
+}
+
+/// Whether a transaction with predicates has found a row.
+fn has_rows(results: &serde_json::Value) -> bool {
+    results.as_array().is_some_and(|all| all.iter().any(|rows| rows.get(0).is_some()))
 }
 
 /// A generator whose keys count from `first`.

@@ -18,9 +18,10 @@ use crate::{
         Adapter, Claim, Membership, Node, Session,
         readiness::{NotReady, Obstacle},
     },
+    scenario::Test,
     systems::{
         shipped::{Reached, Speaker},
-        sql::Database,
+        sql::{Database, Extra},
         support::access::Access,
     },
 };
@@ -116,19 +117,23 @@ impl DeclaredAdapter {
             prober: Prober::default(),
             slow_probes,
         }
-        .for_run(0, Duration::from_secs(1))
+        .with_database(0, Duration::from_secs(1), Extra::None)
     }
 
-    /// Gives the SQL client, if there is one, the run's seed and its timeout for operations.
-    pub(crate) fn for_run(mut self, seed: u64, op_timeout: Duration) -> Self {
-        let parts = self.spec.sql_setup(seed, op_timeout).zip(self.access.clone().ok());
+    /// Gives the SQL client, if there is one, the run's seed, its timeout for operations and its tables.
+    pub(crate) fn for_run(self, seed: u64, test: &Test) -> Self {
+        self.with_database(seed, test.load.op_timeout.0, super::sql::extra_tables(test))
+    }
+
+    fn with_database(mut self, seed: u64, op_timeout: Duration, extra: Extra) -> Self {
+        let parts = self.spec.sql_setup(seed, op_timeout, extra).zip(self.access.clone().ok());
         self.database = parts.map(|(setup, access)| Arc::new(Database::new(setup, access, &self.run)));
         self
     }
 
     /// One operation of each kind that clients speak, with the workload that it belongs to, and the cases
     /// that are easy to map wrongly: a failed `cas`, and the key `missing`, which nothing has written.
-    pub(crate) fn samples(&self, missing: i64) -> Vec<(&'static str, Op)> {
+    pub(crate) fn samples(&self, test: &Test, missing: i64) -> Vec<(&'static str, Op)> {
         let speaks = |f: &str| self.operations.contains(&f);
         let (mut all, missing) = (Vec::new(), Json::from(missing));
         for f in OPERATIONS.into_iter().filter(|f| speaks(f)) {
@@ -143,6 +148,11 @@ impl DeclaredAdapter {
                 "send" | "poll" => "log",
                 _ => "register",
             };
+            if f == "transfer" && speaks("cas") {
+                // The workload opens its first account in the same way.
+                let from = &sample_operation(f)["value"]["from"];
+                all.push((workload, json!({"f": "cas", "key": from, "value": [null, 100]})));
+            }
             all.push((workload, sample_operation(f)));
             let read = |key: &Json| json!({"f": "read", "key": key});
             let own = &sample_operation(f)["key"];
@@ -167,7 +177,23 @@ impl DeclaredAdapter {
         }
         let parsed =
             |(workload, op): (_, Json)| Some((workload, jsonl::operation(op.as_object()?.clone()).ok()?));
-        all.into_iter().filter_map(parsed).collect()
+        all.into_iter().filter_map(parsed).chain(self.predicate_samples(test)).collect()
+    }
+
+    /// Their tables exist only in a test of their workload.
+    fn predicate_samples(&self, test: &Test) -> Vec<(&'static str, Op)> {
+        use checkers::transactions::predicate::{Column, NAME, Statement, Table, WRITE};
+        if super::sql::extra_tables(test) != Extra::Rows || !self.operations.contains(&WRITE) {
+            return Vec::new();
+        }
+        let writes = [
+            Statement::Insert(Table::A, 1, 0, 0),
+            Statement::Insert(Table::B, 2, 0, 0),
+            Statement::Update(Table::A, (Column::Sk, 0, 0), 3, Some(1)),
+            Statement::Lock(Table::A, (Column::U, 0, 0)),
+            Statement::Delete(Table::B, (Column::Sk, 0, 2), 4),
+        ];
+        Vec::from([&writes[..], &Statement::READ_ALL].map(|all| (NAME, Statement::operation(12.into(), all))))
     }
 
     pub(super) fn access(&self) -> Result<&Arc<Access>, NotReady> {

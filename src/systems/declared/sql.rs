@@ -8,10 +8,10 @@ use crate::{
     systems::{
         postgres::EARLIER_START,
         shipped::Shipped,
-        sql::{self, Dialect, Form, Isolation, Reads, SETTINGS, Setup, Survey},
+        sql::{self, Database, Dialect, Extra, Form, Isolation, Reads, SETTINGS, Setup, Survey},
     },
 };
-use checkers::transactions::ConsistencyModel;
+use checkers::transactions::{ConsistencyModel, predicate};
 use serde_json::Value as Json;
 use std::time::Duration;
 
@@ -100,7 +100,7 @@ impl Declared {
     }
 
     /// What its SQL client needs for a run, if it has one.
-    pub(super) fn sql_setup(&self, seed: u64, op_timeout: Duration) -> Option<Setup> {
+    pub(super) fn sql_setup(&self, seed: u64, op_timeout: Duration, extra: Extra) -> Option<Setup> {
         let port = |part: &Declared| match self.shipped() {
             Some(_) => Some("main".to_owned()),
             None => part.ports.last().cloned().filter(|_| !part.is_backend()),
@@ -117,6 +117,7 @@ impl Declared {
             forbids_phantoms: claim.zip(snapshot).is_some_and(|(claim, snapshot)| claim.implies(snapshot)),
             ports: if self.roles.is_empty() { vec![port(self)] } else { of_roles.collect() },
             has_init: self.init.is_some(),
+            extra,
             seed,
             op_timeout,
         })
@@ -132,7 +133,7 @@ impl Declared {
             "append".clone_into(&mut test.workload.name);
         }
         let is_usual = test.workload.ops_per_key == Test::default().workload.ops_per_key;
-        if ["append", "wr"].contains(&&*test.workload.name)
+        if ["append", "wr", predicate::NAME].contains(&&*test.workload.name)
             && is_usual
             && !given.contains("workload.ops-per-key")
         {
@@ -201,13 +202,16 @@ impl Declared {
 
     /// A warning if `reads` changes nothing in a test.
     pub(super) fn unused_reads(&self, test: &Test) -> Option<String> {
-        let (needed, other) =
-            match self.setting("reads", Reads::named).filter(|_| self.dialect().is_some())? {
-                Reads::Primary => return None,
-                Reads::Local => ("read", "`reads: replicas` is for read-only transactions"),
-                Reads::Replicas => ("txn", "`reads: local` is for reads of single keys"),
-            };
-        let is_unused = test.try_workload().is_ok() && !test.operations().contains(&needed);
+        let (needed, other) = match self
+            .setting("reads", Reads::named)
+            .filter(|_| self.dialect().is_some())?
+        {
+            Reads::Primary => return None,
+            Reads::Local => (&["read"][..], "`reads: replicas` is for read-only transactions"),
+            Reads::Replicas => (&["txn", predicate::READ][..], "`reads: local` is for reads of single keys"),
+        };
+        let is_unused =
+            test.try_workload().is_ok() && !test.operations().into_iter().any(|f| needed.contains(&f));
         is_unused.then(|| {
             format!("the setting `reads` has no effect on the workload `{}`: {other}", test.workload.name)
         })
@@ -223,12 +227,31 @@ impl Declared {
         Some(changed)
     }
 
+    /// The workload `predicate` has its own tables and statements, and would silently test those instead of the user's.
+    pub(super) fn unused_statements(&self, test: &Test) -> Option<String> {
+        let replaced = self.sql.replaced_data_statements().join("`, `");
+        (extra_tables(test) == Extra::Rows && !replaced.is_empty()).then(|| {
+            format!("the workload `predicate` does not use `{replaced}` of `sql.statements`; to choose a storage engine, set `sql.engine`")
+        })
+    }
+
+    /// The servers of `at`, for use outside a run.
+    pub(crate) fn database(&self, op_timeout: Duration, extra: Extra) -> Result<Database, String> {
+        let setup = self.sql_setup(0, op_timeout, extra).ok_or("the system has no SQL dialect")?;
+        Ok(Database::new(setup, self.access()?.into(), ""))
+    }
+
     /// Asks the first server of `at` what it is.
     pub(crate) async fn survey(&self) -> Result<Survey, NotReady> {
         let access = self.access()?;
         let dialect = self.dialect().ok_or("the system has no SQL dialect")?;
         sql::survey(dialect, &access).await.map_err(|why| why.map(|why| access.redact(why)))
     }
+}
+
+pub(super) fn extra_tables(test: &Test) -> Extra {
+    let has_rows = test.try_workload().is_ok() && test.operations().contains(&predicate::WRITE);
+    if has_rows { Extra::Rows } else { Extra::None }
 }
 
 /// The usual spelling of a setting's value, such as `repeatable read` for `REPEATABLE-READ`.

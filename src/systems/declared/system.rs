@@ -61,6 +61,7 @@ impl Definition for Declared {
             .or_else(|| self.wrong_in(test))
             .or_else(|| self.unknown_operation(test))
             .or_else(|| self.mistake_with(test.cluster.nodes, test.is_deployed()))
+            .or_else(|| self.unused_statements(test))
             .or_else(|| self.unreadable_log())
             .or_else(|| maelstrom::mistake(test));
         mistake.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why)))
@@ -252,7 +253,7 @@ impl Definition for Declared {
         // A program may have changed the test since its defaults were applied.
         let system = Declared { origin: Origin::of(test), ..self.clone() };
         let adapter = DeclaredAdapter::new(system, run.name.clone(), None);
-        let adapter = Arc::new(adapter.for_run(run.seed, test.load.op_timeout.0));
+        let adapter = Arc::new(adapter.for_run(run.seed, test));
         let hooks: Arc<dyn RunHooks> =
             match maelstrom::prepare(test, &run.name).map_err(ConfigError::Unsupported)? {
                 Some(environment) => Arc::new(environment),
@@ -323,6 +324,10 @@ impl Definition for Declared {
 impl RunHooks for DeclaredAdapter {
     fn manual_start(&self, node: &Node) -> Option<crate::adapter::hooks::ManualStart> {
         self.start_by_hand(node)
+    }
+
+    fn on_fault(&self, kind: &str, _: &'static str) {
+        self.database.iter().for_each(|database| database.on_fault(kind.to_owned().into()));
     }
 
     async fn settled(&self, nodes: &[Node]) -> Option<Result<(), String>> {

@@ -13,7 +13,7 @@ use crate::adapter::{
     hooks::is_read,
 };
 use async_trait::async_trait;
-use checkers::{Op, ReadMode, Ret, Value};
+use checkers::{Op, ReadMode, Ret, Value, transactions::predicate::Statement};
 use std::sync::Arc;
 use workloads::{Client, Outcome, counter::is_counter};
 
@@ -79,7 +79,9 @@ impl Client for SqlClient {
                 false => setup.isolation,
             },
             pauses: matches!(op, Op::Transfer { .. })
+                || Statement::all_of(op).is_some_and(|all| all != Statement::READ_ALL)
                 || matches!(op, Op::Txn { mops } if mops.len() > 1 || !is_read(op)),
+            needs_lock_timeout: !is_read(op),
             database: &database,
             table,
             connection: &mut connection,
@@ -114,9 +116,6 @@ async fn carry_out(transaction: &mut Transaction<'_>, op: &Op, is_counter: bool)
         if !is_single {
             transaction.send(Name::Begin, &[]).await?;
         }
-        if !is_read(op) {
-            transaction.send(Name::LockTimeout, &[]).await?;
-        }
         transaction.steps(op, is_counter).await
     };
     let abort = match steps.await {
@@ -130,10 +129,16 @@ async fn carry_out(transaction: &mut Transaction<'_>, op: &Op, is_counter: bool)
                 // It has ended the transaction, so a failed `ROLLBACK` changes nothing.
                 Abort::Error(error)
             }
-            Err(error) => return (Outcome::Info(error.to_string()), false),
+            Err(error) => {
+                transaction.database.note_error(&error);
+                return (Outcome::Info(error.to_string()), false);
+            }
         },
         Err(abort) => abort,
     };
+    if let Abort::Error(error) = &abort {
+        transaction.database.note_error(error);
+    }
     let is_lost = matches!(&abort, Abort::Error(Error { cause: Cause::Disconnected | Cause::ReadOnly, .. }));
     let is_usable = !is_lost && transaction.send(Name::Rollback, &[]).await.is_ok();
     let outcome = match abort {

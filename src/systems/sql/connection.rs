@@ -1,7 +1,10 @@
 //! One connection to one server, in either dialect. It never reconnects, and sends nothing twice.
 
 use super::{Dialect, mysql, postgres};
-use crate::adapter::readiness::NotReady;
+use crate::adapter::{
+    exchange::{Corruption, cut},
+    readiness::NotReady,
+};
 use crate::systems::support::access::Access;
 use async_trait::async_trait;
 use std::fmt;
@@ -26,6 +29,11 @@ impl Reply {
     pub(in crate::systems) fn first(&self) -> Option<&str> {
         self.rows.first()?.first()?.as_deref()
     }
+
+    /// Whether it answers `SHOW STATUS` with a count above zero.
+    pub(super) fn has_positive_status(&self) -> bool {
+        self.rows.iter().filter_map(|row| row.get(1)?.as_deref()?.parse::<u32>().ok()).any(|count| count > 0)
+    }
 }
 
 /// What an error code means.
@@ -44,6 +52,16 @@ pub(in crate::systems) enum Cause {
     Invalid,
     /// No response came.
     Disconnected,
+    /// No response came in time.
+    Silent,
+    /// The table's engine does not have the isolation level.
+    LevelRefused,
+    /// The server reports damaged data.
+    Corrupt,
+    /// The response has a value that no statement can have written.
+    Undecodable,
+    /// PostgreSQL's XX000. Proxies and compatible servers use it for ordinary failures too.
+    Internal,
     Other,
 }
 
@@ -58,6 +76,24 @@ pub(in crate::systems) struct Error {
 impl Error {
     pub(super) fn new(cause: Cause, message: impl Into<String>) -> Error {
         Error { cause, code: String::new(), message: message.into() }
+    }
+
+    pub(super) fn undecodable(row: &[Option<String>]) -> Error {
+        let column = |text: &Option<String>| {
+            text.as_ref().map_or("NULL".to_owned(), |text| format!("{:?}", cut(text)))
+        };
+        let row = Vec::from_iter(row.iter().map(column)).join(", ");
+        Error::new(Cause::Undecodable, format!("the database returned a value that was never written: {row}"))
+    }
+
+    /// The anomaly that it is if the statements are right, and nothing has damaged the data.
+    pub(super) fn corruption(&self) -> Option<Corruption> {
+        let (anomaly, start) = match self.cause {
+            Cause::Corrupt => (Corruption::REPORTED, "the database reported corruption: "),
+            Cause::Undecodable => (Corruption::UNDECODABLE, ""),
+            _ => return None,
+        };
+        Some(Corruption { anomaly, error: cut(&format!("{start}{self}").replace(char::is_control, " ")) })
     }
 }
 

@@ -4,12 +4,13 @@
 use super::{
     Dialect, Form, Isolation, Reads, Section,
     connection::{Cause, Connection, Error},
+    integrity::Integrity,
     statements::{self, Filling, Name},
-    table::{self, Table},
+    table::{self, Extra, Table},
 };
 use crate::{
     adapter::{
-        Node,
+        Node, exchange,
         readiness::{NotReady, Obstacle},
     },
     systems::support::access::Access,
@@ -23,8 +24,8 @@ use std::{
     time::Duration,
 };
 
-/// How long the table may take to be dropped.
-const DROP_PATIENCE: Duration = Duration::from_secs(20);
+/// How long the table may take to be created or dropped.
+const SCHEMA_PATIENCE: Duration = Duration::from_secs(20);
 /// How many connections are opened to find the primary behind one address.
 const BALANCED_TRIES: u32 = 8;
 
@@ -41,6 +42,7 @@ pub(crate) struct Setup {
     pub(crate) ports: Vec<Option<String>>,
     /// Whether the table must not be created until `init` has run.
     pub(crate) has_init: bool,
+    pub(crate) extra: Extra,
     pub(crate) seed: u64,
     pub(crate) op_timeout: Duration,
 }
@@ -62,6 +64,9 @@ struct State {
     seen: BTreeSet<String>,
     /// By statement, prepared or not: why the server has always refused it, or `None` once it has run.
     refusals: BTreeMap<(Name, bool), Option<String>>,
+    integrity: Integrity,
+    /// Whether `DELETE` takes `RETURNING`.
+    deletes_return_rows: bool,
 }
 
 impl Database {
@@ -84,12 +89,26 @@ impl Database {
             created: None,
             seen: BTreeSet::new(),
             refusals: BTreeMap::new(),
+            integrity: Integrity::default(),
+            deletes_return_rows: setup.dialect == Dialect::Postgres,
         };
         Database { setup, access, own_database, state: Mutex::new(state) }
     }
 
     pub(super) fn table(&self) -> Arc<Table> {
         self.state.lock().table.clone()
+    }
+
+    pub(super) fn deletes_return_rows(&self) -> bool {
+        self.state.lock().deletes_return_rows
+    }
+
+    pub(super) fn redact(&self, text: String) -> String {
+        self.access.redact(text)
+    }
+
+    pub(crate) fn on_fault(&self, kind: nemesis::AnyKind) {
+        self.state.lock().integrity.on_fault(kind);
     }
 
     pub(crate) fn init_has_run(&self) {
@@ -120,7 +139,7 @@ impl Database {
     }
 
     /// The statements of a name that has no values.
-    fn texts(&self, name: Name) -> Vec<String> {
+    pub(super) fn texts(&self, name: Name) -> Vec<String> {
         let (table, lock_timeout) = (self.table(), self.lock_timeout());
         let isolation = self.setup.isolation.name().to_uppercase();
         let words = [("table", &table.name), ("isolation", &isolation), ("lock_timeout", &lock_timeout)];
@@ -128,6 +147,13 @@ impl Database {
         let all = table.statements(name);
         let mut all =
             Vec::from_iter(all.iter().map(|text| statements::render(table.dialect, text, &words).literal));
+        for (extra, create) in table.extras(self.setup.extra) {
+            match name {
+                Name::Create => all.extend(create),
+                Name::Drop => all.push(format!("DROP TABLE IF EXISTS {extra}")),
+                _ => {}
+            }
+        }
         match (&self.own_database, name) {
             (Some(own), Name::Create) => all.insert(0, format!("CREATE DATABASE IF NOT EXISTS {own}")),
             (Some(own), Name::Drop) => all.push(format!("DROP DATABASE IF EXISTS {own}")),
@@ -168,10 +194,12 @@ impl Database {
         }
     }
 
-    /// A connection to the node if it takes writes. Otherwise one to the first other node that does, and
+    /// A connection to the first node if it takes writes. Otherwise one to the first other node that does, and
     /// one to the node.
-    pub(super) async fn writer_for(&self, node: &Node) -> Result<(Connection, Option<Connection>), NotReady> {
-        let addresses = self.addresses(node);
+    pub(super) async fn writer_among(
+        &self,
+        addresses: &[String],
+    ) -> Result<(Connection, Option<Connection>), NotReady> {
         let mut own = self.open(&addresses[0]).await?;
         if !self.is_replica(&mut own).await? {
             return Ok((own, None));
@@ -212,7 +240,7 @@ impl Database {
             // A second table of the same name would hide that the nodes do not replicate.
             let has_lost_it = self.state.lock().seen.contains(&address) && !self.is_replica(&mut own).await?;
             if has_lost_it || !matches!(created, Some((_, true))) {
-                self.create(&mut self.writer_for(node).await?.0).await?;
+                self.create(&mut self.writer_among(&self.addresses(node)).await?.0).await?;
             }
             if !self.has_table(&mut own).await? {
                 let (table, at) = (self.table(), self.state.lock().created.clone().unwrap_or_default().0);
@@ -227,7 +255,9 @@ impl Database {
     }
 
     async fn has_table(&self, connection: &mut Connection) -> Result<bool, NotReady> {
-        let statement = format!("SELECT 1 FROM {} WHERE 1 = 0", self.table().name);
+        let table = self.table();
+        let last = table.extras(self.setup.extra).pop().map_or(table.name.clone(), |(name, _)| name);
+        let statement = format!("SELECT 1 FROM {last} WHERE 1 = 0");
         match connection.ask(&statement).await {
             Ok(_) => Ok(true),
             Err(error) if error.cause == Cause::MissingTable => Ok(false),
@@ -251,13 +281,35 @@ impl Database {
             }
         }
         self.state.lock().created = Some((writer.address.clone(), true));
+        if self.setup.extra == Extra::Rows && self.setup.dialect == Dialect::Mysql {
+            let trial =
+                writer.ask(&format!("DELETE FROM {} WHERE 1 = 0 RETURNING k", self.table().name)).await;
+            self.state.lock().deletes_return_rows = trial.is_ok();
+        }
         Ok(())
+    }
+
+    /// Creates the tables on servers that already run, gives `work` a connection that takes writes, and drops them.
+    pub(super) async fn with_table<T>(&self, work: impl AsyncFnOnce(Connection) -> T) -> Result<T, String> {
+        let created = time::timeout(SCHEMA_PATIENCE, async {
+            let mut writer = self.writer_among(&self.access.running).await?.0;
+            self.create(&mut writer).await.map(|()| writer)
+        });
+        let result = match created.await.unwrap_or(Err("no response".into())) {
+            Ok(writer) => Ok(work(writer).await),
+            Err(why) => Err(self.redact(why.into())),
+        };
+        if let Some(left) = self.drop_at(self.access.running.clone()).await {
+            errln!("warning: {left}");
+        }
+        result
     }
 
     async fn use_provided_table(&self, writer: &mut Connection) -> bool {
         let (prefix, name) = (&self.access.key_prefix, self.setup.section.qualified(table::PROVIDED));
         let is_usable = self.setup.dialect == Dialect::Postgres
             && !prefix.is_empty()
+            && self.setup.section.engine.is_none()
             && writer.ask(&format!("SELECT k, v FROM {name} LIMIT 0")).await.is_ok();
         if is_usable {
             let table = Table { name, key_prefix: Some(prefix.clone()), ..Table::clone(&self.table()) };
@@ -281,6 +333,10 @@ impl Database {
 
     /// Drops the table, unless it ends with the nodes' data directories. Returns a warning if it may be left.
     pub(crate) async fn clean_up(&self, nodes: &[Node]) -> Option<String> {
+        self.drop_at(nodes.iter().map(|node| self.addresses(node).swap_remove(0)).collect()).await
+    }
+
+    async fn drop_at(&self, addresses: Vec<String>) -> Option<String> {
         let (created_at, _) = self.state.lock().created.clone()?;
         if self.access.managed && self.access.key_prefix.is_empty() {
             return None;
@@ -310,10 +366,9 @@ impl Database {
             Ok::<(), String>(())
         };
         // Wherever writes are taken: a fault may have left two primaries.
-        let sql_nodes =
-            nodes.iter().map(|node| self.addresses(node).swap_remove(0)).filter(|it| !it.is_empty());
+        let sql_nodes = addresses.into_iter().filter(|it| !it.is_empty());
         let attempts =
-            join_all(sql_nodes.map(|address| time::timeout(DROP_PATIENCE, drop_at(address)))).await;
+            join_all(sql_nodes.map(|address| time::timeout(SCHEMA_PATIENCE, drop_at(address)))).await;
         let mut errors = Vec::new();
         for attempt in attempts {
             errors.push(attempt.unwrap_or_else(|| Err("no response".to_owned())).err()?);
@@ -328,7 +383,7 @@ impl Database {
         let refusals = &mut self.state.lock().refusals;
         match error {
             None => drop(refusals.insert((name, is_prepared), None)),
-            Some(error) if matches!(error.cause, Cause::Invalid | Cause::Denied) => {
+            Some(error) if matches!(error.cause, Cause::Invalid | Cause::Denied | Cause::LevelRefused) => {
                 refusals
                     .entry((name, is_prepared))
                     .or_insert_with(|| Some(format!("`{statement}`: {error}")));
@@ -337,14 +392,29 @@ impl Database {
         }
     }
 
+    /// Notes the error that has ended an operation, in case it shows corruption.
+    pub(super) fn note_error(&self, error: &Error) {
+        let replaced = self.setup.section.replaced_data_statements();
+        self.state.lock().integrity.judge(error, &replaced).into_iter().for_each(exchange::met);
+    }
+
     /// A statement that the server has never taken. A pass would not have tested its form.
     pub(crate) fn mistake(&self) -> Option<String> {
-        let state = self.state.lock();
+        let (state, has_rows) = (self.state.lock(), self.setup.extra == Extra::Rows);
+        if has_rows && state.table.key_prefix.is_some() {
+            return Some("the workload `predicate` needs an account that may create tables".to_owned());
+        }
+        if state.integrity.mistake.is_some() {
+            return state.integrity.mistake.clone();
+        }
         let ((name, is_prepared), why) =
             state.refusals.iter().find_map(|(key, why)| Some((*key, why.as_ref()?)))?;
         let only_prepared = is_prepared && state.refusals.get(&(name, false)) == Some(&None);
         let form = match name {
             _ if only_prepared => Some(Form::Prepared),
+            _ if has_rows && name.has_values() => {
+                return Some(format!("the workload `predicate` cannot run: the server refuses {why}"));
+            }
             Name::Savepoint | Name::RollbackToSavepoint | Name::ReleaseSavepoint => Some(Form::Savepoint),
             Name::UpsertSet | Name::UpsertAppend | Name::UpsertAdd => Some(Form::Upsert),
             Name::Delete | Name::ReadLocked => Some(Form::DeleteInsert),
@@ -359,25 +429,31 @@ impl Database {
         ))
     }
 
-    /// Says so if forms that the test has were not used.
+    /// Says so if forms that the test has were not used, or the server reported trouble of its own.
     pub(crate) fn warning(&self) -> Option<String> {
         let (table, mut unused) = (self.table(), self.setup.section.forms());
         unused.retain(|form| !table.forms().contains(form));
         let unused: Vec<&str> = unused.into_iter().map(Form::name).collect();
-        (!unused.is_empty()).then(|| {
+        let of_forms = (!unused.is_empty()).then(|| {
             format!(
                 "the account may not create a table, so {} was used, without {}",
                 table.name,
                 unused.join(", ")
             )
-        })
+        });
+        of_forms
+            .into_iter()
+            .chain(self.state.lock().integrity.warning.clone())
+            .reduce(|a, b| format!("{a}; {b}"))
     }
 }
 
 /// Marks an error of set-up that no retry can fix.
 fn failure(statement: &str, error: &Error) -> NotReady {
     match error.cause {
-        Cause::Invalid | Cause::Denied => Obstacle::Misconfigured.because(format!("`{statement}`: {error}")),
+        Cause::Invalid | Cause::Denied | Cause::LevelRefused => {
+            Obstacle::Misconfigured.because(format!("`{statement}`: {error}"))
+        }
         _ => error.to_string().into(),
     }
 }

@@ -29,6 +29,10 @@ fn classified(error: &ServerError) -> Error {
         1290 | 1792 | 1836 => Cause::ReadOnly,
         1044 | 1142 | 1143 | 1227 => Cause::Denied,
         1054 | 1064 | 1178 | 1193 | 1231 | 1235 | 1286 | 1295 => Cause::Invalid,
+        // A damaged index, or a table that is marked as crashed or corrupt. The first are codes of engines.
+        126 | 127 | 144 | 145 | 1034 | 1194 | 1195 | 1712 | 1877 => Cause::Corrupt,
+        // MyRocks in MariaDB.
+        4057 => Cause::LevelRefused,
         _ => Cause::Other,
     };
     Error { cause, code: error.code.to_string(), message: error.message.clone() }

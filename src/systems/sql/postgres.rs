@@ -42,6 +42,8 @@ fn classified(error: &DbError) -> Error {
         "42P01" => Cause::MissingTable,
         "42P07" => Cause::AlreadyExists,
         "25006" => Cause::ReadOnly,
+        "XX001" | "XX002" => Cause::Corrupt,
+        "XX000" => Cause::Internal,
         "42501" | "3F000" => Cause::Denied,
         _ if code.starts_with("42") || code == "0A000" => Cause::Invalid,
         _ => Cause::Other,
@@ -120,8 +122,9 @@ impl Postgres {
         for message in self.client.simple_query(statement).await? {
             match message {
                 SimpleQueryMessage::Row(row) => {
-                    let columns = (0..row.len()).map(|at| Ok(row.try_get(at)?.map(str::to_owned)));
-                    reply.rows.push(columns.collect::<Result<_, tokio_postgres::Error>>()?);
+                    let columns =
+                        (0..row.len()).map(|at| row.try_get(at).map(|text| text.map(str::to_owned)));
+                    reply.rows.push(columns.map(or_unreadable).collect());
                 }
                 SimpleQueryMessage::CommandComplete(rows) => reply.matched = rows,
                 _ => {}
@@ -140,11 +143,16 @@ impl Postgres {
         let mut rows = pin!(self.client.query_typed_raw(statement, typed).await?);
         let mut reply = Reply::default();
         while let Some(row) = rows.next().await.transpose()? {
-            reply.rows.push((0..row.len()).map(|at| column(&row, at)).collect::<Result<_, _>>()?);
+            reply.rows.push((0..row.len()).map(|at| or_unreadable(column(&row, at))).collect());
         }
         reply.matched = rows.rows_affected().unwrap_or(0);
         Ok(reply)
     }
+}
+
+/// A column that is no text becomes one that nothing decodes. It is a wrong value, and not a lost connection.
+fn or_unreadable(column: Result<Option<String>, tokio_postgres::Error>) -> Option<String> {
+    column.unwrap_or_else(|error| Some(format!("<{}>", tls::explain(&error))))
 }
 
 fn typed(argument: &Argument) -> (&(dyn ToSql + Sync), Type) {

@@ -1,7 +1,9 @@
 //! The key `sql` of a system.
 
 use super::{
-    Dialect, Form, forms,
+    Dialect, Form,
+    connection::{Cause, Error},
+    forms,
     statements::{self, Name},
 };
 use nemesis::Span;
@@ -32,6 +34,9 @@ pub(crate) struct Section {
     /// The PostgreSQL schema of the run's table.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) schema: Option<String>,
+    /// MySQL's storage engine, or PostgreSQL's table access method.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) engine: Option<String>,
     /// What PostgreSQL is sent as `options` when a connection starts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) options: Option<String>,
@@ -88,6 +93,20 @@ impl Section {
         }
     }
 
+    /// The user's statements that define, read or write data.
+    pub(crate) fn replaced_data_statements(&self) -> Vec<String> {
+        let all = self.statements.keys().filter(|name| name.has_values() || **name == Name::Create);
+        all.map(|name| name.written()).collect()
+    }
+
+    /// Applies `conflicts` to an error. Corruption is never one.
+    pub(super) fn classified(&self, error: Error) -> Error {
+        match self.conflicts.0.contains(&error.code) && error.cause != Cause::Corrupt {
+            true => Error { cause: Cause::Conflict, ..error },
+            false => error,
+        }
+    }
+
     pub(super) fn longest_pause(&self) -> Duration {
         self.pause.unwrap_or(LONGEST_PAUSE).0
     }
@@ -102,6 +121,16 @@ impl Section {
         let is_wrong = |text: &String| text.is_empty() || text.contains(char::is_control);
         if let Some((key, _)) = texts.iter().find(|(_, text)| text.as_ref().is_some_and(is_wrong)) {
             return Some(format!("`{key}` must be a non-empty text of one line"));
+        }
+        if let Some(engine) = &self.engine {
+            if engine.is_empty() || !engine.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') {
+                return Some(
+                    "`engine` must be a name of letters, digits and `_`, such as RocksDB".to_owned(),
+                );
+            }
+            if self.statements.contains_key(&Name::Create) {
+                return Some("`engine` would have no effect: name it in the statement `create`".to_owned());
+            }
         }
         if let Some(form) = self.forms.iter().flatten().find(|form| self.exclude.contains(form)) {
             return Some(format!("`{}` is both in `forms` and in `exclude`", form.name()));

@@ -61,6 +61,32 @@ impl Name {
     }
 }
 
+/// The statements that create a table with an index on `sk`. `index` has no schema, unlike `table`.
+pub(super) fn create(
+    dialect: Dialect,
+    (table, index): (&str, &str),
+    columns: &str,
+    engine: Option<&str>,
+) -> Vec<String> {
+    let start =
+        format!("CREATE TABLE IF NOT EXISTS {table} (k bigint PRIMARY KEY, sk bigint NOT NULL, {columns}");
+    match dialect {
+        Dialect::Postgres => vec![
+            format!("{start}){}", engine.map(|method| format!(" USING {method}")).unwrap_or_default()),
+            format!("CREATE INDEX IF NOT EXISTS {index} ON {table} (sk)"),
+        ],
+        Dialect::Mysql => vec![format!("{start}, INDEX (sk)) ENGINE = {}", engine.unwrap_or("InnoDB"))],
+    }
+}
+
+/// The column for values and lists.
+pub(super) fn value_column(dialect: Dialect) -> &'static str {
+    match dialect {
+        Dialect::Postgres => "v text NOT NULL",
+        Dialect::Mysql => "v LONGTEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL",
+    }
+}
+
 const INSERT: &str = "INSERT INTO {{ table }} (k, sk, v) VALUES ({{ key }}, {{ key }}, {{ value }})";
 
 /// The built-in statements for a name.
@@ -84,7 +110,7 @@ pub(super) fn built_in(dialect: Dialect, name: Name) -> Vec<String> {
             return pick(
                 &[],
                 &[
-                    "SET SESSION autocommit = 1, sql_mode = 'STRICT_ALL_TABLES', innodb_lock_wait_timeout = {{ lock_timeout }}",
+                    "SET SESSION autocommit = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', innodb_lock_wait_timeout = {{ lock_timeout }}",
                     "SET SESSION TRANSACTION ISOLATION LEVEL {{ isolation }}",
                 ],
             );
@@ -95,18 +121,7 @@ pub(super) fn built_in(dialect: Dialect, name: Name) -> Vec<String> {
                 &["SELECT @@global.read_only"],
             );
         }
-        Create => {
-            return pick(
-                &[
-                    "CREATE TABLE IF NOT EXISTS {{ table }} (k bigint PRIMARY KEY, sk bigint NOT NULL, v text NOT NULL)",
-                    "CREATE INDEX IF NOT EXISTS {{ table }}_sk ON {{ table }} (sk)",
-                ],
-                &[
-                    "CREATE TABLE IF NOT EXISTS {{ table }} (k BIGINT PRIMARY KEY, sk BIGINT NOT NULL, v LONGTEXT NOT NULL, \
-                   INDEX (sk)) ENGINE = InnoDB CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
-                ],
-            );
-        }
+        Create => return create(dialect, ("{{ table }}", "{{ table }}_sk"), value_column(dialect), None),
         Begin => return pick(&["BEGIN ISOLATION LEVEL {{ isolation }}"], &["START TRANSACTION"]),
         LockTimeout => return pick(&["SET LOCAL lock_timeout = {{ lock_timeout }}"], &[]),
         Drop => "DROP TABLE IF EXISTS {{ table }}".to_owned(),
@@ -227,7 +242,7 @@ pub(super) fn render(dialect: Dialect, text: &str, fillings: &[(&str, Filling<'_
 }
 
 /// A value as a literal that means the same whether or not the server takes a backslash for an escape.
-fn literal(dialect: Dialect, argument: &Argument) -> String {
+pub(super) fn literal(dialect: Dialect, argument: &Argument) -> String {
     match (argument, dialect) {
         // Without them, `1 -{{ amount }}` would begin a comment.
         (Argument::Int(number @ ..0), _) => format!("({number})"),

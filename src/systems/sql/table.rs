@@ -11,6 +11,18 @@ use sha2::{Digest, Sha256};
 /// What an administrator can provide for an account that may not create tables.
 pub(super) const PROVIDED: &str = "tribunal_kv";
 
+/// What the name of the table of fixed schedules ends with.
+pub(super) const SCHEDULE_SUFFIX: &str = "_s";
+
+/// The tables that a run needs beside that of its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Extra {
+    None,
+    /// The two of the workload `predicate`.
+    Rows,
+    Schedules,
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Table {
     pub(super) dialect: Dialect,
@@ -33,10 +45,8 @@ impl Table {
         }
         let built_in = statements::built_in(self.dialect, name);
         match (&self.key_prefix, name) {
-            // The name of an index has no schema.
             (None, Name::Create) => {
-                let index = format!("{}_sk", self.name.rsplit('.').next().unwrap_or_default());
-                built_in.iter().map(|text| text.replace("{{ table }}_sk", &index)).collect()
+                self.create("{{ table }}", &self.name, statements::value_column(self.dialect))
             }
             (None, _) => built_in,
             (Some(prefix), Name::Drop) => {
@@ -47,6 +57,35 @@ impl Table {
                 built_in.iter().map(without_index).collect()
             }
         }
+    }
+
+    /// `written` stands for the table's `name` in the statements.
+    fn create(&self, written: &str, name: &str, columns: &str) -> Vec<String> {
+        let index = format!("{}_sk", name.rsplit('.').next().unwrap_or_default());
+        statements::create(self.dialect, (written, &index), columns, self.section.engine.as_deref())
+    }
+
+    pub(super) fn create_for_schedules(&self, name: &str) -> Vec<String> {
+        self.create(name, name, "c bigint, v bigint")
+    }
+
+    /// The names of the extra tables, each with the statements that create it. [`PROVIDED`] has none.
+    pub(super) fn extras(&self, extra: Extra) -> Vec<(String, Vec<String>)> {
+        let suffixes: &[&str] = match (extra, &self.key_prefix) {
+            (Extra::None, _) | (_, Some(_)) => &[],
+            (Extra::Rows, None) => &["_a", "_b"],
+            (Extra::Schedules, None) => &[SCHEDULE_SUFFIX],
+        };
+        let of_rows = format!("u bigint NOT NULL UNIQUE, {}", statements::value_column(self.dialect));
+        let create = |name: &str| match extra {
+            Extra::Schedules => self.create_for_schedules(name),
+            _ => self.create(name, name, &of_rows),
+        };
+        suffixes
+            .iter()
+            .map(|suffix| self.name.clone() + suffix)
+            .map(|name| (name.clone(), create(&name)))
+            .collect()
     }
 
     /// The forms in use. [`PROVIDED`] has no second index and no ranges, and its rows may not be deletable.
@@ -77,13 +116,13 @@ pub(super) fn element(value: &Value) -> String {
     encoded(value) + ","
 }
 
-pub(super) fn decoded(text: Option<&str>) -> Result<Value, String> {
+pub(super) fn decoded(text: Option<&str>) -> Option<Value> {
     let parsed = match text {
-        None => return Ok(Value::Nil),
+        None => return Some(Value::Nil),
         Some(text) => match text.strip_suffix(',') {
             Some(elements) => serde_json::from_str(&format!("[{elements}]")),
             None => serde_json::from_str(text),
         },
     };
-    parsed.map_err(|error| format!("the database returned a value never written: {error}"))
+    parsed.ok()
 }

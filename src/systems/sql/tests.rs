@@ -35,6 +35,7 @@ fn setup(dialect: Dialect, section: &str) -> Setup {
         forbids_phantoms: true,
         ports: vec![Some("main".to_owned())],
         has_init: false,
+        extra: super::Extra::None,
         seed: 1,
         op_timeout: Duration::from_secs(1),
     }
@@ -160,6 +161,14 @@ async fn a_statement_that_the_server_never_takes_is_a_mistake_in_the_test() {
     assert!(database.mistake().unwrap().ends_with("or exclude the form `savepoint`"));
 }
 
+#[tokio::test]
+async fn nothing_that_a_proxy_takes_for_a_write_precedes_the_first_reads() {
+    let sent =
+        invoke(&database(Dialect::Postgres, "{forms: []}", Arc::default()), None, &transaction(1)).await.2;
+    let verbs = Vec::from_iter(sent.iter().filter_map(|it| it.split(' ').next()));
+    assert_eq!(verbs, ["BEGIN", "SELECT", "SET", "INSERT", "COMMIT"]);
+}
+
 #[test]
 fn values_stay_values() {
     let value = Argument::Text(r"it's {{ key }} \'".to_owned());
@@ -172,8 +181,8 @@ fn values_stay_values() {
     let prepared = render(Dialect::Postgres, &value);
     assert_eq!((&*prepared.prepared, prepared.arguments), ("f($1)", vec![value]));
     for value in [Value::from("a,"), Value::from(5), Value::from(vec![5.into()])] {
-        assert_eq!(decoded(Some(&encoded(&value))), Ok(value.clone()));
-        assert_eq!(decoded(Some(&element(&value).repeat(2))), Ok(Value::from(vec![value.clone(), value])));
+        assert_eq!(decoded(Some(&encoded(&value))), Some(value.clone()));
+        assert_eq!(decoded(Some(&element(&value).repeat(2))), Some(Value::from(vec![value.clone(), value])));
     }
 }
 
@@ -183,6 +192,8 @@ fn a_section_that_cannot_be_honoured_is_refused() {
         ("{exclude: [prepared, unprepared]}", "must leave one of unprepared, prepared"),
         ("{forms: [pause], exclude: [pause]}", "both in"),
         ("{forms: [upsert], pause: 1ms}", "would have no effect"),
+        ("{engine: 'heap; DROP TABLE users'}", "must be a name"),
+        ("{engine: heap, statements: {create: 'CREATE TABLE {{ table }} ()'}}", "would have no effect"),
         ("{conflicts: [1213]}", "must be an SQLSTATE"),
         ("{statements: {drop: DROP TABLE users}}", "must use {{ table }}"),
         (

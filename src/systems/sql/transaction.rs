@@ -5,11 +5,12 @@ use super::{
     Database, Form, Isolation,
     connection::{Argument, Cause, Connection, Error, Reply},
     forms::{Choices, LOOKUPS, PROTOCOLS, WRITES},
+    rows,
     statements::{self, Filling, Name},
     table::{Table, decoded, element, encoded},
 };
 use crate::{adapter::exchange, time};
-use checkers::{Mop, Op, Ret, Value};
+use checkers::{Mop, Op, Ret, Value, transactions::predicate::Statement};
 use std::sync::Arc;
 
 /// The most keys that a range read spans.
@@ -62,7 +63,7 @@ impl Change<'_> {
 
 fn number(text: Option<&str>) -> Result<i64, Error> {
     let text = text.unwrap_or("0");
-    text.parse().map_err(|_| Error::new(Cause::Other, format!("the row has {text}, which is not a number")))
+    text.parse().map_err(|_| Error::undecodable(&[Some(text.to_owned())]))
 }
 
 pub(super) struct Transaction<'a> {
@@ -73,16 +74,51 @@ pub(super) struct Transaction<'a> {
     pub(super) isolation: Isolation,
     /// Whether there is a pause before the next statement.
     pub(super) pauses: bool,
+    /// Whether the lock timeout has yet to be set.
+    pub(super) needs_lock_timeout: bool,
 }
 
 impl Transaction<'_> {
     /// Sends the statements of a name, and returns the last reply.
     pub(super) async fn send(&mut self, name: Name, values: &[(&str, &Argument)]) -> Result<Reply, Error> {
+        let table = self.table.clone();
+        self.send_to(&table.name, name, &table.statements(name), values).await
+    }
+
+    /// The same for other `texts` of that kind, and another table.
+    pub(super) async fn send_to(
+        &mut self,
+        target: &str,
+        name: Name,
+        texts: &[String],
+        values: &[(&str, &Argument)],
+    ) -> Result<Reply, Error> {
+        // A proxy such as pgpool-II takes `SET` for a write, and would route the reads after it unlike an
+        // application's. So it comes as late as it can. A user's statements may lock, or need it first.
+        let is_plain_read =
+            matches!(name, Name::Read | Name::ReadRange) && self.table.section.statements.is_empty();
+        if !is_plain_read
+            && !matches!(name, Name::Begin | Name::Rollback)
+            && std::mem::take(&mut self.needs_lock_timeout)
+        {
+            self.round_trips(target, Name::LockTimeout, &self.table.statements(Name::LockTimeout), &[])
+                .await?;
+        }
+        self.round_trips(target, name, texts, values).await
+    }
+
+    async fn round_trips(
+        &mut self,
+        target: &str,
+        name: Name,
+        texts: &[String],
+        values: &[(&str, &Argument)],
+    ) -> Result<Reply, Error> {
         let (isolation, lock_timeout) = (self.isolation.name().to_uppercase(), self.database.lock_timeout());
         let column = if self.choices.among(LOOKUPS) == Form::PrimaryKey { "k" } else { "sk" };
         let table = self.table.clone();
         let words = [
-            ("table", &*table.name),
+            ("table", target),
             ("column", column),
             ("isolation", &isolation),
             ("lock_timeout", &lock_timeout),
@@ -90,23 +126,19 @@ impl Transaction<'_> {
         let mut fillings = Vec::from(words.map(|(name, word)| (name, Filling::Word(word))));
         fillings.extend(values.iter().map(|(name, value)| (*name, Filling::Value(value))));
         let mut last = Reply::default();
-        for text in table.statements(name) {
+        for text in texts {
             let may_pause = self.pauses && (name.has_values() || name == Name::Commit);
             if let Some(pause) = self.choices.pause().filter(|_| may_pause) {
                 time::sleep(pause).await;
             }
-            let statement = statements::render(table.dialect, &text, &fillings);
+            let statement = statements::render(table.dialect, text, &fillings);
             let is_prepared = name.has_values() && self.choices.among(PROTOCOLS) == Form::Prepared;
             exchange::statement(&statement.literal, is_prepared);
-            let mut result = match is_prepared {
+            let result = match is_prepared {
                 true => self.connection.driver.send(&statement.prepared, Some(&statement.arguments)).await,
                 false => self.connection.driver.send(&statement.literal, None).await,
             };
-            if let Err(error) = &mut result
-                && table.section.conflicts.0.contains(&error.code)
-            {
-                error.cause = Cause::Conflict;
-            }
+            let result = result.map_err(|error| table.section.classified(error));
             exchange::statement_result(&summary(name, &result));
             self.database.note(name, is_prepared, &statement.literal, result.as_ref().err());
             last = result?;
@@ -133,6 +165,9 @@ impl Transaction<'_> {
             }
             Op::Add { key, value } => self.write(key, Change::Append(value), true).await?,
             Op::Transfer { from, to, amount } => self.transfer(from, to, *amount).await?,
+            Op::Custom { key: Some(Value::Int(key)), .. } if let Some(all) = Statement::all_of(op) => {
+                return Ok(Ret::Custom(rows::carry_out(self, *key, &all).await?));
+            }
             _ => return Err(Error::new(Cause::Other, format!("there is no operation `{}`", op.f())).into()),
         }
         Ok(Ret::Done)
@@ -154,7 +189,10 @@ impl Transaction<'_> {
 
     async fn read(&mut self, key: &Value) -> Result<Value, Error> {
         let reply = self.send(Name::Read, &[("key", &self.table.key(key))]).await?;
-        value_of(reply.rows.iter().map(|row| row.first()))
+        value_of(
+            reply.rows.iter().map(|row| row.first()),
+            self.table.section.statements.contains_key(&Name::Read),
+        )
     }
 
     /// Reads keys one by one, or with one range that includes a neighbour on each side.
@@ -174,7 +212,10 @@ impl Transaction<'_> {
         let in_range = |key: &Value| {
             let key = Some(key.to_string());
             let rows = range.as_ref()?.iter().filter(move |row| row.first() == Some(&key));
-            Some(value_of(rows.map(|row| row.get(1))))
+            Some(value_of(
+                rows.map(|row| row.get(1)),
+                self.table.section.statements.contains_key(&Name::ReadRange),
+            ))
         };
         let found: Option<Result<Vec<Value>, Error>> = keys.iter().copied().map(in_range).collect();
         match found.transpose()? {
@@ -266,15 +307,20 @@ impl Transaction<'_> {
 }
 
 /// The value of a key that has these rows. Several rows make one list, whose duplicates the checker reports.
-fn value_of<'a>(rows: impl Iterator<Item = Option<&'a Option<String>>>) -> Result<Value, Error> {
-    let texts: Vec<&str> = rows.filter_map(|column| column?.as_deref()).collect();
+/// A user's statement may return NULL for a missing row, which the built-in ones never do.
+fn value_of<'a>(
+    rows: impl Iterator<Item = Option<&'a Option<String>>>,
+    allows_null: bool,
+) -> Result<Value, Error> {
+    let columns = Vec::from_iter(rows.map(|column| column.cloned().flatten()));
+    let texts: Vec<&str> = columns.iter().filter_map(Option::as_deref).collect();
     let value = match texts[..] {
         [] | [_] => decoded(texts.first().copied()),
         _ => decoded(Some(&String::from_iter(
             texts.iter().map(|text| format!("{},", text.trim_end_matches(','))),
         ))),
     };
-    value.map_err(|why| Error::new(Cause::Other, why))
+    value.filter(|_| allows_null || texts.len() == columns.len()).ok_or_else(|| Error::undecodable(&columns))
 }
 
 /// A reply as a counterexample shows it.
@@ -284,15 +330,14 @@ fn summary(name: Name, result: &Result<Reply, Error>) -> String {
     };
     let row = |row: &Vec<Option<String>>| match &row[..] {
         [Some(key), value] => format!("{key}: {}", column(value)),
+        [Some(k), Some(sk), Some(u), value] => format!("({k}, {sk}, {u}, {})", column(value)),
         _ => Vec::from_iter(row.iter().map(column)).join(", "),
     };
     match (result, name) {
         (Err(error), _) => format!("error {error}"),
         (Ok(Reply { doubt: Some(doubt), .. }), _) => format!("warning {doubt}"),
-        (Ok(reply), Name::Read | Name::ReadRange | Name::ReadLocked) => match reply.rows.is_empty() {
-            true => "no row".to_owned(),
-            false => Vec::from_iter(reply.rows.iter().map(row)).join("; "),
-        },
+        (Ok(reply), _) if !reply.rows.is_empty() => Vec::from_iter(reply.rows.iter().map(row)).join("; "),
+        (Ok(_), Name::Read | Name::ReadRange | Name::ReadLocked) => "no row".to_owned(),
         (Ok(reply), _) if name.has_values() && reply.matched == 0 => "no row".to_owned(),
         (Ok(_), _) => String::new(),
     }
