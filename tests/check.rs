@@ -134,7 +134,7 @@ fn each_checker_refuses_the_flags_that_it_does_not_use() {
     let specific = [
         ("--model kv", "linearizable"),
         ("--initial 0", "linearizable sequential rw-register"),
-        ("--consistency-model serializable", "list-append rw-register"),
+        ("--consistency-model serializable", "list-append rw-register predicate"),
         ("--keys linearizable", sessions),
         ("--keys wfr", "rw-register"),
         ("--stand-still 1s", "convergence"),
