@@ -119,7 +119,8 @@ impl Loaded {
         let operations = history.paired().map_err(|error| format!("the history is malformed: {error}"))?;
         let mut loaded = Loaded { txns: Vec::new(), groups: BTreeMap::new() };
         for (id, operation) in (0..).zip(operations.iter()) {
-            let refusal = |why: &str| format!("operation {id} cannot be checked: {why}");
+            let refusal =
+                |why: &str| format!("operation {id}, `{}`, cannot be checked: {why}", operation.op.f());
             let txn = Txn::of(&operation).map_err(refusal)?;
             let group = loaded.groups.entry(txn.key).or_default();
             group.txns.push(id);
