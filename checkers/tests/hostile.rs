@@ -35,6 +35,7 @@ fn everyone() -> Vec<Box<dyn Checker>> {
         Box::new(sequential(SequentialOptions::default())),
         Box::new(list_append(transactions::Options::default())),
         Box::new(rw_register(transactions::Options::default())),
+        checkers::Entry::find(transactions::predicate::NAME).unwrap().build(&Default::default()).unwrap(),
         Box::new(convergence(convergence::Options::default())),
         Box::new(convergence(convergence::Options { stand_still_ns: 0 })),
         Box::new(properties::set()),
