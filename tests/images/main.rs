@@ -191,11 +191,14 @@ fn an_effect_may_be_late_under_an_eventual_claim() {
 fn state_outside_the_data_directory_gives_no_verdict() {
     let Some(place) = Workplace::new() else { return };
     // The file belongs to one cluster, or every cluster finds what the last one left in it.
-    for (mode, reason) in [("outside", "images prove nothing"), ("shared", "fails without a crash")] {
+    // In the second case, the recording itself fails if it reads a leftover key before it writes that key.
+    let reasons = ["images prove nothing", "fails without a crash"];
+    for (mode, reasons) in [("outside", &reasons[..1]), ("shared", &reasons[..])] {
         let (code, stdout, stderr) =
             place.tribunal(&format!("explore store.yaml --set mode={mode} --phases crash-images"));
         let report = common::joined(&stdout);
-        assert!(code == 2 && report.contains(reason) && report.contains("outside.log"), "{stdout}{stderr}");
+        let has_reason = reasons.iter().any(|reason| report.contains(reason));
+        assert!(code == 2 && has_reason && report.contains("outside.log"), "{stdout}{stderr}");
     }
 }
 
