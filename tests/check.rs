@@ -117,10 +117,10 @@ fn a_jepsen_directory_supplies_the_parameters_of_its_test() {
     scratch.expect("check zero", 0, "using --initial 0");
 
     scratch.write("idle/history.edn", "[0 :invoke :write 1] [0 :info :write 1]");
-    scratch.expect("check idle", 2, "unknown");
-    scratch.expect("check idle/history.edn --model mutex", 2, "unknown");
+    scratch.expect("check idle", 2, "unknown: there is no operation to check");
+    scratch.expect("check idle/history.edn --model mutex", 2, "linearizable: unknown: ");
     scratch.write("faults", "[:nemesis :info :start nil]");
-    scratch.expect("check faults", 2, "unknown");
+    scratch.expect("check faults", 2, "unknown: there is no operation to check");
     scratch.expect("check txn idle zero", 2, "==> zero <==");
     scratch.expect("check . txn", 254, "==> txn <==");
 }
@@ -189,7 +189,8 @@ fn flags_change_the_verdict() {
     ] {
         scratch.write("h", history);
         scratch.expect(&format!("check h {base}"), without, "");
-        scratch.expect(&format!("check h {base} {flag}"), with, "");
+        let why = if flag == "--memory 0" { "MB of memory" } else { "" };
+        scratch.expect(&format!("check h {base} {flag}"), with, why);
     }
     scratch.expect("convert h - --to jsonl --keyed false", 0, r#""value":[1,5]"#);
     scratch.expect("convert h h.jsonl --keyed true", 0, "4 events");

@@ -1,5 +1,7 @@
 //! User-defined faults, from the plan to the verdict and the stored run.
 
+mod common;
+
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::{path::Path, process::Command, sync::Arc, time::Duration};
@@ -151,13 +153,18 @@ async fn a_fault_that_misbehaves_is_healed_and_gives_unknown() {
             [("err", "broken"), ("panic", "panicked: broken"), ("hang", "timed out"), ("block", "timed out")];
         cases.extend(ways.map(|(how, reason)| (method, how, reason)));
     }
-    let check = async |(method, how, reason)| {
+    let check = async |(method, how, reason): (&'static str, &'static str, &'static str)| {
         let (tribunal, state, _store) = tester("switch");
         let mut test = tribunal.parse(&step(&format!("switch, options: {{{method}: {how}}}"))).unwrap();
         test.load.rate = 20.0;
         let results = tribunal.run(&test).await.unwrap();
         assert_eq!(results.valid, Validity::Unknown, "{results}");
-        assert!(results.checkers["guards"].reason.as_ref().unwrap().contains::<&str>(reason), "{results}");
+        let kind = match (method, how) {
+            ("inject", "skip") => "fault-without-effect",
+            ("heal", "skip") => "fault-unhealed",
+            _ => "fault-failed",
+        };
+        common::assert_tripped(&json!(results), kind, reason);
         assert!(state.lock().heals > 0, "{method}: {how}");
     };
     futures_util::future::join_all(cases.into_iter().map(check)).await;
@@ -173,7 +180,8 @@ async fn one_failed_step_among_good_ones_gives_unknown() {
     )
     .await;
     assert!(results.record.all_faults()[1].effect.seen);
-    assert!(results.checkers["guards"].reason.as_ref().unwrap().contains("`switch` failed"), "{results}");
+    assert_eq!(results.valid, Validity::Unknown, "{results}");
+    common::assert_tripped(&json!(results), "fault-failed", "`switch` failed");
 }
 
 #[tokio::test]
@@ -193,6 +201,7 @@ async fn a_run_that_ends_early_heals() {
         };
         let results = tokio::join!(run_test(&test, &options), interrupt).0.unwrap();
         assert_eq!((results.valid, results.record.stopped_early), (expected, corrupt));
+        common::assert_tripped(&json!(results), if corrupt { "stopped-early" } else { "interrupted" }, "");
         assert!(!state.lock().active && results.record.all_faults()[0].healed.seen);
     }
 }

@@ -31,8 +31,8 @@ fn the_starter_keeps_its_data_through_a_kill_a_stop_and_a_pause() {
     fs::write(directory.path().join("plan.yaml"), format!("steps: [{}]", steps.join(", "))).unwrap();
     let args = "run tribunal.yaml --nemesis plan.yaml --time-limit 3s --seed 1";
     let (code, output) = command(directory.path(), args);
-    // A starved machine may leave the guards unsatisfied, but no checker.
-    assert!(code == 0 || code == 2, "{output}");
+    // After a slow restart, the short load may end before the next fault.
+    common::assert_passed_unless_starved(directory.path(), code, &["fault-without-effect"], &output);
     let results = results(directory.path());
     assert_eq!(results["checkers"]["list-append"]["valid"], true, "{output}");
     assert_eq!(results["faults"][0]["effect"]["seen"], true, "{output}");
@@ -48,7 +48,7 @@ fn the_node_ends_as_its_program_does() {
         ("[no-such-program]", "cannot run `no-such-program`"),
     ] {
         let (code, output) = with_file(&format!("system: {{embedded: {command}}}"), "run t.yaml");
-        assert!(code > 1 && output.contains(expected), "{command}: exit {code}: {output}");
+        assert!(code >= 254 && output.contains(expected), "{command}: exit {code}: {output}");
     }
 }
 

@@ -352,11 +352,12 @@ fn simulated(test: &str) -> (i32, String, TempDir) {
 #[test]
 fn a_backlog_is_not_coverage() {
     for (fault, lasts) in [("kill", 9.8), ("pause", 9.8), ("pause", 8.5)] {
-        let (code, report, _) = simulated(&format!(
+        let (code, report, dir) = simulated(&format!(
             "{{load: {{time-limit: 10, rate: 100, op-timeout: 20}}, \
              nemesis: {{steps: [{{at: 0.1, for: {lasts}, do: {{fault: {fault}, target: majority}}}}]}}}}"
         ));
         assert!(code == 2 && report.contains("no operation succeeded during"), "{report}");
+        common::assert_tripped(&results(dir.path()), "long-outage", "");
     }
 }
 
@@ -367,11 +368,12 @@ fn the_report_says_what_was_not_tested() {
             "load: {{time-limit: 4, rate: 100}}\nnemesis: {{steps: [{{at: 1, for: 0.1, do: {{fault: kill, target: leader}}}}, {second}]}}\n"
         )
     };
-    let (code, report, _) = simulated(&steps("{at: 9, for: 1, do: {fault: kill}}"));
+    let (code, report, dir) = simulated(&steps("{at: 9, for: 1, do: {fault: kill}}"));
     assert!(code == 2 && report.contains("it is left out"), "{report}");
-    let (_, report, _) =
+    common::assert_tripped(&results(dir.path()), "step-left-out", "");
+    let (code, report, _) =
         simulated(&(steps("{at: 2, for: 1, do: {fault: wipe}}") + "system: {protocol: cheap-paxos}"));
-    assert!(report.contains("Warning: the fault `wipe` was removed"), "{report}");
+    assert!(code == 0 && report.contains("Warning: the fault `wipe` was removed"), "{report}");
     let (code, report, dir) = simulated(&steps("").replace("kill", "pause"));
     assert!(code == 0 && report.contains("no leader was replaced"), "{report}");
     assert!(report.contains(results(dir.path())["program"]["version"].as_str().unwrap()));

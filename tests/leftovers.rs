@@ -278,7 +278,7 @@ fn a_living_run_is_never_touched() {
     let r = common::results(folder.path());
     assert_eq!(r["checkers"]["linearizable"]["valid"], true, "{r:#}");
     let other = r["checkers"]["guards"]["stats"]["other"].as_array().unwrap();
-    assert!(other.iter().any(|why| why == "the run was interrupted"), "{r:#}");
+    common::assert_tripped(&r, "interrupted", "the run was interrupted");
     // It was not hurt: a node that was ended, or a fault that was undone, would be told of.
     assert!(!other.iter().any(|why| why.as_str().unwrap().contains("exited unexpectedly")), "{r:#}");
 }

@@ -134,7 +134,7 @@ fn ctrl_c_heals_tears_down_and_judges_what_there_is() {
     let r = results(folder.path());
     assert_eq!(r["valid"], "unknown");
     assert_eq!(r["checkers"]["linearizable"]["valid"], true);
-    assert!(r["checkers"]["guards"]["reason"].as_str().unwrap().contains("interrupted"));
+    common::assert_tripped(&r, "interrupted", "");
     assert_eq!(processes_in(folder.path()), Vec::<String>::new());
 }
 
@@ -155,10 +155,14 @@ fn two_runs_side_by_side_do_not_disturb_each_other() {
 #[test]
 fn guards_turn_empty_passes_into_unknown() {
     let folder = tempfile::tempdir().unwrap();
-    let cases: [(&str, &[&str]); 3] = [
-        ("ever overlapped", &["alone.yaml"]),
-        ("too short for one", &["--nemesis", "kill", "--time-limit", "2s"]),
-        ("no `slow` had an observable effect", &["slow-nothing.yaml", "--time-limit", "5s"]),
+    let cases: [(&str, &str, &[&str]); 3] = [
+        ("no-overlap", "ever overlapped", &["alone.yaml"]),
+        ("fault-without-effect", "too short for one", &["--nemesis", "kill", "--time-limit", "2s"]),
+        (
+            "fault-without-effect",
+            "no `slow` had an observable effect",
+            &["slow-nothing.yaml", "--time-limit", "5s"],
+        ),
     ];
     // A fault that does next to nothing cannot be seen to bite: the observer must say so.
     let plan = "{name: slow-nothing, nemesis: {steps: [{at: 1s, for: 1s, do: {fault: slow, link: {reset-probability: 0.000000001}}}]}}";
@@ -166,9 +170,10 @@ fn guards_turn_empty_passes_into_unknown() {
     // An operation that is given up overlaps with whatever follows: nothing may be given up.
     let alone = "{name: alone, nemesis: none, load: {clients: 1, time-limit: 2s, op-timeout: 60s}}";
     std::fs::write(folder.path().join("alone.yaml"), alone).unwrap();
-    for (reason, args) in cases {
+    for (kind, reason, args) in cases {
         let (code, stdout, stderr) = run(tribunal(folder.path()).arg("run").args(args));
         assert_eq!(code, 2, "{reason}: {stdout}\n{stderr}");
+        common::assert_tripped(&results(folder.path()), kind, reason);
         assert!(common::joined(&stdout).contains(reason), "`{reason}` is missing in\n{stdout}");
     }
 }

@@ -10,7 +10,6 @@ use serde_json::Value;
 fn run_of(args: &[&str]) -> (i32, Value) {
     let folder = tempfile::tempdir().unwrap();
     let (code, stdout, stderr) = run(tribunal(folder.path()).args(["run"]).args(args));
-    // Unknown is for the guards to say; what is tested here is one checker.
     assert!([0, 1, 2].contains(&code), "exit code {code}\n{stdout}\n{stderr}");
     (code, results(folder.path()))
 }
@@ -38,7 +37,10 @@ fn the_correct_cluster_is_valid_with_nodes_that_come_and_go() {
     for (protocol, nemesis) in [("multi-paxos", "chaos"), ("basic-paxos", "kill")] {
         let args =
             ["register", "--protocol", protocol, "--nemesis", nemesis, "--time-limit", "12s", "--seed", "3"];
-        let (_, r) = run_of(&args);
+        let (code, r) = run_of(&args);
+        // The load is too short for every kind of fault in `chaos`, whose faults may also overlap.
+        let tolerated = [common::STARVED, &["fault-without-effect", "no-success-during-faults"][..]].concat();
+        assert_eq!(common::passed_except(&r, code, &tolerated), Ok(()), "{protocol} under {nemesis}");
         let verdict = &r["checkers"]["node-invariants"];
         assert_eq!(verdict["valid"], true, "{protocol} under {nemesis}: {verdict:#}");
         let stat = |name: &str| verdict["stats"][name].as_u64().unwrap();

@@ -20,9 +20,12 @@ fn a_seed_is_a_history_byte_for_byte() {
             "register --plan storm --rate 60 --time-limit 20s --seeds {seed} --history {}",
             file.display()
         );
-        let (code, _, stderr) = sim(folder.path(), &args);
-        // A guard may find that one seed alone proves too little.
-        assert!(code == 0 || code == 2, "{stderr}");
+        let (code, stdout, stderr) = sim(folder.path(), &args);
+        // One seed of a storm may serve little, and need not have every kind of fault.
+        let tolerated = ["` took effect", "too little of the load was served"];
+        let guards: Vec<&str> = stdout.lines().filter(|line| line.starts_with("guards: ")).collect();
+        assert!(guards.iter().all(|line| tolerated.iter().any(|why| line.contains(why))), "{stdout}");
+        assert!(code == 0 || code == 2 && !guards.is_empty(), "{stdout}{stderr}");
         std::fs::read(file).unwrap()
     };
     let first = history(7, "a");

@@ -26,11 +26,7 @@ fn can(program: &str) -> bool {
     let postgres = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let mut folders = std::env::split_paths(&path).chain(postgres.map(|version| version.path().join("bin")));
     let there = folders.any(|folder| folder.join(program).exists());
-    assert!(there || std::env::var_os("TRIBUNAL_REQUIRE_HOSTS").is_none(), "`{program}` is not installed");
-    if !there {
-        println!("left out: `{program}` is not installed");
-    }
-    there
+    common::can(program, there.then_some(()).ok_or_else(|| "it is not installed".to_owned()))
 }
 
 /// Runs a test file and returns the exit code and the report.
@@ -159,8 +155,7 @@ fn nodes_of_maelstrom_run_unchanged() {
 
 /// Asserts that the run in `folder` was valid, and that each of its faults was seen and healed.
 fn assert_members_changed(folder: &Path, (code, stdout, stderr): (i32, String, String)) {
-    // On a starved machine the guards may find that too little was tested.
-    assert!([0, 2].contains(&code), "{stdout}\n{stderr}");
+    common::assert_passed_unless_starved(folder, code, &[], &format!("{stdout}\n{stderr}"));
     assert_eq!(common::results(folder)["checkers"]["linearizable"]["valid"], true, "{stdout}");
     let faults = common::results(folder)["faults"].clone();
     let seen = |fault: &serde_json::Value| fault["effect"]["seen"] == true && fault["healed"]["seen"] == true;

@@ -2,7 +2,7 @@
 
 mod common;
 
-use common::{eventually, processes_in, results, run, run_folder, tribunal};
+use common::{assert_tripped, eventually, processes_in, results, run, run_folder, tribunal};
 use std::{
     io::Read,
     path::Path,
@@ -29,10 +29,6 @@ fn under_load(folder: &Path, seconds: u32) -> Child {
 fn signal(child: &Child, signal: &str) {
     let sent = std::process::Command::new("kill").args([signal, &child.id().to_string()]).status().unwrap();
     assert!(sent.success());
-}
-
-fn reason(folder: &Path) -> String {
-    results(folder)["checkers"]["guards"]["reason"].as_str().unwrap_or_default().to_owned()
 }
 
 #[test]
@@ -64,7 +60,7 @@ fn signals_that_come_together_are_one() {
         signals.iter().for_each(|one| signal(&child, one));
         drop((child.stdout.take(), child.stderr.take()));
         assert_eq!(child.wait().unwrap().code(), Some(2), "{signals:?}");
-        assert!(reason(folder.path()).contains("the run was interrupted"), "{signals:?}");
+        assert_tripped(&results(folder.path()), "interrupted", "the run was interrupted");
         assert_eq!(processes_in(folder.path()), Vec::<String>::new());
         std::fs::remove_dir_all(folder.path().join("store")).unwrap();
     }
@@ -84,7 +80,7 @@ fn a_run_that_has_hardly_begun_ends_with_a_verdict() {
     signal(&child, "-TERM");
     std::io::copy(&mut stderr, &mut std::io::sink()).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(2));
-    assert!(reason(folder.path()).contains("the run was interrupted"));
+    assert_tripped(&results(folder.path()), "interrupted", "the run was interrupted");
     assert_eq!(processes_in(folder.path()), Vec::<String>::new());
 }
 
@@ -99,7 +95,7 @@ fn a_tester_that_was_stopped_for_long_says_so() {
     child.stdout.take().unwrap().read_to_string(&mut text).unwrap();
     child.stderr.take().unwrap().read_to_string(&mut errors).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(2), "{text}\n{errors}");
-    assert!(reason(folder.path()).contains("the tester itself stalled for"), "{text}");
+    assert_tripped(&results(folder.path()), "tester-stalled", "the tester itself stalled for");
 }
 
 #[test]

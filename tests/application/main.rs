@@ -148,6 +148,7 @@ fn a_rolling_restart_that_is_not_completed_is_no_pass() {
     let steps = "{at: 1s, do: {fault: restart, target: app, rolling: 1ms, set: {bin: slow.py}}}";
     let (report, _) = test(&shop, steps, &["--time-limit", "3s"], 2);
     assert!(report.contains("`rolling restart app2, bin=slow.py` was not completed"), "{report}");
+    common::assert_tripped(&results(shop.path()), "trouble", "was not completed");
 }
 
 #[test]
@@ -165,6 +166,7 @@ fn a_command_that_fails_or_hangs_is_undone_and_no_pass() {
         let steps = format!("{{at: 1s, for: 1s, do: {{fault: {fault}, target: db}}}}");
         let (report, _) = test(&shop, &steps, &["--time-limit", "3s"], 2);
         assert!(report.contains(why), "{report}");
+        common::assert_tripped(&results(shop.path()), "fault-failed", why);
         assert!(!shop.path().join("marker").exists());
     }
 }
@@ -201,7 +203,13 @@ fn a_fault_is_undone_however_the_tester_ends() {
         let mut tester = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         eventually("the fault is in effect", LIMIT, || marker.exists());
         assert!(Command::new("kill").args([signal, &tester.id().to_string()]).status().unwrap().success());
-        assert!(!tester.wait().unwrap().success());
+        let code = tester.wait().unwrap().code();
+        if signal == "-KILL" {
+            assert_eq!(code, None);
+        } else {
+            assert_eq!(code, Some(2), "{signal}");
+            common::assert_tripped(&results(shop.path()), "interrupted", "");
+        }
         eventually("the fault is undone", LIMIT, || !marker.exists());
     }
 }

@@ -84,6 +84,7 @@ fn a_dry_run_and_a_run_refuse_alike() {
     // The two never talk to each other, as far as a proxy can tell.
     let report = execute(&shop, "run shop.yaml --time-limit 3s", Some(&plan(&[within_role])), 2);
     assert!(report.contains("cuts between app1 and app2 do not count"), "{report}");
+    crate::common::assert_tripped(&results(shop.path()), "fault-without-effect", "`partition`");
 }
 
 mod nightly {

@@ -23,19 +23,67 @@ pub(crate) fn run(command: &mut Command) -> (i32, String, String) {
     (status.code().unwrap_or(-1), text(stdout), text(stderr))
 }
 
+/// The kinds of guard that a correct system trips on an overloaded machine.
+pub(crate) const STARVED: &[&str] = &["low-coverage", "long-outage", "clients-unserved", "tester-stalled"];
+
+/// The guards that a run tripped.
+pub(crate) fn tripped(results: &serde_json::Value) -> &[serde_json::Value] {
+    results["checkers"]["guards"]["stats"]["tripped"].as_array().expect("the guards are a list")
+}
+
+/// Whether a run tripped a guard of this kind, with this text in its message.
+pub(crate) fn has_tripped(results: &serde_json::Value, kind: &str, text: &str) -> bool {
+    tripped(results)
+        .iter()
+        .any(|guard| guard["kind"] == kind && joined(guard["message"].as_str().unwrap()).contains(text))
+}
+
+/// Asserts [`has_tripped`]. Other guards may have tripped as a consequence.
+#[track_caller]
+pub(crate) fn assert_tripped(results: &serde_json::Value, kind: &str, text: &str) {
+    assert!(
+        has_tripped(results, kind, text),
+        "no `{kind}` with `{text}`: {:#}",
+        results["checkers"]["guards"]
+    );
+}
+
+/// Whether a run passed, or is unknown only because of guards of the `tolerated` kinds.
+pub(crate) fn passed_except(
+    results: &serde_json::Value,
+    code: i32,
+    tolerated: &[&str],
+) -> Result<(), String> {
+    for (name, verdict) in results["checkers"].as_object().expect("checkers are an object") {
+        if name != "guards" && verdict["valid"] != true {
+            return Err(format!("`{name}` is not valid: {}", verdict["reason"]));
+        }
+    }
+    let guards = tripped(results);
+    if let Some(guard) = guards.iter().find(|guard| !tolerated.contains(&guard["kind"].as_str().unwrap())) {
+        return Err(format!("only {tolerated:?} may trip, not {guard}"));
+    }
+    match (code, guards.len()) {
+        (0, 0) | (2, 1..) => Ok(()),
+        (_, count) => Err(format!("exit code {code} with {count} tripped guards")),
+    }
+}
+
+/// Asserts that the newest run in a folder passed, or tripped only the guards of [`STARVED`] and those in `also`.
+#[track_caller]
+pub(crate) fn assert_passed_unless_starved(folder: &Path, code: i32, also: &[&str], output: &str) {
+    assert!(code == 0 || code == 2, "exit code {code}\n{output}");
+    if let Err(why) = passed_except(&results(folder), code, &[STARVED, also].concat()) {
+        panic!("{why}\n{output}");
+    }
+}
+
 /// [`run`], up to three times while the only objection is that too little of the load was served:
 /// that verdict is correct on an overloaded machine, and says nothing about what a test asserts.
 pub(crate) fn run_until_served(command: &mut Command, folder: &Path) -> (i32, String, String) {
-    let starved = || {
-        let results = results(folder);
-        let mut checkers = results["checkers"].as_object().into_iter().flatten();
-        let stats = &results["checkers"]["guards"]["stats"];
-        checkers.all(|(name, verdict)| name == "guards" || verdict["valid"] == true)
-            && stats["underserved"] == stats["other"]
-    };
     for _ in 0..2 {
         let ended = run(command);
-        if ended.0 != 2 || !starved() {
+        if ended.0 != 2 || passed_except(&results(folder), 2, STARVED).is_err() {
             return ended;
         }
         count_retry("too little of the load was served");
@@ -108,23 +156,13 @@ pub(crate) fn ended_well(folder: &Path, code: i32) -> Result<(), String> {
     if code != 0 && code != 2 {
         return Err(format!("exit code {code}"));
     }
-    let checkers = &results(folder)["checkers"];
-    let all = checkers.as_object().expect("checkers are an object");
-    let doubtful: Vec<&String> =
-        all.iter().filter(|(_, v)| v["valid"] != true).map(|(name, _)| name).collect();
-    let stats = &checkers["guards"]["stats"];
-    let listed = |what: &str| stats[what].as_array().map_or(0, Vec::len);
-    let bit = || {
-        let faults = results(folder)["faults"].as_array().cloned().unwrap_or_default();
-        faults.iter().any(|fault| fault["effect"]["seen"] == true)
-    };
-    match (code, &doubtful[..]) {
-        (0, []) => Ok(()),
-        (2, [guards]) if *guards == "guards" && listed("other") == 0 && listed("unseen") > 0 && bit() => {
-            Ok(())
-        }
-        _ => Err(format!("exit code {code}, not valid: {doubtful:?}, {stats}")),
+    let results = results(folder);
+    passed_except(&results, code, &["fault-without-effect"])?;
+    let mut faults = results["faults"].as_array().into_iter().flatten();
+    if code == 2 && !faults.any(|fault| fault["effect"]["seen"] == true) {
+        return Err("no fault took effect".to_owned());
     }
+    Ok(())
 }
 
 /// Kinds of faults that had an effect and were seen to be healed, in the newest run of a folder.

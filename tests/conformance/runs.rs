@@ -75,7 +75,11 @@ fn faults_on_links_that_only_probes_use_have_no_effect() {
     }
     let steps = "{at: 1s, for: 1s, do: {fault: partition, groups: [[n2], [n3]]}}, \
                  {at: 3s, for: 1s, do: {fault: loss, target: n2, peers: n3, link: {loss: 0.5}}}";
-    Run::of(&kv("netns", ":", steps)).assert(2, &["0 of 2 faults took effect"]);
+    let run = Run::of(&kv("netns", ":", steps));
+    run.assert(2, &["0 of 2 faults took effect"]);
+    for fault in ["`partition`", "`loss`"] {
+        crate::common::assert_tripped(&results(run.directory.path()), "fault-without-effect", fault);
+    }
 }
 
 #[test]
@@ -85,6 +89,13 @@ fn a_leader_fault_without_a_leader_probe_is_reported_as_random() {
     }
     let run =
         Run::of(&kv("process", ":", "{at: 1s, for: 1s, do: {fault: partition, shape: isolate-leader}}"));
+    // The random target may have no traffic during that second.
+    crate::common::assert_passed_unless_starved(
+        run.directory.path(),
+        run.code,
+        &["fault-without-effect"],
+        &run.output,
+    );
     let name = "partition isolate-one (random target: no leader known)";
     assert_eq!(run.fault(0)["fault"], name);
     assert!(run.file("history.jsonl").contains(name) && run.file("report.html").contains(name));
@@ -111,6 +122,7 @@ fn a_node_that_does_not_restart_is_shown_with_its_log() {
     let prelude = r#"mkdir "$0/lock" 2>/dev/null || { echo stale lock; exit 4; }"#;
     let run = Run::of(&kv("process", prelude, "{at: 3s, for: 1s, do: {fault: kill, target: n2}}"));
     run.assert(2, &["n2 exited unexpectedly (exit code 4)", "the end of its log: stale lock"]);
+    crate::common::assert_tripped(&results(run.directory.path()), "trouble", "n2 exited unexpectedly");
 }
 
 #[test]

@@ -181,10 +181,13 @@ fn an_effect_may_be_late_under_an_eventual_claim() {
         place.tribunal("explore queue.yaml --phases crash-images --budget 40s --json");
     let campaign: Json = serde_json::from_str(&stdout).expect(&stderr);
     let mut points = campaign["crash_images"]["points"].as_array().into_iter().flatten();
-    assert!(
-        code != 1 && points.any(|point| point["images"]["kill"]["valid"].as_u64() > Some(0)),
-        "{campaign}"
-    );
+    // The budget may end before every point and stage has had its turn.
+    let reason = campaign["reason"].to_string();
+    let lacks_time = ["crash points lack a verdict", "was recorded for crash images"]
+        .iter()
+        .any(|why| reason.contains(why));
+    assert!(code == 0 || code == 2 && lacks_time, "exit {code}: {campaign}");
+    assert!(points.any(|point| point["images"]["kill"]["valid"].as_u64() > Some(0)), "{campaign}");
 }
 
 #[test]
@@ -225,6 +228,9 @@ fn a_file_that_recovery_needs_and_that_no_node_wrote_leaves_no_verdict() {
     let Some(place) = Workplace::new() else { return };
     place.start_helper();
     let campaign = place.explore("engine.yaml --set mode=delegated --budget 12s", 2);
+    // A further image may still await its replay when the budget ends.
+    let reason = campaign["reason"].to_string();
+    assert!(["are not covered", "no time was left"].iter().any(|why| reason.contains(why)), "{campaign}");
     assert_eq!(campaign["crash_images"]["uncovered"]["load"], serde_json::json!(["log"]), "{campaign}");
 }
 

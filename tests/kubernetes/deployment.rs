@@ -144,6 +144,7 @@ pub(crate) fn missing_image(cluster: &Cluster) {
     let (code, out, err) =
         run(&mut with_rollout(cluster, folder.path(), "etcd", "image: 'localhost/absent:1'", 5));
     assert!(code == 2 && joined(&out).contains("ErrImageNeverPull"), "{out}{err}");
+    crate::common::assert_tripped(&results(folder.path()), "fault-failed", "`rollout`");
     assert_eq!(results(folder.path())["faults"][0]["healed"]["seen"], true, "{out}{err}");
     assert_eq!(image(cluster, "statefulset/etcd"), IMAGE);
     assert_eq!(history(cluster, "statefulset/etcd"), before);
@@ -153,6 +154,7 @@ pub(crate) fn rollout_outlasts_the_load(cluster: &Cluster) {
     let folder = tempfile::tempdir().unwrap();
     let (code, out, err) = run(&mut with_rollout(cluster, folder.path(), "gateway", "", 2));
     assert!(code == 2 && joined(&out).contains("the load ended first"), "{out}{err}");
+    crate::common::assert_tripped(&results(folder.path()), "fault-failed", "the load ended first");
 }
 
 /// Kills a tester once it has set an image, and first its watchdog unless that `is_left` to undo the rollout.
@@ -229,6 +231,7 @@ pub(crate) fn bounded_healing(cluster: &Cluster) {
     let folder = tempfile::tempdir().unwrap();
     let (code, out, err) = run(&mut never_replaced(cluster, folder.path(), "4s"));
     assert!(code == 2 && joined(&out).contains("within 4s (`bounds.heal`)"), "{out}{err}");
+    crate::common::assert_tripped(&results(folder.path()), "fault-unhealed", "");
     assert_eq!(results(folder.path())["faults"][0]["healed"]["seen"], false);
     scale(cluster, 2);
 }
@@ -244,5 +247,6 @@ pub(crate) fn unplanned_deletion(cluster: &Cluster) {
     std::fs::write(path, test).unwrap();
     let (code, out, err) = run(&mut command);
     assert!(code == 2 && joined(&out).contains("the load was ended early"), "{out}{err}");
+    crate::common::assert_tripped(&results(folder.path()), "trouble", "the load was ended early");
     scale(cluster, 2);
 }

@@ -26,6 +26,7 @@ impl Tester {
         self.signal(Signal::TERM);
         eventually("the tester has ended", Duration::from_secs(30), || self.0.try_wait().unwrap().is_some());
         assert_eq!(self.0.wait().unwrap().code(), Some(2));
+        crate::common::assert_tripped(&results(folder), "interrupted", "");
         assert!(folder.join("store/latest/report.html").is_file());
         results(folder)
     }

@@ -52,6 +52,7 @@ async fn a_broken_checker_or_model_never_passes_or_accuses() {
             Tribunal::new().system(Store::correct()).workload(Swap).model(Nullable { panics: true });
         let (results, _store) = run(tribunal, test).await;
         assert_eq!(results.valid, Unknown, "{results}");
+        assert_eq!(results.checkers["linearizable"].validity, Unknown, "{results}");
     }
 }
 

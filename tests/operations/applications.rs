@@ -38,9 +38,16 @@ fn pipeline(workload: &str, bug: &str, has_probe: bool, bounds: &str) -> (TempDi
     (dir, node)
 }
 
-/// The verdict of one checker, and the output.
-fn verdict(dir: &TempDir, checker: &str) -> (Json, String) {
-    let (_, output) = command(dir.path(), "run tests/t.yaml --seed 1");
+/// The verdict of one checker and the output, of a run that must end with `expected`.
+#[track_caller]
+fn verdict(dir: &TempDir, checker: &str, expected: i32) -> (Json, String) {
+    let (code, output) = command(dir.path(), "run tests/t.yaml --seed 1");
+    if expected == 0 {
+        // On a fast machine, so few operations may never overlap.
+        crate::common::assert_passed_unless_starved(dir.path(), code, &["no-overlap"], &output);
+    } else {
+        assert_eq!(code, expected, "{output}");
+    }
     (results(dir.path())["checkers"][checker].clone(), output)
 }
 
@@ -50,7 +57,7 @@ fn a_backlog_is_waited_for_with_and_without_a_probe() {
         [(JOBS, "eventual", true), (JOBS, "eventual", false), (JOBS_BY_PROGRAM, "check", false)]
     {
         let (dir, _node) = pipeline(workload, "none", has_probe, "");
-        let (verdict, output) = verdict(&dir, checker);
+        let (verdict, output) = verdict(&dir, checker, 0);
         assert_eq!(verdict["valid"], true, "{output}");
         assert_eq!(output.contains("Time to effect"), workload == JOBS, "{output}");
         let stable =
@@ -63,7 +70,7 @@ fn a_backlog_is_waited_for_with_and_without_a_probe() {
 #[test]
 fn a_lost_job_is_named_with_the_time_that_was_waited() {
     let (dir, _node) = pipeline(JOBS, "loses", false, "final-reads: 9s, settle: 5s");
-    let (verdict, output) = verdict(&dir, "eventual");
+    let (verdict, output) = verdict(&dir, "eventual", 1);
     assert_eq!(verdict["anomalies"][0]["name"], "lost", "{output}");
     assert!(output.contains("1 acknowledged write lost") && output.contains("Tribunal waited"), "{output}");
     let reason = verdict["reason"].as_str().unwrap();
@@ -79,7 +86,7 @@ fn a_lost_job_is_named_with_the_time_that_was_waited() {
 #[test]
 fn a_job_that_is_delivered_late_is_not_lost_although_the_probe_held() {
     let (dir, _node) = pipeline(JOBS, "late", true, "final-reads: 9s, settle: 1m");
-    let (verdict, output) = verdict(&dir, "eventual");
+    let (verdict, output) = verdict(&dir, "eventual", 0);
     assert!(verdict["valid"] == true && output.contains("so the probes missed it"), "{output}");
     let settling = &results(dir.path())["checkers"]["guards"]["stats"]["settling"];
     assert!((3e9..30e9).contains(&settling["last_effect_ns"].as_f64().unwrap()), "{settling}");
@@ -88,14 +95,14 @@ fn a_job_that_is_delivered_late_is_not_lost_although_the_probe_held() {
 #[test]
 fn an_explicit_bound_for_the_final_reads_is_not_lengthened() {
     let (dir, _node) = pipeline(JOBS, "loses", true, "final-reads: 9s");
-    let (verdict, output) = verdict(&dir, "eventual");
+    let (verdict, output) = verdict(&dir, "eventual", 1);
     assert!(verdict["valid"] == false && output.contains("set `bounds.settle`"), "{output}");
 }
 
 #[test]
 fn a_job_that_ran_twice_is_named() {
     let (dir, _node) = pipeline(JOBS, "repeats", true, "");
-    let (verdict, output) = verdict(&dir, "eventual");
+    let (verdict, output) = verdict(&dir, "eventual", 1);
     assert_eq!(verdict["anomalies"][0]["name"], "duplicated", "{output}");
 }
 
@@ -103,9 +110,10 @@ fn a_job_that_ran_twice_is_named() {
 fn nothing_is_lost_if_the_probes_never_hold() {
     for (workload, checker) in [(JOBS, "eventual"), (JOBS_BY_PROGRAM, "check")] {
         let (dir, _node) = pipeline(workload, "stuck", true, "settle: 500ms");
-        let (verdict, output) = verdict(&dir, checker);
+        let (verdict, output) = verdict(&dir, checker, 2);
         assert_eq!(verdict["valid"], "unknown", "{output}");
         assert!(output.contains("did not hold within 500ms"), "{output}");
+        crate::common::assert_tripped(&results(dir.path()), "trouble", "did not hold within 500ms");
     }
 }
 
@@ -113,7 +121,7 @@ fn nothing_is_lost_if_the_probes_never_hold() {
 fn a_result_that_changes_with_every_read_is_no_backlog() {
     let workload = r#"{check: [python3, -c, 'print("{\"valid\": false}")'], operations: {ticket: {}}}"#;
     let (dir, _node) = pipeline(workload, "none", false, "final-reads: 9s, settle: 4s");
-    let (verdict, output) = verdict(&dir, "check");
+    let (verdict, output) = verdict(&dir, "check", 1);
     assert_eq!(verdict["valid"], false, "{output}");
 }
 
@@ -122,7 +130,7 @@ fn generated_ids_are_passed_on_and_an_invariant_is_checked() {
     let (dir, _node) = pipeline(PAYMENTS, "none", false, "");
     let (code, output) = command(dir.path(), "try tests/t.yaml");
     assert!(code == 0 && output.contains("payment-0"), "{output}");
-    let (holds, output) = verdict(&dir, "holds");
+    let (holds, output) = verdict(&dir, "holds", 0);
     assert_eq!(holds["valid"], true, "{output}");
     let mut issued = Vec::new();
     for event in history(dir.path()) {
@@ -131,7 +139,7 @@ fn generated_ids_are_passed_on_and_an_invariant_is_checked() {
     }
 
     let (dir, _node) = pipeline(PAYMENTS, "refunds-twice", false, "");
-    let (holds, output) = verdict(&dir, "holds");
+    let (holds, output) = verdict(&dir, "holds", 1);
     assert!(holds["valid"] == false && output.contains("`result|sum` is 1"), "{output}");
     assert_eq!(command(dir.path(), "check store/latest").0, 1);
 }

@@ -45,6 +45,7 @@ fn a_stale_lock_after_such_a_line_is_unknown_and_an_outage_of_the_system() {
     let dir = store("stale-lock", &[1]);
     let (code, output) = command(dir.path(), "run tests/t.yaml --seed 1");
     assert!(code == 2 && output.contains("stale lock") && output.contains("the lock is held"), "{output}");
+    crate::common::assert_tripped(&results(dir.path()), "trouble", "stale lock");
     let tripped = results(dir.path())["checkers"]["guards"]["stats"]["tripped"].clone();
     let outages = Vec::from_iter(tripped.as_array().unwrap().iter().filter(|guard| guard["outage"] == true));
     assert!(!outages.is_empty() && outages.iter().all(|guard| guard["cause"] == "system"), "{tripped:#}");

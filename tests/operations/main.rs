@@ -44,10 +44,9 @@ fn command(dir: &Path, args: &str) -> (i32, String) {
     (code, joined(&(stdout + &stderr)))
 }
 
-/// A starved machine may leave the guards unsatisfied, but no checker.
 fn assert_passes(dir: &Path) -> String {
     let (code, output) = command(dir, "run tests/t.yaml --seed 1");
-    assert!(code == 0 || code == 2, "{output}");
+    common::assert_passed_unless_starved(dir, code, &[], &output);
     assert_eq!(results(dir)["checkers"]["linearizable"]["valid"], true, "{output}");
     output
 }
@@ -154,6 +153,13 @@ fn only_a_well_formed_verdict_of_a_program_counts() {
         fs::write(dir.path().join("tests/check.sh"), script).unwrap();
         let (code, output) = command(dir.path(), "run tests/t.yaml");
         assert!(code == expected && output.contains(text), "{script}: exit {code}: {output}");
+        if expected == 2 {
+            let checkers = &results(dir.path())["checkers"];
+            assert!(
+                checkers["check"]["valid"] == "unknown" && checkers["guards"]["valid"] == true,
+                "{output}"
+            );
+        }
         if script == finds {
             let anomaly = &results(dir.path())["checkers"]["check"]["anomalies"][0];
             assert_eq!(anomaly["operations"], json!([0]));

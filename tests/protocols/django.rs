@@ -37,11 +37,8 @@ fn the_correct_application_is_not_accused_although_its_sessions_expire() {
     let Some((code, output)) = example(folder.path(), &[("expiry: 3600", "expiry: 4")], &QUICK) else {
         return;
     };
-    // A starved machine may leave the guards in doubt.
-    assert!(
-        [0, 2].contains(&code) && results(folder.path())["checkers"]["counter"]["valid"] == true,
-        "{output}"
-    );
+    crate::common::assert_passed_unless_starved(folder.path(), code, &[], &output);
+    assert_eq!(results(folder.path())["checkers"]["counter"]["valid"], true, "{output}");
     let log = fs::read_to_string(folder.path().join("store/latest/nodes/n1.log")).unwrap();
     assert!(log.matches("POST /login/").count() > 4, "{log}");
 }

@@ -17,8 +17,8 @@ const STYLES: [(&str, Option<&str>); 8] = [
     ("after-effect", None),
 ];
 
-/// The exit code, the output, and whether the counter's checker is satisfied.
-fn verdict(style: &str, bug: &str, logged_out: Option<&str>) -> (i32, String, bool) {
+/// The exit code and the output. Without a bug, the run must pass.
+fn verdict(style: &str, bug: &str, logged_out: Option<&str>) -> (i32, String) {
     let (page, csrf, user, password) = match style {
         "django" => ("/accounts/login/", "csrfmiddlewaretoken", "username", "password"),
         "devise" => ("/users/sign_in", "authenticity_token", "user[email]", "user[password]"),
@@ -51,8 +51,12 @@ fn verdict(style: &str, bug: &str, logged_out: Option<&str>) -> (i32, String, bo
     fs::write(directory.path().join("logins.py"), include_str!("logins.py")).unwrap();
     let (code, stdout, stderr) =
         run_until_served(tribunal(directory.path()).args(["run", "test.yaml"]), directory.path());
-    let is_valid = code <= 2 && results(directory.path())["checkers"]["counter"]["valid"] == true;
-    (code, joined(&(stdout + &stderr)), is_valid)
+    let output = joined(&(stdout + &stderr));
+    if bug == "none" {
+        crate::common::assert_passed_unless_starved(directory.path(), code, &[], &output);
+        assert_eq!(results(directory.path())["checkers"]["counter"]["valid"], true, "{output}");
+    }
+    (code, output)
 }
 
 /// Most of a case is waiting, so all run at once.
@@ -67,12 +71,8 @@ fn for_each_style(case: fn(&str, Option<&str>)) {
 #[test]
 fn a_doubtful_response_is_an_unknown_outcome_and_no_violation() {
     for_each_style(|style, _| {
-        let (code, output, is_valid) = verdict(style, "none", None);
-        // A starved machine may leave the guards in doubt.
-        assert!(
-            [0, 2].contains(&code) && is_valid && output.contains("add `logged-out:"),
-            "{style}: {output}"
-        );
+        let (_, output) = verdict(style, "none", None);
+        assert!(output.contains("add `logged-out:"), "{style}: {output}");
     });
 }
 
@@ -83,11 +83,8 @@ mod nightly {
     fn a_declared_refusal_is_repeated() {
         for_each_style(|style, logged_out| {
             if logged_out.is_some() {
-                let (code, output, is_valid) = verdict(style, "none", logged_out);
-                assert!(
-                    [0, 2].contains(&code) && is_valid && !output.contains("logged-out"),
-                    "{style}: {output}"
-                );
+                let (_, output) = verdict(style, "none", logged_out);
+                assert!(!output.contains("logged-out"), "{style}: {output}");
             }
         });
     }
@@ -95,7 +92,7 @@ mod nightly {
     #[test]
     fn a_lost_write_is_found() {
         for_each_style(|style, logged_out| {
-            let (code, output, _) = verdict(style, "lost", logged_out);
+            let (code, output) = verdict(style, "lost", logged_out);
             assert_eq!(code, 1, "{style}: {output}");
         });
     }

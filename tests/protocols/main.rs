@@ -82,9 +82,10 @@ fn a_service_with_mutual_tls_and_etags_is_tested_and_its_token_is_kept_secret() 
     assert!(code == 0 && output.contains("?t=***"), "{output}");
     let (code, output) = with_token(&["run", "own/wrong.yaml"]);
     assert!(code == 254 && output.contains("***"), "{output}");
-    // A starved machine may leave the guards in doubt.
     let (code, output) = with_token(&["run", "own/t.yaml", "--seed", "1"]);
-    assert!([0, 2].contains(&code) && results(root)["checkers"]["linearizable"]["valid"] == true, "{output}");
+    // With fewer than 100 successes, operations must overlap, which is chance at this rate.
+    common::assert_passed_unless_starved(root, code, &["no-overlap"], &output);
+    assert_eq!(results(root)["checkers"]["linearizable"]["valid"], true, "{output}");
     assert!(search(&root.join("store")) >= 4);
     assert_eq!(run(tribunal(root).env_remove("TOKEN").args(["check", "store/latest"])).0, code);
     let (code, _, stderr) = run(tribunal(root).env_remove("TOKEN").args(["run", "own/t.yaml"]));

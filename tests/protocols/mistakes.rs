@@ -66,7 +66,7 @@ fn run_refuses_a_wrong_mapping_and_try_finds_it() {
     ] {
         assert_ends("run", changes, 254, of_run);
         let (code, output, _) = changed("try", changes);
-        assert!(code != 0 && output.contains(of_try), "{changes:?}: {output}");
+        assert!([2, 254].contains(&code) && output.contains(of_try), "{changes:?}: {output}");
     }
 }
 
@@ -117,7 +117,8 @@ fn a_resend_that_finds_the_first_attempt_in_progress_has_no_result() {
         "system.read: {get: '/kv?key={{ key }}', value: body.value|int(0)}",
         "system.buy: {post: '/kv?key={{ key }}', headers: {Idempotency-Key: '{{ id }}'}, value: body.value if status == 200 else none}",
     ];
-    let (_, output, directory) = changed("run", &changes);
+    let (code, output, directory) = changed("run", &changes);
+    crate::common::assert_passed_unless_starved(directory.path(), code, &[], &output);
     let results = crate::common::results(directory.path());
     assert!(
         results["checkers"]["linearizable"]["valid"] == true && results["operations"]["info"] != 0,

@@ -135,6 +135,6 @@ fn writes_that_never_arrive_are_lost() {
 fn a_database_that_turns_read_only_is_no_pass_and_its_error_is_shown() {
     let fate = |write| if write > 110 { Fate::Refused } else { Fate::Late };
     let results = run(Store { fate: Some(fate), ..Store::default() }, "{name: append}", "3s");
-    unknown(&results, "no writing txn succeeded within 1s");
+    unknown(&results, "trouble", "no writing txn succeeded within 1s");
     assert!(results.to_string().contains("× read-only since write 111"), "{results}");
 }

@@ -3,6 +3,8 @@
 //! Every one of them keeps its registers well: what is wrong is how little of it was tried, or how
 //! it answers. A service is a function from who asks, what and when to a [`Reply`].
 
+#[path = "../common/mod.rs"]
+mod common;
 mod late_writes;
 
 use std::{
@@ -112,12 +114,12 @@ fn tried(service: Service) -> Results {
     tried_with(service, "")
 }
 
-/// The run must be no pass, for this reason.
+/// The run must be no pass, because of a guard of this kind with this reason.
 #[track_caller]
-fn unknown(results: &Results, reason: &str) {
+fn unknown(results: &Results, kind: &str, reason: &str) {
     let given = results.checkers["guards"].reason.clone().unwrap_or_default();
     assert_eq!(results.valid, Validity::Unknown, "{given}");
-    assert!(given.contains(reason), "{given}");
+    common::assert_tripped(&serde_json::json!(results), kind, reason);
 }
 
 #[track_caller]
@@ -139,8 +141,12 @@ fn silence_for_nine_of_ten_clients_is_no_pass() {
     // The warm-up is process 0, the first client 1.
     let nine: Answer =
         |asked| if asked.process > 1 && asked.since < LOAD { Reply::Silence } else { Reply::Serve };
-    unknown(&tried(service(nine)), "9 of 10 clients were hardly ever served");
-    unknown(&tried_with(service(nine), ", rate: 0"), "9 of 10 clients were hardly ever served");
+    unknown(&tried(service(nine)), "clients-unserved", "9 of 10 clients were hardly ever served");
+    unknown(
+        &tried_with(service(nine), ", rate: 0"),
+        "clients-unserved",
+        "9 of 10 clients were hardly ever served",
+    );
 }
 
 #[test]
@@ -155,7 +161,7 @@ fn three_refused_writes_of_four_are_no_pass() {
         }
         _ => Reply::Serve,
     };
-    unknown(&tried(service(refuses)), "`write` operations succeeded");
+    unknown(&tried(service(refuses)), "low-coverage", "`write` operations succeeded");
 }
 
 #[test]
@@ -171,9 +177,9 @@ fn a_service_that_is_gone_most_of_the_time_is_no_pass() {
         },
         ..service(SERVES)
     };
-    unknown(&tried(gone.clone()), "; a pass needs 40 %");
+    unknown(&tried(gone.clone()), "low-coverage", "; a pass needs 40 %");
     let gone = Service { store: Null::default(), began: Arc::default(), ..gone };
-    unknown(&tried_with(gone, ", rate: 0"), "; a pass needs 40 %");
+    unknown(&tried_with(gone, ", rate: 0"), "low-coverage", "; a pass needs 40 %");
 }
 
 #[test]
@@ -195,7 +201,7 @@ fn followers_that_refuse_by_design_are_forgiven() {
     let all: Answer =
         |asked| if asked.process > 0 && asked.since < LOAD { Reply::Refuse } else { Reply::Serve };
     let declared = Service { by_design: Some("followers leave all to the leader"), ..service(all) };
-    unknown(&tried(declared), "; a pass needs");
+    unknown(&tried(declared), "low-coverage", "; a pass needs");
 }
 
 #[test]
@@ -203,6 +209,7 @@ fn clients_that_panic_are_told_of() {
     let panics: Answer = |asked| if (2..5).contains(&asked.process) { Reply::Panic } else { Reply::Serve };
     unknown(
         &tried(service(panics)),
+        "trouble",
         "the adapter panicked 3 times, first in `invoke`: the client has a mistake",
     );
 }
@@ -221,7 +228,7 @@ fn an_adapter_that_panics_elsewhere_ends_no_run_without_results() {
     let scenario = Scenario::parse("test", test).unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let results = runtime.block_on(put_on_trial(&scenario, Arc::new(panics), &options)).unwrap();
-    unknown(&results, "first in `connect`: no socket left");
+    unknown(&results, "trouble", "first in `connect`: no socket left");
 }
 
 #[test]
@@ -229,7 +236,7 @@ fn error_pages_do_not_fill_the_disk() {
     let pages: Answer =
         |asked| if asked.process > 0 && asked.since < LOAD { Reply::Page } else { Reply::Serve };
     let results = tried(service(pages));
-    unknown(&results, "; a pass needs 40 %");
+    unknown(&results, "low-coverage", "; a pass needs 40 %");
     let history = std::path::Path::new(&results.folder).join("history.jsonl");
     assert!(std::fs::metadata(history).unwrap().len() < 10 << 20);
 }
@@ -242,5 +249,5 @@ fn a_history_that_outgrows_its_bound_ends_the_load() {
     let scenario = Scenario::parse("test", test).unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let results = runtime.block_on(put_on_trial(&scenario, Arc::new(service(SERVES)), &options)).unwrap();
-    unknown(&results, "the history and the nodes' logs have outgrown `store-mb`, 1 MB");
+    unknown(&results, "trouble", "the history and the nodes' logs have outgrown `store-mb`, 1 MB");
 }

@@ -27,7 +27,10 @@ fn an_overload_misses_the_required_rate_and_is_slower_in_a_comparison() {
     let load = "--rates 12,60 --clients 24 --step-time 4s --value-size 1kB --distribution zipfian";
     let (code, curve) = bench(directory, &format!("{load} --objective p50=2s --min-rate 60"));
     // On an overloaded machine the tester may rightly blame itself.
-    assert_eq!(code, if curve["tester_limit"].is_null() { 3 } else { 2 }, "{curve}");
+    let reason = curve["reason"].as_str().unwrap_or_default();
+    let is_missed = code == 3 && reason.ends_with("the objective is 60/s");
+    let blames_tester = code == 2 && reason.contains("the objective is 60/s, but ");
+    assert!(is_missed || blames_tester, "exit {code}: {curve}");
     assert_eq!((&curve["best_rate"], &curve["saturated"]), (&12.0.into(), &true.into()), "{curve}");
     assert!(
         curve["capacity"].as_f64().unwrap() <= 42.0 && curve["service_time_ns"].as_u64() >= Some(100_000_000)
@@ -52,9 +55,13 @@ fn an_overload_misses_the_required_rate_and_is_slower_in_a_comparison() {
     let compare = |sides: [&str; 2]| run(tribunal(directory).arg("compare").args(sides));
     let (code, table, _) = compare(["base/latest", "base/latest/bench.json"]);
     assert!(code == 0 && !table.contains("slower"), "{table}");
+    // Whether the tester was the limit depends on the machine, so the test decides it.
+    let file = directory.join("new/latest/bench.json");
+    let mut new: Json = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    new["curves"][0]["tester_limit"] = Json::Null;
+    fs::write(&file, new.to_string()).unwrap();
     let (code, table, _) = compare(["base/latest", "new/latest"]);
-    let verdict = if code == 3 { "slower" } else { "inconclusive" };
-    assert!(joined(&table).contains(&format!("capacity, ops/s {verdict}")), "{table}");
+    assert!(code == 3 && joined(&table).contains("capacity, ops/s slower"), "{table}");
     assert_eq!(compare(["base/latest", "base/latest/runs"]).0, 254);
 }
 

@@ -59,6 +59,7 @@ fn rounds_whose_roles_no_node_has_are_no_pass_and_a_focus_moves_clients() {
     fs::write(directory.path().join("replica.py"), include_str!("replica.py")).unwrap();
     let results = json(directory.path(), "run test.yaml", 2);
     assert!(results["troubles"].to_string().contains("needs a `leader` probe"), "{results}");
+    crate::common::assert_tripped(&results, "trouble", "needs a `leader` probe");
 
     let healed = results["faults"][0]["end_ns"].as_u64().unwrap();
     let history = fs::read_to_string(directory.path().join("store/latest/history.jsonl")).unwrap();
@@ -79,7 +80,9 @@ fn only_a_campaign_of_the_same_test_and_program_is_continued() {
     let directory = directory_with(include_str!("replica.yaml"));
     let (directory, script) = (directory.path(), directory.path().join("replica.py"));
     fs::write(&script, include_str!("replica.py")).unwrap();
-    json(directory, "explore test.yaml --budget 1s", 2);
+    let reason = json(directory, "explore test.yaml --budget 1s", 2)["reason"].to_string();
+    // The second is for a baseline that the budget cut short.
+    assert!(["within the budget", "runs had no verdict"].iter().any(|why| reason.contains(why)), "{reason}");
     let plan = json(directory, "explore test.yaml --continue store/latest --dry-run", 0);
     assert!(plan["continues"].is_string() && plan["adapts_jobs"] == false, "{plan}");
     let refused = |args: &str, why: &str| {
@@ -115,6 +118,7 @@ mod nightly {
         }
 
         let no_time = json(directory, &format!("{explore} --continue store/latest --budget 1s"), 2);
+        assert_eq!(no_time["reason"], "a failure was seen, and not confirmed");
         assert!(no_time["unconfirmed"].as_array().unwrap().iter().any(|it| it["test"] == finding["test"]));
         fs::remove_dir_all(directory.join(first["folder"].as_str().unwrap())).unwrap();
         let third = json(directory, &format!("{explore} --continue store/test-explore"), 1);

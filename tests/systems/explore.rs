@@ -97,5 +97,6 @@ fn ctrl_c_keeps_the_results_and_is_no_pass() {
     assert_eq!(child.wait().unwrap().code(), Some(2));
     let campaign: Json = serde_json::from_slice(&fs::read(results).unwrap()).unwrap();
     assert_eq!((&campaign["interrupted"], &campaign["runs"][0]["phase"]), (&true.into(), &"baseline".into()));
+    assert_eq!(campaign["reason"], "it was interrupted");
     assert_eq!(processes_in(directory.path()), Vec::<String>::new());
 }

@@ -2,7 +2,7 @@
 
 use super::{
     can,
-    common::{joined, results, run, tribunal},
+    common::{assert_tripped, count_retry, has_tripped, joined, results, run, tribunal},
 };
 use serde_json::{Value as Json, json};
 use std::{fs, path::Path};
@@ -15,6 +15,10 @@ fn directory() -> Option<tempfile::TempDir> {
     fs::write(directory.path().join("replica.py"), include_str!("replica.py")).unwrap();
     fs::write(directory.path().join("test.yaml"), include_str!("replica.yaml")).unwrap();
     Some(directory)
+}
+
+fn has_fuse() -> bool {
+    crate::common::can("FUSE", hosts::machine::fuse())
 }
 
 /// The first anomaly of `recovery`, and the report.
@@ -36,6 +40,7 @@ fn a_silent_abort_is_a_crash_and_a_plain_exit_is_not() {
     assert_eq!(run(tribunal(directory.path()).args(["check", "store/latest"])).0, 1);
     for flags in ["--set bug=abort --ignore crashed", "--set bug=exit"] {
         assert!(check(directory.path(), flags, 2).1.contains("n2 exited unexpectedly"));
+        assert_tripped(&results(directory.path()), "trouble", "n2 exited unexpectedly");
     }
 }
 
@@ -51,11 +56,12 @@ mod nightly {
         assert!(report.contains("waiting for the store") && report.contains("timed out"), "{report}");
         fs::write(directory.path().join("armed"), "").unwrap();
         assert!(check(directory.path(), "--set bug=deadlock-once", 2).1.contains("did not recur"));
+        assert_tripped(&results(directory.path()), "trouble", "did not recur");
     }
 
     #[test]
     fn a_hang_after_a_disk_error_is_a_finding() {
-        let Some(directory) = directory() else { return };
+        let Some(directory) = directory().filter(|_| has_fuse()) else { return };
         let flags = format!("--nodes 1 --set bug=hang-on-error --nemesis {DISK_ERROR}");
         assert_eq!(check(directory.path(), &flags, 1).0["name"], "does-not-recover");
     }
@@ -76,18 +82,29 @@ mod nightly {
     }
 }
 
+/// A busy machine leaves a hang unknown, so such a run is repeated. Only an invalid one passes the test.
 #[test]
-fn writes_that_hang_at_one_node_are_never_a_pass() {
+fn writes_that_hang_at_one_node_are_invalid() {
     let Some(directory) = directory() else { return };
-    let (code, stdout, stderr) =
-        run(tribunal(directory.path()).args(["run", "test.yaml", "--set", "bug=deadlock"]));
-    let expected = if joined(&stdout).contains("not counted as a violation") { 2 } else { 1 };
-    assert!(code == expected && joined(&stdout).contains("writes fail at n2"), "{stdout}\n{stderr}");
+    let attempt = || run(tribunal(directory.path()).args(["run", "test.yaml", "--set", "bug=deadlock"]));
+    let mut ended = attempt();
+    for _ in 0..2 {
+        if ended.0 != 2 || !has_tripped(&results(directory.path()), "trouble", "not counted as a violation") {
+            break;
+        }
+        count_retry("the hang was not confirmed");
+        ended = attempt();
+    }
+    let (code, stdout, stderr) = ended;
+    assert!(code == 1 && joined(&stdout).contains("writes fail at n2"), "exit {code}\n{stdout}\n{stderr}");
+    let anomaly = &results(directory.path())["checkers"]["recovery"]["anomalies"][0];
+    assert_eq!(anomaly["name"], "does-not-recover");
+    assert_eq!(anomaly["details"]["failing"], json!({"writes": ["n2"]}));
 }
 
 #[test]
 fn a_panic_at_a_disk_error_with_a_clean_restart_is_valid() {
-    let Some(directory) = directory().filter(|_| std::env::var_os("TRIBUNAL_REQUIRE_HOSTS").is_some()) else {
+    let Some(directory) = directory().filter(|_| has_fuse()) else {
         return;
     };
     check(directory.path(), &format!("--nodes 1 --set bug=abort-on-error --nemesis {DISK_ERROR}"), 0);

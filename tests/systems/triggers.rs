@@ -122,6 +122,7 @@ fn a_log_line_and_each_class_of_call_are_seen_and_a_trigger_that_never_fires_is_
     }
     assert!(points.iter().all(|point| !point["name"].to_string().contains("null")), "{points:?}");
     assert_eq!(run.code, 2, "{}", run.report);
+    crate::common::assert_tripped(&run.results, "trigger-unfired", "`kill one at write *.wal`");
     assert!(run.report.contains("the trigger of `kill one at write *.wal` never fired"), "{}", run.report);
 }
 
@@ -136,8 +137,11 @@ fn the_bundled_cluster_is_crashed_at_a_call_and_partitioned_at_the_leader_change
     ]);
     let load = json!({"rate": 30, "time-limit": "8s", "op-timeout": "3s"});
     let run = run_test(&json!({"cluster": {"nodes": 3}, "load": load, "nemesis": {"steps": steps}}));
-    // On a starved machine the guards may find that too little was tested.
-    assert!(run.code != 1 && fired(&run).len() == 2, "{}", run.report);
+    // A slow election may use up the kill, and leave the partition no load to act on.
+    let tolerated =
+        [crate::common::STARVED, &["fault-without-effect", "no-success-during-faults"][..]].concat();
+    assert_eq!(crate::common::passed_except(&run.results, run.code, &tolerated), Ok(()), "{}", run.report);
+    assert_eq!(fired(&run).len(), 2, "{}", run.report);
     for firing in fired(&run) {
         let receipt = &run.results["faults"][firing["step"].as_u64().unwrap() as usize];
         assert!(receipt["start_ns"].as_u64() >= firing["at_ns"].as_u64(), "{receipt} {firing}");
@@ -174,6 +178,7 @@ fn a_node_that_refuses_to_start_for_a_while_or_for_a_pid_file_is_not_accused() {
         test["system"]["failover"] = failover.into();
         let run = run_test(&test);
         assert!(run.code == 2 && run.report.contains(said), "{script}: {}", run.report);
+        crate::common::assert_tripped(&run.results, "trouble", said);
     }
 }
 
@@ -331,6 +336,10 @@ mod nightly {
                 {"at": "8s", "for": "200ms", "do": {"fault": "power-failure"}},
             ]},
         }));
+        // The log may be fully synced when the power fails.
+        let tolerated = [crate::common::STARVED, &["fault-without-effect"][..]].concat();
+        let outcome = crate::common::passed_except(&ended.results, ended.code, &tolerated);
+        assert_eq!(outcome, Ok(()), "{}", ended.report);
         let passed = ended.results["checkers"]["set-full"]["valid"] == true;
         assert!(passed && ended.results["triggers"]["fired"][0].is_object(), "{}", ended.report);
     }

@@ -1,7 +1,7 @@
 //! Compares the recorder and the model of power failures with Linux. Scripts of file operations run under the
 //! recorder on a real file system, whose device is then copied as a power failure would leave it.
 //!
-//! The tests with a device mount it as root, so they run only with `TRIBUNAL_LOOP_DEVICES=1`, as in `.ci/run agents`.
+//! The tests with a device mount it as root, so they run only with `--ignored`, as in `.ci/run agents`.
 //! `FURTHER_SCRIPTS` adds seeds.
 
 mod device;
@@ -220,14 +220,16 @@ fn compare_drawn_scripts(device: &Device, least: u64) {
 }
 
 #[test]
+#[ignore = "mounts a loop device as root; `.ci/run agents` runs it"]
 fn ext4_leaves_only_states_that_the_model_has() {
-    let Some(device) = Device::ext4() else { return };
+    let device = Device::ext4();
     compare_drawn_scripts(&device, 60);
 }
 
 #[test]
+#[ignore = "mounts a loop device as root; `.ci/run nightly` runs it"]
 fn xfs_leaves_only_states_that_the_model_has() {
-    let Some(device) = Device::xfs() else { return };
+    let device = Device::xfs();
     let (end, _) = compare(&device, "append('a', b'old'); sync('a'); clone('a', 'b'); sync('.')");
     assert_eq!(files(&end.image(Crash::PowerFailure)), "a=old b=");
     compare_drawn_scripts(&device, 60);
@@ -235,8 +237,9 @@ fn xfs_leaves_only_states_that_the_model_has() {
 
 /// The manual lists these as seen on ext4.
 #[test]
+#[ignore = "mounts a loop device as root; `.ci/run agents` runs it"]
 fn ext4_leaves_each_kind_of_state_and_images_are_drawn_with_it() {
-    let Some(device) = Device::ext4() else { return };
+    let device = Device::ext4();
     for (synced, then, left) in [
         (3, "append('a', b'n' * 9)", "a=ooo"),
         (3, "append('a', b'n' * 9); commit()", "a=ooo+_*9"),

@@ -120,8 +120,7 @@ fn finds_signal_frames() {
     assert!(!signal_frame_in(&[1, 2, 3], range));
 }
 
-/// The comments are the source of the code: the assembler (if there is one) must make the same
-/// bytes out of them.
+/// The comments are the source of the code: the assembler must make the same bytes out of them.
 #[test]
 fn the_listing_is_what_the_code_does() {
     let source = include_str!("vdso.rs");
@@ -153,7 +152,8 @@ fn the_listing_is_what_the_code_does() {
     std::fs::write(&from, &assembly).unwrap();
     let run =
         |program: &str, args: &[&std::ffi::OsStr]| std::process::Command::new(program).args(args).output();
-    let Ok(out) = run("as", &[from.as_os_str(), "-o".as_ref(), object.as_os_str()]) else { return };
+    let out =
+        run("as", &[from.as_os_str(), "-o".as_ref(), object.as_os_str()]).expect("the C toolchain has `as`");
     assert!(out.status.success(), "{}\n{assembly}", String::from_utf8_lossy(&out.stderr));
     let flags: [&std::ffi::OsStr; 4] = ["-O".as_ref(), "binary".as_ref(), object.as_os_str(), to.as_os_str()];
     run("objcopy", &flags).unwrap();

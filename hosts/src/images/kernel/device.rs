@@ -3,7 +3,6 @@
 use crate::FileSystem;
 use std::{
     fs,
-    io::Write,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     process::Command,
@@ -30,12 +29,12 @@ pub(super) struct Device {
 
 impl Device {
     /// With default options, except that the journal is committed only on demand.
-    pub(super) fn ext4() -> Option<Device> {
+    pub(super) fn ext4() -> Device {
         let make = "truncate -s 32M disk; mkfs.ext4 -q -b 4096 -T default -E lazy_itable_init=0,lazy_journal_init=0 disk";
         Device::new(&format!("{make}; mount -o loop,commit=600 disk live"), "loop", FileSystem::ALL)
     }
 
-    pub(super) fn xfs() -> Option<Device> {
+    pub(super) fn xfs() -> Device {
         Device::new(
             "truncate -s 300M disk; mkfs.xfs -q disk; mount -o loop disk live",
             "loop,nouuid",
@@ -43,17 +42,10 @@ impl Device {
         )
     }
 
-    fn new(script: &str, options: &'static str, models: &'static [FileSystem]) -> Option<Device> {
-        if std::env::var_os("TRIBUNAL_LOOP_DEVICES").is_none() {
-            // The test harness hides `eprintln` if a test passes.
-            std::io::stderr()
-                .write_all(b"LEFT OUT: set TRIBUNAL_LOOP_DEVICES=1 to mount a loop device\n")
-                .unwrap();
-            return None;
-        }
+    fn new(script: &str, options: &'static str, models: &'static [FileSystem]) -> Device {
         let device = Device { top: tempfile::tempdir().unwrap(), options, models };
         shell(&format!("mkdir live copy; {script}"), device.top.path());
-        Some(device)
+        device
     }
 
     /// Makes `n1` a new, empty and synced directory. Returns its parent.
