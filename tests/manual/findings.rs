@@ -52,6 +52,8 @@ fn pytest_passes_a_finding_only_after_its_fix_and_leaves_out_the_image() {
     // Without checkpoints the fault never fires, so the verdict is unknown.
     edit("self.save_checkpoint()", "pass");
     pytest(1, "assert 2 == 0");
+    let results = fs::read_to_string(checkout.join("store/latest/results.json")).unwrap();
+    assert!(results.contains(r#""trigger-unfired""#), "{results}");
 
     edit("self.checkpoint.exists()", "self.checkpoint.exists() and self.checkpoint.stat().st_size");
     pytest(0, "collected 1 item … 1 passed");
