@@ -33,26 +33,18 @@ pub(super) struct Jar(Mutex<Vec<Cookie>>);
 impl Cookie {
     /// A `Set-Cookie` header of the response to a request for `requested`.
     fn parse(header: &str, requested: &str, now: SystemTime) -> Option<Cookie> {
-        let mut parts = header.split(';');
-        let (name, value) = parts.next()?.split_once('=')?;
+        let parsed = cookie::Cookie::parse(header).ok()?;
         let directory = requested.rsplit_once('/').map(|(directory, _)| directory);
-        let mut path = directory.filter(|directory| !directory.is_empty()).unwrap_or("/");
-        let (mut date, mut age) = (None, None);
-        for (attribute, text) in parts.filter_map(|part| part.split_once('=')) {
-            match (attribute.trim().to_ascii_lowercase().as_str(), text.trim()) {
-                ("path", text) if text.starts_with('/') => path = text,
-                ("expires", text) => date = parse_date(text),
-                ("max-age", text) => age = text.parse::<i64>().ok(),
-                _ => {}
-            }
-        }
-        let after = |seconds: i64| now.checked_add(Duration::from_secs(seconds.max(0).unsigned_abs()));
-        let (name, value) = (name.trim().to_owned(), value.trim().to_owned());
-        (!name.is_empty()).then(|| Cookie {
-            name,
-            value,
-            path: path.to_owned(),
-            expires: age.map_or(date, after),
+        let path = [parsed.path(), directory].into_iter().flatten().find(|path| path.starts_with('/'));
+        let expires = match parsed.max_age() {
+            Some(age) => now.checked_add(age.try_into().unwrap_or(Duration::ZERO)),
+            None => parsed.expires_datetime().map(SystemTime::from),
+        };
+        Some(Cookie {
+            name: parsed.name().to_owned(),
+            value: parsed.value().to_owned(),
+            path: path.unwrap_or("/").to_owned(),
+            expires,
         })
     }
 
@@ -64,24 +56,6 @@ impl Cookie {
         let rest = path.strip_prefix(&self.path);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/') || self.path.ends_with('/'))
     }
-}
-
-/// `Thu, 01 Jan 1970 00:00:00 GMT`, also with dashes or a year of two digits.
-fn parse_date(text: &str) -> Option<SystemTime> {
-    const MONTHS: [&str; 12] =
-        ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
-    let words = || text.split([' ', '-', ',']);
-    let month =
-        words().find_map(|word| MONTHS.iter().position(|month| word.eq_ignore_ascii_case(month)))? + 1;
-    let mut numbers = words().filter_map(|word| word.parse::<u32>().ok());
-    let (day, time) = (numbers.next()?, words().find(|word| word.contains(':'))?);
-    let year = match numbers.next()? {
-        year @ ..70 => year + 2000,
-        year @ ..100 => year + 1900,
-        ..1970 => return Some(SystemTime::UNIX_EPOCH),
-        year => year,
-    };
-    humantime::parse_rfc3339(&format!("{year}-{month:02}-{day:02}T{time}Z")).ok()
 }
 
 impl Jar {
