@@ -58,6 +58,7 @@ mod pods;
 mod reduce;
 mod runner;
 mod shards;
+mod shell;
 mod shrink;
 mod time;
 mod user_system;

@@ -7,7 +7,7 @@
 //!            tribunal run store/register-kill/20260102T030405.918Z/test.yaml
 //! ```
 
-pub(super) use crate::report::text::quoted;
+pub(super) use crate::shell::quoted;
 use crate::{
     analysis::judge::Results,
     campaign::RunSummary,

@@ -31,15 +31,6 @@ pub(crate) fn counterexample(anomaly: &Anomaly) -> String {
     words::brief(anomaly)
 }
 
-/// A word as a shell takes it.
-pub(crate) fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,@%+".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
-}
-
 fn told(v: &Verdict, word: &str, rest: &str, with_headline: bool) -> String {
     let reason = v.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
     let mut out = paragraph(&format!("{}: {word}{reason}", v.checker), "", "  ");

@@ -66,7 +66,6 @@ pub(crate) mod words;
 pub(crate) use self::{
     adapter::{DeclaredAdapter, RunState, Trace},
     settings::PASSWORD_VARIABLE,
-    start::quoted,
 };
 use self::{
     faults::FaultSpec,

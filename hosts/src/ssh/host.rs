@@ -209,7 +209,8 @@ fn settle_script(name: &str) -> String {
 
 /// For a remote shell.
 fn quoted(path: &Path) -> String {
-    format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"))
+    let quoter = shlex::Quoter::new().allow_nul(true);
+    quoter.quote(&path.to_string_lossy()).expect("only a NUL can be refused").into_owned()
 }
 
 /// A file of our own for what a program says.
@@ -253,6 +254,6 @@ mod tests {
 
     #[test]
     fn paths_survive_a_remote_shell() {
-        assert_eq!(quoted(Path::new("/tmp/it's")), r"'/tmp/it'\''s'");
+        assert_eq!(quoted(Path::new("/tmp/it's")), "\"/tmp/it's\"");
     }
 }

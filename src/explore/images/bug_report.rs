@@ -1,7 +1,7 @@
 //! A finding as Markdown, for a maintainer who does not know Tribunal. Pure.
 
 use super::{coverage::Model, losses::Losses};
-use crate::{adapter::hooks::ManualStart, report::text::quoted};
+use crate::{adapter::hooks::ManualStart, shell::quoted};
 use checkers::jsonl;
 use hosts::FileSystem;
 use serde_json::json;

@@ -5,6 +5,7 @@
 //! ```
 
 use super::template::Template;
+use crate::shell::quoted;
 use serde::{Deserialize, Serialize, de};
 use serde_json::Value as Json;
 use std::{path::Path, process::Command};
@@ -162,11 +163,6 @@ if [ -p /dev/stdin ]; then
 ( (set +e; trap '' HUP; cat <&3 >/dev/null && kill -9 $(tribunal_outside_group NSpgid $$) 0) & ) 3<&0
 fi
 "#;
-
-/// A word as the shell takes it for itself.
-pub(crate) fn quoted(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
-}
 
 #[cfg(test)]
 mod tests {

@@ -1,6 +1,6 @@
 //! From `--bin` to the shell command that runs a node.
 
-use crate::systems::declared::quoted;
+use crate::shell::quoted;
 use std::{
     fs::File,
     io::{BufRead, BufReader, Read},
