@@ -11,6 +11,7 @@ use super::{
     system::{Definition, Given},
     unused, working_directory,
     yaml::{self, Document},
+    zoo::Exhibit,
 };
 use crate::diagnostic::{self, Diagnostic};
 use sections::{deserialize, normalize};
@@ -41,7 +42,10 @@ impl TestFile {
             return TestFile::read(name, registry);
         }
         if let Some((_, text)) = TESTS.iter().chain(workloads::files::ZOO).find(|test| test.0 == name) {
-            return TestFile::new(Document::parse(&format!("workloads/{name}.yaml"), text)?, registry);
+            let mut file =
+                TestFile::new(Document::parse(&format!("workloads/{name}.yaml"), text)?, registry)?;
+            file.scenario.context.exhibit = Exhibit::find(name);
+            return Ok(file);
         }
         if yaml::is_path(name) {
             return TestFile::read(name, registry);
@@ -195,6 +199,7 @@ impl TestFile {
             {
                 self.scenario.system = system.scenario.system;
                 self.scenario.system.file_system = file_system;
+                self.scenario.context.exhibit = None;
                 self.directory = system.directory;
             }
             return Ok(self);

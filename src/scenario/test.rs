@@ -73,6 +73,8 @@ pub(crate) struct Context {
     pub(crate) drawn: bool,
     /// Its `nemesis`, if that was drawn at random. A plan that replaces it is not.
     pub(crate) drawn_plan: Option<NemesisSection>,
+    /// The known violation that it was loaded as.
+    pub(crate) exhibit: Option<&'static super::zoo::Exhibit>,
     /// `workload.operations`, compiled.
     pub(super) declared: Option<Result<Declared, String>>,
 }

@@ -15,23 +15,26 @@ pub(crate) struct Exhibit {
     pub(crate) control: &'static [&'static str],
     /// The first fixed release of each release line, oldest first.
     fixed_in: &'static [[u32; 3]],
+    /// A release that has the bug, if later ones have fixed it.
+    affected: &'static str,
 }
 
 macro_rules! zoo {
-    ($($name:literal, $control:expr $(, fixed in $($fixed:expr),+)?;)*) => {
+    ($($name:literal, $control:expr $(, in $affected:literal, fixed in $($fixed:expr),+)?;)*) => {
         /// All of them.
         pub(crate) const ZOO: &[Exhibit] = &[$(Exhibit {
             name: concat!("zoo/", $name),
             control: &$control,
             fixed_in: &[$($($fixed),+)?],
+            affected: concat!($($affected)?),
         },)*];
     };
 }
 
 zoo! {
     "etcd-stale-reads", ["--set", "serializable=false"];
-    "etcd-watch-goes-back", ["--set", "snapshot-count=100000"], fixed in [3, 4, 25], [3, 5, 8];
-    "etcd-single-node-loss", ["--nodes", "3"], fixed in [3, 4, 21], [3, 5, 5];
+    "etcd-watch-goes-back", ["--set", "snapshot-count=100000"], in "etcd 3.4.23", fixed in [3, 4, 25], [3, 5, 8];
+    "etcd-single-node-loss", ["--nodes", "3"], in "etcd 3.4.16", fixed in [3, 4, 21], [3, 5, 5];
     "redis-lost-writes", ["--set", "wait=1"];
     "redis-min-replicas", ["--set", "wait=1"];
     "redis-wait", ["--set", "wait=2", "--time-limit", "60s"];
@@ -43,7 +46,7 @@ zoo! {
     "postgres-read-skew", ["--set", "isolation=repeatable read"];
     "postgres-lost-writes", ["--set", "synchronous=on"];
     "postgres-stale-standby", ["--set", "reads=primary"];
-    "postgres-serializable-g2", ["--claims", "snapshot-isolation"], fixed in [11, 0, 9], [12, 0, 4];
+    "postgres-serializable-g2", ["--claims", "snapshot-isolation"], in "PostgreSQL 12.3", fixed in [11, 0, 9], [12, 0, 4];
     "postgres-long-fork", ["--set", "reads=primary"];
     "mysql-lost-update", ["--set", "isolation=serializable"];
     "mariadb-snapshot-phantom", ["--set", "isolation=serializable"];
@@ -51,16 +54,29 @@ zoo! {
     "galera-savepoint", ["--set", "binlog=true"];
     "nats-isolated-leader", ["--claims", "sequential"];
     "nats-direct-reads", ["--set", "reads=leader"];
-    "nats-double-cas", ["--set", "replicas=1"], fixed in [2, 9, 21];
+    "nats-double-cas", ["--set", "replicas=1"], in "NATS 2.9.10", fixed in [2, 9, 21];
     "nats-power-failure", ["--nemesis", "kill-all"];
     "zookeeper-stale-reads", ["--set", "reads=quorum"];
-    "zookeeper-empty-log", ["--nemesis", "kill"], fixed in [3, 9, 3];
+    "zookeeper-empty-log", ["--nemesis", "kill"], in "ZooKeeper 3.8.0", fixed in [3, 9, 3];
 }
 
 impl Exhibit {
     /// The one of this name.
     pub(crate) fn find(name: &str) -> Option<&'static Exhibit> {
         ZOO.iter().find(|exhibit| exhibit.name == name)
+    }
+
+    /// Says which release the test needs, unless the server is known to be affected.
+    pub(crate) fn version_warning(&self, version: Option<&str>) -> Option<String> {
+        let Exhibit { name, affected, .. } = self;
+        let installed = match version {
+            Some(version) if self.is_fixed_in(version) => format!("this server has the fix: {version}"),
+            None if !self.fixed_in.is_empty() => "the version of this server is unknown".to_owned(),
+            _ => return None,
+        };
+        Some(format!(
+            "{name} needs an affected release such as {affected}, and {installed}. Choose another with --bin DIR"
+        ))
     }
 
     /// Whether the violation is fixed in a server that prints this for `--version`.

@@ -8,6 +8,7 @@ use super::{
 use crate::{
     adapter::{Adapter, guarded::Guarded},
     analysis::judge::Results,
+    diagnostic::notice,
     runner::{
         clock::Clock,
         doubt::{Cause, Doubt},
@@ -45,6 +46,10 @@ impl Run<'_> {
         let progress = Progress::new(options.quiet, &store.file("tribunal.log"));
         let (test, with) = (plan.scenario.clone(), options.clone());
         let program = tokio::task::spawn_blocking(move || program(&test, &with)).await??;
+        let version = program.as_ref().and_then(|program| program.version.as_deref());
+        let wrong_version =
+            plan.scenario.context.exhibit.and_then(|exhibit| exhibit.version_warning(version));
+        wrong_version.iter().cloned().for_each(notice);
         let scrubber = store.scrubber();
         let fired = of_run.fired_points.clone().unwrap_or_default();
         let tripwire = plan.faults.traps_files().then(|| Arc::new(Tripwire::new(fired)));
@@ -96,6 +101,7 @@ impl Run<'_> {
         let results = async {
             let mut record = record(&trial, &cluster, &store, &progress).await?;
             record.program = program;
+            record.warnings.extend(wrong_version);
             let mut plan = trial.plan.clone();
             if let Some(paced) = &record.paced {
                 plan.restate(paced);

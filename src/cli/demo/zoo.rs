@@ -25,6 +25,12 @@ pub(in crate::cli) struct Args {
     /// Number of runs in parallel
     #[arg(long, default_value = "1", value_name = "N", value_parser = crate::cli::jobs)]
     jobs: NonZeroUsize,
+    /// The directory of the servers' programs, as for `run`
+    #[arg(long, value_name = "DIR", requires = "names")]
+    bin: Option<String>,
+    /// Fail also if a violation is not found because the installed release has fixed it
+    #[arg(long)]
+    require_affected: bool,
     /// The directory in which runs are stored
     #[arg(long, default_value = "store", value_name = "DIR")]
     store: PathBuf,
@@ -52,7 +58,7 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
         if runner.is_interrupted() {
             return Ok(exit::UNKNOWN);
         }
-        let (row, as_expected) = row(exhibit, &runs, &controls);
+        let (row, as_expected) = row(exhibit, &runs, &controls, args.require_affected);
         outln!("{row}");
         as_known &= as_expected;
     }
@@ -63,7 +69,7 @@ pub(in crate::cli) fn main(args: Args) -> Result<u8, Failure> {
 type Verdict = (Validity, Option<String>);
 
 /// A row of the table, and whether the runs ended as expected.
-fn row(exhibit: &Exhibit, runs: &[Verdict], controls: &[Verdict]) -> (String, bool) {
+fn row(exhibit: &Exhibit, runs: &[Verdict], controls: &[Verdict], require_affected: bool) -> (String, bool) {
     let count = |runs: &[Verdict], wanted| runs.iter().filter(|(valid, _)| *valid == wanted).count();
     let (all, found, valid) = (runs.len(), count(runs, Validity::Invalid), count(controls, Validity::Valid));
     let fixed = runs.iter().all(|(valid, version)| {
@@ -72,7 +78,7 @@ fn row(exhibit: &Exhibit, runs: &[Verdict], controls: &[Verdict]) -> (String, bo
     let note = if fixed { " (fixed in this version)" } else { "" };
     let control = exhibit.control.iter().map(|word| batch::quoted(word)).collect::<Vec<_>>().join(" ");
     let row = format!("| `{}` | {found} of {all}{note} | `{control}` | {valid} of {all} |", exhibit.name);
-    (row, (fixed || found as f64 >= RELIABLE * all as f64) && valid == all)
+    (row, (fixed && !require_affected || found as f64 >= RELIABLE * all as f64) && valid == all)
 }
 
 /// Runs an exhibit with these flags, once for each seed.
@@ -92,6 +98,7 @@ fn verdicts(
     for seed in 1..=u64::from(args.repeat) {
         let number = seed.to_string();
         let line = ["run", exhibit.name, "--seed", &number].into_iter().chain(flags.iter().copied());
+        let line = line.chain(args.bin.iter().flat_map(|bin| ["--bin", bin]));
         tests.push(Run::try_parse_from(line)?.args.test(seed).or_arguments()?);
     }
     let told = |results: &anyhow::Result<Results>| {
@@ -115,20 +122,20 @@ mod tests {
 
     #[test]
     fn a_violation_may_be_absent_only_from_a_fixed_version() {
-        let valid_in = |version: &str| {
+        let valid_in = |version: &str, require_affected| {
             let runs = [(Validity::Valid, Some(version.to_owned()))];
-            row(Exhibit::find("zoo/nats-double-cas").unwrap(), &runs, &runs)
+            row(Exhibit::find("zoo/nats-double-cas").unwrap(), &runs, &runs, require_affected)
         };
         let fixed =
-            "| `zoo/nats-double-cas` | 0 of 1 (fixed in this version) | `--set replicas=1` | 1 of 1 |";
-        assert_eq!(valid_in("v2.15.1"), (fixed.to_owned(), true));
-        assert!(!valid_in("v2.9.10").1);
+            "| `zoo/nats-double-cas` | 0 of 1 (fixed in this version) | `--set 'replicas=1'` | 1 of 1 |";
+        assert_eq!(valid_in("v2.15.1", false), (fixed.to_owned(), true));
+        assert!(!valid_in("v2.9.10", false).1 && !valid_in("v2.15.1", true).1);
     }
 
     #[test]
     fn the_flags_of_a_control_can_be_pasted_into_a_shell() {
         let exhibit = Exhibit::find("zoo/postgres-read-skew").unwrap();
-        let (row, as_expected) = row(exhibit, &[(Validity::Invalid, None)], &[(Validity::Valid, None)]);
+        let (row, as_expected) = row(exhibit, &[(Validity::Invalid, None)], &[(Validity::Valid, None)], true);
         assert!(as_expected && row.contains("`--set 'isolation=repeatable read'`"), "{row}");
     }
 }
