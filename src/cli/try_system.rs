@@ -25,6 +25,7 @@ use crate::{
 };
 use render::render;
 use serde_json::json;
+use std::path::Path;
 use workloads::WorkloadSpec;
 
 #[derive(Debug, clap::Args)]
@@ -34,14 +35,23 @@ use workloads::WorkloadSpec;
 )]
 pub(super) struct Args {
     /// A file that declares a system, or the name of a built-in one
-    #[arg(value_name = "FILE|NAME")]
-    system: String,
+    #[arg(value_name = "FILE|NAME", required_unless_present = "system")]
+    named: Option<String>,
+    /// The same, as the other commands take it
+    #[arg(long, value_name = "FILE|NAME", conflicts_with = "named", hide = true)]
+    system: Option<String>,
     #[command(flatten)]
     hosts: HostFlags,
     #[command(flatten)]
     cluster: ClusterFlags,
     #[command(flatten)]
     store: StoreFlag,
+}
+
+impl Args {
+    fn system(&self) -> &str {
+        self.named.as_ref().or(self.system.as_ref()).expect("the parser requires one of them")
+    }
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
@@ -64,19 +74,19 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         render(&tried, scenario.own_operations(), scenario.is_eventual(), scenario.profile().sends_requests);
     out!("{text}");
     if understood {
-        let mut system = quoted(&args.system);
+        let mut system = quoted(args.system());
         if let Some(file) = &args.hosts.compose {
             system += &format!(" --compose {}", quoted(&file.to_string_lossy()));
             system.extend(args.hosts.service.iter().map(|name| format!(" --service {}", quoted(name))));
         }
-        outln!("{}", next_step(&scenario, &declared.speaks(), &system));
+        outln!("{}", next_step(&scenario, &declared.speaks(), &system, Path::new(args.system()).is_file()));
     }
     Ok(if understood { exit::VALID } else { exit::UNKNOWN })
 }
 
 fn resolve(args: &Args) -> Result<Test, Diagnostic> {
     let system =
-        SystemFlags { system: Some(args.system.clone()), file_system: None, hosts: args.hosts.clone() };
+        SystemFlags { system: Some(args.system().to_owned()), file_system: None, hosts: args.hosts.clone() };
     let common = CommonFlags { cluster: args.cluster.clone(), ..CommonFlags::default() };
     let mut test =
         TestFlags { purpose: Purpose::Try, system, common, ..TestFlags::default() }.configure(0)?;
@@ -122,7 +132,7 @@ fn each_declared_fault(test: &Test) -> Option<String> {
 }
 
 /// Names a workload whose operations the system supports: that of its file, if possible.
-fn next_step(scenario: &Test, speaks: &[&str], system: &str) -> String {
+fn next_step(scenario: &Test, speaks: &[&str], system: &str, is_file: bool) -> String {
     if scenario.own_operations().is_some() || scenario.check_command().is_some() {
         return format!("Next: {} run {system}", super::program());
     }
@@ -132,6 +142,9 @@ fn next_step(scenario: &Test, speaks: &[&str], system: &str) -> String {
     });
     let mut all = [(&scenario.workload.name, scenario.operations())].into_iter().chain(others);
     match all.find(|(_, operations)| operations.iter().all(|op| speaks.contains(op))) {
+        Some((workload, _)) if is_file && *workload == scenario.workload.name => {
+            format!("Next: {} run {system}", super::program())
+        }
         Some((workload, _)) => format!("Next: {} run {workload} --system {system}", super::program()),
         None => "No workload has only these operations; leave one out, as in `workload: {mix: {cas: 0}}`."
             .to_owned(),

@@ -51,6 +51,8 @@ pub(crate) struct Tried {
     pub init: Vec<String>,
     pub session: Vec<String>,
     pub asked: Vec<Asked>,
+    /// Which port the clients use, in words.
+    pub port: Option<String>,
     /// Those of the `settled` probes, and whether they held in the end.
     pub settled: Option<(Vec<String>, Result<(), String>)>,
     pub faults: Vec<Receipt<AnyKind>>,
@@ -114,6 +116,7 @@ pub(crate) async fn ask_once(scenario: &Test, options: &Options) -> Result<Tried
         tried.init = state.init_trace.lock().clone();
         trace.lock().clear();
         let homes = Vec::from_iter(scenario.client_nodes().first().map(|at| &trial.defendant.members()[*at]));
+        tried.port = homes.first().and_then(|node| state.describe_port(node));
         tokio::select! {
             () = state.log_in(&homes) => tried.session = std::mem::take(&mut trace.lock()),
             why = state.rejected() => return Err(Refused(why).into()),

@@ -101,6 +101,10 @@ pub(super) fn render(
     if to_mend.is_empty() && !asked.iter().any(|asked| matches!(asked.outcome, Outcome::Ok(..))) {
         to_mend.push("no operation succeeded".to_owned());
     }
+    let is_answered = |it: &Asked| it.has_response || matches!(it.outcome, Outcome::Ok(..));
+    if let Some(port) = tried.port.as_ref().filter(|_| !asked.is_empty() && !asked.iter().any(is_answered)) {
+        to_mend.push(format!("no request got a response: {port}"));
+    }
     if to_mend.is_empty() {
         out += "Each operation was understood.\n";
     } else {

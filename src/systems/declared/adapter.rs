@@ -295,6 +295,34 @@ impl DeclaredAdapter {
         Some(start)
     }
 
+    /// Which port clients use and how to choose another, for a user whose requests get no response.
+    pub(crate) fn describe_port(&self, node: &Node) -> Option<String> {
+        if self.spec.embedded.is_some() {
+            return None;
+        }
+        let address = Some(self.address(node)).filter(|address| !address.is_empty())?;
+        let named = [
+            ("http", self.spec.http.as_ref().and_then(|http| http.port.as_ref())),
+            ("grpc", self.spec.grpc.as_ref().and_then(|grpc| grpc.port.as_ref())),
+        ];
+        let named = named.into_iter().filter_map(|(key, port)| {
+            let (port, address) = (port?, node.ports.get(port?.as_str())?);
+            Some(format!("the port `{port}` ({address}), as `{key}.port` says"))
+        });
+        let view = self.view(node);
+        Some(match (named.reduce(|one, other| format!("{one}, and {other}")), &view.ports[..]) {
+            _ if !self.spec.endpoints().is_empty() => format!("clients used {address}"),
+            (Some(named), _) => format!("clients used {named}"),
+            (None, []) => return None,
+            (None, [only]) => format!("clients used the port `{only}` ({address})"),
+            (None, [others @ .., last]) => format!(
+                "clients used the port `{last}` ({address}), because it is the last of `ports`; if they belong on \
+                 `{}`, list that last",
+                others.join("` or `")
+            ),
+        })
+    }
+
     /// Where clients reach a node.
     pub(super) fn address(&self, node: &Node) -> String {
         match self.spec.endpoints().get(node.id as usize - 1) {
