@@ -24,9 +24,13 @@ impl Build {
         }
     }
 
+    pub(crate) fn is_unoptimised(&self) -> bool {
+        self.opt_level == "0"
+    }
+
     /// Why measurements by this build mislead, if they do.
     pub(crate) fn speed_warning(&self) -> Option<&'static str> {
-        (self.opt_level == "0").then_some(
+        self.is_unoptimised().then_some(
             "This is an unoptimised debug build: the tester and the bundled cluster are several times \
              slower than they can be. Measure with `cargo run --release` or an installed binary.",
         )

@@ -12,6 +12,7 @@ use crate::{
     sim::{self, bugs},
     systems::{BUNDLED, Bundled, declared::Declared},
     trial::swarm,
+    version::Build,
 };
 use hosts::FileSystem;
 use nemesis::Capability;
@@ -128,10 +129,26 @@ impl TestFlags {
         test.set("ignore", (!self.ignore.is_empty()).then_some(ignored), |s| &mut s.ignore);
         test.set("seed", self.seed.seed.map(Some), |s| &mut s.seed);
         self.maelstrom.apply(&mut test)?;
+        if self.purpose == Purpose::Run
+            && common.test.is_none()
+            && common.bundled.bug.is_none()
+            && Build::current().is_unoptimised()
+        {
+            lower_default_rate(&mut test);
+        }
         if self.purpose != Purpose::Search {
             note_unused_file_system(&test);
         }
         Ok(test)
+    }
+}
+
+/// The bundled nodes are this program, and unoptimised they cannot serve the usual rate on a small machine.
+fn lower_default_rate(test: &mut TestFile) {
+    const RATE: f64 = 100.0;
+    let Test { system, cluster, load, .. } = &test.scenario;
+    if system.is_bundled() && cluster.on != Environment::Sim && !test.sets("load.rate") && load.rate > RATE {
+        test.scenario.load.rate = RATE;
     }
 }
 
