@@ -173,18 +173,14 @@ fn during(faults: Option<&[Interval]>, spans: &[Span], look_ahead: bool) -> Stri
         let share = if covered < spans.len() { format!("{covered} of them ") } else { String::new() };
         return format!(", {share}{active}");
     }
-    let end = spans.iter().map(|span| span.1).max().unwrap_or(0);
+    let (start, end) = hull(spans.iter().copied()).unwrap_or_default();
     let next = faults().filter(|fault| look_ahead && fault.start_ns > end).min_by_key(|fault| fault.start_ns);
-    let last = faults().filter(|fault| fault.end_ns < end).max_by_key(|fault| fault.end_ns);
+    let last = faults().filter(|fault| fault.end_ns < start).max_by_key(|fault| fault.end_ns);
     match (next, last) {
         (Some(next), _) if let Some(event) = next.event() => format!(", before {event}"),
         (None, Some(last)) if let Some(event) = last.event() => format!(", after {event}"),
-        (Some(next), _) => {
-            format!(", with no fault active; {} from {}", next.state(), seconds(next.start_ns))
-        }
-        (None, Some(last)) => {
-            format!(", with no fault active; {} until {}", last.state(), seconds(last.end_ns))
-        }
+        (Some(next), _) => format!(", before {} at {}", next.state(), seconds(next.start_ns)),
+        (None, Some(last)) => format!(", after {} {}", last.state(), when((last.start_ns, last.end_ns))),
         (None, None) => ", with no fault active".to_owned(),
     }
 }
@@ -224,7 +220,11 @@ pub(super) fn of_one(
         .as_array()
         .and_then(|times| times.iter().filter_map(|time| time.as_u64()).max());
     let span = offender.map(Row::span).or(sampled.map(|time| (time, time)));
-    if let Some((span, faults)) = span.zip(faults) {
+    // A node that does not restart is dated by its crash.
+    let crash = faults.into_iter().flatten().find(|fault| Some(fault.start_ns) == sampled);
+    if let Some(event) = crash.and_then(Interval::event).filter(|_| rows.is_empty()) {
+        text += &format!(", after {event}");
+    } else if let Some((span, faults)) = span.zip(faults) {
         // Unless the checker has singled some out, every operation of a counterexample is part of the conflict.
         let has_conflict = rows.iter().any(|row| row.conflicting);
         let others: Vec<Span> =
@@ -293,12 +293,22 @@ mod tests {
         for (fault, expected) in [
             (pause(1100, 3150), ", while n1 was paused"),
             (pause(1100, 2900), "; a conflicting operation ran while n1 was paused"),
-            (pause(150, 500), ", with no fault active; n1 was paused until 0.5 s"),
+            (pause(150, 500), ", after n1 was paused between 0.1 s and 0.5 s"),
             (Interval { kind: FaultKind::Kill.into(), ..pause(200, 500) }, ", after a kill of n1 at 0.2 s"),
         ] {
             let (headline, _) = of_one("X", &Anomaly::new("x", "", []), &conflict(), Some(&[fault]));
             assert_eq!(headline, format!("X, 3.2 s into the run{expected}"));
         }
+    }
+
+    #[test]
+    fn a_failed_restart_is_headed_by_its_crash() {
+        let kill =
+            Interval { kind: FaultKind::Kill.into(), error: Some("it exited".into()), ..pause(200, 500) };
+        let details = serde_json::json!({"node": "n1", "times_ns": [200 * MS]});
+        let (headline, _) =
+            of_one("X", &Anomaly { details, ..Anomaly::new("x", "", []) }, &[], Some(&[kill]));
+        assert_eq!(headline, "X at n1, after a kill of n1 at 0.2 s");
     }
 
     #[test]
@@ -336,9 +346,10 @@ mod tests {
                 &[("n2", 1000), ("n1", 5000)],
                 "2 acknowledged writes lost, at n1 and n2 between 1.0 s and 5.0 s, 1 of them while n1 was isolated",
             ),
+            (&[("n1", 2900)], "1 acknowledged write lost, at n1 at 2.9 s, before n1 was isolated at 3.0 s"),
             (
-                &[("n1", 2900)],
-                "1 acknowledged write lost, at n1 at 2.9 s, with no fault active; n1 was isolated from 3.0 s",
+                &[("n1", 1000), ("n1", 7000)],
+                "2 acknowledged writes lost, all at n1 between 1.0 s and 7.0 s, with no fault active",
             ),
         ] {
             assert_eq!(
