@@ -261,7 +261,9 @@ impl RunSummary {
         let mut sightings: Vec<Sighting> =
             with(Validity::Invalid).flat_map(|verdict| sightings(verdict, &since_load)).collect();
         // What clients saw comes before what the tester saw inside the nodes.
-        sightings.sort_by_key(|seen| ["node-invariants", "log-patterns"].contains(&&*seen.symptom.checker));
+        sightings.sort_by_key(|seen| {
+            ["invariants", "node-invariants", "log-patterns"].contains(&&*seen.symptom.checker)
+        });
 
         let guards = run.checkers.get(guards::NAME).map(Guard::all_in).unwrap_or_default();
         let had_effect = run.faults.iter().any(|fault| fault.effect.seen);
