@@ -1,4 +1,4 @@
-doc: A node with hardly more memory than it needs to start. Needs containers, and a load that makes nodes grow.
+doc: Limits a node to little more memory than it needs to start. Needs containers, and a load that raises memory use.
 start-after: 4s
 lanes:
   - every: 500ms..1s

@@ -1,4 +1,4 @@
-doc: A script of the faults that other plans omit on real hosts; restart, torn write, disk errors, resets, bandwidth, disk corruption. Needs FUSE.
+doc: A fixed sequence of a restart, a torn write, disk errors, connection resets, a bandwidth limit and disk corruption. Needs FUSE.
 # A machine that is slow to heal one must not have the next one on top of it: what overlaps is not proven to be healed.
 one-at-a-time: true
 steps:

@@ -175,7 +175,7 @@ pub(super) fn faults(registry: &Registry) -> impl Iterator<Item = (&str, String)
         (nemesis::IoError::ShortWrite, "one write stores only a part of its bytes (when: {call: write})"),
         (
             nemesis::IoError::SyncError,
-            "one sync fails, and no later one saves its pages; only for `explore --faults`",
+            "one sync fails, and a retry succeeds without saving the data; only for `explore --faults`",
         ),
     ];
     described(&registry.faults).chain(

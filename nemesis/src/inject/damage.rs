@@ -32,7 +32,7 @@ pub(crate) const TRUNCATE: Kind = Kind {
 };
 pub(crate) const WIPE: Kind = Kind {
     name: "wipe",
-    doc: "kill the target, empty its data directory, and start it; it should not vote at once",
+    doc: "kill the target, empty its data directory, and start it; it should catch up before it votes",
     ..BIT_FLIP
 };
 
