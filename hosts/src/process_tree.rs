@@ -285,7 +285,12 @@ mod tests {
         let mut command = Command::new("python3");
         command.args(["-c", script]).current_dir(directory.path()).process_group(0);
         let log = prepare(&mut command, "test", &directory.path().join("log")).unwrap();
-        let Ok(root) = command.spawn() else { return eprintln!("skipped: there is no python3") };
+        let Ok(root) = command.spawn() else {
+            assert!(std::env::var_os("TRIBUNAL_REQUIRE_HOSTS").is_none(), "python3 is required here");
+            // The test harness would hide an `eprintln`.
+            return std::io::Write::write_all(&mut std::io::stderr(), b"LEFT OUT: there is no python3\n")
+                .unwrap();
+        };
         let mut tree = ProcessTree::new(root, log);
         eventually(|| {
             directory.path().join("pipe").exists()
