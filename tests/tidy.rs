@@ -204,10 +204,10 @@ fn each_ban_finds_a_violation_in_a_new_file_and_after_a_test_item() {
     assert_eq!(BANS[0].violations(&[Source::new("checkers/src/a.rs", "use std::{fmt, fs};")]).len(), 1);
 }
 
-/// The files that lack their opening comment, or leave something undone.
+/// The files that lack their opening comment, leave something undone, or ignore a test without a reason.
 fn unfinished(sources: &[Source]) -> Vec<&str> {
     // In two parts, so that this file does not find itself.
-    let words = [["todo", "!("], ["unimplemented", "!("], ["TO", "DO"], ["FIX", "ME"], ["#[ign", "ore"]];
+    let words = [["todo", "!("], ["unimplemented", "!("], ["TO", "DO"], ["FIX", "ME"], ["#[ign", "ore]"]];
     let is_unfinished =
         |text: &str| !text.starts_with("//!") || words.iter().any(|word| text.contains(&word.concat()));
     sources.iter().filter(|file| is_unfinished(&file.text)).map(|file| &*file.path).collect()
