@@ -245,8 +245,9 @@ fn an_ignored_short_write_is_found_and_its_live_test_fails_too() {
     let steps = "[{at: 200ms, for: 50ms, do: {fault: short-write, when: {call: write, file: log}}}, \
                  {at: 2s, for: 100ms, do: {fault: kill}}]";
     fs::write(place.path("plan.yaml"), format!("steps: {steps}")).unwrap();
-    let results =
-        place.json("run engine.yaml --set mode=ignores-count --nemesis plan.yaml --time-limit 4s", 1);
+    // The loss shows only on a key that is read before it is written again. With many keys, one always is.
+    let results = place
+        .json("run engine.yaml --set mode=ignores-count --nemesis plan.yaml --time-limit 4s --keys 24", 1);
     assert_eq!(results["faults"][0]["effect"]["seen"], true, "{results}");
 }
 
