@@ -32,6 +32,7 @@ mod serve;
 mod settings;
 mod shrink;
 mod sim;
+mod spellings;
 mod try_system;
 mod words;
 
@@ -69,7 +70,7 @@ struct Cli {
 fn arrange(command: clap::Command) -> clap::Command {
     let hidden = Demo::has_subcommand(command.get_name()) || Helper::has_subcommand(command.get_name());
     let hidden = hidden || command.get_name() == "shard";
-    heading::arrange(command).hide(hidden)
+    heading::arrange(if hidden { command } else { spellings::add(command) }).hide(hidden)
 }
 
 const EXIT_CODES: &str = "Exit codes: 0 valid, 1 invalid, 2 unknown (inconclusive), \

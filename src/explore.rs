@@ -8,9 +8,10 @@
 //!
 //! Reading order: `subject` and `repertoire` (what is explored), `workers`, `agenda` (what runs next), `probes`,
 //! `messages`, `swarm` and `patterns` (the experiments), `images`, `rate`, `coverage`, `findings`, `outages`, `verdict`,
-//! `summary`, `report`. `earlier`, `identity` and `replays` continue another campaign.
+//! `summary`, `report`, `brief`. `earlier`, `identity` and `replays` continue another campaign.
 
 mod agenda;
+pub(crate) mod brief;
 mod coverage;
 pub(crate) mod earlier;
 mod findings;

@@ -39,6 +39,11 @@ pub(crate) trait Lab: Sync {
     /// Reports progress.
     fn say(&self, text: &str);
 
+    /// Reports routine progress, which may be left out if anything was said recently.
+    fn mention(&self, text: &str) {
+        self.say(text);
+    }
+
     /// Shows what is going on, until the next call.
     fn status(&self, _text: &str) {}
 

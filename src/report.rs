@@ -2,13 +2,15 @@
 //! histograms.
 //!
 //! ```text
-//! Results ── content::of ─┬─ text::render     stdout
+//! Results ── content::of ─┬─ brief::render    stdout
+//!                         ├─ text::render     stdout, with --verbose
 //!                         ├─ html::of_run     report.html
 //!          ├─ junit::render    junit.xml
 //!          └─ latency-*.hgrm   HdrHistogram's percentile format
 //! ```
 //! Drawing comes after the verdict is saved and cannot change it.
 
+pub(crate) mod brief;
 pub(crate) mod columns;
 mod content;
 mod counterexample;
@@ -32,6 +34,7 @@ pub use crate::compat::functions::draw;
 use crate::{analysis::judge::Results, exit, scenario::plan::RunPlan};
 use anyhow::Result;
 use content::Content;
+pub(crate) use content::some;
 use hosts::store::Store;
 pub(crate) use overview::colour;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};

@@ -154,7 +154,8 @@ fn each_checker_refuses_the_flags_that_it_does_not_use() {
         assert!(output.contains(&format!("\"checker\":\"{name}\"")), "{output}");
         fs::remove_file(scratch.0.path().join("page.html")).expect("the page was written");
     }
-    let tested = format!("--checker --help --to {general} {}", specific.map(|(flag, _)| flag).join(" "));
+    let tested =
+        format!("--checker --help --to --verbose {general} {}", specific.map(|(flag, _)| flag).join(" "));
     for command in ["check", "convert"] {
         let (_, help, _) = run(tribunal(scratch.0.path()).args([command, "--help"]));
         let options = help.lines().filter(|line| line.find('-').is_some_and(|indent| indent <= 6));

@@ -510,3 +510,70 @@ fn the_budget_of_shrink_has_one_default() {
     let (_, help, _) = run(tribunal(".".as_ref()).args(["shrink", "--help"]));
     assert!(help.contains("[default: 10m]") && !help.contains("15m"), "{help}");
 }
+
+/// The exit code and the summary of a simulated run, without the time in its directory's name.
+fn summary_of(folder: &Path, flags: &str) -> (i32, String) {
+    let (code, stdout, stderr) = run(tribunal(folder).args(["run", "--on", "sim"]).args(flags.split(' ')));
+    assert!(stderr.lines().count() <= 2, "{stderr}");
+    let time = regex::Regex::new(r"\d{8}T[\d.]+Z").unwrap();
+    (code, time.replace_all(&stdout, "TIME").replace(env!("CARGO_PKG_VERSION"), "VERSION"))
+}
+
+#[test]
+fn a_pass_is_short_unless_the_tables_are_asked_for() {
+    let (folder, flags) =
+        (tempfile::tempdir().unwrap(), "--nemesis partition --rate 50 --time-limit 10s --seed 7");
+    let (code, summary) = summary_of(folder.path(), flags);
+    assert!(code == 0 && summary.lines().count() <= 20, "{summary}");
+    insta::assert_snapshot!("summary-valid", summary);
+    let (_, full, _) = run(tribunal(folder.path()).args(["run", "store/latest/test.yaml", "--verbose"]));
+    for title in ["Latency", "Operations", "Faults", "Checkers"] {
+        assert!(full.lines().any(|line| line == title), "{title}: {full}");
+    }
+}
+
+#[test]
+fn a_failure_begins_with_its_cause_and_ends_with_a_command() {
+    let folder = tempfile::tempdir().unwrap();
+    let (code, summary) = summary_of(folder.path(), "--bug quorum-off-by-one --seed 1");
+    assert_eq!(code, 1, "{summary}");
+    insta::assert_snapshot!("summary-invalid", summary);
+    let (_, _, progress) = run(tribunal(folder.path()).args(["shrink", "store/latest", "--budget", "1s"]));
+    assert!(progress.contains("Stale read on key 8"), "it shrinks another anomaly: {progress}");
+}
+
+#[test]
+fn an_unknown_begins_with_what_was_not_tested() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = "steps: [{at: 1s, for: 8s, do: {fault: kill, target: all}}]";
+    std::fs::write(folder.path().join("plan.yaml"), plan).unwrap();
+    let (code, summary) =
+        summary_of(folder.path(), "--nemesis plan.yaml --rate 50 --time-limit 10s --seed 1");
+    let guards = &common::results(folder.path())["checkers"]["guards"]["stats"]["tripped"];
+    assert_eq!((code, guards[0]["kind"].as_str()), (2, Some("low-coverage")), "{summary}");
+    insta::assert_snapshot!("summary-unknown", summary);
+}
+
+#[test]
+fn check_takes_the_claims_of_run() {
+    let folder = tempfile::tempdir().unwrap();
+    let check =
+        |history: &str, claim: &str| run(tribunal(folder.path()).args(["check", history, "--claims", claim]));
+    // Another client's stale read is sequentially consistent, but not linearizable.
+    let stale = "{:process 0 :type :invoke :f :write :value 1} {:process 0 :type :ok :f :write :value 1}
+        {:process 0 :type :invoke :f :write :value 2} {:process 0 :type :ok :f :write :value 2}
+        {:process 1 :type :invoke :f :read :value nil} {:process 1 :type :ok :f :read :value 1}";
+    std::fs::write(folder.path().join("h.edn"), stale).unwrap();
+    assert_eq!(["linearizable", "sequential"].map(|claim| check("h.edn", claim).0), [1, 0]);
+    assert_eq!(summary_of(folder.path(), "--nemesis none --rate 50 --time-limit 3s --seed 1").0, 0);
+    assert_eq!(check("store/latest", "sequential").1, "sequential: valid\n");
+    for (history, claim, why) in [
+        ("h.edn", "regular", "does not apply to this history"),
+        ("h.edn", "causal,sequential", "name one"),
+        ("store/latest", "snapshot-isolation", "does not apply to the workload"),
+        ("store/latest", "eventual", "did not wait for late effects"),
+    ] {
+        let (code, _, stderr) = check(history, claim);
+        assert!(code == 254 && stderr.contains(why), "{claim}: {stderr}");
+    }
+}

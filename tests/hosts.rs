@@ -29,7 +29,7 @@ fn trial_by(command: &mut Command, folder: &Path, args: &[&str]) -> String {
     if !args.contains(&"--rate") {
         command.args(["--rate", "100"]);
     }
-    let (code, stdout, stderr) = run_until_served(command, folder);
+    let (code, stdout, stderr) = run_until_served(command.arg("--verbose"), folder);
     println!("{}: exit code {code}", args.join(" "));
     if let Err(why) = ended_well(folder, code) {
         panic!("{}: {why}\n{stdout}\n{stderr}", args.join(" "));

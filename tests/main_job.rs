@@ -32,11 +32,10 @@ fn the_default_run_is_valid_and_not_vacuous() {
         assert!(seen, "no {kind} was seen to have an effect");
     }
     assert!(r["leaders"].as_array().unwrap().len() > 1, "leadership never changed");
-    for what in
-        ["VALID register (seed 7)", "p99.9", "1-rtt", "lease-read", "1-rtt at proposer", "leadership changed"]
-    {
+    for what in ["VALID register (seed 7)", "p99", "1-RTT commits", "leader change"] {
         assert!(common::joined(&stdout).contains(what), "`{what}` is missing in\n{stdout}");
     }
+    assert!(stdout.lines().count() + stderr.lines().count() <= 20, "{stdout}{stderr}");
     let latest = folder.path().join("store/latest");
     for file in [
         "test.yaml",

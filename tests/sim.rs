@@ -23,7 +23,7 @@ fn a_seed_is_a_history_byte_for_byte() {
         let (code, stdout, stderr) = sim(folder.path(), &args);
         // One seed of a storm may serve little, and need not have every kind of fault.
         let tolerated = ["` took effect", "too little of the load was served"];
-        let guards: Vec<&str> = stdout.lines().filter(|line| line.starts_with("guards: ")).collect();
+        let guards: Vec<&str> = stdout.lines().filter(|line| line.contains(" of the seeds: ")).collect();
         assert!(guards.iter().all(|line| tolerated.iter().any(|why| line.contains(why))), "{stdout}");
         assert!(code == 0 || code == 2 && !guards.is_empty(), "{stdout}{stderr}");
         std::fs::read(file).unwrap()
@@ -111,7 +111,7 @@ fn a_planted_bug_is_found_and_shrunk_and_what_is_left_finds_it_again() {
 #[test]
 fn a_broken_invariant_of_the_nodes_is_a_finding_although_no_client_saw_it() {
     let folder = tempfile::tempdir().unwrap();
-    let args = "hunt-three --bug promise-not-written --plan storm --rate 2 --time-limit 6s --seeds 1..50";
+    let args = "hunt-three --bug promise-not-written --plan storm --rate 2 --time-limit 6s --seeds 1..50 -v";
     let (code, stdout, _) = sim(folder.path(), args);
     assert_eq!(code, 1, "{stdout}");
     assert!(stdout.contains("invariants: invalid: promise-kept: node "), "{stdout}");
@@ -203,7 +203,7 @@ fn seeds_that_all_serve_too_little_are_no_pass() {
     let (code, stdout, stderr) =
         sim(folder.path(), "register --nodes 3 --rate 50 --time-limit 11s --plan ./outage.yaml --seeds 1..2");
     assert_eq!(code, 2, "{stdout}{stderr}");
-    assert!(stdout.contains("of 2 seeds: too little of the load was served"), "{stdout}");
+    assert!(stdout.contains("2 of the seeds: too little of the load was served"), "{stdout}");
 }
 
 #[test]

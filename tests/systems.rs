@@ -35,7 +35,8 @@ fn put_on_trial(test: &str) -> (i32, String) {
     // Others than root may run the nodes.
     std::fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
     std::fs::write(folder.path().join("test.yaml"), test).unwrap();
-    let (code, stdout, stderr) = run(tribunal(folder.path()).args(["run", "./test.yaml", "--seed", "1"]));
+    let (code, stdout, stderr) =
+        run(tribunal(folder.path()).args(["run", "./test.yaml", "--seed", "1", "--verbose"]));
     println!("{test}\nexit code {code}\n{stdout}");
     (code, format!("{stdout}\n{stderr}"))
 }
@@ -206,4 +207,39 @@ fn etcd_is_valid_through_declared_grpc_with_mutual_tls_while_members_change() {
         folder.path(),
         run(tribunal(folder.path()).args(["run", "etcd/test.yaml", "--seed", "1"])),
     );
+}
+
+#[test]
+fn try_names_the_port_that_only_resets() {
+    if !can("python3") {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let server = "import socket, sys\nhost, port = sys.argv[1].split(':')\n\
+        listener = socket.create_server((host, int(port)))\nwhile True: listener.accept()[0].close()";
+    let test = "system: {name: kv, ports: [main, bus], start: [python3, bus.py, '{{ node.bus }}'], ready: {run: [sleep, '1']}, \
+        read: {get: '/{{ key }}', value: body}, write: {put: '/{{ key }}', json: '{{ value }}'}}";
+    std::fs::write(folder.path().join("bus.py"), server).unwrap();
+    std::fs::write(folder.path().join("kv.yaml"), test).unwrap();
+    let (code, stdout, stderr) = run(tribunal(folder.path()).args(["try", "--system", "kv.yaml"]));
+    assert!(
+        code == 2 && stdout.contains("no request got a response: clients used the port `bus`"),
+        "{stdout}{stderr}"
+    );
+    assert!(stdout.contains("if they belong on `main`") && !stdout.contains("classify"), "{stdout}");
+}
+
+#[test]
+fn a_known_violation_names_its_release_if_the_server_has_the_fix() {
+    if !can("postgres") {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
+    let command = "run zoo/postgres-serializable-g2 --rate 50 --time-limit 2s";
+    let (code, stdout, stderr) = run(tribunal(folder.path()).args(command.split(' ')));
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    for output in [stdout, stderr] {
+        assert!(common::joined(&output).contains("an affected release such as PostgreSQL 12.3"), "{output}");
+    }
 }

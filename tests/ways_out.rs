@@ -70,8 +70,11 @@ fn signals_that_come_together_are_one() {
 #[test]
 fn a_run_that_has_hardly_begun_ends_with_a_verdict() {
     let folder = tempfile::tempdir().unwrap();
-    let mut child =
-        tribunal(folder.path()).args(["run", "--nemesis", "none"]).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = tribunal(folder.path())
+        .args(["run", "--nemesis", "none", "--verbose"])
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut said = String::new();
     let mut stderr = std::io::BufReader::new(child.stderr.take().unwrap());
     while !said.ends_with("setting up\n") {

@@ -309,7 +309,7 @@ impl Coverage {
         let kinds = if kinds.is_empty() { String::new() } else { format!(" ({})", kinds.join(", ")) };
         let mut words = format!("{}{kinds}", self.all.words("operations"));
         if let Some(least) = self.clients.iter().copied().reduce(f64::min) {
-            words += &format!("; the client served least: {}", percent(least));
+            words += &format!("; every client succeeded at least {} of the time", percent(least));
         }
         if let (Some(why), true) = (&self.refuses_by_design, self.all.refused > 0) {
             words += &format!("; {} refused by design: {why}", self.all.refused);

@@ -233,8 +233,8 @@ fn names(plan: &RunPlan) -> impl Iterator<Item = &'static str> {
 pub(crate) fn named_checker(name: &str, plan: &RunPlan) -> Result<Box<dyn Checker>> {
     let claims = plan.scenario.system.claims();
     let claimed = claims.as_deref().and_then(|claim| claims::checker_for(name, claim));
-    if claimed == Some("set-full") && claims.as_deref() == Some(claims::REGULAR) {
-        return Ok(Box::new(properties::regular_set()));
+    if let Some(checker) = claimed.zip(claims.as_deref()).and_then(|(name, claim)| set_checker(name, claim)) {
+        return Ok(checker);
     }
     if let Some(leases) = plan.scenario.leases().filter(|_| name == "lock") {
         // The system's clock may run a little faster than the tester's, and count whole milliseconds.
@@ -245,11 +245,18 @@ pub(crate) fn named_checker(name: &str, plan: &RunPlan) -> Result<Box<dyn Checke
             false => Box::new(properties::lock(options)),
         });
     }
-    if claimed == Some("set-full") && claims.as_deref() != Some(EVENTUAL) {
-        // The claim implies linearizability: stale reads are violations too.
-        return Ok(Box::new(properties::set_full(true)));
-    }
     build(claimed.unwrap_or(name), plan)
+}
+
+/// The checker of sets for a claim that forbids some stale reads. `name` is the checker that verifies the claim.
+pub(crate) fn set_checker(name: &str, claim: &str) -> Option<Box<dyn Checker>> {
+    match (name, claim) {
+        (_, EVENTUAL) => None,
+        ("set-full", claims::REGULAR) => Some(Box::new(properties::regular_set())),
+        // Any other claim implies linearizability.
+        ("set-full", _) => Some(Box::new(properties::set_full(true))),
+        _ => None,
+    }
 }
 
 fn build(name: &str, plan: &RunPlan) -> Result<Box<dyn Checker>> {

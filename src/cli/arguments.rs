@@ -27,7 +27,7 @@ fn split(word: &str) -> (&str, &str) {
 }
 
 /// Whether a text has `USER:PASSWORD@`, with or without a scheme.
-fn has_login(text: &str) -> bool {
+pub(super) fn has_login(text: &str) -> bool {
     let login = text.rsplit_once('@').filter(|(_, rest)| !rest.starts_with("sha256:"));
     login.is_some_and(|(login, _)| login.replacen("://", "", 1).contains(':'))
 }

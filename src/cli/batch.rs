@@ -29,6 +29,14 @@ pub(super) fn run_command(file: &Path) -> String {
     format!("{} run {}", super::program(), quoted(&file.to_string_lossy()))
 }
 
+/// A path for the terminal: relative, if it is below the working directory.
+pub(super) fn shown(path: &(impl AsRef<Path> + ?Sized)) -> &Path {
+    let path = path.as_ref();
+    let relative = std::env::current_dir().ok().and_then(|here| path.strip_prefix(here).ok());
+    // In a command, a leading dash would make it a flag.
+    relative.filter(|relative| !relative.to_string_lossy().starts_with('-')).unwrap_or(path)
+}
+
 /// Writes `junit.xml` into the store: all runs, whatever came of them. Where all were refused there
 /// is nothing to keep, and no store is made.
 pub(super) fn write_junit(all: &[RunSummary], results: &[Option<Results>], store: &Path) -> Result<()> {

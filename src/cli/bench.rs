@@ -26,6 +26,7 @@ use std::{fs, path::Path};
 #[derive(Debug, clap::Args)]
 #[command(
     mut_arg("test", |arg| arg.help("A test file or a built-in test [default: the bundled cluster]")),
+    mut_arg("verbose", |arg| arg.help("Print the progress within each step")),
     mut_arg("clients", |arg| {
         arg.help("Number of concurrent clients; `2n` is two per node [default: the test's, or as many as each rate needs]")
     }),
@@ -156,7 +157,8 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         notice(warning.to_owned());
     }
     let runtime = runtime()?;
-    let runner = runner(&runtime, Options { quiet: true, ..Options::new(store.file("runs"))? });
+    let runner =
+        runner(&runtime, Options { quiet: !args.output.format.verbose, ..Options::new(store.file("runs"))? });
     errln!("results so far: {}", store.file("report.html").display());
     let curves = Mutex::new(Vec::new());
     let work = |subject| {

@@ -41,6 +41,9 @@ pub(super) struct Args {
     /// Print the verdict as JSON, one line for each history
     #[arg(long, help_heading = heading::OUTPUT)]
     json: bool,
+    /// Also print the statistics of each checker
+    #[arg(short, long, help_heading = heading::OUTPUT)]
+    verbose: bool,
     /// Write the verdict and its counterexample to this HTML file
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     html: Option<PathBuf>,
@@ -140,6 +143,9 @@ fn check(args: &Args, request: &Request, path: &Path) -> Result<u8> {
         }
         for verdict in &verdicts {
             out!("{}", report::text::verdict(verdict, more));
+            if args.verbose {
+                out!("{}", report::text::statistics(verdict));
+            }
         }
     }
     Ok(exit::of(worst.validity))

@@ -2,7 +2,7 @@
 
 use super::{
     Failure, OrArguments,
-    batch::run_command,
+    batch::{run_command, shown},
     dry_run,
     flags::{
         BudgetFlag, CampaignFlags, CommonFlags, OutputFlags, Purpose, RateFlag, SeedFlag, SystemFlags,
@@ -11,6 +11,7 @@ use super::{
     gain_privileges, heading,
     pods::{Pods, Request},
     runner, runtime,
+    words::this_command,
 };
 use crate::{
     analysis::anomalies,
@@ -19,6 +20,7 @@ use crate::{
     exit,
     explore::{
         Settings, Subject,
+        brief::{self, Next},
         earlier::{Earlier, Identity},
         explore, report,
         summary::{FINDINGS, Phase, Summary},
@@ -177,13 +179,13 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     settings.directory = store.folder().to_owned();
     settings.earlier.iter().try_for_each(|earlier| earlier.copy_images(store.folder()))?;
     let lab = RealLab::open(
-        runner(&runtime, Options::new(store.file("runs"))?),
+        runner(&runtime, Options { quiet: !args.output.format.verbose, ..Options::new(store.file("runs"))? }),
         read_as_run,
         settings.budget,
         settings.jobs,
     );
     lab.say(&format!("exploring {} for {} with seed {}", subject.name, budget, settings.seed));
-    lab.say(&format!("results so far: {}", store.file("report.html").display()));
+    lab.say(&format!("results so far: {}", shown(&store.file("report.html")).display()));
     if args.campaign.jobs.given().is_none()
         && !subject.shares_nothing
         && subject.test().shares_nodes().is_none()
@@ -208,12 +210,27 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         json["folder"] = store.folder().to_string_lossy().into();
         outln!("{json}");
     } else {
-        hosts::console::painted(
-            &report::text(&summary, store.folder(), &run_command),
-            crate::report::text::style,
-        );
+        let next = brief::next(&summary).map(|next| next_command(next, shown(store.folder())));
+        let text = match args.output.format.verbose {
+            true => report::text(&summary, store.folder(), &run_command),
+            false => brief::render(&summary, shown(store.folder()), next.as_deref()),
+        };
+        hosts::console::painted(&text, crate::report::text::style);
     }
     Ok(exit::of(summary.valid))
+}
+
+fn next_command(next: Next<'_>, directory: &Path) -> String {
+    let replaced = ["--budget", "--continue"];
+    match next {
+        Next::Inspect => this_command(&["--continue"], &["--verbose"]),
+        Next::Run(file) => run_command(&directory.join(file)),
+        Next::Continue(budget) => this_command(
+            &replaced,
+            &["--continue", &directory.to_string_lossy(), "--budget", &budget.to_string()],
+        ),
+        Next::Repeat(budget) => this_command(&replaced, &["--budget", &budget.to_string()]),
+    }
 }
 
 /// What is explored, and the campaign that `--continue` names if that has explored the same.

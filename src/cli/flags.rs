@@ -102,10 +102,13 @@ impl StoreFlag {
 }
 
 #[derive(Clone, Debug, clap::Args)]
-pub(super) struct JsonFlag {
+pub(super) struct FormatFlags {
     /// Print the results as JSON instead of a report
     #[arg(long, help_heading = heading::OUTPUT)]
     pub(super) json: bool,
+    /// Print all tables and all progress instead of a summary
+    #[arg(short, long, help_heading = heading::OUTPUT)]
+    pub(super) verbose: bool,
 }
 
 #[derive(Clone, Debug, clap::Args)]
@@ -113,7 +116,7 @@ pub(super) struct OutputFlags {
     #[command(flatten)]
     pub(super) store: StoreFlag,
     #[command(flatten)]
-    pub(super) format: JsonFlag,
+    pub(super) format: FormatFlags,
     /// Print the plan and start nothing
     #[arg(long, help_heading = heading::OUTPUT)]
     pub(super) dry_run: bool,

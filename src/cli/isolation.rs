@@ -1,9 +1,12 @@
 //! `tribunal isolation`: its flags, and its directory in the store.
 
 use super::{
-    Failure, OrArguments, budget,
+    Failure, OrArguments,
+    arguments::has_login,
+    batch::shown,
+    budget,
     flags::{OutputFlags, SeedFlag},
-    heading, runner, runtime,
+    heading, runner, runtime, words,
 };
 use crate::{
     analysis::judge::Results,
@@ -19,6 +22,7 @@ use crate::{
         table::{self, Table},
         target::{self, Server},
     },
+    passwords,
     report::{junit, text},
     runner::options::RunOptions,
     scenario::Test,
@@ -167,7 +171,7 @@ fn test(args: Args, server: Server) -> Result<u8, Failure> {
             not_offered.insert(level.name(), why);
             continue;
         }
-        if report.run > 0 {
+        if report.run > 0 && output.format.verbose {
             errln!("{}: {} schedules, {} with an anomaly", level.name(), report.run, report.seen.len());
         }
         scheduled.push((level, report));
@@ -218,9 +222,30 @@ fn test(args: Args, server: Server) -> Result<u8, Failure> {
     }
     match output.format.json {
         true => outln!("{}", serde_json::to_string(&table)?),
-        false => hosts::console::painted(&report::text(&table), text::style),
+        false => {
+            let next = next_command(&table, &args.url, !conditions.claims.is_empty());
+            hosts::console::painted(
+                &report::text(&table, shown(&table.folder), output.format.verbose, next.as_deref()),
+                text::style,
+            );
+        }
     }
     Ok(table.exit_code())
+}
+
+/// The command that shows everything about the levels that did not pass. A URL with a password is not repeated.
+fn next_command(table: &Table, url: &str, has_claims: bool) -> Option<String> {
+    let open = Vec::from_iter(table.levels.iter().filter(|level| level.valid != Validity::Valid));
+    let levels =
+        open.iter().map(|level| level.level.replace(' ', "-")).reduce(|all, next| all + "," + &next)?;
+    let is_secret = has_login(url) || passwords::occur_in(url) || url.contains('%');
+    let given = words::without(words::program_arguments().ok()?, &[], &["--verbose", "-v"]);
+    let given = given.into_iter().map(|word| if is_secret && word == url { "URL".to_owned() } else { word });
+    Some(match has_claims {
+        // A claim about a level that is left out would be refused.
+        true => words::command(given, &[], &["--verbose"]),
+        false => words::command(given, &["--levels"], &["--levels", &levels, "--verbose"]),
+    })
 }
 
 /// If no table can be created, the engine stays unknown, and the first run says why.

@@ -127,7 +127,13 @@ impl Merged {
     pub(super) fn print(&self) {
         for run in &self.outcomes {
             let Some(folder) = &run.folder else { continue };
-            outln!("{} {} (seed {}): {}", word(run.exit_code), run.name, run.seed, folder.display());
+            outln!(
+                "{} {} (seed {}): {}",
+                word(run.exit_code),
+                run.name,
+                run.seed,
+                batch::shown(folder).display()
+            );
             if self.campaign.command == Kind::Explore && run.exit_code == exit::VALID {
                 outln!("  {}", run.reason);
             }

@@ -1,10 +1,11 @@
 //! `tribunal run [FILE|NAME]`: the main job.
 
+mod next;
 mod sharding;
 
 use super::{
     Failure, OrArguments, batch, dry_run,
-    flags::{CampaignFlags, Cell, OutputFlags, Purpose, SeedsFlag, Shard, TestFlags},
+    flags::{CampaignFlags, Cell, FormatFlags, OutputFlags, Purpose, SeedsFlag, Shard, TestFlags},
     gain_privileges, heading,
     pods::Pods,
     runner, runtime,
@@ -21,7 +22,11 @@ use crate::{
     trial::{Options, fresh_seed},
 };
 use anyhow::Result;
-use std::ops::RangeInclusive;
+use nemesis::Span;
+use std::{io::IsTerminal, ops::RangeInclusive};
+
+/// Without a terminal, only a longer run prints its progress, so that a CI job is not silent for long.
+const SHORT_RUN: Span = Span::ms(60_000);
 
 /// Flags override what the test file says.
 #[derive(Clone, Debug, clap::Args)]
@@ -175,21 +180,25 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
             Refused("`--jobs` cannot be used with `attach`: all runs use the same pods".to_owned()).into()
         );
     }
-    run_all(&runs, runs.recorder(&tests)?)
+    let is_long = tests.iter().any(|test| test.load.time_limit > SHORT_RUN);
+    let shows_progress = is_long || args.output.format.verbose || std::io::stderr().is_terminal();
+    run_all(&runs, runs.recorder(&tests)?, shows_progress)
 }
 
 /// Makes the runs, reports them, and returns the exit code.
-fn run_all(runs: &Runs<'_>, recorder: Option<Recorder>) -> Result<u8, Failure> {
+fn run_all(runs: &Runs<'_>, recorder: Option<Recorder>, shows_progress: bool) -> Result<u8, Failure> {
     let Args { flags, campaign, output, .. } = runs.args;
     let (several, json, jobs) = (runs.count() > 1, output.format.json, campaign.jobs.get());
     let (quiet, fail_fast, store) = (json || jobs > 1, campaign.fail_fast, output.store.get());
     let runtime = runtime()?;
-    let runner = runner(&runtime, Options { quiet, fail_fast, online: flags.online, ..Options::new(store)? });
+    let options =
+        Options { quiet: quiet || !shows_progress, fail_fast, online: flags.online, ..Options::new(store)? };
+    let runner = runner(&runtime, options);
     let work = |(cell, seed)| {
         let (summary, results) = match runs.test((cell, seed)) {
             Ok(test) => {
                 if !quiet {
-                    errln!("test {} with seed {seed}", test.name);
+                    errln!("test {} with seed {seed}{}", test.name, load_in_words(&test));
                 }
                 runner.run(&test)
             }
@@ -205,7 +214,10 @@ fn run_all(runs: &Runs<'_>, recorder: Option<Recorder>) -> Result<u8, Failure> {
     };
     let go_on = |(summary, results): &(RunSummary, Option<Results>)| {
         match results {
-            Some(results) => tell(results, several, json),
+            Some(results) => {
+                let test = runs.test((summary.cell, results.seed)).ok();
+                tell(results, test.and_then(|test| next::command(&test, results)), several, &output.format);
+            }
             None => errln!("error: {}", summary.reason),
         }
         !fail_fast || summary.exit_code == exit::VALID
@@ -228,17 +240,37 @@ fn run_all(runs: &Runs<'_>, recorder: Option<Recorder>) -> Result<u8, Failure> {
     Ok(exit::worst(codes))
 }
 
+/// How long the user will wait, and the rate, whose default depends on the system and the build.
+fn load_in_words(test: &Test) -> String {
+    match test.load.rate {
+        _ if test.recover_from.is_some() => String::new(),
+        0.0 => format!(": {} in a closed loop", test.load.time_limit),
+        rate => format!(": {} at {rate} operations per second", test.load.time_limit),
+    }
+}
+
 /// Prints what came of a run. Among several, a run that is valid has a line.
-fn tell(results: &Results, several: bool, json: bool) {
-    if json {
+fn tell(results: &Results, next: Option<String>, several: bool, format: &FormatFlags) {
+    if format.json {
         match serde_json::to_string(results) {
             Ok(json) => outln!("{json}"),
             Err(error) => errln!("error: {error}"),
         }
+    } else if format.verbose {
+        let next = next.map(|command| format!("Next: {command}\n")).unwrap_or_default();
+        hosts::console::painted(&(report::text::render(results) + &next), report::text::style);
     } else if several && results.exit_code() == exit::VALID {
-        outln!("{} {} (seed {}): {}", results.word(), results.test, results.seed, results.folder);
+        outln!(
+            "{} {} (seed {}): {}",
+            results.word(),
+            results.test,
+            results.seed,
+            batch::shown(&results.folder).display()
+        );
         results.record.warnings.iter().for_each(|warning| outln!("  warning: {warning}"));
     } else {
-        hosts::console::painted(&report::text::render(results), report::text::style);
+        let gap = if several { "\n" } else { "" };
+        let summary = report::brief::render(results, batch::shown(&results.folder), next.as_deref());
+        hosts::console::painted(&format!("{gap}{summary}{gap}"), report::text::style);
     }
 }

@@ -2,8 +2,8 @@
 
 use super::{
     Failure, OrArguments,
-    batch::run_command,
-    flags::{BudgetFlag, JobsFlag, JsonFlag, SeedFlag, StoreFlag, read_as_run},
+    batch::{run_command, shown},
+    flags::{BudgetFlag, FormatFlags, JobsFlag, SeedFlag, StoreFlag, read_as_run},
     gain_privileges, heading, runner, runtime,
 };
 use crate::{
@@ -28,6 +28,7 @@ const REPEATS: usize = 5;
 #[derive(Debug, clap::Args)]
 #[command(
     mut_arg("budget", |arg| arg.default_value("10m").help("How long to shrink and confirm")),
+    mut_arg("verbose", |arg| arg.help("Print a line for each run")),
     mut_arg("seed", |arg| arg.help("The first seed of the new runs [default: random]")),
     mut_arg("store", |arg| arg.help("The directory in which the new runs are stored [default: RUN/shrink]")),
 )]
@@ -53,7 +54,7 @@ pub(super) struct Args {
     #[command(flatten)]
     store: StoreFlag,
     #[command(flatten)]
-    format: JsonFlag,
+    format: FormatFlags,
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
@@ -68,8 +69,12 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let runtime = runtime()?;
     let store = args.store.store.clone().unwrap_or_else(|| folder.join("shrink"));
     let budget = args.budget.get().0;
-    let lab =
-        RealLab::open(runner(&runtime, Options::new(store)?), read_as_run, budget, Some(args.jobs.get()));
+    let lab = RealLab::open(
+        runner(&runtime, Options { quiet: !args.format.verbose, ..Options::new(store)? }),
+        read_as_run,
+        budget,
+        Some(args.jobs.get()),
+    );
     lab.say(&format!("shrinking {}: {}", sighting.symptom, sighting.headline));
     let mut repeats = 0;
     while repeats < REPEATS && run.executed.is_none() && lab.fits(test.load.time_limit, budget) {
@@ -111,7 +116,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         outln!("{json}");
     } else {
         out!("{}\n{text}\n", summary(&shrunk));
-        outln!("{}", run_command(&output));
+        outln!("Next: {}", run_command(shown(&output)));
     }
     written?;
     Ok(if shrunk.unconfirmed.is_none() && !interrupted { exit::VALID } else { exit::UNKNOWN })

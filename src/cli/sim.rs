@@ -9,7 +9,7 @@
 use super::{
     Failure, OrArguments,
     batch::quoted,
-    flags::{CommonFlags, FaultFlags, JobsFlag, JsonFlag, Purpose, RateFlag, Seeds, SeedsFlag, TestFlags},
+    flags::{CommonFlags, FaultFlags, FormatFlags, JobsFlag, Purpose, RateFlag, Seeds, SeedsFlag, TestFlags},
     heading,
     words::{program_arguments, without},
 };
@@ -49,7 +49,7 @@ use std::{
     }),
     mut_arg("nemesis", |arg| arg.long("plan").visible_alias("nemesis")),
     mut_arg("seeds", |arg| {
-        arg.help("An inclusive range such as 1..1000, or one seed [default: the test's `seed`, or 1..100]")
+        arg.help("An inclusive range such as 1..1000, or one seed [default: the test's `seed`, or 1..100]").visible_alias("seed")
     }),
 )]
 pub(super) struct Args {
@@ -64,7 +64,7 @@ pub(super) struct Args {
     #[command(flatten)]
     jobs: JobsFlag,
     #[command(flatten)]
-    format: JsonFlag,
+    format: FormatFlags,
     /// Invoke only these operations, numbered from 0: 3,7..9, or none. Replays a shrunk failure
     #[arg(long, value_name = "LIST", help_heading = heading::LOAD)]
     operations: Option<Numbers>,
@@ -157,7 +157,8 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let every = (all / 10).max(1);
     let started = Instant::now();
     let told = |done: u64| {
-        if all > 1 && done.is_multiple_of(every) {
+        let is_wanted = args.format.verbose || started.elapsed().as_secs() >= 10;
+        if all > 1 && done.is_multiple_of(every) && is_wanted {
             errln!("{done}/{all} seeds, {:.1} s", started.elapsed().as_secs_f64());
         }
     };
@@ -203,7 +204,10 @@ fn explain(args: &Args, case: &Replay, judged: &sim::Judged) -> anyhow::Result<(
     });
     let Some(wrong) = judged.wrong().filter(|_| !args.no_shrink) else {
         args.out.as_ref().map(|folder| save(folder, case, &run)).transpose()?;
-        return Ok((format!("{}\nto see it again: {again}\n", verdicts(judged, &run)), json));
+        return Ok((
+            format!("{}\nto see it again: {again}\n", verdicts(judged, &run, args.format.verbose)),
+            json,
+        ));
     };
     let Minimised { case, run, judged, trials, sizes: [before, after], .. } =
         shrink::minimise(case, wrong, shrink::TRIALS_MAX)?;
@@ -215,10 +219,15 @@ fn explain(args: &Args, case: &Replay, judged: &sim::Judged) -> anyhow::Result<(
         "runs": trials, "before": size(before), "after": size(after), "plan": plan, "plan_file": file,
         "again": shrunk_again,
     });
+    let faults = if after.faults == 0 && file.is_some() {
+        String::new()
+    } else {
+        format!("minimal fault plan:\n\n{plan}")
+    };
     let text = format!(
-        "{}\nshrunk in {trials} runs: from {} faults to {}, from {} operations to {}, from {} to {}\nminimal \
-         fault plan:\n\n{plan}\nto see it again: {shrunk_again}\nbefore it was shrunk: {again}\n",
-        verdicts(&judged, &run),
+        "{}\nshrunk in {trials} runs: from {} faults to {}, from {} operations to {}, from {} to {}\n{faults}\n\
+         to see it again: {shrunk_again}\nbefore it was shrunk: {again}\n",
+        verdicts(&judged, &run, args.format.verbose),
         before.faults,
         after.faults,
         before.operations,
@@ -255,7 +264,7 @@ fn save(folder: &Path, case: &Replay, run: &sim::Run) -> anyhow::Result<PathBuf>
 fn speed(summary: &Summary, took: f64, jobs: usize) -> String {
     let simulated = summary.simulated_ns as f64 / 1e9;
     format!(
-        "{simulated:.0} simulated seconds and {} events in {took:.2} s with {jobs} jobs: {:.0} simulated seconds and {:.0} events a second",
+        "{simulated:.0} simulated seconds and {} events in {took:.2} s with --jobs {jobs}: {:.0} simulated seconds and {:.0} events a second",
         summary.events,
         simulated / took,
         summary.events as f64 / took
@@ -266,7 +275,7 @@ fn totals(seeds: &RangeInclusive<u64>, scenario: &Test, summary: &Summary) -> St
     let word = report::text::word(summary.validity());
     let mut out = match &summary.first {
         Some((seed, _)) => format!(
-            "{word} {}: seed {seed} is the first of {}..{}",
+            "{word} {}: seed {seed} is the first of {}..{} that does not pass",
             scenario.name,
             seeds.start(),
             seeds.end()
@@ -279,21 +288,22 @@ fn totals(seeds: &RangeInclusive<u64>, scenario: &Test, summary: &Summary) -> St
     };
     let _ = write!(
         out,
-        "\n{who}: {} seeds, {:.1} simulated seconds, {} operations, {} faults with an effect\n",
-        summary.seeds,
+        "\n{who}: {}, {:.1} simulated seconds, {} operations, {} faults with an effect\n",
+        report::some(summary.seeds as usize, "seed"),
         summary.simulated_ns as f64 / 1e9,
         summary.operations,
         summary.faults
     );
     for (why, n) in &summary.guards {
-        let _ = writeln!(out, "guards: of {n} seeds: {why}");
+        let _ = writeln!(out, "with {n} of the seeds: {why}");
     }
     out
 }
 
 /// The verdicts of one run, the worst first.
-fn verdicts(judged: &sim::Judged, run: &sim::Run) -> String {
+fn verdicts(judged: &sim::Judged, run: &sim::Run, verbose: bool) -> String {
     let mut all = judged.verdicts.clone();
+    all.retain(|verdict| verbose || verdict.validity != Validity::Valid);
     all.sort_by_key(|verdict| std::cmp::Reverse(verdict.validity));
     let mut out = String::new();
     let faults = run.record.all_faults().into_iter().map(Into::into).collect();
@@ -321,7 +331,7 @@ fn verdicts(judged: &sim::Judged, run: &sim::Run) -> String {
 fn replay(case: &Replay, plan: Option<&Path>) -> anyhow::Result<String> {
     let (mut dropped, mut added) = (vec!["--seeds", "--operations", "--jobs", "--history", "--out"], vec![]);
     if let Some(file) = plan {
-        dropped.extend(["--plan", "--nemesis", "--time-limit"]);
+        dropped.extend(["--plan", "--time-limit"]);
         added.push(format!(
             "--plan {} --time-limit {}",
             quoted(&file.to_string_lossy()),

@@ -10,7 +10,7 @@ use super::{
     probes::{self, Load, Probe},
     rate, replays,
     subject::Subject,
-    summary::{Log, Phase, Reported, Skipped},
+    summary::{Log, Phase, Reported, Skipped, Unit},
     swarm::{self, TURNS},
     terrain::{Experiment, Pace, Terrain},
 };
@@ -235,8 +235,10 @@ impl<'a> Agenda<'a> {
                 Some(_) => self.probes.0[at].state = State::OutOfTime,
                 None => {
                     self.probes.0[at].state = State::Inapplicable;
-                    self.skipped
-                        .push(Skipped::new(format!("probe: {name}"), "it cannot be run on this cluster"));
+                    self.skipped.push(
+                        Skipped::new(format!("probe: {name}"), "it cannot be run on this cluster")
+                            .counted(1, Unit::Probe),
+                    );
                 }
             }
         }
@@ -446,16 +448,19 @@ impl<'a> Agenda<'a> {
                 Health::Fails => (format!("faults under the workload {name}"), "it fails without faults"),
                 _ => (format!("faults under the workload {name}"), "it has no verdict without faults"),
             };
-            Some(Skipped::new(what, why))
+            Some(Skipped::new(what, why).counted(1, Unit::Workload))
         });
         let probes = self.probes.outstanding().filter(|entry| entry.tries == 0);
-        let probes = probes.map(|entry| Skipped::new(format!("probe: {}", entry.probe.name), pending));
+        let probes = probes.map(|entry| {
+            Skipped::new(format!("probe: {}", entry.probe.name), pending).counted(1, Unit::Probe)
+        });
         let points = unfired(&self.log.crash_points).map(|point| {
             let is_rare = self.points.given_up.contains(point);
             Skipped::new(
                 format!("crash point: {point}"),
                 if is_rare { "it was not reached again" } else { pending },
             )
+            .counted(1, Unit::CrashPoint)
         });
         let sweeps = self.messages.outstanding(&self.main_terrain(), self.settings.shard);
         let sweeps = sweeps.into_iter().map(|(kind, count, _)| {
@@ -463,6 +468,7 @@ impl<'a> Agenda<'a> {
                 format!("{kind} at {count} message point{}", if count == 1 { "" } else { "s" }),
                 pending,
             )
+            .counted(count, Unit::MessageFault)
         });
         let own = self.as_written.iter().map(|_| Skipped::new(OWN_PLAN, pending));
         let patterns = PATTERNS
@@ -480,7 +486,7 @@ impl<'a> Agenda<'a> {
                     true => pending,
                     false => "it needs several nodes, a leader or faults that this test lacks",
                 };
-                Skipped::new(format!("swarm: {name}"), why)
+                Skipped::new(format!("swarm: {name}"), why).counted(1, Unit::Pattern)
             });
         self.skipped
             .iter()

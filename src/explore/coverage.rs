@@ -140,9 +140,9 @@ impl Coverage {
             .then(|| "fewer than half of the probes have a verdict".to_owned())
     }
 
-    /// A sentence for the headline, unless there is nothing to cover.
-    pub(super) fn words(&self) -> Option<String> {
-        let Coverage { probes, probes_with_verdict, points_seen, points_fired, rest_needs, .. } = self;
+    /// The counts in words, unless there is nothing to cover.
+    pub(super) fn done(&self) -> Option<String> {
+        let Coverage { probes, probes_with_verdict, points_seen, points_fired, .. } = self;
         let probes =
             (*probes > 0).then(|| format!("{probes_with_verdict} of {probes} probes have a verdict"));
         let points =
@@ -150,11 +150,16 @@ impl Coverage {
         let messages = (self.message_points_seen > 0).then(|| {
             format!("{} of {} message points fired", self.message_points_fired, self.message_points_seen)
         });
-        let done = probes
+        probes
             .into_iter()
             .chain(messages)
             .chain(points)
-            .reduce(|probes, points| format!("{probes}, and {points}"))?;
+            .reduce(|probes, points| format!("{probes}, and {points}"))
+    }
+
+    /// The same as a sentence for the headline.
+    pub(super) fn words(&self) -> Option<String> {
+        let (done, rest_needs) = (self.done()?, self.rest_needs);
         Some(match rest_needs.is_zero() {
             true => format!("{done}."),
             false => format!("{done}; the rest needs about {rest_needs} more of --budget."),

@@ -164,7 +164,7 @@ impl Phase<'_> {
         drop(state);
         self.lab.status(&text);
         if is_due {
-            self.lab.say(&text);
+            self.lab.mention(&text);
             (self.publish)();
         }
     }

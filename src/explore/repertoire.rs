@@ -3,7 +3,7 @@
 
 use super::{
     images::{ErrorPlan, Model},
-    summary::{Phase, Skipped},
+    summary::{Phase, Skipped, Unit},
 };
 use crate::{
     diagnostic::did_you_mean,
@@ -92,10 +92,11 @@ impl Repertoire {
             let lasting = || test.not_explored(&kind, !asked.is_empty()).map(str::to_owned);
             match kind.built_in().and_then(|kind| obstacle(kind, test)).or_else(lasting) {
                 None => drop(kinds.insert(kind)),
-                Some(why) if is_imaged(&kind) => {
-                    skipped.push(Skipped::new(format!("{kind} of running nodes"), why))
+                Some(why) if is_imaged(&kind) => skipped
+                    .push(Skipped::new(format!("{kind} of running nodes"), why).counted(1, Unit::FaultKind)),
+                Some(why) if asked.is_empty() => {
+                    skipped.push(Skipped::new(kind, why).counted(1, Unit::FaultKind))
                 }
-                Some(why) if asked.is_empty() => skipped.push(Skipped::new(kind, why)),
                 Some(why) => return Err(format!("`{kind}` cannot be explored: {why}")),
             }
         }
@@ -110,7 +111,10 @@ impl Repertoire {
             true => "the system does not claim to tolerate them; see `tolerates` and --faults",
             false => "not among --faults",
         };
-        skipped.extend((!others.is_empty()).then(|| Skipped::new(others.join(", "), why)));
+        skipped.extend(
+            (!others.is_empty())
+                .then(|| Skipped::new(others.join(", "), why).counted(others.len(), Unit::FaultKind)),
+        );
         let crashes =
             [FaultKind::Kill, FaultKind::PowerFailure].into_iter().any(|kind| kinds.contains(&kind.into()));
         let traps = doctor::traps_files(test.cluster.on);

@@ -21,14 +21,15 @@ use maud::html;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use std::{path::Path, time::Duration};
 
-const OUTAGES: &str = "Nodes that exited or stayed down";
+pub(super) const OUTAGES: &str = "Nodes that exited or stayed down";
 const SHOWN_OUTAGES: usize = 3;
 
-fn count(n: usize, what: &str) -> String {
+pub(super) fn count(n: usize, what: &str) -> String {
     format!("{n} {what}{}", if n == 1 { "" } else { "s" })
 }
 
-pub(crate) fn headline(s: &Summary) -> String {
+/// How much was found, in how many runs and how much time.
+pub(super) fn outcome(s: &Summary) -> String {
     let found =
         if s.findings.is_empty() { "No finding".to_owned() } else { count(s.findings.len(), "finding") };
     let state = match (s.interrupted, s.finished) {
@@ -44,6 +45,13 @@ pub(crate) fn headline(s: &Summary) -> String {
     let runs = errors.fold(runs, |runs, trials| {
         format!("{} and {}", runs.replace(" and ", ", "), count(trials, "I/O error"))
     });
+    format!(
+        "{found} in {runs} against {} ({time} of a budget of {}, seed {}{state}).",
+        s.system, s.budget, s.seed
+    )
+}
+
+pub(crate) fn headline(s: &Summary) -> String {
     let lesser = match s.first_start_findings.len() {
         0 => String::new(),
         n => format!(
@@ -53,19 +61,34 @@ pub(crate) fn headline(s: &Summary) -> String {
     };
     let reason = s.reason.as_ref().map(|why| format!(" No verdict: {why}.")).unwrap_or_default();
     let coverage = s.coverage.words().map(|words| format!(" {words}")).unwrap_or_default();
-    format!(
-        "{found} in {runs} against {} ({time} of a budget of {}, seed {}{state}).{coverage}{reason}{lesser}",
-        s.system, s.budget, s.seed
-    )
+    format!("{}{coverage}{reason}{lesser}", outcome(s))
+}
+
+/// The faults that a finding needs.
+pub(super) fn cause(f: &Reported) -> String {
+    if f.faults.is_empty() {
+        "no faults".to_owned()
+    } else {
+        f.faults.join(if f.bug_report.is_some() { ", then " } else { "; " })
+    }
+}
+
+/// How often its test file has failed.
+pub(super) fn reproduction(f: &Reported) -> Option<String> {
+    let (Rate { failures, runs }, shorter) = (f.reproduced, f.shorter_replays.of_shorter_replays());
+    (runs > 0).then(|| format!("Its test file reproduced it in {failures} of {runs} runs{shorter}."))
+}
+
+/// Why a fault has one time in the plan and another in the counterexample.
+pub(super) fn clocks(f: &Reported) -> Option<String> {
+    let start = if f.rounds.is_some() { "each round" } else { "the load" };
+    (!f.faults.is_empty() && f.bug_report.is_none())
+        .then(|| format!("The plan counts time from the start of {start}, and the counterexample from the start of the run."))
 }
 
 /// What a finding needs, and how reliable that is.
 fn facts(f: &Reported) -> Vec<String> {
-    let faults = if f.faults.is_empty() {
-        "no faults".to_owned()
-    } else {
-        f.faults.join(if f.bug_report.is_some() { ", then " } else { "; " })
-    };
+    let faults = cause(f);
     let also: Vec<String> = f.also.iter().map(ToString::to_string).collect();
     let mut facts = vec![format!(
         "{} with the workload {} on {}: {faults}.",
@@ -74,10 +97,7 @@ fn facts(f: &Reported) -> Vec<String> {
         count(f.nodes, "node")
     )];
     facts.extend(f.rounds.iter().map(|rounds| format!("Its test file has {rounds}.")));
-    let rate = (f.reproduced.runs > 0).then(|| {
-        let (Rate { failures, runs }, shorter) = (f.reproduced, f.shorter_replays.of_shorter_replays());
-        format!("Its test file reproduced it in {failures} of {runs} runs{shorter}.")
-    });
+    facts.extend(clocks(f));
     let seen = (f.occurrences > 0).then(|| {
         format!(
             "First seen after {}, and in {} of the search.",
@@ -85,7 +105,7 @@ fn facts(f: &Reported) -> Vec<String> {
             count(f.occurrences as usize, if f.image.is_some() { "image" } else { "run" }),
         )
     });
-    facts.extend(seen.into_iter().chain(rate).reduce(|seen, rate| format!("{seen} {rate}")));
+    facts.extend(seen.into_iter().chain(reproduction(f)).reduce(|seen, rate| format!("{seen} {rate}")));
     facts.extend(f.wait.iter().map(|wait| format!("{wait}.")));
     facts.extend(f.image.iter().flat_map(|image| image.facts()));
     facts.extend((!also.is_empty()).then(|| format!("Also seen: {}.", also.join(", "))));
@@ -131,6 +151,13 @@ fn tables(s: &Summary) -> Vec<(&'static str, Table)> {
 }
 
 fn notes(s: &Summary) -> Vec<String> {
+    let images = s.crash_images.iter().filter_map(|images| images.note());
+    let errors = s.io_errors.iter().map(|errors| format!("I/O errors: {}.", errors.checked()));
+    images.chain(errors).chain(caveats(s)).collect()
+}
+
+/// What a reader must know to judge the verdict.
+pub(super) fn caveats(s: &Summary) -> Vec<String> {
     let ignored = s
         .log
         .ignored
@@ -152,8 +179,7 @@ fn notes(s: &Summary) -> Vec<String> {
         let (campaigns, time) = (s.progress.campaigns, minutes(Duration::from_secs(s.progress.seconds)));
         format!("It continues {}. The {campaigns} campaigns have taken {time} together.", directory.display())
     });
-    (continued.into_iter().chain(s.crash_images.iter().flat_map(|images| images.notes())))
-        .chain(s.io_errors.iter().map(|errors| errors.note()))
+    (continued.into_iter().chain(s.crash_images.iter().flat_map(|images| images.caveats())))
         .chain(with_log.map(|row| format!("Not tried ({}): {}", row.what, row.why)))
         .chain(ignored)
         .chain(
@@ -170,7 +196,7 @@ fn shown_outages(s: &Summary) -> (Vec<&Outage>, Option<String>) {
     (shown, (more > 0).then(|| format!("{more} more are in explore.json.")))
 }
 
-fn outages_as_text(s: &Summary) -> String {
+pub(super) fn outages_as_text(s: &Summary) -> String {
     let ((shown, more), mut out) = (shown_outages(s), String::new());
     for outage in shown {
         out += &format!("\n{}", paragraph(&outage.title(), "  ", "  "));
@@ -188,16 +214,10 @@ fn all_findings(s: &Summary) -> impl Iterator<Item = (&'static str, &Reported)> 
         .chain(s.first_start_findings.iter().map(|f| ("Lesser finding", f)))
 }
 
-/// For the terminal. `command` gives the command that runs a finding's test file.
+/// For `--verbose`. `command` gives the command that runs a finding's test file.
 pub(crate) fn text(s: &Summary, folder: &Path, command: &dyn Fn(&Path) -> String) -> String {
     let mut out = format!("{} {}\n\n{}", word(s.valid), s.name, paragraph(&headline(s), "  ", "  "));
     notes(s).iter().for_each(|note| out += &format!("\n{}", paragraph(note, "  ", "  ")));
-    for (title, Table { header, rows, numbers }) in tables(s) {
-        out += &format!("\n{title}\n\n{}", fitted(&header, &rows, numbers, WIDTH));
-    }
-    if !s.outages.is_empty() {
-        out += &format!("\n{OUTAGES}\n{}", outages_as_text(s));
-    }
     for (kind, f) in all_findings(s) {
         out += &format!("\n{kind} {}: {}\n\n", f.id, f.sighting.title);
         out += &paragraph(&f.sighting.headline, "  ", "  ");
@@ -209,6 +229,12 @@ pub(crate) fn text(s: &Summary, folder: &Path, command: &dyn Fn(&Path) -> String
             out += &format!("\n  A report for its maintainers: {}\n", folder.join(file).display());
         }
         f.files().for_each(|(file, _)| out += &format!("  {}\n", command(&folder.join(file))));
+    }
+    for (title, Table { header, rows, numbers }) in tables(s) {
+        out += &format!("\n{title}\n\n{}", fitted(&header, &rows, numbers, WIDTH));
+    }
+    if !s.outages.is_empty() {
+        out += &format!("\n{OUTAGES}\n{}", outages_as_text(s));
     }
     out + &format!("\n{} {}: {}\n", word(s.valid), s.name, folder.join("report.html").display())
 }

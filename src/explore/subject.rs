@@ -3,7 +3,7 @@
 use super::{
     images::{ErrorPlan, Model},
     repertoire::Repertoire,
-    summary::{Phase, Skipped},
+    summary::{Phase, Skipped, Unit},
 };
 use crate::{
     diagnostic::{Diagnostic, notice},
@@ -87,10 +87,13 @@ impl Subject {
                 Ok(test) => test,
                 Err(why) => {
                     let why = why.to_string();
-                    skipped.push(Skipped::new(
-                        format!("workload {workload}"),
-                        why.split(['\n', ';']).next().unwrap_or_default(),
-                    ));
+                    skipped.push(
+                        Skipped::new(
+                            format!("workload {workload}"),
+                            why.split(['\n', ';']).next().unwrap_or_default(),
+                        )
+                        .counted(1, Unit::Workload),
+                    );
                     continue;
                 }
             };
@@ -147,10 +150,10 @@ impl Subject {
         }
         let all = [Phase::CrashImages, Phase::IoErrors, Phase::Probe, Phase::Swarm];
         let left_out = all.into_iter().filter(|phase| !runs(*phase));
-        skipped.extend(
-            left_out
-                .map(|phase| Skipped::new(format!("the phase {}", phase.flag_name()), "not among --phases")),
-        );
+        skipped.extend(left_out.map(|phase| {
+            Skipped::new(format!("the phase {}", phase.flag_name()), "not among --phases")
+                .counted(1, Unit::Phase)
+        }));
         as_written.take_if(|_| !runs(Phase::Probe));
         let is_unwanted = !faults.is_empty() && own_plan.is_some_and(|plan| !repertoire.permits(&plan));
         if as_written.take_if(|_| is_unwanted).is_some() {
@@ -243,6 +246,7 @@ impl Subject {
 
 fn unclaimed(workload: &str) -> Skipped {
     Skipped::new(format!("workload {workload}"), "the system's claim does not apply to it")
+        .counted(1, Unit::Workload)
 }
 
 /// The test without faults, on three nodes unless it says otherwise or cannot run on so few.

@@ -150,11 +150,48 @@ pub(crate) struct Tried {
 pub(crate) struct Skipped {
     pub(crate) what: String,
     pub(crate) why: String,
+    /// How many things of which sort it stands for. Without this, the summary names it.
+    #[serde(skip)]
+    pub(super) amount: Option<(usize, Unit)>,
+}
+
+/// The sorts of things that a campaign can leave out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Unit {
+    Probe,
+    CrashPoint,
+    ImagePoint,
+    IoError,
+    MessageFault,
+    Pattern,
+    Workload,
+    FaultKind,
+    Phase,
+}
+
+impl Unit {
+    pub(super) fn noun(self) -> &'static str {
+        match self {
+            Unit::Probe => "probe",
+            Unit::CrashPoint => "crash point",
+            Unit::ImagePoint => "crash-image point",
+            Unit::IoError => "I/O error",
+            Unit::MessageFault => "message fault",
+            Unit::Pattern => "fault pattern",
+            Unit::Workload => "workload",
+            Unit::FaultKind => "fault kind",
+            Unit::Phase => "phase",
+        }
+    }
 }
 
 impl Skipped {
     pub(super) fn new(what: impl Display, why: impl Display) -> Self {
-        Skipped { what: what.to_string(), why: why.to_string() }
+        Skipped { what: what.to_string(), why: why.to_string(), amount: None }
+    }
+
+    pub(super) fn counted(self, number: usize, unit: Unit) -> Self {
+        Skipped { amount: Some((number, unit)), ..self }
     }
 }
 

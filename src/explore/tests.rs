@@ -92,6 +92,26 @@ fn only_tolerated_faults_are_drawn_and_settings_are_kept() {
     }
 }
 
+#[test]
+fn the_summary_begins_with_the_finding_and_counts_what_was_not_tried() {
+    let summary = |lab: &Scripted| {
+        let mut summary = campaign(lab, REGISTER, &settings(4));
+        // What is named rather than counted depends on the abilities of the machine.
+        summary.not_tried.retain(|skipped| skipped.amount.is_some());
+        let next = brief::next(&summary).map(|next| match next {
+            brief::Next::Run(file) => format!("run {file}"),
+            brief::Next::Continue(budget) => format!("continue for {budget}"),
+            _ => "repeat".to_owned(),
+        });
+        brief::render(&summary, "CAMPAIGN".as_ref(), next.as_deref())
+    };
+    let loses_at_kills = Scripted::new(|attempt| {
+        Some(("lost", attempt.faults.iter().find(|fault| fault.planned.kind() == FaultKind::Kill)?.at))
+    });
+    insta::assert_snapshot!("campaign-invalid", summary(&loses_at_kills));
+    insta::assert_snapshot!("campaign-valid", summary(&Scripted::new(|_| None)));
+}
+
 fn restart_of_all_during_partition(attempt: &Attempt<'_>) -> Option<(&'static str, Span)> {
     let of = |kind: FaultKind| attempt.faults.iter().filter(move |fault| fault.planned.kind() == kind);
     let within = |at: Span| of(FaultKind::Partition).any(|cut| (cut.at..cut.end()).contains(&at));
@@ -393,7 +413,7 @@ fn a_node_that_stays_down_is_shown_and_prevents_a_pass_if_that_recurs() {
         };
         let summary = probes_only(exits, false);
         assert_eq!((summary.valid, summary.outages.len()), (valid, times));
-        let text = report::text(&summary, "".as_ref(), &|_| String::new());
+        let text = brief::render(&summary, "".as_ref(), None);
         assert!(text.contains("the machine") && text.contains("the <lock> is held"), "{text}");
         assert!(report::page(&summary).contains("<pre>the &lt;lock&gt; is held</pre>"));
     }
@@ -443,7 +463,7 @@ fn a_loss_is_confirmed_once_with_the_full_wait_and_its_shorter_replays_are_label
     let [finding] = &summary.findings[..] else { panic!("{:#?}", summary.findings) };
     // The other is the run that found it.
     assert_eq!((full_waits, finding.confirmed, finding.faults.len()), (2, true, 1));
-    let text = report::text(&summary, "".as_ref(), &|_| String::new());
+    let text = brief::render(&summary, "".as_ref(), None);
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     for expected in
         ["1 of 1 runs with the full wait, and in 4 of 4 shorter replays", "waited 60.0 s", "after an hour"]

@@ -302,6 +302,49 @@ mod tests {
     }
 
     #[test]
+    fn the_terminal_shows_a_forbidden_schedule_before_the_table() {
+        let text = |repeatable_read: Level| {
+            let levels = vec![
+                repeatable_read,
+                Level {
+                    level: "serializable",
+                    documented: "serializable",
+                    ..level(schedules(), BOTH, None, true)
+                },
+            ];
+            let table = Table {
+                valid: Table::verdict(&levels),
+                schema: 1,
+                server: "PostgreSQL 15.0".into(),
+                engine: Some("heap".into()),
+                has_manual: true,
+                url: "postgres://user@host:5432/db".into(),
+                tls: false,
+                seed: 1,
+                folder: "store/isolation/TIME".into(),
+                levels,
+                not_offered: BTreeMap::new(),
+            };
+            crate::isolation::report::text(
+                &table,
+                table.folder.as_ref(),
+                false,
+                (table.valid != Validity::Valid).then_some("COMMAND"),
+            )
+        };
+        insta::assert_snapshot!("table-valid", text(level(schedules(), BOTH, Some("G2-item"), true)));
+        let seen = vec![schedule::Sighting {
+            anomaly: "PMP",
+            title: "a second query sees a new row".into(),
+            variant: "by index".into(),
+            read_only: true,
+            sql: "SELECT k FROM t; -- T1\nINSERT INTO t VALUES (1); -- T2\nSELECT k FROM t; -- T1".into(),
+        }];
+        let weaker = level(schedule::Report { seen, ..schedules() }, BOTH, None, true);
+        insta::assert_snapshot!("table-invalid", text(Level { source: "its manual", ..weaker }));
+    }
+
+    #[test]
     fn every_row_has_a_meaning() {
         assert_eq!(anomalies::all().find(|name| anomalies::meaning(name).is_empty()), None);
     }

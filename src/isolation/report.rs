@@ -8,6 +8,7 @@ use super::{
 use crate::{
     analysis::finding::Finding,
     report::{
+        brief,
         columns::{self, WIDTH, fitted, paragraph},
         count, html, text,
     },
@@ -15,12 +16,13 @@ use crate::{
 };
 use checkers::{Anomaly, Validity};
 use maud::html;
+use std::path::Path;
 
 const LEGEND: &str = "✗ marks what the expected model forbids. An anomaly that was not seen may still be \
  possible. A model is named only if all that it forbids was tested.";
 const BY_HAND: &str =
     "To repeat it, open a terminal for each of T1, T2 and so on, and paste each line into its own.";
-/// The most schedules of a level that a terminal gets.
+/// The most schedules of a level that `--verbose` prints.
 const PRINTED: usize = 3;
 
 fn rows(table: &Table) -> impl Iterator<Item = &'static str> {
@@ -134,12 +136,19 @@ fn remarks(level: &Level) -> Vec<String> {
     if !names.is_empty() {
         all.push(format!("In the schedules, only transactions that write or lock saw {}.", names.join(", ")));
     }
+    all.extend(schedules.refused.first().map(|why| format!("The server refused some variants: {why}.")));
+    all.extend(caveats(level));
+    all
+}
+
+/// The remarks that a reader needs to judge the level's verdict.
+fn caveats(level: &Level) -> Vec<String> {
+    let (mut all, schedules) = (Vec::new(), &level.schedules);
     if level.valid == Validity::Invalid {
         all.push(format!("The source of {}: {}.", level.documented, level.source));
     }
     all.extend(level.reason.iter().map(|reason| format!("No verdict: {reason}.")));
     all.extend(schedules.reason.iter().map(|why| format!("Not all schedules had an outcome: {why}.")));
-    all.extend(schedules.refused.first().map(|why| format!("The server refused some variants: {why}.")));
     if schedules.out_of_time > 0 {
         all.push(format!("{} further variants need a larger --budget.", schedules.out_of_time));
     }
@@ -155,40 +164,54 @@ fn address(table: &Table) -> String {
     format!("{}, {} TLS, seed {}", table.url, if table.tls { "with" } else { "without" }, table.seed)
 }
 
-pub(crate) fn text(table: &Table) -> String {
-    let mut out =
-        paragraph(&format!("{} {}: {}", text::word(table.valid), server(table), headline(table)), "", "  ");
-    out += &paragraph(&address(table), "  ", "  ");
-    for columns::Table { header, rows, numbers } in
-        [with_narrow_header(cells(table, telling_rows(table))), models(table)]
-    {
-        out += &format!("\n{}", fitted(&header, &rows, numbers, WIDTH));
+/// For the terminal. `next` is the command that the reader should run next.
+pub(crate) fn text(table: &Table, directory: &Path, verbose: bool, next: Option<&str>) -> String {
+    let item = |text: String| paragraph(&text, "  ", "    ");
+    let grid = |columns::Table { header, rows, numbers }| fitted(&header, &rows, numbers, WIDTH);
+    let title = format!("{} {}: {}", text::word(table.valid), server(table), headline(table));
+    let mut blocks = vec![paragraph(&title, "", "  ") + &paragraph(&address(table), "  ", "  ")];
+    blocks.extend(table.levels.iter().flat_map(|level| violations(level, if verbose { PRINTED } else { 1 })));
+    blocks.extend([grid(with_narrow_header(cells(table, telling_rows(table)))), grid(models(table))]);
+    if verbose {
+        blocks.push(paragraph(LEGEND, "  ", "  "));
+        blocks.push(
+            telling_rows(table).map(|name| item(format!("{name}: {}.", anomalies::meaning(name)))).collect(),
+        );
     }
-    out += &format!("\n{}\n", paragraph(LEGEND, "  ", "  "));
-    out.extend(
-        telling_rows(table)
-            .map(|name| paragraph(&format!("{name}: {}.", anomalies::meaning(name)), "  ", "    ")),
-    );
-    out.push('\n');
+    let mut notes = Vec::from_iter((!verbose).then(|| totals(table)));
     for level in &table.levels {
-        let all = [tested(level)].into_iter().chain(remarks(level));
-        out += &paragraph(&format!("{}: {}", level.level, Vec::from_iter(all).join(" ")), "  ", "    ");
+        let all = if verbose { [vec![tested(level)], remarks(level)].concat() } else { caveats(level) };
+        notes.extend((!all.is_empty()).then(|| format!("{}: {}", level.level, all.join(" "))));
     }
-    out.extend(not_offered(table).map(|line| paragraph(&line, "  ", "    ")));
-    for level in &table.levels {
-        let seen = sightings(level, true);
-        for Sighting { anomaly, title, variant, sql, .. } in seen.iter().take(PRINTED) {
-            out += &format!("\n{anomaly} at {}\n", level.level);
-            out += &paragraph(&format!("In this schedule, {title} ({variant}). {BY_HAND}"), "  ", "  ");
-            // Lines stay whole, so that they can be pasted.
-            out.extend(sql.lines().map(|line| format!("    {line}\n")));
-        }
-        let example = level.runs.examples.iter().find(|it| level.forbidden.contains(&&*it.name));
-        if let Some(example) = example.filter(|_| seen.is_empty()) {
-            out += &format!("\n{} at {}\n{}", title(example), level.level, text::counterexample(example));
-        }
+    blocks.push(notes.into_iter().chain(not_offered(table)).map(item).collect());
+    blocks.push(brief::ending(directory, next));
+    brief::joined(blocks)
+}
+
+fn totals(table: &Table) -> String {
+    let schedules: usize = table.levels.iter().map(|level| level.schedules.run).sum();
+    let committed = count(table.levels.iter().map(|level| level.runs.committed).sum());
+    let has_mark = table.levels.iter().any(|level| !level.forbidden.is_empty());
+    let mark = if has_mark { " ✗ marks what the expected model forbids." } else { "" };
+    format!("Tested with {schedules} schedules and {committed} committed transactions.{mark}")
+}
+
+/// The counterexamples of a level: at most `most` schedules, or else one from a workload.
+fn violations(level: &Level, most: usize) -> Vec<String> {
+    let heading = |name: &str| format!("{name} at {}, which {} forbids\n", level.level, level.documented);
+    let schedule = |Sighting { anomaly, title, variant, sql, .. }: &Sighting| {
+        // Lines stay whole, so that they can be pasted.
+        let sql: String = sql.lines().map(|line| format!("    {line}\n")).collect();
+        heading(anomaly)
+            + &paragraph(&format!("In this schedule, {title} ({variant}). {BY_HAND}"), "  ", "  ")
+            + &sql
+    };
+    let mut all = Vec::from_iter(sightings(level, true).into_iter().take(most).map(schedule));
+    let example = level.runs.examples.iter().find(|it| level.forbidden.contains(&&*it.name));
+    if let Some(example) = example.filter(|_| all.is_empty()) {
+        all.push(heading(&title(example)) + &text::counterexample(example));
     }
-    out + &format!("\nReport\n  {}/report.html\n", table.folder)
+    all
 }
 
 pub(crate) fn page(table: &Table) -> String {

@@ -31,6 +31,9 @@ const MOST_OVERTIME: Duration = Duration::from_secs(120);
 /// The least time between two changes to the number of clusters, so that the first can show its effect.
 const ADJUSTMENT: Duration = Duration::from_secs(3);
 
+/// The least time between two lines of routine progress in a quiet lab.
+const SILENCE: Duration = Duration::from_secs(60);
+
 /// How `tribunal run` reads a test file. See [`Lab::read`].
 pub(crate) type Reader = fn(&Path, &Test) -> Result<Test, Diagnostic>;
 
@@ -51,6 +54,9 @@ pub(crate) struct RealLab {
     /// When the number of clusters was last adjusted, if it is not fixed.
     adjusted: Option<Mutex<(Duration, CpuTime)>>,
     started: AtomicUsize,
+    is_quiet: bool,
+    /// When the last line was printed.
+    said: Mutex<Duration>,
 }
 
 impl RealLab {
@@ -69,7 +75,8 @@ impl RealLab {
             let _ = stop.send(true);
             stop.closed().await;
         });
-        (runner.options.quiet, runner.options.interrupt) = (true, interrupt);
+        let is_quiet = std::mem::replace(&mut runner.options.quiet, true);
+        runner.options.interrupt = interrupt;
         RealLab {
             runner,
             reader: Mutex::new(reader),
@@ -82,6 +89,8 @@ impl RealLab {
             slots: Slots::new(jobs.unwrap_or(1)),
             adjusted: CpuTime::now().filter(|_| jobs.is_none()).map(|cpu| Mutex::new((Duration::ZERO, cpu))),
             started: AtomicUsize::new(0),
+            is_quiet,
+            said: Mutex::default(),
             spinner: progress::of_work("starting", None),
         }
     }
@@ -98,7 +107,7 @@ impl RealLab {
         *since = self.elapsed();
         if new != old {
             self.slots.set_limit(new);
-            self.say(&format!(
+            self.mention(&format!(
                 "clusters at once: {new}{}",
                 if new < old { ", since the machine is busy" } else { "" }
             ));
@@ -148,7 +157,7 @@ impl Lab for RealLab {
         let reason: String = reason.chars().take(REASON).collect();
         let reason = if reason.is_empty() { reason } else { format!(" ({reason}{cut})") };
         let short = if run.settling.is_cut() { ", after a shorter wait" } else { "" };
-        self.say(&format!("{label}: {}{short}{reason}", run.outcome));
+        self.mention(&format!("{label}: {}{short}{reason}", run.outcome));
         run
     }
 
@@ -199,7 +208,15 @@ impl Lab for RealLab {
         Some(&self.runner)
     }
 
+    fn mention(&self, text: &str) {
+        let is_due = self.elapsed() >= *self.said.lock() + SILENCE;
+        if is_due || !self.is_quiet {
+            self.say(text);
+        }
+    }
+
     fn say(&self, text: &str) {
+        *self.said.lock() = self.elapsed();
         self.spinner.suspend(|| errln!("{:>5}  {text}", minutes(self.elapsed())));
     }
 }

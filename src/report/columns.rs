@@ -62,6 +62,16 @@ pub(crate) fn paragraph(text: &str, first: &str, others: &str) -> String {
     out
 }
 
+/// Texts beside their labels, one below the other. Empty texts are left out.
+pub(crate) fn fields(all: &[(&str, String)]) -> String {
+    let shown = all.iter().filter(|(_, text)| !text.is_empty());
+    let width = shown.clone().map(|(label, _)| length(label) + 2).max().unwrap_or(0);
+    let field = |(label, text): &(&str, String)| {
+        paragraph(text, &format!("  {:width$}", format!("{label}:")), &" ".repeat(width + 2))
+    };
+    shown.map(field).collect()
+}
+
 /// A table whose first columns are words and whose last `numbers` columns are figures.
 pub(crate) fn table(header: &[&str], rows: &[Vec<String>], numbers: usize) -> String {
     fitted(header, rows, numbers, usize::MAX)

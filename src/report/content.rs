@@ -78,10 +78,6 @@ pub(super) enum Part<'a> {
 /// What there is to say of a run.
 pub(super) fn of(r: &Results) -> Content<'_> {
     let evidence = with_anomalies(r);
-    let first = evidence
-        .first()
-        .filter(|verdict| verdict.validity == Validity::Invalid)
-        .and_then(|verdict| Finding::of(ranked(verdict)[0]));
     let sections = [
         (About::Evidence, evidence.into_iter().map(Part::Found).collect()),
         (About::Latency, if is_unmeasured(r) { vec![] } else { latency(r) }),
@@ -96,11 +92,17 @@ pub(super) fn of(r: &Results) -> Content<'_> {
     ];
     let told = sections.into_iter().filter(|(_, parts)| !parts.is_empty());
     Content {
-        headline: first.map(|finding| finding.headline + "."),
+        headline: headline(r),
         summary: summary(r),
         reasons: reasons(r),
         sections: told.map(|(about, parts)| Section { about, parts }).collect(),
     }
+}
+
+/// The clearest violation, in one sentence.
+pub(super) fn headline(r: &Results) -> Option<String> {
+    let verdict = with_anomalies(r).into_iter().next().filter(|it| it.validity == Validity::Invalid)?;
+    Some(Finding::of(ranked(verdict)[0])?.headline + ".")
 }
 
 /// The verdicts that have anomalies: violations first, and of those first what clients observed.
@@ -142,23 +144,32 @@ fn property(verdict: &Verdict) -> String {
 }
 
 /// A number of things: `1 node`, `5 nodes`.
-fn some(number: usize, what: &str) -> String {
+pub(crate) fn some(number: usize, what: &str) -> String {
     format!("{} {what}{}", count(number as u64), if number == 1 { "" } else { "s" })
 }
 
 /// Whether it has faults but no measured load, like a recovery from a crash image.
-fn is_unmeasured(r: &Results) -> bool {
+pub(super) fn is_unmeasured(r: &Results) -> bool {
     let load = &r.performance.total;
     load.ok + load.fail + load.info == 0 && !r.record.faults.is_empty()
 }
 
-fn summary(r: &Results) -> String {
+/// The verdict, the number of operations and the properties that were checked.
+pub(super) fn outcome(r: &Results) -> String {
     let verdict = match (r.valid, r.missed()) {
         (Validity::Valid, false) => "No violation found in",
         (Validity::Valid, true) => "An objective was missed. No violation found in",
         (Validity::Invalid, _) => "Violation found in",
         (Validity::Unknown, _) => "No verdict on",
     };
+    let load = &r.performance.total;
+    let operations = if is_unmeasured(r) { r.operations.asked } else { load.ok + load.fail + load.info };
+    let checked: Vec<String> =
+        r.checkers.values().filter(|verdict| is_about_operations(verdict)).map(property).collect();
+    format!("{verdict} {}, checked for {}", some(operations as usize, "operation"), checked.join(" and "))
+}
+
+fn summary(r: &Results) -> String {
     let faults = r.record.all_faults();
     let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
     for fault in &faults {
@@ -171,14 +182,9 @@ fn summary(r: &Results) -> String {
         0 => "without faults".to_owned(),
         n => format!("under {} ({})", some(n, "fault"), kinds.join(", ")),
     };
-    let load = &r.performance.total;
-    let operations = if is_unmeasured(r) { r.operations.asked } else { load.ok + load.fail + load.info };
-    let checked: Vec<String> =
-        r.checkers.values().filter(|verdict| is_about_operations(verdict)).map(property).collect();
     format!(
-        "{verdict} {}, checked for {}: {}, {} of {}, {}, {faults}.",
-        some(operations as usize, "operation"),
-        checked.join(" and "),
+        "{}: {}, {} of {}, {}, {faults}.",
+        outcome(r),
         some(r.clients as usize, "client"),
         some(r.nodes.len(), "node"),
         r.system,
@@ -186,29 +192,38 @@ fn summary(r: &Results) -> String {
     )
 }
 
+/// Why a checker did not pass the run.
+pub(super) fn objection(r: &Results, verdict: &Verdict) -> String {
+    let first = verdict.anomalies.first().map(words::what);
+    let first = first.and_then(|what| what.lines().next());
+    // The findings follow; a missed objective says most by its figures.
+    let why = match r.missed_objectives.contains(&verdict.checker) {
+        true => first.or(verdict.reason.as_deref()),
+        false => verdict.reason.as_deref().or(first),
+    };
+    format!("{}: {}", verdict.checker, why.unwrap_or("no reason was given"))
+}
+
+pub(super) fn warnings(r: &Results) -> impl Iterator<Item = String> {
+    r.record.warnings.iter().map(|warning| format!("Warning: {warning}."))
+}
+
+/// The most frequent error. Under faults, errors are expected unless they have cost the verdict.
+pub(super) fn telling_error(r: &Results) -> Option<FrequentError> {
+    let tells = r.valid == Validity::Unknown || r.record.all_faults().is_empty();
+    frequent_errors(r).into_iter().next().filter(|_| tells)
+}
+
 fn reasons(r: &Results) -> Vec<String> {
     let mut all = Vec::new();
     let mut wrong: Vec<_> = r.verdicts().into_iter().filter(|v| v.validity != Validity::Valid).collect();
     // What clients saw comes before what nodes say of themselves.
     wrong.sort_by_key(|verdict| verdict.checker.ends_with("invariants"));
-    for verdict in wrong {
-        let first = verdict.anomalies.first().map(words::what);
-        let first = first.and_then(|what| what.lines().next());
-        // The findings follow; a missed objective says most by its figures.
-        let why = match r.missed_objectives.contains(&verdict.checker) {
-            true => first.or(verdict.reason.as_deref()),
-            false => verdict.reason.as_deref().or(first),
-        };
-        all.push(format!("{}: {}", verdict.checker, why.unwrap_or("no reason was given")));
-    }
-    all.extend(r.record.warnings.iter().map(|warning| format!("Warning: {warning}.")));
+    all.extend(wrong.into_iter().map(|verdict| objection(r, verdict)).chain(warnings(r)));
     if let Some(coverage) = &r.coverage {
         all.push(format!("{}.", coverage.words()));
     }
-    // Under faults, errors are expected unless they have cost the verdict.
-    if r.valid == Validity::Unknown || r.record.all_faults().is_empty() {
-        all.extend(frequent_errors(r).first().map(|error| format!("Most frequent error: {error}")));
-    }
+    all.extend(telling_error(r).map(|error| format!("Most frequent error: {error}")));
     let passed = r.checkers.values().filter(|verdict| verdict.validity == Validity::Valid);
     let weaker = passed.filter_map(|verdict| verdict.stats.get("still_holds")?["words"].as_str()).next();
     all.extend(weaker.map(|words| format!("The system does not claim linearizability: {words}.")));
@@ -306,17 +321,21 @@ fn latency(r: &Results) -> Vec<Part<'static>> {
              p95 {p95} ms, p99 {p99} ms, maximum {max} ms."
         )));
     }
-    // Twice as long as it took, and long enough to be noticed.
-    let (waited, served) = (p.total.response.p50_ns, p.total.service.p50_ns);
-    if waited > 2 * served && waited - served > 10_000_000 {
-        parts.push(Part::Words(format!(
+    parts.extend(overload(r).map(Part::Words));
+    parts
+}
+
+/// Says so if requests waited noticeably longer for a free client than for their responses.
+pub(super) fn overload(r: &Results) -> Option<String> {
+    let (waited, served) = (r.performance.total.response.p50_ns, r.performance.total.service.p50_ns);
+    (waited > 2 * served && waited - served > 10_000_000).then(|| {
+        format!(
             "The offered load exceeded the throughput: the median latency was {} ms, and the median \
              service time {} ms.",
             ms(waited),
             ms(served)
-        )));
-    }
-    parts
+        )
+    })
 }
 
 fn replicas(r: &Results) -> Vec<Part<'static>> {
@@ -342,6 +361,10 @@ fn operations(r: &Results) -> Vec<Part<'static>> {
     let mut parts = vec![Part::Table(Table { header, rows, numbers: 4 })];
     let record = &r.record;
     let mut say = |words: String| parts.push(Part::Words(words));
+    let load = &r.performance.total;
+    if let outside @ 1.. = r.operations.asked.saturating_sub(load.ok + load.fail + load.info) {
+        say(format!("{} of these were not part of the load, such as the final reads.", count(outside)));
+    }
     if let Some(messages) = record.messages_per_operation() {
         say(format!("Nodes sent each other {messages:.2} messages per operation."));
     }
@@ -409,7 +432,7 @@ fn checkers(r: &Results) -> Table {
 }
 
 /// What a checker counted, as far as it can stand in a line.
-fn counted(v: &Verdict) -> String {
+pub(super) fn counted(v: &Verdict) -> String {
     let figure = |(name, value): (&String, &Json)| match (name.strip_suffix("_ns"), value) {
         (Some(name), Json::Number(n)) => Some(format!("{} {} ms", name.replace('_', " "), ms(n.as_u64()?))),
         (None, Json::Number(n)) if n.as_f64() != Some(0.0) => Some(format!("{} {n}", statistic(name))),
@@ -422,6 +445,8 @@ fn counted(v: &Verdict) -> String {
 fn statistic(field: &str) -> String {
     match field {
         "judged" => "checked".to_owned(),
+        "unobservable" => "unacknowledged and never read".to_owned(),
+        "last_looks" => "nodes inspected at the end".to_owned(),
         "looks" => "samples".to_owned(),
         "doubts" => "undecided".to_owned(),
         "specialist_keys" => "keys without search".to_owned(),

@@ -130,7 +130,7 @@ pub(super) fn operations_text(finding: &Finding) -> String {
     }
     out += &notes_text(finding);
     let responses = all.iter().filter_map(|row| Some(format!("{}: {}", row.id, row.response.as_ref()?)));
-    let responses: String = responses.map(|text| paragraph(&text, "    ", "      ")).collect();
+    let responses: String = responses.map(|text| format!("    {text}\n")).collect();
     if responses.is_empty() { out } else { format!("{out}\n  Raw responses, by operation id:\n{responses}") }
 }
 
@@ -160,7 +160,11 @@ pub(super) fn logs_text(finding: &Finding) -> String {
     let shown = logs.iter().enumerate().filter(|(i, _)| nearest.contains(i));
     let line = |(_, line): (usize, &LogLine)| {
         let source = if line.is_mark() { "--" } else { &line.source };
-        paragraph(&line.text, &format!("  {:>8} {source} ", seconds(line.time_ns)), &" ".repeat(14))
+        let start = format!("  {:>8} {source} ", seconds(line.time_ns));
+        match line.is_mark() {
+            true => paragraph(&line.text, &start, &" ".repeat(14)),
+            false => format!("{start}{}\n", line.text),
+        }
     };
     format!(
         "\n  Node logs on the run's clock (the HTML report has more):\n{}",

@@ -22,6 +22,12 @@ fn number(value: &Json) -> u64 {
     value.as_u64().unwrap_or(0)
 }
 
+pub(super) fn summary(r: &Results) -> Option<String> {
+    let times = times(r)?;
+    let [median, most] = ["p50", "max"].map(|at| ms(number(&times[at])));
+    Some(format!("writes were first read after a median of {median} ms, and at most {most} ms"))
+}
+
 pub(super) fn section(r: &Results) -> Vec<Part<'static>> {
     let Some(times) = times(r) else { return vec![] };
     let [p50, p90, p99, max] = ["p50", "p90", "p99", "max"].map(|at| ms(number(&times[at])));

@@ -391,12 +391,12 @@ mod tests {
 
     #[test]
     fn a_counterexample_may_be_only_a_message_and_a_log() {
-        let log: String = (1..=9).map(|n| format!("<line {n}>\n")).collect();
+        let log: String = (1..=15).map(|n| format!("<line {n}>\n")).collect();
         let anomaly =
             checkers::Anomaly { picture: Some(log), ..checkers::Anomaly::new("x", "n1 <died>.", []) };
         let (page, text) = (super::counterexample(&anomaly).into_string(), text::counterexample(&anomaly));
         assert!(page.starts_with("<p>n1 &lt;died&gt;.</p><pre>&lt;line 1&gt;\n"), "{page}");
-        assert!(text.starts_with("  n1 <died>.\n    <line 4>\n") && text.ends_with("<line 9>\n"), "{text}");
+        assert!(text.starts_with("  n1 <died>.\n    <line 4>\n") && text.ends_with("<line 15>\n"), "{text}");
     }
 
     /// The words of a page without its marks, scripts and drawings.

@@ -1,4 +1,4 @@
-//! Results as text for a terminal, at most 80 columns wide.
+//! Results as text for a terminal, at most 80 columns wide apart from logs and responses.
 
 use super::{
     columns::{Table, WIDTH, fitted, paragraph},
@@ -29,6 +29,12 @@ pub fn verdict(v: &Verdict, rest: &str) -> String {
 /// An anomaly for the summary of a campaign, without its title and headline.
 pub(crate) fn counterexample(anomaly: &Anomaly) -> String {
     words::brief(anomaly)
+}
+
+/// What a checker counted, if anything.
+pub(crate) fn statistics(v: &Verdict) -> String {
+    let counted = content::counted(v);
+    if counted.is_empty() { counted } else { paragraph(&counted, "  statistics: ", "    ") }
 }
 
 fn told(v: &Verdict, word: &str, rest: &str, with_headline: bool) -> String {

@@ -19,8 +19,8 @@ use serde_json::Value as Json;
 const ENDS: (usize, usize) = (6, 10);
 /// The most operations that are said to be stuck.
 const STUCK: usize = 5;
-/// The most lines of a log excerpt in the summary of a campaign.
-const LAST_LINES: usize = 6;
+/// The most lines of a log excerpt in a summary.
+const LAST_LINES: usize = 12;
 
 /// All of it.
 pub(super) fn anomaly(anomaly: &Anomaly) -> String {
@@ -49,7 +49,7 @@ pub(super) fn brief(anomaly: &Anomaly) -> String {
     let lines: Vec<&str> = picture(anomaly).into_iter().flat_map(str::lines).collect();
     if anomaly.operations.is_empty() {
         let last = &lines[lines.len().saturating_sub(LAST_LINES)..];
-        last.iter().for_each(|line| out += &paragraph(line.trim(), "    ", "    "));
+        out.extend(last.iter().map(|line| format!("    {line}\n")));
     } else if !lines.is_empty() {
         out.push('\n');
         out.extend(lines.iter().map(|line| format!("  {line}\n")));

@@ -75,7 +75,7 @@ mod nightly {
              {at: 7s, for: 200ms, do: {fault: delay-reply, when: {request: GET /kept}}}, \
              {at: 11s, for: 1s, do: {fault: partition, groups: [[front], [back]]}}]}",
         );
-        assert!(report.contains("3 of 3 faults took effect"), "{report}");
+        assert!(report.contains("3 of 3 took effect"), "{report}");
         assert_eq!(proxied, [direct[0].as_str(); 2]);
     }
 

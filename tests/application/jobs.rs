@@ -59,7 +59,7 @@ fn the_correct_pipeline_survives_each_fault_at_a_message() {
     ];
     let report =
         execute(&example, "run", &["--nemesis", &plan(&faults), "--rate", "8", "--time-limit", "20s"], 0);
-    assert!(joined(&report).contains("5 of 5 faults took effect"), "{report}");
+    assert!(joined(&report).contains("5 of 5 took effect"), "{report}");
     let results = results(example.path());
     assert_eq!(
         Vec::from_iter(

@@ -15,7 +15,7 @@ fn a_worker_that_exits_at_a_lost_reply_is_started_again_and_its_password_is_not_
         exit 1\n";
     fs::write(shop.path().join("worker.sh"), script).unwrap();
     let steps = "{at: 1s, for: 100ms, do: {fault: drop-reply, when: {request: 'incr jobs:', from: worker}}}";
-    let (report, faults) = test(&shop, steps, &["--time-limit", "8s"], 0);
+    let (report, faults) = test(&shop, steps, &["--time-limit", "8s", "--verbose"], 0);
     assert_eq!(faults[0]["fault"], "drop the reply to INCR jobs: (worker→db)");
     assert_eq!(read(&shop, "starts").lines().count(), 2);
     assert!(report.contains("Message points") && report.contains("worker exited (exit code 1)"), "{report}");

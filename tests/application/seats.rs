@@ -30,7 +30,7 @@ fn is_valid(command: &mut Command) {
     // Longer and lighter than the file says, so that slow restarts leave enough service for a pass.
     let (code, stdout, stderr) = run(command.args(["--seed", "1", "--rate", "30", "--time-limit", "35s"]));
     assert_eq!(code, 0, "{stdout}\n{stderr}");
-    assert!(joined(&stdout).contains("4 of 4 faults took effect"), "{stdout}");
+    assert!(joined(&stdout).contains("4 of 4 took effect"), "{stdout}");
 }
 
 /// Which operations overlap is up to the machine, so the faults repeat until the first violation.
@@ -83,38 +83,42 @@ impl Drop for Image {
     }
 }
 
-#[test]
-fn under_compose() {
-    if !can("docker", hosts::machine::docker()) {
-        return;
-    }
-    let (example, image) = (example(), Image::of("seats"));
-    let command = || {
-        let mut command = crate::common::tribunal(example.path());
-        command.args(["run", "seats.yaml", "--compose", "compose.yaml"]).env("SEATS_IMAGE", &image.0);
-        command.env("PATH", crate::path());
-        command
-    };
-    is_valid(&mut command());
-    let log = |node: &str| {
-        fs::read_to_string(example.path().join(format!("store/latest/nodes/{node}.log"))).unwrap()
-    };
-    assert!(log("db").contains("ready to accept connections") && log("app2").contains("serving on"));
-    finds("stale-cache", &example, command);
+mod nightly {
+    use super::*;
 
-    // Without `roles` and `start`, every service is a role, with the replicas of the compose file.
-    let read = |file: &str| fs::read_to_string(example.path().join(file)).unwrap();
-    let mut test: serde_yaml::Value = serde_yaml::from_str(&read("seats.yaml")).unwrap();
-    test["system"].as_mapping_mut().unwrap().retain(|key, _| key != "roles" && key != "settings");
-    test["nemesis"] =
-        serde_yaml::from_str("steps: [{at: 1s, for: 1s, do: {fault: kill, target: app}}]").unwrap();
-    fs::write(example.path().join("seats.yaml"), serde_yaml::to_string(&test).unwrap()).unwrap();
-    let project = read("compose.yaml")
-        + "    scale: 2\n  once: {image: *image, network_mode: none, command: [sh, -c, echo done]}\n";
-    fs::write(example.path().join("compose.yaml"), project).unwrap();
-    let (code, stdout, stderr) =
-        run(command().args(["--service", "app", "--rate", "30", "--time-limit", "35s"]));
-    assert_eq!(code, 0, "{stdout}\n{stderr}");
-    assert_eq!(results(example.path())["faults"][0]["on"], "app1 app2");
-    assert!(log("db").contains("ready to accept connections") && log("once-1") == "done\n");
+    #[test]
+    fn under_compose() {
+        if !can("docker", hosts::machine::docker()) {
+            return;
+        }
+        let (example, image) = (example(), Image::of("seats"));
+        let command = || {
+            let mut command = crate::common::tribunal(example.path());
+            command.args(["run", "seats.yaml", "--compose", "compose.yaml"]).env("SEATS_IMAGE", &image.0);
+            command.env("PATH", crate::path());
+            command
+        };
+        is_valid(&mut command());
+        let log = |node: &str| {
+            fs::read_to_string(example.path().join(format!("store/latest/nodes/{node}.log"))).unwrap()
+        };
+        assert!(log("db").contains("ready to accept connections") && log("app2").contains("serving on"));
+        finds("stale-cache", &example, command);
+
+        // Without `roles` and `start`, every service is a role, with the replicas of the compose file.
+        let read = |file: &str| fs::read_to_string(example.path().join(file)).unwrap();
+        let mut test: serde_yaml::Value = serde_yaml::from_str(&read("seats.yaml")).unwrap();
+        test["system"].as_mapping_mut().unwrap().retain(|key, _| key != "roles" && key != "settings");
+        test["nemesis"] =
+            serde_yaml::from_str("steps: [{at: 1s, for: 1s, do: {fault: kill, target: app}}]").unwrap();
+        fs::write(example.path().join("seats.yaml"), serde_yaml::to_string(&test).unwrap()).unwrap();
+        let project = read("compose.yaml")
+            + "    scale: 2\n  once: {image: *image, network_mode: none, command: [sh, -c, echo done]}\n";
+        fs::write(example.path().join("compose.yaml"), project).unwrap();
+        let (code, stdout, stderr) =
+            run(command().args(["--service", "app", "--rate", "30", "--time-limit", "35s"]));
+        assert_eq!(code, 0, "{stdout}\n{stderr}");
+        assert_eq!(results(example.path())["faults"][0]["on"], "app1 app2");
+        assert!(log("db").contains("ready to accept connections") && log("once-1") == "done\n");
+    }
 }

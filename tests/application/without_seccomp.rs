@@ -60,7 +60,7 @@ fn roles_are_cut_apart_and_a_lost_reply_charges_twice() {
         1,
     );
     assert_eq!(results(example.path())["checkers"]["set-full"]["valid"], false);
-    for part in ["2 of 2 faults took effect", "cuts between payments and relay do not count"] {
+    for part in ["2 of 2 took effect", "cuts between payments and relay do not count"] {
         assert!(report.contains(part), "{part}: {report}");
     }
 }

@@ -26,7 +26,7 @@ fn shows_its_anomaly(workload: &str, names: &[&str]) {
     write("service.py", include_str!("service.py"));
     write("test.yaml", &format!("{TEST}workload: {workload}"));
     for args in [&["run", "test.yaml", "--seed", "1"][..], &["check", "store/latest"]] {
-        let (code, report, stderr) = run(tribunal(dir.path()).args(args));
+        let (code, report, stderr) = run(tribunal(dir.path()).args(args).arg("--verbose"));
         assert_eq!(code, 1, "{report}{stderr}");
         assert!(report.lines().take(12).any(|line| names.iter().any(|name| line.contains(name))), "{report}");
         for part in ["✗", "Raw responses", "dropping a request", "pause starts"] {

@@ -76,7 +76,7 @@ fn faults_on_links_that_only_probes_use_have_no_effect() {
     let steps = "{at: 1s, for: 1s, do: {fault: partition, groups: [[n2], [n3]]}}, \
                  {at: 3s, for: 1s, do: {fault: loss, target: n2, peers: n3, link: {loss: 0.5}}}";
     let run = Run::of(&kv("netns", ":", steps));
-    run.assert(2, &["0 of 2 faults took effect"]);
+    run.assert(2, &["0 of 2 took effect"]);
     for fault in ["`partition`", "`loss`"] {
         crate::common::assert_tripped(&results(run.directory.path()), "fault-without-effect", fault);
     }
@@ -222,7 +222,7 @@ mod full {
                      load: {{rate: 50, time-limit: 20s}}, \
                      nemesis: {{steps: [{{at: 5s, for: 1s, do: {{fault: power-failure, target: all}}}}]}}}}"
                 ));
-                run.assert(code, &["1 of 1 fault took effect"]);
+                run.assert(code, &["1 of 1 took effect"]);
             }
         }
     }

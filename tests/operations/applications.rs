@@ -59,7 +59,7 @@ fn a_backlog_is_waited_for_with_and_without_a_probe() {
         let (dir, _node) = pipeline(workload, "none", has_probe, "");
         let (verdict, output) = verdict(&dir, checker, 0);
         assert_eq!(verdict["valid"], true, "{output}");
-        assert_eq!(output.contains("Time to effect"), workload == JOBS, "{output}");
+        assert_eq!(output.contains("writes were first read after"), workload == JOBS, "{output}");
         let stable =
             history(dir.path()).into_iter().find(|event| event["f"] == "final-reads-stable").unwrap();
         assert_eq!(stable["value"]["probes"], has_probe);

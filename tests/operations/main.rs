@@ -99,7 +99,7 @@ fn a_result_of_the_wrong_type_is_a_mapping_mistake() {
 #[test]
 fn a_resent_operation_takes_effect_once() {
     let (dir, _node) = shop(PAYMENTS, "charges-twice");
-    let (code, output) = command(dir.path(), "run tests/t.yaml --seed 1");
+    let (code, output) = command(dir.path(), "run tests/t.yaml --seed 1 --verbose");
     assert!(code == 1 && output.contains("resent"), "{output}");
 
     let (dir, _node) = shop(PAYMENTS, "loses-responses");

@@ -159,7 +159,11 @@ fn running_mariadb_with_tls_loses_updates_at_repeatable_read() {
     );
     let isolation =
         format!("isolation mysql://eve:apple@127.0.0.1:{}/shop --budget 3s --levels", site.ports[0]);
-    site.expect(&format!("{isolation} repeatable-read"), 1, "WHERE sk = 3 LOCK IN SHARE MODE; -- T1: 3");
+    site.expect(
+        &format!("{isolation} repeatable-read --verbose"),
+        1,
+        "WHERE sk = 3 LOCK IN SHARE MODE; -- T1: 3",
+    );
     // It has no transactions, and no manual says that it has.
     site.expect(
         &format!("{isolation} read-uncommitted --engine MyISAM"),
@@ -172,60 +176,64 @@ fn running_mariadb_with_tls_loses_updates_at_repeatable_read() {
 }
 
 #[test]
-fn corruption_is_an_anomaly_and_a_slow_statement_is_not_taken_for_a_blocked_one() {
-    let Some(mut site) = Site::new("initdb") else { return };
-    site.serve(&format!(
-        r#"mkdir pg; cd pg; {AS_POSTGRES}
+fn started_mariadb() {
+    started("mariadb-install-db", "mysql", &format!("user: alice, database: shop, {CERTIFICATES}"));
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn corruption_is_an_anomaly_and_a_slow_statement_is_not_taken_for_a_blocked_one() {
+        let Some(mut site) = Site::new("initdb") else { return };
+        site.serve(&format!(
+            r#"mkdir pg; cd pg; {AS_POSTGRES}
         $as initdb -D data -U postgres -A trust --no-sync
         exec $as postgres -D data -F -p $PORT -k ''"#
-    ));
-    let psql = |sql: &str| {
-        site.write("script.sql", sql);
-        site.shell(
-            "for _ in $(seq 600); do pg_isready -qh localhost -p $PORT && break; sleep 0.1; done
+        ));
+        let psql = |sql: &str| {
+            site.write("script.sql", sql);
+            site.shell(
+                "for _ in $(seq 600); do pg_isready -qh localhost -p $PORT && break; sleep 0.1; done
             psql -h 127.0.0.1 -p $PORT -U postgres -v ON_ERROR_STOP=1 -f script.sql",
-        )
-    };
-    psql(
+            )
+        };
+        psql(
         "CREATE FUNCTION attach() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
           EXECUTE format('CREATE TRIGGER t BEFORE INSERT OR UPDATE ON %s FOR EACH ROW EXECUTE FUNCTION meddle()',
             (SELECT object_identity FROM pg_event_trigger_ddl_commands() WHERE object_type = 'table' LIMIT 1));
         END $$;
         CREATE EVENT TRIGGER attach ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION attach()",
     );
-    let on_write = |condition: &str, action: &str| {
-        psql(&format!(
-            "CREATE OR REPLACE FUNCTION meddle() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+        let on_write = |condition: &str, action: &str| {
+            psql(&format!(
+                "CREATE OR REPLACE FUNCTION meddle() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
             IF {condition} THEN {action}; END IF; RETURN NEW; END $$"
-        ))
-    };
-    let declare = |more: &str| {
-        site.declare(&format!(
-            "{{name: db, at: ['127.0.0.1:{}'], sql: {{dialect: postgres, {more}}}}}",
-            site.ports[0]
-        ))
-    };
-    declare("");
-    on_write("false", "NULL");
-    psql("CREATE USER few CONNECTION LIMIT 5; GRANT CREATE ON SCHEMA public TO few");
-    site.expect("run ../t.yaml --set user=few", 0, "VALID");
-    on_write("NEW.k % 4 = 3", "RAISE 'bad page' USING ERRCODE = 'XX001'");
-    site.expect("run ../t.yaml --time-limit 1s", 1, "reported corruption: XX001 bad page");
-    on_write("NEW.k % 4 = 3", "NEW.v = 'junk'");
-    site.expect("run ../t.yaml --time-limit 1s --workload predicate", 1, "Undecodable value");
-    declare("statements: {read: 'SELECT v FROM {{ table }} WHERE k = {{ key }}'}");
-    site.expect("run ../t.yaml", 254, "check `read` in `sql.statements`");
-    site.expect("run ../t.yaml --workload predicate", 254, "does not use `read`");
+            ))
+        };
+        let declare = |more: &str| {
+            site.declare(&format!(
+                "{{name: db, at: ['127.0.0.1:{}'], sql: {{dialect: postgres, {more}}}}}",
+                site.ports[0]
+            ))
+        };
+        declare("");
+        on_write("false", "NULL");
+        psql("CREATE USER few CONNECTION LIMIT 5; GRANT CREATE ON SCHEMA public TO few");
+        site.expect("run ../t.yaml --set user=few", 0, "VALID");
+        on_write("NEW.k % 4 = 3", "RAISE 'bad page' USING ERRCODE = 'XX001'");
+        site.expect("run ../t.yaml --time-limit 1s", 1, "reported corruption: XX001 bad page");
+        on_write("NEW.k % 4 = 3", "NEW.v = 'junk'");
+        site.expect("run ../t.yaml --time-limit 1s --workload predicate", 1, "Undecodable value");
+        declare("statements: {read: 'SELECT v FROM {{ table }} WHERE k = {{ key }}'}");
+        site.expect("run ../t.yaml", 254, "check `read` in `sql.statements`");
+        site.expect("run ../t.yaml --workload predicate", 254, "does not use `read`");
 
-    // The first schedule of G-single-predicate shows it only if the reader waits for this insert and its commit.
-    on_write("NEW.v::text = '30'", "PERFORM pg_sleep(1.5)");
-    let url = format!("postgres://postgres@127.0.0.1:{}/postgres", site.ports[0]);
-    site.expect(&format!("isolation {url} --budget 6s --levels read-committed"), 0, "VALID");
-    let variant = r#"jq -r '.levels[].schedules.seen[] | select(.anomaly == "G-single-predicate") | .variant' work/store/isolation/2*/isolation.json"#;
-    assert_eq!(site.shell(variant), "insert, update, by primary key");
-}
-
-#[test]
-fn started_mariadb() {
-    started("mariadb-install-db", "mysql", &format!("user: alice, database: shop, {CERTIFICATES}"));
+        // The first schedule of G-single-predicate shows it only if the reader waits for this insert and its commit.
+        on_write("NEW.v::text = '30'", "PERFORM pg_sleep(1.5)");
+        let url = format!("postgres://postgres@127.0.0.1:{}/postgres", site.ports[0]);
+        site.expect(&format!("isolation {url} --budget 6s --levels read-committed"), 0, "VALID");
+        let variant = r#"jq -r '.levels[].schedules.seen[] | select(.anomaly == "G-single-predicate") | .variant' work/store/isolation/2*/isolation.json"#;
+        assert_eq!(site.shell(variant), "insert, update, by primary key");
+    }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     can,
-    common::{assert_tripped, count_retry, has_tripped, joined, results, run, tribunal},
+    common::{assert_tripped, joined, results, run, tribunal},
 };
 use serde_json::{Value as Json, json};
 use std::{fs, path::Path};
@@ -82,20 +82,12 @@ mod nightly {
     }
 }
 
-/// A busy machine leaves a hang unknown, so such a run is repeated. Only an invalid one passes the test.
+/// A busy machine leaves a hang unknown, so `.ci/run` runs nothing beside this test.
 #[test]
 fn writes_that_hang_at_one_node_are_invalid() {
     let Some(directory) = directory() else { return };
-    let attempt = || run(tribunal(directory.path()).args(["run", "test.yaml", "--set", "bug=deadlock"]));
-    let mut ended = attempt();
-    for _ in 0..2 {
-        if ended.0 != 2 || !has_tripped(&results(directory.path()), "trouble", "not counted as a violation") {
-            break;
-        }
-        count_retry("the hang was not confirmed");
-        ended = attempt();
-    }
-    let (code, stdout, stderr) = ended;
+    let (code, stdout, stderr) =
+        run(tribunal(directory.path()).args(["run", "test.yaml", "--set", "bug=deadlock"]));
     assert!(code == 1 && joined(&stdout).contains("writes fail at n2"), "exit {code}\n{stdout}\n{stderr}");
     let anomaly = &results(directory.path())["checkers"]["recovery"]["anomalies"][0];
     assert_eq!(anomaly["name"], "does-not-recover");

@@ -6,7 +6,10 @@ use crate::{
     analysis::judge,
     diagnostic::did_you_mean,
     installed,
-    scenario::registry::{self, CheckerFactory, Registry},
+    scenario::{
+        claims,
+        registry::{self, CheckerFactory, Registry},
+    },
 };
 use anyhow::{Result, anyhow, bail};
 use checkers::{
@@ -32,9 +35,9 @@ pub(super) struct Flags {
     /// For linearizable: the model. As in elle-cli, it may also name a checker, such as list-append
     #[arg(long, short)]
     model: Option<String>,
-    /// For list-append and rw-register: the consistency models to check, by Elle's names and
-    /// separated by commas [default: the run's claim, or strict-serializable]
-    #[arg(long, short, visible_alias = "consistency-models", value_delimiter = ',')]
+    /// The consistency model to check, as for `run`. For transactions, several of Elle's names may be
+    /// separated by commas [default: the run's claim, or the strictest]
+    #[arg(long, short, visible_aliases = ["claims", "consistency-models"], value_name = "MODEL", value_delimiter = ',')]
     consistency_model: Vec<String>,
     /// For rw-register: what to assume of each key beyond the consistency model: linearizable,
     /// sequential or wfr (writes follow reads). For session guarantees: linearizable, if writes take
@@ -67,6 +70,8 @@ pub(super) struct Request {
     /// Whether `--initial` was given, even as `null`.
     pub(super) has_initial: bool,
     consistency_models: Vec<ConsistencyModel>,
+    /// The names of those, and of claims that are no such model.
+    claims: Vec<String>,
     bank: BankOptions,
 }
 
@@ -78,7 +83,7 @@ pub(super) struct Choice {
     /// A model that the program has registered, in place of `settings.model`.
     pub(super) own_model: Option<&'static Model>,
     bank: BankOptions,
-    /// The checker exactly as its run built it, if no flag changes it.
+    /// The checker exactly as a run builds it, if no other flag changes it.
     of_run: Option<Arc<dyn Checker>>,
 }
 
@@ -143,8 +148,9 @@ impl Flags {
         let (entry, model) = self.checker_and_model()?;
         let (own_model, model) =
             (model.filter(|model| !model.built_in), model.and_then(|model| model.name.parse().ok()));
-        let models =
-            self.consistency_model.iter().map(|name| name.trim().parse().map_err(anyhow::Error::msg));
+        let claims = Vec::from_iter(self.consistency_model.iter().map(|name| name.trim().to_owned()));
+        let models = claims.iter().filter(|name| !claims::is_extra(name));
+        let models = models.map(|name| name.parse().map_err(anyhow::Error::msg));
         let consistency_models: Vec<ConsistencyModel> = models.collect::<Result<_>>()?;
         let settings = Settings {
             model,
@@ -161,6 +167,7 @@ impl Flags {
             own_model,
             has_initial: self.initial.is_some(),
             consistency_models,
+            claims,
             bank,
         };
         if let Some(entry) = entry {
@@ -205,6 +212,10 @@ impl Request {
 
     /// Refuses a flag that none of these checkers takes.
     pub(super) fn refuse_unused(&self, entries: &[&Entry]) -> Result<()> {
+        if let Some(claim) = self.claims.iter().find(|claim| claims::is_extra(claim)) {
+            let names = Vec::from_iter(entries.iter().map(|entry| entry.name.as_str()));
+            bail!("the claim `{claim}` does not apply to the checker {}", names.join(" or "));
+        }
         let unused =
             self.given().find(|setting| !entries.iter().any(|entry| entry.part.takes.contains(setting)));
         let for_bank = self
@@ -218,6 +229,21 @@ impl Request {
         bail!("--{flag} does not apply to the checker {}", names.join(" or "))
     }
 
+    /// The claim and the rest of the request, if the claim chooses a checker in place of `entries`. For
+    /// transactions it is a setting of their checker instead.
+    fn split_claim(&self, entries: &[&Entry]) -> Result<Option<(&str, Request)>> {
+        if entries.iter().any(|entry| entry.part.takes.contains(&Setting::ConsistencyModel)) {
+            return Ok(None);
+        }
+        let settings = Settings { consistency_model: None, ..self.settings.clone() };
+        let rest = Request { settings, consistency_models: vec![], claims: vec![], ..self.clone() };
+        match &self.claims[..] {
+            [] => Ok(None),
+            [claim] => Ok(Some((claim, rest))),
+            _ => bail!("only transactions can be checked for several claims at once; name one"),
+        }
+    }
+
     /// The checkers for a history of one of our own runs.
     pub(super) fn for_run(&self, run: &StoredRun) -> Result<Vec<Choice>> {
         let built: Vec<Arc<dyn Checker>> = judge::checkers(&run.plan)?.into_iter().map(Arc::from).collect();
@@ -225,6 +251,9 @@ impl Request {
             Some(entry) => vec![entry],
             None => built.iter().map(entry_of).collect(),
         };
+        if let Some((claim, rest)) = self.split_claim(&entries)? {
+            return rest.for_run(&run.claiming(claim)?);
+        }
         let of_run =
             run.plan.scenario.model().filter(|model| !model.built_in && self.settings.model.is_none());
         // A declared model is in no registry.
@@ -254,6 +283,20 @@ impl Request {
                 (entry(detected.checker)?, detected.model, format!("the operations ({})", names.join(", ")))
             }
         };
+        if let Some((claim, rest)) = self.split_claim(&[entry])? {
+            let Some(name) = claims::checker_for(&entry.name, claim) else {
+                bail!(
+                    "the claim `{claim}` does not apply to this history, which is checked by `{}`",
+                    entry.name
+                );
+            };
+            let replacement = (name != entry.name).then(|| self::entry(name)).transpose()?;
+            let mut choices = Request { entry: replacement, ..rest }.for_history(loaded, test)?;
+            for choice in &mut choices {
+                choice.of_run = judge::set_checker(name, claim).map(Arc::from);
+            }
+            return Ok(choices);
+        }
         if request.consistency_models.is_empty() {
             request.consistency_models.clone_from(&test.consistency_models);
         }

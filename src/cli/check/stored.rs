@@ -5,7 +5,7 @@ use crate::{
     analysis::finding,
     installed,
     runner::record::Leader,
-    scenario::{Test, plan::RunPlan},
+    scenario::{Test, claims, plan::RunPlan},
     systems::{Bundled, declared::Declared},
 };
 use anyhow::{Context, Result, bail};
@@ -54,9 +54,8 @@ impl StoredRun {
             .get::<Declared>()
             .map_or(system.claims().map(Ok), |declared| declared.claims())
             .transpose();
-        let unknown = |claim: String| {
-            (!crate::scenario::claims::is_extra(&claim)).then(|| claim.parse::<ConsistencyModel>().err())?
-        };
+        let unknown =
+            |claim: String| (!claims::is_extra(&claim)).then(|| claim.parse::<ConsistencyModel>().err())?;
         if let Some(mistake) = mistake.or(claim.map_or_else(Some, |claim| unknown(claim?))) {
             bail!("in {}: {mistake}", file.display());
         }
@@ -64,6 +63,21 @@ impl StoredRun {
         let scenario = Test { workload, system, bounds, context, ..Test::default() };
         let plan = RunPlan::with(&scenario, nemesis::Plan::default(), header.seed);
         Ok(Some(StoredRun { plan, results: file.with_file_name("results.json") }))
+    }
+
+    /// The same run of a system that makes another claim.
+    pub(super) fn claiming(&self, claim: &str) -> Result<StoredRun> {
+        let mut plan = self.plan.clone();
+        if claim == claims::EVENTUAL && !plan.scenario.is_eventual() {
+            bail!(
+                "this run did not wait for late effects, so they would look lost; run it again with `--claims {claim}`"
+            );
+        }
+        plan.scenario.system.claim(claim).map_err(anyhow::Error::msg)?;
+        if let Some(why) = claims::unverified(&plan.scenario) {
+            bail!(why);
+        }
+        Ok(StoredRun { plan, results: self.results.clone() })
     }
 
     fn results(&self) -> Option<Results> {

@@ -4,13 +4,20 @@ use super::{code, table};
 use crate::cli::{Cli, EXIT_CODES};
 use clap::{Arg, Command, CommandFactory, builder::StyledStr};
 
+const SPELLINGS: &str = "Commands accept each other's names for the same idea. For example, `--nemesis`, `--plan`, `--faults` and\n\
+    `--fault` all choose faults, and a command with `--budget` takes `--time-limit` as the same total. The value is\n\
+    always that of the command's own flag, so `explore --nemesis` takes kinds of faults and not a plan file.";
+
 pub(super) fn page() -> String {
     let mut root = Cli::command().disable_help_subcommand(true);
     root.build();
     let index = visible(&root)
         .map(|command| [format!("[{0}](#tribunal-{0})", command.get_name()), text(command.get_about())]);
     let sections: String = visible(&root).map(section).collect();
-    format!("# Command line\n\n{}\n\n{EXIT_CODES}\n\n{sections}", table(["Command", "Description"], index))
+    format!(
+        "# Command line\n\n{}\n\n{EXIT_CODES}\n\n{SPELLINGS}\n\n{sections}",
+        table(["Command", "Description"], index)
+    )
 }
 
 fn visible(command: &Command) -> impl Iterator<Item = &Command> {

@@ -16,7 +16,7 @@ use super::{
     schedule::Step,
 };
 use crate::{
-    explore::summary::{self, Phase, Skipped},
+    explore::summary::{self, Phase, Skipped, Unit},
     report::{columns::Table, html::table},
 };
 use maud::{Markup, html};
@@ -253,19 +253,19 @@ impl ErrorSummary {
         let row = |(unreached, why)| {
             let count =
                 self.points.iter().filter(|it| !it.has_verdict() && it.unreached == unreached).count();
-            (count > 0).then(|| Skipped::new(format!("{count} of {} I/O errors", self.points.len()), why))
+            (count > 0).then(|| {
+                Skipped::new(format!("{count} of {} I/O errors", self.points.len()), why)
+                    .counted(count, Unit::IoError)
+            })
         };
         reasons.into_iter().filter_map(row).collect()
     }
 
-    pub(in crate::explore) fn note(&self) -> String {
+    pub(in crate::explore) fn checked(&self) -> String {
         let errors = Vec::from_iter(self.errors.iter().map(|error| error.name())).join(", ");
         let models = Vec::from_iter(self.models.iter().map(|model| model.fault().name())).join(", ");
         let checked = self.points.iter().filter(|it| it.has_verdict()).count();
-        format!(
-            "I/O errors: {checked} of {} checked ({errors}; each followed by {models}).",
-            self.points.len()
-        )
+        format!("{checked} of {} checked ({errors}; each followed by {models})", self.points.len())
     }
 
     pub(in crate::explore) fn coverage(&self) -> Markup {

@@ -5,7 +5,7 @@ use super::{
     coverage::{Counts, Model, Point, Stage},
 };
 use crate::{
-    explore::summary::{Phase, Skipped, Tried},
+    explore::summary::{Phase, Skipped, Tried, Unit},
     report::{columns::Table, html::table},
 };
 use hosts::FileSystem;
@@ -34,7 +34,7 @@ pub(crate) struct ImageSummary {
     /// Those that changed without a call of a node, and for each stage those of them that recovery needs.
     unexplained_files: BTreeSet<String>,
     uncovered: BTreeMap<Stage, BTreeSet<String>>,
-    needed_budget: Option<Span>,
+    pub(in crate::explore) needed_budget: Option<Span>,
     outside_files: Vec<String>,
     warnings: BTreeSet<String>,
     points: Vec<Covered>,
@@ -164,27 +164,37 @@ impl ImageSummary {
                     format!("crash images of {count} point{}", if count == 1 { "" } else { "s" }),
                     why,
                 )
+                .counted(count, Unit::ImagePoint)
             })
             .collect()
     }
 
-    pub(in crate::explore) fn notes(&self) -> Vec<String> {
+    /// How many points were covered, and under which models.
+    pub(in crate::explore) fn covered(&self) -> Option<String> {
         let (all, models) = (self.points.len(), some(self.models.iter().map(|model| model.fault().name())));
-        let each = self.seconds_per_image.map(|seconds| format!(", {seconds:.2} s each")).unwrap_or_default();
         let file_system = match self.models[..] {
             [Model::Kill] => String::new(),
             _ => format!("; file system: {}", self.file_system),
         };
+        let covered = all - self.open_points().count();
+        (all > 0 && !self.models.is_empty())
+            .then(|| format!("{covered} of {all} points covered ({models}{file_system})"))
+    }
+
+    /// The same with the number of images.
+    pub(in crate::explore) fn note(&self) -> Option<String> {
+        let each =
+            self.seconds_per_image.map(|seconds| format!(", at {seconds:.2} s each")).unwrap_or_default();
+        let (all, distinct) = (self.images, self.images - self.identical);
+        Some(format!(
+            "Crash images: {}. Distinct images checked: {distinct} of {all}{each}.",
+            self.covered()?
+        ))
+    }
+
+    /// What limits the meaning of a pass.
+    pub(in crate::explore) fn caveats(&self) -> Vec<String> {
         let notes = [
-            (
-                all > 0 && !self.models.is_empty(),
-                format!(
-                    "Crash images: {} of {all} points covered ({models}{file_system}). {} images were checked{each}, and {} were identical to those.",
-                    all - self.open_points().count(),
-                    self.images - self.identical,
-                    self.identical
-                ),
-            ),
             (
                 !self.unexplained_files.is_empty() && self.uncovered.is_empty(),
                 format!(

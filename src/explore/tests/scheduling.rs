@@ -31,6 +31,7 @@ fn short_campaigns_add_up_to_a_pass_without_repeating_a_probe() {
         all.push(campaign(&Scripted::new(|_| None), REGISTER, &continuing(all.last().unwrap(), 45)));
     }
     assert_eq!((all[0].valid, all[5].valid), (Validity::Unknown, Validity::Valid));
+    assert_eq!(all[0].reason.as_deref(), Some("no `pause` took effect"));
     let runs = all.iter().flat_map(|summary| &summary.log.runs);
     let probes = Vec::from_iter(runs.filter(|run| run.phase == Phase::Probe).map(|run| &run.what));
     assert_eq!((BTreeSet::from_iter(&probes).len(), all[5].coverage.probes), (probes.len(), probes.len()));
@@ -116,6 +117,7 @@ fn outages_add_up_over_continued_campaigns() {
     let first = with_one_outage(&lasting(200));
     let second = with_one_outage(&continuing(&first, 200));
     assert_eq!((first.valid, second.valid), (Validity::Valid, Validity::Unknown));
+    assert!(second.reason.as_ref().is_some_and(|why| why.contains("exited")), "{:?}", second.reason);
     assert_eq!((second.outages.len(), second.progress.outages), (1, 2));
 }
 
