@@ -162,43 +162,6 @@ fn a_killed_compose_run_with_proxies_is_cleaned(project: &Path, services: &[&str
     nothing_is_left_by(&name().unwrap(), &stdout);
 }
 
-/// A project that builds its image and wants everything started again: neither outlives the run,
-/// nor hides a kill.
-#[test]
-fn a_compose_project_that_builds_leaves_nothing() {
-    if !can("docker", machine::docker()) {
-        return;
-    }
-    let folder = tempfile::tempdir().unwrap();
-    let image = format!("tribunal-test-built:{}", std::process::id());
-    let (code, stdout, stderr) = run(tribunal(folder.path()).args(["image", "--tag", &image]));
-    assert_eq!(code, 0, "{stdout}\n{stderr}");
-    std::fs::write(folder.path().join("Dockerfile"), format!("FROM {image}\nENV BUILT=1\n")).unwrap();
-    let mut compose = "version: '3.4'\nx-node: &node {build: ., restart: always}\nservices:\n".to_owned();
-    for i in 1..=3 {
-        let peers = (1..=3).filter(|j| *j != i).map(|j| format!("--peer, \"{j}=kv{j}:7000\""));
-        compose.push_str(&format!(
-            "  kv{i}: {{<<: *node, command: [node, --id, \"{i}\", --cluster-id, built, --data, /data, \
-             --peer-listen, 0.0.0.0:7000, --client-listen, 0.0.0.0:7001, --http-listen, 0.0.0.0:7002, {}]}}\n",
-            peers.collect::<Vec<_>>().join(", ")
-        ));
-    }
-    std::fs::write(folder.path().join("compose.yaml"), compose).unwrap();
-    let plan = "{doc: x, repeat-every: 5500ms, steps: [{at: 1s, for: 3s, do: {fault: kill, target: one}}]}";
-    std::fs::write(folder.path().join("plan.yaml"), plan).unwrap();
-    let args = ["run", "register", "--on", "docker", "--compose", "compose.yaml", "--nemesis", "./plan.yaml"];
-    let services = ["--service", "kv1", "--service", "kv2", "--service", "kv3", "--time-limit", "12s"];
-    let (code, stdout, stderr) = run(tribunal(folder.path()).args(args).args(services));
-    let log = std::fs::read_to_string(run_folder(folder.path(), "register").unwrap().join("tribunal.log"));
-    nothing_is_left_by(&run_named_in(&log.unwrap()), &format!("{stdout}\n{stderr}"));
-    a_killed_compose_run_with_proxies_is_cleaned(folder.path(), &services);
-    assert!(Command::new("docker").args(["image", "rm", &image]).status().unwrap().success());
-    assert_eq!(code, 0, "{stdout}\n{stderr}");
-    // Only this test has started it: it was down for three seconds, at least one of the two times.
-    assert!(common::kinds_seen(folder.path()).contains("kill"), "{stdout}");
-    assert!(!stdout.contains("started again from outside"), "{stdout}");
-}
-
 /// Agents that are killed undo nothing: `tribunal clean` on each host finds it.
 #[test]
 fn ssh_leaves_nothing_on_the_hosts() {
@@ -228,20 +191,6 @@ fn ssh_leaves_nothing_on_the_hosts() {
     let (code, stdout, stderr) = run(tribunal(folder.path()).arg("clean"));
     assert_eq!(code, 0, "{stdout}\n{stderr}");
     nothing_is_left_by(&name, &format!("{stdout}\n{stderr}"));
-}
-
-/// Where /tmp allows no programs, another place is taken.
-#[test]
-fn ssh_needs_no_tmp_that_allows_programs() {
-    if !can("sshd in namespaces", machine::namespaces().and(ssh_hosts::possible())) {
-        return;
-    }
-    let (folder, hosts) = (tempfile::tempdir().unwrap(), ssh_hosts::Hosts::start_with(3, "/tmp"));
-    std::fs::write(folder.path().join("ssh.yaml"), hosts.test_file()).unwrap();
-    let args = ["run", "./ssh.yaml", "--nemesis", "none", "--time-limit", "3s"];
-    let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
-    assert_eq!(code, 0, "{stdout}\n{stderr}");
-    eventually("nothing is left on the hosts", LIMIT, || hosts.leftovers().is_empty());
 }
 
 #[test]
@@ -281,4 +230,62 @@ fn a_living_run_is_never_touched() {
     common::assert_tripped(&r, "interrupted", "the run was interrupted");
     // It was not hurt: a node that was ended, or a fault that was undone, would be told of.
     assert!(!other.iter().any(|why| why.as_str().unwrap().contains("exited unexpectedly")), "{r:#}");
+}
+
+mod nightly {
+    use super::*;
+
+    /// A project that builds its image and wants everything started again: neither outlives the run,
+    /// nor hides a kill.
+    #[test]
+    fn a_compose_project_that_builds_leaves_nothing() {
+        if !can("docker", machine::docker()) {
+            return;
+        }
+        let folder = tempfile::tempdir().unwrap();
+        let image = format!("tribunal-test-built:{}", std::process::id());
+        let (code, stdout, stderr) = run(tribunal(folder.path()).args(["image", "--tag", &image]));
+        assert_eq!(code, 0, "{stdout}\n{stderr}");
+        std::fs::write(folder.path().join("Dockerfile"), format!("FROM {image}\nENV BUILT=1\n")).unwrap();
+        let mut compose = "version: '3.4'\nx-node: &node {build: ., restart: always}\nservices:\n".to_owned();
+        for i in 1..=3 {
+            let peers = (1..=3).filter(|j| *j != i).map(|j| format!("--peer, \"{j}=kv{j}:7000\""));
+            compose.push_str(&format!(
+            "  kv{i}: {{<<: *node, command: [node, --id, \"{i}\", --cluster-id, built, --data, /data, \
+             --peer-listen, 0.0.0.0:7000, --client-listen, 0.0.0.0:7001, --http-listen, 0.0.0.0:7002, {}]}}\n",
+            peers.collect::<Vec<_>>().join(", ")
+        ));
+        }
+        std::fs::write(folder.path().join("compose.yaml"), compose).unwrap();
+        let plan =
+            "{doc: x, repeat-every: 5500ms, steps: [{at: 1s, for: 3s, do: {fault: kill, target: one}}]}";
+        std::fs::write(folder.path().join("plan.yaml"), plan).unwrap();
+        let args =
+            ["run", "register", "--on", "docker", "--compose", "compose.yaml", "--nemesis", "./plan.yaml"];
+        let services = ["--service", "kv1", "--service", "kv2", "--service", "kv3", "--time-limit", "12s"];
+        let (code, stdout, stderr) = run(tribunal(folder.path()).args(args).args(services));
+        let log =
+            std::fs::read_to_string(run_folder(folder.path(), "register").unwrap().join("tribunal.log"));
+        nothing_is_left_by(&run_named_in(&log.unwrap()), &format!("{stdout}\n{stderr}"));
+        a_killed_compose_run_with_proxies_is_cleaned(folder.path(), &services);
+        assert!(Command::new("docker").args(["image", "rm", &image]).status().unwrap().success());
+        assert_eq!(code, 0, "{stdout}\n{stderr}");
+        // Only this test has started it: it was down for three seconds, at least one of the two times.
+        assert!(common::kinds_seen(folder.path()).contains("kill"), "{stdout}");
+        assert!(!stdout.contains("started again from outside"), "{stdout}");
+    }
+
+    /// Where /tmp allows no programs, another place is taken.
+    #[test]
+    fn ssh_needs_no_tmp_that_allows_programs() {
+        if !can("sshd in namespaces", machine::namespaces().and(ssh_hosts::possible())) {
+            return;
+        }
+        let (folder, hosts) = (tempfile::tempdir().unwrap(), ssh_hosts::Hosts::start_with(3, "/tmp"));
+        std::fs::write(folder.path().join("ssh.yaml"), hosts.test_file()).unwrap();
+        let args = ["run", "./ssh.yaml", "--nemesis", "none", "--time-limit", "3s"];
+        let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
+        assert_eq!(code, 0, "{stdout}\n{stderr}");
+        eventually("nothing is left on the hosts", LIMIT, || hosts.leftovers().is_empty());
+    }
 }

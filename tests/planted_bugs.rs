@@ -64,20 +64,6 @@ fn every_planted_bug_is_found_in_virtual_time() {
     });
 }
 
-#[test]
-fn the_correct_cluster_is_left_alone_under_the_same_plans() {
-    let mut seen = BTreeSet::new();
-    let different = catalogue().iter().filter(|bug| seen.insert((bug.workload, bug.plan))).collect();
-    for_each(different, |bug| {
-        for seed in 1..=3 {
-            if let (wrong, Validity::Invalid | Validity::Unknown) = simulated(bug, false, bug.plan, seed) {
-                return Err(format!("{} under {}, seed {seed}: {wrong:?}", bug.workload, bug.plan));
-            }
-        }
-        Ok(())
-    });
-}
-
 /// The bug that a workload finds and `register` misses, and the plan under which it does.
 fn own_bug(workload: &str) -> (&'static str, &'static str) {
     match workload {
@@ -85,52 +71,6 @@ fn own_bug(workload: &str) -> (&'static str, &'static str) {
         "convergence" => ("never-catches-up", "kill"),
         _ => ("computed-on-arrival", "none"),
     }
-}
-
-#[test]
-fn each_workload_finds_a_bug_that_register_misses() {
-    // The bundled cluster keeps nothing of an echo, and has no predicates.
-    let others = WORKLOADS
-        .iter()
-        .map(|workload| workload.name())
-        .filter(|name| !["register", "echo", "predicate"].contains(name));
-    let cases = others.flat_map(|name| [(name, own_bug(name)), ("register", own_bug(name))]);
-    let cases: BTreeSet<_> = cases.collect();
-    for_each(cases.into_iter().collect(), |(workload, (bug, plan))| {
-        for seed in 1..=2 {
-            let mut scenario = test_of(Some(workload), Some(bug), "", || unreachable!()).unwrap();
-            scenario.nemesis = NemesisSpec::Named((*plan).to_owned());
-            let test = TestPlan::new(&scenario, seed).expect("they make a plan");
-            let validity = sim::judge(&sim::simulate(&test, None), &test).expect("a history").validity();
-            let expected = if *workload == "register" { Validity::Valid } else { Validity::Invalid };
-            if validity != expected {
-                return Err(format!("{workload}, {bug}, {plan}, seed {seed}: {validity:?}"));
-            }
-        }
-        Ok(())
-    });
-}
-
-#[test]
-fn every_workload_finds_the_correct_cluster_valid() {
-    let names =
-        WORKLOADS.iter().map(|workload| workload.name()).filter(|name| !["echo", "predicate"].contains(name));
-    for_each(names.collect(), |workload| {
-        for (seed, plan) in (1..).zip(["none", "chaos", "storm"]) {
-            let mut scenario = Scenario::load(workload).unwrap();
-            scenario.nemesis = NemesisSpec::Named(plan.to_owned());
-            let test = TestPlan::new(&scenario, seed).expect("they make a plan");
-            let judged = sim::judge(&sim::simulate(&test, None), &test).expect("a history");
-            if judged.validity() != Validity::Valid {
-                return Err(format!(
-                    "{workload}, {plan}, seed {seed}: {:?} {:?}",
-                    judged.validity(),
-                    judged.wrong()
-                ));
-            }
-        }
-        Ok(())
-    });
 }
 
 /// One that is found wherever clients are, and one that a killed leader reveals.
@@ -151,6 +91,69 @@ fn real_processes_are_found_out_too() {
 
 mod nightly {
     use super::*;
+
+    #[test]
+    fn the_correct_cluster_is_left_alone_under_the_same_plans() {
+        let mut seen = BTreeSet::new();
+        let different = catalogue().iter().filter(|bug| seen.insert((bug.workload, bug.plan))).collect();
+        for_each(different, |bug| {
+            for seed in 1..=3 {
+                if let (wrong, Validity::Invalid | Validity::Unknown) = simulated(bug, false, bug.plan, seed)
+                {
+                    return Err(format!("{} under {}, seed {seed}: {wrong:?}", bug.workload, bug.plan));
+                }
+            }
+            Ok(())
+        });
+    }
+
+    #[test]
+    fn each_workload_finds_a_bug_that_register_misses() {
+        // The bundled cluster keeps nothing of an echo, and has no predicates.
+        let others = WORKLOADS
+            .iter()
+            .map(|workload| workload.name())
+            .filter(|name| !["register", "echo", "predicate"].contains(name));
+        let cases = others.flat_map(|name| [(name, own_bug(name)), ("register", own_bug(name))]);
+        let cases: BTreeSet<_> = cases.collect();
+        for_each(cases.into_iter().collect(), |(workload, (bug, plan))| {
+            for seed in 1..=2 {
+                let mut scenario = test_of(Some(workload), Some(bug), "", || unreachable!()).unwrap();
+                scenario.nemesis = NemesisSpec::Named((*plan).to_owned());
+                let test = TestPlan::new(&scenario, seed).expect("they make a plan");
+                let validity = sim::judge(&sim::simulate(&test, None), &test).expect("a history").validity();
+                let expected = if *workload == "register" { Validity::Valid } else { Validity::Invalid };
+                if validity != expected {
+                    return Err(format!("{workload}, {bug}, {plan}, seed {seed}: {validity:?}"));
+                }
+            }
+            Ok(())
+        });
+    }
+
+    #[test]
+    fn every_workload_finds_the_correct_cluster_valid() {
+        let names = WORKLOADS
+            .iter()
+            .map(|workload| workload.name())
+            .filter(|name| !["echo", "predicate"].contains(name));
+        for_each(names.collect(), |workload| {
+            for (seed, plan) in (1..).zip(["none", "chaos", "storm"]) {
+                let mut scenario = Scenario::load(workload).unwrap();
+                scenario.nemesis = NemesisSpec::Named(plan.to_owned());
+                let test = TestPlan::new(&scenario, seed).expect("they make a plan");
+                let judged = sim::judge(&sim::simulate(&test, None), &test).expect("a history");
+                if judged.validity() != Validity::Valid {
+                    return Err(format!(
+                        "{workload}, {plan}, seed {seed}: {:?} {:?}",
+                        judged.validity(),
+                        judged.wrong()
+                    ));
+                }
+            }
+            Ok(())
+        });
+    }
 
     #[test]
     fn a_correct_cluster_of_real_processes_is_left_alone() {

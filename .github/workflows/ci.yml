@@ -29,6 +29,8 @@ jobs:
           - networks
           - processes
           - systems
+          - search
+          - databases
           - applications
           - images
           - protocols
@@ -36,6 +38,7 @@ jobs:
           - manual
           - kubernetes
           - leftovers
+          - hang
     uses: ./.github/workflows/stage.yml
     with:
       stage: ${{ matrix.stage }}

@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [nightly, violations, simulation, fuzz, deny, semver, install]
+        stage: [nightly, netem, violations, simulation, fuzz, deny, packages, semver, install]
     uses: ./.github/workflows/stage.yml
     with:
       stage: ${{ matrix.stage }}

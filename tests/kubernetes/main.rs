@@ -24,9 +24,6 @@ const CASES: &[Case] = &[
     ("a campaign over pods has one verdict", campaign::one_summary),
     ("a label change and the user's data leave an attached etcd valid", attached::label_change),
     ("an attached etcd is valid under all faults", attached::all_faults),
-    ("nodes follow a rollout", deployment::rollout),
-    ("an interrupt ends the wait for a replacement", deployment::interrupted_healing),
-    ("clean removes the rules of a killed agent", attached::killed_agent),
 ];
 
 #[test]
@@ -43,6 +40,9 @@ mod nightly {
             ("etcd runs in its own image, with a wrong clock", owned::own_image),
             ("an interrupt ends the wait for an image", owned::interrupted_start),
             ("a deleted pod makes a campaign unknown", campaign::a_deleted_pod),
+            ("nodes follow a rollout", deployment::rollout),
+            ("an interrupt ends the wait for a replacement", deployment::interrupted_healing),
+            ("clean removes the rules of a killed agent", attached::killed_agent),
             ("the serializable reads of an attached etcd are stale", attached::stale_reads),
             ("no fault outlives a stopped tester", attached::stopped_tester),
             ("the wait for a replacement ends at its bound", deployment::bounded_healing),

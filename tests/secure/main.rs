@@ -120,7 +120,8 @@ fn running_https_service() {
 fn started(program: &str, system: &str, settings: &str) -> Option<Site> {
     let site = Site::new(program)?;
     site.declare(&format!(
-        "{{name: {system}, settings: {{{settings}}}}}\nnemesis: {{steps: [{{at: 1s, for: 1s, do: {{fault: kill, target: n2}}}}]}}"
+        "{{name: {system}, settings: {{{settings}}}}}\nbounds: {{set-up: 2m}}\n\
+         nemesis: {{steps: [{{at: 1s, for: 1s, do: {{fault: kill, target: n2}}}}]}}"
     ));
     site.expect(
         "run ../t.yaml --nodes 3 --time-limit 12s --set tls=true --set password=$PASSWORD",
@@ -138,19 +139,23 @@ fn started_postgres() {
     assert_eq!(rules, "hostssl all,replication alice 127.0.0.1/32 scram-sha-256 clientcert=verify-ca");
 }
 
-#[test]
-fn started_redis() {
-    // On a busy machine Sentinel would replace a healthy primary, which loses writes.
-    let plain = "wait: 1, down-after: 60000";
-    for settings in [plain, &format!("{plain}, user: alice, database: 1, {CERTIFICATES}")] {
-        let Some(site) = started("redis-server", "redis", settings) else { return };
-        assert_eq!(site.shell("grep -r '^user .* on .*nopass' work || true"), "");
-    }
-}
+mod nightly {
+    use super::*;
 
-#[test]
-fn started_etcd() {
-    for settings in ["", &format!("user: alice, {CERTIFICATES}")] {
-        started("etcd", "etcd", settings);
+    #[test]
+    fn started_redis() {
+        // On a busy machine Sentinel would replace a healthy primary, which loses writes.
+        let plain = "wait: 1, down-after: 60000";
+        for settings in [plain, &format!("{plain}, user: alice, database: 1, {CERTIFICATES}")] {
+            let Some(site) = started("redis-server", "redis", settings) else { return };
+            assert_eq!(site.shell("grep -r '^user .* on .*nopass' work || true"), "");
+        }
+    }
+
+    #[test]
+    fn started_etcd() {
+        for settings in ["", &format!("user: alice, {CERTIFICATES}")] {
+            started("etcd", "etcd", settings);
+        }
     }
 }

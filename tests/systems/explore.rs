@@ -77,14 +77,6 @@ fn the_crash_window_is_found_and_shrunk() {
 }
 
 #[test]
-fn the_fix_passes() {
-    let Some(directory) = example() else { return };
-    let campaign =
-        json(directory.path(), "explore test.yaml --set fixed=true --budget 70s --jobs 2 --seed 1", 0);
-    assert!(campaign["crash_points"].as_object().unwrap().values().any(|fired| fired != 0), "{campaign}");
-}
-
-#[test]
 fn ctrl_c_keeps_the_results_and_is_no_pass() {
     let Some(directory) = example() else { return };
     let mut command = tribunal(directory.path());
@@ -99,4 +91,16 @@ fn ctrl_c_keeps_the_results_and_is_no_pass() {
     assert_eq!((&campaign["interrupted"], &campaign["runs"][0]["phase"]), (&true.into(), &"baseline".into()));
     assert_eq!(campaign["reason"], "it was interrupted");
     assert_eq!(processes_in(directory.path()), Vec::<String>::new());
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn the_fix_passes() {
+        let Some(directory) = example() else { return };
+        let campaign =
+            json(directory.path(), "explore test.yaml --set fixed=true --budget 70s --jobs 2 --seed 1", 0);
+        assert!(campaign["crash_points"].as_object().unwrap().values().any(|fired| fired != 0), "{campaign}");
+    }
 }
