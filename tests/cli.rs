@@ -577,3 +577,13 @@ fn check_takes_the_claims_of_run() {
         assert!(code == 254 && stderr.contains(why), "{claim}: {stderr}");
     }
 }
+
+#[test]
+fn a_file_of_the_latest_run_serves_every_seed() {
+    let folder = tempfile::tempdir().unwrap();
+    assert_eq!(summary_of(folder.path(), "--bug follower-reads --seed 1").0, 1);
+    let latest = folder.path().join("store/latest");
+    std::fs::rename(latest.join("test.yaml"), latest.join("shrunk.yaml")).unwrap();
+    let (_, summary) = summary_of(folder.path(), "store/latest/shrunk.yaml --seeds 1..2");
+    assert!(summary.contains("2 runs: 2 invalid") && summary.matches("Next: ").count() == 2, "{summary}");
+}

@@ -23,7 +23,7 @@ use crate::{
 };
 use anyhow::Result;
 use nemesis::Span;
-use std::{io::IsTerminal, ops::RangeInclusive};
+use std::{io::IsTerminal, ops::RangeInclusive, path::Path};
 
 /// Without a terminal, only a longer run prints its progress, so that a CI job is not silent for long.
 const SHORT_RUN: Span = Span::ms(60_000);
@@ -153,6 +153,8 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     if pods.is_some() {
         let test = args.flags.load(installed::default_test).or_arguments()?.scenario;
         Pods::admit(args.flags.system.hosts.on.unwrap_or(test.cluster.on)).or_arguments()?;
+    } else if let Some(file) = args.flags.common.test.as_deref().and_then(resolve_latest) {
+        args.flags.common.test = Some(file);
     }
     let runs = Runs::new(&args).or_arguments()?;
     // What is wrong with a cell is reported before anything starts.
@@ -183,6 +185,14 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     let is_long = tests.iter().any(|test| test.load.time_limit > SHORT_RUN);
     let shows_progress = is_long || args.output.format.verbose || std::io::stderr().is_terminal();
     run_all(&runs, runs.recorder(&tests)?, shows_progress)
+}
+
+/// A path through a store's link `latest`, without that link. Each run moves the link, and the file is read for each seed.
+fn resolve_latest(file: &str) -> Option<String> {
+    let file = Path::new(file);
+    let link = file.parent()?.ancestors().find(|part| part.ends_with("latest") && part.is_symlink())?;
+    let resolved = link.canonicalize().ok()?.join(file.strip_prefix(link).ok()?);
+    batch::shown(&resolved).to_str().map(str::to_owned)
 }
 
 /// Makes the runs, reports them, and returns the exit code.
