@@ -130,13 +130,13 @@ pub(super) fn online(key: &Value, guilty: &Operation, states: &[String], local: 
         held.push_str(&format!(" or one of {} more", states.len() - SHOWN));
     }
     let message = format!(
-        "{} by process {} {}, but given everything that returned before, the key could only hold {held} (operation {}, {} to {}).",
+        "{} by process {} (operation {}, {} to {}) {}, but given everything that returned before, the key could only hold {held}.",
         guilty.op,
         guilty.process,
-        short(answer(guilty)),
         guilty.id,
         ms(guilty.call),
         ms(guilty.ret.unwrap_or(guilty.call)),
+        short(answer(guilty)),
     );
     Anomaly {
         name: "not-linearizable".into(),
@@ -226,13 +226,13 @@ fn message(
         }
     };
     let mut text = format!(
-        "{} by process {} {}, but {why} (operation {}, {} to {}).",
+        "{} by process {} (operation {}, {} to {}) {}, but {why}.",
         guilty.op,
         guilty.process,
-        short(answer(guilty)),
         guilty.id,
         ms(guilty.call),
         ms(guilty.ret.unwrap_or(guilty.call)),
+        short(answer(guilty)),
     );
     if unobservable > 0 {
         text.push_str(&format!(
