@@ -133,7 +133,7 @@ fn test(args: Args, server: Server) -> Result<u8, Failure> {
             true => outln!("{}", json!({"url": url, "levels": held, "test": first.to_stored()?})),
             false => {
                 outln!(
-                    "# {url}: holds {}\n{}",
+                    "# {url}: holds {}\n# The server's engine and settings can change these models.\n{}",
                     held.join(", "),
                     first.brief("The first test of the first level:")?
                 )
@@ -223,7 +223,8 @@ fn test(args: Args, server: Server) -> Result<u8, Failure> {
     match output.format.json {
         true => outln!("{}", serde_json::to_string(&table)?),
         false => {
-            let next = next_command(&table, &args.url, !conditions.claims.is_empty());
+            let next = next_command(&table, &args.url, !conditions.claims.is_empty())
+                .filter(|_| !output.format.verbose);
             hosts::console::painted(
                 &report::text(&table, shown(&table.folder), output.format.verbose, next.as_deref()),
                 text::style,

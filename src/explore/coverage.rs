@@ -136,8 +136,9 @@ impl Coverage {
 
     /// Why it is too little for a pass.
     pub(super) fn doubt(&self) -> Option<String> {
-        (2 * self.probes_with_verdict < self.probes)
-            .then(|| "fewer than half of the probes have a verdict".to_owned())
+        (2 * self.probes_with_verdict < self.probes).then(|| {
+            "fewer than half of the probes, which try each fault by itself, have a verdict".to_owned()
+        })
     }
 
     /// The counts in words, unless there is nothing to cover.

@@ -180,7 +180,7 @@ impl Unit {
             Unit::Pattern => "fault pattern",
             Unit::Workload => "workload",
             Unit::FaultKind => "fault kind",
-            Unit::Phase => "phase",
+            Unit::Phase => "deselected phase",
         }
     }
 }

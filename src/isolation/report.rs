@@ -111,7 +111,7 @@ fn headline(table: &Table) -> String {
     };
     let documented = if table.has_manual { "documented" } else { "expected" };
     match table.valid {
-        Validity::Valid => format!("no level is weaker than {documented}"),
+        Validity::Valid => format!("no tested level is weaker than {documented}"),
         Validity::Invalid => format!("weaker than {documented}: {}", with(Validity::Invalid)),
         Validity::Unknown if table.levels.is_empty() => "it offers no isolation level".to_owned(),
         Validity::Unknown => format!("no verdict: {}", with(Validity::Unknown)),
@@ -145,7 +145,7 @@ fn remarks(level: &Level) -> Vec<String> {
 fn caveats(level: &Level) -> Vec<String> {
     let (mut all, schedules) = (Vec::new(), &level.schedules);
     if level.valid == Validity::Invalid {
-        all.push(format!("The source of {}: {}.", level.documented, level.source));
+        all.push(format!("It should provide {}. Source: {}.", level.documented, level.source));
     }
     all.extend(level.reason.iter().map(|reason| format!("No verdict: {reason}.")));
     all.extend(schedules.reason.iter().map(|why| format!("Not all schedules had an outcome: {why}.")));

@@ -10,7 +10,7 @@ pub(crate) fn of(nemesis: &Nemesis) -> impl Iterator<Item = String> + use<> {
     };
     let random = warning(
         Deviation::RandomTarget,
-        "hit a random target, because no node was known to have the planned role at that moment",
+        "hit a random target, because no node was known to have the planned role, such as leader, at that moment",
     );
     let udp = warning(
         Deviation::TcpOnly,

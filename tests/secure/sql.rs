@@ -41,7 +41,7 @@ fn postgres_behind_a_transaction_pooler_is_as_documented_and_left_as_it_was() {
         wait $pooler"#
     ));
     let url = format!("postgres://alice@127.0.0.1:{}/postgres", site.ports[0]);
-    site.expect(&format!("isolation {url} --budget 30s"), 0, "no level is weaker than documented");
+    site.expect(&format!("isolation {url} --budget 30s"), 0, "no tested level is weaker than documented");
     assert_eq!(
         levels(&site),
         "read uncommitted true read-committed\nread committed true read-committed\n\

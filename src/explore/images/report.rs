@@ -70,9 +70,9 @@ impl State {
         let checked = points.values().filter(|point| !point.images.is_empty()).count();
         let failing = points.values().filter(|point| point.has_failed(Model::TornWrite)).count();
         format!(
-            "crash images: {checked} of {} points begun, {} images, {failing} failing points",
-            points.len(),
-            self.images()
+            "crash images: {} checked, at {checked} of {} points; failing points: {failing}",
+            self.images(),
+            points.len()
         )
     }
 
@@ -177,8 +177,14 @@ impl ImageSummary {
             _ => format!("; file system: {}", self.file_system),
         };
         let covered = all - self.open_points().count();
+        let is_required = |it: &Covered| it.results.is_required && it.stage != Stage::FirstStart;
+        let required = self.points.iter().filter(|it| is_required(it)).count();
+        let enough = match covered < all && required > 0 && !self.open_points().any(is_required) {
+            true => format!(", including all {required} required points of the load and the recovery"),
+            false => String::new(),
+        };
         (all > 0 && !self.models.is_empty())
-            .then(|| format!("{covered} of {all} points covered ({models}{file_system})"))
+            .then(|| format!("{covered} of {all} points covered ({models}{file_system}){enough}"))
     }
 
     /// The same with the number of images.

@@ -226,8 +226,8 @@ impl Catalogue {
         let (start, reads) = (self.all.len(), finds(A, Read(1), initial(1)));
         for probe in PROBES {
             for (exit, title) in [
-                (Delete(1), "a row that was read is not found again after a concurrent delete"),
-                (Move(1, 9), "a row that was read is not found again after its column was changed"),
+                (Delete(1), "T1 reads a row, T2 deletes it, and the next statement of T1 misses it"),
+                (Move(1, 9), "T1 reads a row, T2 changes its column, and the next statement of T1 misses it"),
             ] {
                 self.add(
                     "PMP",
