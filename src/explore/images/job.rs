@@ -313,7 +313,7 @@ impl<'a> Job<'a> {
         image.manifest.harmless_lines.extend(&self.cluster.harmless_lines.lock());
         let image = Arc::new(image);
         let known = recorded.identical(choice.shot, &image).map(|(_, checked)| checked);
-        let checked = known.clone().unwrap_or_else(|| self.cluster.check(test, &image, Patience::Short));
+        let mut checked = known.clone().unwrap_or_else(|| self.cluster.check(test, &image, Patience::Short));
         let (took, mut state) = (phase.lab.elapsed() - began, phase.state.lock());
         state.identical += u32::from(known.is_some() && recorded.injected.is_none());
         if checked == Checked::Passed && known.is_none() && stage != Stage::FirstStart {
@@ -321,7 +321,7 @@ impl<'a> Job<'a> {
         }
         drop(state);
         if checked == Checked::Passed && choice.model != Model::Kill {
-            self.audit(test, stage, &image);
+            checked = self.audit(test, stage, &image);
         }
         let _overtime =
             if let Checked::Failed(..) = checked { phase.lab.overtime() } else { Overtime::default() };
@@ -329,22 +329,27 @@ impl<'a> Job<'a> {
     }
 
     /// A power failure may do anything to a file whose changes were not seen. So an image with such files
-    /// counts only if the system also recovers without them.
-    fn audit(&self, test: &Test, stage: Stage, image: &CrashImage) {
+    /// counts only if the system also recovers without them. Returns the result of the image, which has
+    /// passed with them: it is unknown if the end of the budget interrupts this second check.
+    fn audit(&self, test: &Test, stage: Stage, image: &CrashImage) -> Checked {
         let name = |path: &std::path::PathBuf| {
             nemesis::masked(&path.iter().skip(1).collect::<std::path::PathBuf>().to_string_lossy())
         };
         let names = Vec::from_iter(image.files.unexplained().iter().map(name));
         if names.is_empty() || self.phase.state.lock().uncovered.contains_key(&stage) {
-            return;
+            return Checked::Passed;
         }
         let without = Arc::new(CrashImage { files: image.files.without_unexplained(), ..image.clone() });
-        let is_needed = self.cluster.check(test, &without, Patience::Short) != Checked::Passed;
+        let is_needed = match self.cluster.check(test, &without, Patience::Short) {
+            unknown @ Checked::Unknown(..) if self.phase.runner.is_interrupted() => return unknown,
+            checked => checked != Checked::Passed,
+        };
         let mut state = self.phase.state.lock();
         state.unexplained.extend(names.iter().cloned());
         if is_needed {
             state.uncovered.entry(stage).or_default().extend(names);
         }
+        Checked::Passed
     }
 
     pub(super) fn check(&mut self, choice: Choice) -> Result<(), String> {
