@@ -378,7 +378,7 @@ impl Failure<'_> {
             ),
             (
                 manifest.site.is_some(),
-                "The image recovers only in the directory and with the ports that it was recorded with. Its test file uses them.",
+                "The failure was confirmed only in the directory and with the ports that the image was recorded with. Its test file uses them.",
             ),
             (
                 manifest.is_masked,
