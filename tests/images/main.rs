@@ -277,7 +277,11 @@ mod nightly {
     #[test]
     fn a_job_that_is_accepted_before_it_is_stored_is_lost() {
         let Some(place) = Workplace::new() else { return };
-        assert_eq!(place.find("queue.yaml --set mode=late-write")["anomaly"], "lost");
+        let campaign = place.explore("queue.yaml --set mode=late-write --fail-fast --budget 5m", 1);
+        let (finding, once) = (&campaign["findings"][0], serde_json::json!({"failures": 1, "runs": 1}));
+        assert_eq!(finding["anomaly"], "lost");
+        // Only the first replay waits for the whole `bounds.settle`.
+        assert_eq!([&finding["reproduced"], &finding["shorter_replays"]], [&once; 2], "{finding}");
     }
 
     #[test]
