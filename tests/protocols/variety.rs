@@ -20,12 +20,21 @@ fn example(page: &str, text: &str) -> Json {
 
 /// Runs the workload and the requests of an example against a running service.
 fn verdict(example: &Json, address: &str, proto: &str, seed: u64) -> (i32, String) {
+    verdict_after("1500ms", example, address, proto, seed)
+}
+
+/// A lost write shows only if its key is read before the next write, which a short run can lack.
+fn assert_bug_is_found(example: &Json, address: &str, proto: &str, seed: u64, case: &str) {
+    assert_exit(1, verdict_after("4s", example, address, proto, seed), case);
+}
+
+fn verdict_after(time_limit: &str, example: &Json, address: &str, proto: &str, seed: u64) -> (i32, String) {
     let mut system = example["system"].as_object().unwrap().clone();
     system.retain(|key, _| !["start", "http", "settings"].contains(&key.as_str()));
     system.insert("at".to_owned(), json!([address]));
     let test = json!({
         "workload": example.get("workload").unwrap_or(&json!("register")),
-        "load": {"clients": 3, "rate": 100, "time-limit": "1500ms", "op-timeout": "20s", "max-wait": "20s"},
+        "load": {"clients": 3, "rate": 100, "time-limit": time_limit, "op-timeout": "20s", "max-wait": "20s"},
         "bounds": {"set-up": "4s"},
         "seed": seed,
         "system": system,

@@ -1,6 +1,6 @@
 //! A gRPC store for the example of the manual, in a style that a seed chooses.
 
-use super::{assert_exit, assert_not_accused, choose, example, verdict};
+use super::{assert_bug_is_found, assert_exit, assert_not_accused, choose, example, verdict};
 use bytes::Bytes;
 use flate2::{Compression, read::GzEncoder};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
@@ -70,11 +70,12 @@ pub(super) fn case(seed: u64) {
     let (case, mut example) =
         (format!("seed {seed}, {style:?}"), example("docs/reference/protocols.md", "kv.proto"));
     let runtime = Runtime::new().unwrap();
-    let run = |example: &Json, style| verdict(example, &serve(&runtime, &proto, style), &proto, seed);
-    assert_not_accused(run(&example, style), &case);
+    let run = |example: &Json| verdict(example, &serve(&runtime, &proto, style), &proto, seed);
+    assert_not_accused(run(&example), &case);
     example["system"]["read"]["value"] = value.into();
-    assert_exit(0, run(&example, style), &case);
-    assert_exit(1, run(&example, Style { bug: true, ..style }), &case);
+    assert_exit(0, run(&example), &case);
+    let faulty = serve(&runtime, &proto, Style { bug: true, ..style });
+    assert_bug_is_found(&example, &faulty, &proto, seed, &case);
 }
 
 struct Source(String);

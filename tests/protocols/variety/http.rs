@@ -1,6 +1,6 @@
 //! One HTTP service for all examples of the manual, in a style that a seed chooses.
 
-use super::{assert_exit, assert_not_accused, choose, example, verdict};
+use super::{assert_bug_is_found, assert_exit, assert_not_accused, choose, example, verdict};
 use flate2::{Compression, read::GzEncoder};
 use serde_json::{Value as Json, json};
 use std::{
@@ -88,7 +88,7 @@ pub(super) fn case(seed: u64) {
         adapted["workload"] = json!({"mix": {"cas": 0}});
     }
     assert_exit(0, verdict(&adapted, &serve(style), "", seed), &case);
-    assert_exit(1, verdict(&adapted, &serve(Style { bug: true, ..style }), "", seed), &case);
+    assert_bug_is_found(&adapted, &serve(Style { bug: true, ..style }), "", seed, &case);
 }
 
 /// The example with the changes that the messages of a refusal ask for.
