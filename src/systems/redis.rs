@@ -241,7 +241,11 @@ impl Client for RedisClient {
             let wait = ["WAIT", &self.wait.to_string(), "200"];
             match self.connection.ask(&wait).await {
                 Ok(Reply::Number(have)) if have >= self.wait as i64 => {}
-                other => return Outcome::Info(format!("too few replicas have it: {other:?}")),
+                Ok(Reply::Number(have)) => {
+                    return Outcome::Info(format!("too few replicas have it: {have} of {}", self.wait));
+                }
+                Ok(other) => return Outcome::Info(format!("unexpected reply to WAIT: {other:?}")),
+                Err(why) => return Outcome::Info(format!("WAIT failed: {why}")),
             }
         }
         understood(op, reply).map_or_else(Outcome::Info, Outcome::ok)
