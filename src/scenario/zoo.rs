@@ -57,7 +57,7 @@ zoo! {
     "nats-double-cas", ["--set", "replicas=1"], in "NATS 2.9.10", fixed in [2, 9, 21];
     "nats-power-failure", ["--nemesis", "kill-all"];
     "zookeeper-stale-reads", ["--set", "reads=quorum"];
-    "zookeeper-empty-log", ["--nemesis", "kill"], in "ZooKeeper 3.8.0", fixed in [3, 9, 3];
+    "zookeeper-empty-log", ["--nemesis", "{steps: [{at: 1s, for: 500ms, do: {fault: kill}}]}"], in "ZooKeeper 3.8.0", fixed in [3, 9, 3];
 }
 
 impl Exhibit {
