@@ -24,3 +24,5 @@ workload: {name: append, ops-per-key: 6}
 load: {clients: 200, rate: 100, time-limit: 8s, op-timeout: 5s}
 bounds: {set-up: 90s, heal: 5s}
 nemesis: none
+# A node may be voted out before any client has seen the divergence.
+logs: {patterns: ["WSREP: Inconsistency detected", "WSREP: Vote .* is inconsistent with group"]}
