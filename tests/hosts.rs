@@ -291,6 +291,37 @@ fn docker_limits_processors_and_memory() {
     survives(&["register", "--on", "docker", "--rate", "400", "--clients", "20"], &faults, 4);
 }
 
+/// Docker 20.10.24 can deadlock when two containers leave a network at once.
+#[tokio::test]
+async fn docker_removes_one_container_at_a_time() {
+    use hosts::docker::{RUN, engine::docker, image, remove};
+    use tokio::io::{AsyncBufReadExt, BufReader};
+    const CONTAINERS: usize = 4;
+    if !can("docker", machine::docker()) {
+        return;
+    }
+    let image = image::of_program(Path::new(env!("CARGO_BIN_EXE_tribunal"))).await.unwrap();
+    let run = hosts::owner::fresh_run();
+    let label = format!("{RUN}={run}");
+    let mut events = tokio::process::Command::new("docker")
+        .args(["events", "--since=1m", "--format={{.Action}}", &format!("--filter=label={label}")])
+        .args(["--filter=event=kill", "--filter=event=destroy"])
+        .stdout(std::process::Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    for _ in 0..CONTAINERS {
+        docker(&["run", "--detach", "--label", &label, &image, "agent", "--run", &run, "--hold"])
+            .await
+            .unwrap();
+    }
+    assert_eq!(remove(&run).await, [""; 0]);
+    let mut lines = BufReader::new(events.stdout.take().unwrap()).lines();
+    for action in ["kill", "destroy"].repeat(CONTAINERS) {
+        assert_eq!(lines.next_line().await.unwrap().unwrap(), action, "the removals overlap");
+    }
+}
+
 #[test]
 fn a_compose_project_is_put_on_trial_and_faults_outlast_a_restart() {
     if !can("docker", machine::docker()) {

@@ -308,11 +308,13 @@ pub async fn remove(run: &str) -> Vec<String> {
         }
     };
     match of("container", "").await {
-        Ok(all) if !all.is_empty() => {
-            let arguments = ["rm", "--force", "--volumes"].iter().map(|a| (*a).to_owned()).chain(all);
-            errors.extend(docker(&arguments.collect::<Vec<_>>()).await.err());
+        Ok(all) => {
+            // A single `docker rm` would remove them concurrently, and Docker 20.10.24 can deadlock when two
+            // containers leave a network at once: https://github.com/moby/moby/issues/46661.
+            for container in all {
+                errors.extend(docker(&["rm", "--force", "--volumes", &container]).await.err());
+            }
         }
-        Ok(_) => {}
         Err(why) => errors.push(why),
     }
     for (kind, id) in [("network", "{{.ID}}"), ("volume", "{{.Name}}"), ("image", "")] {
