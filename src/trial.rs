@@ -428,7 +428,7 @@ async fn defendant(
     Ok(Arc::new(match on {
         Environment::Process => process::prepare(around).await?,
         Environment::Netns => netns::prepare(around).await?,
-        Environment::Docker => docker::prepare(around).await?,
+        Environment::Docker => return Ok(docker::prepare(around).await.map_err(as_refusal)?.supervised()),
         Environment::Ssh => ssh::prepare(around).await?,
         Environment::Kubernetes => {
             let deployment =
@@ -437,6 +437,10 @@ async fn defendant(
         }
         Environment::Sim => return Err(Refused(ONLY_BUNDLED.to_owned()).into()),
     }))
+}
+
+fn as_refusal(error: anyhow::Error) -> anyhow::Error {
+    if error.is::<docker::compose::Refusal>() { Refused(error.to_string()).into() } else { error }
 }
 
 /// Judges a run that is over, and writes down what came of it.

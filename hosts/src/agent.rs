@@ -10,6 +10,7 @@
 
 #[cfg(target_os = "linux")]
 pub mod clock;
+pub(crate) mod copy;
 mod damage;
 #[cfg(target_os = "linux")]
 pub mod disk;
@@ -23,6 +24,7 @@ mod run;
 mod supervise;
 
 use crate::{FileSystem, owner};
+pub use copy::copy;
 pub(crate) use foreign::Action;
 pub(crate) use input::HEARTBEAT;
 pub use install::install;

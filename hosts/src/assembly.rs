@@ -65,6 +65,8 @@ pub struct Assembly {
     away: members::Away,
     /// Whether a power failure undid writes that a call unknown to the disk may have synced.
     may_miss_syncs: AtomicBool,
+    /// The tasks that apply the nodes' restart policies.
+    supervisors: parking_lot::Mutex<tokio::task::JoinSet<()>>,
     p: Parts,
 }
 
@@ -77,8 +79,25 @@ impl Assembly {
             behind: None,
             away: Default::default(),
             may_miss_syncs: AtomicBool::new(false),
+            supervisors: Default::default(),
             p: parts,
         }
+    }
+
+    /// Applies the nodes' restart policies from now until the teardown.
+    #[doc(hidden)]
+    pub fn supervised(self) -> Arc<Self> {
+        let shared = Arc::new(self);
+        for (i, cluster) in std::iter::repeat_n(shared.clone(), shared.names.len()).enumerate() {
+            shared.supervisors.lock().spawn(async move {
+                while cluster.p.processes.restart_after_exit(i).await {
+                    if let Ok(pid) = cluster.pid(i).await {
+                        cluster.p.clocks.started(i, pid);
+                    }
+                }
+            });
+        }
+        shared
     }
 
     /// Clients reach the nodes at other addresses than their own, so that they can be cut off.
@@ -408,6 +427,7 @@ impl TestedCluster for Assembly {
     }
 
     async fn tear_down(&self) -> Vec<String> {
+        self.end_restarts().await;
         let mut left = Vec::new();
         for part in self.parts() {
             left.extend(part.tear_down().await);
@@ -425,6 +445,19 @@ impl TestedCluster for Assembly {
 
     fn death_of(&self, node: &NodeName) -> Option<String> {
         self.p.processes.death_of(node)
+    }
+
+    fn is_restarting(&self, node: &NodeName) -> bool {
+        self.index("inspect", node).is_ok_and(|i| self.p.processes.is_restarting(i))
+    }
+
+    async fn end_restarts(&self) {
+        self.p.processes.end_restarts().await;
+        self.supervisors.lock().abort_all();
+    }
+
+    async fn unhealthy(&self, node: &NodeName) -> Option<crate::Unready> {
+        self.p.processes.unhealthy(self.index("inspect", node).ok()?).await
     }
 
     fn warnings(&self) -> Vec<String> {

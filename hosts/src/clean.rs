@@ -124,14 +124,14 @@ async fn remove(run: &str, things: &[Thing], out: &mut Cleaned) {
         .filter_map(|t| if let Thing::Process(pid, ..) = t { Some(*pid) } else { None })
         .collect();
     end_processes(run, &processes).await;
-    // One of them may have been Compose, which was still starting containers.
-    if things.iter().any(|thing| matches!(thing, Thing::Network(..))) {
-        let filter = format!("label={}={run}", docker::RUN);
-        let late = docker::engine::docker(&["ps", "--all", "--quiet", "--filter", &filter]).await;
-        for id in late.unwrap_or_default().lines() {
-            let removed = docker::engine::docker(&["rm", "--force", "--volumes", id]).await;
-            note(out, &Thing::Container(id.to_owned(), id.to_owned()), removed.map(drop));
-        }
+    // One of them may have been Compose, which was still making things, so the engine is asked again.
+    let of_engine = Vec::from_iter(
+        things.iter().filter(|it| matches!(it, Thing::Network(..) | Thing::Volume(_) | Thing::Image(..))),
+    );
+    if !of_engine.is_empty() || !processes.is_empty() && docker::engine::answers().await.is_ok() {
+        let errors = Vec::from_iter(docker::remove(run).await.into_iter().filter(|why| !gone(why)));
+        out.removed.extend(of_engine.iter().filter(|_| errors.is_empty()).map(ToString::to_string));
+        out.failed.extend(errors);
     }
     for thing in things {
         let result = match thing {
@@ -144,11 +144,6 @@ async fn remove(run: &str, things: &[Thing], out: &mut Cleaned) {
     // What holds others together goes after them.
     for thing in things {
         let result = match thing {
-            Thing::Network(id, _) => docker::engine::docker(&["network", "rm", id]).await.map(|_| ()),
-            Thing::Volume(name) => {
-                docker::engine::docker(&["volume", "rm", "--force", name]).await.map(|_| ())
-            }
-            Thing::Image(id, _) => docker::engine::docker(&["image", "rm", "--force", id]).await.map(|_| ()),
             Thing::Namespace(name) => {
                 program::quiet(std::process::Command::new("ip").args(["netns", "del", name])).map(|_| ())
             }

@@ -92,6 +92,8 @@ pub struct Exit {
     pub is_excused: bool,
     /// Whether crash points let a signal make its file system calls fail with EINTR.
     pub was_interruptible: bool,
+    /// Whether its restart policy starts it again.
+    pub is_restarted: bool,
     /// The end of what it has logged since its previous exit.
     pub output: String,
     /// The last lines of that, without stack frames.
@@ -110,7 +112,19 @@ pub(crate) struct Deaths {
 impl Deaths {
     /// Records an exit that an agent or an engine has reported.
     pub(crate) fn exited(&self, node: &NodeName, how: &str, log: &Path, is_excused: bool) {
-        self.record(node, (Ending::parse(how), how), log, is_excused, false);
+        self.container_exited(node, how, log, is_excused, false);
+    }
+
+    /// The same for a node that may have a restart policy.
+    pub(crate) fn container_exited(
+        &self,
+        node: &NodeName,
+        how: &str,
+        log: &Path,
+        is_excused: bool,
+        is_restarted: bool,
+    ) {
+        self.record(node, (Ending::parse(how), how), log, is_excused, false, is_restarted);
     }
 
     /// Records the exit of a child of this process.
@@ -123,7 +137,7 @@ impl Deaths {
         was_interruptible: bool,
     ) {
         let how = crate::program::ended(status) + if was_interruptible { INTERRUPTIBLE } else { "" };
-        self.record(node, (Ending::of(status), &how), log, is_excused, was_interruptible);
+        self.record(node, (Ending::of(status), &how), log, is_excused, was_interruptible, false);
     }
 
     /// Only a node's first exit is described: one that cannot start fails at every attempt.
@@ -134,6 +148,7 @@ impl Deaths {
         log: &Path,
         is_excused: bool,
         was_interruptible: bool,
+        is_restarted: bool,
     ) {
         if !is_excused && self.of(node).is_none() {
             self.push(node, describe(node, how, log));
@@ -150,6 +165,7 @@ impl Deaths {
             how: how.to_owned(),
             is_excused,
             was_interruptible,
+            is_restarted,
             output: crate::secrets::mask(&output).into_owned(),
             tail: crate::tail_within(log, new),
             log_size,

@@ -11,7 +11,10 @@
 pub mod compose;
 pub mod containers;
 pub mod engine;
+mod health;
 pub mod image;
+pub(crate) mod inspect;
+mod lifecycle;
 pub mod services;
 mod timestamps;
 
@@ -35,7 +38,6 @@ use engine::docker;
 use nemesis::{Capability, NodeName};
 use parking_lot::Mutex;
 use std::{
-    collections::BTreeSet,
     net::Ipv4Addr,
     path::{Path, PathBuf},
     process::Command,
@@ -68,23 +70,22 @@ pub async fn prepare(mut around: Blueprint) -> Result<Assembly> {
     let image = around.spec.image.clone().unwrap_or_else(|| holders.clone());
     let mut project = None;
     if let Some(file) = &around.spec.compose {
-        let config = project.insert(compose::config(file, &around.run).await?);
+        let config = &project.insert(compose::Project::accepted(file, &around).await?).resolved;
         let usual = if around.spec.base_port.is_none() { around.adapter.usual_ports() } else { &[] };
         if around.roles().is_empty() {
-            for (port, number) in
-                compose::ports(config, &around.spec.services, around.adapter.ports(), usual)?
+            for (port, number) in compose::ports(config, &around.spec.services, around.adapter.ports(), usual)
             {
                 around.spec.ports.entry(port).or_insert(number);
             }
         }
         for role in around.roles().to_vec() {
-            services::number_ports(&mut around, &role, &compose::listed_ports(config, Some(&role.name))?);
+            services::number_ports(&mut around, &role, &compose::listed_ports(config, Some(&role.name)));
         }
     }
     let ground = Arc::new(Scaffold::new(&around.run, around.record.take()));
     let building = async {
         match project {
-            Some(config) => compose::build(around, &config, &ground, &holders).await,
+            Some(project) => compose::build(around, project, &ground, &holders).await,
             None => build(&around, &ground, &holders, &image).await,
         }
     };
@@ -293,40 +294,33 @@ impl Part for Arc<Scaffold> {
 /// Removes all containers, networks, volumes and images of a run (those that a compose file has
 /// built). Returns what went wrong.
 pub async fn remove(run: &str) -> Vec<String> {
-    let filter = format!("label={RUN}={run}");
     let mut errors = Vec::new();
-    let of = |kind: &'static str, id: &'static str| {
-        let filter = filter.clone();
-        async move {
-            let list = match kind {
-                "image" => docker(&["image", "ls", "--quiet", "--no-trunc", "--filter", &filter]).await,
-                "container" => docker(&["ps", "--all", "--quiet", "--no-trunc", "--filter", &filter]).await,
-                _ => docker(&[kind, "ls", "--format", id, "--filter", &filter]).await,
-            };
-            // An image with several names is listed under each.
-            list.map(|text| text.lines().map(str::to_owned).collect::<BTreeSet<_>>())
-        }
-    };
-    match of("container", "").await {
-        Ok(all) => {
-            // A single `docker rm` would remove them concurrently, and Docker 20.10.24 can deadlock when two
-            // containers leave a network at once: https://github.com/moby/moby/issues/46661.
-            for container in all {
-                errors.extend(docker(&["rm", "--force", "--volumes", &container]).await.err());
-            }
-        }
-        Err(why) => errors.push(why),
-    }
-    for (kind, id) in [("network", "{{.ID}}"), ("volume", "{{.Name}}"), ("image", "")] {
-        match of(kind, id).await {
-            Ok(all) => {
-                for thing in all {
-                    let by_force: &[&str] = if kind == "image" { &["--force"] } else { &[] };
-                    errors.extend(docker(&[&[kind, "rm"], by_force, &[&thing]].concat()).await.err());
-                }
-            }
-            Err(why) => errors.push(why),
-        }
+    for kind in ["container", "network", "volume", "image"] {
+        errors.extend(remove_kind(kind, run).await);
     }
     errors
+}
+
+async fn remove_kind(kind: &str, run: &str) -> Vec<String> {
+    let options: &[&str] = match kind {
+        "container" => &["--force", "--volumes"],
+        "image" => &["--force"],
+        _ => &[],
+    };
+    loop {
+        let ids = match inspect::ids(kind, Some(&format!("{RUN}={run}"))).await {
+            Ok(ids) => ids,
+            Err(why) => return vec![why],
+        };
+        // A single `docker rm` would remove them concurrently, and Docker 20.10.24 can deadlock when two
+        // containers leave a network at once: https://github.com/moby/moby/issues/46661.
+        let mut errors = Vec::new();
+        for id in &ids {
+            errors.extend(docker(&[&[kind, "rm"], options, &[id]].concat()).await.err());
+        }
+        // An image can go only after those that are based on it.
+        if errors.is_empty() || errors.len() == ids.len() {
+            return errors;
+        }
+    }
 }

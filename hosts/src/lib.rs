@@ -130,6 +130,19 @@ pub trait TestedCluster: Cluster {
     fn exits(&self, _skip: usize) -> Vec<Exit> {
         vec![]
     }
+    /// Whether a restart policy has answered this node's latest exit, so that it is not down for good.
+    #[doc(hidden)]
+    fn is_restarting(&self, _node: &nemesis::NodeName) -> bool {
+        false
+    }
+    /// Turns the restart policies off.
+    #[doc(hidden)]
+    async fn end_restarts(&self) {}
+    /// Why a node fails its healthcheck, if it has one.
+    #[doc(hidden)]
+    async fn unhealthy(&self, _node: &nemesis::NodeName) -> Option<Unready> {
+        None
+    }
     /// What happened differently from the plan without making the run inconclusive.
     fn warnings(&self) -> Vec<String> {
         vec![]
@@ -157,6 +170,21 @@ pub trait TestedCluster: Cluster {
     fn log_tail(&self, node: &Node) -> String;
     /// As the nemesis sees it.
     fn as_cluster(self: Arc<Self>) -> Arc<dyn Cluster>;
+}
+
+/// A container that has run for this long has started successfully, by Docker's definition.
+#[doc(hidden)]
+pub const STABLE_AFTER: std::time::Duration = std::time::Duration::from_secs(10);
+
+/// A failed healthcheck.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Unready {
+    /// The failure in words.
+    pub why: String,
+    /// How long the check lets the node start. Zero once the engine has declared it unhealthy.
+    pub allowance: std::time::Duration,
 }
 
 /// Rolling updates of the workloads that nodes belong to.

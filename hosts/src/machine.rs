@@ -122,13 +122,16 @@ pub fn become_root() -> Result<(), String> {
 /// Whether a Docker engine answers.
 pub fn docker() -> Result<(), String> {
     programs(&[("docker", "docker.io")])?;
-    let out = output(Command::new("docker").args(["version", "--format", "{{.Server.Os}}"]), ENGINE);
+    let out = output(Command::new("docker").args(["version", "--format", "{{json .}}"]), ENGINE);
     let out = out.map_err(|e| format!("no Docker engine responds: `docker version`: {e}"))?;
     if !out.status.success() {
         let said = String::from_utf8_lossy(&out.stderr);
         return Err(format!("no Docker engine responds: {}", said.trim()));
     }
-    match String::from_utf8_lossy(&out.stdout).trim() {
+    let version: serde_json::Value = serde_json::from_slice(&out.stdout).unwrap_or_default();
+    // A local Podman is its own server.
+    match version["Server"]["Os"].as_str().or(version["Client"]["Os"].as_str()).unwrap_or("an unknown system")
+    {
         "linux" => Ok(()),
         other => Err(format!("the Docker engine runs containers of {other}; they must be of linux")),
     }

@@ -62,6 +62,24 @@ pub trait Processes: Part {
     fn is_orchestrated(&self) -> bool {
         false
     }
+    /// Waits until a node exits and its restart policy has started it again. `false` if that will never be.
+    #[doc(hidden)]
+    async fn restart_after_exit(&self, _i: usize) -> bool {
+        false
+    }
+    /// See [`TestedCluster::is_restarting`](crate::TestedCluster::is_restarting).
+    #[doc(hidden)]
+    fn is_restarting(&self, _i: usize) -> bool {
+        false
+    }
+    /// Turns the restart policies off.
+    #[doc(hidden)]
+    async fn end_restarts(&self) {}
+    /// Why a node fails its healthcheck, if it has one.
+    #[doc(hidden)]
+    async fn unhealthy(&self, _i: usize) -> Option<crate::Unready> {
+        None
+    }
     /// What happened differently from the plan.
     fn warnings(&self) -> Vec<String> {
         vec![]

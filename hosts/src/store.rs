@@ -28,6 +28,12 @@ pub struct Store {
     folder: PathBuf,
 }
 
+/// Whether a path is the directory of a stored run or campaign, such as `20260131T120000.000Z`.
+pub(crate) fn is_run_directory(path: &Path) -> bool {
+    let time = path.file_name().and_then(|name| name.to_str()?.split_once('Z')?.0.split_once('T'));
+    time.is_some_and(|(day, _)| day.len() == 8 && day.parse::<u32>().is_ok()) && path.join("nodes").is_dir()
+}
+
 impl Store {
     /// Makes the folder for a run of `test` that starts at `time` (as it shall stand in the path),
     /// and points `latest` at it. Two runs that start in the same moment get folders of their own.

@@ -3,13 +3,13 @@
 use super::{Failure, flags::OutputFlags};
 use crate::{
     runner::image::CrashImage,
-    scenario::plan::RunPlan,
+    scenario::{compose, plan::RunPlan},
     trial::{images, kubernetes, refuse_anywhere},
 };
 use serde_json::{Value as Json, json};
 
 /// Prints `text` or, with `--json`, the `fields` and the test. On Kubernetes it adds the pods that the
-/// plan would create or touch.
+/// plan would create or touch, and under Compose what is copied, replaced or shared.
 pub(super) fn print(
     plan: &RunPlan,
     output: &OutputFlags,
@@ -20,10 +20,14 @@ pub(super) fn print(
     let image = images::read(plan)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let pods = runtime.block_on(kubernetes::check(plan))?;
+    let project = compose::review(&plan.scenario).map_err(anyhow::Error::msg)?.notes;
     if output.format.json {
         (fields["test"], fields["warnings"]) = (json!(plan.scenario), json!(plan.warnings()));
         if !pods.is_empty() {
             fields["pods"] = pods.into();
+        }
+        if !project.is_empty() {
+            fields["compose"] = project.into();
         }
         if let Some(CrashImage { manifest, .. }) = &image {
             fields["image"] = json!({"crashes": manifest.crashes, "events": manifest.events});
@@ -34,6 +38,7 @@ pub(super) fn print(
     } else {
         out!("{text}");
         pods.iter().for_each(|pod| outln!("pod       {pod}"));
+        project.iter().for_each(|note| outln!("compose   {note}"));
     }
     Ok(())
 }

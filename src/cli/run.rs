@@ -177,6 +177,15 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         return pods.run();
     }
     tests.iter().try_for_each(|test| gain_privileges(test.cluster.on))?;
+    if runs.count() > 1
+        && args.campaign.jobs.get() > 1
+        && let Some(why) = tests
+            .iter()
+            .filter(|test| test.cluster.compose.is_some() && test.cluster.base_port.is_none())
+            .find_map(|test| test.shares_nodes())
+    {
+        return Err(Refused(format!("`--jobs` must be 1: {why}")).into());
+    }
     if runs.count() > 1 && args.campaign.jobs.get() > 1 && tests[0].is_attached() {
         return Err(
             Refused("`--jobs` cannot be used with `attach`: all runs use the same pods".to_owned()).into()

@@ -4,20 +4,22 @@
 //! exit ─┬─ a fault may have broken the node, or the machine is the cause ─▶ unknown
 //!       ├─ on purpose, at an I/O error or a lost message ─▶ fine, if the node starts again
 //!       ├─ a fatal signal or a panic ─▶ Crash
+//!       ├─ its restart policy applies, with code 0 or while others were away ─▶ fine, if the node then stays up
 //!       └─ any other exit code ─▶ unknown
 //! ```
 
 use super::{
     clock::Clock,
-    excuses::{Excuses, Leeway, hit},
+    excuses::{AFTERMATH, Excuses, Leeway, hit},
     explanations::{Evidence, HarmlessLines},
 };
 use crate::{scenario::logs, time};
 use hosts::{Ending, Exit, TestedCluster};
-use nemesis::{AnyKind, NodeName, Receipt};
+use nemesis::{AnyKind, NodeName, Notice, Receipt};
 use parking_lot::Mutex;
 use regex::{Regex, bytes::RegexSet};
 use std::{
+    ops::Range,
     sync::{Arc, LazyLock},
     time::Duration,
 };
@@ -39,11 +41,13 @@ pub(super) struct ExitWatch {
     cluster: Arc<dyn TestedCluster>,
     clock: Clock,
     seen: Mutex<Vec<(u64, Exit)>>,
+    /// The step and the time of each fault. Unlike in a receipt, this includes its injection, such as a slow shutdown.
+    faults: Mutex<Vec<(usize, Range<u64>)>>,
 }
 
 impl ExitWatch {
     pub(super) fn new(cluster: Arc<dyn TestedCluster>, clock: Clock) -> Arc<Self> {
-        Arc::new(ExitWatch { cluster, clock, seen: Mutex::default() })
+        Arc::new(ExitWatch { cluster, clock, seen: Mutex::default(), faults: Mutex::default() })
     }
 
     /// Looks until it is dropped.
@@ -55,6 +59,43 @@ impl ExitWatch {
         }
     }
 
+    /// Times the exits that the cluster notices by itself, until it is dropped.
+    pub(super) async fn follow(self: Arc<Self>) {
+        loop {
+            self.note();
+            time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// The latest failure that a restart policy has answered, if the node has not run for long since.
+    pub(super) fn recent_failure(&self) -> Option<Exit> {
+        self.note();
+        let since = self.clock.now().saturating_sub(hosts::STABLE_AFTER.as_nanos() as u64);
+        let is_failure = |exit: &Exit| exit.is_restarted && exit.ending != Ending::Code(0);
+        self.seen
+            .lock()
+            .iter()
+            .rfind(|(at_ns, exit)| *at_ns >= since && is_failure(exit))
+            .map(|(_, exit)| exit.clone())
+    }
+
+    pub(super) fn on_fault(&self, notice: &Notice<AnyKind>) {
+        let mut faults = self.faults.lock();
+        match (notice.phase, faults.iter_mut().rfind(|(step, _)| *step == notice.step)) {
+            ("start", _) => faults.push((notice.step, self.clock.now()..u64::MAX)),
+            ("stopped", Some((_, time))) => time.end = self.clock.now() + AFTERMATH,
+            _ => {}
+        }
+    }
+
+    /// Whether a node that relies on its restart policy had a reason for an exit that is no crash: it has finished, or
+    /// another node may have been away. That is so around a fault, and up to `unsettled_ns`.
+    pub(super) fn is_routine(&self, at_ns: u64, exit: &Exit, unsettled_ns: u64) -> bool {
+        let is_disturbed =
+            at_ns <= unsettled_ns || self.faults.lock().iter().any(|(_, time)| time.contains(&at_ns));
+        exit.is_restarted && (exit.ending == Ending::Code(0) || exit.ending.is_own_code() && is_disturbed)
+    }
+
     fn note(&self) {
         let mut seen = self.seen.lock();
         let new = self.cluster.exits(seen.len());
@@ -63,7 +104,10 @@ impl ExitWatch {
 
     /// Whether a node has exited although no fault allowed it.
     pub(super) fn has_unexpected(&self) -> bool {
-        self.seen.lock().iter().any(|(_, exit)| !exit.is_excused)
+        self.seen
+            .lock()
+            .iter()
+            .any(|(_, exit)| !(exit.is_excused || exit.is_restarted && exit.ending.is_own_code()))
     }
 
     pub(super) fn all(&self) -> Vec<(u64, Exit)> {

@@ -4,7 +4,7 @@ use crate::scenario::Test;
 use nemesis::{AnyFault, AnyKind, FaultKind, Planned, Receipt, Schedule};
 
 /// How long after a fault is healed a node may still exit because of it, in nanoseconds.
-const AFTERMATH: u64 = 10_000_000_000;
+pub(super) const AFTERMATH: u64 = 10_000_000_000;
 
 /// What a system may do after a fault, without being wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -263,7 +263,7 @@ async fn exit(trial: &Trial) {
     loop {
         time::sleep(PAUSE).await;
         for node in trial.defendant.uncut() {
-            if is_dead(trial, node).await {
+            if is_dead(trial, node).await && !trial.defendant.is_restarting(&node.name) {
                 return;
             }
         }

@@ -72,7 +72,8 @@ pub(super) async fn exit_after_crash(trial: &Trial, nemesis: &Nemesis) -> NodeNa
     }
     loop {
         time::sleep(4 * POLL).await;
-        if let Some(node) = nemesis.exited_after_crash().await {
+        if let Some(node) = nemesis.exited_after_crash().await.filter(|it| !trial.defendant.is_restarting(it))
+        {
             return node;
         }
     }

@@ -31,9 +31,12 @@ pub(crate) struct BoundsSection {
     /// What the history and the nodes' logs may take on the disk, in mebibytes. The load ends when
     /// they take more.
     pub(crate) store_mb: u64,
+    /// The most that is copied of a Compose project's bind mounts, in mebibytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) copy_mb: Option<u64>,
 }
 
-/// A bound that Kubernetes may extend.
+/// A bound that Kubernetes or a healthcheck may extend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Extensible {
@@ -66,6 +69,7 @@ impl Default for BoundsSection {
             check: Span::ms(120_000),
             check_memory_mb: 4096,
             store_mb: 16_384,
+            copy_mb: None,
         }
     }
 }

@@ -30,6 +30,15 @@ pub(crate) struct ClusterSection {
     /// The one-shot services of the compose file that must succeed before the test begins.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) set_up: Vec<String>,
+    /// What the Compose project may have in common with the user's own systems.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) shared: Vec<String>,
+    /// The paths, volumes and networks of the Compose project that start empty.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) empty: Vec<String>,
+    /// Whether the Compose project publishes its ports on the host, which it does by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) host_ports: Option<bool>,
     /// On which ports the nodes listen, by the adapter's names for them, where that is not ours to
     /// say (docker, compose).
     #[serde(skip_serializing_if = "Map::is_empty")]
@@ -77,6 +86,9 @@ impl Default for ClusterSection {
             compose: None,
             services: vec![],
             set_up: vec![],
+            shared: vec![],
+            empty: vec![],
+            host_ports: None,
             ports: Map::new(),
             hosts: vec![],
             ssh_key: None,
@@ -147,6 +159,9 @@ impl ClusterSection {
             }
             (None, false) => Some("`services` needs a `compose` file".to_owned()),
             (None, _) if !self.set_up.is_empty() => Some("`set-up` needs a `compose` file".to_owned()),
+            (None, _) if !self.shared.is_empty() => Some("`shared` needs a `compose` file".to_owned()),
+            (None, _) if !self.empty.is_empty() => Some("`empty` needs a `compose` file".to_owned()),
+            (None, _) if self.host_ports.is_some() => Some("`host-ports` needs a `compose` file".to_owned()),
             _ => None,
         }
     }

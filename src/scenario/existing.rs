@@ -14,7 +14,7 @@ impl Test {
     }
 
     /// Whether built-in clients must keep to a [`key_prefix`]. A Compose project is the run's own, but its
-    /// bind mounts and external volumes are not.
+    /// storage may be shared, or be a copy of the user's data.
     pub(crate) fn may_hold_user_data(&self) -> bool {
         self.has_existing_nodes() || self.cluster.compose.is_some()
     }

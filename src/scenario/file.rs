@@ -308,7 +308,8 @@ impl TestFile {
         let mut s = self.scenario.clone();
         s.context.names_nemesis = self.user_sets("nemesis");
         for (key, bound) in [("bounds.set-up", Extensible::SetUp), ("bounds.heal", Extensible::Heal)] {
-            if s.cluster.on == Environment::Kubernetes && self.user_sets(key) && !s.bounds.is_fixed(bound) {
+            let is_extensible = s.cluster.on == Environment::Kubernetes || s.cluster.compose.is_some();
+            if is_extensible && self.user_sets(key) && !s.bounds.is_fixed(bound) {
                 s.bounds.fixed.push(bound);
             }
         }

@@ -172,6 +172,11 @@ pub(crate) trait Definition: Any + Send + Sync {
         Vec::new()
     }
 
+    /// The commands that it may run on the tester's machine during this test.
+    fn local_commands(&self, _test: &Test) -> Vec<Vec<String>> {
+        Vec::new()
+    }
+
     /// The forms among which its clients choose for each step of an operation, if they have several.
     fn forms(&self) -> Vec<&'static str> {
         Vec::new()

@@ -96,6 +96,11 @@ pub(super) fn key(s: &Test, set: &dyn Fn(&str) -> bool) -> Option<String> {
             s.is_attached() && s.cluster.base_port.is_some(),
             "the pods have their ports; use `ports`",
         ),
+        (
+            "bounds.copy-mb",
+            !compose && s.bounds.copy_mb.is_some(),
+            "only the mounts of a compose file are copied",
+        ),
         ("cluster.image", compose && s.cluster.image.is_some(), by_compose),
     ];
     let unused = keys.into_iter().filter_map(|(key, unused, why)| unused.then_some((key, why)));

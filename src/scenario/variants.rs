@@ -77,6 +77,10 @@ impl Test {
             Some("`base-port` gives all runs the same ports")
         } else if !self.cluster.hosts.is_empty() || !self.system.addresses().is_empty() {
             Some("all runs use the same servers")
+        } else if super::compose::review(self).is_ok_and(|review| review.is_exclusive) {
+            Some(
+                "all runs use the same host ports, names, addresses or storage of the Compose project; see --dry-run",
+            )
         } else {
             None
         }

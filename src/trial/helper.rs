@@ -54,6 +54,9 @@ pub(crate) struct AgentArgs {
     /// Only proxy the connections from other services
     #[arg(long)]
     intercept: bool,
+    /// Only copy the bind mounts of a Compose project
+    #[arg(long)]
+    copy: bool,
 }
 
 #[derive(Debug, Parser)]
@@ -76,6 +79,7 @@ impl Helper {
             Helper::Agent(AgentArgs { install: Some(directory), .. }) => agent::install(&directory)?,
             Helper::Agent(args) if args.relay => hosts::kubernetes::relay::serve()?,
             Helper::Agent(args) if args.intercept => agent::intercept()?,
+            Helper::Agent(args) if args.copy => agent::copy()?,
             Helper::Agent(args) if args.lease => agent::serve_with_lease(&args.run, args.folder.as_deref())?,
             Helper::Agent(args) => agent::serve(&args.run, args.folder.as_deref())?,
         }

@@ -92,6 +92,8 @@ mod nightly {
             return;
         }
         let (example, image) = (example(), Image::of("seats"));
+        // Each run builds the image, and the real base needs a registry.
+        fs::write(example.path().join("Dockerfile"), format!("FROM {}\n", image.0)).unwrap();
         let command = || {
             let mut command = crate::common::tribunal(example.path());
             command.args(["run", "seats.yaml", "--compose", "compose.yaml"]).env("SEATS_IMAGE", &image.0);

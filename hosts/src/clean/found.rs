@@ -2,10 +2,7 @@
 
 use super::run_of_namespace;
 use crate::{
-    docker::{
-        OWNER, RUN,
-        engine::{self, docker},
-    },
+    docker::{OWNER, RUN, engine, inspect},
     firewall::{rules, shaping},
     machine,
     owner::{self, Owner, is_run},
@@ -205,45 +202,23 @@ impl Found {
     }
 
     async fn docker(&mut self) {
-        let filter = format!("label={RUN}");
-        let format =
-            format!("{{{{.ID}}}}\t{{{{.Names}}}}\t{{{{.Label \"{RUN}\"}}}}\t{{{{.Label \"{OWNER}\"}}}}");
-        let containers =
-            docker(&["ps", "--all", "--no-trunc", "--filter", &filter, "--format", &format]).await;
-        self.listed(containers, Thing::Container);
-        let format = format.replace("{{.Names}}", "{{.Name}}");
-        let networks =
-            docker(&["network", "ls", "--no-trunc", "--filter", &filter, "--format", &format]).await;
-        self.listed(networks, Thing::Network);
-        let format = format.replace("{{.ID}}", "{{.Name}}");
-        let volumes = docker(&["volume", "ls", "--filter", &filter, "--format", &format]).await;
-        self.listed(volumes, |name, _| Thing::Volume(name));
-        // Its list shows no labels.
-        let images = docker(&["image", "ls", "--quiet", "--no-trunc", "--filter", &filter]).await;
-        let ids: BTreeSet<String> = images.unwrap_or_default().lines().map(str::to_owned).collect();
-        if !ids.is_empty() {
-            let label = |name: &str| format!("{{{{index .Config.Labels \"{name}\"}}}}");
-            let format = format!(
-                "{{{{.Id}}}}\t{{{{range $i, $tag := .RepoTags}}}}{{{{if $i}}}} {{{{end}}}}{{{{$tag}}}}{{{{end}}}}\t{}\t{}",
-                label(RUN),
-                label(OWNER)
-            );
-            let inspect = ["image", "inspect", "--format", &format].map(str::to_owned).into_iter().chain(ids);
-            self.listed(docker(&inspect.collect::<Vec<_>>()).await, Thing::Image);
-        }
-    }
-
-    fn listed(&mut self, listed: Result<String, String>, thing: impl Fn(String, String) -> Thing) {
-        match listed {
-            Err(why) => self.troubles.push(why),
-            Ok(text) => {
-                for line in text.lines() {
-                    let [id, name, run, owner] = line.split('\t').collect::<Vec<_>>()[..] else { continue };
-                    if let Ok(owner) = owner.parse() {
-                        self.owners.insert(run.to_owned(), owner);
-                    }
-                    self.add(run, thing(id.to_owned(), name.to_owned()));
+        for kind in ["container", "network", "volume", "image"] {
+            let all = inspect::all::<inspect::Object>(kind, Some(RUN)).await;
+            for it in all.map_err(|why| self.troubles.push(why)).unwrap_or_default() {
+                let (thing, labels) = match kind {
+                    "container" => (
+                        Thing::Container(it.id, it.name.trim_start_matches('/').to_owned()),
+                        it.config.labels,
+                    ),
+                    "network" => (Thing::Network(it.id, it.name), it.labels),
+                    "volume" => (Thing::Volume(it.name), it.labels),
+                    _ => (Thing::Image(it.id, it.tags.join(" ")), it.config.labels),
+                };
+                let Some(run) = labels.get(RUN) else { continue };
+                if let Some(owner) = labels.get(OWNER).and_then(|owner| owner.parse().ok()) {
+                    self.owners.insert(run.clone(), owner);
                 }
+                self.add(run, thing);
             }
         }
     }

@@ -1,6 +1,13 @@
 //! The nodes' containers: started, killed, paused, stopped and limited through the engine.
 
-use super::engine::docker;
+mod supervision;
+
+use super::{
+    engine::docker,
+    health,
+    inspect::{self, State},
+    lifecycle::Lifecycle,
+};
 use crate::footprint::{self, Footprint};
 use crate::{
     Part,
@@ -31,6 +38,9 @@ const LOG: Duration = Duration::from_secs(60);
 /// How often that is tried, with twice as much each time.
 const ATTEMPTS: u32 = 6;
 
+/// What a shell and the engine make of a death by SIGKILL.
+const KILLED: i32 = 137;
+
 /// One node's container.
 pub struct Container {
     /// The node.
@@ -51,11 +61,17 @@ pub struct Containers {
     all: Vec<Container>,
     states: Vec<Seen>,
     deaths: Deaths,
+    /// That of each node under Compose, and otherwise none.
+    lifecycles: Vec<Lifecycle>,
+    warnings: Mutex<Vec<String>>,
 }
 
 /// What we know of a container.
 #[derive(Default)]
 struct Seen {
+    /// Held during a look or a start, so that no look acts on a state that is outdated.
+    turn: tokio::sync::Mutex<()>,
+    restarts: Mutex<supervision::Restarts>,
     made: AtomicBool,
     /// It was started, and the tester has not ended it since.
     should_run: AtomicBool,
@@ -73,21 +89,11 @@ struct Seen {
     lifted_to: AtomicU64,
 }
 
-/// What the engine says of a container.
-struct Inspected {
-    status: String,
-    code: String,
-    out_of_memory: bool,
-    pid: i32,
-    id: String,
-    begun: String,
-}
-
 impl Containers {
     /// None of them is started yet.
     pub fn new(all: Vec<Container>) -> Self {
         let states = all.iter().map(|_| Seen::default()).collect();
-        Containers { all, states, deaths: Deaths::default() }
+        Containers { all, states, deaths: Deaths::default(), lifecycles: vec![], warnings: Mutex::default() }
     }
 
     /// Containers that run already.
@@ -100,39 +106,32 @@ impl Containers {
         containers
     }
 
-    async fn inspect(&self, i: usize) -> Result<Inspected, String> {
-        const FORMAT: &str = "{{.State.Status}} {{.State.ExitCode}} {{.State.OOMKilled}} {{.State.Pid}} {{.Id}} {{.State.StartedAt}}";
-        let text = docker(&["inspect", "--format", FORMAT, &self.all[i].container]).await?;
-        let words: Vec<&str> = text.split_whitespace().collect();
-        let [status, code, oom, pid, id, begun] = words[..] else {
-            return Err(format!(
-                "the engine reports an unexpected state for {}: {text}",
-                self.all[i].container
-            ));
-        };
-        Ok(Inspected {
-            status: status.to_owned(),
-            code: code.to_owned(),
-            out_of_memory: oom == "true",
-            pid: pid.parse().unwrap_or(0),
-            id: id.to_owned(),
-            begun: begun.to_owned(),
-        })
+    async fn inspect(&self, i: usize) -> Result<inspect::Container, String> {
+        inspect::container(&self.all[i].container).await
     }
 
     /// Looks whether a container that should run has ended, and if so remembers it.
-    async fn look(&self, i: usize) -> Result<Inspected, String> {
+    async fn look(&self, i: usize) -> Result<State, String> {
+        let _turn = self.states[i].turn.lock().await;
+        self.look_in_turn(i).await
+    }
+
+    async fn look_in_turn(&self, i: usize) -> Result<State, String> {
         let seen = &self.states[i];
         let should_run = seen.should_run.load(Relaxed);
-        let now = self.inspect(i).await?;
-        if matches!(now.status.as_str(), "exited" | "dead")
-            && should_run
-            && seen.should_run.swap(false, Relaxed)
-        {
+        let now = self.inspect(i).await?.state;
+        if matches!(now.status.as_str(), "exited" | "dead") && should_run {
             let c = &self.all[i];
             let excused = seen.excused.load(Relaxed);
             self.collect_log(i).await;
-            self.deaths.exited(&c.name, &now.how(), &c.log, excused);
+            seen.should_run.store(false, Relaxed);
+            self.deaths.container_exited(
+                &c.name,
+                &how(&now),
+                &c.log,
+                excused,
+                self.schedule_restart(i, &now),
+            );
         }
         if should_run && now.status == "running" && seen.is_another(&now.begun) && !seen.excused.load(Relaxed)
         {
@@ -157,8 +156,9 @@ impl Containers {
         };
         if mb == 0 {
             // The engine knows no way to lift a limit; as much as there is does the same.
-            let all = docker(&["info", "--format", "{{.MemTotal}}"]).await?;
-            let all: u64 = all.parse().map_err(|_| format!("the engine has `{all}` bytes of memory"))?;
+            let info = docker(&["info", "--format", "{{json .}}"]).await?;
+            let info: serde_json::Value = serde_json::from_str(&info).unwrap_or_default();
+            let all = info["MemTotal"].as_u64().ok_or("the engine does not report its memory")?;
             update(all, all * 2).await?;
             self.states[i].lifted_to.store(all, Relaxed);
             return Ok(());
@@ -211,16 +211,11 @@ impl Seen {
     }
 }
 
-impl Inspected {
-    fn how(&self) -> String {
-        if self.out_of_memory {
-            return format!("out of memory, exit code {}", self.code);
-        }
-        match self.code.as_str() {
-            // What a shell and the engine make of a death by SIGKILL.
-            "137" => "killed by signal 9".to_owned(),
-            code => format!("exit code {code}"),
-        }
+fn how(state: &State) -> String {
+    match state.code {
+        code if state.out_of_memory => format!("out of memory, exit code {code}"),
+        KILLED => "killed by signal 9".to_owned(),
+        code => format!("exit code {code}"),
     }
 }
 
@@ -269,20 +264,16 @@ impl Processes for Containers {
             docker(&arguments).await?;
             self.states[i].made.store(true, Relaxed);
         }
-        self.states[i].forget_start();
-        docker(&["start", &c.container]).await?;
-        self.states[i].should_run.store(true, Relaxed);
-        // Learns when the engine began it. What it may find out is remembered there.
-        let _ = self.look(i).await;
-        Ok(())
+        let _turn = self.states[i].turn.lock().await;
+        self.states[i].restarts.lock().reset();
+        self.start_in_turn(i).await
     }
 
     async fn strike(&self, i: usize) -> Result<(), String> {
         if !self.states[i].made.load(Relaxed) {
             return Ok(());
         }
-        let now = self.look(i).await?;
-        self.states[i].should_run.store(false, Relaxed);
+        let now = self.keep_down(i).await?;
         if now.status == "paused" {
             // The engine does not kill a frozen container.
             docker(&["unpause", &self.all[i].container]).await?;
@@ -310,9 +301,31 @@ impl Processes for Containers {
     }
 
     async fn stop(&self, i: usize) -> Result<(), String> {
-        self.states[i].should_run.store(false, Relaxed);
-        docker(&["stop", "--time", "5", &self.all[i].container]).await?;
-        Ok(())
+        self.stop_gracefully(i).await
+    }
+
+    async fn restart_after_exit(&self, i: usize) -> bool {
+        self.apply_policy(i).await
+    }
+
+    fn is_restarting(&self, i: usize) -> bool {
+        self.states[i].restarts.lock().is_in_charge()
+    }
+
+    async fn end_restarts(&self) {
+        for seen in &self.states {
+            let _turn = seen.turn.lock().await;
+            seen.restarts.lock().end();
+        }
+    }
+
+    async fn unhealthy(&self, i: usize) -> Option<crate::Unready> {
+        self.lifecycles.get(i)?;
+        health::failure(&self.inspect(i).await.ok()?).await
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.warnings.lock().clone()
     }
 
     async fn pause(&self, i: usize) -> Result<(), String> {
@@ -332,7 +345,7 @@ impl Processes for Containers {
                 "running" | "restarting" => NodeState::Running,
                 "paused" => NodeState::Paused,
                 "created" => NodeState::Dead("never started".to_owned()),
-                _ => NodeState::Dead(now.how()),
+                _ => NodeState::Dead(how(&now)),
             },
             Err(why) => NodeState::Unknown(why),
         }
@@ -364,7 +377,7 @@ impl Processes for Containers {
     }
 
     async fn pid(&self, i: usize) -> Option<i32> {
-        self.inspect(i).await.ok().map(|now| now.pid).filter(|pid| *pid > 0)
+        self.inspect(i).await.ok().map(|now| now.state.pid).filter(|pid| *pid > 0)
     }
 
     async fn footprints(&self, nodes: usize) -> Vec<Option<Footprint>> {
@@ -379,12 +392,12 @@ impl Processes for Containers {
             if !seen.should_run.load(Relaxed) || seen.elsewhere.load(Relaxed) {
                 return None;
             }
-            let now = self.inspect(i).await.ok().filter(|now| now.pid > 0)?;
-            let found = Some((now.pid, now.id)).filter(is_good);
+            let now = self.inspect(i).await.ok().filter(|now| now.state.pid > 0)?;
+            let found = Some((now.state.pid, now.id)).filter(is_good);
             let mut process = seen.process.lock();
             seen.elsewhere.store(found.is_none() && process.is_none(), Relaxed);
             *process = Some(found?);
-            Some(now.pid)
+            Some(now.state.pid)
         };
         footprint::measure(futures_util::future::join_all((0..nodes).map(pid)).await).await
     }
@@ -408,7 +421,7 @@ impl Processes for Containers {
     }
 
     async fn ran_out_of_memory(&self, i: usize) -> bool {
-        self.inspect(i).await.is_ok_and(|now| now.out_of_memory)
+        self.inspect(i).await.is_ok_and(|now| now.state.out_of_memory)
     }
 
     async fn usage(&self, i: usize) -> Usage {

@@ -7,7 +7,7 @@ use std::{process::Stdio, time::Duration};
 use tokio::{io::AsyncWriteExt, process::Command};
 
 /// How long the engine may take for a command.
-const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 /// How long it may take for a command that may have to fetch an image first.
 const FETCHING: Duration = Duration::from_secs(600);
 /// How long building an image from this program may take, and whatever a compose file wants built
@@ -18,17 +18,41 @@ pub const BUILDING: Duration = Duration::from_secs(900);
 /// command and what it said.
 pub async fn docker<S: AsRef<str>>(arguments: &[S]) -> Result<String, String> {
     let arguments: Vec<&str> = arguments.iter().map(AsRef::as_ref).collect();
+    printed(&arguments, &docker_output(&arguments, None).await?)
+}
+
+/// Runs `docker …` within `limit` or the usual time, whatever its exit code.
+pub(super) async fn docker_output(
+    arguments: &[&str],
+    limit: Option<Duration>,
+) -> Result<std::process::Output, String> {
     let mut command = Command::new("docker");
-    command.args(&arguments);
-    let shown = format!("docker {}", arguments.join(" "));
+    command.args(arguments);
     let fetches = matches!(arguments.first(), Some(&("create" | "run" | "pull")));
-    let out = output(command, &shown, if fetches { FETCHING } else { PATIENCE }).await?;
+    output(command, &shown(arguments), limit.unwrap_or(if fetches { FETCHING } else { PATIENCE })).await
+}
+
+/// The standard output of a command that has succeeded.
+pub(super) fn printed(arguments: &[&str], out: &std::process::Output) -> Result<String, String> {
     if !out.status.success() {
         let said = String::from_utf8_lossy(&out.stderr);
         // What follows the first line is how to use it.
-        return Err(format!("`{shown}` failed: {}", said.trim().lines().next().unwrap_or_default()));
+        return Err(format!(
+            "`{}` failed: {}",
+            shown(arguments),
+            said.trim().lines().next().unwrap_or_default()
+        ));
     }
     Ok(String::from_utf8_lossy(&out.stdout).trim_end().to_owned())
+}
+
+/// A command for a message. A node's variables and arguments are left out, since they may be secrets.
+fn shown(arguments: &[&str]) -> String {
+    match arguments {
+        ["create", "--name", name, ..] => format!("docker create --name {name} …"),
+        ["exec", ..] => "docker exec …".to_owned(),
+        _ => format!("docker {}", arguments.join(" ")),
+    }
 }
 
 /// Runs a command that speaks to the engine and returns what it said, within a limit; after that it

@@ -18,7 +18,7 @@ pub const REPOSITORY: &str = "tribunal-node";
 /// The image of a program, built if it is not there.
 pub async fn of_program(program: &Path) -> Result<String> {
     let tag = format!("{REPOSITORY}:{:016x}", fingerprint(program)?);
-    if docker(&["image", "inspect", "--format", "{{.Id}}", &tag]).await.is_ok() {
+    if docker(&["image", "inspect", &tag]).await.is_ok() {
         return Ok(tag);
     }
     errln!("building the image {tag} from {} …", program.display());

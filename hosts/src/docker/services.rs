@@ -3,7 +3,6 @@
 use super::compose;
 use crate::{Blueprint, Role};
 use anyhow::{Context, Result, bail};
-use parking_lot::Mutex;
 use serde_yaml::{Mapping, Value};
 use std::{
     collections::BTreeMap,
@@ -38,42 +37,29 @@ pub struct Service {
 /// # Errors
 /// If Compose is missing or refuses the file.
 pub fn list(file: &Path) -> Result<Vec<Service>, String> {
-    static KNOWN: Mutex<BTreeMap<PathBuf, Vec<Service>>> = Mutex::new(BTreeMap::new());
-    if let Some(known) = KNOWN.lock().get(file) {
-        return Ok(known.clone());
-    }
-    // The caller may or may not be inside a runtime.
-    let resolve = || -> Result<Vec<Service>> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let mut services = parse(&runtime.block_on(compose::config(file, "services"))?)?;
-        // Compose 2 does not print the services of inactive profiles.
-        for (name, service) in &written(file) {
-            if let Some(name) = name.as_str().filter(|name| services.iter().all(|known| known.name != *name))
-            {
-                let (name, obstacle) = (name.to_owned(), Some(inactive(&profiles(service))));
-                services.push(Service {
-                    name,
-                    replicas: 0,
-                    can_be_node: false,
-                    obstacle,
-                    networks: 0,
-                    is_started: false,
-                    definition: service.clone(),
-                });
-            }
+    let mut services = parse(&compose::read(file)?.1).map_err(|error| format!("{error:#}"))?;
+    // A resolved project lacks the services of inactive profiles.
+    for (name, service) in &written(file) {
+        if let Some(name) = name.as_str().filter(|name| services.iter().all(|known| known.name != *name)) {
+            let (name, obstacle) = (name.to_owned(), Some(inactive(&profiles(service))));
+            services.push(Service {
+                name,
+                replicas: 0,
+                can_be_node: false,
+                obstacle,
+                networks: 0,
+                is_started: false,
+                definition: service.clone(),
+            });
         }
-        Ok(services)
-    };
-    let services = std::thread::scope(|scope| scope.spawn(resolve).join().expect("it does not panic"));
-    let services = services.map_err(|error| format!("{error:#}"))?;
-    KNOWN.lock().insert(file.to_owned(), services.clone());
+    }
     Ok(services)
 }
 
 /// The services as a Compose file and its override file state them, without what they inherit from others.
 pub fn written(file: &Path) -> Mapping {
     let mut all = Mapping::new();
-    for file in compose::files(file) {
+    for file in compose::applied_files(file) {
         let text = std::fs::read_to_string(file).unwrap_or_default();
         let mut project: Value =
             serde_yaml::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default();
@@ -95,8 +81,8 @@ fn inactive(profiles: &[&str]) -> String {
     format!("its profile {} is not active; set COMPOSE_PROFILES", profiles.join(" or "))
 }
 
-pub(super) fn parse(config: &str) -> Result<Vec<Service>> {
-    let project: Value = serde_yaml::from_str(config).context("`compose config` printed invalid YAML")?;
+pub(super) fn parse(project: &serde_json::Value) -> Result<Vec<Service>> {
+    let project = serde_yaml::to_value(project)?;
     let all = project["services"].as_mapping().context("it has no services")?;
     let service = |(name, service): (&Value, &Value)| {
         let name = name.as_str()?;
@@ -105,13 +91,7 @@ pub(super) fn parse(config: &str) -> Result<Vec<Service>> {
         let networks = &service["networks"];
         let networks = networks.as_mapping().map(|m| m.len()).or(networks.as_sequence().map(Vec::len));
         let replicas = service["scale"].as_u64().or(service["deploy"]["replicas"].as_u64()).unwrap_or(1);
-        // Compose 1, which alone prints a `version`, also prints the services of inactive profiles.
-        let (profiles, active) = (profiles(service), std::env::var("COMPOSE_PROFILES").unwrap_or_default());
-        let is_active = profiles.is_empty()
-            || project.get("version").is_none()
-            || active.split(',').any(|profile| profiles.contains(&profile));
         let obstacle = match () {
-            () if !is_active => Some(inactive(&profiles)),
             () if replicas == 0 => Some("it has no replicas".to_owned()),
             () if service.get("network_mode").is_some() => {
                 Some("with `network_mode` it has no address of its own".to_owned())
@@ -126,7 +106,7 @@ pub(super) fn parse(config: &str) -> Result<Vec<Service>> {
             can_be_node: obstacle.is_none(),
             obstacle,
             networks,
-            is_started: is_active && replicas > 0,
+            is_started: replicas > 0,
             definition: service.clone(),
         })
     };
@@ -181,20 +161,22 @@ mod tests {
 
     #[test]
     fn only_services_that_keep_running_with_their_own_addresses_can_be_nodes() {
-        let services = parse(
+        let project = compose::resolved::parse(
             "version: '3.9'\nservices:
                app: {deploy: {replicas: 2}, depends_on: {migrate: {condition: service_completed_successfully}}}
                debug: {profiles: [never-active]}
                db: {networks: {back: null}}
                migrate: {}
                proxy: {networks: [front, back]}
-               sidecar: {network_mode: 'service:db'}",
+               sidecar: {network_mode: 'service:db'}", &[],
         );
-        let found: Vec<_> =
-            services.unwrap().into_iter().map(|s| (s.name, s.replicas, s.can_be_node)).collect();
+        let found: Vec<_> = parse(&project.unwrap())
+            .unwrap()
+            .into_iter()
+            .map(|s| (s.name, s.replicas, s.can_be_node))
+            .collect();
         let expected = [
             ("app", 2, true),
-            ("debug", 1, false),
             ("db", 1, true),
             ("migrate", 1, false),
             ("proxy", 1, true),

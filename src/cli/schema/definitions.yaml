@@ -495,6 +495,17 @@ cluster:
       description: The one-shot services, such as a migration, that must succeed before the test begins (compose).
       type: array
       items: {$ref: "#/definitions/scalar"}
+    shared:
+      description: The paths, volumes, networks and keys that the run may share with your own systems (compose).
+      type: array
+      items: {$ref: "#/definitions/scalar"}
+    empty:
+      description: The paths, volumes and networks that the run replaces with empty ones (compose).
+      type: array
+      items: {$ref: "#/definitions/scalar"}
+    host-ports:
+      description: "Whether the services publish their ports on the host. Default: true (compose)."
+      type: [boolean, "null"]
     proxy-peers:
       description: Without seccomp, whether the nodes of one role get proxies' addresses for each other, so that they can be partitioned.
       type: boolean
@@ -656,6 +667,10 @@ bounds:
     check-memory-mb:
       description: The checkers' memory, in MiB.
       type: integer
+      minimum: 0
+    copy-mb:
+      description: The most that is copied of the bind mounts of a Compose file, in MiB.
+      type: [integer, "null"]
       minimum: 0
     store-mb:
       description: Disk space for the history and the logs, in MiB.

@@ -5,16 +5,17 @@ use crate::{
     runner::{
         crashes::{Context, ExitWatch, Meaning},
         doubt::{Cause, Doubt, Outage},
-        excuses::Excuses,
+        excuses::{AFTERMATH, Excuses},
         explanations::{Evidence, HarmlessLines},
         notes::Notes,
         record::Record,
     },
     scenario::recovery::NodeAnomaly,
+    time,
 };
 use hosts::{Exit, TestedCluster};
 use nemesis::NodeName;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 /// The nodes whose exits need no further explanation.
 #[derive(Default)]
@@ -32,6 +33,9 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
     let harmless = &trial.notes.lock().harmless_lines.clone();
     let context = Context { excuses: &excuses, faults: &faults, allowed: &test.logs.ignore, harmless };
     let (exits, mut unclear, mut ignored) = (watch.all(), Vec::new(), Vec::new());
+    let mut by_policy = BTreeMap::<&NodeName, Vec<&Exit>>::new();
+    // Nodes wait for each other during set-up, and for as long as one of them keeps exiting after that or after a fault.
+    let mut unsettled_ns = record.load_start_ns;
     for (at_ns, exit) in &exits {
         let Exit { node, is_excused, .. } = exit;
         // What a node does at the starts that fail is part of that finding.
@@ -44,6 +48,12 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
             _ if is_at_start || record.crashes.iter().any(|crash| crash.node == *node) => {}
             Meaning::Crash(crash) if test.reports(NodeAnomaly::Crashed) => record.crashes.push(crash),
             Meaning::Crash(_) => ignored.extend((!is_excused).then(|| node.clone())),
+            Meaning::Unclear if watch.is_routine(*at_ns, exit, unsettled_ns) => {
+                by_policy.entry(node).or_default().push(exit);
+                if exit.ending != hosts::Ending::Code(0) {
+                    unsettled_ns = unsettled_ns.max(at_ns + AFTERMATH);
+                }
+            }
             Meaning::Unclear => unclear.extend((!is_excused).then_some(node)),
         }
     }
@@ -52,11 +62,32 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
         let warning = |(node, how)| format!("{node} exited ({how}) after a fault, and was started again");
         record.warnings.extend(nodes.into_iter().map(warning));
     }
-    let restarted = record.deliberate_exits.iter().map(|it| &it.node).filter(|_| !record.lost_progress);
+    for (node, all) in &by_policy {
+        let times = if all.len() == 1 { "once".to_owned() } else { format!("{} times", all.len()) };
+        record
+            .warnings
+            .push(format!("{node} exited {times} ({}), and was restarted as its policy says", all[0].how));
+    }
+    let restarted = record.deliberate_exits.iter().map(|it| &it.node).chain(by_policy.into_keys());
+    let restarted = restarted.filter(|_| !record.lost_progress);
     let restarted = restarted.filter(|node| !unclear.contains(node) && !ignored.contains(node));
     let accounted = record.crashes.iter().map(|it| &it.node).chain(restarted).cloned().collect();
     ignored.retain(|node| !unclear.contains(&node));
     Classified { accounted, ignored }
+}
+
+/// Waits until the nodes that were restarted by their policies stay up. A crash loop is no recovery.
+pub(super) async fn await_stability(trial: &Trial, watch: &ExitWatch) -> Option<Doubt> {
+    let deadline = time::now() + (trial.plan.scenario.bounds.heal.0 + hosts::STABLE_AFTER).as_nanos() as u64;
+    loop {
+        let Exit { node, how, tail, .. } = watch.recent_failure()?;
+        if time::now() >= deadline {
+            let message =
+                format!("{node} keeps exiting ({how}) and being restarted{}", hosts::quote_log(&tail));
+            return Some(Doubt::of_outage(Cause::System, Outage::Exit(node), message));
+        }
+        time::sleep(Duration::from_millis(200)).await;
+    }
 }
 
 /// The first unexpected exit of a node, if it has one.

@@ -3,7 +3,7 @@
 use super::Trial;
 use crate::{
     fault::{event_name, injector::CustomFaults, of_pods},
-    runner::{clock::Clock, journal::Journal, progress::Progress, starts::RestartLogs, triggers},
+    runner::{clock::Clock, journal::Journal, progress::Progress, triggers},
     scenario::system::RunContext,
 };
 use checkers::{Kind, Meta, Op, Process};
@@ -11,23 +11,23 @@ use nemesis::{AnyKind, Nemesis, Notice};
 use std::sync::Arc;
 
 pub(crate) fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) -> Nemesis {
-    observed_nemesis(trial, journal, clock, progress, Arc::new(RestartLogs::new(vec![])))
+    observed_nemesis(trial, journal, clock, progress, |_| {})
 }
 
-/// A nemesis that also tells `restart_logs` of its faults.
+/// A nemesis that also tells `observer` of its faults.
 pub(super) fn observed_nemesis(
     trial: &Trial,
     journal: &Journal,
     clock: Clock,
     progress: &Progress,
-    restart_logs: Arc<RestartLogs>,
+    observer: impl Fn(&Notice<AnyKind>) + Send + Sync + 'static,
 ) -> Nemesis {
     let (journal, faults) = (journal.clone(), progress.faults());
     let hooks = trial.hooks.clone();
     let sink = move |notice: Notice<AnyKind>| {
         hooks.on_fault(notice.kind.name(), notice.phase);
         faults.notice(&notice);
-        restart_logs.on_fault(&notice);
+        observer(&notice);
         let value = serde_json::json!({
             "step": notice.step, "phase": notice.phase, "fault": notice.fault, "on": notice.on,
             "observed": notice.observed,

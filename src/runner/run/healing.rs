@@ -1,8 +1,9 @@
 //! The third phase of a run: heals all faults, waits for the recovery, and takes the final reads.
 
 use super::{
-    Trial, all_ready, interrupted,
+    Trial, all_ready, exits, interrupted,
     load::{End, Load},
+    readiness::all_healthy,
     set_up::ActiveRun,
     settling::{loss_wait, note_awaited, read_final_state, wait_for_probes},
 };
@@ -16,7 +17,7 @@ use crate::{
         restarts,
         worker::{self, Shared},
     },
-    scenario::recovery::NodeAnomaly,
+    scenario::{bounds::Extensible, recovery::NodeAnomaly},
     time,
 };
 use checkers::{Kind, Meta, Op, Process, Validity, properties::Waited};
@@ -42,11 +43,18 @@ pub(super) async fn heal(run: &ActiveRun<'_>, load: &Load, record: &mut Record) 
     let last_fault = faults.iter().map(|fault| fault.end_ns).max().unwrap_or(0);
     let watched = (!load.observers.samplers.is_empty()).then_some((&load.observers.sample_phase, last_fault));
     let recovery = async {
+        let healthy = all_healthy(&*trial.defendant, &trial.plan.scenario.bounds, Extensible::Heal).await;
+        let unstable = exits::await_stability(trial, &run.exits).await;
         if load.is_whole() && errors.is_empty() {
             record.hang = hangs::examine(trial, shared, record).await;
         }
         aftermath(trial, progress, shared, watched, record).await;
+        if let Some(why) = unstable.or(healthy.err()).filter(|_| !record.lost_progress) {
+            record.lost_progress = true;
+            trial.doubt(why.reworded(|why| format!("after healing: {why}")));
+        }
         if record.lost_progress && errors.is_empty() {
+            trial.defendant.end_restarts().await;
             restarts::examine(trial, shared.clock, record).await;
         }
     };

@@ -4,6 +4,7 @@ use super::exits;
 use crate::{
     adapter::{Adapter, Node, NotReady},
     runner::doubt::{Cause, Doubt, Outage},
+    scenario::bounds::{BoundsSection, Extensible},
     time,
 };
 use hosts::{TestedCluster, quote_log};
@@ -39,6 +40,25 @@ pub(crate) async fn all_ready(
     Ok(())
 }
 
+/// Waits until every node passes its healthcheck. A bound that the test has not set is extended to what the check allows.
+pub(super) async fn all_healthy(
+    cluster: &dyn TestedCluster,
+    bounds: &BoundsSection,
+    bound: Extensible,
+) -> Result<(), Doubt> {
+    let (began, least) = (time::now(), if bound == Extensible::SetUp { bounds.set_up } else { bounds.heal });
+    for node in cluster.uncut() {
+        while let Some(unready) = cluster.unhealthy(&node.name).await {
+            let limit = if bounds.is_fixed(bound) { least.0 } else { least.0.max(unready.allowance) };
+            let waited = Duration::from_nanos(time::now() - began);
+            let expired = (waited >= limit).then_some(Duration::from_secs(waited.as_secs()));
+            failure(cluster, node, &unready.why.into(), expired).await.map_or(Ok(()), Err)?;
+            time::sleep(Duration::from_millis(500)).await;
+        }
+    }
+    Ok(())
+}
+
 /// The error to give up with, if any, after `node` was not ready because of `why`. `expired` is the
 /// time limit, once it has passed.
 pub(super) async fn failure(
@@ -53,10 +73,15 @@ pub(super) async fn failure(
     let has_deaths = !cluster.deaths().await.is_empty();
     for other in cluster.uncut().iter().filter(|_| has_deaths) {
         let Some(death) = exits::doubt_about(cluster, &other.name, &Default::default()) else { continue };
+        let state = cluster.state(&other.name).await;
+        if cluster.is_restarting(&other.name) {
+            if expired.is_some() && other.name == node.name {
+                return Some(death);
+            }
+            continue;
+        }
         // This node may be waiting for the one that exited. One that was started again gets its time.
-        if other.name == node.name && cluster.is_orchestrated()
-            || matches!(cluster.state(&other.name).await, NodeState::Dead(_))
-        {
+        if other.name == node.name && cluster.is_orchestrated() || matches!(state, NodeState::Dead(_)) {
             return Some(death);
         }
     }

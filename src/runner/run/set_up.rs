@@ -80,7 +80,11 @@ pub(super) async fn prepare<'a>(
         return writer.close().map(|()| None);
     }
     let restart_logs = Arc::new(RestartLogs::new(trial.logs.clone()));
-    let nemesis = observed_nemesis(trial, &journal, clock, progress, restart_logs.clone());
+    let (logs, watch) = (restart_logs.clone(), exits.clone());
+    let nemesis = observed_nemesis(trial, &journal, clock, progress, move |notice| {
+        logs.on_fault(notice);
+        watch.on_fault(notice);
+    });
     let probed_delay = nemesis.prepare().await?;
     let shared = Arc::new(shared(trial, &journal, clock));
     progress.phase("warming up");
@@ -135,6 +139,9 @@ fn watch_nodes(trial: &Trial, exits: &Arc<ExitWatch>, clock: Clock) -> JoinSet<(
         // Elsewhere a look is costly, and its time matters only next to faults.
         if live || !trial.plan.schedule.steps.is_empty() {
             tasks.spawn(exits.clone().watch(Duration::from_millis(if live { 100 } else { 2_000 })));
+        }
+        if trial.plan.scenario.cluster.compose.is_some() {
+            tasks.spawn(exits.clone().follow());
         }
     }
     tasks

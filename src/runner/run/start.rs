@@ -3,8 +3,8 @@
 use super::{all_ready, readiness};
 use crate::{
     adapter::{Adapter, Node},
-    runner::doubt::Doubt,
-    scenario::Test,
+    runner::doubt::{Doubt, Outage},
+    scenario::{Test, bounds::Extensible},
     time,
 };
 use anyhow::{Result, anyhow};
@@ -22,8 +22,20 @@ pub(crate) async fn start(
     adapter: &Arc<dyn Adapter>,
 ) -> Result<()> {
     launch(test, cluster, adapter).await?;
+    let healthy = || readiness::all_healthy(&**cluster, &test.bounds, Extensible::SetUp);
+    if adapter.initializes() {
+        // A healthcheck may need `init` to pass, so only the second wait can fail.
+        let _ = healthy().await;
+    }
     initialize(test, cluster, adapter).await?;
-    let Err(why) = all_ready(cluster, adapter, test.bounds.set_up.0).await else { return Ok(()) };
+    let ready = async {
+        healthy().await?;
+        all_ready(cluster, adapter, test.bounds.set_up.0).await
+    };
+    let Err(mut why) = ready.await else { return Ok(()) };
+    if why.outage == Some(Outage::Down) {
+        why = why.reworded(|why| format!("{why}\nIf it needs longer to start, raise `bounds.set-up`."));
+    }
     let mut listening = Vec::new();
     for at in test.client_nodes() {
         let listens = adapter.listens(&cluster.uncut()[at]);

@@ -1,9 +1,15 @@
 //! Makes the services of a compose project into the roles of a declared system.
 
-use super::{Commands, Declared, Template, roles::RoleSpec};
-use crate::scenario::{Test, compose};
+use super::{Commands, Declared, Template, roles::RoleSpec, template};
+use crate::{
+    adapter::Node,
+    fault::{FaultContext, FaultOptions},
+    scenario::{Test, compose},
+};
 use hosts::docker::services;
 use nemesis::NodeName;
+use serde_json::json;
+use std::collections::BTreeSet;
 
 impl Declared {
     /// The system with a role for each service that the test declares, gives clients or names in its
@@ -56,6 +62,45 @@ impl Declared {
         };
         let parts = self.parts();
         parts.iter().any(|part| !part.env.is_empty()) && parts.iter().all(by_env)
+    }
+
+    /// Its commands on the tester's machine, for each node and with the options that the plan gives to faults.
+    pub(super) fn sample_commands(&self, test: &Test) -> Vec<Vec<String>> {
+        let (parts, plan) = (self.parts(), test.plan().ok());
+        let probes =
+            parts.iter().flat_map(Declared::probes).filter_map(|(_, probe)| Some(&probe.command()?.run[..]));
+        let plain = probes.chain(self.init_commands()).chain([&self.client[..]]);
+        let mut commands = Vec::from_iter(plain.map(|words| (words, json!({"client": 0}))));
+        for (name, fault) in &self.faults {
+            let planned = plan.iter().flat_map(|plan| plan.custom()).filter(|it| it.fault == *name);
+            for options in planned.map(|it| FaultOptions(it.options.clone())).chain([Default::default()]) {
+                let mut context = FaultContext::default();
+                context.options = options;
+                let mut variables = fault.variables(&context);
+                variables["targets"] = json!(test.node_names());
+                commands.extend(
+                    [&fault.inject, &fault.undo, &fault.seen].map(|words| (&words[..], variables.clone())),
+                );
+            }
+        }
+        let (sample, mut all) = (self.sample(test.cluster.nodes as u16), BTreeSet::new());
+        let others =
+            sample.peers.iter().map(|peer| Node { name: peer.name.clone(), id: peer.id, ..sample.clone() });
+        for node in others.chain([sample.clone()]).map(|node| Node { data: Default::default(), ..node }) {
+            for (words, variables) in &commands {
+                let scope = self.scope(&node, "run", variables.clone());
+                let render = |word: &Template| {
+                    // The sample nodes are on loopback, and the real ones are not.
+                    let host = if word.source().contains("127.0.0.1") { "127.0.0.1" } else { "192.0.2.1" };
+                    let is_of_nodes = ["node", "nodes", "peers", "roles"].iter().any(|name| word.wants(name));
+                    let words = template::command(std::slice::from_ref(word), &scope);
+                    let words = words.unwrap_or_else(|_| vec![word.source().to_owned()]).into_iter();
+                    words.map(move |it| if is_of_nodes { it.replace("127.0.0.1", host) } else { it })
+                };
+                all.insert(Vec::from_iter(words.iter().flat_map(render)));
+            }
+        }
+        all.into_iter().collect()
     }
 
     /// Takes the roles of [`Declared::with_services`]. `scale` is the node count of the first.

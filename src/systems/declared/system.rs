@@ -307,6 +307,10 @@ impl Definition for Declared {
         self.parts().iter().flat_map(Declared::named_files).collect()
     }
 
+    fn local_commands(&self, test: &Test) -> Vec<Vec<String>> {
+        self.sample_commands(test)
+    }
+
     fn only_shares_name(&self) -> bool {
         Declared::only_shares_name(self)
     }

@@ -1,49 +1,71 @@
 //! Runs Compose for the project of a run, and lists that project's containers.
 
-use crate::docker::engine::{BUILDING, docker, output_given};
-use anyhow::{Result, bail};
+use crate::docker::{
+    engine::{BUILDING, docker, output_given},
+    inspect,
+};
+use anyhow::{Context, Result, bail};
+use serde_json::Value;
 use std::path::{Path, PathBuf};
+use tokio::process::Command;
 
-/// The compose command with its project.
+/// The label with a container's service.
+pub(super) const SERVICE: &str = "com.docker.compose.service";
+
+/// The compose command with its project's name.
 pub(super) struct Compose {
     run: String,
-    pub(super) files: Vec<PathBuf>,
+    directory: PathBuf,
     /// Added to its environment.
     pub(super) variables: Vec<(String, String)>,
-    /// A project that takes the place of the files. It has the values of secrets, so it is never stored.
-    pub(super) resolved: Option<String>,
 }
 
 impl Compose {
-    pub(super) fn new(run: &str, file: &Path) -> Self {
-        Compose { run: run.to_owned(), files: super::files(file), variables: vec![], resolved: None }
+    pub(super) fn new(run: &str, directory: &Path) -> Self {
+        Compose { run: run.to_owned(), directory: directory.to_owned(), variables: vec![] }
     }
 
-    pub(super) async fn run(&self, arguments: &[&str]) -> Result<String> {
-        let [program, first @ ..] = &command().await?[..] else { bail!("no compose command") };
-        let mut command = tokio::process::Command::new(program);
-        // The variable lets `clean` find a Compose that has outlived its run.
-        command
-            .args(first)
-            .args(["--project-name", &format!("tribunal-{}", self.run)])
-            .env("TRIBUNAL_RUN", &self.run);
-        if self.resolved.is_some() {
-            let directory = std::path::absolute(&self.files[0])?.with_file_name("");
-            command.args(["--file", "-", "--project-directory"]).arg(directory);
-        } else {
-            command.args(self.files.iter().flat_map(|file| [Path::new("--file"), file]));
-        }
-        command.args(arguments).envs(self.variables.iter().cloned());
-        let shown = format!("{program} {}", arguments.join(" "));
-        let out = output_given(command, self.resolved.as_deref(), &shown, BUILDING)
-            .await
-            .map_err(anyhow::Error::msg)?;
-        if !out.status.success() {
-            let said = String::from_utf8_lossy(&out.stderr);
-            bail!("`{shown}` of {} failed: {}", self.files[0].display(), said.trim());
-        }
-        Ok(String::from_utf8_lossy(&out.stdout).into_owned())
+    /// Resolves the user's files. No other command is ever run on them.
+    pub(super) async fn config(&self, files: &[PathBuf]) -> Result<String> {
+        let options = Vec::from_iter(files.iter().flat_map(|file| [Path::new("--file"), file]));
+        self.run(&options, None, &["config"]).await
     }
+
+    /// Runs a command on a resolved project. That has the values of secrets, so it is never written to a file.
+    pub(super) async fn given(&self, project: &Value, arguments: &[&str]) -> Result<String> {
+        let options = [Path::new("--file=-"), Path::new("--project-directory"), &self.directory];
+        self.run(&options, Some(&project.to_string()), arguments).await
+    }
+
+    async fn run(&self, options: &[&Path], input: Option<&str>, arguments: &[&str]) -> Result<String> {
+        let (mut command, name) = program().await?;
+        command.args(["--project-name", &format!("tribunal-{}", self.run)]).args(options).args(arguments);
+        // The variable lets `clean` find a Compose that has outlived its run.
+        command.env("TRIBUNAL_RUN", &self.run).envs(self.variables.iter().cloned());
+        command.current_dir(&self.directory).env("PWD", &self.directory);
+        let shown = format!("{name} {}", arguments[0]);
+        let out = output_given(command, input, &shown, BUILDING).await.map_err(anyhow::Error::msg)?;
+        let [printed, errors] = [&out.stdout, &out.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+        if !out.status.success() {
+            // The classic builder prints the output of a failed step on standard output.
+            let steps = Vec::from_iter(printed.lines().filter(|_| arguments[0] == "build"));
+            let steps = crate::quote_log(&steps[steps.len().saturating_sub(8)..].join("\n"));
+            bail!("`{shown}` failed: {}{steps}", without_progress(&errors));
+        }
+        Ok(printed.into_owned())
+    }
+}
+
+/// What Compose has printed, without lines such as `Container x Created`.
+fn without_progress(output: &str) -> String {
+    let is_progress = |line: &str| {
+        matches!(
+            Vec::from_iter(line.split_whitespace())[..],
+            [] | ["Creating" | "Starting" | "Building", ..]
+                | ["Container" | "Network" | "Volume" | "Image", _, _]
+        )
+    };
+    Vec::from_iter(output.split(['\n', '\r']).filter(|line| !is_progress(line)).map(str::trim)).join("\n")
 }
 
 /// A container of the project.
@@ -52,6 +74,7 @@ pub(super) struct Listed {
     pub(super) service: String,
     number: u32,
     pub(super) id: String,
+    pub(super) exposed_ports: Vec<u16>,
 }
 
 impl Listed {
@@ -62,31 +85,37 @@ impl Listed {
 
 /// The containers of a run's project, by service and number.
 pub(super) async fn containers(run: &str) -> Result<Vec<Listed>> {
-    const FORMAT: &str =
-        r#"{{.ID}} {{.Label "com.docker.compose.service"}} {{.Label "com.docker.compose.container-number"}}"#;
-    let project = format!("label=com.docker.compose.project=tribunal-{run}");
-    let listed = docker(&["ps", "--all", "--no-trunc", "--filter", &project, "--format", FORMAT]).await;
-    let container = |line: &str| {
-        let mut words = line.split(' ');
-        let (id, service) = (words.next()?.to_owned(), words.next()?.to_owned());
-        Some(Listed { id, service, number: words.next().and_then(|number| number.parse().ok()).unwrap_or(0) })
+    let project = format!("com.docker.compose.project=tribunal-{run}");
+    let listed = |container: inspect::Container| Listed {
+        service: container.label(SERVICE).to_owned(),
+        number: container.label("com.docker.compose.container-number").parse().unwrap_or(0),
+        exposed_ports: container.exposed_ports(),
+        id: container.id,
     };
-    let mut all = Vec::from_iter(listed.map_err(anyhow::Error::msg)?.lines().filter_map(container));
+    let found = inspect::all("container", Some(&project)).await.map_err(anyhow::Error::msg)?;
+    let mut all = Vec::from_iter(found.into_iter().map(listed));
     all.sort();
     Ok(all)
 }
 
-/// `docker compose`, or `docker-compose` where that is older.
-async fn command() -> Result<Vec<String>> {
+/// `docker compose`, or `docker-compose` where that is older, with its name.
+async fn program() -> Result<(Command, &'static str)> {
     if docker(&["compose", "version"]).await.is_ok() {
-        return Ok(vec!["docker".to_owned(), "compose".to_owned()]);
+        let mut command = Command::new("docker");
+        command.arg("compose");
+        return Ok((command, "docker compose"));
     }
-    match crate::program::find("docker-compose") {
-        Some(path) => Ok(vec![path.to_string_lossy().into_owned()]),
-        None => {
-            bail!(
-                "neither `docker compose` nor `docker-compose` is installed (Debian's package docker-compose)"
-            )
-        }
+    let path = crate::program::find("docker-compose").context(
+        "neither `docker compose` nor `docker-compose` is installed (Debian's package docker-compose)",
+    )?;
+    Ok((Command::new(std::path::absolute(path)?), "docker-compose"))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_error_begins_with_its_cause() {
+        let output = " Network a Creating \nCreating b ... \rCreating b ... error\n\nError: port is already allocated\n";
+        assert_eq!(super::without_progress(output), "Error: port is already allocated");
     }
 }

@@ -1,10 +1,10 @@
 //! Rewrites a resolved project so that each node runs in the network of a holder. Pure.
 //!
-//! A link proxy must be in place before its service opens the first connection, also after a restart. A container's
-//! own network exists only while it runs, so a holder takes over the service's names, addresses and published ports.
+//! Link proxies and partitions must be in place before a service opens its first connection, also after a restart. A
+//! container's own network exists only while it runs, so a holder takes over the service's names, addresses and ports.
 
+use super::resolved::add_alias;
 use anyhow::{Context, Result, ensure};
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
@@ -39,14 +39,16 @@ impl Replica {
     }
 }
 
-/// The output of `compose config` with `additions` applied, and with a copy of the service `holder` for each replica.
-pub(super) fn project(config: &str, additions: Value, replicas: &[Replica], holder: &Value) -> Result<Value> {
-    let mut project = parse(config).context("`compose config` printed invalid YAML")?;
-    merge(&mut project, additions);
+/// A private project with a copy of the service `holder` for each replica.
+pub(super) fn project(mut project: Value, replicas: &[Replica], holder: &Value) -> Result<Value> {
     let services = project["services"].as_object_mut().context("it has no services")?;
     replace_links(services)?;
     for service in services.values_mut() {
         for replica in replicas {
+            if service["network_mode"] == format!("service:{}", replica.of) {
+                service["network_mode"] = json!(format!("service:{}", replica.holder));
+                start_after(service, &replica.of);
+            }
             if let Some(condition) = service.get("depends_on").and_then(|all| all.get(&replica.of)).cloned() {
                 service["depends_on"][replica.service()] = condition;
             }
@@ -68,34 +70,6 @@ pub(super) fn project(config: &str, additions: Value, replicas: &[Replica], hold
     Ok(project)
 }
 
-fn parse(config: &str) -> Result<Value> {
-    // Compose 1 prints YAML 1.1, in which a value such as `12e3` is text and needs no quotes.
-    #[derive(Deserialize)]
-    struct Project {
-        services: BTreeMap<String, Service>,
-    }
-    #[derive(Deserialize)]
-    struct Service {
-        environment: Option<BTreeMap<String, Option<String>>>,
-    }
-    let mut project: Value = serde_yaml::from_str(config)?;
-    for (name, service) in serde_yaml::from_str::<Project>(config)?.services {
-        if let Some(environment) = service.environment {
-            project["services"][name]["environment"] = json!(environment);
-        }
-    }
-    Ok(project)
-}
-
-fn merge(into: &mut Value, from: Value) {
-    match (into, from) {
-        (Value::Object(into), Value::Object(from)) => {
-            from.into_iter().for_each(|(key, value)| merge(into.entry(key).or_insert(Value::Null), value));
-        }
-        (into, from) => *into = from,
-    }
-}
-
 /// The services of one replica and of its holder.
 fn split(original: &Map<String, Value>, replica: &Replica, holder: &Value) -> (Value, Value) {
     let (mut service, mut holder) = (original.clone(), holder.clone());
@@ -110,14 +84,7 @@ fn split(original: &Map<String, Value>, replica: &Replica, holder: &Value) -> (V
     if let Some(Value::Object(deploy)) = service.get_mut("deploy") {
         deploy.remove("replicas");
     }
-    // Two services must not build an image under one name.
-    let awaits_image =
-        replica.number > 1 && service.contains_key("image") && service.remove("build").is_some();
     let mut service = Value::Object(service);
-    if awaits_image {
-        service["pull_policy"] = json!("never");
-        start_after(&mut service, &replica.of);
-    }
     service["network_mode"] = json!(format!("service:{}", replica.holder));
     (service, holder)
 }
@@ -138,7 +105,7 @@ fn replace_links(services: &mut Map<String, Value>) -> Result<()> {
         targets.dedup();
         ensure!(
             targets.len() == 1,
-            "message points need one meaning for each name, but with `links`, {alias} is {}",
+            "message points and restart policies need one meaning for each name, but with `links`, {alias} is {}",
             targets.join(" or ")
         );
         if let Some(target) = services.get_mut(&targets[0]).filter(|_| targets[0] != alias) {
@@ -157,19 +124,6 @@ fn start_after(service: &mut Value, other: &str) {
     }
 }
 
-fn add_alias(service: &mut Value, alias: &str) {
-    let networks = &mut service["networks"];
-    if networks.as_object().is_none_or(Map::is_empty) {
-        *networks = json!({"default": null});
-    }
-    for network in networks.as_object_mut().into_iter().flat_map(Map::values_mut) {
-        let mut aliases = network["aliases"].as_array().cloned().unwrap_or_default();
-        aliases.retain(|known| known != alias);
-        aliases.push(json!(alias));
-        network["aliases"] = aliases.into();
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -181,8 +135,9 @@ mod tests {
             holder: format!("{of}{number}-net"),
         };
         let replicas = Vec::from_iter(replicas.iter().map(replica));
-        Ok(project(&format!("services: {{{services}}}"), json!({}), &replicas, &json!({}))?["services"]
-            .take())
+        let resolved =
+            super::super::resolved::parse(&format!("version: '3'\nservices: {{{services}}}"), &[])?;
+        Ok(project(resolved, &replicas, &json!({}))?["services"].take())
     }
 
     #[test]
@@ -208,15 +163,10 @@ mod tests {
 
     #[test]
     fn replicas_share_a_name_and_an_image_and_are_all_awaited() {
-        let services =
-            "app: {image: a, build: {}, scale: 2}, web: {depends_on: {app: {condition: service_healthy}}}";
+        let services = "app: {image: a, scale: 2}, web: {depends_on: {app: {condition: service_healthy}}}";
         let all = rewritten(services, &[("app", 1), ("app", 2)]).unwrap();
         assert_eq!(all["app1-net"]["networks"], all["app2-net"]["networks"]);
-        assert!(
-            all["app"]["scale"].is_null()
-                && all["app"]["build"].is_object()
-                && all["app-replica-2"]["build"].is_null()
-        );
+        assert!(all["app"]["scale"].is_null() && all["app-replica-2"]["image"] == "a");
         assert_eq!(all["web"]["depends_on"]["app-replica-2"]["condition"], "service_healthy");
     }
 }

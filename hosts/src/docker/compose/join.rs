@@ -10,12 +10,13 @@ use crate::{
         PROGRAM, Scaffold, clocks,
         containers::{Container, Containers},
         engine::{self, docker},
-        enter, hold,
+        enter, hold, inspect,
+        lifecycle::Lifecycle,
     },
     firewall::{AgentOpener, Firewall, LinkEnd, Options},
     kubernetes::{relay::Relay, route::Route},
 };
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail, ensure};
 use async_trait::async_trait;
 use futures_util::future::{join_all, try_join_all};
 use nemesis::NodeName;
@@ -35,9 +36,9 @@ pub(super) async fn assemble(
     side: &str,
     ids: &[String],
     holders: Vec<(String, Arc<Agent>)>,
+    lifecycles: Vec<Lifecycle>,
 ) -> Result<Assembly> {
-    // An engine that starts what has ended would hide deaths, and put nodes into networks without
-    // their faults.
+    // The engine would hide the exits of the nodes that it restarts, so `Containers` applies their policies from here on.
     let update = ["update", "--restart=no"].into_iter().chain(ids.iter().map(String::as_str));
     docker(&update.collect::<Vec<_>>()).await.map_err(anyhow::Error::msg)?;
     let (mut addresses, mut further) = (Vec::new(), BTreeMap::new());
@@ -83,7 +84,7 @@ pub(super) async fn assemble(
         .map_err(anyhow::Error::msg)?;
     if holders.is_empty() {
         firewall = firewall.with_doors(Box::new(doors));
-    } else {
+    } else if around.tap.is_some() {
         try_join_all(agents.iter().map(|agent| proxies::exempt_last_hop(agent)))
             .await
             .map_err(anyhow::Error::msg)?;
@@ -98,7 +99,7 @@ pub(super) async fn assemble(
         adapter: around.adapter.clone(),
         members,
         logs: around.names.iter().map(|n| around.store.node_log(n)).collect(),
-        processes: Box::new(Containers::running(containers)),
+        processes: Box::new(Containers::running(containers).with_lifecycles(lifecycles)),
         network: Box::new(firewall.with_tap(around.tap.clone())),
         disks: Disks::new(around.names.iter().map(folder).collect(), Some(DATA_IS_ITS_OWN.to_owned())),
         clocks: clocks(around, ground, side).await?,
@@ -109,7 +110,6 @@ pub(super) async fn assemble(
 
 /// Starts a relay in the networks of these containers, if clients need one.
 async fn relay(around: &Blueprint, image: &str, containers: &[String]) -> Result<Option<Route>> {
-    const FORMAT: &str = "{{range $name, $_ := .NetworkSettings.Networks}}{{$name}} {{end}}";
     let is_needed = match around.compose.relay {
         Some(is_asked) => is_asked,
         None => engine::is_out_of_reach().await.map_err(anyhow::Error::msg)?,
@@ -117,14 +117,22 @@ async fn relay(around: &Blueprint, image: &str, containers: &[String]) -> Result
     if !is_needed {
         return Ok(None);
     }
-    let inspect = [&["inspect", "--format", FORMAT].map(str::to_owned)[..], containers].concat();
-    let networks = docker(&inspect).await.map_err(anyhow::Error::msg)?;
-    let (mut networks, name) =
-        (BTreeSet::from_iter(networks.split_whitespace()), format!("tribunal-{}-clients", around.run));
-    hold(around, image, &name, &["--network", networks.pop_first().context("the services have no network")?])
-        .await?;
+    let mut networks = BTreeSet::new();
+    for container in containers {
+        networks.extend(
+            inspect::container(container).await.map_err(anyhow::Error::msg)?.network.networks.into_keys(),
+        );
+    }
+    let name = format!("tribunal-{}-clients", around.run);
+    hold(
+        around,
+        image,
+        &name,
+        &["--network", &networks.pop_first().context("the services have no network")?],
+    )
+    .await?;
     for network in networks {
-        docker(&["network", "connect", network, &name]).await.map_err(anyhow::Error::msg)?;
+        docker(&["network", "connect", &network, &name]).await.map_err(anyhow::Error::msg)?;
     }
     let mut command = std::process::Command::new("docker");
     command.args(["exec", "--interactive", &name, PROGRAM]).args(around.agent_arguments()).arg("--relay");
@@ -134,13 +142,13 @@ async fn relay(around: &Blueprint, image: &str, containers: &[String]) -> Result
 
 /// A container's address in each of its networks; at least one.
 pub(super) async fn addresses_of(id: &str, node: &str) -> Result<Vec<Ipv4Addr>> {
-    const FORMAT: &str = "{{range .NetworkSettings.Networks}}{{.IPAddress}} {{.GlobalIPv6Address}} {{end}}";
-    let text = docker(&["inspect", "--format", FORMAT, id]).await.map_err(anyhow::Error::msg)?;
-    // A partition would leave an IPv6 address connected.
-    let all: Result<Vec<Ipv4Addr>, _> = text.split_whitespace().map(str::parse).collect();
-    all.ok().filter(|all| !all.is_empty()).with_context(|| {
-        format!("{node} cannot be a node: it needs IPv4 addresses and no others, and has: {text}")
-    })
+    let container = inspect::container(id).await.map_err(anyhow::Error::msg)?;
+    if let Some(address) = container.ipv6_address() {
+        bail!("{node} cannot be a node: a partition would leave its IPv6 address {address} connected");
+    }
+    let all = container.ipv4_addresses();
+    ensure!(!all.is_empty(), "{node} cannot be a node: it has no IPv4 address");
+    Ok(all)
 }
 
 /// Makes side containers.
@@ -150,17 +158,17 @@ struct Side {
     image: String,
     ids: Vec<String>,
     /// The process and the addresses of each service when its side container was made.
-    seen: Mutex<BTreeMap<usize, (String, Vec<Ipv4Addr>)>>,
+    seen: Mutex<BTreeMap<usize, (i32, Vec<Ipv4Addr>)>>,
 }
 
 #[async_trait]
 impl AgentOpener for Side {
     async fn open(&self, i: usize) -> Result<Option<Arc<Agent>>, String> {
         let (id, name) = (&self.ids[i], &self.around.names[i]);
-        let pid = docker(&["inspect", "--format", "{{.State.Pid}}", id]).await?;
+        let pid = inspect::container(id).await?.state.pid;
         let words = |e: anyhow::Error| format!("{e:#}");
         let before = self.seen.lock().get(&i).cloned();
-        if pid == "0" || before.as_ref().is_some_and(|(known, _)| *known == pid) {
+        if pid == 0 || before.as_ref().is_some_and(|(known, _)| *known == pid) {
             return Ok(None);
         }
         let address = addresses_of(id, name).await.map_err(words)?;

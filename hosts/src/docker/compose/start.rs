@@ -1,10 +1,12 @@
-//! Starts a project: as it is, or in the networks of holders if the run reads messages.
+//! Starts a private project, in the networks of holders if the run reads messages or a node has a restart policy.
 
 use super::{
+    Project,
     command::Compose,
     holders::{self, Replica},
+    host,
     join::addresses_of,
-    labelled, override_for, proxies, require_count, set,
+    provision, proxies, require_count,
 };
 use crate::{
     Blueprint,
@@ -13,15 +15,16 @@ use crate::{
         PROGRAM, Scaffold,
         containers::GROUPS,
         engine::{docker, subnet_is_taken},
-        enter, services,
+        enter, inspect,
+        lifecycle::{Lifecycle, RestartPolicy},
+        remove_kind, services,
     },
 };
 use anyhow::{Context, Result};
 use futures_util::future::try_join_all;
-use nemesis::{Link, Tap};
-use serde_json::json;
-use serde_yaml::Mapping;
-use std::{net::Ipv4Addr, sync::Arc};
+use nemesis::Link;
+use serde_json::{Value, json};
+use std::{path::Path, sync::Arc};
 
 /// Subnets that are tried.
 const ATTEMPTS: u8 = 16;
@@ -32,86 +35,88 @@ pub(super) struct Started {
     pub(super) services: Vec<String>,
     /// The holder of each node with its agent, or none at all.
     pub(super) holders: Vec<(String, Arc<Agent>)>,
+    /// That of each node.
+    pub(super) lifecycles: Vec<Lifecycle>,
 }
 
 /// `image` is that of the holders.
 pub(super) async fn project(
     around: &Blueprint,
-    config: &str,
+    mut project: Project,
     ground: &Scaffold,
     image: &str,
 ) -> Result<Started> {
-    let file = around.spec.compose.as_ref().context("no compose file was given")?;
-    let mut compose = Compose::new(&around.run, file);
-    // Values may be secrets, so the stored file only refers to them.
-    let mut environment = Vec::new();
+    let replicas = replicas(around, &project.resolved)?;
+    let lifecycle =
+        |it: &Replica| Lifecycle::of(&project.resolved["services"][&it.of]).with_context(|| it.of.clone());
+    let lifecycles = replicas.iter().map(lifecycle).collect::<Result<Vec<_>>>()?;
+    let has_holders = around.tap.is_some() || lifecycles.iter().any(|it| it.restart != RestartPolicy::Never);
+    let mut compose = Compose::new(&around.run, &project.host.directory);
+    let needs = project.private(&[], Path::new("/"));
+    let copies_at = provision::copy(&needs.copies, around, image).await?;
+    provision::build(&needs, &compose, around).await?;
+
+    // The containers of a scaled service cannot have a fixed address, and a holder keeps its address anyway.
+    let mut fixed = around.spec.services.clone();
+    fixed.retain(|service| !has_holders && replicas.iter().filter(|it| it.of == *service).count() == 1);
+    let first: Vec<String> = match has_holders {
+        true => replicas.iter().map(|replica| replica.holder.clone()).collect(),
+        false => around.roles().iter().map(|role| format!("--scale={}={}", role.name, role.nodes)).collect(),
+    };
+    let (first, mut attempts) = (Vec::from_iter(first.iter().map(String::as_str)), 1..ATTEMPTS);
+    let private = loop {
+        let private = project.private(&fixed, &copies_at);
+        private.review.accepted()?;
+        let mut private = private.project;
+        compose.variables = add_environment(&mut private, around)?;
+        if has_holders {
+            private = holders::project(private, &replicas, &holder(around, &project, image))?;
+        }
+        match compose.given(&private, &[&["up", "-d"], &first[..]].concat()).await {
+            Ok(_) => break private,
+            // Another run has taken it since the engine was asked.
+            Err(why) if subnet_is_taken(&why.to_string()) && attempts.next().is_some() => {
+                remove_kind("network", &around.run).await;
+                project.host.subnets = host::subnets().await.map_err(anyhow::Error::msg)?;
+            }
+            Err(why) => return Err(why),
+        }
+    };
+    if !has_holders {
+        return Ok(Started { services: around.spec.services.clone(), holders: vec![], lifecycles });
+    }
+    let holders = enter_holders(around, ground, &first).await?;
+    compose.given(&private, &["up", "-d", "--no-recreate"]).await?;
+    Ok(Started { services: replicas.iter().map(Replica::service).collect(), holders, lifecycles })
+}
+
+/// Adds the test's `env` as references, since it may have secrets. Returns the variables that they refer to.
+fn add_environment(project: &mut Value, around: &Blueprint) -> Result<Vec<(String, String)>> {
+    let mut all = Vec::new();
     for (service, variables) in services::environment(around)? {
         for (name, value) in variables {
-            let variable = format!("TRIBUNAL_ENV_{}", compose.variables.len());
-            environment.push((service.clone(), name, format!("${{{variable}}}")));
-            compose.variables.push((variable, value));
+            let variable = format!("TRIBUNAL_ENV_{}", all.len());
+            project["services"][&service]["environment"][name] = json!(format!("${{{variable}}}"));
+            all.push((variable, value));
         }
     }
-    let additions = |fixed: &[String], subnet: u8| -> Result<Mapping> {
-        let mut added =
-            override_for(config, &around.run, fixed, subnet).with_context(|| file.display().to_string())?;
-        for (service, name, value) in &environment {
-            set(&mut added, &["services", service, "environment", name], value.as_str().into());
-        }
-        Ok(added)
-    };
-    let Some(tap) = &around.tap else {
-        as_it_is(around, compose, additions).await?;
-        return Ok(Started { services: around.spec.services.clone(), holders: vec![] });
-    };
-    let replicas = replicas(around, config)?;
-    let holder = json!({
+    Ok(all)
+}
+
+fn holder(around: &Blueprint, project: &Project, image: &str) -> Value {
+    json!({
         "image": image,
         "entrypoint": [PROGRAM],
         "command": ["agent", "--run", around.run, "--hold"],
         "cap_add": ["NET_ADMIN"],
         "volumes": [format!("/sys/fs/cgroup:{GROUPS}:ro")],
-        "labels": labelled(&around.run)["labels"],
-    });
-    let project = holders::project(config, json!(additions(&[], 0)?), &replicas, &holder);
-    compose.resolved = Some(project.with_context(|| file.display().to_string())?.to_string());
-    let names = Vec::from_iter(replicas.iter().map(|replica| replica.holder.as_str()));
-    compose.run(&[&["up", "-d"], &names[..]].concat()).await?;
-    let holders = start_proxies(around, ground, tap, &names).await?;
-    compose.run(&["up", "-d", "--no-recreate"]).await?;
-    Ok(Started { services: replicas.iter().map(Replica::service).collect(), holders })
-}
-
-/// `additions` makes the override file, given the services with fixed addresses and their subnet.
-async fn as_it_is(
-    around: &Blueprint,
-    mut compose: Compose,
-    additions: impl Fn(&[String], u8) -> Result<Mapping>,
-) -> Result<()> {
-    let override_file = around.store.file("compose-labels.yaml");
-    compose.files.push(override_file.clone());
-    let scales: Vec<String> =
-        around.roles().iter().map(|role| format!("--scale={}={}", role.name, role.nodes)).collect();
-    let up: Vec<&str> = ["up", "-d"].into_iter().chain(scales.iter().map(String::as_str)).collect();
-    // The containers of a scaled service cannot have a fixed address.
-    let mut single = around.spec.services.clone();
-    single.retain(|service| !around.roles().iter().any(|role| role.name == *service && role.nodes > 1));
-    let first = around.run.bytes().fold(0u8, u8::wrapping_add);
-    for attempt in 0..ATTEMPTS {
-        let added = additions(&single, first.wrapping_add(attempt * 16))?;
-        std::fs::write(&override_file, serde_yaml::to_string(&added)?)?;
-        match compose.run(&up).await {
-            Ok(_) => break,
-            Err(why) if subnet_is_taken(&why.to_string()) && attempt + 1 < ATTEMPTS => {}
-            Err(why) => return Err(why),
-        }
-    }
-    Ok(())
+        "labels": project.labels(),
+    })
 }
 
 /// One for each node.
-fn replicas(around: &Blueprint, config: &str) -> Result<Vec<Replica>> {
-    let (listed, mut all) = (services::parse(config)?, Vec::new());
+fn replicas(around: &Blueprint, project: &Value) -> Result<Vec<Replica>> {
+    let (listed, mut all) = (services::parse(project)?, Vec::new());
     for name in &around.spec.services {
         let of_role = around.roles().iter().find(|role| role.name == *name).map(|role| role.nodes);
         let of_file = listed.iter().find(|service| service.name == *name).map(|service| service.replicas);
@@ -123,10 +128,10 @@ fn replicas(around: &Blueprint, config: &str) -> Result<Vec<Replica>> {
     Ok(all.into_iter().zip(&around.names).map(replica).collect())
 }
 
-async fn start_proxies(
+/// Starts an agent in each holder, and a link proxy if the run reads messages.
+async fn enter_holders(
     around: &Blueprint,
     ground: &Scaffold,
-    tap: &Arc<Tap>,
     holders: &[&str],
 ) -> Result<Vec<(String, Arc<Agent>)>> {
     let (names, nodes) = (&around.names, 0..holders.len());
@@ -139,8 +144,10 @@ async fn start_proxies(
             );
         }
         let agent = ground.keep(enter(around, &names[to], holders[to]).await?);
-        let proxy = proxies::start(&around.run, (holders[to], agent.clone()), tap.clone(), links).await?;
-        ground.proxies.lock().spawn(proxy);
+        if let Some(tap) = &around.tap {
+            let proxy = proxies::start(&around.run, (holders[to], agent.clone()), tap.clone(), links).await?;
+            ground.proxies.lock().spawn(proxy);
+        }
         Ok((holders[to].to_owned(), agent))
     };
     try_join_all(nodes.map(start)).await
@@ -148,29 +155,21 @@ async fn start_proxies(
 
 /// Makes a container of a scaled service keep its address, which two that restart together could swap.
 pub(super) async fn pin_address(id: &str, service: &str) -> Result<()> {
-    const FORMAT: &str = "{{range $name, $n := .NetworkSettings.Networks}}{{$name}} {{$n.IPAddress}}{{range $n.Aliases}} {{.}}{{end}};{{end}}";
-    let text = docker(&["inspect", "--format", FORMAT, id]).await.map_err(anyhow::Error::msg)?;
-    for network in text.split(';') {
-        pin_in_network(id, service, network).await?;
+    let networks = inspect::container(id).await.map_err(anyhow::Error::msg)?.network.networks;
+    // One that has exited has no address, and is reported later.
+    for (network, endpoint) in networks.iter().filter(|(_, endpoint)| !endpoint.ipv4.is_empty()) {
+        pin_in_network(id, service, network, endpoint).await?;
     }
     Ok(())
 }
 
-/// `text` is the network's name, and the container's address and aliases in it.
-async fn pin_in_network(id: &str, service: &str, text: &str) -> Result<()> {
-    // One that has exited has no address, and is reported later.
-    let [network, address, aliases @ ..] = &text.split_whitespace().collect::<Vec<_>>()[..] else {
-        return Ok(());
-    };
-    if address.parse::<Ipv4Addr>().is_err() {
-        return Ok(());
-    }
+async fn pin_in_network(id: &str, service: &str, network: &str, endpoint: &inspect::Endpoint) -> Result<()> {
     docker(&["network", "disconnect", network, id]).await.map_err(anyhow::Error::msg)?;
-    let aliases = aliases.iter().chain([&service]).flat_map(|alias| ["--alias", alias]);
-    let connect: Vec<&str> =
-        ["network", "connect"].into_iter().chain(aliases).chain([*network, id]).collect();
+    let aliases =
+        endpoint.aliases.iter().map(String::as_str).chain([service]).flat_map(|alias| ["--alias", alias]);
+    let connect: Vec<&str> = ["network", "connect"].into_iter().chain(aliases).chain([network, id]).collect();
     // The engine fixes addresses only in networks with a configured subnet.
-    if docker(&[&connect[..], &["--ip", address]].concat()).await.is_err() {
+    if docker(&[&connect[..], &["--ip", &endpoint.ipv4]].concat()).await.is_err() {
         docker(&connect).await.map_err(anyhow::Error::msg)?;
     }
     Ok(())

@@ -1,0 +1,106 @@
+//! Finds the files and profiles that `docker compose up` would use.
+
+use super::{command::Compose, resolved};
+use anyhow::{Context, Result};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+};
+
+/// The names that Compose looks for, in its order.
+pub const USUAL_NAMES: [&str; 4] =
+    ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
+
+/// A Compose file, and the override file that `docker compose up` would apply to it.
+pub fn files(file: &Path) -> Vec<PathBuf> {
+    const OVERRIDES: [&str; 4] = [
+        "compose.override.yml",
+        "compose.override.yaml",
+        "docker-compose.override.yml",
+        "docker-compose.override.yaml",
+    ];
+    let is_usual = USUAL_NAMES.iter().any(|name| file.ends_with(name));
+    let found =
+        OVERRIDES.iter().map(|name| file.with_file_name(name)).find(|path| is_usual && path.is_file());
+    std::iter::once(file.to_owned()).chain(found).collect()
+}
+
+/// What a project is read from. All paths are absolute.
+#[derive(Clone, Debug)]
+pub(crate) struct Source {
+    pub(super) files: Vec<PathBuf>,
+    /// The directory in which `COMPOSE_FILE` names these files, if it does.
+    pub(super) named_in: Option<PathBuf>,
+    pub(super) profiles: Vec<String>,
+}
+
+impl Source {
+    /// The project that `file` belongs to. `COMPOSE_FILE` applies if it lists that file.
+    pub(super) async fn of(file: &Path) -> Result<Source> {
+        let real = file.canonicalize().with_context(|| format!("cannot read {}", file.display()))?;
+        let (file, here) = (std::path::absolute(file)?, env::current_dir()?);
+        let mut profiles = None;
+        for directory in file.ancestors().skip(1).chain((!file.starts_with(&here)).then_some(&*here)) {
+            let named = Source::named_in(directory).await?;
+            if named.files.iter().any(|named| named.canonicalize().is_ok_and(|named| named == real)) {
+                return Ok(named);
+            }
+            profiles.get_or_insert(named.profiles);
+        }
+        Ok(Source { files: files(&file), named_in: None, profiles: profiles.unwrap_or_default() })
+    }
+
+    /// What the environment and the `.env` of a directory name, which may be no file.
+    pub(super) async fn named_in(directory: &Path) -> Result<Source> {
+        const NAMES: [&str; 3] = ["COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR", "COMPOSE_PROFILES"];
+        let mut values = NAMES.map(|name| env::var(name).unwrap_or_default());
+        let env_files = env::var("COMPOSE_ENV_FILES").unwrap_or(".env".to_owned());
+        let mut texts = env_files.split(',').filter_map(|file| fs::read(directory.join(file)).ok());
+        if texts.any(|text| NAMES.iter().any(|name| String::from_utf8_lossy(&text).contains(name))) {
+            // The syntax of `.env` differs between the versions of Compose, so Compose reads it.
+            let command = NAMES.map(|name| format!("${{{name}:-}}"));
+            let question = serde_json::json!({"services": {"a": {"image": "a", "command": command}}});
+            let answer = Compose::new("variables", directory).given(&question, &["config"]).await?;
+            let answer = resolved::parse(&answer, &[])?;
+            values = [0, 1, 2].map(|at| resolved::text(&answer["services"]["a"]["command"][at]));
+        }
+        let [files, separator, profiles] = values;
+        let files = files.split(if separator.is_empty() { ":" } else { &separator });
+        Ok(Source {
+            files: files.filter(|file| !file.is_empty()).map(|file| directory.join(file)).collect(),
+            named_in: Some(directory.to_owned()),
+            profiles: profiles.split(',').map(|profile| profile.trim().to_owned()).collect(),
+        })
+    }
+
+    /// The directory from which the project's relative paths start.
+    pub(super) fn directory(&self) -> &Path {
+        self.files[0].parent().unwrap_or(Path::new("/"))
+    }
+
+    /// The project with `include`, `extends`, merge keys, variables and profiles applied.
+    pub(super) async fn resolve(&self, run: &str) -> Result<serde_json::Value> {
+        let config = match &self.named_in {
+            Some(directory) => Compose::new(run, directory).config(&[]).await,
+            None => Compose::new(run, &env::current_dir()?).config(&self.files).await,
+        };
+        let project = config.and_then(|config| resolved::parse(&config, &self.profiles));
+        project.with_context(|| self.files[0].display().to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_override_file_applies_to_a_file_with_a_usual_name() {
+        let directory = tempfile::tempdir().unwrap();
+        let [usual, other, overrides] =
+            ["compose.yaml", "staging.yaml", "compose.override.yaml"].map(|name| directory.path().join(name));
+        assert_eq!(files(&usual), [usual.as_path()]);
+        std::fs::write(&overrides, "").unwrap();
+        assert_eq!(files(&usual), [usual, overrides]);
+        assert_eq!(files(&other), [other]);
+    }
+}
