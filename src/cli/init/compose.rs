@@ -1,12 +1,13 @@
 //! A test file for the services of a Compose file.
 
 mod purpose;
+mod sharing;
 
 use super::{REQUESTS, WORKLOAD};
-use crate::{installed, scenario::compose};
+use crate::{cli::dry_run::lines, installed, scenario::compose};
 use anyhow::{Context, Result, bail};
 use hosts::docker::{
-    compose::{USUAL_NAMES, files},
+    compose::{applied_files, default_file},
     services::{self, Service},
 };
 use nemesis::{Target, grudge::CLIENTS};
@@ -20,9 +21,11 @@ const AT_MESSAGES: &str =
 
 /// A test file for `output`.
 pub(super) fn test_file(file: Option<&Path>, clients: &[String], output: &Path) -> Result<String> {
-    let usual = || USUAL_NAMES.into_iter().map(Path::new).find(|path| path.is_file());
-    let file =
-        file.or_else(usual).context("there is no compose.yaml here; give the path of a Compose file")?;
+    let file = match file {
+        Some(file) => Some(file.to_owned()),
+        None => default_file().map_err(anyhow::Error::msg)?,
+    };
+    let file = &*file.context("there is no compose.yaml here; give the path of a Compose file")?;
     let resolved = services::list(file).map_err(anyhow::Error::msg)?;
     let project =
         Project(resolved.iter().filter(|it| it.is_started).map(|it| (&*it.name, &it.definition)).collect());
@@ -30,8 +33,10 @@ pub(super) fn test_file(file: Option<&Path>, clients: &[String], output: &Path) 
         compose::node(&resolved, name, file).map_err(anyhow::Error::msg)?;
     }
     let mut notes = String::new();
-    if let [_, overrides] = &files(file)[..] {
-        notes += &format!("{} is applied too\n", overrides.display());
+    for other in
+        applied_files(file).iter().filter(|other| other.canonicalize().ok() != file.canonicalize().ok())
+    {
+        notes += &format!("{} is applied too\n", relative(other, Path::new("here"))?.display());
     }
     let (mut nodes, mut set_up) = (Vec::new(), Vec::new());
     for service @ Service { name, definition, .. } in &resolved {
@@ -50,6 +55,7 @@ pub(super) fn test_file(file: Option<&Path>, clients: &[String], output: &Path) 
         }
     }
     let names = Vec::from_iter(nodes.iter().map(|(name, _)| *name));
+    let is_guess = clients.is_empty();
     let clients = match clients {
         [] => {
             let mut guessed = project.fronts(&nodes);
@@ -70,6 +76,7 @@ pub(super) fn test_file(file: Option<&Path>, clients: &[String], output: &Path) 
             file.display()
         );
     }
+    let is_tie = is_guess && !project.are_replicas(&clients);
     let (workload, nemesis, requests) = match project.is_asynchronous(&clients) {
         true => (
             include_str!("jobs-workload.yaml").to_owned(),
@@ -81,17 +88,43 @@ pub(super) fn test_file(file: Option<&Path>, clients: &[String], output: &Path) 
             (WORKLOAD.replace("time-limit: 8s", "time-limit: 20s"), one_fault(&names, &clients), REQUESTS)
         }
     };
-    let roles = roles(&project, &nodes, &clients);
-    let text =
-        |path: &Path| format!("{workload}{}\n{nemesis}\n{roles}{requests}", cluster(path, &nodes, &set_up));
-    let test = installed::file("the test file", &text(file))?.with_defaults();
+    let text = |path: &Path, sharing: &str, is_tie| {
+        let (cluster, roles) = (cluster(path, &nodes, &set_up), roles(&project, &nodes, &clients, is_tie));
+        format!("{workload}{cluster}{sharing}\n{nemesis}\n{roles}{requests}")
+    };
+    let test = installed::file("the test file", &text(file, "", false))?.with_defaults();
     if let Some(why) = test.mistake().or_else(|| test.bundled_mistake()) {
         bail!("the services of {} cannot be the nodes of a test: {why}", file.display());
     }
+    let sharing = sharing::choose(file, &project).map_err(anyhow::Error::msg)?;
     for note in notes.lines() {
         errln!("note: {note}");
     }
-    Ok(text(&relative(file, output)?))
+    let (mut workers, mut servers) = (Vec::new(), Vec::new());
+    for (name, service) in nodes.iter().filter(|(name, _)| !clients.contains(name)) {
+        if project.purpose(name, service) == Purpose::Worker { &mut workers } else { &mut servers }
+            .push(*name);
+    }
+    let chosen = if is_tie { format!("undecided: {}", clients.join(" or ")) } else { clients.join(", ") };
+    let choices = [
+        ("clients", chosen),
+        ("workers", workers.join(", ")),
+        ("servers", servers.join(", ")),
+        ("set-up", set_up.join(", ")),
+    ];
+    out!(
+        "{}",
+        lines(choices.into_iter().chain(sharing.review.notes.iter().map(|note| ("compose", note.clone()))))
+    );
+    let tie =
+        format!("clients: add `clients: true` to the role that takes the requests: {}", clients.join(" or "));
+    let open = Vec::from_iter(
+        is_tie.then_some(tie).into_iter().chain(sharing.review.obstacles.iter().map(ToString::to_string)),
+    );
+    if !open.is_empty() {
+        outln!("The test is refused until you have decided:\n  {}", open.join("\n  "));
+    }
+    Ok(text(&relative(file, output)?, &sharing.keys(), is_tie))
 }
 
 /// Why a service does not become a role.
@@ -140,10 +173,11 @@ fn one_fault(names: &[&str], clients: &[&str]) -> String {
     )
 }
 
-/// The start of `system`.
-fn roles(project: &Project<'_>, nodes: &[(&str, &Value)], clients: &[&str]) -> String {
+/// The start of `system`. In a tie, `clients` are the candidates.
+fn roles(project: &Project<'_>, nodes: &[(&str, &Value)], clients: &[&str], is_tie: bool) -> String {
     let role = |(name, service): &(&str, &Value)| {
         let keys = match project.purpose(name, service) {
+            _ if clients.contains(name) && is_tie => "",
             _ if clients.contains(name) => "clients: true",
             // It may share the application's image, and with that a port on which it never listens.
             Purpose::Worker => "ports: []",
@@ -151,12 +185,17 @@ fn roles(project: &Project<'_>, nodes: &[(&str, &Value)], clients: &[&str]) -> S
         };
         format!("    {}: {{{keys}}}\n", json!(name))
     };
+    let question = format!(
+        "    # Fill in: which of {} takes the requests? Set its `clients` to true.\n",
+        clients.join(", ")
+    );
     format!(
         "system:
   name: my-application
   # Each role is the service of that name. `clients` marks those that get the requests, and `ports: []` a worker.
   roles:
-{}",
+{}{}",
+ if is_tie { &question } else { "" },
         String::from_iter(nodes.iter().map(role))
     )
 }

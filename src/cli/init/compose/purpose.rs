@@ -7,14 +7,22 @@ use serde_yaml::Value;
 const BROKERS: &str = "activemq artemis beanstalkd dragonfly elasticmq kafka keydb lavinmq localstack mosquitto nats nsqd pulsar \
                        rabbitmq redis redpanda temporal temporalio valkey";
 const STORES: &str = "cassandra clickhouse cockroach elasticsearch etcd mariadb mariadbd memcached minio mongo mongod mongodb mysql \
-                      mysqld opensearch pgbouncer pgvector postgis postgres postgresql timescaledb zookeeper";
+                      mysqld meilisearch influxdb qdrant solr mssql opensearch pgbouncer pgvector postgis postgres postgresql timescaledb zookeeper";
 /// They publish ports, but for developers.
-const TOOLS: &str = "adminer commander exporter flower grafana jaegertracing kibana mailcatcher mailhog mailpit pgadmin \
-                     phpmyadmin prometheus redisinsight";
+const TOOLS: &str = "adminer akhq alertmanager cadvisor commander dashboard dashboards dozzle exporter flower grafana inbucket \
+                     jaeger jaegertracing kafdrop kibana loki mailcatcher maildev mailhog mailpit opentelemetry otel pgadmin \
+                     pgweb phpmyadmin portainer prometheus promtail redisinsight selenium swagger watchtower zipkin";
+/// With the name of a server, as in `kafka-ui`, these mean a tool for it.
+const CONSOLES: &str = "admin console express gui manager ui web";
+const PROXIES: &str = "caddy envoy gateway haproxy httpd kong lb nginx proxy traefik";
+/// Programs that end by themselves.
+const CLIENTS: &str = "aws chmod chown cp cqlsh createdb curl echo etcdctl exit kafka-topics kafka-topics.sh mc mkdir mongo \
+                       mongoimport mongorestore mongosh mysql openssl pg_restore psql rabbitmqadmin redis-cli touch true wget";
 const WORKERS: &str =
     "arq celery celeryworker consume consumer dramatiq huey rqworker sidekiq work worker workers";
-const ONE_SHOTS: &str = "alembic bootstrap collectstatic createbuckets dbmate flyway init liquibase loaddata migrate migration \
-                         migrations migrator prestart seed setup";
+const ONE_SHOTS: &str = "alembic bootstrap collectstatic configurator create createbucket createbuckets dbmate fixtures flyway \
+                         init initdb initialize initializer install liquibase loaddata migrate migration migrations migrator \
+                         prepare prestart provision seed seeder setup";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
@@ -39,16 +47,25 @@ impl Project<'_> {
             .0
             .iter()
             .any(|(_, other)| other["depends_on"][name]["condition"] == "service_completed_successfully");
-        let may_exit = !is_published(service)
-            && service["healthcheck"]["test"].is_null()
+        // A one-shot service may have inherited `expose` from the application, but not its host ports.
+        let may_exit = service["ports"].is_null()
+            && (service["healthcheck"]["test"].is_null() || service["healthcheck"]["disable"] == true)
             && !matches!(service["restart"].as_str(), Some("always" | "unless-stopped"));
         // An option such as `--bootstrap-server` says nothing about what a program does.
         let subcommands = command.split(" --").next().unwrap_or_default();
-        let is_one_shot = mentions(&format!("{name} {subcommands}"), ONE_SHOTS) && !mentions(&doing, WORKERS);
+        let is_client = CLIENTS.split(' ').any(|client| client == executable(&command));
+        let is_one_shot = is_client
+            || mentions(&format!("{name} {subcommands} {being}"), ONE_SHOTS) && !mentions(&doing, WORKERS);
+        let is_console =
+            mentions(&being, CONSOLES) && (mentions(&being, BROKERS) || mentions(&being, STORES));
+        let is_tool = is_console
+            || mentions(&being, TOOLS)
+            || mentions(&doing, "flower")
+            || service["build"].is_null() && mentions(name, TOOLS);
         let named = |list: &str| list.split(' ').any(|word| word == name);
         match () {
             () if is_awaited || may_exit && is_one_shot => Purpose::SetUp,
-            () if mentions(&format!("{name} {being}"), TOOLS) => Purpose::Tool,
+            () if is_tool => Purpose::Tool,
             () if mentions(name, WORKERS) => Purpose::Worker,
             () if mentions(&being, BROKERS) || named(BROKERS) || named("broker mq") => Purpose::Broker,
             () if mentions(&being, STORES) || named(STORES) || named("database db") => Purpose::Store,
@@ -64,21 +81,46 @@ impl Project<'_> {
         })
     }
 
-    /// Those of `nodes` that look most like the front of the application.
+    /// Those of `nodes` that may be the front of the application.
     pub(super) fn fronts<'n>(&self, nodes: &[(&'n str, &Value)]) -> Vec<&'n str> {
-        let rank = |(name, service): &(&str, &Value)| {
-            let is_application = matches!(self.purpose(name, service), Purpose::Server | Purpose::Worker);
-            let takes_jobs = mentions(name, WORKERS);
-            (
-                is_application,
-                !takes_jobs,
-                !service["ports"].is_null(),
-                is_published(service),
-                !self.is_needed(name),
-            )
+        let rank = |(name, service): &(&str, &Value)| match self.purpose(name, service) {
+            Purpose::Tool | Purpose::SetUp => 0,
+            _ if takes_jobs(name, service) => 1,
+            Purpose::Broker | Purpose::Store => 2,
+            _ if !service["ports"].is_null() => 6,
+            _ if is_published(service) => 4 + u8::from(!self.is_needed(name)),
+            _ => 3,
         };
         let best = nodes.iter().map(rank).max();
-        nodes.iter().filter(|node| Some(rank(node)) == best).map(|(name, _)| *name).collect()
+        let first = Vec::from_iter(nodes.iter().filter(|node| Some(rank(node)) == best));
+        let has_proxy =
+            first.iter().any(|(name, service)| mentions(&format!("{name} {}", program(service)), PROXIES));
+        let is_stock = first.iter().all(|(_, service)| service["build"].is_null());
+        // A published port may be that of a dashboard with an unknown name.
+        let is_rival = |node @ (_, service): &(&str, &Value)| {
+            !has_proxy && (rank(node) == 5 || rank(node) > 2 && is_stock && !service["build"].is_null())
+        };
+        nodes
+            .iter()
+            .filter(|node| Some(rank(node)) == best || is_rival(node))
+            .map(|(name, _)| *name)
+            .collect()
+    }
+
+    /// Whether services are replicas of one program, such as `kv1` and `kv2`, so that clients can talk to all.
+    pub(super) fn are_replicas(&self, names: &[&str]) -> bool {
+        let identity = |(name, service): &(&str, &Value)| {
+            let stem = name
+                .rsplit_once(['-', '_'])
+                .filter(|(_, last)| last.len() == 1)
+                .map_or(*name, |(stem, _)| stem);
+            let stem = stem.replace(|c: char| !c.is_alphabetic(), "");
+            let command = last_command(service).replace(name, "").replace(|c: char| c.is_ascii_digit(), "");
+            let program = command.split(" --").next().map(str::to_owned);
+            (stem, service["image"].clone(), service["build"].clone(), program)
+        };
+        let all = Vec::from_iter(self.0.iter().filter(|(name, _)| names.contains(name)).map(identity));
+        all.windows(2).all(|pair| pair[0] == pair[1])
     }
 
     pub(super) fn is_front(&self, name: &str, service: &Value) -> bool {
@@ -101,6 +143,21 @@ impl Project<'_> {
 
 pub(super) fn is_published(service: &Value) -> bool {
     !(service["ports"].is_null() && service["expose"].is_null())
+}
+
+fn takes_jobs(name: &str, service: &Value) -> bool {
+    let command = last_command(service);
+    mentions(&format!("{name} {}", command.split(" --").next().unwrap_or_default()), WORKERS)
+        || mentions(name, "beat cron scheduler")
+}
+
+/// The name of the program in a command, which a shell may run.
+fn executable(command: &str) -> &str {
+    let mut names =
+        command.split_whitespace().filter_map(|word| word.trim_matches(['"', '\'']).rsplit('/').next());
+    names
+        .find(|name| !["", "bash", "exec", "sh"].contains(name) && !name.starts_with('-'))
+        .unwrap_or_default()
 }
 
 /// Whether one of the words of `text` is in `list`.
@@ -138,7 +195,11 @@ mod tests {
         let project = Project(all.iter().map(|(name, service)| (name.as_str().unwrap(), service)).collect());
         let purposes = Vec::from_iter(project.0.iter().map(|(name, service)| project.purpose(name, service)));
         let fronts = project.fronts(&project.0);
-        format!("{purposes:?} {} {}", fronts.join(","), project.is_asynchronous(&fronts))
+        format!(
+            "{purposes:?} {} {}",
+            fronts.join(if project.are_replicas(&fronts) { "," } else { " or " }),
+            project.is_asynchronous(&fronts)
+        )
     }
 
     #[test]
@@ -157,6 +218,23 @@ mod tests {
             ("api: {}, worker: {expose: [9100]}, pg: {image: postgres}", "[Worker, Worker, Store] api true"),
             ("app: {}, cache: {image: redis}", "[Worker, Broker] app false"),
             ("api: {expose: [80]}, seed: {restart: always}", "[Server, Worker] api false"),
+            (
+                "web: {image: a, ports: [1]}, streaming: {image: a, ports: [2]}",
+                "[Server, Server] web or streaming false",
+            ),
+            ("ui: {ports: [1], depends_on: [api]}, api: {ports: [2]}", "[Server, Server] ui or api false"),
+            (
+                "stats: {image: s, ports: [1]}, api: {build: a, expose: [2]}",
+                "[Server, Server] stats or api false",
+            ),
+            (
+                "kv1: {image: etcd}, kv2: {image: etcd}, look: {image: etcd-ui, ports: [1]}",
+                "[Store, Store, Tool] kv1,kv2 false",
+            ),
+            (
+                "api: {ports: [1]}, buckets: {image: minio/mc, entrypoint: 'sh -c \"sleep 5; /bin/mc mb s3/a\"'}",
+                "[Server, SetUp] api false",
+            ),
         ] {
             assert_eq!(guess(services), expected);
         }
