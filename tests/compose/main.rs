@@ -1,0 +1,219 @@
+//! Compose projects on a real engine: a run takes from the file what it says, and leaves the user's stack alone.
+
+mod beside;
+#[path = "../common/mod.rs"]
+mod common;
+
+use common::{can, joined, results, run, tribunal};
+use std::{fs, path::Path, process::Command};
+use tempfile::TempDir;
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+const SERVICE: &str = include_str!("service.py");
+const STORE: &str = "image: '${NAME}', command: python3 /app/service.py store, volumes: ['.:/app'], expose: [8000], \
+    healthcheck: {test: [CMD, python3, -c, \"__import__('socket').create_connection(('127.0.0.1', 8000))\"], interval: 3s, retries: 60}";
+
+/// A directory with the service, and an image for it. Whatever else the test makes has the image's name too.
+struct Project {
+    directory: TempDir,
+    name: String,
+}
+
+impl Project {
+    fn new() -> Option<Project> {
+        let directory = can("docker", hosts::machine::docker()).then(|| tempfile::tempdir().unwrap())?;
+        let project = Project { directory, name: format!("stack{}", rand::random::<u32>()) };
+        output(Command::new(format!("{ROOT}/tests/application/image.sh")).arg(&project.name));
+        project.write("service.py", SERVICE);
+        project.write("Dockerfile", &format!("FROM {}\nCOPY service.py /\n", project.name));
+        project.write(".dockerignore", "*\n!service.py\n");
+        project.write(".env", &format!("NAME={}\n", project.name));
+        Some(project)
+    }
+
+    fn path(&self) -> &Path {
+        self.directory.path()
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::write(self.path().join(file), text).unwrap();
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.path().join(file)).unwrap()
+    }
+
+    fn write_test(&self, cluster: &str, roles: &str, more: &str) {
+        let requests = "add: {post: '/{{ key }}/{{ value }}'}, read: {get: '/{{ key }}', value: body}";
+        let load =
+            "workload: set\nload: {clients: 2, rate: 15, time-limit: 6s, op-timeout: 10s}\nnemesis: none";
+        self.write(
+            "test.yaml",
+            &format!(
+                "{load}\ncluster: {cluster}\nsystem: {{name: sets, roles: {roles}, {requests}}}\n{more}"
+            ),
+        );
+    }
+
+    fn with_services(&self, services: &str, other_roles: &str) {
+        self.write("compose.yaml", &format!("services: {{{services}}}"));
+        self.write_test(
+            "{on: docker, compose: compose.yaml}",
+            &format!("{{store: {{clients: true}}, {other_roles}}}"),
+            "",
+        );
+    }
+
+    fn with_worker(&self, on_loss: &str, store: &str) {
+        let worker = format!(
+            "image: '${{NAME}}', command: python3 /app/service.py worker {on_loss}, volumes: ['.:/app:ro'], restart: always, \
+             depends_on: {{store: {{condition: service_healthy}}}}"
+        );
+        self.with_services(
+            &format!("store: {{{STORE}, {store}}}, worker: {{{worker}}}"),
+            "worker: {ports: []}",
+        );
+    }
+
+    fn command(&self, arguments: &str) -> Command {
+        let mut command = tribunal(self.path());
+        command.args(shlex::split(arguments).unwrap());
+        command
+    }
+
+    fn expect(&self, arguments: &str, code: i32) -> String {
+        expect(&mut self.command(arguments), code)
+    }
+
+    fn run_with(&self, faults: &[&str], code: i32) -> String {
+        let steps = faults
+            .iter()
+            .zip([2, 22])
+            .map(|(fault, at)| format!("{{at: {at}s, for: 4s, do: {{fault: {fault}}}}}"));
+        let (steps, limit) = (Vec::from_iter(steps).join(", "), 15 + 15 * faults.len());
+        self.expect(&format!("run test.yaml --time-limit {limit}s --nemesis '{{steps: [{steps}]}}'"), code)
+    }
+}
+
+impl Drop for Project {
+    fn drop(&mut self) {
+        let _ =
+            Command::new("docker").args(["image", "rm", &format!("{}-app", self.name), &self.name]).output();
+    }
+}
+
+fn expect(command: &mut Command, expected: i32) -> String {
+    let (code, stdout, stderr) = run(command);
+    assert_eq!(code, expected, "{command:?}\n{stdout}\n{stderr}");
+    joined(&(stdout + &stderr))
+}
+
+fn output(command: &mut Command) -> String {
+    let (code, stdout, stderr) = run(command);
+    assert_eq!(code, 0, "{command:?}\n{stdout}\n{stderr}");
+    stdout
+}
+
+fn docker(arguments: &str) -> String {
+    output(Command::new("docker").args(arguments.split_whitespace()))
+}
+
+#[test]
+fn the_newest_client_tests_an_edited_source_and_keeps_the_users_tag() {
+    let newest = format!("{ROOT}/target/docker/bin");
+    let installed =
+        fs::metadata(format!("{newest}/docker")).map(drop).map_err(|_| "run .ci/setup --hosts".to_owned());
+    let Some(project) = can("the newest Docker client", installed).then(Project::new).flatten() else {
+        return;
+    };
+    let name = &project.name;
+    project.with_services("base: {build: ., image: '${NAME}-app', command: [sh, -c, exit]}", "");
+    project.write("more.yaml", "services: {store: {build: {dockerfile: Derived}, command: python3 /service.py store, expose: [8000]}}");
+    project.write("Derived", &format!("FROM {name}-app\n"));
+    project.write(".env", &format!("NAME={name}\nCOMPOSE_FILE=compose.yaml:more.yaml\n"));
+    let id = docker(&format!("build --quiet --tag {name}-app {}", project.path().display()));
+    project.write("service.py", &SERVICE.replace("KEEPS_EVERY = 1", "KEEPS_EVERY = 2"));
+    expect(
+        project.command("run test.yaml").env("PATH", format!("{newest}:{}", std::env::var("PATH").unwrap())),
+        1,
+    );
+    assert_eq!(results(project.path())["checkers"]["set-full"]["valid"], false);
+    assert_eq!(docker(&format!("image ls --quiet --no-trunc {name}-app")), id);
+}
+
+#[test]
+fn a_slow_shutdown_and_a_worker_that_relies_on_its_restart_policy_are_valid() {
+    let Some(project) = Project::new() else { return };
+    project.with_worker("exit", "environment: {SHUTDOWN: 6}, stop_grace_period: 1m");
+    let report = project.run_with(&["stop, target: store", "partition, groups: [[store], [worker]]"], 0);
+    assert!(report.contains("(exit code 1), and was restarted as its policy says"), "{report}");
+}
+
+#[test]
+fn a_restart_policy_does_not_hide_a_crash() {
+    let Some(project) = Project::new() else { return };
+    project.with_worker("segfault", "");
+    assert!(project.run_with(&["kill, target: store"], 1).contains("SIGSEGV"));
+}
+
+#[test]
+fn init_leaves_a_tie_and_the_engines_socket_to_the_user() {
+    if !can("docker", hosts::machine::docker()) {
+        return;
+    }
+    let project =
+        Project { directory: tempfile::tempdir().unwrap(), name: format!("stack{}", rand::random::<u32>()) };
+    project.with_services(
+        "web: {image: a, ports: [80]}, api: {image: b, ports: [81], volumes: ['/var/run/docker.sock:/s']}",
+        "",
+    );
+    let printed = project.expect("init compose", 0);
+    assert!(
+        printed.contains("undecided: api or web") && printed.contains("/var/run/docker.sock: api"),
+        "{printed}"
+    );
+    for (refusal, open, decided) in
+        [("clients: true", "\"api\": {}", "api: {clients: true}"), ("docker.sock", "# shared:", "shared:")]
+    {
+        assert!(project.expect("run tribunal.yaml", 254).contains(refusal));
+        project.write("tribunal.yaml", &project.read("tribunal.yaml").replace(open, decided));
+    }
+    assert!(project.expect("run tribunal.yaml --dry-run", 0).contains("/var/run/docker.sock is shared"));
+    assert!(!project.path().join("store").exists());
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn a_healthcheck_extends_the_set_up_unless_the_test_bounds_it() {
+        let Some(project) = Project::new() else { return };
+        project.with_services(&format!("store: {{{STORE}, environment: {{START: 45}}}}"), "");
+        project.expect("run test.yaml", 0);
+        project.write("test.yaml", &(project.read("test.yaml") + "bounds: {set-up: 2s}"));
+        let error = project.expect("run test.yaml", 255);
+        assert!(error.contains("its healthcheck fails") && error.contains("bounds.set-up"), "{error}");
+    }
+
+    #[test]
+    fn a_crash_loop_is_no_pass() {
+        let Some(project) = Project::new() else { return };
+        project.with_worker("give-up", "");
+        project.run_with(&["kill, target: store"], 2);
+        common::assert_tripped(&results(project.path()), "trouble", "worker keeps exiting");
+    }
+
+    #[test]
+    fn a_loss_after_the_grace_period_names_the_kill() {
+        let Some(project) = Project::new() else { return };
+        project.with_services(
+            &format!("store: {{{STORE}, environment: {{SHUTDOWN: 20}}, stop_grace_period: 1s}}"),
+            "",
+        );
+        assert!(
+            project
+                .run_with(&["stop, target: store"], 1)
+                .contains("`stop_grace_period` of 1s, and got SIGKILL")
+        );
+    }
+}

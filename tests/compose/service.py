@@ -1,0 +1,80 @@
+"""Sets of numbers over HTTP, and two programs that depend on them."""
+
+import ctypes
+import json
+import os
+import signal
+import socket
+import sys
+import time
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+from urllib.request import Request, urlopen
+
+KEEPS_EVERY = 1
+DIRECTORIES = [Path(name) for name in os.environ.get("DIRECTORIES", "/tmp").split()]
+# With this many seconds, additions are written only at the end of a shutdown that long.
+SHUTDOWN = float(os.environ.get("SHUTDOWN", "0"))
+unwritten = []
+
+
+def write():
+    for directory in DIRECTORIES:
+        with (directory / "items").open("a") as file:
+            file.writelines(line + "\n" for line in unwritten)
+    unwritten.clear()
+
+
+class Store(BaseHTTPRequestHandler):
+    def answer(self):
+        if self.command == "POST":
+            if int(self.path.split("/")[2]) % KEEPS_EVERY == 0:
+                unwritten.append(self.path)
+            if not SHUTDOWN:
+                write()
+        lines = (DIRECTORIES[0] / "items").read_text().split() + unwritten
+        return json.dumps([int(line.split("/")[2]) for line in lines if line.startswith(self.path + "/")]).encode()
+
+    def do_GET(self):
+        body = self.answer()
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def do_POST(self):
+        self.do_GET()
+
+
+class Front(Store):
+    def answer(self):
+        return urlopen(Request(f"http://{sys.argv[2]}:8000{self.path}", method=self.command), timeout=5).read()
+
+
+def shut_down(*_):
+    time.sleep(SHUTDOWN)
+    write()
+    os._exit(0)
+
+
+def work(on_loss):
+    """Exits when the store is gone. With `segfault` it crashes then, and with `give-up` it never starts again."""
+    try:
+        while not Path("/tmp/gave-up").exists():
+            socket.create_connection(("store", 8000), 2).close()
+            time.sleep(0.2)
+    except OSError:
+        if on_loss == "segfault":
+            ctypes.string_at(0)
+        if on_loss == "give-up":
+            Path("/tmp/gave-up").touch()
+    sys.exit(1)
+
+
+signal.signal(signal.SIGTERM, shut_down)
+if sys.argv[1] == "worker":
+    work(sys.argv[2])
+time.sleep(float(os.environ.get("START", "0")))
+write()
+HTTPServer.request_queue_size = 128
+HTTPServer(("", 8000), Store if sys.argv[1] == "store" else Front).serve_forever()
