@@ -12,6 +12,8 @@ struct Patterns {
     assignment: Regex,
     /// The beginning of a URL, or of `host=… password=…`.
     connection: Regex,
+    /// Any URL, `USER:PASSWORD@HOST`, `pass=…`, a client's flag, a line of `.pgpass`, or a PEM key.
+    misplaced: Regex,
 }
 
 static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| {
@@ -24,12 +26,22 @@ static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| {
             r"|[A-Za-z0-9+:]+://[^:/]*:(?s:.)*@",
             r"|(?i-u:host|hostaddr|server|port|user|uid|user id|username|dbname|database|password|pwd) ?=)",
         )),
+        misplaced: regex(concat!(
+            r"://|:(?s:.)*@|(?i-u:\bpass) ?=|(?:^| )(?:-p[^ ]|--password )",
+            r"|^[^:]+:(?:[0-9]+|\*):[^:]+:[^:]+:|PRIVATE KEY",
+        )),
     }
 });
 
 /// Whether a text gives a password a value, as `password=…` and `mysql://user:…@host` do.
 pub(crate) fn occur_in(text: &str) -> bool {
     PATTERNS.assignment.is_match(text) || PATTERNS.login.is_match(text)
+}
+
+/// Whether a value that should be a name or a path seems to hold a login or a key instead, even percent-encoded.
+pub(crate) fn are_misplaced_in(value: &str) -> bool {
+    let value = percent_encoding::percent_decode_str(value).decode_utf8_lossy();
+    occur_in(&value) || PATTERNS.misplaced.is_match(&value)
 }
 
 /// Whether a text is meant as the URL or the connection string of a database, however malformed it is.

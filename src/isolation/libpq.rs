@@ -7,7 +7,7 @@ use super::{
 use std::path::{Path, PathBuf};
 
 /// Each with the parameter that it stands for.
-const VARIABLES: [(&str, &str); 22] = [
+pub(super) const VARIABLES: [(&str, &str); 22] = [
     ("PGHOST", "host"),
     ("PGHOSTADDR", "hostaddr"),
     ("PGPORT", "port"),
@@ -111,7 +111,8 @@ pub(super) fn add_password(
         all.notes.extend(
             all.given
                 .remove(&Key::PasswordFile)
-                .map(|_| format!("the password file {origin} cannot be read")),
+                // What names no file may be the password itself.
+                .map(|given| format!("the password file in {} cannot be read", given.origin)),
         );
         return Ok(());
     };

@@ -92,12 +92,22 @@ fn of_url(text: &str) -> Result<Collected, String> {
     all.ignored.reverse();
     all.refused.reverse();
     url.parts.iter().for_each(|(name, value)| all.add(name, value, Source::Url, THE_URL));
-    let is_printed = |key: &Key| *key != Key::Password;
-    let has_password = |given: &Given| passwords::occur_in(&given.value) || given.value.contains("://");
-    match all.given.iter().find(|(key, given)| is_printed(key) && has_password(given)) {
-        Some((key, _)) => Err(format!("the URL's {} seems to contain a password: {FORM}", key.described())),
-        None => Ok(all),
+    refuse_misplaced_password(&all)?;
+    Ok(all)
+}
+
+/// Every value but the password may be printed, stored or sent to a server that logs it.
+fn refuse_misplaced_password(all: &Collected) -> Result<(), String> {
+    // A list of IPv6 addresses resembles a line of the password file. A host is printed only if it is valid.
+    let is_exempt = |key: &Key| matches!(key, Key::Password | Key::Host | Key::Address);
+    match all.given.iter().find(|(key, given)| !is_exempt(key) && passwords::are_misplaced_in(&given.value)) {
+        Some((key, given)) => Err(misplaced_password(*key, given)),
+        None => Ok(()),
     }
+}
+
+fn misplaced_password(key: Key, given: &Given) -> String {
+    format!("the {} in {} seems to contain a password or a URL: {FORM}", key.described(), given.origin)
 }
 
 /// The name, the address to connect to and the port of each server.
@@ -280,6 +290,7 @@ pub(crate) fn resolve(url: &str, around: &dyn Surroundings) -> Result<Server, St
         Dialect::Postgres => libpq::fill(&mut all, around)?,
         Dialect::Mysql => mysql_client::fill(&mut all, around)?,
     }
+    refuse_misplaced_password(&all)?;
     let hosts = hosts(&all).unwrap_or_else(|why| {
         all.refused.push(why);
         Vec::new()
@@ -317,6 +328,12 @@ pub(crate) fn resolve(url: &str, around: &dyn Surroundings) -> Result<Server, St
         let user = all.get(Key::User).unwrap_or(dialect.usual_user()).to_owned();
         let logins = Vec::from_iter(hosts.iter().map(|[name, _, port]| [&**name, port, &database, &user]));
         libpq::add_password(&mut all, around, &logins)?;
+    }
+    // Some providers' names have a colon, but those accounts have a password too.
+    for key in [Key::User, Key::Database].into_iter().filter(|_| all.get(Key::Password).is_none()) {
+        if let Some(given) = all.given.get(&key).filter(|given| given.value.contains(':')) {
+            return Err(misplaced_password(key, given));
+        }
     }
     let (schema, options) = schema_and_options(&all);
     let keys = [

@@ -257,3 +257,39 @@ fn the_notes_say_what_came_from_elsewhere_and_what_is_ignored() {
         ]
     );
 }
+
+#[test]
+fn a_password_in_the_wrong_place_is_not_shown() {
+    let shown = |url: &str, around: &[(&str, &str)]| match resolve(url, &Fake(around)) {
+        Ok(server) => format!("{} {:?} {:?}", server.description(), server.settings, server.notes),
+        Err(error) => error,
+    };
+    for value in [
+        "postgres://u:hunter2@db/x",
+        "postgres%3A%2F%2Fu%3Ahunter2%40db",
+        "host=db password = hunter2",
+        "Server=db;Pwd=hunter2",
+        "u:hunter2@tcp(db:3306)/x",
+        "db:5432:x:u:hunter2",
+        "u -phunter2",
+    ] {
+        let mut all = Vec::new();
+        for (variable, name) in libpq::VARIABLES {
+            let service = format!("[s]\n{name}={value}");
+            let options = format!("[client]\n{name}={value}");
+            all.extend([
+                shown("postgres://", &[(variable, value), ("PGHOST", "db")]),
+                shown("postgres://?service=s", &[("/h/.pg_service.conf", &service), ("PGHOST", "db")]),
+                shown("mysql://", &[("/h/.my.cnf", &options), ("MYSQL_HOST", "db")]),
+                shown(&format!("postgres://db?{name}={value}"), &[]),
+            ]);
+        }
+        assert_eq!(all.iter().find(|text| text.contains("hunter2")), None);
+    }
+    for variable in [("PGPASSFILE", "hunter2"), ("PGUSER", "u:hunter2")] {
+        let text = shown("postgres://db", &[variable]);
+        assert!(text.contains(variable.0) && !text.contains("hunter2"), "{text}");
+    }
+    let around = [("PGUSER", "IAM:u"), ("PGPASSWORD", "p"), ("PGDATABASE", "postgres://u:q@other")];
+    assert_eq!(read("postgres://db/x", &around), "postgres://IAM:u@db:5432/x <p>");
+}

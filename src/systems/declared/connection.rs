@@ -2,6 +2,7 @@
 
 use super::{Declared, env};
 use crate::{
+    passwords,
     scenario::{Test, existing},
     systems::{sql::Dialect, support::access::Access},
 };
@@ -75,6 +76,11 @@ impl Declared {
                 Ok(password) if !password.is_empty() && !password.contains(['\n', '\r']) => {
                     Ok(Some(password))
                 }
+                _ if !variable.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') => {
+                    env::hide(&variable);
+                    Err("`password-env` takes the name of an environment variable, not the password"
+                        .to_owned())
+                }
                 _ => Err(format!(
                     "`password-env`: set the environment variable {variable} to the password (one line)"
                 )),
@@ -140,8 +146,21 @@ impl Declared {
         self.at.iter().zip(self.addresses()).map(complete).collect()
     }
 
+    /// Only the setting `password` is left out of stored tests and messages.
+    fn refuse_misplaced_password(&self) -> Result<(), String> {
+        for name in ["user", "database"].into_iter().chain(FILES).filter(|_| self.speaker().is_some()) {
+            if self.string(name)?.is_some_and(|value| passwords::occur_in(&value)) {
+                return Err(format!(
+                    "the setting `{name}` seems to contain a password, which belongs in `password`"
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Reads the password and the certificates for one run.
     pub(super) fn access(&self) -> Result<Access, String> {
+        self.refuse_misplaced_password()?;
         let mut access = Access {
             running: self.endpoints(),
             managed: !self.origin.attached
