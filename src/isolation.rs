@@ -15,6 +15,7 @@ pub(crate) mod report;
 pub(crate) mod sources;
 pub(crate) mod table;
 pub(crate) mod target;
+mod tls_demand;
 mod url;
 
 use self::{parameters::Tls, target::Server};

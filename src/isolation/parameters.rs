@@ -111,7 +111,7 @@ const HARMLESS: &str = "allowmultiqueries allowpublickeyretrieval applicationnam
 /// Parts of the names of parameters that cannot be ignored.
 const IMPORTANT: &str = "ssl tls cert trust keystore crypt secur verif auth gss krb pass pwd token credential user \
     role host addr socket pipe proxy service database dbname catalog schema searchpath session init isolation \
-    readonly replica binding option";
+    readonly replica binding option sslmode sslca sslaccept";
 
 /// A name without its case and punctuation, in which drivers differ.
 pub(super) fn normalized(name: &str) -> String {

@@ -5,6 +5,7 @@ use super::{
     libpq, mysql_client,
     parameters::{Key, Meaning, Tls, meaning, normalized},
     sources::{Collected, Given, Source, Surroundings},
+    tls_demand,
     url::{self, ENCODE, FORM},
 };
 use crate::{
@@ -93,6 +94,8 @@ fn of_url(text: &str) -> Result<Collected, String> {
     all.refused.reverse();
     url.parts.iter().for_each(|(name, value)| all.add(name, value, Source::Url, THE_URL));
     refuse_misplaced_password(&all)?;
+    tls_demand::refuse_hidden_parameters(&url)?;
+    tls_demand::reconcile_parameters(&url, &mut all);
     Ok(all)
 }
 
@@ -197,6 +200,10 @@ fn requested_tls(all: &mut Collected) -> (Tls, bool) {
 /// Settles the TLS mode, and leaves only the certificate files that it uses.
 fn tls(all: &mut Collected, around: &dyn Surroundings, requires_channel_binding: bool) -> Tls {
     const FILES: [Key; 3] = [Key::Ca, Key::Certificate, Key::Identity];
+    let is_postgres = all.dialect == Dialect::Postgres;
+    let has_client_key = all.get(Key::Identity).is_some()
+        || is_postgres && libpq::usual_file(around, "postgresql.key").is_some();
+    tls_demand::discard_weaker_modes(all, has_client_key);
     let (mut tls, skips_verification) = requested_tls(all);
     if tls == Tls::Off {
         let removed = FILES.map(|key| all.given.remove(&key));
@@ -209,7 +216,6 @@ fn tls(all: &mut Collected, around: &dyn Surroundings, requires_channel_binding:
     if requires_channel_binding || FILES.iter().any(|key| all.given.contains_key(key)) {
         tls = tls.max(Tls::Required);
     }
-    let is_postgres = all.dialect == Dialect::Postgres;
     let add_usual = |all: &mut Collected, key, name| {
         if let Some(path) = libpq::usual_file(around, name).filter(|_| is_postgres) {
             all.given.entry(key).or_insert(Given { value: path.clone(), source: Source::File, origin: path });

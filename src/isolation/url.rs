@@ -34,6 +34,9 @@ fn dialect(scheme: &str) -> Result<Dialect, String> {
     let scheme = scheme.to_lowercase();
     let wrappers = ["jdbc:", "r2dbc:", "aws-wrapper:"];
     let scheme = wrappers.iter().fold(&*scheme, |scheme, it| scheme.strip_prefix(it).unwrap_or(scheme));
+    if scheme.split('+').skip(1).any(|driver| driver.contains("ssl") || driver.contains("tls")) {
+        return Err("the URL's scheme cannot ask for TLS: use the parameter `sslmode`".to_owned());
+    }
     // SQLAlchemy names a driver after a plus sign.
     match scheme.split('+').next().unwrap_or_default() {
         "postgres" | "postgresql" | "postgis" | "pgsql" => Ok(Dialect::Postgres),

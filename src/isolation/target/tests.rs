@@ -293,3 +293,56 @@ fn a_password_in_the_wrong_place_is_not_shown() {
     let around = [("PGUSER", "IAM:u"), ("PGPASSWORD", "p"), ("PGDATABASE", "postgres://u:q@other")];
     assert_eq!(read("postgres://db/x", &around), "postgres://IAM:u@db:5432/x <p>");
 }
+
+#[test]
+fn no_file_or_variable_weakens_the_tls_of_a_url() {
+    let demands = "sslmode=require sslmode=verify-ca sslmode=verify-full ssl=true requireSSL=true sslaccept=strict \
+        ssl_verify_identity=true verifyServerCertificate=true sslrootcert=a sslrootcert=system sslcert=a \
+        sslcert=a&sslkey=b sslmode=require&sslrootcert=a useSSL=true&ssl_ca=a";
+    let options =
+        ["", "skip-ssl", "ssl", "ssl-mode=DISABLED", "ssl-mode=PREFERRED", "ssl-verify-server-cert=0"];
+    let mut all = Vec::new();
+    for first in options {
+        all.extend(options.map(|second| ("mysql", "/h/.my.cnf", format!("[client]\n{first}\n{second}"))));
+    }
+    for mode in ["disable", "allow", "prefer", "require", "verify-ca"] {
+        all.push(("postgres", "PGSSLMODE", mode.to_owned()));
+        all.push(("postgres", "/h/.pg_service.conf", format!("[s]\nsslmode={mode}")));
+    }
+    for (scheme, name, text) in &all {
+        for url in demands.split(' ').map(|demand| format!("{scheme}://db/x?{demand}")) {
+            let tls =
+                |around: &[(&str, &str)]| resolve(&url, &Fake(around)).map(|server| server.tls).unwrap();
+            let around = [(*name, &**text), ("PGSERVICE", "s"), ("/etc/pg_service.conf", "[s]")];
+            assert!(tls(&[]) >= Tls::Required && tls(&around) >= tls(&[]), "{url} with {text}");
+        }
+    }
+}
+
+#[test]
+fn a_url_that_would_lose_its_own_tls_is_refused() {
+    for (rest, expected) in [
+        ("?application_name=ci?sslmode=verify-full", "contains another parameter"),
+        ("?application_name=ci;sslaccept=strict", "contains another parameter"),
+        ("?application_name=ci#ssl=true", "contains another parameter"),
+        ("?application_name=ci%26sslmode%3Drequire", "contains another parameter"),
+        ("?application_name=ci?port=1", "contains another parameter"),
+        ("?connect_timeout=10sslmode=require", "contains another parameter"),
+        ("?password=p?sslmode=require", "contains another parameter"),
+        ("%3Fsslmode%3Drequire", "contains another parameter"),
+        ("?sslmode=", "has no value"),
+        ("?slmode=require", "`slmode`"),
+        ("?sslmode=verify-full&sslmode=require", "keep one"),
+        ("?ssl=true&sslmode=prefer", "keep one"),
+        ("?requireSSL=true&useSSL=false", "keep one"),
+        ("?sslmode=disable&sslaccept=strict", "keep one"),
+        ("?sslaccept=strict&trustServerCertificate=true", "keep one"),
+        ("?channel_binding=require&channel_binding=prefer", "keep one"),
+        ("?sslmode=disable&sslmode=verify-full", ", verified TLS"),
+        ("?ssl_verify_identity=true&ssl_verify_cert=true&ssl_ca=a", ", verified TLS"),
+        ("?ssl=true&sslmode=require&application_name=a?b&password=c?db=e", ", unverified TLS <c?db=e>"),
+    ] {
+        let text = read(&format!("postgres://db/x{rest}"), &[]);
+        assert!(text.contains(expected), "{rest}: {text}");
+    }
+}
