@@ -20,7 +20,7 @@ mod url;
 
 use self::{parameters::Tls, target::Server};
 use crate::{
-    adapter::readiness::Obstacle,
+    adapter::readiness::{NotReady, Obstacle},
     installed,
     scenario::Test,
     systems::{
@@ -73,6 +73,7 @@ pub(crate) struct Conditions {
     pub(crate) exclude: Vec<Form>,
     pub(crate) engine: Option<String>,
     pub(crate) conflicts: Vec<String>,
+    pub(crate) allow_side_effects: bool,
     pub(crate) clients: u32,
     /// 0 for a closed loop.
     pub(crate) rate: f64,
@@ -140,7 +141,7 @@ impl Conditions {
     }
 
     /// The engine that the server gives to a table.
-    pub(crate) async fn engine(&self, level: Isolation, survey: &Survey) -> Result<Engine, String> {
+    pub(crate) async fn engine(&self, level: Isolation, survey: &Survey) -> Result<Engine, NotReady> {
         let so_far = Identity { survey: survey.clone(), engine: Engine::default() };
         sql::engine(&self.database(level, &so_far, Extra::None)?).await
     }
@@ -233,6 +234,7 @@ impl Conditions {
                     "channel-binding": server.requires_channel_binding,
                 },
                 "at": server.addresses,
+                "allow-side-effects": self.allow_side_effects,
                 "claims": self.guarantee(level, identity).model.name(),
                 "settings": settings,
             },

@@ -145,6 +145,7 @@ const TABLE: &str = "
 --claims eventual         | system.claims            | eventual          |
                           | system.path              | empty             |
                           | system.failover          | 3s                | emhpa
+                          | system.allow-side-effects | true             |
                           | system.user              | nobody            | emhp
                           | system.files.a           | text              | emhp
                           | system.before            | [cat]             | emhp

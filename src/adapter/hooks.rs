@@ -36,6 +36,17 @@ pub(crate) trait RunHooks: Send + Sync {
         None
     }
 
+    /// Checks before the first write that servers which hold the user's data have space for the run's. Returns a
+    /// warning if they do not tell.
+    async fn check_space(&self, _nodes: &[Node]) -> Result<Option<String>, String> {
+        Ok(None)
+    }
+
+    /// Returns once such a server is short of space, so that the load must end.
+    async fn short_of_space(&self, _nodes: &[Node]) -> String {
+        std::future::pending().await
+    }
+
     /// Logs in the clients of the load, each at its node, so that the load need not wait for that.
     async fn log_in(&self, _homes: &[&Node]) {}
 

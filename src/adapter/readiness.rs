@@ -2,6 +2,9 @@
 
 use std::fmt::{self, Display};
 
+/// How a test file consents to an [`Obstacle::SideEffect`].
+pub(crate) const ALLOW_SIDE_EFFECTS: &str = "set `allow-side-effects: true` in `system`";
+
 /// A mistake in the test's settings, which no retry can fix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
@@ -15,6 +18,8 @@ pub(crate) enum Obstacle {
     NoTls,
     /// The servers do not match the test's configuration in another way.
     Misconfigured,
+    /// The run's writes would reach beyond its own tables or keys, and the test does not allow that.
+    SideEffect,
 }
 
 impl Display for Obstacle {
@@ -24,6 +29,7 @@ impl Display for Obstacle {
             Obstacle::LoginRejected => "the server rejected the login",
             Obstacle::TlsFailed | Obstacle::NoTls => "TLS negotiation failed",
             Obstacle::Misconfigured => "the system cannot be tested as configured",
+            Obstacle::SideEffect => "the test could affect more than its own data",
         })
     }
 }
@@ -48,6 +54,15 @@ pub struct NotReady {
 }
 
 impl NotReady {
+    /// The refusal of a server on which the run's writes would have this `effect`.
+    pub(crate) fn side_effect(effect: &str, way_out: &str) -> NotReady {
+        Obstacle::SideEffect.because(format!("{effect}\n{way_out}; to accept the risk, {ALLOW_SIDE_EFFECTS}"))
+    }
+
+    pub(crate) fn is_side_effect(&self) -> bool {
+        self.obstacle == Some(Obstacle::SideEffect)
+    }
+
     /// Whether no retry can fix it.
     pub(crate) fn is_permanent(&self) -> bool {
         self.obstacle.is_some()

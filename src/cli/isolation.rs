@@ -54,6 +54,9 @@ pub(super) struct Args {
     /// MySQL's storage engine [default: InnoDB], or PostgreSQL's table access method
     #[arg(long, value_name = "NAME", help_heading = heading::LOAD)]
     engine: Option<String>,
+    /// Test the server even if that could disturb its replication, as when a publication includes all tables
+    #[arg(long, help_heading = heading::LOAD)]
+    allow_side_effects: bool,
     /// Number of concurrent connections
     #[arg(long, default_value_t = 10, value_name = "N", value_parser = clap::value_parser!(u32).range(2..), help_heading = heading::LOAD)]
     clients: u32,
@@ -117,6 +120,7 @@ fn test(args: Args, server: Server) -> Result<u8, Failure> {
         exclude,
         engine,
         conflicts,
+        allow_side_effects: args.allow_side_effects,
         clients,
         rate,
         seed: args.seed.seed.unwrap_or_else(fresh_seed),
@@ -257,6 +261,7 @@ async fn identify(
 ) -> Result<Identity, Failure> {
     let level = levels.last().copied().unwrap_or(Isolation::ReadCommitted);
     let engine = match (conditions.engine(level, &survey).await, &conditions.engine) {
+        (Err(why), _) if why.is_side_effect() => return Err(anyhow!(why)).or_arguments(),
         (Err(why), Some(asked)) => return Err(anyhow!("--engine {asked}: {why}")).or_arguments(),
         (engine, _) => engine.unwrap_or_default(),
     };

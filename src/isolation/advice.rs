@@ -1,12 +1,16 @@
 //! Rewords the SQL client's errors for `tribunal isolation`, whose user has a URL and no test file. Pure.
 
-use crate::systems::{
-    sql::Dialect,
-    support::access::{CHECK_LOGIN, SET_LOGIN},
+use crate::{
+    adapter::readiness::ALLOW_SIDE_EFFECTS,
+    systems::{
+        sql::Dialect,
+        support::access::{CHECK_LOGIN, SET_LOGIN},
+    },
 };
 
 /// What an error says about a test file, and the same for a URL.
-const WORDS: [(&str, &str); 8] = [
+const WORDS: [(&str, &str); 9] = [
+    (ALLOW_SIDE_EFFECTS, "pass --allow-side-effects"),
     (CHECK_LOGIN, "check the user and the password"),
     (" (or `tls.ca`)", ""),
     (" (or `tls.cert` and `tls.key`)", ""),

@@ -19,6 +19,11 @@ impl Test {
         self.has_existing_nodes() || self.cluster.compose.is_some()
     }
 
+    /// Whether the servers' data is the user's own, so that built-in clients must check for side effects.
+    pub(crate) fn shares_servers(&self) -> bool {
+        self.has_existing_nodes() || !self.cluster.shared.is_empty()
+    }
+
     /// Whether a fault would change existing nodes for good. Only the user may choose such a fault.
     pub(crate) fn cannot_undo(&self, kind: &AnyKind) -> bool {
         let is_reversible = |name: &str| {

@@ -52,6 +52,7 @@ mod services;
 mod settings;
 mod settled;
 mod setup;
+mod space;
 mod sql;
 mod start;
 mod system;
@@ -128,6 +129,7 @@ keys! {
     "files" => files,
     "before" => before,
     "at" => at,
+    "allow-side-effects" => allows_side_effects,
     "http" => http,
     "grpc" => grpc,
     "sql" => sql,
@@ -212,6 +214,9 @@ pub(crate) struct Declared {
     /// Addresses of nodes that run already.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     at: Vec<String>,
+    /// Whether the built-in client may write to the user's servers even if that affects their other data.
+    #[serde(rename = "allow-side-effects", skip_serializing_if = "std::ops::Not::not")]
+    allows_side_effects: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     http: Option<HttpSection>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -296,6 +301,7 @@ impl Default for Declared {
             files: BTreeMap::new(),
             before: Commands::None,
             at: vec![],
+            allows_side_effects: false,
             http: None,
             grpc: None,
             sql: Default::default(),

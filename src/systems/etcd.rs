@@ -3,6 +3,7 @@
 
 mod auth;
 mod members;
+mod quota;
 mod watch;
 
 use super::{
@@ -11,6 +12,7 @@ use super::{
     support::{
         access::Access,
         http::{Http, Unanswered},
+        space::Space,
         versioned::{self, Held, Store, Versioned},
     },
 };
@@ -112,6 +114,10 @@ impl Speaker for Etcd {
             return Err(Obstacle::Misconfigured.because(format!("it is not in the same cluster as {first}")));
         }
         Ok(())
+    }
+
+    async fn space(&self, at: &Reached<'_>) -> Result<Option<Space>, String> {
+        Member::new(at)?.space().await
     }
 
     async fn leads(&self, at: &Reached<'_>) -> Option<u64> {

@@ -5,9 +5,14 @@
 //!
 //! The protocol is NATS' own: a line there, with the body after it, and the same back.
 
+mod account;
+
 use super::{
     shipped::{Reached, Shipped, Speaker},
-    support::versioned::{self, Held, Store, Versioned},
+    support::{
+        space::Space,
+        versioned::{self, Held, Store, Versioned},
+    },
 };
 use crate::adapter::readiness::{NotReady, Obstacle};
 use async_trait::async_trait;
@@ -79,6 +84,10 @@ fn unsupported_login() -> io::Error {
     )
 }
 
+fn replicas(at: &Reached<'_>) -> u64 {
+    at.setting("replicas").as_u64().unwrap_or(3).min(at.nodes())
+}
+
 fn not_ready(error: io::Error) -> NotReady {
     error.downcast().unwrap_or_else(|error: io::Error| error.to_string().into())
 }
@@ -102,7 +111,10 @@ impl Speaker for Nats {
 
     async fn ready(&self, at: &Reached<'_>) -> Result<(), NotReady> {
         let mut server = Server::open(at).await.map_err(not_ready)?;
-        let replicas = at.setting("replicas").as_u64().unwrap_or(3).min(at.nodes());
+        let replicas = replicas(at);
+        if at.access.avoids_side_effects {
+            server.check_new_stream(replicas).await?;
+        }
         let (name, root) = (server.keys.stream, server.keys.prefix.split('.').next().unwrap_or_default());
         let stream = json!({
             "name": name, "subjects": [format!("{root}.>")], "num_replicas": replicas, "storage": "file",
@@ -119,6 +131,10 @@ impl Speaker for Nats {
             }
             Err(code) => Err(format!("its stream is not there yet (error {code})").into()),
         }
+    }
+
+    async fn space(&self, at: &Reached<'_>) -> Result<Option<Space>, String> {
+        Ok(Server::open(at).await.map_err(not_ready)?.account(replicas(at)).await?.space())
     }
 
     async fn leads(&self, at: &Reached<'_>) -> Option<u64> {

@@ -7,6 +7,7 @@
 //! replication says so). `settings: {wait: 1}` makes clients wait until a replica has each write.
 
 mod connection;
+mod memory;
 mod primary;
 
 use self::{
@@ -15,7 +16,7 @@ use self::{
 };
 use super::{
     shipped::{Reached, Shipped, Speaker},
-    support::{access::Access, encoding::to_bytes as json},
+    support::{access::Access, encoding::to_bytes as json, space::Space},
 };
 use crate::adapter::Node;
 use crate::adapter::readiness::NotReady;
@@ -129,6 +130,10 @@ impl Speaker for Redis {
             return Ok(());
         }
         Err(format!("its sentinel knows {replicas} replicas and {others} sentinels of {wanted}").into())
+    }
+
+    async fn space(&self, at: &Reached<'_>) -> Result<Option<Space>, String> {
+        memory::space(&mut Connection::open(at.access, &at.address("main")).await?).await
     }
 
     async fn leads(&self, at: &Reached<'_>) -> Option<u64> {

@@ -9,7 +9,7 @@ use super::{
     postgres::POSTGRES,
     redis::REDIS,
     sql::{Database, Dialect},
-    support::access::Access,
+    support::{access::Access, space::Space},
     zookeeper::ZOOKEEPER,
 };
 use crate::adapter::readiness::NotReady;
@@ -85,6 +85,11 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
 
     /// Whether a node can serve clients, and if not, why.
     async fn ready(&self, at: &Reached<'_>) -> Result<(), NotReady>;
+
+    /// The limit that the run's data shares with all other data of a node, if it has one.
+    async fn space(&self, _at: &Reached<'_>) -> Result<Option<Space>, String> {
+        Ok(None)
+    }
 
     /// The term of a node that claims to lead.
     async fn leads(&self, at: &Reached<'_>) -> Option<u64>;

@@ -13,6 +13,7 @@ mod forms;
 mod integrity;
 mod mysql;
 mod postgres;
+mod replication;
 mod rows;
 pub(crate) mod schedule;
 mod section;
@@ -198,7 +199,7 @@ pub(super) fn client(
 }
 
 /// Finds out the storage engine of a server that already runs, with a table that is dropped again.
-pub(crate) async fn engine(database: &Database) -> Result<Engine, String> {
+pub(crate) async fn engine(database: &Database) -> Result<Engine, NotReady> {
     database.with_table(async |mut writer| engine::of(database, &mut writer).await).await
 }
 
@@ -208,5 +209,5 @@ pub(crate) async fn schedules(database: &Database, plan: &schedule::Plan<'_>) ->
         drop(driver);
         schedule::run(database, &address, plan).await
     };
-    database.with_table(run).await.unwrap_or_else(schedule::Report::not_run)
+    database.with_table(run).await.unwrap_or_else(|why| schedule::Report::not_run(why.into()))
 }

@@ -7,6 +7,7 @@ pub(crate) mod grpc;
 pub(crate) mod http;
 #[cfg(test)]
 pub(crate) mod mock;
+pub(crate) mod space;
 pub(crate) mod tls;
 pub(crate) mod versioned;
 

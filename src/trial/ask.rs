@@ -109,6 +109,9 @@ pub(crate) async fn ask_once(scenario: &Test, options: &Options) -> Result<Tried
     let trial = trial(plan, adapter, defendant, &store, started, options);
     let tried = async {
         run::start(scenario, &trial.defendant, &trial.adapter).await?;
+        if let Some(warning) = state.check_space(trial.defendant.uncut()).await.map_err(Refused)? {
+            errln!("warning: {warning}");
+        }
         let (clock, nodes) = (Clock::start(), trial.plan.nodes.iter().map(ToString::to_string).collect());
         let header = Header::new(scenario.name.clone(), 0, trial.started.clone(), nodes);
         let (journal, writer) = Journal::open(&trial.book, &header, clock, None)?;

@@ -6,6 +6,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod side_effects;
 mod site;
 mod sql;
 

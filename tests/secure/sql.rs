@@ -6,7 +6,7 @@ use crate::{
     started,
 };
 
-const AS_POSTGRES: &str = r#"if [ "$(id -u)" = 0 ]; then chown -R postgres .; as="setpriv --reuid postgres --regid postgres --init-groups"; fi"#;
+pub(crate) const AS_POSTGRES: &str = r#"if [ "$(id -u)" = 0 ]; then chown -R postgres .; as="setpriv --reuid postgres --regid postgres --init-groups"; fi"#;
 
 /// `LEVEL VERDICT STRONGEST` for each level of the last table.
 fn levels(site: &Site) -> String {

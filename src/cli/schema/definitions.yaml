@@ -191,6 +191,9 @@ declared:
       description: The kinds of faults under which its claims hold. Others are not injected.
       type: array
       items: {type: string}
+    allow-side-effects:
+      description: Whether a built-in client may write to your servers even if that could affect their other data.
+      type: boolean
     max-damaged-nodes:
       description: How many nodes may lose or corrupt their data in one run.
       type: integer

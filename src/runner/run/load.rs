@@ -43,7 +43,7 @@ pub(super) enum End {
     Violation,
     /// It was interrupted.
     Interrupt,
-    /// Its history and logs had outgrown their bound, which this names.
+    /// Its history and logs, or its data in a server, had outgrown a bound, which this names.
     Outgrown(String),
     /// This node exited after a crash.
     Exited(NodeName),
@@ -195,6 +195,7 @@ async fn wait_for_end(
         () = first_violation(trial, run.online.as_ref()) => End::Violation,
         () = interrupted(&mut interrupt) => End::Interrupt,
         why = outgrown(trial) => End::Outgrown(why),
+        why = trial.hooks.short_of_space(trial.defendant.uncut()) => End::Outgrown(why),
         node = trial.defendant.lost_node() => End::Lost(node),
         node = restarts::exit_after_crash(trial, &run.nemesis) => End::Exited(node),
     };

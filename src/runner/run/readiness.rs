@@ -18,6 +18,15 @@ pub(crate) async fn all_ready(
     adapter: &Arc<dyn Adapter>,
     limit: Duration,
 ) -> Result<(), Doubt> {
+    wait_for_all(defendant, adapter, limit).await.map_err(|(doubt, _)| doubt)
+}
+
+/// [`all_ready`], with the last answer of the node that is not ready.
+pub(super) async fn wait_for_all(
+    defendant: &Arc<dyn TestedCluster>,
+    adapter: &Arc<dyn Adapter>,
+    limit: Duration,
+) -> Result<(), (Doubt, NotReady)> {
     let deadline = time::now() + limit.as_nanos() as u64;
     for node in defendant.members() {
         let mut why = NotReady::from("it does not respond");
@@ -32,7 +41,7 @@ pub(crate) async fn all_ready(
             }
             let expired = (time::now() >= deadline).then_some(limit);
             if let Some(failure) = failure(&**defendant, node, &why, expired).await {
-                return Err(failure);
+                return Err((failure, why));
             }
             time::sleep(Duration::from_millis(20)).await;
         }

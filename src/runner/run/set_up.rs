@@ -158,8 +158,10 @@ fn header(trial: &Trial) -> Header {
 /// Logs in and sends the warm-up. Returns its warnings, and the connections that are made early.
 async fn warm_clients(trial: &Trial, shared: &Arc<Shared>) -> Result<(Vec<String>, Connections)> {
     let homes: Vec<_> = trial.plan.clients.iter().map(|client| &shared.members[client.home]).collect();
+    let mut warnings =
+        Vec::from_iter(trial.hooks.check_space(trial.defendant.uncut()).await.map_err(Refused)?);
     trial.hooks.log_in(&homes).await;
-    let warnings = warm_up::warm_up(trial, shared).await?;
+    warnings.extend(warm_up::warm_up(trial, shared).await?);
     // Client programs take time to start, which must not be taken from the load.
     let early = trial.plan.clients.iter().filter(|_| shared.client_programs);
     let early =

@@ -1,8 +1,9 @@
 //! Brings a cluster up: backing roles first, then the nodes that clients talk to, then `init`.
 
-use super::{all_ready, readiness};
+use super::readiness;
 use crate::{
     adapter::{Adapter, Node},
+    exit::Refused,
     runner::doubt::{Doubt, Outage},
     scenario::{Test, bounds::Extensible},
     time,
@@ -28,14 +29,18 @@ pub(crate) async fn start(
         let _ = healthy().await;
     }
     initialize(test, cluster, adapter).await?;
-    let ready = async {
-        healthy().await?;
-        all_ready(cluster, adapter, test.bounds.set_up.0).await
+    let with_advice = |why: Doubt| match why.outage {
+        Some(Outage::Down) => {
+            why.reworded(|why| format!("{why}\nIf it needs longer to start, raise `bounds.set-up`."))
+        }
+        _ => why,
     };
-    let Err(mut why) = ready.await else { return Ok(()) };
-    if why.outage == Some(Outage::Down) {
-        why = why.reworded(|why| format!("{why}\nIf it needs longer to start, raise `bounds.set-up`."));
-    }
+    healthy().await.map_err(with_advice)?;
+    let why = match readiness::wait_for_all(cluster, adapter, test.bounds.set_up.0).await {
+        Ok(()) => return Ok(()),
+        Err((_, answer)) if answer.is_side_effect() => return Err(Refused(answer.message).into()),
+        Err((why, _)) => with_advice(why),
+    };
     let mut listening = Vec::new();
     for at in test.client_nodes() {
         let listens = adapter.listens(&cluster.uncut()[at]);

@@ -21,11 +21,16 @@ const OF_SERVERS: [&str; 5] = ["flags", "synchronous", "min-replicas", "down-aft
 pub(super) struct Origin {
     may_hold_user_data: bool,
     attached: bool,
+    is_shared: bool,
 }
 
 impl Origin {
     pub(super) fn of(test: &Test) -> Origin {
-        Origin { may_hold_user_data: test.may_hold_user_data(), attached: test.is_attached() }
+        Origin {
+            may_hold_user_data: test.may_hold_user_data(),
+            attached: test.is_attached(),
+            is_shared: test.shares_servers(),
+        }
     }
 }
 
@@ -37,6 +42,15 @@ impl Declared {
         } else {
             String::new()
         }
+    }
+
+    /// A consent to side effects in a test that is not checked for any.
+    pub(super) fn unused_consent(&self, test: &Test) -> Option<String> {
+        (self.allows_side_effects && !(test.shares_servers() && self.speaker().is_some())).then(|| {
+            "`allow-side-effects` would have no effect: it applies to the SQL client and the other built-in clients, \
+             on servers that hold your own data"
+                .to_owned()
+        })
     }
 
     /// The connection settings that this system supports.
@@ -167,6 +181,7 @@ impl Declared {
                 && self.built_in().is_some_and(|system| system.start == self.start),
             attached: self.origin.attached,
             has_test_account: self.shipped().is_some() && self.at.is_empty() && !self.origin.attached,
+            avoids_side_effects: (self.origin.is_shared || !self.at.is_empty()) && !self.allows_side_effects,
             key_prefix: self.key_prefix(),
             user: self.string("user")?,
             password: self.password()?,

@@ -62,6 +62,7 @@ impl Definition for Declared {
             .or_else(|| self.unknown_operation(test))
             .or_else(|| self.mistake_with(test.cluster.nodes, test.is_deployed()))
             .or_else(|| self.unused_statements(test))
+            .or_else(|| self.unused_consent(test))
             .or_else(|| self.unreadable_log())
             .or_else(|| maelstrom::mistake(test));
         mistake.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why)))
@@ -257,7 +258,9 @@ impl Definition for Declared {
         let hooks: Arc<dyn RunHooks> =
             match maelstrom::prepare(test, &run.name).map_err(ConfigError::Unsupported)? {
                 Some(environment) => Arc::new(environment),
-                None if self.speaker().is_none() || self.dialect().is_some() => adapter.clone(),
+                None if self.speaker().is_none() || self.dialect().is_some() || test.shares_servers() => {
+                    adapter.clone()
+                }
                 None => Arc::new(()),
             };
         Ok(Prepared { adapter, hooks })
@@ -336,6 +339,14 @@ impl RunHooks for DeclaredAdapter {
 
     async fn settled(&self, nodes: &[Node]) -> Option<Result<(), String>> {
         if self.spec.settled.is_empty() { None } else { Some(self.ask_settled(nodes).await) }
+    }
+
+    async fn check_space(&self, nodes: &[Node]) -> Result<Option<String>, String> {
+        super::space::check(self, nodes).await
+    }
+
+    async fn short_of_space(&self, nodes: &[Node]) -> String {
+        super::space::watch(self, nodes).await
     }
 
     async fn log_in(&self, homes: &[&Node]) {

@@ -157,7 +157,7 @@ pub(super) async fn master(access: &Access, node: &Node) -> Result<Vec<Reply>, N
     }
 }
 
-fn text(fields: &[Reply], name: &str) -> String {
+pub(super) fn text(fields: &[Reply], name: &str) -> String {
     let value = fields.chunks(2).find_map(|pair| match pair {
         [Reply::Text(field), Reply::Text(value)] if field == name => Some(value.clone()),
         _ => None,

@@ -5,6 +5,7 @@ use super::{
     Dialect, Form, Isolation, Reads, Section,
     connection::{Cause, Connection, Error},
     integrity::Integrity,
+    replication,
     statements::{self, Filling, Name},
     table::{self, Extra, Table},
 };
@@ -240,7 +241,7 @@ impl Database {
             // A second table of the same name would hide that the nodes do not replicate.
             let has_lost_it = self.state.lock().seen.contains(&address) && !self.is_replica(&mut own).await?;
             if has_lost_it || !matches!(created, Some((_, true))) {
-                self.create(&mut self.writer_among(&self.addresses(node)).await?.0).await?;
+                self.create(&self.addresses(node)).await?;
             }
             if !self.has_table(&mut own).await? {
                 let (table, at) = (self.table(), self.state.lock().created.clone().unwrap_or_default().0);
@@ -265,9 +266,33 @@ impl Database {
         }
     }
 
-    async fn create(&self, writer: &mut Connection) -> Result<(), NotReady> {
+    /// Creates the tables through one of these nodes, and returns the connection to it.
+    async fn create(&self, addresses: &[String]) -> Result<Connection, NotReady> {
+        let mut writer = self.writer_among(addresses).await?.0;
+        if self.access.avoids_side_effects && self.setup.dialect == Dialect::Mysql {
+            // Clients and the clean-up use every node that takes writes.
+            for address in addresses {
+                let mut node = self.open(address).await?;
+                if !self.is_replica(&mut node).await? {
+                    replication::check_mysql_writer(&mut node).await?;
+                }
+            }
+        }
+        self.create_at(&mut writer).await.map(|()| writer)
+    }
+
+    async fn create_at(&self, writer: &mut Connection) -> Result<(), NotReady> {
+        let may_be_published = self.access.avoids_side_effects && self.setup.dialect == Dialect::Postgres;
         let before = self.state.lock().created.replace((writer.address.clone(), false));
-        for (at, statement) in self.texts(Name::Create).iter().enumerate() {
+        let (own, statements) = (self.table(), self.texts(Name::Create));
+        if may_be_published && let Err(why) = replication::check_before(writer, &own, &statements).await {
+            // A compatible server may keep a table whose creation was rolled back.
+            if self.has_table(writer).await == Ok(false) {
+                self.state.lock().created = before;
+            }
+            return Err(why);
+        }
+        for (at, statement) in statements.iter().enumerate() {
             match writer.ask(statement).await {
                 Ok(_) => {}
                 Err(error) if matches!(error.cause, Cause::AlreadyExists | Cause::DuplicateKey) => {}
@@ -280,6 +305,9 @@ impl Database {
                 }
             }
         }
+        if may_be_published {
+            replication::check_after(writer, &self.table()).await?;
+        }
         self.state.lock().created = Some((writer.address.clone(), true));
         if self.setup.extra == Extra::Rows && self.setup.dialect == Dialect::Mysql {
             let trial =
@@ -290,14 +318,11 @@ impl Database {
     }
 
     /// Creates the tables on servers that already run, gives `work` a connection that takes writes, and drops them.
-    pub(super) async fn with_table<T>(&self, work: impl AsyncFnOnce(Connection) -> T) -> Result<T, String> {
-        let created = time::timeout(SCHEMA_PATIENCE, async {
-            let mut writer = self.writer_among(&self.access.running).await?.0;
-            self.create(&mut writer).await.map(|()| writer)
-        });
+    pub(super) async fn with_table<T>(&self, work: impl AsyncFnOnce(Connection) -> T) -> Result<T, NotReady> {
+        let created = time::timeout(SCHEMA_PATIENCE, self.create(&self.access.running));
         let result = match created.await.unwrap_or(Err("no response".into())) {
             Ok(writer) => Ok(work(writer).await),
-            Err(why) => Err(self.redact(why.into())),
+            Err(why) => Err(why.map(|why| self.redact(why))),
         };
         if let Some(left) = self.drop_at(self.access.running.clone()).await {
             errln!("warning: {left}");

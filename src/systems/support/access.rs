@@ -38,6 +38,8 @@ pub(crate) struct Access {
     pub(crate) has_test_account: bool,
     /// Keeps this run's keys apart from the user's data. Empty if there can be none.
     pub(crate) key_prefix: String,
+    /// Whether a server is refused if the run's writes would affect the user's data.
+    pub(crate) avoids_side_effects: bool,
     pub(crate) user: Option<String>,
     pub(crate) password: Option<String>,
     pub(crate) database: Option<String>,
