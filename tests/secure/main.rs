@@ -52,6 +52,12 @@ fn running_postgres_with_scram_and_tls() {
     check_running(&site, "{name: postgres, at: ['HOST'], settings: {database: shop, SETTINGS}}");
     site.expect("try ../t.yaml", 0, "'100'");
     site.expect("run ../t.yaml --set database=absent", 255, "does not exist");
+    for setting in
+        ["database: 'postgres://a:hunter2@db'", "user: 'a:hunter2@db'", "password-env: 'my hunter2!'"]
+    {
+        site.declare(&format!("{{name: postgres, settings: {{{setting}}}}}"));
+        site.expect("run ../t.yaml --dry-run", 254, "password");
+    }
     assert_eq!(site.shell(r#"psql -h "$PWD/pg" -p $PORT -U alice shop -Atc 'TABLE kv'"#), "1|mine");
     let tables = "SELECT tablename FROM pg_tables WHERE schemaname = 'public'";
     assert_eq!(site.shell(&format!(r#"psql -h "$PWD/pg" -p $PORT -U alice shop -Atc "{tables}""#)), "kv");

@@ -162,14 +162,17 @@ impl Declared {
 
     /// Only the setting `password` is left out of stored tests and messages.
     fn refuse_misplaced_password(&self) -> Result<(), String> {
-        for name in ["user", "database"].into_iter().chain(FILES).filter(|_| self.speaker().is_some()) {
-            if self.string(name)?.is_some_and(|value| passwords::occur_in(&value)) {
-                return Err(format!(
-                    "the setting `{name}` seems to contain a password, which belongs in `password`"
-                ));
-            }
-        }
-        Ok(())
+        let names = NAMES.into_iter().filter(|name| *name != "password" && self.speaker().is_some());
+        let settings = names.filter_map(|name| Some((name, self.settings.get(name)?.as_str()?)));
+        let mut values = settings.chain(self.sql.options.as_deref().map(|options| ("options", options)));
+        let Some((name, value)) = values.find(|(_, value)| passwords::are_misplaced_in(value)) else {
+            return Ok(());
+        };
+        // The error quotes the line of the file.
+        env::hide(value);
+        Err(format!(
+            "`{name}` seems to contain a password or a URL; a password belongs in the setting `password`"
+        ))
     }
 
     /// Reads the password and the certificates for one run.
