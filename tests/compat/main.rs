@@ -3,6 +3,8 @@
 
 #[path = "a20c754/additions.rs"]
 mod additions;
+#[path = "922b8b3d/additions.rs"]
+mod additions_922b8b3d;
 #[path = "../common/mod.rs"]
 mod common;
 #[cfg(target_os = "linux")]
@@ -20,7 +22,7 @@ use std::{
 use tempfile::TempDir;
 use tribunal::Scenario;
 
-const RELEASES: [&str; 4] = ["9abe0e2", "3ca2652", "1d1d7ef", "a20c754"];
+const RELEASES: [&str; 5] = ["9abe0e2", "3ca2652", "1d1d7ef", "a20c754", "922b8b3d"];
 
 fn copy_of(release: &str) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
@@ -220,6 +222,47 @@ fn a_stored_campaign_can_be_continued() {
     assert_eq!(new["findings"][0]["test"], stored["findings"][0]["test"]);
 }
 
+#[cfg(target_os = "linux")]
+fn has_python() -> bool {
+    let python = Command::new("python3").arg("--version").output();
+    common::can("python3", python.map(drop).map_err(|error| error.to_string()))
+}
+
+/// The program under test is a frozen script, so the stored hashes of the test and the program must both match.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_released_campaign_is_continued_as_it_was_stored() {
+    if !has_python() {
+        return;
+    }
+    let copy = copy_of("922b8b3d/campaign");
+    let args =
+        "explore test.yaml --phases crash-images --faults power-failure --fail-fast --json --continue stored";
+    let (code, stdout, stderr) = run(tribunal(copy.path()).args(args.split(' ')));
+    assert_eq!(code, 1, "{stdout}{stderr}");
+    let (old, new): (_, Json) =
+        (read(&copy.path().join("stored/explore.json")), serde_json::from_str(&stdout).unwrap());
+    assert_eq!(new["progress"]["campaigns"], 2);
+    assert_eq!(new["findings"][0]["test"], old["findings"][0]["test"]);
+}
+
+#[test]
+fn a_compose_test_that_init_wrote_keeps_every_value() {
+    let copy = copy_of("922b8b3d/compose");
+    if !common::can(
+        "Docker Compose",
+        hosts::docker::services::list(&copy.path().join("compose.yaml")).map(drop),
+    ) {
+        return;
+    }
+    let (code, stdout, stderr) =
+        run(tribunal(copy.path()).args("run tribunal.yaml --dry-run --seed 1 --json".split(' ')));
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    let here = format!("{}/", copy.path().canonicalize().unwrap().display());
+    let new: Json = serde_json::from_str(&stdout.replace(&here, "")).unwrap();
+    assert_kept(&read(&copy.path().join("resolved.json")), &new["test"], "test");
+}
+
 #[test]
 fn stored_shards_can_be_merged() {
     let copy = copy_of("shards-1");
@@ -230,8 +273,7 @@ fn stored_shards_can_be_merged() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_stored_crash_image_fails_as_it_did() {
-    let python = Command::new("python3").arg("--version").output();
-    if !common::can("python3", python.map(drop).map_err(|error| error.to_string())) {
+    if !has_python() {
         return;
     }
     for (fixture, file) in [("image-1", "test.yaml"), ("a20c754/image", "1-not-linearizable.yaml")] {

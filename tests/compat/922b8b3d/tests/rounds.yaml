@@ -1,0 +1,102 @@
+{
+  "bounds": {
+    "check": "2m",
+    "check-memory-mb": 4096,
+    "final-reads": "30s",
+    "heal": "30s",
+    "set-up": "30s",
+    "stand-still": "10s",
+    "store-mb": 16384
+  },
+  "cluster": {
+    "nodes": 3,
+    "on": "process"
+  },
+  "doc": "",
+  "fail-fast": false,
+  "load": {
+    "attempt-timeout": "1s",
+    "clients": 10,
+    "max-wait": "5s",
+    "op-timeout": "1s",
+    "pace": "poisson",
+    "rate": 50.0,
+    "retries": 0,
+    "sessions": true,
+    "time-limit": "3m"
+  },
+  "name": "rounds",
+  "nemesis": {
+    "doc": "",
+    "lanes": [],
+    "links": {
+      "bytes-per-second": 0,
+      "corrupt": 0.0,
+      "delay": "0s",
+      "duplicate": 0.0,
+      "jitter": "0s",
+      "loss": 0.0,
+      "reorder": 0.0,
+      "reset-probability": 0.0
+    },
+    "one-at-a-time": false,
+    "repeat-every": "0s",
+    "rounds": {
+      "await-leader": [
+        "2s"
+      ],
+      "count": 4,
+      "focus": {
+        "at": "2s",
+        "for": "1s",
+        "node": "1st-leader"
+      },
+      "in-turn": false,
+      "rest": "1s",
+      "vary": 1.5
+    },
+    "start-after": "0s",
+    "steps": [
+      {
+        "at": "1s",
+        "do": {
+          "fault": "partition",
+          "shape": "isolate-leader",
+          "target": "one"
+        },
+        "for": "2s"
+      },
+      {
+        "at": "3s",
+        "do": {
+          "fault": "kill",
+          "target": "2nd-leader,1st-follower"
+        },
+        "for": "300ms"
+      }
+    ]
+  },
+  "seed": 1,
+  "system": {
+    "election": "150ms..400ms",
+    "fsync": "group",
+    "heartbeat": "50ms",
+    "interface": "grpc",
+    "keep": 10000,
+    "lease": "600ms",
+    "name": "paxos-kv",
+    "protocol": "multi-paxos",
+    "snapshot-every": 100000
+  },
+  "workload": {
+    "keys": 5,
+    "mix": {
+      "cas": 3,
+      "read": 4,
+      "write": 3
+    },
+    "name": "register",
+    "ops-per-key": 150,
+    "read-mode": "default"
+  }
+}
