@@ -4,8 +4,7 @@
 //! because one of them may be the user's own. Its names here are replaced with a masked copy. Symbolic links
 //! are not followed, and holes are neither read nor filled.
 
-use super::{SECRETS, TOKENS, mask_message, own_words};
-use memchr::memmem::Finder;
+use super::{SECRETS, Spellings, TOKENS, mask_message, own_words};
 use rustix::{fs::SeekFrom, io::Errno};
 use std::{
     borrow::Cow,
@@ -37,7 +36,9 @@ pub(crate) fn scrub_own_words(path: &Path) -> Vec<String> {
     let is_own = |secret: &str| {
         text.contains(secret)
             && own_words::contains(secret)
-            && own_words::mask_as_credential(&text, secret) == text
+            && !text
+                .match_indices(secret)
+                .any(|(at, _)| own_words::is_credential(&text, at..at + secret.len()))
     };
     Scrub::run(path, usize::MAX, is_own)
 }
@@ -48,8 +49,7 @@ fn failure(path: &Path, error: &io::Error) -> String {
 
 #[derive(Default)]
 struct Scrub {
-    /// Longest first.
-    secrets: Vec<Finder<'static>>,
+    secrets: Spellings,
     /// The names of each file, by device and inode.
     files: BTreeMap<(u64, u64), Vec<PathBuf>>,
     /// The directories that had to be made accessible, parents first, with their own permissions.
@@ -60,14 +60,9 @@ struct Scrub {
 impl Scrub {
     /// Names are masked from the depth `named_from` on.
     fn run(root: &Path, named_from: usize, is_spared: impl Fn(&str) -> bool) -> Vec<String> {
-        let secrets: Vec<_> = {
-            let all = SECRETS.read();
-            all.iter()
-                .filter(|(secret, _)| !is_spared(secret))
-                .map(|(secret, _)| Finder::new(secret).into_owned())
-                .collect()
-        };
-        if secrets.is_empty() && TOKENS.read().longest() == 0 {
+        let (mut secrets, all) = (Spellings::new(), SECRETS.read().secrets().to_vec());
+        all.into_iter().filter(|secret| !is_spared(secret)).for_each(|secret| secrets.insert(secret));
+        if secrets.longest() == 0 && TOKENS.read().longest() == 0 {
             return vec![];
         }
         let (mut scrub, mut pending) = (Scrub { secrets, ..Scrub::default() }, vec![(root.to_owned(), 0)]);
@@ -144,16 +139,15 @@ impl Scrub {
     /// The offset and the length of each secret in a file.
     fn find(&self, file: &File, length: u64) -> io::Result<Vec<(u64, usize)>> {
         // Blocks overlap by the longest secret.
-        let overlap = self.secrets.first().map_or(0, |it| it.needle().len()).max(TOKENS.read().longest());
+        let overlap = self.secrets.longest().max(TOKENS.read().longest());
         let mut found = Vec::new();
         for_each_block(file, length, overlap, |start, block| {
             let tokens = TOKENS.read();
             found.extend(
                 tokens.find(block).into_iter().map(|(at, token, _)| (start + at as u64, token.len())),
             );
-            for secret in &self.secrets {
-                found.extend(secret.find_iter(block).map(|at| (start + at as u64, secret.needle().len())));
-            }
+            let places = self.secrets.find(block).into_iter();
+            found.extend(places.map(|(place, _)| (start + place.start as u64, place.len())));
             Ok(())
         })?;
         Ok(found)

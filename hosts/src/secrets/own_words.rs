@@ -1,7 +1,7 @@
 //! Recognises passwords that are also words of Tribunal's own messages, such as `test` and `postgres`.
 
 use parking_lot::Mutex;
-use std::{collections::BTreeMap, fs::File, io, os::unix::fs::FileExt};
+use std::{collections::BTreeMap, fs::File, io, ops::Range, os::unix::fs::FileExt};
 
 /// How many bytes of the program are searched at a time.
 const BLOCK: usize = 1 << 20;
@@ -30,19 +30,12 @@ fn is_in_program(word: &str) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Masks a word where it is the password of a URL, or the value of a name such as `password`. Pure.
-pub(super) fn mask_as_credential(text: &str, word: &str) -> String {
-    let (mut masked, mut done) = (String::new(), 0);
-    for (at, _) in text.match_indices(word) {
-        let (before, after) = (&text[..at], &text[at + word.len()..]);
-        let quotes = ['"', '\'', '\\', ' '];
-        let name = before.trim_end_matches(quotes).strip_suffix([':', '=']).unwrap_or_default();
-        let name = name.trim_end_matches(quotes).to_ascii_lowercase();
-        let is_value = NAMES.iter().any(|it| name.ends_with(it)) && !after.starts_with(char::is_alphanumeric);
-        if is_value || before.ends_with(':') && after.starts_with('@') {
-            masked.extend([&text[done..at], "***"]);
-            done = at + word.len();
-        }
-    }
-    masked + &text[done..]
+/// Whether a word of a text is the password of a URL, or the value of a name such as `password`. Pure.
+pub(super) fn is_credential(text: &str, word: Range<usize>) -> bool {
+    let (before, after) = (&text[..word.start], &text[word.end..]);
+    let quotes = ['"', '\'', '\\', ' '];
+    let name = before.trim_end_matches(quotes).strip_suffix([':', '=']).unwrap_or_default();
+    let name = name.trim_end_matches(quotes).to_ascii_lowercase();
+    let is_value = NAMES.iter().any(|it| name.ends_with(it)) && !after.starts_with(char::is_alphanumeric);
+    is_value || before.ends_with(':') && after.starts_with('@')
 }
