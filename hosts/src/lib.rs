@@ -222,12 +222,17 @@ struct NoPart;
 
 impl Part for NoPart {}
 
-/// The last bytes of a file, at most so many, as text.
+/// The last bytes of a file, at most so many, as text. An ellipsis marks a line that was cut, so that the rest
+/// of a secret is recognised there.
 fn end_of(path: &Path, most: u64) -> std::io::Result<String> {
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(most)))?;
-    let mut end = Vec::new();
+    let mut before = *b"\n";
+    if length > most {
+        file.seek(SeekFrom::Start(length - most - 1))?;
+        file.read_exact(&mut before)?;
+    }
+    let mut end = Vec::from(if before == *b"\n" || most == 0 { "" } else { "…" });
     file.take(most).read_to_end(&mut end)?;
     Ok(String::from_utf8_lossy(&end).into_owned())
 }

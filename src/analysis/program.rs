@@ -179,6 +179,7 @@ fn cut(text: &str) -> String {
 
 fn tail(stderr: &[u8]) -> String {
     let text = String::from_utf8_lossy(stderr);
+    let text = mask(&text);
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(6)..].iter().map(|line| format!("\n    {}", cut(line))).collect()
 }

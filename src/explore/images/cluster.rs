@@ -248,7 +248,7 @@ pub(super) fn in_words(anomaly: &Anomaly) -> String {
         .or(anomaly.picture.as_deref().filter(|_| is_hang))
         .map(|log| format!("\n{log}"))
         .unwrap_or_default();
-    let message: String = anomaly.message.chars().take(LONGEST_MESSAGE).collect();
+    let message: String = hosts::secrets::mask(&anomaly.message).chars().take(LONGEST_MESSAGE).collect();
     hosts::secrets::mask((message + &log).trim_end()).into_owned()
 }
 

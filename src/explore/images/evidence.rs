@@ -83,6 +83,11 @@ impl ImageEvidence {
     }
 }
 
+/// The names of files as they may be stored.
+pub(super) fn without_secrets<All: FromIterator<String>>(names: impl IntoIterator<Item: AsRef<str>>) -> All {
+    names.into_iter().map(|name| hosts::secrets::mask(name.as_ref()).into_owned()).collect()
+}
+
 fn in_words(call: &CallRecord) -> String {
     let (name, path) = (call.call.name(), &call.path);
     let words = match (&call.source, call.bytes) {
@@ -355,7 +360,7 @@ impl Failure<'_> {
                 points: Vec::new(),
                 io_error: image.manifest.io_error,
                 losses,
-                lost_data_in: image.files.changed_files().to_vec(),
+                lost_data_in: without_secrets(image.files.changed_files()),
                 undone_entries: image.files.undone_entries(),
                 calls: self.nearby_calls(),
                 live_test_file: live.as_ref().map(|_| finding.test_file.replace(".yaml", "-live.yaml")),
@@ -403,7 +408,7 @@ impl Failure<'_> {
             model: self.choice.model,
             file_system: self.test.system.file_system(),
             losses,
-            lost_data_in: self.image.files.changed_files().to_vec(),
+            lost_data_in: without_secrets(self.image.files.changed_files()),
             undone_entries: self.image.files.undone_entries(),
             files: std::path::absolute(directory.join("data"))?,
             site: cluster.site.directory().to_owned(),

@@ -1,4 +1,4 @@
-//! Learns from a recording which parts of file names are generated. Pure.
+//! Learns from a recording which parts of file names are generated.
 //!
 //! One name does not show that: `ea` and `db` look alike. But many names that differ only in one place, and
 //! begin and end there with many different characters, have been drawn.
@@ -106,9 +106,10 @@ impl Names {
         }
     }
 
-    /// A path with numbers and generated parts replaced by `#`.
+    /// A path with secrets, numbers and generated parts replaced by `#`.
     pub(super) fn mask(&self, path: &str) -> String {
-        self.mask_all(path.split('/'))
+        // A secret would not be recognised once its digits are gone.
+        self.mask_all(hosts::secrets::replace(path, |_, _| Some("#".to_owned())).split('/'))
     }
 
     fn mask_all<'a>(&self, names: impl Iterator<Item = &'a str>) -> String {

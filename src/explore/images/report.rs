@@ -3,6 +3,7 @@
 use super::{
     ImageEvidence, State,
     coverage::{Counts, Model, Point, Stage},
+    evidence::without_secrets,
 };
 use crate::{
     explore::summary::{Phase, Skipped, Tried, Unit},
@@ -96,11 +97,11 @@ impl State {
             seconds_per_image: (checks > 0).then(|| (time / checks).as_millis() as f64 / 1e3),
             models: models.to_vec(),
             file_system,
-            unseen_files: self.unseen.clone(),
+            unseen_files: without_secrets(&self.unseen),
             unexplained_files: self.unexplained.clone(),
             uncovered: self.uncovered.clone(),
             needed_budget: self.needed_budget,
-            outside_files: self.outside.iter().map(|path| path.display().to_string()).collect(),
+            outside_files: without_secrets(self.outside.iter().map(|path| path.to_string_lossy())),
             warnings: self.warnings.clone(),
             points: self.coverage.points.iter().map(covered).collect(),
         })

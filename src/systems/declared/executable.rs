@@ -96,8 +96,8 @@ impl Declared {
             (None, None) => None,
         };
         let crc32 = std::fs::read(&path).ok().map(|bytes| format!("{:08x}", crc32fast::hash(&bytes)));
-        let mask = |text: String| hosts::secrets::mask(&text).into_owned();
-        Ok(Some(Program { path: mask(path.display().to_string()), version: version.map(mask), crc32 }))
+        let path = hosts::secrets::mask(&path.to_string_lossy()).into_owned();
+        Ok(Some(Program { path, version, crc32 }))
     }
 
     /// The server of a built-in system, unless the test starts something else.
@@ -209,6 +209,7 @@ fn debian_postgres() -> Option<PathBuf> {
 fn first_line(command: &mut Command) -> Result<String, String> {
     let output = hosts::program::output(command, Duration::from_secs(10))?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let text = hosts::secrets::mask(&text);
     let line: String = text.trim().lines().next().unwrap_or_default().chars().take(200).collect();
     if output.status.success() {
         Ok(line)

@@ -197,8 +197,10 @@ impl Requests {
         if self.strays.len() == KEPT_STRAYS {
             self.strays.pop_front();
         }
-        self.strays
-            .push_back(Stray { text: line[..line.floor_char_boundary(LONGEST_STRAY)].to_owned(), flaw });
+        // Only the tester knows the secrets. The ellipsis lets it recognise one that is cut here.
+        let mark = if line.len() > LONGEST_STRAY { "…" } else { "" };
+        let text = format!("{}{mark}", &line[..line.floor_char_boundary(LONGEST_STRAY)]);
+        self.strays.push_back(Stray { text, flaw });
         self.stray_count += 1;
     }
 
