@@ -1,5 +1,9 @@
 //! Quotes words for a POSIX shell, in generated scripts and in the commands that reports print.
 
+mod references;
+
+pub(crate) use references::References;
+
 /// A word that the shell takes literally. A NUL is kept, so starting a process with it fails.
 pub(crate) fn quoted(word: &str) -> String {
     shlex::Quoter::new().allow_nul(true).quote(word).expect("only a NUL can be refused").into_owned()

@@ -72,7 +72,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     })?;
     let (text, understood) =
         render(&tried, scenario.own_operations(), scenario.is_eventual(), scenario.profile().sends_requests);
-    out!("{text}");
+    out!("{}", hosts::secrets::mask_message(&text));
     if understood {
         let mut system = quoted(args.system());
         if let Some(file) = &args.hosts.compose {

@@ -7,6 +7,7 @@ mod logins;
 mod mistakes;
 mod passwords;
 mod responses;
+mod secrets;
 mod variety;
 
 use common::{can, joined, results, run, tribunal};
@@ -79,7 +80,7 @@ fn a_service_with_mutual_tls_and_etags_is_tested_and_its_token_is_kept_secret() 
         (code, output)
     };
     let (code, output) = with_token(&["try", "own/t.yaml"]);
-    assert!(code == 0 && output.contains("?t=***"), "{output}");
+    assert!(code == 0 && output.contains("?t=$TOKEN"), "{output}");
     let (code, output) = with_token(&["run", "own/wrong.yaml"]);
     assert!(code == 254 && output.contains("***"), "{output}");
     let (code, output) = with_token(&["run", "own/t.yaml", "--seed", "1"]);

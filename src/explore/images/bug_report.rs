@@ -1,7 +1,7 @@
 //! A finding as Markdown, for a maintainer who does not know Tribunal. Pure.
 
 use super::{coverage::Model, losses::Losses};
-use crate::{adapter::hooks::ManualStart, shell::quoted};
+use crate::{adapter::hooks::ManualStart, shell::References};
 use checkers::jsonl;
 use hosts::FileSystem;
 use serde_json::json;
@@ -116,17 +116,8 @@ impl Crash {
         [format!("The power fails. {data} {entries}")].into_iter().chain(lost).collect()
     }
 
-    /// A shell word, in which the recorded directory has become the copy.
-    fn word(&self, text: &str) -> String {
-        let site = self.site.to_string_lossy();
-        let parts = text.split(&*site).map(|part| if part.is_empty() { String::new() } else { quoted(part) });
-        Some(parts.collect::<Vec<_>>().join("\"$copy\""))
-            .filter(|word| !word.is_empty())
-            .unwrap_or_else(|| quoted(""))
-    }
-
     /// What an embedded program is sent: its first line, and reads of the lost keys.
-    fn input(&self, hello: &str, workload: &str) -> String {
+    fn input(&self, hello: &str, workload: &str, shell: &mut References) -> String {
         let mut readers = Vec::from_iter(self.losses.lost.iter().take(LISTED).map(|lost| &lost.reader));
         readers.dedup();
         let requests = readers.into_iter().zip(1..).map(|(op, number)| {
@@ -141,14 +132,15 @@ impl Crash {
         let lines: String = [hello.to_owned()]
             .into_iter()
             .chain(requests)
-            .map(|line| format!(" \\\n  {}", self.word(&line)))
+            .map(|line| format!(" \\\n  {}", shell.word(&line)))
             .collect();
         // Some programs end with their input, before they have answered.
         format!("(printf '%s\\n'{lines}; sleep 3) |\n  ")
     }
 
     fn script(&self, workload: &str) -> String {
-        let path = |path: &PathBuf| quoted(&path.to_string_lossy());
+        let mut shell = References::new(hosts::secrets::variables());
+        let mut path = |path: &PathBuf| shell.word(&path.to_string_lossy());
         let copy = if self.is_pinned {
             format!("copy={}; mkdir -p \"$copy\"", path(&self.site))
         } else {
@@ -157,18 +149,20 @@ impl Crash {
         let mut lines =
             vec![format!("files={}", path(&self.files)), copy, "cp -a \"$files\"/. \"$copy\"".to_owned()];
         lines.push(format!("cd {}", path(&self.working_directory)));
+        shell.define("copy", &self.site.to_string_lossy());
         let is_alone = self.starts.iter().map(|start| start.commands.len()).sum::<usize>() == 1;
         for start in &self.starts {
-            let variables =
-                start.environment.iter().map(|(name, value)| self.word(&format!("{name}={value}")));
-            let environment =
-                (!start.environment.is_empty()).then(|| "env".to_owned()).into_iter().chain(variables);
-            let user = start.user.iter().map(|user| format!("runuser -u {} --", quoted(user)));
-            let (prefix, input) = (Vec::from_iter(user.chain(environment)), start.input.as_ref());
-            lines.extend(start.user.iter().map(|user| format!("chown -R {} \"$copy\"", quoted(user))));
+            let user = start.user.as_ref().map(|user| shell.word(user));
+            lines.extend(user.iter().map(|user| format!("chown -R {user} \"$copy\"")));
+            let mut prefix = Vec::from_iter(user.map(|user| format!("runuser -u {user} --")));
+            prefix.extend((!start.environment.is_empty()).then(|| "env".to_owned()));
+            for (name, value) in &start.environment {
+                prefix.push(format!("{}={}", shell.word(name), shell.word(value)));
+            }
+            let input =
+                start.input.as_ref().map(|hello| self.input(hello, workload, &mut shell)).unwrap_or_default();
             for command in &start.commands {
-                let words = prefix.iter().cloned().chain(command.iter().map(|word| self.word(word)));
-                let input = input.map(|hello| self.input(hello, workload)).unwrap_or_default();
+                let words = prefix.iter().cloned().chain(command.iter().map(|word| shell.word(word)));
                 lines.push(format!(
                     "{input}{}{}",
                     words.collect::<Vec<_>>().join(" "),
@@ -176,7 +170,7 @@ impl Crash {
                 ));
             }
         }
-        lines.join("\n")
+        Vec::from_iter(shell.requirements().chain(lines)).join("\n")
     }
 }
 
@@ -224,16 +218,18 @@ impl BugReport {
                 "`$files` has the data directories as the crash left them. This starts the system on a copy:"
                     .to_owned(),
             );
-            parts.push(block("sh", &crash.script(&self.workload)));
         }
-        parts.push("## Notes".to_owned());
-        parts.extend(self.caveats.iter().map(ToString::to_string));
-        parts.push(
+        let script = self.crash.as_ref().map(|crash| block("sh", &crash.script(&self.workload)) + "\n\n");
+        let mut notes = vec!["## Notes".to_owned()];
+        notes.extend(self.caveats.iter().map(ToString::to_string));
+        notes.push(
             "This was found by Tribunal, a black-box tester. `tribunal run` repeats it with this test file:"
                 .to_owned(),
         );
-        parts.push(block("yaml", test));
-        hosts::secrets::mask(&(parts.join("\n\n") + "\n")).into_owned()
+        notes.push(block("yaml", test));
+        // The script is not masked as a whole, which would break it if a password is a word such as `copy`.
+        let masked = |parts: &[String]| hosts::secrets::mask(&parts.join("\n\n")).into_owned();
+        format!("{}\n\n{}{}\n", masked(&parts), script.unwrap_or_default(), masked(&notes))
     }
 }
 

@@ -102,6 +102,12 @@ impl Declared {
         }
     }
 
+    /// The variable from which the stored test reads the password. A template names its own variables.
+    fn password_variable(&self) -> Result<Option<String>, String> {
+        let template = self.settings.get("password").and_then(Json::as_str).and_then(env::template);
+        Ok(self.string("password-env")?.or(template.is_none().then(|| super::PASSWORD_VARIABLE.to_owned())))
+    }
+
     /// TLS is on with `tls: true`, a certificate setting, or an `https://` address.
     fn wants_tls(&self) -> Result<bool, String> {
         let scheme = |scheme: &str| self.at.iter().any(|address| address.starts_with(scheme));
@@ -196,7 +202,12 @@ impl Declared {
             cluster_secret: format!("{:032x}", rand::random::<u128>()),
             ..Access::default()
         };
-        if let Some(password) = access.password.as_ref().filter(|password| !env::hide(password)) {
+        let variable = self.password_variable()?;
+        let hide = |password: &str| match &variable {
+            Some(name) => env::hide_variable(name, password),
+            None => env::hide(password),
+        };
+        if let Some(password) = access.password.as_ref().filter(|password| !hide(password)) {
             // Too short to be told from other text, but not as part of a login.
             env::hide(&format!("{}:{password}", access.user.as_deref().unwrap_or_default()));
         }

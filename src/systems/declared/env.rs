@@ -45,7 +45,7 @@ fn read(name: &str) -> Option<Value> {
     }
     // A CI system sets a secret that it does not have to the empty string.
     let value = std::env::var(name).ok().filter(|value| !value.is_empty())?;
-    if !hide(&value) {
+    if !hide_variable(name, &value) {
         crate::diagnostic::notice(format!(
             "the value of `env.{name}` has fewer than {SHORTEST} characters, and is not masked in reports"
         ));
@@ -60,6 +60,15 @@ pub(super) fn hide(secret: &str) -> bool {
         encodings(secret).into_iter().for_each(secrets::add);
     }
     is_long
+}
+
+/// [`hide`] for a secret that scripts and requests can show as the variable `name`.
+pub(super) fn hide_variable(name: &str, secret: &str) -> bool {
+    let is_hidden = hide(secret);
+    if is_hidden {
+        secrets::add_variable(name, secret);
+    }
+    is_hidden
 }
 
 /// Reads the variables that a template names, and returns the first that is missing and has no fallback.
@@ -129,44 +138,15 @@ pub(super) fn conceal(result: &mut Json, public: Option<&str>) {
     }
 }
 
-/// A secret as it may appear in URLs, in JSON, in HTML, in quoted literals, in hexadecimal and in base64.
+/// A secret as it is, in hexadecimal and in base64. [`secrets::add`] covers the quoting of each.
 fn encodings(secret: &str) -> Vec<String> {
     let secret = secret.trim();
     let mut all = vec![secret.to_owned()];
     // The lines of a key file.
     all.extend(secret.lines().map(str::trim).filter(|line| line.len() >= 16).map(str::to_owned));
-    for kept in ["", "/", "!*'()", super::path::KEPT_IN_NAMES, super::path::KEPT] {
-        let encoded = super::path::encode(secret, kept);
-        let mut parts = encoded.split('%');
-        let first = parts.next().unwrap_or_default().to_owned();
-        let lower =
-            parts.fold(first, |all, part| format!("{all}%{}{}", part[..2].to_lowercase(), &part[2..]));
-        all.extend([encoded.replace("%20", "+"), encoded.replace('%', "%25"), encoded, lower]);
-    }
-    let quoted = Json::from(secret).to_string();
-    let json = &quoted[1..quoted.len() - 1];
-    let escaped = |wanted: fn(u16) -> bool| -> String {
-        let unit =
-            |unit: u16| if wanted(unit) { format!("\\u{unit:04x}") } else { char::from(unit as u8).into() };
-        json.encode_utf16().map(unit).collect()
-    };
+    all.extend(Some(echoed(secret).trim().to_owned()).filter(|text| text.len() >= SHORTEST));
     let hex: String = secret.bytes().map(|byte| format!("{byte:02x}")).collect();
-    let html = maud::html! { (secret) }.into_string();
-    all.extend(["&#39;", "&#x27;", "&apos;"].map(|quote| html.replace('\'', quote)));
-    all.extend([
-        // JSON within JSON, and bytes as Python prints them.
-        json.replace('\\', "\\\\").replace('"', "\\\""),
-        secret.as_bytes().escape_ascii().to_string().replace("\\\"", "\""),
-        hex.to_uppercase(),
-        hex,
-        json.to_owned(),
-        json.replace('/', "\\/"),
-        escaped(|unit| unit > 127),
-        escaped(|unit| unit > 127 || b"<>&".contains(&(unit as u8))),
-        html,
-        STANDARD.encode(secret),
-        STANDARD_NO_PAD.encode(secret),
-    ]);
+    all.extend([hex.to_uppercase(), hex, STANDARD.encode(secret), STANDARD_NO_PAD.encode(secret)]);
     // Inside a longer text, as in `user:password`: the characters that depend on the secret alone.
     for offset in 0..3_usize {
         let shifted = [&[0; 2][..offset], secret.as_bytes()].concat();
@@ -176,6 +156,17 @@ fn encodings(secret: &str) -> Vec<String> {
         );
     }
     all
+}
+
+/// A text as the `echo` of a POSIX shell prints it, which interprets backslashes.
+fn echoed(text: &str) -> String {
+    let interpret = |part: &str| {
+        let escapes = "abefnrtv".chars().zip("\x07\x08\x1b\x0c\n\r\t\x0b".chars());
+        escapes.fold(part.to_owned(), |part, (letter, control)| {
+            part.replace(&format!("\\{letter}"), &control.to_string())
+        })
+    };
+    Vec::from_iter(text.split(r"\\").map(interpret)).join("\\")
 }
 
 #[cfg(test)]
@@ -206,6 +197,12 @@ mod tests {
             let masked = secrets::mask(&STANDARD.encode(format!("{user}{secret}!"))).into_owned();
             assert!(masked.len() < 16, "{masked}");
         }
+    }
+
+    #[test]
+    fn a_secret_is_masked_after_echo_has_interpreted_it() {
+        hide(r"p\ass\\t\word");
+        assert_eq!(secrets::mask("p\x07ss\\t\\word"), "***");
     }
 
     #[test]

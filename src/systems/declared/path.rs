@@ -14,7 +14,7 @@ use std::fmt::Write;
 /// The reserved characters that delimit nothing in a path segment or a query value,
 pub(super) const KEPT: &str = ",:@[]=";
 /// and those in the name of a query parameter.
-pub(super) const KEPT_IN_NAMES: &str = ",:@[]";
+const KEPT_IN_NAMES: &str = ",:@[]";
 
 /// The variables whose values the author of the test has written.
 const AUTHORED: [&str; 6] = ["settings", "node", "nodes", "peers", "roles", "run"];

@@ -15,7 +15,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use checkers::Op;
-use hosts::secrets::mask;
+use hosts::secrets::{mask, mask_by_name};
 use serde_json::{Value as Json, json};
 use std::{
     fs::File,
@@ -95,7 +95,7 @@ impl Launch {
 impl ProgramClient {
     pub(super) async fn exchange(&mut self, line: &Json) -> Result<Json, String> {
         let note = |line: String| {
-            self.trace.iter().for_each(|t| t.lock().push(mask(&line).into_owned()));
+            self.trace.iter().for_each(|t| t.lock().push(mask_by_name(&line).into_owned()));
         };
         note(format!("request  {line}"));
         let (answer, json) = self.pipes.exchange(line).await?;

@@ -172,7 +172,9 @@ impl Question {
     /// Tells `tribunal try` what is sent.
     pub(super) fn note_request(&self, line: impl FnOnce() -> String) {
         if let Some(trace) = &self.trace {
-            trace.lock().push(self.access.redact(format!("request  {}", line())));
+            trace
+                .lock()
+                .push(self.access.redact(format!("request  {}", hosts::secrets::mask_by_name(&line()))));
         }
     }
 

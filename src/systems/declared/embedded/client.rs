@@ -11,7 +11,7 @@ use crate::{
 use async_trait::async_trait;
 use checkers::Op;
 use futures_util::FutureExt;
-use hosts::secrets::mask;
+use hosts::secrets::{mask, mask_by_name};
 use serde::Deserialize;
 use serde_json::Value as Json;
 use std::sync::Arc;
@@ -162,7 +162,7 @@ impl EmbeddedClient {
 
     fn note(&self, kind: &str, line: &Json) {
         if let Some(trace) = &self.trace {
-            trace.lock().push(mask(&format!("{kind} {line}")).into_owned());
+            trace.lock().push(mask_by_name(&format!("{kind} {line}")).into_owned());
         }
     }
 }
