@@ -158,7 +158,7 @@ impl Deaths {
         let before = exits.iter().rfind(|exit| exit.node == *node).map_or(0, |exit| exit.log_size);
         let new = log_size.saturating_sub(before);
         let kept = if exits.len() < MOST_EXITS { OUTPUT } else { 0 };
-        let output = crate::end_of(log, new.min(kept)).unwrap_or_default();
+        let output = crate::end_of(log, new, kept).unwrap_or_default();
         exits.push(Exit {
             node: node.clone(),
             ending,

@@ -222,9 +222,10 @@ struct NoPart;
 
 impl Part for NoPart {}
 
-/// The last bytes of a file, at most so many, as text. An ellipsis marks a line that was cut, so that the rest
-/// of a secret is recognised there.
-fn end_of(path: &Path, most: u64) -> std::io::Result<String> {
+/// The last `wanted` bytes of a file as text, but at most `limit`. An ellipsis marks a line that the limit has cut,
+/// so that the rest of a secret is recognised there.
+fn end_of(path: &Path, wanted: u64, limit: u64) -> std::io::Result<String> {
+    let most = wanted.min(limit);
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
     let mut before = *b"\n";
@@ -232,7 +233,7 @@ fn end_of(path: &Path, most: u64) -> std::io::Result<String> {
         file.seek(SeekFrom::Start(length - most - 1))?;
         file.read_exact(&mut before)?;
     }
-    let mut end = Vec::from(if before == *b"\n" || most == 0 { "" } else { "…" });
+    let mut end = Vec::from(if before == *b"\n" || most == 0 || wanted <= limit { "" } else { "…" });
     file.take(most).read_to_end(&mut end)?;
     Ok(String::from_utf8_lossy(&end).into_owned())
 }
@@ -246,7 +247,7 @@ pub fn tail(path: &Path) -> String {
 pub fn tail_within(path: &Path, bytes: u64) -> String {
     const LINES: usize = 8;
     // A log may have any size.
-    let text = end_of(path, bytes.min(16 << 10)).unwrap_or_default();
+    let text = end_of(path, bytes, 16 << 10).unwrap_or_default();
     let text = secrets::mask(&text);
     // Stack frames would crowd out the message above them.
     let useful =
