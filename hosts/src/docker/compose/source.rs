@@ -85,13 +85,42 @@ impl Source {
             None => Compose::new(run, &env::current_dir()?).config(&self.files).await,
         };
         let project = config.and_then(|config| resolved::parse(&config, &self.profiles));
-        project.with_context(|| self.files[0].display().to_string())
+        let project = project.with_context(|| self.files[0].display().to_string())?;
+        let written = String::from_iter(self.files.iter().flat_map(fs::read_to_string));
+        credentials(&project, &written).for_each(crate::secrets::add);
+        Ok(project)
     }
+}
+
+/// The passwords and keys that services get from outside the Compose files, whose text is `written`. A service may log
+/// them. A plain word such as `postgres` is left out, since it also stands for other things.
+fn credentials(project: &serde_json::Value, written: &str) -> impl Iterator<Item = String> {
+    const ENDINGS: [&str; 7] = ["KEY", "KEY_BASE", "PASS", "PASSWD", "PASSWORD", "SECRET", "TOKEN"];
+    let credential = |(name, value): (&String, &serde_json::Value)| {
+        let value = resolved::text(value);
+        let in_url = || Some(value.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1.to_owned());
+        in_url().or(ENDINGS.iter().any(|end| name.to_uppercase().ends_with(end)).then_some(value))
+    };
+    let is_plain = |it: &str| {
+        it.len() < 16
+            && (it.parse::<u64>().is_ok() || it.chars().all(|c| c.is_ascii_lowercase() || "-_".contains(c)))
+    };
+    let variables =
+        resolved::entries(&project["services"]).flat_map(|(_, it)| resolved::entries(&it["environment"]));
+    variables.filter_map(credential).filter(move |it| it.len() >= 8 && !is_plain(it) && !written.contains(it))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn credentials_from_outside_the_file_are_secrets() {
+        let environment = serde_json::json!({"API_TOKEN": "a$$b-1234", "DB": "pg://me:Quartz^99@db/x", "NAME": "Shop-2000",
+            "PASSWORD": "postgres", "SECRET": "Written-1"});
+        let project = serde_json::json!({"services": {"a": {"environment": environment}}});
+        assert_eq!(Vec::from_iter(credentials(&project, "SECRET: Written-1")), ["a$b-1234", "Quartz^99"]);
+    }
 
     #[test]
     fn an_override_file_applies_to_a_file_with_a_usual_name() {
