@@ -47,7 +47,9 @@ pub(super) struct ExitWatch {
 
 impl ExitWatch {
     pub(super) fn new(cluster: Arc<dyn TestedCluster>, clock: Clock) -> Arc<Self> {
-        Arc::new(ExitWatch { cluster, clock, seen: Mutex::default(), faults: Mutex::default() })
+        // The exits during set-up have the time 0.
+        let seen = Mutex::new(cluster.exits(0).into_iter().map(|exit| (0, exit)).collect());
+        Arc::new(ExitWatch { cluster, clock, seen, faults: Mutex::default() })
     }
 
     /// Looks until it is dropped.

@@ -154,6 +154,8 @@ fn a_restart_policy_does_not_hide_a_crash() {
     let Some(project) = Project::new() else { return };
     project.with_worker("segfault", "");
     assert!(project.run_with(&["kill, target: store"], 1).contains("SIGSEGV"));
+    project.with_worker("segfault-at-first", "");
+    assert!(project.expect("run test.yaml", 1).contains("SIGSEGV"));
 }
 
 #[test]

@@ -59,6 +59,9 @@ def shut_down(*_):
 
 def work(on_loss):
     """Exits when the store is gone. With `segfault` it crashes then, and with `give-up` it never starts again."""
+    if on_loss == "segfault-at-first" and not Path("/tmp/started").exists():
+        Path("/tmp/started").touch()
+        ctypes.string_at(0)
     try:
         while not Path("/tmp/gave-up").exists():
             socket.create_connection(("store", 8000), 2).close()

@@ -27,6 +27,7 @@ reported! {
     Container {
         "Id" id: String,
         "Name" name: String,
+        "RestartCount" restarts: usize,
         "State" state: State,
         "Config" config: Config,
         "Mounts" mounts: Vec<Mount>,
@@ -61,6 +62,7 @@ reported! {
     Mount {
         "Name" volume: String,
         "Source" source: PathBuf,
+        "Destination" target: PathBuf,
         "RW" is_writable: bool,
     }
     NetworkSettings {
@@ -123,6 +125,21 @@ impl Container {
 
 pub(crate) async fn container(id: &str) -> Result<Container, String> {
     one("container", id).await
+}
+
+/// The exit codes of a container so far. The engine remembers only its latest events.
+pub(crate) async fn exit_codes(id: &str) -> Result<Vec<i32>, String> {
+    let (container, until) = (format!("--filter=container={id}"), "--until=-1s");
+    let events =
+        docker(&["events", "--since=1", until, "--filter=event=die", &container, "--format={{json .}}"])
+            .await?;
+    let code = |line| {
+        serde_json::from_str::<serde_json::Value>(line).ok()?["Actor"]["Attributes"]["exitCode"]
+            .as_str()?
+            .parse()
+            .ok()
+    };
+    Ok(events.lines().filter_map(code).collect())
 }
 
 /// `kind` is `container`, `network`, `volume` or `image`.

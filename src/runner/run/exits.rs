@@ -46,6 +46,11 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
         match context.meaning(*at_ns, exit.into()) {
             Meaning::Deliberate => record.deliberate_exits.push(exit.clone()),
             _ if is_at_start || record.crashes.iter().any(|crash| crash.node == *node) => {}
+            // Many programs panic if their database is not there yet, and rely on their restart policy.
+            Meaning::Crash(_) if *at_ns == 0 && watch.is_routine(0, exit, 0) => {
+                by_policy.entry(node).or_default().push(exit);
+                record.deliberate_exits.push(exit.clone());
+            }
             Meaning::Crash(crash) if test.reports(NodeAnomaly::Crashed) => record.crashes.push(crash),
             Meaning::Crash(_) => ignored.extend((!is_excused).then(|| node.clone())),
             Meaning::Unclear if watch.is_routine(*at_ns, exit, unsettled_ns) => {

@@ -47,6 +47,8 @@ pub(super) struct Host {
     pub(super) subnets: Vec<IpNet>,
     /// The paths to which running containers can write, each with the name of one.
     pub(super) mounted: BTreeMap<PathBuf, String>,
+    /// Those of them that are mounted where servers keep their data.
+    pub(super) server_data: BTreeSet<PathBuf>,
 }
 
 impl Host {
@@ -57,6 +59,10 @@ impl Host {
         let mounts = services().flat_map(|(_, service)| items(&service["volumes"])).map(Mount::of);
         let sources = mounts.filter(|mount| mount.kind == "bind").map(|mount| mount.source);
         let devices = entries(&project["volumes"]).filter_map(|(_, volume)| bound_device(volume));
+        let given = ["configs", "secrets"]
+            .into_iter()
+            .flat_map(|it| entries(&project[it]))
+            .map(|(_, it)| text(&it["file"]));
         let locate = |written: String| {
             let path = real_path(&directory, &written);
             let kind = match path.metadata() {
@@ -79,6 +85,7 @@ impl Host {
         Ok(Host {
             files: sources
                 .chain(devices)
+                .chain(given)
                 .chain(options.shared.clone())
                 .chain(options.empty.clone())
                 .map(locate)
@@ -107,7 +114,13 @@ impl Host {
                 let device =
                     volumes.iter().find(|it| it.name == mount.volume).and_then(|it| it.options.get("device"));
                 let source = device.cloned().unwrap_or_else(|| mount.source.to_string_lossy().into_owned());
-                self.mounted.insert(real_path(Path::new("/"), &source), container.name().to_owned());
+                let source = real_path(Path::new("/"), &source);
+                if source.is_dir()
+                    && mount.target.parent().is_some_and(|it| it == "/var/lib" || it == "/bitnami")
+                {
+                    self.server_data.insert(source.clone());
+                }
+                self.mounted.insert(source, container.name().to_owned());
             }
         }
         Ok(())

@@ -99,7 +99,9 @@ pub(super) async fn assemble(
         adapter: around.adapter.clone(),
         members,
         logs: around.names.iter().map(|n| around.store.node_log(n)).collect(),
-        processes: Box::new(Containers::running(containers).with_lifecycles(lifecycles)),
+        processes: Box::new(
+            Containers::running(containers).with_lifecycles(lifecycles).await.map_err(anyhow::Error::msg)?,
+        ),
         network: Box::new(firewall.with_tap(around.tap.clone())),
         disks: Disks::new(around.names.iter().map(folder).collect(), Some(DATA_IS_ITS_OWN.to_owned())),
         clocks: clocks(around, ground, side).await?,

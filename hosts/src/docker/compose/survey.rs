@@ -17,7 +17,7 @@ use walkdir::WalkDir;
 
 /// A directory with one of these entries belongs to a database or a broker.
 const MARKERS: &str = "LOCK PG_VERSION WiredTiger .minio.sys appendonly.aof appendonlydir aria_log_control dump.rdb ibdata1 \
-                       lock.mdb meta.properties mnesia node.lock raft.db version-2";
+                       lock.mdb meta.properties mnesia node.lock raft.db version-2 wal";
 /// Editors, loggers and build tools keep such files open or locked, and any copy of them will do.
 const HARMLESS_ENDINGS: &str = ".err .lck lock .log .out .pid .swo .swp .txt";
 
@@ -45,6 +45,12 @@ pub(super) fn check(private: &mut Private, host: &Host, limit_mb: u64) {
     let mut room = Some(limit_mb.saturating_mul(1 << 20));
     for tree in private.copies.iter().filter(|tree| tree.exists) {
         let mut usage = Usage::default();
+        usage.databases.extend(
+            host.server_data
+                .iter()
+                .filter(|it| it.starts_with(&tree.source) && !tree.leaves_out(it))
+                .cloned(),
+        );
         for entry in tree.walk(&tree.source) {
             let entry = match entry {
                 Ok(entry) => entry,
@@ -119,7 +125,9 @@ impl Usage {
             if !refused.leaves_out(path) {
                 let user = container(path)
                     .map_or("another process".to_owned(), |name| format!("your container {name}"));
-                let why = format!("{user} keeps a running database in it, so a copy would not be consistent");
+                let why = format!(
+                    "{user} keeps a running database in it, so a copy would not be consistent. Never share it while that runs."
+                );
                 review.refuse(&host.name_of(path), Remedy::Empty, why);
                 refused.left_out.extend(path.strip_prefix(&tree.source).map(Path::to_owned));
             }

@@ -1,11 +1,11 @@
 //! Stops and restarts containers as their Compose services say, in place of the engine, so that every exit is seen.
 
-use super::{Containers, KILLED};
+use super::{Containers, KILLED, how};
 use crate::{
     STABLE_AFTER,
     docker::{
         engine::{PATIENCE, docker, docker_output, printed},
-        inspect::State,
+        inspect::{State, exit_codes},
         lifecycle::{Lifecycle, RestartPolicy, backoff},
     },
 };
@@ -41,8 +41,29 @@ impl Restarts {
 }
 
 impl Containers {
-    pub(in crate::docker) fn with_lifecycles(self, lifecycles: Vec<Lifecycle>) -> Self {
-        Containers { lifecycles, ..self }
+    /// Takes over from the engine, and records the exits after which that has restarted a node.
+    pub(in crate::docker) async fn with_lifecycles(self, lifecycles: Vec<Lifecycle>) -> Result<Self, String> {
+        for (i, node) in
+            self.all.iter().enumerate().filter(|(i, _)| lifecycles[*i].restart != RestartPolicy::Never)
+        {
+            let restarts = self.inspect(i).await?.restarts;
+            if restarts == 0 {
+                continue;
+            }
+            self.collect_log(i).await;
+            let codes = exit_codes(&node.container).await?;
+            for code in codes.iter().take(restarts) {
+                let how = how(&State { code: *code, ..State::default() });
+                self.deaths.container_exited(&node.name, &how, &node.log, false, true);
+            }
+            if codes.len() < restarts {
+                self.warnings.lock().push(format!(
+                    "{} was restarted during set-up, and the engine no longer knows why",
+                    node.name
+                ));
+            }
+        }
+        Ok(Containers { lifecycles, ..self })
     }
 
     fn policy(&self, i: usize) -> RestartPolicy {
