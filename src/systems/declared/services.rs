@@ -92,7 +92,7 @@ impl Declared {
                 let render = |word: &Template| {
                     // The sample nodes are on loopback, and the real ones are not.
                     let host = if word.source().contains("127.0.0.1") { "127.0.0.1" } else { "192.0.2.1" };
-                    let is_of_nodes = ["node", "nodes", "peers", "roles"].iter().any(|name| word.wants(name));
+                    let is_of_nodes = is_of_nodes(word);
                     let words = template::command(std::slice::from_ref(word), &scope);
                     let words = words.unwrap_or_else(|_| vec![word.source().to_owned()]).into_iter();
                     words.map(move |it| if is_of_nodes { it.replace("127.0.0.1", host) } else { it })
@@ -100,6 +100,15 @@ impl Declared {
                 all.insert(Vec::from_iter(words.iter().flat_map(render)));
             }
         }
+        // The commands of `init` also get `env`.
+        let scope = self.scope(&sample, "run", json!({}));
+        let variables = self.env.values().filter(|it| !self.init_commands().is_empty() && !is_of_nodes(it));
+        let values = variables.filter_map(|it| it.render(&scope).ok());
+        all.extend(
+            values
+                .filter(|it| ["localhost", "127.0.0.1", "./"].iter().any(|local| it.contains(local)))
+                .map(|it| vec![it]),
+        );
         all.into_iter().collect()
     }
 
@@ -115,6 +124,10 @@ impl Declared {
             first.nodes = scale;
         }
     }
+}
+
+fn is_of_nodes(template: &Template) -> bool {
+    ["node", "nodes", "peers", "roles"].iter().any(|name| template.wants(name))
 }
 
 /// Whether a name means something in a cluster without roles.

@@ -56,9 +56,18 @@ pub(super) async fn copy(trees: &[Tree], around: &Blueprint, image: &str) -> Res
     Ok(created.mountpoint)
 }
 
-pub(super) async fn build(private: &Private, compose: &Compose, around: &Blueprint) -> Result<()> {
+pub(super) async fn build(
+    private: &Private,
+    resolved: &serde_json::Value,
+    compose: &Compose,
+    around: &Blueprint,
+) -> Result<()> {
     let mut project = private.project.clone();
     entries_mut(&mut project, "services").for_each(|(_, service)| drop(remove(service, "pull_policy")));
+    // Compose itself reads the secrets of a build, and may have no access to the copies.
+    if let Some(secrets) = resolved.get("secrets") {
+        project["secrets"] = secrets.clone();
+    }
     // `clean` knows directories with such a name.
     let dockerfiles = tempfile::Builder::new().prefix(&format!("tribunal-{}-", around.run)).tempdir()?;
     for build in &private.builds {

@@ -54,7 +54,7 @@ pub(super) async fn project(
     let mut compose = Compose::new(&around.run, &project.host.directory);
     let needs = project.private(&[], Path::new("/"));
     let copies_at = provision::copy(&needs.copies, around, image).await?;
-    provision::build(&needs, &compose, around).await?;
+    provision::build(&needs, &project.resolved, &compose, around).await?;
 
     // The containers of a scaled service cannot have a fixed address, and a holder keeps its address anyway.
     let mut fixed = around.spec.services.clone();

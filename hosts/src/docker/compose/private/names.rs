@@ -6,6 +6,7 @@ use crate::docker::compose::{
     resolved::{Port, add, add_alias, entries, entries_mut, items, remove, text},
     review::Remedy,
 };
+use crate::docker::{RUN, inspect::Container};
 use serde_json::{Value, json};
 
 pub(super) fn rewrite(project: &mut Value, rewrite: &mut Rewrite<'_>) {
@@ -22,6 +23,23 @@ pub(super) fn rewrite(project: &mut Value, rewrite: &mut Rewrite<'_>) {
         let why = "a command of the test runs Compose, which acts on your own project and not on the run's. Give the \
                    service a `container_name`, and use that with `docker exec`.";
         rewrite.require_consent("docker-compose", why.to_owned());
+    }
+    let is_users =
+        |it: &&Container| it.label(RUN).is_empty() && project["services"].get(it.label(SERVICE)).is_some();
+    if let Some(container) =
+        rewrite.host.containers.iter().find(is_users).filter(|_| mentions.lists_containers)
+    {
+        let why = format!(
+            "a command of the test looks containers up, and may find your {}. Add `--filter label={RUN}` to it.",
+            container.name()
+        );
+        rewrite.require_consent("docker-ps", why);
+    }
+    // A consent stays valid while the user's stack is down.
+    for name in
+        mentions.names.iter().map(String::as_str).chain(mentions.lists_containers.then_some("docker-ps"))
+    {
+        rewrite.says(super::Choice::Shared, name);
     }
     // Compose generates names such as `shop-db-1` from the name of the user's project.
     for container in rewrite.host.containers.iter().filter(|it| mentions.names.contains(it.name())) {

@@ -67,6 +67,8 @@ pub(super) fn rewrite(project: &mut Value, rewrite: &mut Rewrite<'_>) {
     let mut copy_of = BTreeMap::new();
     for (number, root) in roots.iter().enumerate() {
         let within = |path: &PathBuf| path.strip_prefix(root).ok().map(Path::to_owned);
+        let copy = rewrite.request.copies_at.join(number.to_string());
+        let in_copy = |part: &Path| PathBuf::from_iter(&copy.join(part)).to_string_lossy().into_owned();
         let exists = binds.iter().any(|bind| bind.path == *root && bind.kind != FileKind::Missing);
         let mut tree = Tree {
             source: root.clone(),
@@ -81,8 +83,7 @@ pub(super) fn rewrite(project: &mut Value, rewrite: &mut Rewrite<'_>) {
             rewrite.out.review.note(format!("{} {what}", rewrite.host.name_of(root)));
         }
         for (bind, part) in binds.iter().filter_map(|bind| Some((bind, within(&bind.path)?))) {
-            let copy = PathBuf::from_iter(&rewrite.request.copies_at.join(number.to_string()).join(&part));
-            copy_of.insert(bind.mount.source.clone(), copy.to_string_lossy().into_owned());
+            copy_of.insert(bind.mount.source.clone(), in_copy(&part));
             tree.mounted.push(part);
             if !bind.mount.is_read_only && bind.kind != FileKind::File {
                 rewrite.out.review.copied.push([
@@ -90,6 +91,15 @@ pub(super) fn rewrite(project: &mut Value, rewrite: &mut Rewrite<'_>) {
                     bind.mount.target.clone(),
                     rewrite.host.name_of(&bind.path),
                 ]);
+            }
+        }
+        // A service may generate the file of a secret for another.
+        for section in ["configs", "secrets"] {
+            for file in entries_mut(project, section).filter_map(|(_, it)| it.get_mut("file")) {
+                let path = rewrite.host.file(&text(file)).0;
+                if let Some(part) = within(&path).filter(|_| !tree.leaves_out(&path)) {
+                    *file = escaped(&in_copy(&part));
+                }
             }
         }
         rewrite.out.copies.push(tree);
@@ -251,7 +261,13 @@ fn refuse_paths_of_commands(binds: &[Bind], shared: &[PathBuf], rewrite: &mut Re
                 host.name_of(path),
                 bind.service
             );
-            rewrite.out.review.refuse(&host.name_of(&bind.path), Remedy::Share, why);
+            // Of the whole project, the least is suggested that exists and can thus be mounted.
+            let least = path.ancestors().find(|it| {
+                host.mentions.existing.contains(*it)
+                    && it.starts_with(&bind.path)
+                    && host.directory.starts_with(&bind.path)
+            });
+            rewrite.out.review.refuse(&host.name_of(least.unwrap_or(&bind.path)), Remedy::Share, why);
         }
     }
 }

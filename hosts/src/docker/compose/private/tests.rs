@@ -21,7 +21,7 @@ impl Case {
     }
 
     fn commands(&mut self, command: &str) {
-        self.host.mentions = Mentions::of(&[vec![command.to_owned()]], Path::new("/shop"));
+        self.host.mentions = Mentions::of(&[shlex::split(command).unwrap()], Path::new("/shop"));
     }
 
     fn container(&mut self, name: &str, service: &str, network: &str) {
@@ -87,7 +87,8 @@ fn overlapping_mounts_use_one_copy() {
     let mut case = Case::new(
         "a: {volumes: ['/shop:/app:rw,z', /app/node_modules, '/etc/ssl:/ssl:ro', '/shop/link:/l', 'bound:/b']}, \
          b: {volumes: [{type: bind, source: /shop/static, target: /s, read_only: true}, '/shop/pg:/pg']}",
-        "volumes: {bound: {driver_opts: {o: bind, type: none, device: /shop/files}}, unused: {external: true}}",
+        "volumes: {bound: {driver_opts: {o: bind, type: none, device: /shop/files}}, unused: {external: true}}, \
+         secrets: {token: {file: /shop/token}}",
     );
     (case.options.empty, case.options.shared) = (vec!["./pg".into()], vec!["./flags".into()]);
     let project = case.accepted();
@@ -102,6 +103,7 @@ fn overlapping_mounts_use_one_copy() {
     ]);
     assert_eq!(project["services"]["a"]["volumes"], expected);
     assert_eq!(project["services"]["b"]["volumes"][0]["source"], "/copies/1/static");
+    assert_eq!(project["secrets"]["token"]["file"], "/copies/1/token");
     assert_eq!(project["volumes"]["bound"]["driver_opts"]["device"], "/copies/1/files");
     assert_eq!(case.private().copies[1].left_out, ["pg", "flags", "node_modules"].map(PathBuf::from));
     (case.options.empty, case.options.shared) = (vec![], vec![".".into()]);
@@ -145,6 +147,7 @@ fn commands_never_reach_the_users_stack() {
         ("touch flag", "."),
         ("docker kill pg", "pg"),
         ("docker kill shop-a-1", "shop-a-1"),
+        ("docker ps -qf name=a", "docker-ps"),
         ("docker compose kill a", "docker-compose"),
         ("psql -h localhost -p 5433", "localhost:5433"),
         ("psql -h 192.0.2.1 -p 5433 -U pg data", ""),
