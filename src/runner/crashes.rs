@@ -73,12 +73,16 @@ impl ExitWatch {
     pub(super) fn recent_failure(&self) -> Option<Exit> {
         self.note();
         let since = self.clock.now().saturating_sub(hosts::STABLE_AFTER.as_nanos() as u64);
-        let is_failure = |exit: &Exit| exit.is_restarted && exit.ending != Ending::Code(0);
-        self.seen
-            .lock()
-            .iter()
-            .rfind(|(at_ns, exit)| *at_ns >= since && is_failure(exit))
-            .map(|(_, exit)| exit.clone())
+        let first_fault = self.faults.lock().first().map_or(u64::MAX, |(_, time)| time.start);
+        let seen = self.seen.lock();
+        // A wrapper may turn any failure into the code 0, so that is normal only for a node that does it without faults.
+        let is_periodic = |node| {
+            seen.iter()
+                .any(|(at_ns, it)| it.node == node && it.ending == Ending::Code(0) && *at_ns < first_fault)
+        };
+        let is_failure =
+            |it: &Exit| it.is_restarted && !(it.ending == Ending::Code(0) && is_periodic(it.node.clone()));
+        seen.iter().rfind(|(at_ns, exit)| *at_ns >= since && is_failure(exit)).map(|(_, exit)| exit.clone())
     }
 
     pub(super) fn on_fault(&self, notice: &Notice<AnyKind>) {

@@ -198,6 +198,15 @@ mod nightly {
     }
 
     #[test]
+    fn a_node_without_a_policy_is_not_restarted_during_set_up() {
+        let Some(project) = Project::new() else { return };
+        project.with_worker("segfault-at-first", "restart: unless-stopped");
+        project.write("compose.yaml", &project.read("compose.yaml").replace("restart: always,", ""));
+        let (code, stdout, stderr) = run(&mut project.command("run test.yaml"));
+        assert!(code != 0 && joined(&(stdout + &stderr)).contains("exit code 139"), "{code}: {stderr}");
+    }
+
+    #[test]
     fn a_crash_loop_is_no_pass() {
         let Some(project) = Project::new() else { return };
         project.with_worker("give-up", "");

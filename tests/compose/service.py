@@ -71,7 +71,7 @@ def work(on_loss):
             ctypes.string_at(0)
         if on_loss == "give-up":
             Path("/tmp/gave-up").touch()
-    sys.exit(1)
+    sys.exit(0 if on_loss == "give-up" else 1)
 
 
 signal.signal(signal.SIGTERM, shut_down)

@@ -265,6 +265,10 @@ impl Processes for Containers {
             self.states[i].made.store(true, Relaxed);
         }
         let _turn = self.states[i].turn.lock().await;
+        // Compose has started it already. A second start would hide that it has exited since.
+        if c.create.is_none() && self.states[i].should_run.load(Relaxed) {
+            return self.look_in_turn(i).await.map(drop);
+        }
         self.states[i].restarts.lock().reset();
         self.start_in_turn(i).await
     }
