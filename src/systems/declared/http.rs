@@ -202,6 +202,9 @@ impl Question {
         tracing::debug!(node = %self.node.name, host = url.host_str(), port = url.port(), "redirected");
         rendered.is_outside = !self.is_in_cluster(&url);
         if rendered.is_outside {
+            if self.access.host_ports.get().is_some_and(|own| is_other_local_port(&url, own)) {
+                return Err(refuse("the run does not publish that port, so it may lead to your own stack"));
+            }
             let is_secret = |text: &str| self.access.redact(text.to_owned()) != text;
             // What an earlier step kept may be a session token.
             let confidential = |template: &Template| {
@@ -250,6 +253,14 @@ impl Question {
         }
         url
     }
+}
+
+/// Whether a URL leads to this machine, at none of these ports.
+fn is_other_local_port(url: &Url, ports: &[u16]) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']', '.']);
+    let is_local = |address: IpAddr| address.to_canonical().is_loopback() || address.is_unspecified();
+    (host.rsplit('.').next() == Some("localhost") || host.parse().is_ok_and(is_local))
+        && !url.port_or_known_default().is_some_and(|port| ports.contains(&port))
 }
 
 /// Whether a redirect changes only the node or a trailing slash.
@@ -337,6 +348,14 @@ mod tests {
             let (origin, url) = (Url::parse("http://a:1").unwrap(), format!("http://a:1/{rest}"));
             proptest::prop_assert_eq!(parse(&url, Some(&origin)).ok(), Url::parse(&url).ok());
         }
+    }
+
+    #[test]
+    fn a_local_port_that_the_run_does_not_publish_is_not_its_own() {
+        let hosts = ["localhost:81", "shop.localhost", "[::1]:81", "127.0.0.1:8000", "api:81"];
+        let found =
+            hosts.map(|host| is_other_local_port(&format!("http://{host}").parse().unwrap(), &[8000]));
+        assert_eq!(found, [true, true, true, false, false]);
     }
 
     #[test]

@@ -40,6 +40,8 @@ pub(crate) struct Access {
     pub(crate) key_prefix: String,
     /// Whether a server is refused if the run's writes would affect the user's data.
     pub(crate) avoids_side_effects: bool,
+    /// Under Compose, the only ports of this machine to which clients follow a redirect.
+    pub(crate) host_ports: std::sync::OnceLock<Vec<u16>>,
     pub(crate) user: Option<String>,
     pub(crate) password: Option<String>,
     pub(crate) database: Option<String>,

@@ -13,6 +13,8 @@ pub struct Review {
     pub obstacles: Vec<Obstacle>,
     /// The service, the target and the name of each bind mount that is copied.
     pub copied: Vec<[String; 3]>,
+    /// The ports of this machine that lead to the run, or that the test shares.
+    pub host_ports: Vec<u16>,
     /// Whether two runs at once would use the same port, name, subnet or storage.
     pub is_exclusive: bool,
 }

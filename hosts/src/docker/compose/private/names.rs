@@ -1,6 +1,6 @@
 //! Container names and host ports, each of which only one container on a machine can have.
 
-use super::Rewrite;
+use super::{Choice, Rewrite};
 use crate::docker::compose::{
     command::SERVICE,
     resolved::{Port, add, add_alias, entries, entries_mut, items, remove, text},
@@ -16,6 +16,12 @@ pub(super) fn rewrite(project: &mut Value, rewrite: &mut Rewrite<'_>) {
             drop_ports(name, service, rewrite);
         } else {
             keep_ports(name, service, rewrite);
+        }
+    }
+    for entry in rewrite.entries(Choice::Shared) {
+        if let Some(port) = entry.strip_prefix("localhost:").and_then(|port| port.parse().ok()) {
+            rewrite.says(Choice::Shared, entry);
+            rewrite.out.review.host_ports.push(port);
         }
     }
     let mentions = &rewrite.host.mentions;
@@ -39,7 +45,7 @@ pub(super) fn rewrite(project: &mut Value, rewrite: &mut Rewrite<'_>) {
     for name in
         mentions.names.iter().map(String::as_str).chain(mentions.lists_containers.then_some("docker-ps"))
     {
-        rewrite.says(super::Choice::Shared, name);
+        rewrite.says(Choice::Shared, name);
     }
     // Compose generates names such as `shop-db-1` from the name of the user's project.
     for container in rewrite.host.containers.iter().filter(|it| mentions.names.contains(it.name())) {
@@ -67,7 +73,7 @@ fn container_name(service: &mut Value, rewrite: &mut Rewrite<'_>) {
                        with `docker compose down`; stopping it is not enough.";
             review.refuse(&name, Remedy::Other, why);
         }
-        rewrite.says(super::Choice::Shared, &format!("container:{name}"));
+        rewrite.says(Choice::Shared, &format!("container:{name}"));
     } else {
         remove(service, "container_name");
         add_alias(service, &name);
@@ -97,6 +103,7 @@ fn keep_ports(name: &str, service: &Value, rewrite: &mut Rewrite<'_>) {
     for port in items(&service["ports"]).map(Port::of) {
         let (Some(number), review) = (port.published, &mut rewrite.out.review) else { continue };
         review.is_exclusive = true;
+        review.host_ports.push(number);
         review.note(format!("{name} keeps the host port {number}; `host-ports: false` drops it"));
         if rewrite.host.busy_ports.contains(&port) {
             let why = format!(
