@@ -49,7 +49,8 @@ impl Tags<'_> {
             let words = Vec::from_iter(line.split_whitespace());
             let is = |instruction: &str| words.first().is_some_and(|it| it.eq_ignore_ascii_case(instruction));
             for (name, value) in words.iter().filter(|_| is("ARG")).filter_map(|word| word.split_once('=')) {
-                arguments.entry(name.to_owned()).or_insert(value.trim_matches(['"', '\'']).to_owned());
+                let value = expand(value, &arguments);
+                arguments.entry(name.to_owned()).or_insert(value);
             }
             let image = match is("FROM") {
                 true => words[1..].iter().find(|word| !word.starts_with("--")).copied(),
@@ -59,10 +60,7 @@ impl Tags<'_> {
                     .find_map(|word| word.split_once("from=")?.1.split(',').next()),
             };
             let replaced = image.filter(|image| !stages.contains(image)).and_then(|image| {
-                let expand = |text: String, (name, value): (&String, &String)| {
-                    text.replace(&format!("${{{name}}}"), value).replace(&format!("${name}"), value)
-                };
-                let expanded = arguments.iter().rev().fold(image.to_owned(), expand);
+                let expanded = expand(image, &arguments);
                 self.base(&expanded, build).map(|tag| line.replacen(image, &tag, 1))
             });
             rewritten += replaced.as_deref().unwrap_or(line);
@@ -77,6 +75,29 @@ impl Tags<'_> {
             }
         }
     }
+}
+
+/// A word of a Dockerfile without its quotes, and with `$A`, `${A}`, `${A:-default}` and `${A:+other}` replaced.
+fn expand(word: &str, arguments: &BTreeMap<String, String>) -> String {
+    let mut word = word.replace(['"', '\''], "");
+    let is_after_name = |c: char| !c.is_alphanumeric() && c != '_';
+    // From the right, so that a variable within a default is replaced first.
+    for at in Vec::from_iter(word.rmatch_indices('$').map(|(at, _)| at)) {
+        let rest = &word[at + 1..];
+        let braced = rest.strip_prefix('{').and_then(|it| it.split_once('}'));
+        let (inner, after) = braced.unwrap_or(rest.split_at(rest.find(is_after_name).unwrap_or(rest.len())));
+        let (name, modifier) = inner.split_at(inner.find(is_after_name).unwrap_or(inner.len()));
+        let value = match (
+            arguments.get(name).map_or("", String::as_str),
+            modifier.trim_start_matches(':').split_at_checked(1),
+        ) {
+            ("", Some(("-", default))) => default,
+            (value, Some(("+", other))) if !value.is_empty() => other,
+            (value, _) => value,
+        };
+        word = [&word[..at], value, after].concat();
+    }
+    word
 }
 
 fn normal(reference: &str) -> &str {

@@ -206,9 +206,10 @@ fn built_images_have_the_runs_tags_wherever_they_are_used() {
          db: {image: postgres, pull_policy: always}",
         "",
     );
-    case.host
-        .dockerfiles
-        .insert("a".into(), "ARG B=shop\nFROM ${B} AS shop\nCOPY --from=shop a b\nRUN shop\n".into());
+    case.host.dockerfiles.insert(
+        "a".into(),
+        "ARG B=shop\nFROM ${A:-$B}:${TAG:-latest} AS shop\nCOPY --from=shop a b\nRUN shop\n".into(),
+    );
     let Private { project, builds, .. } = case.private();
     let images = ["a", "worker", "db"].map(|name| text(&project["services"][name]["image"]));
     assert_eq!(images, ["tribunal-t1:a", "tribunal-t1:base", "postgres"]);
