@@ -159,7 +159,12 @@ fn outside_hosts(rewrite: &mut Rewrite<'_>) {
             }
         }
         let is_host = |word: &&str| HOST_NAMES.contains(word) || rewrite.host.addresses.contains(*word);
-        let settings = settings(service);
+        // Such variables list names that the service accepts or exempts, and are no destinations.
+        let is_list = |name: &str| {
+            ["ALLOWED", "CORS", "NO_PROXY", "TRUSTED"].iter().any(|it| name.to_uppercase().contains(it))
+        };
+        let mut settings = settings(service);
+        settings.retain(|it| !it.split_once('=').is_some_and(|(name, _)| is_list(name)));
         for host in Vec::from_iter(settings.iter().flat_map(|it| words(it)).filter(is_host)) {
             rewrite.require_consent(host, format!("{name} uses it to reach servers on your machine"));
         }

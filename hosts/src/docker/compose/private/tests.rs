@@ -66,7 +66,11 @@ fn what_cannot_be_private_is_refused_until_the_test_names_it() {
         ("build: {entitlements: [security.insecure]}", "", "a.build.entitlements"),
         ("from_the_future: 1, x-note: 1, privileged: false", "", "a.from_the_future"),
         ("extra_hosts: ['me:127.0.0.1', 'db=host-gateway']", "", "db"),
-        ("environment: {DB: 'pg://host.docker.internal:5432'}", "", "host.docker.internal"),
+        (
+            "environment: {NO_PROXY: 172.17.0.1, DB: 'pg://host.docker.internal:5432'}",
+            "",
+            "host.docker.internal",
+        ),
         (
             "environment: {DB: 'pg://u:p@db/x'}, networks: {n: null}",
             "networks: {n: {external: true, name: infra}}",
