@@ -31,7 +31,8 @@ fn postgres_is_refused_only_if_it_would_replicate_the_tables_logically() {
     };
     psql(
         "CREATE USER bob; CREATE SCHEMA bob AUTHORIZATION bob; CREATE USER eve; CREATE DATABASE other;
-        CREATE TABLE tribunal_kv (k text PRIMARY KEY, v text); GRANT ALL ON tribunal_kv TO eve;
+        CREATE TABLE tribunal_kv (k text PRIMARY KEY, v text) PARTITION BY LIST (k);
+        CREATE TABLE rest PARTITION OF tribunal_kv DEFAULT; GRANT ALL ON tribunal_kv TO eve;
         CREATE PUBLICATION everything FOR ALL TABLES;
         SELECT pg_create_logical_replication_slot('subscriber', 'pgoutput');
         SELECT pg_create_physical_replication_slot('standby')",

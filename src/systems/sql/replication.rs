@@ -80,7 +80,9 @@ fn publications(table: &Table) -> String {
         }
         Some(_) => format!(
             "(schemaname, tablename) IN (SELECT nspname, relname FROM pg_catalog.pg_class c \
-             JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace WHERE c.oid = {}::regclass)",
+             JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace WHERE c.oid IN \
+             (WITH RECURSIVE parts(id) AS (SELECT {}::regclass::oid UNION \
+             SELECT inhrelid FROM pg_catalog.pg_inherits JOIN parts ON inhparent = id) SELECT id FROM parts))",
             quoted(&table.name)
         ),
     };
