@@ -207,6 +207,19 @@ mod nightly {
     }
 
     #[test]
+    fn a_container_that_a_command_stops_keeps_its_name_and_stays_down() {
+        let Some(project) = Project::new() else { return };
+        let name = &project.name;
+        project.with_services(&format!("store: {{{STORE}, restart: always, container_name: {name}}}"), "");
+        let fault = format!(
+            "faults: {{halt: {{do: [sh, -c, 'docker stop {name} && sleep 4 && ! docker top {name}'], \
+             undo: [docker, start, {name}], timeout: 1m}}}}, roles:"
+        );
+        project.write("test.yaml", &project.read("test.yaml").replace("roles:", &fault));
+        project.run_with(&["halt, target: store"], 0);
+    }
+
+    #[test]
     fn a_crash_loop_is_no_pass() {
         let Some(project) = Project::new() else { return };
         project.with_worker("give-up", "");

@@ -124,14 +124,9 @@ impl Containers {
             let c = &self.all[i];
             let excused = seen.excused.load(Relaxed);
             self.collect_log(i).await;
+            let is_restarted = self.schedule_restart(i, &now).await;
             seen.should_run.store(false, Relaxed);
-            self.deaths.container_exited(
-                &c.name,
-                &how(&now),
-                &c.log,
-                excused,
-                self.schedule_restart(i, &now),
-            );
+            self.deaths.container_exited(&c.name, &how(&now), &c.log, excused, is_restarted);
         }
         if should_run && now.status == "running" && seen.is_another(&now.begun) && !seen.excused.load(Relaxed)
         {

@@ -127,19 +127,20 @@ pub(crate) async fn container(id: &str) -> Result<Container, String> {
     one("container", id).await
 }
 
-/// The exit codes of a container so far. The engine remembers only its latest events.
+/// The exit codes of a container so far.
 pub(crate) async fn exit_codes(id: &str) -> Result<Vec<i32>, String> {
-    let (container, until) = (format!("--filter=container={id}"), "--until=-1s");
-    let events =
-        docker(&["events", "--since=1", until, "--filter=event=die", &container, "--format={{json .}}"])
+    let code = |event: &serde_json::Value| event["Actor"]["Attributes"]["exitCode"].as_str()?.parse().ok();
+    Ok(events(id, "die", "1").await?.iter().filter_map(code).collect())
+}
+
+/// A container's events of one kind since a time. The engine remembers only its latest events.
+pub(crate) async fn events(id: &str, kind: &str, since: &str) -> Result<Vec<serde_json::Value>, String> {
+    let (container, kind) = (format!("--filter=container={id}"), format!("--filter=event={kind}"));
+    // The client rounds down to seconds, so the end is one second ahead.
+    let lines =
+        docker(&["events", "--since", since, "--until=-1s", &kind, &container, "--format={{json .}}"])
             .await?;
-    let code = |line| {
-        serde_json::from_str::<serde_json::Value>(line).ok()?["Actor"]["Attributes"]["exitCode"]
-            .as_str()?
-            .parse()
-            .ok()
-    };
-    Ok(events.lines().filter_map(code).collect())
+    Ok(lines.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
 }
 
 /// `kind` is `container`, `network`, `volume` or `image`.

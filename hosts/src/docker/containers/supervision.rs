@@ -5,7 +5,7 @@ use crate::{
     STABLE_AFTER,
     docker::{
         engine::{PATIENCE, docker, docker_output, printed},
-        inspect::{State, exit_codes},
+        inspect::{State, events, exit_codes},
         lifecycle::{Lifecycle, RestartPolicy, backoff},
     },
 };
@@ -72,12 +72,16 @@ impl Containers {
     }
 
     /// Takes note of an exit, and returns whether a restart will follow.
-    pub(super) fn schedule_restart(&self, i: usize, state: &State) -> bool {
+    pub(super) async fn schedule_restart(&self, i: usize, state: &State) -> bool {
+        // No policy applies after `docker stop` or `docker kill`, which a fault of the user's may run.
+        let was_stopped = self.policy(i) != RestartPolicy::Never
+            && self.states[i].excused.load(Relaxed)
+            && events(&self.all[i].container, "kill", &state.begun).await.is_ok_and(|all| !all.is_empty());
         let [begun, ended] = [&state.begun, &state.ended].map(|time| humantime::parse_rfc3339(time).ok());
         let was_stable = begun.zip(ended).is_some_and(|(begun, ended)| ended >= begun + STABLE_AFTER);
         let (policy, mut restarts) = (self.policy(i), self.states[i].restarts.lock());
         restarts.short_lives = if was_stable { 0 } else { restarts.short_lives + 1 };
-        restarts.applied = policy.applies(state.code, restarts.count);
+        restarts.applied = !was_stopped && policy.applies(state.code, restarts.count);
         restarts.is_due = restarts.applied;
         restarts.count += 1;
         restarts.applied
