@@ -146,8 +146,10 @@ pub(super) fn is_published(service: &Value) -> bool {
 }
 
 fn takes_jobs(name: &str, service: &Value) -> bool {
-    let command = last_command(service);
-    mentions(&format!("{name} {}", command.split(" --").next().unwrap_or_default()), WORKERS)
+    // The options of a web server mention workers too.
+    let runs_worker = last_command(service).split(" -").take(1).any(|program| mentions(program, WORKERS));
+    runs_worker && service["ports"].is_null()
+        || mentions(name, WORKERS)
         || mentions(name, "beat cron scheduler")
 }
 
@@ -181,7 +183,8 @@ fn last_command(service: &Value) -> String {
     };
     let whole = format!("{} {}", text(&service["entrypoint"]), text(&service["command"]))
         .replace("&&", ";")
-        .replace(" -- ", ";");
+        .replace(" -- ", ";")
+        .replace("dumb-init ", ";");
     whole.rsplit([';', '\n']).find(|part| part.contains(char::is_alphabetic)).unwrap_or_default().to_owned()
 }
 
@@ -216,6 +219,10 @@ mod tests {
                 "[Server, Server, Broker, SetUp] proxy false",
             ),
             ("api: {}, worker: {expose: [9100]}, pg: {image: postgres}", "[Worker, Worker, Store] api true"),
+            (
+                "app: {expose: [1], command: dumb-init gunicorn -k uvicorn.workers.W}, db: {}",
+                "[Server, Store] app false",
+            ),
             ("app: {}, cache: {image: redis}", "[Worker, Broker] app false"),
             ("api: {expose: [80]}, seed: {restart: always}", "[Server, Worker] api false"),
             (
