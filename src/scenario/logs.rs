@@ -49,7 +49,9 @@ impl LogsSection {
             let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();
             Some(format!("`{pattern}` is not a regular expression: {reason}"))
         };
-        self.patterns.iter().chain(&self.ignore).find_map(wrong)
+        // A search validates thousands of tests, and compiling the defaults would take most of that time.
+        let all = self.patterns.iter().chain(&self.ignore);
+        all.filter(|pattern| !DEFAULT_PATTERNS.contains(&pattern.as_str())).find_map(wrong)
     }
 }
 
