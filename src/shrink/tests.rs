@@ -233,6 +233,18 @@ fn a_step_that_did_not_fire_or_came_after_the_anomaly_is_dropped_without_a_run()
 
 #[cfg(feature = "slow-tests")]
 #[test]
+fn a_step_that_did_not_fire_is_kept_if_the_test_never_fails_without_it() {
+    let original = failed(&with_steps(&[AT_LOG]), at_crash_point, 0);
+    let mut lab = Scripted::new(|attempt| {
+        attempt.test.plan().unwrap().traps_files().then_some(("does-not-restart", Span::ms(1_000)))
+    });
+    lab.fires = |_, _| false;
+    let shrunk = shrink(&lab, &original, &limits(0));
+    assert!(shrunk.test.plan().unwrap().traps_files() && shrunk.reproduced.failures > 0, "{shrunk:?}");
+}
+
+#[cfg(feature = "slow-tests")]
+#[test]
 fn a_crash_point_of_the_recovery_keeps_its_crash_and_is_run_alone_only_once() {
     let mut lab = Scripted::new(at_crash_point);
     lab.fires = |step, earlier| earlier.iter().any(|crash| crash.until > step.at);

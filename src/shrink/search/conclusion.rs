@@ -90,7 +90,9 @@ impl Search<'_> {
         // The load of other clusters may have been what made the smaller test fail.
         let larger =
             self.accepted.iter().rposition(|(c, _)| c.rounds.is_some() && c.steps.len() > best.steps.len());
-        if let Some(at) = larger.filter(|_| confirmation.failed.is_none() && !confirmation.is_cut_short) {
+        let larger = larger.filter(|_| !confirmation.is_cut_short);
+        let proven = (confirmation.runs() > 0).then(|| self.proven_predecessor()).flatten();
+        if let Some(at) = proven.or(larger).filter(|_| confirmation.failed.is_none()) {
             self.go_back_to(at);
             return self.conclude(complete);
         }
@@ -120,6 +122,13 @@ impl Search<'_> {
         };
         self.add(confirmation, Some(tally.last.unwrap_or(evidence)), &mut shrunk);
         shrunk
+    }
+
+    /// The position of the latest candidate that has failed in a run of its own, unless the best one has. The best may
+    /// only have been inferred from a run in which some steps did not fire, although arming them had an effect.
+    fn proven_predecessor(&mut self) -> Option<usize> {
+        let all = Vec::from_iter(self.accepted.iter().map(|(c, _)| c.clone()));
+        all.iter().rposition(|c| self.counts(c).0 > 0).filter(|at| at + 1 < all.len())
     }
 
     /// Adds rounds to a file that fails too rarely. A file that has failed is not given up for one that has not.
