@@ -77,7 +77,7 @@ use crate::{
     verdict::short,
 };
 
-/// The most anomalies that are told; all are counted.
+/// The most anomalies that are told, apart from the first of each name. All are counted.
 const MAX_TOLD: usize = 20;
 /// The most doubts that are told.
 const MAX_DOUBTS: usize = 5;
@@ -175,7 +175,7 @@ impl Findings {
         self.lost.extend(operations.first().filter(|_| name == "lost"));
         let count = self.counts.get(name).and_then(Json::as_u64).unwrap_or(0) + 1;
         self.counts.insert(name.to_owned(), count.into());
-        if self.told.len() < MAX_TOLD {
+        if self.told.len() < MAX_TOLD || count == 1 {
             self.told.push(Anomaly { name: name.to_owned(), message, operations, details, picture: None });
         }
     }

@@ -52,7 +52,7 @@ impl<'a> Findings<'a> {
     fn guilty(&mut self, name: &str, mut ids: Vec<usize>, guilty: usize, message: String, details: Json) {
         let count = self.counts.get(name).and_then(Json::as_u64).unwrap_or(0) + 1;
         self.counts.insert(name.to_owned(), count.into());
-        if self.told.len() >= MAX_TOLD {
+        if self.told.len() >= MAX_TOLD && count > 1 {
             return;
         }
         ids.sort_unstable();
