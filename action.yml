@@ -4,8 +4,11 @@ inputs:
   version:
     description: The release, such as 0.2.0
     required: true
+  command:
+    description: Either `run` or `explore`
+    default: run
   args:
-    description: Arguments of `tribunal run`; quotes group words, as in a shell
+    description: Arguments of that command; quotes group words, as in a shell
     default: ""
   artifact:
     description: The name under which the directory `store` is kept; each job of a matrix needs its own
@@ -22,11 +25,13 @@ runs:
     - shell: bash
       env:
         VERSION: ${{ inputs.version }}
+        TRIBUNAL_COMMAND: ${{ inputs.command }}
         ARGS: ${{ inputs.args }}
         RELEASES: ${{ inputs.releases }}
         RELEASES_TOKEN: ${{ inputs.token }}
       run: |
         case "$RELEASES" in *//releases/*) echo "::error::set the input 'releases'"; exit 254;; esac
+        case "${TRIBUNAL_COMMAND:=run}" in run|explore) ;; *) echo "::error::'command' must be run or explore"; exit 254;; esac
         # No program inherits the token, least of all the system under test.
         token=${RELEASES_TOKEN:-}; export -n token; unset RELEASES_TOKEN
         if [ -z "$token" ]; then
@@ -56,7 +61,7 @@ runs:
         sha256sum --check tribunal-x86_64-linux.sha256
         chmod +x tribunal-x86_64-linux
         # xargs splits at spaces and honours quotes, but executes and expands nothing.
-        printf '%s\n' "$ARGS" | xargs printf '%s\n' run > tribunal-args
+        printf '%s\n' "$ARGS" | xargs printf '%s\n' "$TRIBUNAL_COMMAND" > tribunal-args
         set --; while IFS= read -r arg; do set -- "$@" "$arg"; done < tribunal-args; rm tribunal-args
         # A cancelled job signals only this process.
         exec ./tribunal-x86_64-linux "$@"
@@ -68,3 +73,5 @@ runs:
           store
           !store/latest
           !store/*/*/data
+          !store/*/*/runs/latest
+          !store/*/*/runs/*/*/data

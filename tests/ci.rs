@@ -46,7 +46,10 @@ fn the_action_for_github_keeps_the_store_and_writes_a_summary() {
     let steps = &template("action.yml")["runs"]["steps"];
     assert_eq!(run(steps[0]["run"].as_str().unwrap(), folder.path()), 0);
     let paths: Vec<&str> = steps[1]["with"]["path"].as_str().unwrap().lines().collect();
-    assert_eq!(paths[1..], ["!store/latest", "!store/*/*/data"]);
+    assert_eq!(
+        paths[1..],
+        ["!store/latest", "!store/*/*/data", "!store/*/*/runs/latest", "!store/*/*/runs/*/*/data"]
+    );
     let kept = folder.path().join("work").join(paths[0]);
     assert!(kept.join("latest/report.html").is_file());
     let summary = fs::read_to_string(folder.path().join("summary.md")).unwrap();
@@ -121,12 +124,34 @@ fn the_action_downloads_a_private_release_and_gives_the_token_only_to_the_api() 
     assert!(heads.len() == 1 && !heads[0].contains("s3same"), "{heads:?}");
 }
 
+fn gitlab_script() -> String {
+    let lines = template("docs/ci/gitlab.yml")[".tribunal"]["script"].clone();
+    serde_yaml::from_value::<Vec<String>>(lines).unwrap().join("\n")
+}
+
+#[test]
+fn both_templates_can_explore_and_refuse_other_commands() {
+    let action = template("action.yml")["runs"]["steps"][0]["run"].as_str().unwrap().to_owned();
+    for script in [action, gitlab_script()] {
+        // Only `explore` has a budget.
+        for (settings, code) in
+            [("explore ARGS='register --on sim --budget 1m --dry-run'", 0), ("list ARGS=", 254)]
+        {
+            let folder = tempfile::tempdir().unwrap();
+            assert_eq!(
+                run(&format!("TRIBUNAL_COMMAND={settings}\n{script}"), folder.path()),
+                code,
+                "{settings}"
+            );
+        }
+    }
+}
+
 #[test]
 fn the_template_for_gitlab_leaves_the_artifacts_that_it_names() {
     let folder = tempfile::tempdir().unwrap();
     let job = &template("docs/ci/gitlab.yml")[".tribunal"];
-    let lines = job["script"].as_sequence().unwrap().iter().map(|line| line.as_str().unwrap());
-    assert_eq!(run(&lines.collect::<Vec<_>>().join("\n"), folder.path()), 0);
+    assert_eq!(run(&gitlab_script(), folder.path()), 0);
     for kept in [&job["artifacts"]["paths"][0], &job["artifacts"]["reports"]["junit"]] {
         assert!(folder.path().join("work").join(kept.as_str().unwrap()).exists(), "{kept:?}");
     }
