@@ -66,7 +66,7 @@ runs:
         # A cancelled job signals only this process.
         exec ./tribunal-x86_64-linux "$@"
     - if: always()
-      uses: actions/upload-artifact@v4
+      uses: actions/upload-artifact@v7
       with:
         name: ${{ inputs.artifact }}
         path: |

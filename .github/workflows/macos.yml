@@ -13,12 +13,12 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: rustup toolchain install
       - uses: Swatinem/rust-cache@v2
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.12"
       - run: .ci/wheel build dist --release
@@ -45,13 +45,13 @@ jobs:
           "${run[@]}" --set bug=blind-retry || code=$?
           test "$code" = 1
           jq --exit-status '.checkers["set-full"].valid == false' "$RUNNER_TEMP/store/latest/results.json"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: wheel-macos
           path: dist/*.whl
           if-no-files-found: error
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: macos
           if-no-files-found: ignore

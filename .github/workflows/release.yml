@@ -19,7 +19,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: rustup toolchain install
@@ -33,7 +33,7 @@ jobs:
           TRIBUNAL_REQUIRE_HOSTS: 1
         run: sudo --preserve-env=TRIBUNAL_REQUIRE_HOSTS .ci/wheel test "dist/$GITHUB_REF_NAME"/*.whl
       # The job `ci` has built and tested it.
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: wheel-macos
           path: dist/${{ github.ref_name }}

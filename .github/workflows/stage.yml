@@ -24,7 +24,7 @@ jobs:
     env:
       STAGE: ${{ inputs.stage }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The stages `semver` and `install` need the history.
           fetch-depth: 0
@@ -43,7 +43,7 @@ jobs:
             .ci/run "$STAGE"
           fi
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: ${{ inputs.stage }}
           if-no-files-found: ignore
