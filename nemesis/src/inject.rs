@@ -8,12 +8,14 @@
 //! Time comes from a [`Timeline`]; this module owns no clock. Each submodule
 //! has the kinds of one family.
 
+mod action;
 pub(crate) mod clock;
 mod custom;
 pub(crate) mod damage;
 pub(crate) mod disk;
 mod exits;
 mod healing;
+mod holds;
 mod io_error;
 pub(crate) mod limits;
 pub(crate) mod members;
@@ -30,6 +32,7 @@ mod tests;
 mod triggered;
 pub(crate) mod twin;
 
+pub use holds::Miss;
 pub(crate) use running::Running;
 pub use triggered::{Firing, LogFollower, Logs};
 
@@ -45,6 +48,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use futures_util::future::{join, join_all};
+use holds::{Held, Overlaps};
 use parking_lot::Mutex;
 use sorted::{Map, Set};
 use std::{
@@ -120,6 +124,7 @@ pub struct Nemesis {
     /// Probes of links that nothing was done to yet.
     calm: Arc<Mutex<BTreeMap<Link, Probe>>>,
     held: Arc<Mutex<BTreeMap<(NodeName, Resource), Held>>>,
+    overlaps: Arc<Mutex<Overlaps>>,
     links: Arc<tokio::sync::Mutex<BTreeMap<usize, BTreeMap<Link, LinkShape>>>>,
     /// The nodes that are no members at the moment; `None` until a fault has changed that. Locked
     /// while the cluster agrees on a change.
@@ -135,13 +140,6 @@ pub(crate) enum Resource {
     Clock,
     /// Whether it is a member.
     Membership,
-}
-
-/// Who holds.
-#[derive(Clone, Copy, Debug)]
-struct Held {
-    step: usize,
-    down: bool,
 }
 
 const MS: u64 = 1_000_000;
@@ -179,6 +177,7 @@ impl Nemesis {
             base,
             calm,
             held,
+            overlaps: Arc::default(),
             links,
             removed,
         }
@@ -383,38 +382,14 @@ impl Nemesis {
             return self.run_queue(queue, origin, stop).await;
         }
         let mut receipts = Vec::new();
-        for step in queue {
-            if !self.wait(origin + step.at.ns(), &stop).await {
+        for mut step in queue {
+            if !self.wait(origin + step.at.ns(), &stop).await || !self.await_handover(&mut step, &stop).await
+            {
                 break;
             }
             receipts.extend(self.dispatch(step, origin, stop.clone(), Cue::default()).await);
         }
         receipts
-    }
-
-    /// Holds those of the wanted nodes that no other fault holds.
-    pub(crate) fn take_hold(
-        &self,
-        step: usize,
-        grip: Resource,
-        down: bool,
-        wanted: Vec<NodeName>,
-        run: &mut Running,
-    ) -> Result<(), String> {
-        let mut held = self.lock_held();
-        let free = wanted.iter().filter(|x| !held.contains_key(&((*x).clone(), grip)));
-        run.targets = free.cloned().collect();
-        if run.targets.is_empty() {
-            let by = match grip {
-                Resource::Node => "already down or held",
-                Resource::Clock => "the clock is held",
-                Resource::Membership => "already removed",
-            };
-            return Err(format!("skipped: {} {by} by another fault", wanted.join(" ")));
-        }
-        held.extend(run.targets.iter().map(|x| ((x.clone(), grip), Held { step, down })));
-        run.receipt.on = run.targets.join(" ");
-        Ok(())
     }
 
     async fn stats(&self, links: &Set<Link>) -> BTreeMap<Link, LinkStats> {
@@ -454,6 +429,7 @@ impl Nemesis {
 
     fn release(&self, step: usize) {
         self.lock_held().retain(|_, held| held.step != step);
+        self.overlaps.lock().actions.retain(|_, acting| *acting != step);
     }
 
     fn lock_held(&self) -> parking_lot::MutexGuard<'_, BTreeMap<(NodeName, Resource), Held>> {

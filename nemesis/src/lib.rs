@@ -38,7 +38,7 @@ pub use cluster::{
 pub use custom::{CustomFault, FaultError, Injector};
 pub use fault::{Fault, FaultKind};
 pub use grudge::{Shape, grudge};
-pub use inject::{Firing, LogFollower, Logs, Nemesis, Notice, Timeline};
+pub use inject::{Firing, LogFollower, Logs, Miss, Nemesis, Notice, Timeline};
 #[doc(hidden)]
 pub use io_error::TrappedCall;
 pub use io_error::{CallFault, IoError};

@@ -3,7 +3,7 @@
 //! ```text
 //! inject ─ observe until in effect ─ wait ─ heal ─ restart exited targets ─ observe until not in effect
 //! ```
-//! The targets are held throughout, so no other fault on them can be mistaken for this one.
+//! A fault that may take its targets down holds them throughout. For the others, see `action`.
 
 use super::{MS, Nemesis, Running, all_of, healing::LIMIT};
 use crate::{
@@ -14,6 +14,8 @@ use tokio_util::sync::CancellationToken;
 
 /// The time between two observations.
 const POLL: u64 = 50 * MS;
+
+const DISRUPTED: &str = "it was under way when another fault took its node down";
 
 pub(super) struct Custom<'a>(pub &'a dyn Injector);
 
@@ -62,7 +64,12 @@ impl Custom<'_> {
         step: &Step<CustomFault>,
         run: &mut Running,
     ) -> Result<(), ClusterError> {
-        self.0.heal(step, &run.targets).await.map_err(|why| failed("heal", run, why))?;
+        while let Err(why) = self.0.heal(step, &run.targets).await {
+            if !nemesis.is_disrupted(run) {
+                return Err(failed("heal", run, why));
+            }
+            nemesis.await_return(run).await;
+        }
         if self.0.takes_down(&step.fault) {
             // At the same time, since an orchestrator may take its whole bound for each.
             all_of(run.targets.iter().map(|node| Box::pin(bring_back(nemesis, node)) as _).collect()).await?;
@@ -78,6 +85,20 @@ impl Method<CustomFault> for Custom<'_> {
         self.0.takes_down(fault)
     }
 
+    fn choose(
+        &self,
+        nemesis: &Nemesis,
+        step: &Step<CustomFault>,
+        _: Option<&NodeName>,
+        wanted: Vec<NodeName>,
+        run: &mut Running,
+    ) -> Result<(), String> {
+        match self.0.takes_down(&step.fault) {
+            true => nemesis.take_hold(step.id, self.resource(), true, wanted, run),
+            false => nemesis.begin_action(step, wanted, run),
+        }
+    }
+
     async fn inject(
         &self,
         nemesis: &Nemesis,
@@ -85,12 +106,17 @@ impl Method<CustomFault> for Custom<'_> {
         run: &mut Running,
     ) -> Result<(), ClusterError> {
         await_recovery(nemesis, &run.targets).await;
+        nemesis.await_return(run).await;
         if self.0.takes_down(&step.fault) {
             run.targets.iter().for_each(|node| nemesis.cluster.excuse(node, true));
         }
-        unless_interrupted(nemesis, self.0.inject(step, &run.targets))
-            .await
-            .map_err(|why| failed("inject into", run, why))
+        match unless_interrupted(nemesis, self.0.inject(step, &run.targets)).await {
+            Err(why) if nemesis.is_disrupted(run) => {
+                run.receipt.effect = Effect::seen(format!("{DISRUPTED} ({why})"));
+                Ok(())
+            }
+            done => done.map_err(|why| failed("inject into", run, why)),
+        }
     }
 
     async fn last(
@@ -101,14 +127,21 @@ impl Method<CustomFault> for Custom<'_> {
         until: u64,
         stop: &CancellationToken,
     ) {
+        let mut is_first = true;
         while run.receipt.error.is_none() {
             match unless_interrupted(nemesis, self.0.observe(step, &run.targets)).await {
-                Ok(effect) => run.receipt.effect = effect,
+                _ if run.receipt.effect.seen => {}
+                Ok(effect) if effect.seen || !nemesis.is_disrupted(run) => run.receipt.effect = effect,
+                // Its effect went with the node before anybody could look.
+                _ if is_first && nemesis.is_disrupted(run) => run.receipt.effect = Effect::seen(DISRUPTED),
+                Ok(_) => {}
+                Err(_) if nemesis.is_disrupted(run) => {}
                 Err(why) => {
                     run.receipt.error = Some(failed("observe", run, why).to_string());
                     break;
                 }
             }
+            is_first = false;
             let now = nemesis.timeline.now();
             if run.receipt.effect.seen || now >= until || !nemesis.wait(until.min(now + POLL), stop).await {
                 nemesis.wait(until, stop).await;
@@ -131,11 +164,16 @@ impl Method<CustomFault> for Custom<'_> {
             nemesis.timeline.sleep_until(nemesis.timeline.now() + 10 * POLL).await;
             self.undo(nemesis, step, run).await?;
         }
-        let deadline = nemesis.timeline.now() + LIMIT;
+        let mut deadline = nemesis.timeline.now() + LIMIT;
         loop {
             let expired = nemesis.timeline.now() >= deadline;
-            let effect =
-                self.0.observe(step, &run.targets).await.map_err(|why| failed("observe", run, why))?;
+            let effect = self.0.observe(step, &run.targets).await;
+            if !effect.as_ref().is_ok_and(|effect| !effect.seen) && nemesis.is_disrupted(run) {
+                nemesis.await_return(run).await;
+                deadline = nemesis.timeline.now() + LIMIT;
+                continue;
+            }
+            let effect = effect.map_err(|why| failed("observe", run, why))?;
             if !effect.seen {
                 run.receipt.healed = Effect::seen(effect.what);
                 return Ok(());

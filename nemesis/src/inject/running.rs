@@ -15,6 +15,10 @@ pub(crate) struct Running {
     /// The fault as the plan states it.
     pub(super) planned: String,
     pub(super) targets: Vec<NodeName>,
+    /// The wanted nodes that other faults kept it from.
+    pub(super) spared: Vec<NodeName>,
+    /// For an action: how often its targets had been taken down when they were last seen up.
+    pub(super) takedowns: Option<u64>,
     pub(super) links: Set<Link>,
     pub(super) at_cut: BTreeMap<Link, LinkStats>,
     pub(super) before: BTreeMap<Link, LinkStats>,
@@ -37,6 +41,8 @@ impl Running {
         Running {
             planned: step.fault.describe(),
             targets: vec![],
+            spared: vec![],
+            takedowns: None,
             links: Set::new(),
             at_cut: BTreeMap::new(),
             before: BTreeMap::new(),

@@ -1,6 +1,6 @@
 //! Carries out one step: choose, inject, observe, heal.
 
-use super::{Cue, Nemesis, Running, custom, io_error, message, role};
+use super::{Cue, Miss, Nemesis, Running, custom, holds::Stage, io_error, message, role};
 use crate::{
     any::{AnyFault, AnyKind, Planned},
     cluster::Link,
@@ -76,8 +76,12 @@ impl Nemesis {
         let step = self.towards_traffic(step);
         let mut run = match self.choose(&step, method).await {
             Ok(run) => run,
-            Err(why) => return self.skipped(&step, why),
+            Err(why) => {
+                self.overlaps.lock().misses.push(Miss { step: step.id, is_skipped: true, why: why.clone() });
+                return self.skipped(&step, why);
+            }
         };
+        self.set_stage(step.id, Stage::Until(origin + step.until.ns()));
         cue.begin(self, &mut run);
         if run.has_random_target {
             self.deviations.lock().insert((Deviation::RandomTarget, step.id));
@@ -108,6 +112,8 @@ impl Nemesis {
         cue.end().await;
         self.tell(&run, "stop", Some(run.receipt.effect.what.clone()));
         run.receipt.end_ns = self.timeline.now();
+        self.note_spared(step.fault.target(), &mut run);
+        self.set_stage(step.id, Stage::Healing);
         let healed = method.heal(self, &step, &mut run).await;
         if awaited {
             run.receipt.end_ns = self.timeline.now();
@@ -116,6 +122,7 @@ impl Nemesis {
             // What it holds it goes on holding, until everything is healed in the end.
             Err(e) => {
                 run.receipt.unhealed = true;
+                self.set_stage(step.id, Stage::Stuck);
                 Effect::missing(e.to_string())
             }
             Ok(()) => {
