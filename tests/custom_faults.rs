@@ -283,3 +283,37 @@ fn the_system_decides_how_many_nodes_may_be_damaged() {
         assert_eq!((0..9).find(accepts), Some(needed), "{test}");
     }
 }
+
+#[test]
+fn a_kill_reaches_a_node_during_an_action_and_excuses_its_commands() {
+    const TEST: &str = r#"
+workload: set
+cluster: {nodes: 1}
+load: {clients: 2, rate: 40, time-limit: 7s, op-timeout: 5s}
+system:
+  name: sets
+  start: [python3, -S, store.py, "{{ node.main }}", "{{ node.data }}"]
+  add: {get: "/add/{{ key }}/{{ value }}"}
+  read: {get: "/read/{{ key }}", value: body}
+  faults:
+    compact:
+      do: [curl, -fs, --noproxy, "*", "http://{{ node.main }}/compact/0"]
+      undo: [curl, -fs, --noproxy, "*", "http://{{ node.main }}/read/0"]
+      takes-down: false
+nemesis:
+  steps:
+    - {at: 500ms, for: 700ms, do: {fault: kill, when: {log: compacting}}}
+    - {at: 1s, for: 100ms, do: {fault: compact}}
+"#;
+    for (compaction, expected) in [("safe", 0), ("in-place", 1)] {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("test.yaml"), TEST).unwrap();
+        std::fs::write(directory.path().join("store.py"), include_str!("compacting_store.py")).unwrap();
+        let (code, stdout, stderr) = common::run(
+            common::tribunal(directory.path()).args(["run", "test.yaml"]).env("COMPACTION", compaction),
+        );
+        assert_eq!(code, expected, "{stdout}\n{stderr}");
+        let action = &common::results(directory.path())["faults"][1];
+        assert!(action["error"].is_null() && action["healed"]["seen"] == true, "{action}");
+    }
+}

@@ -8,6 +8,7 @@
 //! anything else. Pure: judged from the operations, the receipts of the faults and the plan.
 
 mod guard;
+mod steps;
 #[cfg(test)]
 mod tests;
 
@@ -21,6 +22,7 @@ pub(crate) use guard::{Guard, GuardKind, NAME};
 use nemesis::{AnyKind, FaultKind, Planned, Schedule};
 use sorted::Set;
 use std::collections::BTreeMap;
+pub(super) use steps::missed_steps;
 
 /// What is left of all faults that lasted longer must add up to this, in nanoseconds, before
 /// something must have succeeded meanwhile.

@@ -5,11 +5,11 @@ use crate::{
     runner::record::Record,
     scenario::{plan::RunPlan, untrapped},
 };
-use nemesis::{AnyFault, Planned};
+use nemesis::{AnyFault, Miss, Planned};
 
 /// A guard for each triggered fault of the plan that fired less often than it has explicit steps, or
 /// never. Another fault of the same kind does not make up for it.
-pub(super) fn unfired(plan: &RunPlan, record: &Record) -> Vec<Guard> {
+pub(super) fn unfired(plan: &RunPlan, record: &Record, misses: &[Miss]) -> Vec<Guard> {
     let mut faults: Vec<&AnyFault> = Vec::new();
     for fault in plan.faults.faults().filter(|fault| fault.trigger().is_some()) {
         if !faults.contains(&fault) {
@@ -38,6 +38,12 @@ pub(super) fn unfired(plan: &RunPlan, record: &Record) -> Vec<Guard> {
             () if when.reads_messages() => ": the report lists the message points that were seen",
             () => "",
         };
+        let skipped = misses.iter().find(|miss| miss.is_skipped && is_its(miss.step));
+        if let Some(miss) = skipped.filter(|_| fired < wanted.max(1)) {
+            let message =
+                format!("the trigger of `{}` fired, but the fault was {}", fault.describe(), miss.why);
+            return Some(Guard::new(GuardKind::StepMissed, message).of_fault(fault.kind()));
+        }
         let what = match fired {
             0 => format!("never fired{hint}"),
             _ if fired < wanted => format!("fired in {fired} of its {wanted} steps"),

@@ -54,8 +54,11 @@ pub(crate) fn assess(
         return Ok(Assessment { verdicts, guards: guards::of_record(record, doubts.collect()) });
     }
     let declared = plan.scenario.own_operations().map(|all| declared_guards::untested(all, operations));
-    let of_test =
-        doubts.chain(declared.into_iter().flatten()).chain(triggers::unfired(plan, record)).collect();
+    let of_test = doubts
+        .chain(declared.into_iter().flatten())
+        .chain(triggers::unfired(plan, record, &notes.misses))
+        .chain(guards::missed_steps(plan, record, &notes.misses))
+        .collect();
     let guards = guards::tripped(
         &Evidence::of(plan, &plan.schedule.built_in(), operations, record, coverage),
         of_test,

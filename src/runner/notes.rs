@@ -12,6 +12,8 @@ pub(crate) struct Notes {
     /// From the starts of this run that succeeded.
     pub(crate) harmless_lines: HarmlessLines,
     pub(crate) settling: Settling,
+    /// The steps that other faults kept from their targets.
+    pub(crate) misses: Vec<nemesis::Miss>,
     /// How to start each node by hand, if the run is not stored.
     pub(crate) starts: Vec<ManualStart>,
     /// The first operations that have met corruption.

@@ -34,6 +34,7 @@ pub(crate) enum GuardKind {
     NoResend,
     NoLinkDelay,
     StepLeftOut,
+    StepMissed,
     FaultWithoutEffect,
     FaultFailed,
     FaultUnhealed,
@@ -49,7 +50,7 @@ impl GuardKind {
         use GuardKind::*;
         Some(match self {
             StoppedEarly | Interrupted | NoOverlap | NoResend | NoLinkDelay | StepLeftOut => Cause::Tester,
-            FaultWithoutEffect | FaultFailed | FaultUnhealed | TriggerUnfired => Cause::Tester,
+            FaultWithoutEffect | FaultFailed | FaultUnhealed | TriggerUnfired | StepMissed => Cause::Tester,
             JournalFailed | TesterStalled => Cause::Machine,
             LowCoverage | LongOutage | ClientsUnserved | NoWriteObserved | NoSuccess => Cause::System,
             NoSuccessBeforeFaults | NoSuccessDuringFaults | NoSuccessAfterFaults => Cause::System,
@@ -65,7 +66,7 @@ impl GuardKind {
 
     /// Whether it says only that a planned fault did not happen.
     pub(crate) fn is_missing_fault(self) -> bool {
-        matches!(self, GuardKind::FaultWithoutEffect | GuardKind::TriggerUnfired)
+        matches!(self, GuardKind::FaultWithoutEffect | GuardKind::TriggerUnfired | GuardKind::StepMissed)
     }
 }
 

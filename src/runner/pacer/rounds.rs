@@ -115,6 +115,12 @@ impl<'a> ActiveRound<'a> {
         }
         let mut receipts = std::mem::take(&mut self.faults).join_all().await.concat();
         receipts.sort_by_key(|receipt| receipt.step);
+        for miss in pacer.nemesis.misses() {
+            if let Some(receipt) = receipts.iter().find(|receipt| receipt.step == miss.step) {
+                self.deviation
+                    .get_or_insert(format!("`{}` did not happen as planned ({})", receipt.fault, miss.why));
+            }
+        }
         receipts
     }
 

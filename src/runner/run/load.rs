@@ -241,6 +241,10 @@ fn note_faults(run: &ActiveRun<'_>, (faults, paced): Injected, is_whole: bool, r
             trial.doubt(Doubt::new(Cause::Tester, why));
         }
     }
+    // Rounds account for their own misses.
+    if trial.plan.scenario.nemesis.rounds().is_none() {
+        trial.notes.lock().misses = run.nemesis.misses();
+    }
     record.paced = paced;
     record.triggers = Triggers::of(trial, &run.nemesis);
     faults.into_iter().for_each(|fault| record.add_fault(fault));
