@@ -80,7 +80,9 @@ fn notes_text(finding: &Finding) -> String {
             [id] => format!("during operation {id}"),
             _ => format!("during operations {}", ids.join(", ")),
         };
-        format!("Fault: {} {}, {}, {overlap}.", fault.kind, fault.on, fault_times(fault))
+        let has_message = nemesis::MessageKind::named(&fault.kind).is_some() && !fault.fault.is_empty();
+        let what = if has_message { format!("{} on", fault.fault) } else { fault.kind.clone() };
+        format!("Fault: {what} {}, {}, {overlap}.", fault.on, fault_times(fault))
     });
     let notes = omitted(finding).into_iter().chain(conflict(finding).map(str::to_owned)).chain(expected);
     let notes = notes.chain(faults).chain(omitted_faults(finding));
@@ -205,7 +207,7 @@ pub(super) fn operations_html(finding: &Finding) -> Markup {
                 }
                 @for (fault, band) in finding.faults.iter().zip(bands) {
                     li.fault {
-                        span.what { "fault: " (fault.kind) }
+                        span.what { "fault: " (if fault.fault.is_empty() { &fault.kind } else { &fault.fault }) }
                         span.where { (fault.on) ", " (fault_times(fault)) }
                         span.track aria-hidden="true" { (shades) i style=(place(band)) {} }
                     }

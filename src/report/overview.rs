@@ -206,7 +206,8 @@ fn faults(r: &Results) -> Markup {
                     @for (fault, row) in placed {
                         span.band.missed[!fault.effect.seen] style=(format!("{};--row:{row}", place(fault.start_ns, fault.end_ns)))
                             title=(format!("{} on {}: {}", fault.fault, fault.on, fault.effect.what)) {
-                            span { (fault.kind.name()) } " " span { (fault.on) }
+                            @let has_message = r.record.triggers.fired.iter().any(|it| it.step == fault.step && it.when.reads_messages());
+                            span { @if has_message { (fault.fault) } @else { (fault.kind.name()) } } " " span { (fault.on) }
                         }
                     }
                 }

@@ -1,5 +1,5 @@
 //! Where and when an anomaly happened: its nodes, and the faults at the time.
-//! These coincide with it; none is claimed to be its cause.
+//! A fault is named if it coincides with the anomaly, or if no other could have led to it. Otherwise faults are counted.
 
 use super::Row;
 use crate::fault::ends_process;
@@ -11,6 +11,8 @@ use std::collections::BTreeSet;
 const NAMED_FAULTS: usize = 3;
 /// The most faults beside the operations of a finding.
 const DRAWN_FAULTS: usize = 4;
+/// A fault that begins within this many nanoseconds of the last lost write may have caught it unsynced or unreplicated.
+const JUST_AFTER: u64 = 1_000_000_000;
 
 /// The first and the last moment of an anomaly.
 type Span = (u64, u64);
@@ -38,7 +40,14 @@ impl Interval {
     /// Its start and its end in words, with their times.
     pub(super) fn marks(&self) -> [(u64, String); 2] {
         let Interval { kind, on, start_ns, end_ns, .. } = self;
+        let on = self.message().map_or(on.clone(), |message| format!("{on}, {message}"));
         [(*start_ns, format!("{kind} starts: {on}")), (*end_ns, format!("{kind} ends: {on}"))]
+    }
+
+    /// The fault in words, if it drops or delays a message.
+    fn message(&self) -> Option<String> {
+        let is_known = nemesis::MessageKind::named(self.kind.name()).is_some() && !self.fault.is_empty();
+        is_known.then(|| printable(&self.fault, 200))
     }
 
     pub(super) fn happened(&self) -> bool {
@@ -85,9 +94,7 @@ impl Interval {
             ("partition", None) => format!("the network was partially partitioned ({})", printable(on, 60)),
             ("kill" | "stop" | "power-failure" | "torn-write", _) => format!("{} down ({kind})", subject(on)),
             ("pause", _) => format!("{} paused", subject(on)),
-            _ if nemesis::MessageKind::named(kind.name()).is_some() && !self.fault.is_empty() => {
-                format!("the fault `{}` was active", printable(&self.fault, 200))
-            }
+            _ if let Some(message) = self.message() => format!("the fault `{message}` was active"),
             _ => format!("the fault {kind} was active on {on}"),
         }
     }
@@ -98,6 +105,9 @@ impl Interval {
 pub(crate) struct FaultSpan {
     pub(crate) kind: String,
     pub(crate) on: String,
+    /// The fault in words, with the message or call at which it began.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) fault: String,
     pub(crate) start_ns: u64,
     pub(crate) end_ns: u64,
     /// The ids of the operations that it overlaps.
@@ -120,6 +130,7 @@ pub(super) fn beside(rows: &[Row], faults: &[Interval]) -> (Vec<FaultSpan>, usiz
     let drawn = |fault: &Interval| FaultSpan {
         kind: printable(fault.kind.name(), 60),
         on: printable(&fault.on, 60),
+        fault: printable(&fault.fault, 200),
         start_ns: fault.start_ns,
         end_ns: fault.end_ns,
         operations: hit(fault).iter().map(|row| row.id).collect(),
@@ -154,34 +165,72 @@ fn hull(spans: impl Iterator<Item = Span>) -> Option<Span> {
     spans.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
 }
 
-/// A clause about the faults that overlap any of the spans, if some do.
-fn active(faults: &[Interval], spans: &[Span]) -> Option<String> {
-    let overlaps = |fault: &&Interval| fault.happened() && spans.iter().any(|span| fault.overlaps(*span));
-    let states: BTreeSet<String> = faults.iter().filter(overlaps).map(Interval::state).collect();
-    let more = (states.len() > NAMED_FAULTS).then(|| "other faults were active".to_owned());
-    (!states.is_empty()).then(|| format!("while {}", list(states.into_iter().take(NAMED_FAULTS).chain(more))))
+/// Whether these faults differ only in their times.
+fn are_alike(faults: &[&Interval]) -> bool {
+    faults.windows(2).all(|pair| pair[0].state() == pair[1].state())
 }
 
-/// The faults that overlap any of the spans, or else the nearest one: for lost writes the next, and
-/// otherwise the last.
-fn during(faults: Option<&[Interval]>, spans: &[Span], look_ahead: bool) -> String {
-    let Some(faults) = faults else { return String::new() };
-    let active = active(faults, spans);
-    let faults = || faults.iter().filter(|fault| fault.happened());
-    if let Some(active) = active {
-        let covered = spans.iter().filter(|span| faults().any(|fault| fault.overlaps(**span))).count();
-        let share = if covered < spans.len() { format!("{covered} of them ") } else { String::new() };
+/// The faults that overlap any of the spans. A fault on a message affects one request, which may be anybody's, so it
+/// counts only in a run without different faults.
+fn coinciding<'a>(faults: &'a [Interval], spans: &[Span]) -> Vec<&'a Interval> {
+    let mut all = Vec::from_iter(faults.iter().filter(|fault| fault.happened()));
+    let is_only = are_alike(&all);
+    all.retain(|fault| {
+        (is_only || fault.message().is_none()) && spans.iter().any(|span| fault.overlaps(*span))
+    });
+    all
+}
+
+/// A clause about the faults that coincide with any of the spans, if some do.
+fn active(faults: &[Interval], spans: &[Span]) -> Option<String> {
+    let all = coinciding(faults, spans);
+    let are_simultaneous = all.iter().map(|it| it.start_ns).max()? <= all.iter().map(|it| it.end_ns).min()?;
+    let states: BTreeSet<String> = all.into_iter().map(Interval::state).collect();
+    let more = (states.len() > NAMED_FAULTS).then(|| "other faults were active".to_owned());
+    let states = Vec::from_iter(states.into_iter().take(NAMED_FAULTS).chain(more));
+    Some(format!("while {}", if are_simultaneous { list(states) } else { states.join(" or ") }))
+}
+
+/// A clause about the faults within a span, or else those before it.
+fn preceding(faults: &[Interval], (from, to): Span) -> String {
+    let since = |from| Vec::from_iter(faults.iter().filter(|it| it.happened() && it.overlaps((from, to))));
+    let suspects = Some(since(from)).filter(|all| !all.is_empty()).unwrap_or_else(|| since(0));
+    match suspects.iter().max_by_key(|fault| fault.end_ns) {
+        None => ", with no fault active".to_owned(),
+        Some(_) if !are_alike(&suspects) => format!(", after {} faults", suspects.len()),
+        Some(last) if let Some(event) = last.event() => format!(", after {event}"),
+        Some(last) => format!(", after {} {}", last.state(), when((last.start_ns, last.end_ns))),
+    }
+}
+
+/// A clause about the faults that can have lost a write, if any follow it.
+fn following(faults: &[Interval], (call, ret): Span) -> Option<String> {
+    let suspects = Vec::from_iter(faults.iter().filter(|it| it.happened() && it.start_ns > call));
+    let next = suspects.iter().min_by_key(|fault| fault.start_ns)?;
+    let mut close = suspects.clone();
+    close.retain(|fault| fault.start_ns <= ret + JUST_AFTER);
+    let stands_out = !close.is_empty() && are_alike(&close) && next.message().is_none();
+    Some(match next.event() {
+        _ if !stands_out && !are_alike(&suspects) => format!(", before {} faults", suspects.len()),
+        Some(event) => format!(", before {event}"),
+        None => format!(", before {} at {}", next.state(), seconds(next.start_ns)),
+    })
+}
+
+/// A clause about the faults during at least half of the lost writes, or else those after or before all of them.
+fn around_lost(faults: &[Interval], writes: &[Span]) -> String {
+    let during = coinciding(faults, writes);
+    let covered = writes.iter().filter(|write| during.iter().any(|fault| fault.overlaps(**write))).count();
+    if let Some(active) = active(faults, writes).filter(|_| 2 * covered >= writes.len()) {
+        let share = if covered < writes.len() { format!("{covered} of them ") } else { String::new() };
         return format!(", {share}{active}");
     }
-    let (start, end) = hull(spans.iter().copied()).unwrap_or_default();
-    let next = faults().filter(|fault| look_ahead && fault.start_ns > end).min_by_key(|fault| fault.start_ns);
-    let last = faults().filter(|fault| fault.end_ns < start).max_by_key(|fault| fault.end_ns);
-    match (next, last) {
-        (Some(next), _) if let Some(event) = next.event() => format!(", before {event}"),
-        (None, Some(last)) if let Some(event) = last.event() => format!(", after {event}"),
-        (Some(next), _) => format!(", before {} at {}", next.state(), seconds(next.start_ns)),
-        (None, Some(last)) => format!(", after {} {}", last.state(), when((last.start_ns, last.end_ns))),
-        (None, None) => ", with no fault active".to_owned(),
+    let whole = hull(writes.iter().copied()).unwrap_or_default();
+    let any_during = |span: &Span| faults.iter().any(|fault| fault.happened() && fault.overlaps(*span));
+    match writes.iter().max().and_then(|last| following(faults, *last)) {
+        Some(clause) => clause,
+        None if writes.iter().any(any_during) => String::new(),
+        None => preceding(faults, (whole.0, whole.0)),
     }
 }
 
@@ -229,14 +278,16 @@ pub(super) fn of_one(
         let has_conflict = rows.iter().any(|row| row.conflicting);
         let others: Vec<Span> =
             rows.iter().filter(|row| row.conflicting || !has_conflict).map(Row::span).collect();
+        let first = others.iter().fold(span.0, |first, other| first.min(other.0));
+        // The offending operation may be a write that a later crash has lost.
+        let may_be_lost = others.iter().any(|other| other.0 > span.1) && crash_follows(faults, span);
         let faults = match (active(faults, &[span]), active(faults, &others)) {
+            // A read only shows a duplicate, which can have arisen at any time since the write.
+            _ if anomaly.name == "duplicated" => preceding(faults, (first, span.1)),
+            (Some(active), _) => format!(", {active}"),
             (None, Some(active)) => format!("; a conflicting operation ran {active}"),
-            // The offending operation may be a write that a later crash has lost.
-            _ => during(
-                Some(faults),
-                &[span],
-                others.iter().any(|other| other.0 > span.1) && crash_follows(faults, span),
-            ),
+            _ if may_be_lost => following(faults, span).unwrap_or_default(),
+            _ => preceding(faults, (first, span.1)),
         };
         text += &format!(", {} into the run{faults}", seconds(span.1));
     }
@@ -253,8 +304,8 @@ pub(super) fn of_lost(writes: &[Row], certain: bool, faults: Option<&[Interval]>
     if !nodes.is_empty() {
         text += &format!(", {}at {}", if several && nodes.len() == 1 { "all " } else { "" }, list(nodes));
     }
-    if let Some(whole) = whole.filter(|_| faults.is_some()) {
-        text += &format!(" {}{}", when(whole), during(faults, &spans, true));
+    if let Some((whole, faults)) = whole.zip(faults) {
+        text += &format!(" {}{}", when(whole), around_lost(faults, &spans));
     }
     (text, whole)
 }
@@ -356,6 +407,43 @@ mod tests {
                 of_lost(&writes.iter().map(write).collect::<Vec<_>>(), true, Some(&faults)).0,
                 expected
             );
+        }
+    }
+
+    #[test]
+    fn of_several_faults_that_may_have_led_to_an_anomaly_none_is_blamed() {
+        let lost_reply = |request: &str, at| Interval {
+            kind: "drop-reply".to_owned().into(),
+            fault: format!("drop the reply to {request}"),
+            ..pause(at, at + 20)
+        };
+        for (name, faults, expected) in [
+            ("duplicated", [lost_reply("INSERT", 3009), lost_reply("XADD", 3050)], ", after 2 faults"),
+            ("duplicated", [lost_reply("INSERT", 3009), pause(3050, 3300)], ", after 2 faults"),
+            ("x", [lost_reply("INSERT", 3009), lost_reply("XADD", 3150)], ", after 2 faults"),
+            (
+                "duplicated",
+                [lost_reply("XADD", 500), lost_reply("INSERT", 3009)],
+                "INSERT` was active at 3.0 s",
+            ),
+        ] {
+            let (headline, _) = of_one("X", &Anomaly::new(name, "", []), &conflict(), Some(&faults));
+            assert!(headline.ends_with(expected), "{headline}");
+        }
+        assert_eq!(beside(&conflict(), &[lost_reply("INSERT", 3009)]).0[0].fault, "drop the reply to INSERT");
+    }
+
+    #[test]
+    fn lost_writes_name_only_faults_that_stand_out_and_keep_separate_ones_apart() {
+        let writes = [1000, 2000, 3000].map(|ms| (ms * MS, ms * MS + 1));
+        let other = |from, to| Interval { on: "n3".into(), ..pause(from, to) };
+        for (faults, expected) in [
+            ([pause(900, 2100), other(2900, 3100)], ", while n1 was paused or n3 was paused"),
+            ([pause(900, 3100), other(2900, 3100)], ", while n1 was paused and n3 was paused"),
+            ([pause(900, 1100), other(3100, 3200)], ", before n3 was paused at 3.1 s"),
+            ([pause(6000, 6100), other(8000, 8100)], ", before 2 faults"),
+        ] {
+            assert_eq!(around_lost(&faults, &writes), expected);
         }
     }
 }
