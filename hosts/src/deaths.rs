@@ -98,6 +98,8 @@ pub struct Exit {
     pub output: String,
     /// The last lines of that, without stack frames.
     pub tail: String,
+    /// What a report shows: its panic with the top of the stack, or else `tail`.
+    pub excerpt: String,
     log_size: u64,
 }
 
@@ -150,15 +152,16 @@ impl Deaths {
         was_interruptible: bool,
         is_restarted: bool,
     ) {
-        if !is_excused && self.of(node).is_none() {
-            self.push(node, describe(node, how, log));
-        }
         let mut exits = self.exits.lock();
         let log_size = log.metadata().map_or(0, |file| file.len());
         let before = exits.iter().rfind(|exit| exit.node == *node).map_or(0, |exit| exit.log_size);
         let new = log_size.saturating_sub(before);
         let kept = if exits.len() < MOST_EXITS { OUTPUT } else { 0 };
         let output = crate::end_of(log, new, kept).unwrap_or_default();
+        let excerpt = crate::excerpt(log, new);
+        if !is_excused && self.of(node).is_none() {
+            self.push(node, describe(node, how, log, &excerpt));
+        }
         exits.push(Exit {
             node: node.clone(),
             ending,
@@ -168,6 +171,7 @@ impl Deaths {
             is_restarted,
             output: crate::secrets::mask(&output).into_owned(),
             tail: crate::tail_within(log, new),
+            excerpt,
             log_size,
         });
     }
@@ -194,8 +198,8 @@ impl Deaths {
 }
 
 /// Says how a node exited and what it logged last.
-pub(crate) fn describe(node: &str, how: &str, log: &Path) -> String {
-    format!("{node} exited unexpectedly ({how}); see {}{}", log.display(), quote_log(&crate::tail(log)))
+pub(crate) fn describe(node: &str, how: &str, log: &Path, excerpt: &str) -> String {
+    format!("{node} exited unexpectedly ({how}); see {}{}", log.display(), quote_log(excerpt))
 }
 
 /// Formats the last lines of a node's log for the end of an error message.

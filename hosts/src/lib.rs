@@ -33,6 +33,7 @@ pub mod disks;
 pub mod docker;
 mod durability;
 mod endpoint;
+mod excerpt;
 pub mod external;
 mod file_system;
 mod file_watch;
@@ -71,6 +72,8 @@ use anyhow::Result;
 use async_trait::async_trait;
 pub use blueprint::Blueprint;
 pub use deaths::{Ending, Exit, quote_log};
+#[doc(hidden)]
+pub use excerpt::excerpt;
 pub use file_system::FileSystem;
 use nemesis::{Capability, Cluster};
 pub use roles::Role;

@@ -109,7 +109,14 @@ pub(super) fn headline(r: &Results) -> Option<String> {
 pub(super) fn with_anomalies(r: &Results) -> Vec<&Verdict> {
     let mut all = r.verdicts();
     all.retain(|verdict| !verdict.anomalies.is_empty());
-    all.sort_by_key(|verdict| (r.word_of(verdict) != "invalid", !is_about_operations(verdict)));
+    // A crash shows the whole panic, and a pattern only its first line.
+    let is_repetition = |verdict: &Verdict| {
+        verdict.checker == "log-patterns"
+            && !(r.record.crashes.is_empty() && r.record.failed_restarts.is_empty())
+    };
+    all.sort_by_key(|verdict| {
+        (r.word_of(verdict) != "invalid", !is_about_operations(verdict), is_repetition(verdict))
+    });
     all
 }
 

@@ -48,7 +48,9 @@ pub(super) fn brief(anomaly: &Anomaly) -> String {
     let mut out = explanation(anomaly, Finding::of(anomaly).as_ref());
     let lines: Vec<&str> = picture(anomaly).into_iter().flat_map(str::lines).collect();
     if anomaly.operations.is_empty() {
-        let last = &lines[lines.len().saturating_sub(LAST_LINES)..];
+        // The log of an exit is an excerpt already, which may begin with a panic.
+        let is_excerpt = anomaly.details.get("exit").is_some();
+        let last = &lines[if is_excerpt { 0 } else { lines.len().saturating_sub(LAST_LINES) }..];
         out.extend(last.iter().map(|line| format!("    {line}\n")));
     } else if !lines.is_empty() {
         out.push('\n');

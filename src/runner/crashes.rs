@@ -141,6 +141,7 @@ pub(super) struct Symptoms<'a> {
     how: &'a str,
     output: &'a str,
     tail: &'a str,
+    excerpt: &'a str,
 }
 
 impl<'a> From<&'a Exit> for Symptoms<'a> {
@@ -153,6 +154,7 @@ impl<'a> From<&'a Exit> for Symptoms<'a> {
             how: &exit.how,
             output: &exit.output,
             tail: &exit.tail,
+            excerpt: &exit.excerpt,
         }
     }
 }
@@ -198,6 +200,7 @@ impl Context<'_> {
         if evidence.explanation(self.harmless).is_some() {
             return Meaning::Unclear;
         }
+        let log = exit.excerpt.to_owned();
         Meaning::Crash(Crash { node: exit.node.clone(), at_ns, signal, exit: exit.how.to_owned(), log })
     }
 }
@@ -240,6 +243,7 @@ mod tests {
                 how: "",
                 output: log,
                 tail: log,
+                excerpt: log,
             },
         ) {
             Meaning::Crash(_) => "crash",

@@ -215,7 +215,10 @@ impl Suspect<'_> {
                 let evidence = Evidence::at_start(Some(last_ending(trial, name)), &log);
                 match obstacle.or(evidence.explanation(&trial.notes.lock().harmless_lines)) {
                     Some(why) => Outcome::Excused { why, log },
-                    None => Outcome::Exited { how, log },
+                    None => Outcome::Exited {
+                        how,
+                        log: trial.logs.get(self.at).map_or(log, |file| hosts::excerpt(file, new)),
+                    },
                 }
             }
             Err(outcome) => outcome,

@@ -125,7 +125,12 @@ pub(super) async fn build(
             if matches!(&*status, "exited" | "restarting") {
                 let log = around.store.node_log(name);
                 save_log(id, &log).await;
-                bail!(deaths::describe(name, &format!("exit code {code}"), &log));
+                bail!(deaths::describe(
+                    name,
+                    &format!("exit code {code}"),
+                    &log,
+                    &crate::excerpt(&log, u64::MAX)
+                ));
             }
         }
     }

@@ -137,8 +137,8 @@ impl<'a> Recovery<'a> {
     /// A failure of a node. `how` is its exit, or the error of the clients.
     pub(super) fn failed(&self, at: usize, failure: Failure, how: String) -> Setback {
         let (node, manifest) = (self.trial.plan.nodes[at].clone(), &self.image.manifest);
-        let log =
-            hosts::tail_within(&self.trial.logs[at], self.log_length(at).saturating_sub(self.logged[at]));
+        let new = self.log_length(at).saturating_sub(self.logged[at]);
+        let log = hosts::tail_within(&self.trial.logs[at], new);
         let ending = (failure != Failure::DoesNotServe).then(|| restarts::last_ending(self.trial, &node));
         let what = match failure {
             Failure::DoesNotServe => format!("the system does not serve ({how})"),
@@ -163,7 +163,7 @@ impl<'a> Recovery<'a> {
                 had_served: manifest.had_served,
                 starts: self.starts,
                 exit: how,
-                log,
+                log: hosts::excerpt(&self.trial.logs[at], new),
             })),
         }
     }
