@@ -32,6 +32,7 @@ mod logged_out;
 mod logins;
 pub(crate) mod mapping;
 mod members;
+mod mentions;
 mod path;
 mod pipes;
 mod probe;

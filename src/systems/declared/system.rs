@@ -307,7 +307,7 @@ impl Definition for Declared {
     }
 
     fn program_files(&self) -> Vec<std::path::PathBuf> {
-        self.parts().iter().flat_map(Declared::named_files).collect()
+        self.mentioned_files()
     }
 
     fn local_commands(&self, test: &Test) -> Vec<Vec<String>> {
