@@ -460,9 +460,14 @@ impl TestedCluster for Assembly {
         self.p.processes.unhealthy(self.index("inspect", node).ok()?).await
     }
 
+    fn refused_io_uring(&self) -> bool {
+        self.p.processes.refused_io_uring()
+    }
+
     fn warnings(&self) -> Vec<String> {
+        let io_uring = Vec::from_iter(self.refused_io_uring().then(|| crate::IO_URING_REFUSED.to_owned()));
         let unseen_syncs = Vec::from_iter(self.may_miss_syncs.load(Relaxed).then(|| UNSEEN_SYNCS.to_owned()));
-        [self.p.processes.warnings(), self.p.network.warnings(), unseen_syncs].concat()
+        [self.p.processes.warnings(), self.p.network.warnings(), unseen_syncs, io_uring].concat()
     }
 
     async fn lost_node(&self) -> NodeName {

@@ -178,6 +178,7 @@ impl Blueprint {
                 skips_syncs: self.site.is_some() && self.recorder.is_none(),
                 may_trace: !self.needs.contains(&Capability::Clock),
                 is_interruptible: Arc::default(),
+                refused_io_uring: self.recorder.as_ref().map(|it| it.refused_io_uring()).unwrap_or_default(),
             })
         };
         nodes.iter().map(traps).collect()

@@ -200,7 +200,9 @@ impl Processes for Children {
         }
         let child = match (&self.places[i].detours, self.traps.get(i).filter(|traps| !traps.is_empty())) {
             (detours, Some(traps)) => trap::spawn_watched(command, detours.clone(), traps.clone()).await,
-            (Some(detours), None) => trap::spawn(command, detours).await,
+            (Some(detours), None) => {
+                trap::spawn_redirected(command, detours, self.traps.get(i).cloned().unwrap_or_default()).await
+            }
             (None, None) => spawner::spawn(command).await,
         };
         let child = child.map_err(|e| format!("cannot run `{program}`: {e}"))?;
@@ -299,6 +301,10 @@ impl Processes for Children {
 
     fn death_of(&self, node: &NodeName) -> Option<String> {
         self.deaths.of(node)
+    }
+
+    fn refused_io_uring(&self) -> bool {
+        self.traps.iter().any(|traps| traps.refused_io_uring.load(Relaxed))
     }
 
     fn traps_syncs(&self, i: usize) -> bool {

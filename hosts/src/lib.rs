@@ -76,6 +76,7 @@ pub use deaths::{Ending, Exit, quote_log};
 pub use excerpt::excerpt;
 pub use file_system::FileSystem;
 use nemesis::{Capability, Cluster};
+pub use node_traps::IO_URING_REFUSED;
 pub use roles::Role;
 use sorted::Map;
 use std::{
@@ -145,6 +146,11 @@ pub trait TestedCluster: Cluster {
     #[doc(hidden)]
     async fn unhealthy(&self, _node: &nemesis::NodeName) -> Option<Unready> {
         None
+    }
+    /// Whether a node has asked for io_uring, and was refused because its calls are trapped or traced.
+    #[doc(hidden)]
+    fn refused_io_uring(&self) -> bool {
+        false
     }
     /// What happened differently from the plan without making the run inconclusive.
     fn warnings(&self) -> Vec<String> {

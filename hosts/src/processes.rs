@@ -80,6 +80,11 @@ pub trait Processes: Part {
     async fn unhealthy(&self, _i: usize) -> Option<crate::Unready> {
         None
     }
+    /// Whether a node has asked for io_uring, and was refused because its calls are trapped or traced.
+    #[doc(hidden)]
+    fn refused_io_uring(&self) -> bool {
+        false
+    }
     /// What happened differently from the plan.
     fn warnings(&self) -> Vec<String> {
         vec![]

@@ -39,7 +39,7 @@ use std::{
     net::SocketAddr,
     os::unix::{net::UnixStream, process::CommandExt},
     process::{Child, Command},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
 };
 use tokio::{
     io::{Interest, unix::AsyncFd},
@@ -50,10 +50,19 @@ use tokio::{
 ///
 /// # Errors
 /// If it cannot be started, or its connections cannot be trapped.
-pub async fn spawn(mut command: Command, detours: &Arc<Detours>) -> io::Result<Child> {
+pub async fn spawn(command: Command, detours: &Arc<Detours>) -> io::Result<Child> {
+    spawn_redirected(command, detours, NodeTraps::default()).await
+}
+
+/// [`spawn`] for a node whose `traps` select no file system calls.
+pub(crate) async fn spawn_redirected(
+    mut command: Command,
+    detours: &Arc<Detours>,
+    traps: NodeTraps,
+) -> io::Result<Child> {
     let trap = Trap::set(&mut command, rules::program(true, &NodeTraps::default()))?;
     let mut child = spawner::spawn(command).await?;
-    let served = trap.filter(RecvFlags::DONTWAIT).and_then(|filter| filter.serve(detours.clone()));
+    let served = trap.filter(RecvFlags::DONTWAIT).and_then(|filter| filter.serve(detours.clone(), traps));
     if let Err(error) = served {
         let _ = child.kill();
         let _ = child.wait();
@@ -157,13 +166,16 @@ fn done(returned: i32) -> io::Result<()> {
 impl Filter {
     /// Leads connections as `detours` says, until the process and all its descendants are gone.
     #[allow(unsafe_code)]
-    fn serve(self, detours: Arc<Detours>) -> io::Result<()> {
+    fn serve(self, detours: Arc<Detours>, traps: NodeTraps) -> io::Result<()> {
         // SAFETY: the file descriptor is owned by `self`, which stays as it is.
         let filter = unsafe { AsyncFd::register_with_interest(self, Interest::READABLE) }?;
         tokio::spawn(async move {
             loop {
                 let Ok(mut ready) = filter.readable().await else { return };
                 match filter.get_ref().next(Some(&Timespec { tv_sec: 0, tv_nsec: 0 })) {
+                    Ok(Some(call)) if call.number == libc::SYS_io_uring_setup => {
+                        filter.get_ref().refuse_io_uring(&call, &traps)
+                    }
                     Ok(Some(call)) => {
                         let filter = filter.get_ref();
                         filter.answer(&call, redirect::handle(&call, filter, &detours));
@@ -209,6 +221,12 @@ impl Filter {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// Answers as a kernel without io_uring does.
+    fn refuse_io_uring(&self, call: &Call, traps: &NodeTraps) {
+        traps.refused_io_uring.store(true, Relaxed);
+        self.answer(call, Reply::Return(Err(Errno::NOSYS)));
     }
 
     /// Releases a call.

@@ -5,7 +5,16 @@ use crate::{FileSystem, Node, durability::page, file_watch::FileWatch};
 use anyhow::{Context, Result, anyhow};
 use nemesis::{After, Call, IoError, NodeName, Tripwire};
 use parking_lot::Mutex;
-use std::{collections::BTreeSet, io, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    io,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 /// Later calls are neither listed nor imaged.
 const MOST_CALLS: usize = 500_000;
@@ -103,6 +112,8 @@ pub struct Trace {
     pub unseen: BTreeSet<String>,
     /// The files outside the data directories that were written.
     pub outside: BTreeSet<PathBuf>,
+    /// Whether a node has asked for io_uring, and was refused.
+    pub refused_io_uring: bool,
 }
 
 /// Traces the nodes of one run. They are killed when it is dropped.
@@ -126,6 +137,7 @@ pub(super) struct State {
     pub(super) outside: BTreeSet<PathBuf>,
     /// Whether a file has had a shared mapping, which could be made writable.
     pub(super) has_mappings: bool,
+    pub(super) refused_io_uring: Arc<AtomicBool>,
     /// Why the model may differ from the directories. No snapshot is taken after that.
     pub(super) error: Option<io::Error>,
 }
@@ -152,6 +164,11 @@ impl Recorder {
             state.watches.push(watch.with_context(|| format!("cannot read {}", node.data.display()))?);
         }
         Ok(())
+    }
+
+    /// The flag behind [`Trace::refused_io_uring`]. A node's other trap must set it too, since that gets the call first.
+    pub(crate) fn refused_io_uring(&self) -> Arc<AtomicBool> {
+        self.state.lock().refused_io_uring.clone()
     }
 
     /// Has a node's command traced from its first instruction.
@@ -192,10 +209,11 @@ impl Recorder {
         let mut state = self.state.lock();
         let end = state.error.take().map_or_else(|| state.snapshot(true), Err);
         let end = end.map_err(|error| anyhow!("the nodes' files cannot be recorded: {error}"))?;
+        let refused_io_uring = state.refused_io_uring.load(Relaxed);
         let State { calls, unseen, outside, .. } = &mut *state;
         outside.retain(|path| path.is_file());
         use std::mem::take;
-        Ok(Trace { calls: take(calls), end, unseen: take(unseen), outside: take(outside) })
+        Ok(Trace { calls: take(calls), end, unseen: take(unseen), outside: take(outside), refused_io_uring })
     }
 }
 

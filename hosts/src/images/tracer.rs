@@ -19,7 +19,7 @@ use std::{
     io::{self, ErrorKind, Read, Write},
     os::unix::{net::UnixStream, process::CommandExt},
     process::Command,
-    sync::{Arc, mpsc},
+    sync::{Arc, atomic::Ordering::Relaxed, mpsc},
     thread::JoinHandle,
     time::{Duration, Instant},
 };
@@ -223,6 +223,10 @@ impl Tracees {
         self.threads.insert(thread);
         // An error means that the thread was killed meanwhile.
         let _ = match (stop, at_call) {
+            (_, Some(SyscallStop::Seccomp(libc::SYS_io_uring_setup, _))) => {
+                self.state.lock().refused_io_uring.store(true, Relaxed);
+                sys::skip_call(thread, (-libc::ENOSYS).into()).and_then(|()| sys::resume(thread, 0))
+            }
             (_, Some(SyscallStop::Seccomp(number, values))) => {
                 let call = Entered { number, arguments: Arguments { thread: thread as u32, values } };
                 match call.is_irrelevant() {

@@ -15,6 +15,14 @@ pub async fn spawn(command: Command, _: &Arc<Detours>) -> io::Result<Child> {
     crate::spawner::spawn(command).await
 }
 
+pub(crate) async fn spawn_redirected(
+    command: Command,
+    detours: &Arc<Detours>,
+    _: NodeTraps,
+) -> io::Result<Child> {
+    spawn(command, detours).await
+}
+
 /// Whether connections can be trapped here.
 ///
 /// # Errors

@@ -79,7 +79,9 @@ fn compile(calls: impl Iterator<Item = Selection>, action: u32, refuses_io_uring
         rules.push(allow);
     }
     // What goes through io_uring is not seen: programs do without it if the kernel has none.
-    let refuse = answer(libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32);
+    // The tester refuses the call itself, so that it can report that. A tracer can do so only on x86-64.
+    let can_refuse = action != libc::SECCOMP_RET_TRACE || cfg!(target_arch = "x86_64");
+    let refuse = if can_refuse { trap } else { answer(libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32) };
     if refuses_io_uring {
         rules.extend([unless(libc::SYS_io_uring_setup, 1), refuse]);
     }

@@ -71,6 +71,7 @@ fn serve(filter: &Arc<Filter>, detours: Option<&Detours>, traps: &NodeTraps) {
         let on_file = files::SYSCALLS.iter().find(|syscall| syscall.number == call.number);
         let disk = traps.faulty_disk.as_ref().filter(|_| syncs::SYSCALLS.contains(&call.number));
         match (on_file.zip(traps.files.as_ref()), disk, detours) {
+            _ if call.number == libc::SYS_io_uring_setup => filter.refuse_io_uring(&call, traps),
             (Some((syscall, watch)), ..) => files::handle(call, syscall, filter, watch),
             (None, Some(disk), _) => syncs::handle(call, filter, disk),
             (None, None, Some(detours)) => filter.answer(&call, redirect::handle(&call, filter, detours)),
