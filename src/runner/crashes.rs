@@ -69,10 +69,9 @@ impl ExitWatch {
         }
     }
 
-    /// The latest failure that a restart policy has answered, if the node has not run for long since.
-    pub(super) fn recent_failure(&self) -> Option<Exit> {
+    /// The latest failure that a restart policy has answered, if its node is still within its [`probation`].
+    pub(super) fn recent_failure(&self) -> Option<(Exit, u64)> {
         self.note();
-        let since = self.clock.now().saturating_sub(hosts::STABLE_AFTER.as_nanos() as u64);
         let first_fault = self.faults.lock().first().map_or(u64::MAX, |(_, time)| time.start);
         let seen = self.seen.lock();
         // A wrapper may turn any failure into the code 0, so that is normal only for a node that does it without faults.
@@ -82,7 +81,12 @@ impl ExitWatch {
         };
         let is_failure =
             |it: &Exit| it.is_restarted && !(it.ending == Ending::Code(0) && is_periodic(it.node.clone()));
-        seen.iter().rfind(|(at_ns, exit)| *at_ns >= since && is_failure(exit)).map(|(_, exit)| exit.clone())
+        let failures = Vec::from_iter(seen.iter().filter(|(_, exit)| is_failure(exit)));
+        failures.iter().rev().find_map(|(at_ns, exit)| {
+            let of_node = failures.iter().filter(|(_, other)| other.node == exit.node);
+            let probation = probation(&Vec::from_iter(of_node.map(|(at_ns, _)| *at_ns)));
+            (self.clock.now() <= at_ns + probation).then(|| (exit.clone(), probation))
+        })
     }
 
     pub(super) fn on_fault(&self, notice: &Notice<AnyKind>) {
@@ -120,6 +124,15 @@ impl ExitWatch {
         self.note();
         self.seen.lock().clone()
     }
+}
+
+/// For how many nanoseconds a node that has failed at these times must stay up. A crash loop with long lives shows
+/// only when the node has had the time of its last life again.
+fn probation(failures: &[u64]) -> u64 {
+    const LONGEST: u64 = 120_000_000_000;
+    // The exits during set-up have no time.
+    let life = if let [.., before @ 1..=u64::MAX, last] = failures { last - before } else { 0 };
+    (life + life / 4).clamp(hosts::STABLE_AFTER.as_nanos() as u64, LONGEST)
 }
 
 /// What an exit means.
@@ -279,6 +292,15 @@ mod tests {
             ("my-own", Signal(6), "", "unclear"),
         ] {
             assert_eq!(meaning(fault, ending, log), expected, "{fault}, {ending:?}: {log}");
+        }
+    }
+
+    #[test]
+    fn a_node_that_has_failed_twice_must_outlast_its_last_life() {
+        for (failures, expected) in
+            [(&[40][..], 10), (&[0, 40], 10), (&[3, 19], 20), (&[3, 19, 20], 10), (&[1, 900], 120)]
+        {
+            assert_eq!(probation(&Vec::from_iter(failures.iter().map(|at| at * SECOND))), expected * SECOND);
         }
     }
 }

@@ -228,6 +228,17 @@ mod nightly {
     }
 
     #[test]
+    fn exits_long_after_a_fault_are_no_pass_however_they_are_spaced() {
+        let Some(project) = Project::new() else { return };
+        for (relapse, limit) in [("relapse 9 4", 45), ("relapse 99 12", 20)] {
+            project.with_worker(relapse, "");
+            let plan = "{steps: [{at: 2s, for: 4s, do: {fault: kill, target: store}}]}";
+            project.expect(&format!("run test.yaml --time-limit {limit}s --nemesis '{plan}'"), 2);
+            common::assert_tripped(&results(project.path()), "trouble", "worker");
+        }
+    }
+
+    #[test]
     fn a_loss_after_the_grace_period_names_the_kill() {
         let Some(project) = Project::new() else { return };
         project.with_services(

@@ -62,6 +62,11 @@ def work(on_loss):
     if on_loss == "segfault-at-first" and not Path("/tmp/started").exists():
         Path("/tmp/started").touch()
         ctypes.string_at(0)
+    if on_loss == "relapse" and Path("/tmp/gave-up").exists():
+        # With `relapse LIVES SECONDS`, it is well again only after so many lives of that length.
+        lives = Path("/tmp/gave-up").read_text()
+        Path("/tmp/gave-up").write_text(lives + "x")
+        time.sleep(float(sys.argv[4]) if len(lives) < int(sys.argv[3]) else 3600)
     try:
         while not Path("/tmp/gave-up").exists():
             socket.create_connection(("store", 8000), 2).close()
@@ -69,7 +74,7 @@ def work(on_loss):
     except OSError:
         if on_loss == "segfault":
             ctypes.string_at(0)
-        if on_loss == "give-up":
+        if on_loss in ("give-up", "relapse"):
             Path("/tmp/gave-up").touch()
     sys.exit(0 if on_loss == "give-up" else 1)
 

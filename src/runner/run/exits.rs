@@ -34,7 +34,7 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
     let context = Context { excuses: &excuses, faults: &faults, allowed: &test.logs.ignore, harmless };
     let (exits, mut unclear, mut ignored) = (watch.all(), Vec::new(), Vec::new());
     let mut by_policy = BTreeMap::<&NodeName, Vec<&Exit>>::new();
-    // Nodes wait for each other during set-up, and for as long as one of them keeps exiting after that or after a fault.
+    // Nodes wait for each other during set-up, and when one of them has exited because of that or of a fault.
     let mut unsettled_ns = record.load_start_ns;
     for (at_ns, exit) in &exits {
         let Exit { node, is_excused, .. } = exit;
@@ -55,7 +55,10 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
             Meaning::Crash(_) => ignored.extend((!is_excused).then(|| node.clone())),
             Meaning::Unclear if watch.is_routine(*at_ns, exit, unsettled_ns) => {
                 by_policy.entry(node).or_default().push(exit);
-                if exit.ending != hosts::Ending::Code(0) {
+                // An exit that only another exit excuses must not excuse the next, or a crash loop would excuse itself.
+                if exit.ending != hosts::Ending::Code(0)
+                    && watch.is_routine(*at_ns, exit, record.load_start_ns)
+                {
                     unsettled_ns = unsettled_ns.max(at_ns + AFTERMATH);
                 }
             }
@@ -83,12 +86,12 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
 
 /// Waits until the nodes that were restarted by their policies stay up. A crash loop is no recovery.
 pub(super) async fn await_stability(trial: &Trial, watch: &ExitWatch) -> Option<Doubt> {
-    let deadline = time::now() + (trial.plan.scenario.bounds.heal.0 + hosts::STABLE_AFTER).as_nanos() as u64;
+    let deadline = time::now() + trial.plan.scenario.bounds.heal.ns();
     loop {
-        let Exit { node, how, tail, .. } = watch.recent_failure()?;
-        if time::now() >= deadline {
+        let (Exit { node, how, excerpt, .. }, probation) = watch.recent_failure()?;
+        if time::now() >= deadline + probation {
             let message =
-                format!("{node} keeps exiting ({how}) and being restarted{}", hosts::quote_log(&tail));
+                format!("{node} keeps exiting ({how}) and being restarted{}", hosts::quote_log(&excerpt));
             return Some(Doubt::of_outage(Cause::System, Outage::Exit(node), message));
         }
         time::sleep(Duration::from_millis(200)).await;
