@@ -44,7 +44,7 @@ use hosts::{
 };
 use nemesis::{AnyFault, Capability, Planned, Trigger};
 use rand::RngExt;
-use std::{borrow::Cow, path::PathBuf, sync::Arc, time::SystemTime};
+use std::{path::PathBuf, sync::Arc, time::SystemTime};
 use tokio::sync::watch;
 
 /// How a trial is carried out, as opposed to what it is.
@@ -245,6 +245,20 @@ pub(crate) async fn execute_with(
     of_run: &RunOptions,
     standby: Option<&standby::Standby>,
 ) -> Result<Results> {
+    loop {
+        match attempt(scenario, options, of_run, standby).await {
+            Err(error) if error.is::<standby::NeedsNewCluster>() => {}
+            ended => return ended,
+        }
+    }
+}
+
+async fn attempt(
+    scenario: &Test,
+    options: &Options,
+    of_run: &RunOptions,
+    standby: Option<&standby::Standby>,
+) -> Result<Results> {
     let plan = RunPlan::new(scenario, scenario.seed.unwrap_or_else(fresh_seed))?;
     let on = plan.scenario.cluster.on;
     if on == Environment::Sim {
@@ -274,13 +288,19 @@ pub(crate) async fn execute_with(
 }
 
 fn without_secrets(error: anyhow::Error) -> anyhow::Error {
-    match hosts::secrets::mask_message(&format!("{error:#}")) {
-        Cow::Borrowed(_) => error,
-        Cow::Owned(masked) if error.is::<Refused>() => Refused(masked).into(),
-        Cow::Owned(masked) => match error.downcast::<Doubt>() {
-            Ok(doubt) => Doubt { message: masked, ..doubt }.into(),
-            Err(error) if error.is::<run::NoProgress>() => run::NoProgress(masked).into(),
-            Err(_) => anyhow::Error::msg(masked),
+    reworded(error, |message| hosts::secrets::mask_message(message).into_owned())
+}
+
+/// The same kind of error with another message.
+fn reworded(error: anyhow::Error, change: impl FnOnce(&str) -> String) -> anyhow::Error {
+    let original = format!("{error:#}");
+    match change(&original) {
+        message if message == original => error,
+        message if error.is::<Refused>() => Refused(message).into(),
+        message => match error.downcast::<Doubt>() {
+            Ok(doubt) => Doubt { message, ..doubt }.into(),
+            Err(error) if error.is::<run::NoProgress>() => run::NoProgress(message).into(),
+            Err(_) => anyhow::Error::msg(message),
         },
     }
 }

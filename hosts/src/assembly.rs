@@ -435,6 +435,14 @@ impl TestedCluster for Assembly {
         left
     }
 
+    async fn collect(&self) -> Vec<String> {
+        futures_util::future::join_all(self.parts().map(Part::collect)).await.concat()
+    }
+
+    fn forget_run(&self, exits: usize) {
+        self.p.processes.forget_run(exits);
+    }
+
     async fn deaths(&self) -> Vec<String> {
         self.p.processes.deaths().await
     }

@@ -295,6 +295,10 @@ impl Processes for Children {
         self.deaths.all()
     }
 
+    fn forget_run(&self, exits: usize) {
+        self.deaths.forget(exits);
+    }
+
     fn exits(&self, skip: usize) -> Vec<crate::Exit> {
         self.deaths.exits(skip)
     }

@@ -3,7 +3,12 @@
 use nemesis::NodeName;
 use parking_lot::Mutex;
 use rustix::process::Signal;
-use std::{os::unix::process::ExitStatusExt, path::Path, process::ExitStatus};
+use std::{
+    collections::BTreeMap,
+    os::unix::process::ExitStatusExt,
+    path::{Path, PathBuf},
+    process::ExitStatus,
+};
 
 /// The most exits whose output is kept. A node that cannot start exits at every attempt.
 const MOST_EXITS: usize = 200;
@@ -100,7 +105,7 @@ pub struct Exit {
     pub tail: String,
     /// What a report shows: its panic with the top of the stack, or else `tail`.
     pub excerpt: String,
-    log_size: u64,
+    log: PathBuf,
 }
 
 /// The exits in a cluster that nobody asked for.
@@ -109,6 +114,8 @@ pub(crate) struct Deaths {
     /// Those that no fault excuses, in words.
     unexpected: Mutex<Vec<(NodeName, String)>>,
     exits: Mutex<Vec<Exit>>,
+    /// The size of each log at the last exit of its node.
+    log_sizes: Mutex<BTreeMap<NodeName, u64>>,
 }
 
 impl Deaths {
@@ -154,7 +161,7 @@ impl Deaths {
     ) {
         let mut exits = self.exits.lock();
         let log_size = log.metadata().map_or(0, |file| file.len());
-        let before = exits.iter().rfind(|exit| exit.node == *node).map_or(0, |exit| exit.log_size);
+        let before = self.log_sizes.lock().insert(node.clone(), log_size).unwrap_or(0);
         let new = log_size.saturating_sub(before);
         let kept = if exits.len() < MOST_EXITS { OUTPUT } else { 0 };
         let output = crate::end_of(log, new, kept).unwrap_or_default();
@@ -172,8 +179,18 @@ impl Deaths {
             output: crate::secrets::mask(&output).into_owned(),
             tail: crate::tail_within(log, new),
             excerpt,
-            log_size,
+            log: log.to_owned(),
         });
+    }
+
+    /// Forgets the first exits.
+    pub(crate) fn forget(&self, count: usize) {
+        let mut exits = self.exits.lock();
+        let forgotten = Vec::from_iter(exits.extract_if(.., |_| true).take(count));
+        self.unexpected.lock().retain(|(node, _)| forgotten.iter().all(|exit| exit.node != *node));
+        for exit in exits.iter().filter(|exit| !exit.is_excused && self.of(&exit.node).is_none()) {
+            self.push(&exit.node, describe(&exit.node, &exit.how, &exit.log, &exit.excerpt));
+        }
     }
 
     pub(crate) fn exits(&self, skip: usize) -> Vec<Exit> {
@@ -226,5 +243,9 @@ mod tests {
         assert_eq!(endings, [Ending::Signal(6), Ending::Code(139), Ending::Other]);
         assert!(exits.iter().all(|exit| exit.tail == exit.how));
         assert!(matches!(&deaths.all()[..], [only] if only.contains("(exit code 139")));
+        deaths.forget(2);
+        assert!(matches!(&deaths.all()[..], [only] if only.contains("(out of memory")));
+        deaths.forget(1);
+        assert!(deaths.all().is_empty() && deaths.exits(0).is_empty());
     }
 }

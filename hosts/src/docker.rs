@@ -271,20 +271,28 @@ impl Scaffold {
 
 #[async_trait]
 impl Part for Arc<Scaffold> {
+    async fn collect(&self) -> Vec<String> {
+        let mut broken = Vec::from_iter(std::iter::from_fn(|| self.proxies.lock().try_join_next()).flatten());
+        if self.route.lock().as_ref().is_some_and(Route::is_broken) {
+            broken.push("the stream to the clients' relay broke during the run".to_owned());
+        }
+        let bystanders = self.bystanders.lock().clone();
+        for (container, log) in bystanders {
+            containers::save_log(&container, &log).await;
+        }
+        broken
+    }
+
     async fn tear_down(&self) -> Vec<String> {
+        let mut left = self.collect().await;
+        self.bystanders.lock().clear();
+        *self.route.lock() = None;
         let agents = std::mem::take(&mut *self.agents.lock());
         let mut proxies = std::mem::take(&mut *self.proxies.lock());
-        let mut left = Vec::from_iter(std::iter::from_fn(|| proxies.try_join_next()).flatten());
-        let route = self.route.lock().take().filter(Route::is_broken);
-        left.extend(route.map(|_| "the stream to the clients' relay broke during the run".to_owned()));
         proxies.shutdown().await;
         // The last first: agents in containers end with them anyhow.
         for agent in agents.iter().rev() {
             left.extend(agent.close().await);
-        }
-        let bystanders = std::mem::take(&mut *self.bystanders.lock());
-        for (container, log) in bystanders {
-            containers::save_log(&container, &log).await;
         }
         left.extend(remove(&self.run).await);
         left

@@ -123,6 +123,14 @@ pub trait TestedCluster: Cluster {
     async fn sync_disks(&self) {}
     /// Ends everything. Never fails: what could not be ended is returned in words.
     async fn tear_down(&self) -> Vec<String>;
+    /// Fetches the logs as `tear_down` does, but leaves everything running. Returns what has broken, in words.
+    #[doc(hidden)]
+    async fn collect(&self) -> Vec<String> {
+        vec![]
+    }
+    /// Forgets the first `exits` exits and the warnings about the nodes, so that the next run sees only its own.
+    #[doc(hidden)]
+    fn forget_run(&self, _exits: usize) {}
     /// Nodes that ended by themselves, in words.
     async fn deaths(&self) -> Vec<String>;
     /// The entry of the last [`TestedCluster::deaths`] that is about this node.
@@ -219,6 +227,11 @@ pub trait Part: Send + Sync {
     /// business.
     fn supports(&self, _capability: Capability) -> Option<Result<(), String>> {
         None
+    }
+    /// Fetches the logs as `tear_down` does, but leaves everything running. Returns what has broken, in words.
+    #[doc(hidden)]
+    async fn collect(&self) -> Vec<String> {
+        vec![]
     }
     /// Removes what it made. What could not be removed is returned in words.
     async fn tear_down(&self) -> Vec<String> {

@@ -44,6 +44,9 @@ pub trait Processes: Part {
     async fn state(&self, i: usize) -> NodeState;
     /// Until told otherwise, it is right that this node ends.
     fn excuse(&self, i: usize, excused: bool);
+    /// Forgets the first `exits` exits and the warnings about the nodes, so that the next run sees only its own.
+    #[doc(hidden)]
+    fn forget_run(&self, _exits: usize) {}
     /// Nodes that ended by themselves, in words.
     async fn deaths(&self) -> Vec<String>;
     /// The entry of the last [`Processes::deaths`] that is about this node.

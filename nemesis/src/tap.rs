@@ -40,7 +40,7 @@ pub struct Tap {
     /// Whether there are several roles. Messages within one are then no points, though a pattern can select them.
     has_services: bool,
     state: Mutex<State>,
-    overall: FiredPoints,
+    overall: Mutex<FiredPoints>,
 }
 
 // No panic leaves the counts half changed, and the public types that hold one have these traits.
@@ -141,7 +141,14 @@ impl Tap {
     /// A tap that adds its firings to `overall`, and goes by those counts. `roles` has the role of each node.
     pub fn new(overall: FiredPoints, roles: BTreeMap<NodeName, String>) -> Self {
         let has_services = roles.values().min() != roles.values().max();
-        Tap { roles, has_services, state: Mutex::default(), overall }
+        Tap { roles, has_services, state: Mutex::default(), overall: Mutex::new(overall) }
+    }
+
+    /// Forgets the counts of the previous run on the same nodes.
+    pub fn begin_run(&self, overall: FiredPoints) {
+        let mut state = self.state.lock();
+        *state = State { known: std::mem::take(&mut state.known), ..State::default() };
+        *self.overall.lock() = overall;
     }
 
     /// A request, or the reply to it, is about to pass a connection that was opened along `link`.
@@ -201,7 +208,8 @@ impl Tap {
         kind: &AnyKind,
         side: Option<Side>,
     ) -> Vec<MessagePoint> {
-        let overall = self.overall.messages.lock();
+        let overall = self.overall.lock();
+        let overall = overall.messages.lock();
         let rank = |point: &MessagePoint| {
             let fired = overall.get(kind).and_then(|points| points.get(point)).copied().unwrap_or(0);
             (fired, !point.request.writes, point.side == Side::Request)
@@ -262,7 +270,15 @@ impl Tap {
         let mut state = self.state.lock();
         let counts = state.points.entry(point.clone()).or_insert(Counts { seen: 1, ..Counts::default() });
         *counts.fired.entry(kind.to_string()).or_default() += 1;
-        *self.overall.messages.lock().entry(kind.clone()).or_default().entry(point.clone()).or_default() += 1;
+        *self
+            .overall
+            .lock()
+            .messages
+            .lock()
+            .entry(kind.clone())
+            .or_default()
+            .entry(point.clone())
+            .or_default() += 1;
     }
 }
 

@@ -74,7 +74,7 @@ pub fn refuse_unspoken(plan: &TestPlan, adapter: &dyn Adapter) -> Result<()> {
 /// # Errors
 /// If a pattern is wrong or the history cannot be written.
 pub fn record_logs(store: &Store, nodes: &[String], spec: &LogsSpec, quiet: bool) -> Result<()> {
-    runner::logs::record_findings(store, nodes, &spec.section(), quiet, &[])
+    runner::logs::record_findings(store, nodes, &spec.section(), quiet, &[], &mut Default::default())
 }
 
 /// Runs a checker within limits of time and memory. Reaching either gives `Unknown`.

@@ -135,6 +135,7 @@ impl Generator for Calls {
     }
 
     fn next(&mut self, _: &Asker<'_>, rng: &mut dyn Rng) -> Op {
+        self.last_unique = self.last_unique.max(self.keys.last_value());
         let mut key = self.keys.pick(rng);
         let is_ready = |rule: &&Rule| rule.sources.is_empty() || self.results.keys_for(rule).next().is_some();
         let rules = || self.declared.rules.iter().filter(is_ready);

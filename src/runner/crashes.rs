@@ -99,11 +99,16 @@ impl ExitWatch {
     }
 
     /// Whether a node that relies on its restart policy had a reason for an exit that is no crash: it has finished, or
-    /// another node may have been away. That is so around a fault, and up to `unsettled_ns`.
+    /// another node may have been away. That is so around a fault, and before `unsettled_ns`.
     pub(super) fn is_routine(&self, at_ns: u64, exit: &Exit, unsettled_ns: u64) -> bool {
         let is_disturbed =
-            at_ns <= unsettled_ns || self.faults.lock().iter().any(|(_, time)| time.contains(&at_ns));
+            at_ns < unsettled_ns || self.faults.lock().iter().any(|(_, time)| time.contains(&at_ns));
         exit.is_restarted && (exit.ending == Ending::Code(0) || exit.ending.is_own_code() && is_disturbed)
+    }
+
+    /// When the run's clock started, by [`time::now`].
+    pub(super) fn zero(&self) -> u64 {
+        time::now().saturating_sub(self.clock.now())
     }
 
     fn note(&self) {

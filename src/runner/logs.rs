@@ -20,6 +20,7 @@ use hosts::store::Store;
 use regex::bytes::RegexSet;
 use serde_json::json;
 use std::{
+    collections::BTreeMap,
     fs::File,
     io::{self, BufRead, BufReader},
     path::Path,
@@ -32,7 +33,8 @@ const LONGEST: usize = 500;
 
 /// Looks through the logs of `nodes` in the run's folder, and adds to its history what it finds and
 /// how much it has looked at. `quiet` nodes may say nothing at all. A panic with which a node made one
-/// of the `deliberate` exits is no finding.
+/// of the `deliberate` exits is no finding. `scanned` has the number of lines of each log that earlier runs
+/// have accounted for, and is advanced.
 ///
 /// # Errors
 /// If a pattern is wrong or the history cannot be written.
@@ -42,6 +44,7 @@ pub(crate) fn record_findings(
     spec: &LogsSection,
     quiet: bool,
     deliberate: &[hosts::Exit],
+    scanned: &mut BTreeMap<String, u64>,
 ) -> Result<()> {
     if spec.patterns.is_empty() {
         return Ok(());
@@ -49,7 +52,9 @@ pub(crate) fn record_findings(
     let (patterns, ignore) = (set(&spec.patterns)?, set(&spec.ignore)?);
     let mut observed = Vec::new();
     for node in nodes {
-        let (findings, lines, error) = look_through(&store.node_log(node), &patterns, &ignore);
+        let scanned = scanned.entry(node.clone()).or_default();
+        let (findings, lines, error) = look_through(&store.node_log(node), *scanned, &patterns, &ignore);
+        *scanned = lines;
         let last_words =
             deliberate.iter().filter(|exit| *exit.node == **node).flat_map(|exit| exit.output.lines());
         let last_words: Vec<String> = last_words
@@ -79,6 +84,7 @@ struct Finding {
 /// last line may be torn: a node that is killed is in the middle of something.
 fn look_through(
     path: &Path,
+    skipped: u64,
     patterns: &RegexSet,
     ignore: &RegexSet,
 ) -> (Vec<Finding>, u64, Option<io::Error>) {
@@ -96,6 +102,9 @@ fn look_through(
             Ok(false) => return (findings, lines, None),
             Ok(true) => lines += 1,
             Err(error) => return (findings, lines, Some(error)),
+        }
+        if lines <= skipped {
+            continue;
         }
         let text = line.strip_suffix(b"\n").unwrap_or(&line);
         let text = text.strip_suffix(b"\r").unwrap_or(text);
@@ -168,7 +177,7 @@ mod tests {
             std::fs::write(store.node_log(node), text).unwrap();
         }
         let nodes: Vec<String> = ["n1", "n2"].map(String::from).to_vec();
-        record_findings(&store, &nodes, spec, false, &[]).unwrap();
+        record_findings(&store, &nodes, spec, false, &[], &mut BTreeMap::new()).unwrap();
         store
     }
 
@@ -248,5 +257,14 @@ mod tests {
         assert_eq!(LogsSection::default().mistake(), None);
         let wrong = LogsSection { patterns: vec!["(".to_owned()], ..LogsSection::default() };
         assert_eq!(wrong.mistake().unwrap(), "`(` is not a regular expression: unclosed group");
+    }
+
+    #[test]
+    fn the_lines_of_an_earlier_run_are_not_found_again() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&log, "panic: a\nready\npanic: a\n").unwrap();
+        let (findings, lines, _) =
+            look_through(log.path(), 2, &set(&["panic".to_owned()]).unwrap(), &RegexSet::empty());
+        assert_eq!((Vec::from_iter(findings.iter().map(|it| it.line)), lines), (vec![3], 3));
     }
 }

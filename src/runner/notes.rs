@@ -14,6 +14,8 @@ pub(crate) struct Notes {
     pub(crate) settling: Settling,
     /// The steps that other faults kept from their targets.
     pub(crate) misses: Vec<nemesis::Miss>,
+    /// When the last fault was healed, by [`crate::time::now`].
+    pub(crate) healed_at: Option<u64>,
     /// How to start each node by hand, if the run is not stored.
     pub(crate) starts: Vec<ManualStart>,
     /// The first operations that have met corruption.

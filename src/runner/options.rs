@@ -3,7 +3,7 @@
 //! These are handles, hints for the schedule, and shortcuts. None is stored, so the default is what `tribunal run`
 //! does, and a finding is confirmed with it.
 
-use crate::scenario::{Test, pacing::Pacing};
+use crate::scenario::{Test, pacing::Pacing, plan::RunPlan};
 use hosts::images::Site;
 use nemesis::{FiredPoints, Span};
 use std::sync::Arc;
@@ -44,6 +44,11 @@ impl RunOptions {
     /// Those of a run whose failure is only a lead.
     pub(crate) fn of_search(waits: Waits) -> RunOptions {
         RunOptions { skips_replay: true, waits, ..RunOptions::default() }
+    }
+
+    /// Whether a run of this plan reads the messages between its nodes.
+    pub(crate) fn needs_tap(&self, plan: &RunPlan) -> bool {
+        self.lists_messages || plan.faults.reads_messages()
     }
 
     /// About how long the load of a test takes.

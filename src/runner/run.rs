@@ -32,6 +32,7 @@ use crate::{
         clock::Clock,
         crashes::ExitWatch,
         doubt::{Cause, Doubt},
+        explanations::HarmlessLines,
         image::ImageRun,
         journal::{Book, Journal},
         notes::Notes,
@@ -75,6 +76,17 @@ pub(crate) enum Tenancy {
     Later,
 }
 
+/// What a run takes over from the earlier runs on its cluster.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Earlier {
+    pub(crate) runs: u32,
+    /// How long the nodes took to start.
+    pub(crate) set_up_ns: u64,
+    pub(crate) harmless_lines: HarmlessLines,
+    /// When the last fault was healed, by [`crate::time::now`].
+    pub(crate) healed_at: Option<u64>,
+}
+
 /// How a run checks its own history before it has ended.
 #[derive(Clone, Copy)]
 pub(crate) struct InterimChecks {
@@ -100,6 +112,7 @@ pub(crate) struct Trial {
     pub(crate) image: Option<ImageRun>,
     /// Whether the cluster outlives the run.
     pub(crate) tenancy: Tenancy,
+    pub(crate) earlier: Earlier,
     /// The system.
     pub(crate) defendant: Arc<dyn TestedCluster>,
     /// Where the history is kept.
@@ -139,6 +152,7 @@ impl Trial {
             tripwire: None,
             image: None,
             tenancy: Tenancy::Sole,
+            earlier: Earlier::default(),
             defendant,
             book,
             logs: vec![],
@@ -175,6 +189,8 @@ pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
         (Ok(()), Some(image)) => caught(from_image::phases(trial, image, progress, &mut record)).await,
         (Err(refused), _) => Ok(Err(refused)),
     };
+    // Before the last look for exits, so that the logs have no last words of an exit that this run does not know.
+    let broken = if trial.tenancy == Tenancy::Sole { vec![] } else { trial.defendant.collect().await };
     // Before the teardown, which may end a node that others depend on.
     trial.defendant.deaths().await;
     let classified = exit_watch.map(|watch| exits::classify(trial, &watch, &mut record)).unwrap_or_default();
@@ -184,7 +200,7 @@ pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
         left.iter().filter(|_| !matches!(ended, Ok(Ok(())))).for_each(|left| errln!("warning: {left}"));
         record.warnings.extend(left);
     }
-    let left = if trial.tenancy == Tenancy::Sole { trial.defendant.tear_down().await } else { vec![] };
+    let left = if trial.tenancy == Tenancy::Sole { trial.defendant.tear_down().await } else { broken };
     if let Some(why) = trial.hooks.mistake().await {
         return Err(crate::exit::Refused([why].into_iter().chain(left).collect::<Vec<_>>().join("\n")).into());
     }
@@ -207,6 +223,9 @@ pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     exits::note_doubts(trial, &classified, &mut record).await;
     record.warnings.extend(trial.defendant.warnings());
     left.into_iter().for_each(|left| trial.doubt(Doubt::new(Cause::Machine, left)));
+    if trial.tenancy != Tenancy::Sole {
+        trial.defendant.forget_run(classified.count);
+    }
     Ok(record)
 }
 

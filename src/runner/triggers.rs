@@ -31,7 +31,9 @@ pub struct Triggers {
 impl Triggers {
     pub(crate) fn of(trial: &Trial, nemesis: &Nemesis) -> Self {
         let points = trial.tripwire.iter().flat_map(|tripwire| tripwire.points()).collect();
-        let messages = trial.defendant.clone().as_cluster().tap().map(|tap| tap.points()).unwrap_or_default();
+        // A reused cluster may have a tap that this run has not asked for.
+        let tap = trial.defendant.clone().as_cluster().tap().filter(|_| trial.options.needs_tap(&trial.plan));
+        let messages = tap.map(|tap| tap.points()).unwrap_or_default();
         Triggers { points, messages, fired: nemesis.firings() }
     }
 

@@ -1,7 +1,7 @@
 //! A run on real nodes: gets a cluster, runs the plan on it, and completes the record.
 
 use super::{
-    Options, blueprint, conclude, defendant, images, program, replay,
+    Options, Refused, blueprint, conclude, defendant, images, program, replay, reworded,
     standby::{self, Cluster, Standby},
     trial, warn,
 };
@@ -19,14 +19,14 @@ use crate::{
         options::RunOptions,
         progress::Progress,
         record::Record,
-        run::{self, Tenancy, Trial},
+        run::{self, Earlier, Tenancy, Trial},
     },
     scenario::{existing, plan::RunPlan, system::Prepared},
 };
 use anyhow::{Context, Result};
-use checkers::{Header, Validity};
+use checkers::Header;
 use hosts::store::Store;
-use nemesis::{Tap, Tripwire};
+use nemesis::{Capability, Tap, Tripwire};
 use std::sync::Arc;
 
 /// A run that has its directory.
@@ -53,20 +53,18 @@ impl Run<'_> {
         let scrubber = store.scrubber();
         let fired = of_run.fired_points.clone().unwrap_or_default();
         let tripwire = plan.faults.traps_files().then(|| Arc::new(Tripwire::new(fired)));
-        let kept = if let Some(standby) = standby { standby.take(plan, of_run).await } else { None };
-        let standby = standby.filter(|_| standby::is_eligible(plan, of_run));
+        let kept = if let Some(standby) = standby { standby.take(plan, of_run).await? } else { None };
+        let standby = standby.filter(|standby| standby.is_eligible(plan, of_run));
         let (cluster, tenancy) = match (kept, standby) {
             (Some(kept), _) => (Some(kept), Tenancy::Later),
-            (None, Some(_)) => {
-                let home = standby::home(&options.store)?;
-                (self.new_cluster(prepared, home, None, &progress).await?, Tenancy::First)
-            }
-            (None, None) => {
-                (self.new_cluster(prepared, store.clone(), tripwire.clone(), &progress).await?, Tenancy::Sole)
-            }
+            (None, Some(_)) => (self.new_shared_cluster(prepared, &progress).await?, Tenancy::First),
+            (None, None) => (
+                self.new_cluster(prepared, store.clone(), tripwire.clone(), &[], &progress).await?,
+                Tenancy::Sole,
+            ),
         };
         let Run { plan, image, store, started, .. } = self;
-        let Some(cluster) = cluster else {
+        let Some(mut cluster) = cluster else {
             // An empty history is judged like any other.
             let nodes = plan.nodes.iter().map(ToString::to_string).collect();
             let header = Header::new(plan.scenario.name.clone(), plan.seed, started, nodes);
@@ -89,9 +87,13 @@ impl Run<'_> {
             tripwire,
             image,
             tenancy,
+            earlier: cluster.earlier.clone(),
             options: of_run.clone(),
             ..usual
         };
+        // The first reuse shows whether a declared model also holds for other keys, beside earlier data.
+        trial.options.trusts_mapping &=
+            trial.earlier.runs != 1 || trial.plan.scenario.own_operations().is_none();
         trial.hooks.stored_in(&cluster.home);
         trial.hooks.runs_on(&cluster.nodes);
         if let Some(log) = trial.hooks.client_log() {
@@ -99,7 +101,7 @@ impl Run<'_> {
             trial.logs.push(store.file("clients.log"));
         }
         let results = async {
-            let mut record = record(&trial, &cluster, &store, &progress).await?;
+            let mut record = record(&trial, &mut cluster, &store, &progress).await?;
             record.program = program;
             record.warnings.extend(wrong_version);
             let mut plan = trial.plan.clone();
@@ -124,12 +126,27 @@ impl Run<'_> {
             conclude(plan, store.clone(), record, trial.take_notes(), of_run.clone(), &progress).await
         };
         let results = results.await;
-        match (standby, results.as_ref().map(|results| results.valid)) {
-            (None, _) => {}
-            (Some(standby), Ok(Validity::Valid)) => standby.keep(trial.plan.scenario, cluster),
-            (Some(_), _) => cluster.end(Some(&store)).await,
+        let Some(standby) = standby else { return results };
+        if results.as_ref().is_ok_and(|results| standby::is_healthy(&trial.plan.scenario, results)) {
+            standby.keep(trial.plan, cluster).await;
+        } else if tenancy == Tenancy::Later && results.as_ref().is_err_and(|error| error.is::<Refused>()) {
+            standby.reject(&trial.plan.scenario, cluster).await;
+            let _ = hosts::store::remove_tree(store.folder());
+            return Err(standby::NeedsNewCluster.into());
+        } else {
+            cluster.end(Some(&store)).await;
         }
         results
+    }
+
+    /// [`Run::new_cluster`] for one that later runs may use too.
+    async fn new_shared_cluster(&self, prepared: Prepared, progress: &Progress) -> Result<Option<Cluster>> {
+        let (home, needs) = (standby::home(&self.options.store)?, standby::capabilities(&self.plan.scenario));
+        self.new_cluster(prepared, home.clone(), None, needs, progress).await.map_err(|error| {
+            // The error matters more than its logs.
+            let _ = standby::copy_other_logs(&home, &self.store);
+            reworded(error, |message| standby::relocated(message, &home, &self.store))
+        })
     }
 
     /// A cluster whose nodes are not started yet. `None` if the run was interrupted first.
@@ -138,6 +155,7 @@ impl Run<'_> {
         Prepared { adapter, hooks }: Prepared,
         home: Store,
         tripwire: Option<Arc<Tripwire>>,
+        later_needs: &[Capability],
         progress: &Progress,
     ) -> Result<Option<Cluster>> {
         let (plan, test) = (&self.plan, &self.plan.scenario);
@@ -148,8 +166,10 @@ impl Run<'_> {
                 .with_key_prefix(needs_prefix.then(existing::key_prefix)),
         );
         let adapter: Arc<dyn Adapter> = guarded.clone();
-        let around = blueprint(plan, &adapter, &home, self.options)?
-            .map(|around| around.with_tripwire(tripwire).with_tap(tap(plan, self.of_run)));
+        let around = blueprint(plan, &adapter, &home, self.options)?.map(|mut around| {
+            around.needs.extend(later_needs.iter().copied());
+            around.with_tripwire(tripwire).with_tap(tap(plan, self.of_run))
+        });
         let around = match (around, &self.image) {
             (Some(around), Some(image)) => Some(images::place(image, around).await?),
             (around, _) => around,
@@ -165,7 +185,8 @@ impl Run<'_> {
             Some(defendant(test.cluster.on, around, adapter, plan).await)
         };
         let nodes = nodes.filter(|it| it.is_ok() || !is_interrupted()).transpose()?;
-        Ok(nodes.map(|nodes| Cluster { nodes, adapter: guarded, hooks, home }))
+        let (earlier, scanned, beginnings) = Default::default();
+        Ok(nodes.map(|nodes| Cluster { nodes, adapter: guarded, hooks, home, earlier, scanned, beginnings }))
     }
 }
 
@@ -176,27 +197,43 @@ fn tap(plan: &RunPlan, options: &RunOptions) -> Option<Arc<Tap>> {
         |role: hosts::Role| role.node_names().into_iter().map(move |node| (node, role.name.clone()));
     let roles = test.roles().into_iter().flat_map(of_role).collect();
     let fired = options.fired_points.clone().unwrap_or_default();
-    (plan.faults.reads_messages() || options.lists_messages).then(|| Arc::new(Tap::new(fired, roles)))
+    options.needs_tap(plan).then(|| Arc::new(Tap::new(fired, roles)))
 }
 
 /// Makes the run, and scans the nodes' logs.
-async fn record(trial: &Trial, cluster: &Cluster, store: &Store, progress: &Progress) -> Result<Record> {
+async fn record(trial: &Trial, cluster: &mut Cluster, store: &Store, progress: &Progress) -> Result<Record> {
     let shared_logs = if trial.tenancy == Tenancy::Sole { &[] } else { &trial.logs[..] };
     cluster.link_logs(store, shared_logs).context("cannot link to the nodes' logs")?;
     let record = run::run(trial, progress).await;
     cluster.copy_logs(store, shared_logs).context("cannot copy the nodes' logs")?;
-    let (record, test) = (record?, &trial.plan.scenario);
+    let relocated = |message: &str| standby::relocated(message, &cluster.home, store);
+    let (record, test) = (record.map_err(|error| reworded(error, relocated))?, &trial.plan.scenario);
+    cluster.earlier = {
+        let Notes { doubts, harmless_lines, healed_at, .. } = &mut *trial.notes.lock();
+        doubts.iter_mut().for_each(|doubt| doubt.message = relocated(&doubt.message));
+        Earlier {
+            runs: trial.earlier.runs + 1,
+            set_up_ns: record.set_up_ns,
+            harmless_lines: harmless_lines.clone(),
+            healed_at: healed_at.or(trial.earlier.healed_at),
+        }
+    };
     cluster.adapter.trouble().into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::Tester, why)));
     if !trial.adapter.ports().is_empty() {
         let nodes: Vec<String> = trial.plan.nodes.iter().map(ToString::to_string).collect();
         let (store, patterns, exits) = (store.clone(), test.logs.clone(), record.deliberate_exits.clone());
         let quiet = test.profile().logs_may_be_empty;
-        let looked = move || logs::record_findings(&store, &nodes, &patterns, quiet, &exits);
-        if let Err(error) = tokio::task::spawn_blocking(looked).await? {
-            trial.doubt(Doubt::new(
+        cluster.notice_rotation(&store, &nodes);
+        let mut scanned = cluster.scanned.clone();
+        let looked = move || {
+            logs::record_findings(&store, &nodes, &patterns, quiet, &exits, &mut scanned).map(|()| scanned)
+        };
+        match tokio::task::spawn_blocking(looked).await? {
+            Ok(scanned) => cluster.scanned = scanned,
+            Err(error) => trial.doubt(Doubt::new(
                 Cause::Machine,
                 format!("the nodes' logs could not be scanned: {error:#}"),
-            ));
+            )),
         }
     }
     Ok(record)

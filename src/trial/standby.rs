@@ -6,21 +6,29 @@
 use super::{folder_name, time_of_day};
 use crate::{
     adapter::{guarded::Guarded, hooks::RunHooks},
-    runner::options::RunOptions,
+    analysis::{guards::Guard, judge::Results, verdict},
+    exit::Refused,
+    runner::{options::RunOptions, run::Earlier},
     scenario::{Environment, Test, plan::RunPlan, untrapped},
 };
 use anyhow::Result;
+use checkers::Validity;
 use hosts::{TestedCluster, store::Store};
-use nemesis::Capability;
+use nemesis::{Capability, LinkShape, inject::all_links};
 use parking_lot::Mutex;
 use std::{
-    fs, io,
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    io::{self, Read},
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 /// The directory of the clusters, next to those of the runs.
 const HOMES: &str = ".clusters";
+/// A cluster is ended after so many runs, or once its logs, which every run copies, have so many bytes.
+const MOST_RUNS: u32 = 1_000;
+const MOST_LOGGED: u64 = 32 << 20;
 
 /// A cluster, and what speaks to it.
 pub(super) struct Cluster {
@@ -29,27 +37,43 @@ pub(super) struct Cluster {
     pub(super) hooks: Arc<dyn RunHooks>,
     /// Where its data and logs are.
     pub(super) home: Store,
+    pub(super) earlier: Earlier,
+    /// How many lines of each node's log earlier runs have scanned.
+    pub(super) scanned: BTreeMap<String, u64>,
+    /// The first bytes of those logs.
+    pub(super) beginnings: BTreeMap<String, Vec<u8>>,
 }
 
-/// The clusters that wait for another run, each with the test that it has passed.
+/// The clusters that wait for another run.
 #[derive(Default)]
-pub(crate) struct Standby(Mutex<Vec<(Test, Cluster)>>);
+pub(crate) struct Standby {
+    /// Each with the test that it has passed.
+    idle: Mutex<Vec<(Test, Cluster)>>,
+    /// The workloads that need a new cluster for each run.
+    unshared: Mutex<BTreeSet<String>>,
+}
 
-/// Whether a run needs nothing of its cluster that is decided at the start, and leaves it as it was.
-pub(super) fn is_eligible(plan: &RunPlan, options: &RunOptions) -> bool {
-    let test = &plan.scenario;
-    options.shares_cluster
-        && test.cluster.on == Environment::Process
-        && test.has_own_nodes()
-        // Without traps, the plan decides which addresses the roles are given.
-        && (test.roles().len() < 2 || untrapped::reason(test).is_none())
-        && test.workload().is_relocatable()
-        && !test.samples_replicas()
-        && test.check_command().is_none()
-        && plan.faults.needs().iter().all(|need| matches!(need, Capability::Processes | Capability::Cut))
-        && plan.faults.triggers().next().is_none()
-        && plan.faults.custom().next().is_none()
-        && plan.faults.restarts().all(|restart| restart.set.is_empty())
+/// A run was refused on a reused cluster, for example for lack of empty keys, and is to be made on a new one.
+#[derive(Debug, thiserror::Error)]
+#[error("the run needs a new cluster")]
+pub(super) struct NeedsNewCluster;
+
+/// What a shared cluster is prepared for. The faults that need no more leave nothing behind once they are healed.
+pub(super) fn capabilities(test: &Test) -> &'static [Capability] {
+    use Capability::*;
+    match test.cluster.compose {
+        Some(_) => &[Processes, Cut, Clients, Delay, Rate, Loss, Reset],
+        None => &[Processes, Cut],
+    }
+}
+
+/// Whether a run has left its cluster healthy. A fault that did not happen has done no harm. Neither has a load of
+/// which too little was served, though only a Compose project is costly enough to risk a backlog.
+pub(super) fn is_healthy(test: &Test, results: &Results) -> bool {
+    let is_harmless = |guard: &Guard| {
+        guard.kind.is_missing_fault() || guard.kind.is_underserved() && test.cluster.compose.is_some()
+    };
+    verdict::validity(results.checkers.values(), is_harmless) == Validity::Valid
 }
 
 /// A directory for a cluster that may outlive its first run.
@@ -57,28 +81,102 @@ pub(super) fn home(runs: &Path) -> Result<Store> {
     Store::create(&runs.join(HOMES), "cluster", &folder_name(&time_of_day()))
 }
 
+/// Gives a run the files that it lacks of those beside the nodes' logs, such as the logs of other services.
+pub(super) fn copy_other_logs(home: &Store, run: &Store) -> io::Result<()> {
+    for entry in fs::read_dir(home.file("nodes"))? {
+        let entry = entry?;
+        let copy = run.file("nodes").join(entry.file_name());
+        // A temporary file may be gone by now.
+        if !copy.exists()
+            && let Err(error) = fs::copy(entry.path(), copy)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+/// A message with the paths of a run's copies, since the cluster's directory will be deleted.
+pub(super) fn relocated(message: &str, home: &Store, run: &Store) -> String {
+    message.replace(&*home.folder().to_string_lossy(), &run.folder().to_string_lossy())
+}
+
 impl Standby {
-    /// A cluster that suits the plan. If there is none, an idle one is ended to make room.
-    pub(super) async fn take(&self, plan: &RunPlan, options: &RunOptions) -> Option<Cluster> {
-        let (earlier, cluster) = self.0.lock().pop()?;
+    /// Whether a run needs nothing of its cluster that is decided at the start, and leaves it as it was.
+    pub(super) fn is_eligible(&self, plan: &RunPlan, options: &RunOptions) -> bool {
         let test = &plan.scenario;
+        let can_stay = match test.cluster.on {
+            // Without traps, the plan decides which addresses the roles are given.
+            Environment::Process => {
+                test.has_own_nodes() && (test.roles().len() < 2 || untrapped::reason(test).is_none())
+            }
+            _ => test.cluster.compose.is_some(),
+        };
+        options.shares_cluster
+            && can_stay
+            && !self.unshared.lock().contains(&test.workload.name)
+            && test.workload().is_relocatable()
+            && !test.samples_replicas()
+            && test.check_command().is_none()
+            && plan.faults.needs().iter().all(|need| capabilities(test).contains(need))
+            && !plan.faults.traps_files()
+            && plan.faults.custom().next().is_none()
+            && plan.faults.restarts().all(|restart| restart.set.is_empty())
+    }
+
+    /// A cluster that suits the plan. If there is none, an idle one is ended to make room.
+    pub(super) async fn take(
+        &self,
+        plan: &RunPlan,
+        options: &RunOptions,
+    ) -> Result<Option<Cluster>, Refused> {
+        let Some((earlier, cluster)) = self.idle.lock().pop() else { return Ok(None) };
+        let (test, nodes) = (&plan.scenario, cluster.nodes.clone().as_cluster());
         let is_same = earlier.system == test.system
             && earlier.cluster == test.cluster
             && earlier.workload.name == test.workload.name;
-        if is_same && is_eligible(plan, options) {
-            return Some(cluster);
+        if !is_same || !self.is_eligible(plan, options) || options.needs_tap(plan) && nodes.tap().is_none() {
+            drop(nodes);
+            cluster.end(None).await;
+            return Ok(None);
         }
-        cluster.end(None).await;
-        None
+        // A new cluster would refuse the same.
+        if let Err(why) = plan.faults.supported_by(&*nodes) {
+            self.idle.lock().push((earlier, cluster));
+            return Err(Refused(why.to_string()));
+        }
+        nodes.tap().inspect(|tap| tap.begin_run(options.fired_points.clone().unwrap_or_default()));
+        Ok(Some(cluster))
     }
 
-    pub(super) fn keep(&self, test: Test, cluster: Cluster) {
-        self.0.lock().push((test, cluster));
+    /// Keeps a healthy cluster that has run this plan, unless it is too old.
+    pub(super) async fn keep(&self, plan: RunPlan, cluster: Cluster) {
+        let sizes = plan.nodes.iter().filter_map(|node| cluster.home.node_log(node).metadata().ok());
+        let is_young =
+            sizes.map(|file| file.len()).sum::<u64>() < MOST_LOGGED && cluster.earlier.runs < MOST_RUNS;
+        // Healing leaves the plan's `links` in force.
+        let plain = all_links(&plan.nodes).into_iter().map(|link| (link, LinkShape::default())).collect();
+        if is_young
+            && (plan.faults.links == LinkShape::default() || cluster.nodes.shape(&plain).await.is_ok())
+        {
+            self.idle.lock().push((plan.scenario, cluster));
+        } else {
+            cluster.end(None).await;
+        }
+    }
+
+    /// Ends a cluster on which a run was refused. If that was its second run, no cluster will do better.
+    pub(super) async fn reject(&self, test: &Test, cluster: Cluster) {
+        if cluster.earlier.runs == 1 {
+            self.unshared.lock().insert(test.workload.name.clone());
+        }
+        cluster.end(None).await;
     }
 
     /// Ends all clusters. `runs` is the directory of the runs.
     pub(crate) async fn clear(&self, runs: &Path) {
-        let all = std::mem::take(&mut *self.0.lock());
+        let all = std::mem::take(&mut *self.idle.lock());
         for (_, cluster) in all {
             cluster.end(None).await;
         }
@@ -101,7 +199,20 @@ impl Cluster {
             fs::remove_file(log)?;
             let original = self.original(run, log);
             if original.exists() { fs::copy(original, log).map(drop) } else { Ok(()) }
-        })
+        })?;
+        copy_other_logs(&self.home, run)
+    }
+
+    /// Has a log scanned in full if its beginning has changed, as when a Docker engine has rotated it.
+    pub(super) fn notice_rotation(&mut self, run: &Store, nodes: &[String]) {
+        for node in nodes {
+            let mut now = Vec::new();
+            let _ = fs::File::open(run.node_log(node)).and_then(|log| log.take(4096).read_to_end(&mut now));
+            if self.beginnings.get(node).is_some_and(|before| !now.starts_with(before)) {
+                self.scanned.remove(node);
+            }
+            self.beginnings.insert(node.clone(), now);
+        }
     }
 
     /// Tears it down. Its data goes to `heir`, or is deleted.

@@ -88,6 +88,18 @@ impl Keys {
         (0..self.next_key).map(Key::Int)
     }
 
+    /// Leaves out the values up to `last`, which an earlier run may have used in the same system.
+    #[doc(hidden)]
+    pub fn skip_values(&mut self, last: i64) {
+        self.next_value = last + 1;
+    }
+
+    /// The last value that was used or left out.
+    #[doc(hidden)]
+    pub fn last_value(&self) -> i64 {
+        self.next_value - 1
+    }
+
     /// A value that no operation of this run has had.
     pub(crate) fn fresh(&mut self) -> Value {
         self.next_value += 1;

@@ -220,6 +220,11 @@ impl Part for Containers {
         matches!(capability, Capability::Cpu | Capability::Memory).then_some(Ok(()))
     }
 
+    async fn collect(&self) -> Vec<String> {
+        futures_util::future::join_all((0..self.all.len()).map(|i| self.fetch_log(i))).await;
+        vec![]
+    }
+
     async fn tear_down(&self) -> Vec<String> {
         let mut errors = Vec::new();
         for i in 0..self.all.len() {
@@ -363,6 +368,12 @@ impl Processes for Containers {
         self.deaths.all()
     }
 
+    fn forget_run(&self, exits: usize) {
+        self.deaths.forget(exits);
+        self.warnings.lock().clear();
+        self.states.iter().for_each(|seen| seen.restarts.lock().renew_attempts());
+    }
+
     fn exits(&self, skip: usize) -> Vec<crate::Exit> {
         self.deaths.exits(skip)
     }
@@ -372,6 +383,8 @@ impl Processes for Containers {
     }
 
     async fn fetch_log(&self, i: usize) {
+        // A look that finds an exit writes the same file.
+        let _turn = self.states[i].turn.lock().await;
         self.collect_log(i).await;
     }
 

@@ -1,6 +1,6 @@
 //! Puts the nodes that exited into the record of a run: as crashes, as doubts, or not at all.
 
-use super::Trial;
+use super::{Tenancy, Trial};
 use crate::{
     runner::{
         crashes::{Context, ExitWatch, Meaning},
@@ -24,6 +24,8 @@ pub(super) struct Classified {
     accounted: Vec<NodeName>,
     /// They crashed, which the test ignores.
     ignored: Vec<NodeName>,
+    /// How many exits there were.
+    pub(super) count: usize,
 }
 
 /// Decides what each exit means.
@@ -32,10 +34,17 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
     let excuses = Excuses::new(test, &trial.plan.schedule);
     let harmless = &trial.notes.lock().harmless_lines.clone();
     let context = Context { excuses: &excuses, faults: &faults, allowed: &test.logs.ignore, harmless };
+    trial.notes.lock().healed_at = faults.iter().map(|fault| watch.zero() + fault.end_ns).max();
     let (exits, mut unclear, mut ignored) = (watch.all(), Vec::new(), Vec::new());
     let mut by_policy = BTreeMap::<&NodeName, Vec<&Exit>>::new();
     // Nodes wait for each other during set-up, and when one of them has exited because of that or of a fault.
-    let mut unsettled_ns = record.load_start_ns;
+    // A reused cluster has no set-up, but may still feel the last fault of the run before.
+    let is_new = trial.tenancy != Tenancy::Later;
+    let settled_ns = match is_new {
+        true => record.load_start_ns + 1,
+        false => trial.earlier.healed_at.map_or(0, |at| (at + AFTERMATH).saturating_sub(watch.zero())),
+    };
+    let mut unsettled_ns = settled_ns;
     for (at_ns, exit) in &exits {
         let Exit { node, is_excused, .. } = exit;
         // What a node does at the starts that fail is part of that finding.
@@ -47,7 +56,7 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
             Meaning::Deliberate => record.deliberate_exits.push(exit.clone()),
             _ if is_at_start || record.crashes.iter().any(|crash| crash.node == *node) => {}
             // Many programs panic if their database is not there yet, and rely on their restart policy.
-            Meaning::Crash(_) if *at_ns == 0 && watch.is_routine(0, exit, 0) => {
+            Meaning::Crash(_) if is_new && *at_ns == 0 && watch.is_routine(0, exit, settled_ns) => {
                 by_policy.entry(node).or_default().push(exit);
                 record.deliberate_exits.push(exit.clone());
             }
@@ -56,9 +65,7 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
             Meaning::Unclear if watch.is_routine(*at_ns, exit, unsettled_ns) => {
                 by_policy.entry(node).or_default().push(exit);
                 // An exit that only another exit excuses must not excuse the next, or a crash loop would excuse itself.
-                if exit.ending != hosts::Ending::Code(0)
-                    && watch.is_routine(*at_ns, exit, record.load_start_ns)
-                {
+                if exit.ending != hosts::Ending::Code(0) && watch.is_routine(*at_ns, exit, settled_ns) {
                     unsettled_ns = unsettled_ns.max(at_ns + AFTERMATH);
                 }
             }
@@ -81,7 +88,7 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
     let restarted = restarted.filter(|node| !unclear.contains(node) && !ignored.contains(node));
     let accounted = record.crashes.iter().map(|it| &it.node).chain(restarted).cloned().collect();
     ignored.retain(|node| !unclear.contains(&node));
-    Classified { accounted, ignored }
+    Classified { accounted, ignored, count: exits.len() }
 }
 
 /// Waits until the nodes that were restarted by their policies stay up. A crash loop is no recovery.

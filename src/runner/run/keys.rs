@@ -26,6 +26,8 @@ const PROBED_EXISTING: u32 = 1024;
 const PATIENCE: u64 = 5_000_000_000;
 /// First keys are multiples of this below 2^31, so that they fit a 32-bit column.
 const STRIDE: i64 = 10_000;
+/// The keys and the values of each run on a reused cluster begin this far above those of the run before.
+const PER_RUN: i64 = 1_000_000;
 
 enum Found {
     Empty,
@@ -51,13 +53,18 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
         return Ok(None);
     }
     if is_reused {
-        let first = rand::rng().random_range(100..200_000) * STRIDE;
-        let Found::Empty = probe(shared, scenario, first).await else {
+        let first = i64::from(trial.earlier.runs) * PER_RUN;
+        let mut inner = scenario.generator();
+        // An application may take a value for the id of an order, whatever its key.
+        inner.keys().into_iter().for_each(|keys| keys.skip_values(first));
+        // The warm-up checks the model of declared operations that have no plain read.
+        let cannot_look = scenario.own_operations().is_some() && inner.final_ops().is_empty();
+        if !cannot_look && !matches!(probe(shared, scenario, first).await, Found::Empty) {
             return Err(Refused(
                 "the cluster of the previous run has no keys that are known to be empty".to_owned(),
             ));
-        };
-        shared.arrivals.use_generator(Box::new(Shifted { inner: scenario.generator(), first }));
+        }
+        shared.arrivals.use_generator(Box::new(Shifted { inner, first }));
         return Ok(None);
     }
     let mut found = match probe(shared, scenario, 0).await {

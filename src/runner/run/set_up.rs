@@ -66,7 +66,7 @@ pub(super) async fn prepare<'a>(
         node = trial.defendant.lost_node() => return Err(anyhow!("{node} was lost during set-up")),
         () = interrupted(&mut interrupt) => record.interrupted = true,
     }
-    record.set_up_ns = time::now() - began;
+    record.set_up_ns = (time::now() - began).max(trial.earlier.set_up_ns);
     record.reused_cluster = trial.tenancy == Tenancy::Later;
     // The one zero of the run: of its history, its faults, its log and its charts.
     let clock = Clock::start();
@@ -102,7 +102,9 @@ pub(super) async fn prepare<'a>(
         }
     };
     record.warnings.extend(warnings);
-    starts::learn_from_first(trial).await;
+    if trial.tenancy != Tenancy::Later {
+        starts::learn_from_first(trial).await;
+    }
     let run = ActiveRun {
         trial,
         progress,
@@ -121,6 +123,7 @@ pub(super) async fn prepare<'a>(
 /// Starts every node and waits until all can serve clients.
 async fn start_nodes(trial: &Trial) -> Result<()> {
     if trial.tenancy == Tenancy::Later {
+        trial.notes.lock().harmless_lines.extend(&trial.earlier.harmless_lines);
         let limit = trial.plan.scenario.bounds.set_up.0;
         return Ok(all_ready(&trial.defendant, &trial.adapter, limit).await?);
     }

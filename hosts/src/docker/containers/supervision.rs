@@ -31,6 +31,11 @@ impl Restarts {
         *self = Restarts { has_ended: self.has_ended, ..Restarts::default() };
     }
 
+    /// Gives `on-failure:N` all of its attempts again.
+    pub(super) fn renew_attempts(&mut self) {
+        self.count = 0;
+    }
+
     pub(super) fn end(&mut self) {
         *self = Restarts { has_ended: true, ..Restarts::default() };
     }
