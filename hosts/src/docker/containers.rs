@@ -80,6 +80,8 @@ struct Seen {
     begun: Mutex<Option<String>>,
     /// The pid that was last measured, and the container's id.
     process: Mutex<Option<(i32, String)>>,
+    /// The same at the last look.
+    looked_at: Mutex<Option<(i32, String)>>,
     /// Its processes cannot be seen from here, as with a remote engine.
     elsewhere: AtomicBool,
     excused: AtomicBool,
@@ -119,7 +121,8 @@ impl Containers {
     async fn look_in_turn(&self, i: usize) -> Result<State, String> {
         let seen = &self.states[i];
         let should_run = seen.should_run.load(Relaxed);
-        let now = self.inspect(i).await?.state;
+        let inspect::Container { id, state: now, .. } = self.inspect(i).await?;
+        *seen.looked_at.lock() = Some((now.pid, id));
         if matches!(now.status.as_str(), "exited" | "dead") && should_run {
             let c = &self.all[i];
             let excused = seen.excused.load(Relaxed);
@@ -194,6 +197,14 @@ pub(super) async fn save_log(container: &str, log: &Path) {
 }
 
 impl Seen {
+    /// Whether the process of the last look is alive on this machine, which is far cheaper to ask than the engine.
+    fn still_runs(&self) -> bool {
+        self.looked_at.lock().as_ref().is_some_and(|(pid, id)| {
+            footprint::is_in_container(*pid, id)
+                && crate::program::state_letter(*pid as u32).is_some_and(|state| state != 'Z')
+        })
+    }
+
     /// Whether a start is another than that which was seen before, which it replaces.
     fn is_another(&self, begun: &str) -> bool {
         let before = self.begun.lock().replace(begun.to_owned());
@@ -361,7 +372,7 @@ impl Processes for Containers {
 
     async fn deaths(&self) -> Vec<String> {
         for i in 0..self.all.len() {
-            if self.states[i].should_run.load(Relaxed) {
+            if self.states[i].should_run.load(Relaxed) && !self.states[i].still_runs() {
                 let _ = self.look(i).await;
             }
         }

@@ -47,7 +47,7 @@ pub(super) async fn close(run: ActiveRun<'_>, load: Load, record: &mut Record) {
 /// The mean over all links of how long they really kept bytes, if a delay was asked for; by the
 /// links' own counters, or, where they have none, as probes found at the beginning.
 async fn link_delay(trial: &Trial, probed: Option<u64>) -> Option<LinkDelay> {
-    let asked = trial.plan.faults.links.delay.ns();
+    let asked = Some(trial.plan.faults.links.delay.ns()).filter(|asked| *asked > 0)?;
     let cluster = trial.defendant.clone().as_cluster();
     let (mut chunks, mut ns) = (0, 0);
     for link in nemesis::inject::all_links(cluster.nodes()) {
@@ -55,6 +55,5 @@ async fn link_delay(trial: &Trial, probed: Option<u64>) -> Option<LinkDelay> {
         chunks += stats.delayed_chunks;
         ns += stats.delayed_ns;
     }
-    (asked > 0)
-        .then(|| LinkDelay { asked_ns: asked, measured_ns: ns.checked_div(chunks).or(probed).unwrap_or(0) })
+    Some(LinkDelay { asked_ns: asked, measured_ns: ns.checked_div(chunks).or(probed).unwrap_or(0) })
 }
