@@ -21,9 +21,13 @@ struct Project {
 
 impl Project {
     fn new() -> Option<Project> {
+        Project::with_image_of("seats")
+    }
+
+    fn with_image_of(example: &str) -> Option<Project> {
         let directory = can("docker", hosts::machine::docker()).then(|| tempfile::tempdir().unwrap())?;
         let project = Project { directory, name: format!("stack{}", rand::random::<u32>()) };
-        output(Command::new(format!("{ROOT}/tests/application/image.sh")).arg(&project.name));
+        output(Command::new(format!("{ROOT}/tests/application/image.sh")).args([&project.name, example]));
         project.write("service.py", SERVICE);
         project.write("Dockerfile", &format!("FROM {}\nCOPY service.py /\n", project.name));
         project.write(".dockerignore", "*\n!service.py\n");
@@ -186,6 +190,34 @@ fn init_leaves_a_tie_and_the_engines_socket_to_the_user() {
 
 mod nightly {
     use super::*;
+
+    /// The names of the projects that the latest campaign has started, and the number of its runs.
+    fn started(project: &Project) -> (Vec<String>, usize) {
+        let runs = fs::read_dir(project.path().join("store/latest/runs/test-explored")).unwrap();
+        let logs = Vec::from_iter(
+            runs.filter_map(|run| fs::read_to_string(run.ok()?.path().join("tribunal.log")).ok()),
+        );
+        let name = |log: &String| Some(log.split_once("preparing run ")?.1.split(' ').next()?.to_owned());
+        (logs.iter().filter_map(name).collect(), logs.len())
+    }
+
+    #[test]
+    fn five_correct_services_pass_a_campaign_on_few_projects_and_their_bug_is_found() {
+        let Some(project) = Project::with_image_of("jobs") else { return };
+        for file in ["compose.yaml", "orders.py", "test.yaml"] {
+            fs::copy(format!("{ROOT}/tests/compose/orders/{file}"), project.path().join(file)).unwrap();
+        }
+        project.expect("explore test.yaml --seed 1 --budget 10m", 0);
+        let (projects, runs) = started(&project);
+        assert!((1..=runs / 4).contains(&projects.len()), "{runs} runs on {projects:?}");
+        for name in projects {
+            for list in ["ps --all", "network ls", "volume ls"] {
+                assert_eq!(docker(&format!("{list} --quiet --filter label=tribunal.run={name}")), "");
+            }
+        }
+        let mut with_bug = project.command("explore test.yaml --seed 1 --budget 6m --fail-fast");
+        assert!(expect(with_bug.env("BUG", "duplicates"), 1).contains("Duplicated element"));
+    }
 
     #[test]
     fn a_healthcheck_extends_the_set_up_unless_the_test_bounds_it() {
