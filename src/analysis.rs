@@ -4,7 +4,7 @@ pub(crate) mod anomalies;
 pub(crate) mod coverage;
 mod declared_guards;
 mod digest;
-mod durability;
+pub(crate) mod durability;
 pub(crate) mod errors;
 pub(crate) mod finding;
 pub mod guards;

@@ -35,6 +35,11 @@ impl Budget {
         self.cancel.load(Ordering::Relaxed)
     }
 
+    /// `None` once it is cancelled.
+    pub(crate) fn proceed(&self) -> Option<()> {
+        (!self.is_cancelled()).then_some(())
+    }
+
     /// How many bytes may be in use at once.
     pub fn bytes(&self) -> u64 {
         self.max_bytes

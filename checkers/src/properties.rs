@@ -14,6 +14,7 @@ pub(crate) mod bank;
 mod catch_up;
 pub(crate) mod causal_reverse;
 pub(crate) mod counter;
+mod durability;
 pub(crate) mod echo;
 mod effect_times;
 mod ending;
@@ -31,6 +32,7 @@ pub(crate) mod monotonic;
 pub(crate) mod nodes;
 mod notices;
 pub(crate) mod offsets;
+mod own_writes;
 pub(crate) mod queue;
 pub(crate) mod sessions;
 pub(crate) mod set_full;
@@ -51,6 +53,7 @@ pub use self::{
     catch_up::CatchUp,
     causal_reverse::causal_reverse,
     counter::counter,
+    durability::{AcknowledgedWrites, DURABILITY, durability, has_final_reads},
     echo::echo,
     effect_times::EffectTimes,
     ending::{Ending, FINAL_READS_CUT_SHORT, WaitBound, Waited},
@@ -64,6 +67,7 @@ pub use self::{
     monotonic::monotonic,
     nodes::{NodeInvariants, node_invariants},
     offsets::log,
+    own_writes::{MISSED_OWN_WRITE, OWN_WRITES, own_writes},
     queue::queue,
     sessions::{Guarantee, SessionOptions, session},
     set_full::{regular_set, set_full},
@@ -93,18 +97,20 @@ struct Bench<F> {
 
 impl<F> Checker for Bench<F>
 where
-    F: Fn(&History, Operations<'_>, &mut Findings) + Send + Sync,
+    F: Fn(&History, Operations<'_>, &Budget, &mut Findings) -> Option<()> + Send + Sync,
 {
     fn name(&self) -> &str {
         self.name
     }
 
-    fn check(&self, history: &History, _: &Budget) -> Verdict {
+    fn check(&self, history: &History, budget: &Budget) -> Verdict {
         match history.paired() {
             Err(error) => Verdict::unknown(self.name, format!("the history is malformed: {error}")),
             Ok(operations) => {
                 let mut findings = Findings::default();
-                (self.judge)(history, operations, &mut findings);
+                if (self.judge)(history, operations, budget, &mut findings).is_none() {
+                    findings.doubt("the check was cancelled");
+                }
                 findings.draw(operations);
                 findings.verdict(self.name)
             }
@@ -147,6 +153,17 @@ where
 fn checker_of_history<F>(name: &'static str, judge: F) -> impl Checker
 where
     F: Fn(&History, Operations<'_>, &mut Findings) + Send + Sync,
+{
+    checker_within(name, move |history, operations, _, findings| {
+        judge(history, operations, findings);
+        Some(())
+    })
+}
+
+/// One that returns `None` once its budget is cancelled.
+fn checker_within<F>(name: &'static str, judge: F) -> impl Checker
+where
+    F: Fn(&History, Operations<'_>, &Budget, &mut Findings) -> Option<()> + Send + Sync,
 {
     Bench { name, judge }
 }

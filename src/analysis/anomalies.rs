@@ -10,11 +10,11 @@ use checkers::transactions::predicate;
 const BUILT_IN: &str = "aborted-read acquired-twice another-echo applied-went-back chosen-not-durable commit-went-back \
     crashes-after-restart diverged does-not-restart does-not-serve duplicate duplicate-id duplicated failed-write-read \
     future-read garbage-read held-by-two log-finding lost lost-unacknowledged \
-    lost-write negative-value nil-balance not-linearizable not-sequential out-of-bounds \
+    lost-write missed-own-write negative-value nil-balance not-linearizable not-sequential out-of-bounds \
     out-of-order passed-by prefixes-differ promise-went-back send-went-back sessions-differ \
     slow-recovery stale stale-token states-differ token-given-twice token-went-back \
     too-slow two-values two-values-of-a-ballot unavailable unexpected went-back \
-    went-back-in-process wrong-accounts wrong-sum wrong-total";
+    went-back-in-process wrong-accounts wrong-balance wrong-sum wrong-total";
 
 /// The names of all checkers and anomalies. `None` if a user's checker may report any name.
 pub(crate) fn names(test: &Test) -> Option<Vec<&str>> {
@@ -24,8 +24,9 @@ pub(crate) fn names(test: &Test) -> Option<Vec<&str>> {
     }
     let mut all = checkers.names();
     all.extend(
-        [restarts::NAME, restarts::FIRST_START, durability::NAME, "invariants"]
+        [restarts::NAME, restarts::FIRST_START, "invariants"]
             .into_iter()
+            .chain(durability::CHECKERS)
             .chain(BUILT_IN.split(' ')),
     );
     all.extend([recovery::NAME, recovery::CRASHED, recovery::DOES_NOT_RECOVER]);

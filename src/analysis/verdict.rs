@@ -37,19 +37,14 @@ pub(crate) fn assess(
             online => second_opinion(online, check(&*checker)),
         });
     }
+    verdicts
+        .extend(plan.scenario.isolation_claim().into_iter().flat_map(|it| durability::objections(it, check)));
     verdicts.extend(record.inside.clone());
     verdicts.extend(restarts::verdict(&record.failed_restarts));
     verdicts.extend(recovery::verdict(record));
     verdicts.extend(super::integrity::verdict(&notes.corruption, operations));
     let doubts = notes.doubts.iter().map(Guard::of_doubt);
     if plan.scenario.recover_from.is_some() {
-        if verdicts.iter().all(|verdict| verdict.validity == Validity::Valid) {
-            verdicts.extend(durability::verdict(
-                operations,
-                record.load_end_ns,
-                plan.scenario.client_nodes().len(),
-            ));
-        }
         // Such a run has no load of its own, and makes it a trouble if it cannot read or write.
         return Ok(Assessment { verdicts, guards: guards::of_record(record, doubts.collect()) });
     }

@@ -143,6 +143,8 @@ fn property(verdict: &Verdict) -> String {
         ("convergence", _) => "eventual convergence".to_owned(),
         ("set" | "set-full" | "total-queue", _) => "lost and unexpected elements".to_owned(),
         ("eventual", _) => "effects that are lost or applied twice".to_owned(),
+        ("durability", _) => "lost writes".to_owned(),
+        ("own-writes", _) => "reads of own writes".to_owned(),
         ("integrity", _) => "corruption".to_owned(),
         ("holds", _) => "the invariants of `holds`".to_owned(),
         ("check", _) => "the invariants of `check`".to_owned(),

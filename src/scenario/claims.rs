@@ -23,6 +23,19 @@ impl Test {
     pub(crate) fn is_eventual(&self) -> bool {
         self.system.claims().as_deref() == Some(EVENTUAL)
     }
+
+    /// The model that its transactions are held to, if it checks their isolation.
+    pub(crate) fn isolation_claim(&self) -> Option<ConsistencyModel> {
+        let added = self.workload.checkers.iter().map(String::as_str);
+        let applies = self.workload().checkers().iter().copied().chain(added).any(checks_isolation);
+        let claimed = self.system.claims().and_then(|claim| claim.parse().ok());
+        (applies && !self.is_eventual())
+            .then(|| claimed.unwrap_or_else(ConsistencyModel::strict_serializable))
+    }
+}
+
+pub(crate) fn checks_isolation(checker: &str) -> bool {
+    ["list-append", "rw-register", "predicate", "bank", "long-fork"].contains(&checker)
 }
 
 /// The checker that verifies `claim` in place of a workload's `checker`, or `None` if the workload

@@ -9,6 +9,7 @@
 use crate::{Asker, Generator, Workload, WorkloadSpec};
 use checkers::{Key, Mop, Op, Ret, Value};
 use rand::{Rng, RngExt};
+use std::collections::BTreeSet;
 
 /// The long-fork workload.
 #[derive(Debug)]
@@ -47,6 +48,8 @@ struct Pair {
 
 /// So often a pair is read after its last write.
 const LATE_READS: u32 = 6;
+/// A run retires many keys, so one final read takes this many.
+const FINAL_BATCH: usize = 16;
 
 impl Pair {
     fn new(number: i64) -> Self {
@@ -88,6 +91,10 @@ impl Generator for Pairs {
     fn completed(&mut self, _: u64, _: &Op, _: &Ret) {}
 
     fn final_ops(&self) -> Vec<Op> {
-        self.active.iter().map(|pair| pair.read(0)).collect()
+        let active = BTreeSet::from_iter(self.active.iter().map(|pair| pair.number));
+        let retired = (0..2 * self.next).filter(|key| !active.contains(&(key / 2)));
+        let reads = Vec::from_iter(retired.map(|key| Mop::Read { key: Key::Int(key) }));
+        let batches = reads.chunks(FINAL_BATCH).map(|mops| Op::Txn { mops: mops.into() });
+        self.active.iter().map(|pair| pair.read(0)).chain(batches).collect()
     }
 }

@@ -7,11 +7,12 @@
 //!
 //! A view: what an operation says stays where the events are.
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxBuildHasher, FxHashSet};
+use std::hash::BuildHasher;
 
 use super::{
     datum::{Datum, Values},
-    events::{Asked, Events, Told},
+    events::{Asked, Events, F, Told},
     pairing::NO_END,
 };
 use crate::{Kind, OpOutcome, Operation, Process, Ret};
@@ -98,6 +99,26 @@ impl<'a> Operations<'a> {
             operation.meta.complete(meta);
         }
         operation
+    }
+
+    /// The phase in which it was invoked, or else completed.
+    pub(crate) fn phase(&self, id: usize) -> Option<&'a str> {
+        let (events, span) = (self.events, self.events.pairing().spans[id]);
+        [span.call, span.end]
+            .into_iter()
+            .filter(|at| *at != NO_END)
+            .find_map(|at| events.meta(at)?.phase.as_deref())
+    }
+
+    /// False for most transactions that read no key after writing it. It is far cheaper than [`Operations::get`].
+    pub(crate) fn may_read_own_write(&self, id: usize) -> bool {
+        let Some(asked) = self.asked(id).filter(|asked| asked.f == F::Txn) else { return true };
+        let mut written = 0_u64;
+        asked.mops(self.values()).any(|(f, key, _)| {
+            let bit = 1 << (FxBuildHasher.hash_one(self.values().get(key)) % 64);
+            written |= if f == F::Read { 0 } else { bit };
+            f == F::Read && written & bit != 0
+        })
     }
 
     /// The first operation of each name among those that `counts` accepts.

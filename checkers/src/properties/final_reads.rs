@@ -113,11 +113,19 @@ impl FinalReads {
 
     /// Takes note of any operation, in the order of invocation.
     pub(super) fn note(&mut self, operation: &Operation) {
+        self.note_phase(operation);
+        if is_final(operation) && matches!(operation.op.f(), "read" | "dequeue" | "drain" | "poll" | "txn") {
+            self.note_read(operation, [operation.op.key().unwrap_or(&Value::Nil)]);
+        }
+    }
+
+    pub(super) fn note_phase(&mut self, operation: &Operation) {
         self.are_planned |= operation.meta.phase.as_deref() == Some("warm-up");
-        if !is_final(operation)
-            || !matches!(operation.op.f(), "read" | "dequeue" | "drain" | "poll" | "txn")
-            || operation.meta.error.as_deref() == Some(NO_COPY)
-        {
+    }
+
+    /// Takes note of a final read of these keys.
+    pub(super) fn note_read<'a>(&mut self, operation: &Operation, keys: impl IntoIterator<Item = &'a Key>) {
+        if operation.meta.error.as_deref() == Some(NO_COPY) {
             return;
         }
         let (reader, end) = (Reader::of(operation), operation.ret.unwrap_or(operation.call));
@@ -126,11 +134,26 @@ impl FinalReads {
         if let OpOutcome::Ok(ret) = &operation.outcome {
             self.catch_up.note(&reader, &operation.op, ret, end);
         }
-        let readers = self.reads.entry(operation.op.key().cloned().unwrap_or_default()).or_default();
-        match readers.get_mut(&reader) {
-            Some(earlier) if succeeded(&earlier.read) && !succeeded(operation) => earlier.then_failed = true,
-            _ => drop(readers.insert(reader, Attempts { read: operation.clone(), then_failed: false })),
+        for key in keys {
+            let readers = self.reads.entry(key.clone()).or_default();
+            match readers.get_mut(&reader) {
+                Some(earlier) if succeeded(&earlier.read) && !succeeded(operation) => {
+                    earlier.then_failed = true
+                }
+                _ => drop(
+                    readers.insert(reader.clone(), Attempts { read: operation.clone(), then_failed: false }),
+                ),
+            }
         }
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.reads.keys()
+    }
+
+    /// Whether they are those of a Tribunal run that waited for nothing, as older versions did for transactions.
+    pub(super) fn were_not_repeated(&self) -> bool {
+        self.are_planned && self.ending == Ending::Unrecorded
     }
 
     /// Whether a write that is missing from a key is lost. If it may only be late, this makes the

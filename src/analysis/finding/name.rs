@@ -31,6 +31,7 @@ pub(super) fn of(
         }
         "lost" if anomaly.details["acknowledged"] == false => Some("Lost unacknowledged write"),
         "lost" if shown.iter().any(|o| is_acknowledged_write(verdict, o)) => Some(LOST_WRITE),
+        "wrong-balance" => Some("Lost or repeated transfer"),
         "stale" => Some(STALE_READ),
         "lost-update" => Some(LOST_UPDATE),
         "G0" => Some("Dirty write"),
@@ -69,8 +70,8 @@ fn capitalised(text: &str) -> String {
 }
 
 pub(super) fn is_acknowledged_write(verdict: &Verdict, o: &Operation) -> bool {
-    // That checker calls only writes lost.
-    let is_write = verdict.checker == eventual::NAME
+    // These checkers call only writes lost.
+    let is_write = [eventual::NAME, checkers::properties::DURABILITY].contains(&&*verdict.checker)
         || matches!(o.op.f(), "add" | "enqueue" | "send")
         || [Op::WRITING_TXN, checkers::transactions::predicate::WRITE].contains(&o.op.class());
     matches!(o.outcome, OpOutcome::Ok(_)) && is_write

@@ -8,9 +8,9 @@ use super::{
     stored::StoredRun,
 };
 use crate::{
-    analysis::{finding, judge, program::Program},
+    analysis::{durability, finding, judge, program::Program},
     runner::progress,
-    scenario::BoundsSection,
+    scenario::{BoundsSection, claims},
 };
 use anyhow::{Context, Result, anyhow};
 use checkers::{
@@ -18,6 +18,7 @@ use checkers::{
     detect,
     formats::{Format, NilReads, Options},
     properties,
+    transactions::ConsistencyModel,
 };
 
 /// The verdict of each checker, and the run that the history belongs to.
@@ -41,7 +42,13 @@ pub(super) fn check(
     let bounds =
         BoundsSection { check: args.time_limit, check_memory_mb: args.memory, ..BoundsSection::default() };
     let context = run.as_ref().and_then(|run| run.context(&history.header.nodes));
-    let mut verdicts = Vec::new();
+    // Without final reads, another tool's history gets the verdict that Elle gives it.
+    let mut verdicts = match loaded.incomplete.is_none() && (!foreign || properties::has_final_reads(history))
+    {
+        true => under_isolation(&choices, history, &bounds),
+        false => Vec::new(),
+    };
+    verdicts.iter_mut().for_each(|verdict| finding::note(verdict, operations, context.as_ref()));
     for choice in &choices {
         let checker = choice.build()?;
         if let Some(why) = &loaded.incomplete {
@@ -99,6 +106,19 @@ pub(super) fn check(
         }
     }
     Ok((verdicts, run))
+}
+
+/// The objections of the checks under every isolation claim. With several claims, each check gives its worst.
+fn under_isolation(choices: &[Choice], history: &History, bounds: &BoundsSection) -> Vec<Verdict> {
+    let check = |checker: &dyn Checker| judge::check_within(checker, history, bounds);
+    let mut all = Vec::new();
+    for choice in choices.iter().filter(|choice| claims::checks_isolation(&choice.entry.name)) {
+        let model = choice.settings.consistency_model.unwrap_or_else(ConsistencyModel::strict_serializable);
+        all.extend(durability::objections(model, &check));
+    }
+    all.sort_by(|a, b| a.checker.cmp(&b.checker).then(b.validity.cmp(&a.validity)));
+    all.dedup_by(|a, b| a.checker == b.checker);
+    all
 }
 
 /// Whether there are operations, the model knows them all, and none of them succeeded.

@@ -2,7 +2,7 @@
 
 use super::input::Input;
 use crate::{
-    analysis::finding,
+    analysis::{durability, finding},
     installed,
     runner::record::Leader,
     scenario::{Test, claims, plan::RunPlan},
@@ -113,6 +113,7 @@ impl StoredRun {
         }
         let about_the_run = |name: &str| {
             self.plan.scenario.registry().checkers.get(name).is_none()
+                && !durability::CHECKERS.contains(&name)
                 || matches!(name, "log-patterns" | "node-invariants" | "availability" | "latency")
         };
         let objects = |verdict: &Verdict| {

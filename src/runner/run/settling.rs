@@ -14,12 +14,12 @@ use crate::{
     time,
 };
 use checkers::{
-    Op,
-    properties::{Ending, WaitBound, Waited},
+    Budget, Header, History, Op, jsonl,
+    properties::{AcknowledgedWrites, Ending, WaitBound, Waited},
 };
 use futures_util::FutureExt;
 use nemesis::{AnyKind, FaultKind, Receipt, Span};
-use std::{sync::Arc, time::Duration};
+use std::{fs::File, io::BufReader, sync::Arc, time::Duration};
 
 /// The probes must hold so often in a row: a job may move between two stages while they are read in turn.
 const CONSECUTIVE: u32 = 3;
@@ -110,6 +110,7 @@ async fn await_late_effects(
     shared: &Arc<Shared>,
     repeats: Repeats<'_>,
 ) -> (worker::Unfinished, u64) {
+    await_transactions(trial, shared).await;
     let Some((least, bound)) = loss_wait(trial) else {
         return (final_reads(shared, repeats, None).await, repeats.limit);
     };
@@ -127,6 +128,26 @@ async fn await_late_effects(
     settling.last_effect_ns = left.last_change;
     settling.probes = repeats.probed.is_some();
     (left, limit)
+}
+
+/// Makes the final reads of transactions wait for exactly what the checker `durability` would report.
+async fn await_transactions(trial: &Trial, shared: &Shared) {
+    let Some(model) = trial.plan.scenario.isolation_claim() else { return };
+    shared.journal.written().await;
+    let book = trial.book.clone();
+    let writes = time::busy(move || {
+        let history = match book {
+            Book::File(path) => jsonl::read(BufReader::new(File::open(path).ok()?)).ok()?,
+            Book::Memory(kept) => History::new(Header::new("", 0, "", vec![]), kept.lock().clone()),
+        };
+        AcknowledgedWrites::of(history.paired().ok()?, model, &Budget::unlimited())
+    });
+    match writes.await.flatten() {
+        Some(writes) => shared.arrivals.await_writes(writes),
+        None => {
+            trial.doubt(Doubt::new(Cause::Tester, "the history could not be read before the final reads"))
+        }
+    }
 }
 
 /// For how many nanoseconds this run awaits a missing effect, and why no longer. `None` if none may be late.

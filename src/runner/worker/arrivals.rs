@@ -1,6 +1,6 @@
 //! The operations of the load, and when each is due.
 
-use checkers::{Op, Ret};
+use checkers::{Op, Ret, properties::AcknowledgedWrites};
 use parking_lot::{Mutex, MutexGuard};
 use rand_chacha::ChaCha8Rng;
 use sorted::Map;
@@ -23,6 +23,8 @@ pub struct Arrivals {
 
 struct Source {
     generator: Box<dyn Generator>,
+    /// What the final reads of transactions must show.
+    acknowledged: Option<AcknowledgedWrites>,
     ops: ChaCha8Rng,
     times: ChaCha8Rng,
     pace: Pace,
@@ -70,6 +72,7 @@ impl Arrivals {
         let (start, due, end, arrived) = (0, 0, 0, 0);
         let source = Source {
             generator,
+            acknowledged: None,
             ops,
             times,
             pace,
@@ -210,9 +213,16 @@ impl Arrivals {
         self.dropped.load(Relaxed)
     }
 
+    /// From now on, a read that lacks one of these writes lags.
+    pub(crate) fn await_writes(&self, writes: AcknowledgedWrites) {
+        self.lock().acknowledged = Some(writes);
+    }
+
     /// See [`Generator::lags`].
     pub(super) fn lags(&self, op: &Op, ret: &Ret) -> bool {
-        self.lock().generator.lags(op, ret)
+        let source = self.lock();
+        source.generator.lags(op, ret)
+            || source.acknowledged.as_ref().is_some_and(|it| it.are_missing_from(op, ret))
     }
 
     /// When the load begins and ends.

@@ -3,7 +3,7 @@
 use super::{Connection, FINAL, HOLD_BACK, Shared, is_told};
 use crate::{adapter::hooks::is_read, time::sleep};
 use checkers::{
-    Kind, Meta, Op, Process, Ret,
+    Key, Kind, Meta, Op, Process, Ret,
     properties::{Ending, WaitBound, Waited},
 };
 use futures_util::future::BoxFuture;
@@ -209,11 +209,11 @@ impl Reader {
                 // Those that were not repeated have an answer from the last round.
                 return Err(if is_repeat { usize::from(was_sent) } else { ops.len() - done });
             };
-            lagging.extend(lags.then(|| op.key().cloned()));
+            lagging.extend(lags.then(|| first_key(op)));
         }
         lagging.sort();
         let is_watched = |op: &Op| keeps_all && (is_read(op) || matches!(op, Op::Custom { .. }));
-        ops.retain(|op| is_watched(op) || lagging.binary_search(&op.key().cloned()).is_ok());
+        ops.retain(|op| is_watched(op) || lagging.binary_search(&first_key(op)).is_ok());
         // Under a limit on connections, another reader may be waiting for this one's.
         self.connection.take_if(|_| ops.is_empty());
         self.ops = ops;
@@ -264,6 +264,14 @@ impl Reader {
             sleep(HOLD_BACK).await;
         }
         None
+    }
+}
+
+/// The reads that agree in this are repeated together.
+fn first_key(op: &Op) -> Option<Key> {
+    match op {
+        Op::Txn { mops } => mops.first().map(|mop| mop.key().clone()),
+        _ => op.key().cloned(),
     }
 }
 

@@ -5,7 +5,7 @@
 //! result  [[[4, 1, 17, [4]]],             [[4, 3, 17, [4, 9]]]]
 //! ```
 
-use crate::{Key, Op};
+use crate::{Key, Op, Ret};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 use std::fmt;
@@ -76,7 +76,7 @@ pub struct Row {
 }
 
 impl Row {
-    pub(super) fn matches(&self, (column, low, high): Filter) -> bool {
+    pub(crate) fn matches(&self, (column, low, high): Filter) -> bool {
         (low..=high).contains(match column {
             Column::K => &self.k,
             Column::Sk => &self.sk,
@@ -114,6 +114,18 @@ impl Statement {
             Statement::deserialize(json!({name.as_str()?: arguments})).ok()
         };
         value.as_array().filter(|_| [READ, WRITE].contains(&&**f))?.iter().map(parsed).collect()
+    }
+
+    /// The statements of an operation, each with the rows that it returned if they are known.
+    pub(crate) fn with_rows(
+        op: &Op,
+        ret: Option<&Ret>,
+    ) -> impl Iterator<Item = (Statement, Option<Vec<Row>>)> {
+        let rows = move |at: usize| match ret {
+            Some(Ret::Custom(results)) => Vec::deserialize(&results[at]).ok(),
+            _ => None,
+        };
+        Statement::all_of(op).into_iter().flatten().enumerate().map(move |(at, it)| (it, rows(at)))
     }
 
     /// The table that it uses.
