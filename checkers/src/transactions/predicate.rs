@@ -18,7 +18,7 @@ pub use self::{
     statement::{Column, Filter, READ, ROWS_PER_KEY, Row, Statement, Table, WRITE},
 };
 use super::{
-    Boundary, ConsistencyModel, EdgeKind, Options, Transactions,
+    Boundary, ConsistencyModel, EdgeKind, KeyAssumptions, Options, Transactions,
     graph::Edge,
     judge::{self, Found, FoundCycle},
     keys::KeyIndex,
@@ -37,8 +37,7 @@ use std::collections::BTreeMap;
 pub const NAME: &str = "predicate";
 /// How many anomalies of each kind are explained. The others are only counted.
 const EXPLAINED: usize = 20;
-/// The memory that one transaction takes with its rows, roughly.
-const BYTES_PER_TRANSACTION: u64 = 1200;
+const CANCELLED: &str = "the check was cancelled";
 
 pub(crate) const ENTRY: Entry = Entry::with(
     NAME,
@@ -55,26 +54,25 @@ impl Checker for Predicates {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Verdict {
-        let needed = history.events.len() as u64 / 2 * BYTES_PER_TRANSACTION;
-        if needed > budget.bytes() {
-            return Verdict::unknown(NAME, format!("it needs about {} MB of memory", needed >> 20));
-        }
-        let checked = Loaded::of(history).and_then(|loaded| check(&loaded, self.0, budget));
+        let checked = Loaded::of(history, budget).and_then(|loaded| check(&loaded, self.0, budget));
         checked.unwrap_or_else(|reason| Verdict::unknown(NAME, reason))
     }
 }
 
 fn check(loaded: &Loaded, model: ConsistencyModel, budget: &Budget) -> Result<Verdict, String> {
-    let lists = loaded.as_lists()?;
-    let (index, absences) = (KeyIndex::new(&lists), absences::all(loaded));
+    let lists = loaded.as_lists(budget)?;
+    budget.proceed().ok_or(CANCELLED)?;
+    let index = KeyIndex::new(&lists);
     // A second search has the predicate edges, so that their cycles do not hide those of items.
     let of_items = judge::judge(&lists, &index, &Options::new(model), budget);
+    let contradictions = agreement::contradictions(loaded, budget);
+    let (absences, has_all_absences) = absences::all(loaded, budget);
     let edges = absences.keys().map(|(reader, writer)| Edge::new(*reader, *writer, EdgeKind::Rw)).collect();
-    let of_all = judge::with_edges(&lists, &index, edges, budget);
+    let of_all = budget.proceed().map(|()| judge::with_edges(&lists, &index, edges, budget));
     let mut counts =
         BTreeMap::from_iter(of_items.counts().into_iter().map(|(it, count)| (Kind::Item(it), count)));
     let mut undecided = Vec::from_iter(of_items.undecided.iter().copied().map(Kind::Item));
-    undecided.extend(of_all.undecided.iter().copied().map(Kind::Cycle));
+    undecided.extend(of_all.iter().flat_map(|it| &it.undecided).copied().map(Kind::Cycle));
 
     let mut verdict = verdict::verdict(NAME, &lists, &index, model, of_items);
     let mut allowed: Vec<Anomaly> =
@@ -88,11 +86,12 @@ fn check(loaded: &Loaded, model: ConsistencyModel, budget: &Budget) -> Result<Ve
             if kind.violates(model) { &mut verdict.anomalies } else { &mut allowed }.push(explain());
         }
     };
-    for contradiction @ Contradiction { kind, .. } in &agreement::contradictions(loaded) {
+    for contradiction @ Contradiction { kind, .. } in &contradictions {
         add(*kind, &mut || explainer.contradiction(&lists, contradiction));
     }
-    let mut reasons = Reasons::new(&lists, &index, of_all.keys);
-    for cycle in predicate_cycles(&lists, &of_all, &absences, &mut reasons) {
+    let mut reasons = Reasons::new(&lists, &index, KeyAssumptions::default());
+    let cycles = of_all.as_ref().map(|it| predicate_cycles(&lists, it, &absences, &mut reasons, budget));
+    for cycle in cycles.into_iter().flatten() {
         add(Kind::Cycle(cycle.phenomenon), &mut || explainer.cycle(&lists, &mut reasons, cycle));
     }
 
@@ -105,12 +104,17 @@ fn check(loaded: &Loaded, model: ConsistencyModel, budget: &Budget) -> Result<Ve
     stats["edges"]["predicate"] = absences.len().into();
 
     counts.retain(|kind, _| kind.violates(model));
-    let is_cut_short = of_all.cancelled || undecided.iter().any(|kind| kind.violates(model));
+    let is_cut_short = budget.is_cancelled() || undecided.iter().any(|kind| kind.violates(model));
     let (validity, reason) = if !counts.is_empty() {
         let all = Vec::from_iter(counts.iter().map(|(kind, count)| format!("{count} {}", kind.name())));
         (Validity::Invalid, format!("not {model}: {}", all.join(", ")))
     } else if verdict.validity == Validity::Valid && is_cut_short {
         (Validity::Unknown, "the search for cycles with predicate dependencies was cut short".to_owned())
+    } else if verdict.validity == Validity::Valid && !has_all_absences {
+        (
+            Validity::Unknown,
+            format!("its predicate dependencies need over {} MB of memory", budget.bytes() >> 20),
+        )
     } else {
         return Ok(verdict);
     };
@@ -123,6 +127,7 @@ fn predicate_cycles<'a>(
     found: &'a Found,
     absences: &BTreeMap<(u32, u32), Absence>,
     reasons: &mut Reasons<'_>,
+    budget: &Budget,
 ) -> Vec<&'a FoundCycle> {
     let names = Namer::new(lists, &[]);
     let needs_predicate = |FoundCycle { cycle, .. }: &&FoundCycle| {
@@ -133,7 +138,8 @@ fn predicate_cycles<'a>(
                 && reasons.dependency(from, to, kind, &names).is_none()
         })
     };
-    let mut all = Vec::from_iter(found.cycles.iter().filter(needs_predicate));
+    let mut all =
+        Vec::from_iter(found.cycles.iter().take_while(|_| !budget.is_cancelled()).filter(needs_predicate));
     all.sort_by_key(|found| found.cycle.nodes.len());
     all
 }

@@ -5,11 +5,14 @@
 //! version that the statement can have seen. For example, a row that is inserted and deleted during a read gives no edge.
 
 use super::{
-    Statement,
+    Row, Statement, Table,
     group::{Group, Loaded},
 };
-use crate::transactions::TxnOutcome;
+use crate::{Budget, transactions::TxnOutcome};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The memory that an absence takes with its edge in the search, roughly.
+const BYTES: u64 = 130;
 
 /// A row that a statement lacks, although a write made it match.
 #[derive(Clone, Copy, Debug)]
@@ -21,12 +24,17 @@ pub(super) struct Absence {
     pub(super) write: i64,
 }
 
-/// One absence for each reader and writer that have any.
-pub(super) fn all(loaded: &Loaded) -> BTreeMap<(u32, u32), Absence> {
+/// One absence for each reader and writer that have any, and whether the budget sufficed to find all. Their number
+/// can be quadratic in the transactions of a key.
+pub(super) fn all(loaded: &Loaded, budget: &Budget) -> (BTreeMap<(u32, u32), Absence>, bool) {
     let mut all = BTreeMap::new();
     for group in loaded.groups.values() {
         let (orders, unrecorded) = (version_orders(loaded, group), Vec::from_iter(loaded.unrecorded(group)));
+        let orders = Vec::from_iter(orders.iter().map(|(k, order)| (*k, installed(group, order))));
         for &reader in &group.txns {
+            if budget.is_cancelled() || loaded.bytes + BYTES * all.len() as u64 > budget.bytes() {
+                return (all, false);
+            }
             let txn = loaded.txn(reader);
             // These rows have item dependencies, and `agreement` compares the statements.
             let known =
@@ -41,8 +49,8 @@ pub(super) fn all(loaded: &Loaded) -> BTreeMap<(u32, u32), Absence> {
                 if unrecorded.iter().any(may_hide_rows) {
                     continue;
                 }
-                for (&k, order) in orders.iter().filter(|(k, _)| !known.contains(k)) {
-                    let missed = first_missed(group, step.statement, order, &may_have_seen);
+                for &(k, ref versions) in orders.iter().filter(|(k, _)| !known.contains(k)) {
+                    let missed = first_missed(step.statement, versions, &may_have_seen);
                     if let Some((writer, write)) = missed.filter(|(writer, _)| *writer != reader) {
                         all.entry((reader, writer)).or_insert(Absence { at, k, write });
                     }
@@ -50,23 +58,32 @@ pub(super) fn all(loaded: &Loaded) -> BTreeMap<(u32, u32), Absence> {
             }
         }
     }
-    all
+    (all, true)
+}
+
+/// A transaction, the number of its last write to a row, and the row that this leaves.
+type Version = (u32, i64, Option<(Table, Row)>);
+
+/// A transaction installs only the last version that it writes.
+fn installed(group: &Group, order: &[i64]) -> Vec<Version> {
+    let mut length = 0;
+    let version = |writes: &[i64]| {
+        length += writes.len();
+        Some((group.writer(writes[0])?, order[length - 1], group.row_after(&order[..length])))
+    };
+    order.chunk_by(|a, b| group.writer(*a) == group.writer(*b)).filter_map(version).collect()
 }
 
 /// The transaction and the number of the first write that makes a row match, and that a statement cannot have seen.
 fn first_missed(
-    group: &Group,
     statement: Statement,
-    order: &[i64],
+    versions: &[Version],
     may_have_seen: &dyn Fn(u32) -> bool,
 ) -> Option<(u32, i64)> {
-    let (mut missed, mut length) = (None, 0);
-    // A transaction installs only the last version that it writes.
-    for writes in order.chunk_by(|a, b| group.writer(*a) == group.writer(*b)) {
-        length += writes.len();
-        let writer = group.writer(writes[0])?;
-        if group.finds(statement, &order[..length]) {
-            missed = missed.or(Some((writer, order[length - 1])));
+    let (mut missed, filter) = (None, statement.filter()?);
+    for &(writer, write, ref row) in versions {
+        if row.as_ref().is_some_and(|(table, row)| *table == statement.table() && row.matches(filter)) {
+            missed = missed.or(Some((writer, write)));
         } else if may_have_seen(writer) {
             missed = None;
         }

@@ -5,7 +5,10 @@ use super::{
     group::{Group, Loaded, Place, Step},
     kind::Kind,
 };
-use crate::transactions::{Phenomenon, TxnOutcome};
+use crate::{
+    Budget,
+    transactions::{Phenomenon, TxnOutcome},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) struct Contradiction {
@@ -15,9 +18,9 @@ pub(super) struct Contradiction {
     pub(super) words: String,
 }
 
-pub(super) fn contradictions(loaded: &Loaded) -> Vec<Contradiction> {
+pub(super) fn contradictions(loaded: &Loaded, budget: &Budget) -> Vec<Contradiction> {
     let mut all = Vec::new();
-    for group in loaded.groups.values() {
+    for group in loaded.groups.values().take_while(|_| !budget.is_cancelled()) {
         all.extend(loaded.steps(group).filter_map(|(place, step)| wrong_row(group, place, step)));
         let committed = group.txns.iter().filter(|id| loaded.txn(**id).outcome == TxnOutcome::Ok);
         all.extend(committed.filter_map(|id| disagreement(loaded, group, *id)));

@@ -1,13 +1,16 @@
 //! Loads a history. The transactions of one key share their rows, and form a group.
 
-use super::{ROWS_PER_KEY, Row, Statement, Table};
+use super::{CANCELLED, ROWS_PER_KEY, Row, Statement, Table};
 use crate::{
-    History, Key, OpOutcome, Operation, Ret, Value,
+    Budget, History, Key, OpOutcome, Operation, Ret, Value,
     transactions::{Builder, Datatype, Transactions, TxnOutcome},
 };
 use serde::Deserialize;
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The memory that the check takes for a transaction, for a row of a result, and for one of a row's writes.
+const BYTES: [usize; 3] = [1200, 250, 16];
 
 /// A transaction, and the place of one of its statements.
 pub(super) type Place = (u32, usize);
@@ -112,16 +115,26 @@ impl Group {
 pub(super) struct Loaded {
     pub(super) txns: Vec<Txn>,
     pub(super) groups: BTreeMap<i64, Group>,
+    /// The memory that the check takes without predicate dependencies, roughly.
+    pub(super) bytes: u64,
 }
 
 impl Loaded {
-    pub(super) fn of(history: &History) -> Result<Loaded, String> {
+    pub(super) fn of(history: &History, budget: &Budget) -> Result<Loaded, String> {
         let operations = history.paired().map_err(|error| format!("the history is malformed: {error}"))?;
-        let mut loaded = Loaded { txns: Vec::new(), groups: BTreeMap::new() };
+        let mut loaded = Loaded { txns: Vec::new(), groups: BTreeMap::new(), bytes: 0 };
         for (id, operation) in (0..).zip(operations.iter()) {
             let refusal =
                 |why: &str| format!("operation {id}, `{}`, cannot be checked: {why}", operation.op.f());
             let txn = Txn::of(&operation).map_err(refusal)?;
+            let rows = txn.steps.iter().flat_map(|step| step.rows.iter().flatten());
+            loaded.bytes +=
+                rows.fold(BYTES[0], |sum, row| sum + BYTES[1] + BYTES[2] * row.writes.len()) as u64;
+            if loaded.bytes > budget.bytes() {
+                let needed = loaded.bytes / (u64::from(id) + 1) * operations.len() as u64;
+                return Err(format!("it needs about {} MB of memory", needed >> 20));
+            }
+            budget.proceed().ok_or(CANCELLED)?;
             let group = loaded.groups.entry(txn.key).or_default();
             group.txns.push(id);
             for (at, Step { statement, .. }) in txn.steps.iter().enumerate() {
@@ -155,10 +168,11 @@ impl Loaded {
     }
 
     /// The same transactions as reads of, and appends to, one list for each row.
-    pub(super) fn as_lists(&self) -> Result<Transactions, String> {
+    pub(super) fn as_lists(&self, budget: &Budget) -> Result<Transactions, String> {
         // A write without a result is known only from the rows in which it was seen.
         let mut seen_in: BTreeMap<Place, BTreeSet<i64>> = BTreeMap::new();
         for group in self.groups.values() {
+            budget.proceed().ok_or(CANCELLED)?;
             for row in self.steps(group).flat_map(|(_, step)| step.rows.iter().flatten()) {
                 for &((id, at), _) in row.writes.iter().filter_map(|number| group.writes.get(number)) {
                     if self.txn(id).steps[at].rows.is_none() {
@@ -169,6 +183,7 @@ impl Loaded {
         }
         let mut builder = Builder::new(Datatype::ListAppend);
         for (id, txn) in (0..).zip(&self.txns) {
+            budget.proceed().ok_or(CANCELLED)?;
             builder.begin(id as usize, txn.process, txn.call, txn.ret, txn.outcome);
             let key = |k: i64| Key::Int(k.saturating_add(txn.key * ROWS_PER_KEY));
             for (at, step) in txn.steps.iter().enumerate() {

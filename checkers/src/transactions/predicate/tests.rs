@@ -143,6 +143,21 @@ fn a_history_that_cannot_be_read_has_no_verdict() {
     }
 }
 
+#[test]
+fn predicate_dependencies_count_against_the_budget() {
+    let inserts = (2..100).map(|k| format!("['insert','a',{k},1,{k}] => []"));
+    let lines = Vec::from_iter(inserts.chain(vec!["['select','a',['sk',1,1]] => []".to_owned(); 100]));
+    let history = history(&written(&Vec::from_iter(lines.iter().map(String::as_str))));
+    let within = |is_cancelled: bool, bytes| {
+        let budget = Budget::new(std::sync::Arc::new(is_cancelled.into()), bytes);
+        let verdict = Predicates("serializable".parse().unwrap()).check(&history, &budget);
+        (verdict.validity, verdict.stats.get("edges").map(|edges| edges["predicate"] == 9800))
+    };
+    assert_eq!(within(false, 5_000_000), (Validity::Valid, Some(true)));
+    assert_eq!(within(false, 500_000), (Validity::Unknown, Some(false)));
+    assert_eq!(within(true, 5_000_000), (Validity::Unknown, None));
+}
+
 /// By `k`: the table, `sk`, `u` and the writes.
 type State = BTreeMap<i64, (Table, i64, i64, Vec<i64>)>;
 
@@ -237,7 +252,10 @@ fn every_edge_is_true_and_no_history_with_a_serial_order_is_rejected() {
     for seed in 0..3000 {
         let has_one_snapshot = seed % 2 == 0;
         let (all, snapshots) = execution(&mut ChaCha8Rng::seed_from_u64(seed), has_one_snapshot);
-        for ((reader, writer), absence) in absences::all(&Loaded::of(&history(&all)).unwrap()) {
+        let budget = Budget::unlimited();
+        for ((reader, writer), absence) in
+            absences::all(&Loaded::of(&history(&all), &budget).unwrap(), &budget).0
+        {
             assert!(snapshots[reader as usize][absence.at] <= writer as usize, "seed {seed}: {absence:?}");
             edges += 1;
         }
