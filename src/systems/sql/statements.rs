@@ -110,7 +110,7 @@ pub(super) fn built_in(dialect: Dialect, name: Name) -> Vec<String> {
             return pick(
                 &[],
                 &[
-                    "SET SESSION autocommit = 1, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', innodb_lock_wait_timeout = {{ lock_timeout }}",
+                    "SET SESSION autocommit = 1, sql_safe_updates = 0, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', innodb_lock_wait_timeout = {{ lock_timeout }}",
                     "SET SESSION TRANSACTION ISOLATION LEVEL {{ isolation }}",
                 ],
             );
