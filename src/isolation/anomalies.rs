@@ -2,9 +2,15 @@
 
 use crate::{
     adapter::exchange::Corruption,
-    systems::sql::schedule::{NO_SERIAL_ORDER, OTV},
+    systems::sql::schedule::{LOST, NO_SERIAL_ORDER, OTV},
 };
-use checkers::transactions::{ConsistencyModel, PHENOMENA, Phenomenon, predicate};
+use checkers::{
+    properties::MISSED_OWN_WRITE,
+    transactions::{ConsistencyModel, PHENOMENA, Phenomenon, predicate},
+};
+
+/// Every model forbids these.
+pub(super) const FLOOR: [&str; 2] = [LOST, MISSED_OWN_WRITE];
 
 /// The anomalies that always have a row, with their usual names and their meanings.
 pub(super) const USUAL: [(&str, &str, &str); 13] = [
@@ -23,7 +29,9 @@ pub(super) const USUAL: [(&str, &str, &str); 13] = [
     ("G2", "predicate write skew", "Transactions each add a row that the other's WHERE clause missed"),
 ];
 
-const RARE: [(&str, &str); 9] = [
+const RARE: [(&str, &str); 11] = [
+    (LOST, "A committed write is missing in the end"),
+    (MISSED_OWN_WRITE, "A transaction does not see what it has written"),
     ("G-cursor", "A transaction reads a row, then overwrites a newer version"),
     ("G-nonadjacent-predicate", "G-nonadjacent in which a WHERE clause misses a row"),
     ("incompatible-order", "Transactions see histories of a row that cannot both be true"),
@@ -45,7 +53,7 @@ const TIMED: [(&str, &str); 2] = [
 pub(super) fn all() -> impl Iterator<Item = &'static str> {
     let others =
         predicate::anomalies().chain([NO_SERIAL_ORDER, Corruption::REPORTED, Corruption::UNDECODABLE]);
-    USUAL.iter().map(|it| it.0).chain(others.filter(|name| !is_usual(name)))
+    FLOOR.into_iter().chain(USUAL.iter().map(|it| it.0)).chain(others.filter(|name| !is_usual(name)))
 }
 
 pub(super) fn is_usual(name: &str) -> bool {
@@ -72,6 +80,7 @@ pub(super) fn is_corruption(name: &str) -> bool {
 pub(super) fn is_sought(name: &str, has_predicates: bool) -> bool {
     use Phenomenon::{G2, G2Process, G2Realtime};
     is_corruption(name)
+        || FLOOR.contains(&name)
         || match has_predicates {
             true => predicate::anomalies().any(|it| it == name),
             false => PHENOMENA
@@ -87,6 +96,6 @@ pub(crate) fn forbids(model: ConsistencyModel, name: &str) -> bool {
                 || "monotonic-atomic-view".parse().is_ok_and(|it| model.implies(it))
         }
         NO_SERIAL_ORDER => model.forbids(Phenomenon::G2),
-        _ => predicate::forbids(model, name).unwrap_or(is_corruption(name)),
+        _ => predicate::forbids(model, name).unwrap_or(is_corruption(name) || FLOOR.contains(&name)),
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Guarantee, Load, anomalies};
 use crate::{
-    analysis::{finding::ranked, integrity, judge::Results},
+    analysis::{durability, finding::ranked, integrity, judge::Results},
     report::link,
     systems::sql::{Isolation, schedule},
 };
@@ -118,6 +118,9 @@ impl Runs {
         for anomaly in results.checkers.get(integrity::NAME).into_iter().flat_map(|it| &it.anomalies) {
             *self.counts.entry(anomaly.name.clone()).or_default() += 1;
             self.add_example(anomaly);
+        }
+        for verdict in durability::CHECKERS.iter().filter_map(|name| results.checkers.get(*name)) {
+            self.learn(verdict, load, false);
         }
         let is_complete = results.checkers.values().all(|it| it.validity != Validity::Unknown);
         results.checkers.get(checker).into_iter().for_each(|verdict| self.learn(verdict, load, is_complete));

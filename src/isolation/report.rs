@@ -60,6 +60,7 @@ fn telling_rows(table: &Table) -> impl Iterator<Item = &'static str> {
     rows(table).filter(move |name| {
         anomalies::is_usual(name)
             || anomalies::is_corruption(name)
+            || anomalies::FLOOR.contains(name)
             || table.levels.iter().any(|it| tells(it, name))
     })
 }

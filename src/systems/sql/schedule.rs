@@ -2,10 +2,11 @@
 //! needs luck.
 //!
 //! ```text
-//! catalogue ─▶ sessions: send the steps in order ─▶ trace ─▶ outcome ─▶ script, if the anomaly happened
+//! catalogue ─▶ sessions: send the steps in order ─▶ trace ─▶ outcome, dependencies ─▶ script of an anomaly
 //! ```
 
 mod catalogue;
+mod dependencies;
 mod outcome;
 mod script;
 mod sessions;
@@ -14,8 +15,12 @@ mod step;
 mod tests;
 mod waits;
 
-pub(crate) use self::{catalogue::OTV, outcome::NO_SERIAL_ORDER};
-use self::{catalogue::Schedule, outcome::Outcome, sessions::Sessions};
+pub(crate) use self::{catalogue::OTV, dependencies::LOST, outcome::NO_SERIAL_ORDER};
+use self::{
+    catalogue::Schedule,
+    outcome::{Outcome, Trace},
+    sessions::Sessions,
+};
 use super::{Database, connection::Cause};
 use crate::time;
 use serde::Serialize;
@@ -25,6 +30,8 @@ use std::{collections::BTreeSet, time::Duration};
 const ATTEMPTS: [Duration; 3] = [Duration::ZERO, Duration::from_millis(100), Duration::from_secs(1)];
 /// After so many schedules without an outcome, the others are not tried.
 const MOST_FAILURES: usize = 4;
+/// For how long a final read that lacks a commit is repeated, as in a run with the default bounds.
+const CATCH_UP: Duration = Duration::from_secs(10);
 
 /// How the catalogue is run at one level.
 pub(crate) struct Plan<'a> {
@@ -82,6 +89,7 @@ pub(super) async fn run(database: &Database, address: &str, plan: &Plan<'_>) -> 
         return Report { not_offered: Some(database.redact(error.into())), ..Report::default() };
     }
     let (mut report, mut failures) = (Report::default(), 0);
+    let (mut unforeseen, mut catch_up) = (Vec::<Sighting>::new(), CATCH_UP);
     let deadline = time::now().saturating_add(plan.time.as_nanos() as u64);
     for schedule @ Schedule { anomaly, .. } in &catalogue::all(&database.table().forms()) {
         if !(plan.is_forbidden)(anomaly) && report.seen.iter().any(|it| it.anomaly == *anomaly) {
@@ -92,14 +100,16 @@ pub(super) async fn run(database: &Database, address: &str, plan: &Plan<'_>) -> 
             continue;
         }
         let outcome = match failures < MOST_FAILURES && !(plan.is_interrupted)() {
-            true => attempt(&mut sessions, schedule, plan).await,
+            true => attempt(&mut sessions, schedule, plan, &mut catch_up).await,
             false => Err(Setback::Undecided("the command was interrupted".to_owned())),
         };
         match outcome {
-            Ok(sighting) => {
+            Ok([provoked, forbidden]) => {
                 report.run += 1;
                 report.tried.insert(anomaly);
-                report.seen.extend(sighting);
+                report.seen.extend(provoked);
+                unforeseen
+                    .extend(forbidden.filter(|new| unforeseen.iter().all(|it| it.anomaly != new.anomaly)));
             }
             Err(Setback::Refused(why)) => drop(report.refused.insert(database.redact(why))),
             Err(Setback::Undecided(why)) => {
@@ -109,9 +119,15 @@ pub(super) async fn run(database: &Database, address: &str, plan: &Plan<'_>) -> 
             }
         }
     }
-    // A weak level has many such results, and they add nothing to the anomalies that have a name.
-    if report.seen.iter().any(|it| it.anomaly != NO_SERIAL_ORDER) {
-        report.seen.retain(|it| it.anomaly != NO_SERIAL_ORDER);
+    // A schedule that was written for its anomaly is the clearer evidence.
+    let is_named = |it: &Sighting| it.anomaly != NO_SERIAL_ORDER;
+    let has_proof = report.seen.iter().any(|it| is_named(it) && (plan.is_forbidden)(it.anomaly));
+    report.seen.extend(unforeseen.into_iter().filter(|it| !has_proof || it.anomaly == LOST));
+    // A weak level has many results without a serial order. Any anomaly that has a name says as much.
+    let says_as_much =
+        |it: &Sighting| (plan.is_forbidden)(it.anomaly) || !(plan.is_forbidden)(NO_SERIAL_ORDER);
+    if report.seen.iter().any(|it| is_named(it) && says_as_much(it)) {
+        report.seen.retain(is_named);
     }
     report
 }
@@ -121,21 +137,33 @@ enum Setback {
     Undecided(String),
 }
 
-/// Runs a schedule, and again if something other than isolation got in its way.
+/// Runs a schedule, and again if something other than isolation got in its way. Returns what it provoked, and what
+/// the claimed model forbids of its results.
 async fn attempt(
     sessions: &mut Sessions<'_>,
     schedule: &Schedule,
     plan: &Plan<'_>,
-) -> Result<Option<Sighting>, Setback> {
+    catch_up: &mut Duration,
+) -> Result<[Option<Sighting>; 2], Setback> {
     let mut why = String::new();
     for pause in ATTEMPTS {
-        let trace = sessions.run(schedule, pause).await;
-        let (anomaly, title) = match outcome::of(schedule, &trace) {
-            Outcome::Prevented => return Ok(None),
-            Outcome::Happened => (schedule.anomaly, schedule.title.to_owned()),
-            Outcome::NotSerial => (NO_SERIAL_ORDER, "no serial order gives these results".to_owned()),
+        let mut trace = sessions.run(schedule, pause).await;
+        if !matches!(outcome::of(schedule, &trace), Outcome::Failed(_)) {
+            await_final_table(sessions, &mut trace, plan, catch_up).await?;
+        }
+        let sighting = |anomaly, title: &str| Sighting {
+            anomaly,
+            title: title.to_owned(),
+            variant: schedule.variant.clone(),
+            read_only: schedule.has_plain_reader(),
+            sql: sessions.script(plan.settings).render(&trace),
+        };
+        let provoked = match outcome::of(schedule, &trace) {
+            Outcome::Prevented => None,
+            Outcome::Happened => Some(sighting(schedule.anomaly, schedule.title)),
+            Outcome::NotSerial => Some(sighting(NO_SERIAL_ORDER, "no serial order gives these results")),
             Outcome::Failed(error) => match error.corruption() {
-                Some(corruption) => (corruption.anomaly, corruption.error),
+                Some(corruption) => return Ok([Some(sighting(corruption.anomaly, &corruption.error)), None]),
                 None if error.cause == Cause::Invalid => return Err(Setback::Refused(error.into())),
                 None if error.cause == Cause::Silent || (plan.is_interrupted)() => {
                     return Err(Setback::Undecided(error.into()));
@@ -146,14 +174,39 @@ async fn attempt(
                 }
             },
         };
-        let sql = sessions.script(plan.settings).render(&trace);
-        return Ok(Some(Sighting {
-            anomaly,
-            title,
-            variant: schedule.variant.clone(),
-            read_only: schedule.has_plain_reader(),
-            sql,
-        }));
+        let forbidden = dependencies::violation(&trace, trace.end.as_ref().ok(), plan.is_forbidden);
+        let title = |anomaly| match anomaly {
+            LOST => "the table does not end with what was committed",
+            _ => "every explanation of these results has this anomaly or a worse one",
+        };
+        return Ok([provoked, forbidden.map(|anomaly| sighting(anomaly, title(anomaly)))]);
     }
     Err(Setback::Undecided(why))
+}
+
+/// Repeats the final read while it adds a violation, since a proxy may send it to a replica. Once that has been in
+/// vain, the level has failed, and no time is left in `catch_up`.
+async fn await_final_table(
+    sessions: &mut Sessions<'_>,
+    trace: &mut Trace,
+    plan: &Plan<'_>,
+    catch_up: &mut Duration,
+) -> Result<(), Setback> {
+    let deadline = time::now() + catch_up.as_nanos() as u64;
+    let of_statements = dependencies::violation(trace, None, plan.is_forbidden);
+    while dependencies::violation(trace, trace.end.as_ref().ok(), plan.is_forbidden) != of_statements {
+        if (plan.is_interrupted)() {
+            return Err(Setback::Undecided("the command was interrupted".to_owned()));
+        }
+        if time::now() >= deadline {
+            if !catch_up.is_zero() && trace.end.as_ref().is_ok_and(Vec::is_empty) {
+                return Err(Setback::Undecided("the final read lacks even the initial rows".to_owned()));
+            }
+            *catch_up = Duration::ZERO;
+            break;
+        }
+        time::sleep(Duration::from_millis(20)).await;
+        trace.end = sessions.read_again().await;
+    }
+    Ok(())
 }

@@ -5,6 +5,7 @@
 
 use super::step::{Action, Action::*, Path, Values};
 use crate::systems::sql::Form;
+use checkers::properties::MISSED_OWN_WRITE;
 
 /// Observed transaction vanishes (Bailis et al., VLDB 2013). The checkers of random loads report it as G-single.
 pub(crate) const OTV: &str = "OTV";
@@ -95,6 +96,7 @@ pub(super) fn all(forms: &[Form]) -> Vec<Schedule> {
     for path in paths.into_iter().flatten() {
         let mut catalogue = Catalogue { path, has_upsert: forms.contains(&Form::Upsert), all: Vec::new() };
         catalogue.uncommitted_writes();
+        catalogue.own_writes();
         catalogue.phantoms();
         catalogue.lost_updates();
         catalogue.read_skew();
@@ -222,6 +224,13 @@ impl Catalogue {
         }
     }
 
+    fn own_writes(&mut self) {
+        for write in WRITES {
+            let steps = [does(A, write(1, 11)), finds(A, Read(1), initial(1))];
+            self.add(MISSED_OWN_WRITE, "a transaction reads the version that it has replaced", &steps);
+        }
+    }
+
     fn phantoms(&mut self) {
         let (start, reads) = (self.all.len(), finds(A, Read(1), initial(1)));
         for probe in PROBES {
@@ -305,16 +314,14 @@ impl Catalogue {
                     &skewed(write(2, 21), read(2)),
                 );
             }
-            self.add(
-                "G-single",
-                "a row is read twice, with different values",
-                &[
-                    finds(A, Read(1), initial(1)),
-                    does(B, Update(1, 11)),
-                    does(B, Commit),
-                    finds(A, read(1), Some((1, 11))),
-                ],
-            );
+            let twice = [
+                finds(A, Read(1), initial(1)),
+                does(B, Update(1, 11)),
+                does(B, Commit),
+                finds(A, read(1), Some((1, 11))),
+            ];
+            self.add("G-single", "a row is read twice, with different values", &twice);
+            self.add("internal", "a read is not repeatable", &twice);
             for entry in ENTRIES {
                 self.add(
                     "G-single-predicate",

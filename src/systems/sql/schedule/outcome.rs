@@ -87,12 +87,12 @@ pub(super) fn of(schedule: &Schedule, trace: &Trace) -> Outcome {
     let (mut all, nothing) = (Vec::from_iter(completed.into_iter().flatten().filter(commits)), Vec::new());
     let mut filled = Rows::new();
     Action::Fill.apply(trace.path, &mut filled);
-    let (is_serial, has_serial_end) =
-        (has_order(trace.path, &filled, &all, None), has_order(trace.path, &filled, &all, Some(end)));
-    // Serializability lets a transaction read an old state, even the one before the initial rows.
+    let is_serial = has_order(trace.path, &filled, &all);
+    // Serializability lets a transaction read an old state, even the one before the initial rows. Whether the
+    // table is right in the end is left to `dependencies`.
     all.extend([vec![(Action::Fill, &nothing)], vec![(Action::ReadAll, end)]]);
-    match has_order(trace.path, &Rows::new(), &all, None) {
-        true if has_serial_end || is_serial && schedule.final_proof.is_none() => Outcome::Prevented,
+    match has_order(trace.path, &Rows::new(), &all) {
+        true if is_serial => Outcome::Prevented,
         true => Outcome::Failed(Error::new(Cause::Other, "reads lag behind commits, as on a replica")),
         false if is_proven && schedule.final_proof.as_ref().is_none_or(|proof| proof == end) => {
             Outcome::Happened
@@ -101,16 +101,14 @@ pub(super) fn of(schedule: &Schedule, trace: &Trace) -> Outcome {
     }
 }
 
-/// Whether the transactions give their results in some serial order, and leave the values `end` if there are any.
-fn has_order(path: Path, rows: &Rows, all: &[Transaction<'_>], end: Option<&Values>) -> bool {
-    if all.is_empty() {
-        return end.is_none() || Action::ReadAll.apply(path, &mut rows.clone()).as_ref() == end;
-    }
-    (0..all.len()).any(|first| {
-        let (mut rows, mut rest) = (rows.clone(), all.to_vec());
-        rest.remove(first)
-            .iter()
-            .all(|(action, result)| action.apply(path, &mut rows).as_ref() == Some(*result))
-            && has_order(path, &rows, &rest, end)
-    })
+/// Whether the transactions give their results in some serial order.
+fn has_order(path: Path, rows: &Rows, all: &[Transaction<'_>]) -> bool {
+    all.is_empty()
+        || (0..all.len()).any(|first| {
+            let (mut rows, mut rest) = (rows.clone(), all.to_vec());
+            rest.remove(first)
+                .iter()
+                .all(|(action, result)| action.apply(path, &mut rows).as_ref() == Some(*result))
+                && has_order(path, &rows, &rest)
+        })
 }

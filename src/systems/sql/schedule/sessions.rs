@@ -116,11 +116,21 @@ impl<'a> Sessions<'a> {
             self.alone(Action::ReadAll).await
         };
         let end = end.await;
+        Trace { path: schedule.path, sent, end: self.ended(end) }
+    }
+
+    /// Repeats the final read of the last schedule.
+    pub(super) async fn read_again(&mut self) -> Result<Values, Error> {
+        let end = self.alone(Action::ReadAll).await;
+        self.ended(end)
+    }
+
+    fn ended(&mut self, end: Result<Values, Error>) -> Result<Values, Error> {
         if end.is_err() {
             // Closing the connections ends their transactions.
             (self.idle, self.observer, self.has_tried_observer, self.pending) = Default::default();
         }
-        Trace { path: schedule.path, sent, end }
+        end
     }
 
     async fn open(&self) -> Result<Connection, Error> {

@@ -2,6 +2,7 @@
 
 use super::{
     catalogue::{self, Schedule},
+    dependencies::{self, LOST},
     outcome::{self, Outcome, Sent, Trace},
     script::Script,
     step::{Action, Rows},
@@ -11,6 +12,7 @@ use crate::systems::sql::{
     connection::{Cause, Error},
     tests::database,
 };
+use checkers::transactions::predicate;
 
 /// Runs the transactions one at a time, in this order.
 fn serial(schedule: &Schedule, order: [usize; 3]) -> Trace {
@@ -40,6 +42,17 @@ fn unisolated(schedule: &Schedule) -> Trace {
     Trace { path, sent: sent.collect(), end: Ok(Action::ReadAll.apply(path, &mut rows).unwrap()) }
 }
 
+fn forbidden_by(model: &str) -> impl Fn(&str) -> bool {
+    let model = model.parse().unwrap();
+    move |name| {
+        predicate::forbids(model, if name == catalogue::OTV { "G-single" } else { name }).unwrap_or(true)
+    }
+}
+
+fn violation(trace: &Trace, model: &str) -> Option<&'static str> {
+    dependencies::violation(trace, trace.end.as_ref().ok(), &forbidden_by(model))
+}
+
 fn first(title: &str) -> Schedule {
     catalogue::all(&Form::ALL).into_iter().find(|it| it.title.contains(title)).unwrap()
 }
@@ -50,6 +63,7 @@ fn every_serial_order_prevents_each_anomaly() {
         for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
             let outcome = outcome::of(&schedule, &serial(&schedule, order));
             assert!(matches!(outcome, Outcome::Prevented), "{outcome:?} {order:?} {schedule:?}");
+            assert_eq!(violation(&serial(&schedule, order), "serializable"), None, "{order:?} {schedule:?}");
         }
     }
 }
@@ -57,8 +71,11 @@ fn every_serial_order_prevents_each_anomaly() {
 #[test]
 fn each_anomaly_happens_without_isolation() {
     // In these, the last read must be stale.
-    let stale =
-        [(first("only a part of a committed").title, vec![20]), (first("a third transaction").title, vec![])];
+    let stale = [
+        (first("only a part of a committed").title, vec![20]),
+        (first("a third transaction").title, vec![]),
+        (first("that it has replaced").title, vec![10]),
+    ];
     for schedule in catalogue::all(&Form::ALL) {
         let mut trace = unisolated(&schedule);
         if let Some((_, values)) = stale.iter().find(|(title, _)| *title == schedule.title) {
@@ -66,6 +83,18 @@ fn each_anomaly_happens_without_isolation() {
         }
         let outcome = outcome::of(&schedule, &trace);
         assert!(matches!(outcome, Outcome::Happened), "{outcome:?} {schedule:?}");
+        // Read committed can explain a dirty read of a delete as a read from before the initial rows.
+        let deletes = schedule.steps.iter().any(|it| matches!(it.action, Action::Delete(_)));
+        for model in ["read-committed", "snapshot-isolation", "serializable"].into_iter().skip(deletes.into())
+        {
+            let is_found =
+                dependencies::violation(&trace, schedule.final_proof.as_ref(), &forbidden_by(model));
+            assert_eq!(
+                is_found.is_some(),
+                forbidden_by(model)(schedule.anomaly),
+                "{model} {is_found:?} {schedule:?}"
+            );
+        }
     }
 }
 
@@ -91,6 +120,32 @@ fn an_error_prevents_an_anomaly_only_if_it_comes_from_a_conflict() {
             "{cause:?}: {outcome:?}"
         );
     }
+}
+
+#[test]
+fn a_table_without_its_commits_violates_every_model() {
+    for schedule in catalogue::all(&Form::ALL) {
+        let mut trace = serial(&schedule, [0, 1, 2]);
+        let has_changed = std::mem::replace(&mut trace.end, Ok(vec![10, 20])).unwrap() != [10, 20];
+        // At a weak level, a move may write back the value that it found.
+        if has_changed && !schedule.steps.iter().any(|it| matches!(it.action, Action::Move(..))) {
+            assert_eq!(violation(&trace, "read-uncommitted"), Some(LOST), "{schedule:?}");
+        }
+    }
+}
+
+#[test]
+fn a_result_that_no_schedule_foresees_is_judged_by_the_model() {
+    let schedule = first("only a part of a committed");
+    let with_reads = |values: [i64; 3]| {
+        let mut trace = unisolated(&schedule);
+        let reads = trace.sent.iter_mut().filter(|it| it.action.reads());
+        reads.zip(values).for_each(|(read, value)| read.result = Some(Ok(vec![value])));
+        assert!(matches!(outcome::of(&schedule, &trace), Outcome::NotSerial));
+        ["read-committed", "snapshot-isolation"].map(|model| violation(&trace, model))
+    };
+    assert_eq!(with_reads([20, 10, 21]), [None, Some("G-single")]);
+    assert_eq!(with_reads([20, 77, 20]), [Some("wrong-row"); 2]);
 }
 
 #[test]
