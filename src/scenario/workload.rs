@@ -183,7 +183,11 @@ impl Test {
     }
 
     fn model_name(&self) -> Option<String> {
-        self.workload.model.clone().or_else(|| self.workload().model().map(str::to_owned))
+        let of_workload = |model: &str| match model {
+            "cas-register" if self.operations().contains(&"delete") => "kv".to_owned(),
+            model => model.to_owned(),
+        };
+        self.workload.model.clone().or_else(|| self.workload().model().map(of_workload))
     }
 
     /// The model that linearizability is checked against.
