@@ -24,6 +24,20 @@ pub(crate) struct Bound {
     limit: Span,
 }
 
+impl Bound {
+    fn applies_to(&self, series: &Series) -> bool {
+        series.f == self.operation && series.path == self.path
+    }
+
+    /// A tester that wakes late also notices responses late: most of them a little, and a few by much more.
+    fn is_clearly_exceeded_by(&self, service: &Latency) -> bool {
+        const MS: u64 = 1_000_000;
+        [(self.percentile.min(50.0), 20 * MS), (self.percentile, 250 * MS)].into_iter().any(|(at, margin)| {
+            quantile(service, 0, at / 100.0).is_some_and(|ns| ns.saturating_sub(margin) > self.limit.0)
+        })
+    }
+}
+
 impl FromStr for Bound {
     type Err = String;
 
@@ -75,13 +89,19 @@ impl Goal {
     /// there are no objectives, or one has no operations and no other is missed.
     pub(super) fn is_met_by(&self, measured: &[(&Series, u64)]) -> Option<bool> {
         let holds = |bound: &Bound| {
-            let is_meant = |series: &Series| series.f == bound.operation && series.path == bound.path;
-            let (series, unserved) = measured.iter().find(|(series, _)| is_meant(series))?;
+            let (series, unserved) = measured.iter().find(|(series, _)| bound.applies_to(series))?;
             let latency = if bound.from == LatencyFrom::Call { &series.service } else { &series.response };
             Some(quantile(latency, *unserved, bound.percentile / 100.0).is_some_and(|ns| ns <= bound.limit.0))
         };
         let all: Vec<Option<bool>> = self.latency.iter().map(holds).collect();
         if all.contains(&Some(false)) { Some(false) } else { all.into_iter().min()? }
+    }
+
+    /// Whether the service times alone miss an objective, so that sending requests sooner would not have helped.
+    pub(super) fn is_clearly_missed_by(&self, series: &Series) -> bool {
+        self.latency
+            .iter()
+            .any(|bound| bound.applies_to(series) && bound.is_clearly_exceeded_by(&series.service))
     }
 
     /// The latency objectives in words.
@@ -107,6 +127,15 @@ mod tests {
         assert_eq!(words("write:p99.9<=1s").unwrap(), "write p99.9 ≤ 1s");
         assert_eq!(words("p95=1s").unwrap(), "p95 ≤ 1s");
         assert_eq!(["p101=1s", "p99", "p99=50", "50ms"].map(words), [None, None, None, None]);
+    }
+
+    #[test]
+    fn a_miss_is_clear_if_no_delay_of_the_tester_explains_it() {
+        let is_clear = |(usual_ms, slowest_ms): (u64, u64)| {
+            let all = (0..100).map(|at| 1_000_000 * if at < 95 { usual_ms } else { slowest_ms });
+            "p99=100ms".parse::<Bound>().unwrap().is_clearly_exceeded_by(&all.collect())
+        };
+        assert_eq!([(150, 150), (1, 3000), (105, 110), (1, 200)].map(is_clear), [true, true, false, false]);
     }
 
     #[test]

@@ -48,6 +48,9 @@ pub(crate) struct Step {
     pub(crate) errors: Vec<FrequentError>,
     /// `None` without a latency objective, or without operations that it applies to.
     pub(crate) meets_objective: Option<bool>,
+    /// Whether the system missed a latency objective by more than the tester can have caused.
+    #[serde(skip)]
+    pub(crate) is_clearly_slow: bool,
     /// Why the tester may have limited it.
     pub(crate) tester_limit: Option<String>,
     /// Of all operations, then by operation and by path.
@@ -211,6 +214,12 @@ impl Step {
             limited_by_errors,
             errors: window.errors.most_frequent(),
             meets_objective: subject.goal.is_met_by(&series),
+            // Responses queue in a saturated tester, and that counts as service time.
+            is_clearly_slow: record
+                .resources
+                .mean(&record.resources.tester_busy, times)
+                .is_none_or(|busy| busy <= FULL)
+                && series.iter().any(|(series, _)| subject.goal.is_clearly_missed_by(series)),
             tester_limit: tester_limit(
                 &record.resources,
                 times,
@@ -265,6 +274,7 @@ impl Step {
             limited_by_errors: false,
             errors: vec![],
             meets_objective: None,
+            is_clearly_slow: false,
             tester_limit: None,
             latency: vec![all],
             resources: vec![],

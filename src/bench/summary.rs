@@ -119,7 +119,11 @@ impl Curve {
                 .then(|| "some steps have no operation that a latency objective applies to".to_owned()),
             (miss.is_none() && best_rate.is_none()).then(|| "no rate was sustained".to_owned()),
             miss.as_ref()
-                .zip(first_failed.and_then(|step| tester_limit(step, service_time_ns)))
+                .zip(
+                    first_failed
+                        .filter(|step| !step.is_clearly_slow)
+                        .and_then(|step| tester_limit(step, service_time_ns)),
+                )
                 .map(|(miss, why)| format!("{miss}, but {why}")),
         ];
         let doubt = doubts.into_iter().flatten().next();
@@ -181,6 +185,8 @@ pub(super) mod tests {
         assert_eq!(code(&with(|_| {}), Some(100.0)), exit::VALID);
         assert_eq!(code(&with(|_| {}), Some(200.0)), exit::MISSED);
         assert_eq!(code(&with(|step| step.tester_limit = Some("busy".into())), Some(200.0)), exit::UNKNOWN);
+        let slow = with(|step| (step.tester_limit, step.is_clearly_slow) = (Some("late".into()), true));
+        assert_eq!(code(&slow, Some(200.0)), exit::MISSED);
         assert_eq!(code(&with(|step| step.valid = Validity::Invalid), None), exit::INVALID);
         assert_eq!(code(&with(|step| step.valid = Validity::Unknown), None), exit::VALID);
         assert_eq!(
