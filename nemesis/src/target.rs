@@ -86,7 +86,8 @@ impl FromStr for Target {
                 let names: Vec<&str> = names.split(',').map(str::trim).collect();
                 if let Some(bad) = names.iter().find(|x| !looks_like_a_node(x)) {
                     return Err(format!(
-                        "`{bad}` is not a target; use one, leader, follower, bridge, minority, majority, all, or names such as n1,n3"
+                        "`{bad}` is not a target; use one, leader, follower, bridge, minority, majority, all, or names such as n1,n3; \
+                         with `rounds` also 1st-leader, 2nd-leader, 1st-follower and so on, or in-turn"
                     ));
                 }
                 Target::Named(names.into_iter().map(NodeName::from).collect())
