@@ -79,10 +79,19 @@ fn objections(r: &Results) -> Vec<String> {
             let tripped = Guard::all_in(verdict).into_iter().filter(|guard| guard.outage || !is_invalid);
             all.extend(tripped.map(|guard| guard.message));
         } else if !is_invalid || verdict.validity == Validity::Invalid {
-            all.push(isolation_anomalies(verdict).unwrap_or_else(|| content::objection(r, verdict)));
+            all.push(isolation_anomalies(verdict).unwrap_or_else(|| with_names(r, verdict)));
         }
     }
     all
+}
+
+/// An objection with the names that `--ignore` takes, where its words or the checker's name do not give them.
+fn with_names(r: &Results, verdict: &Verdict) -> String {
+    let text = content::objection(r, verdict);
+    let mut names = BTreeSet::from_iter(verdict.anomalies.iter().map(|anomaly| anomaly.name.as_str()));
+    names
+        .retain(|name| is_violation(r, verdict) && !text.contains(name) && !name.ends_with(&verdict.checker));
+    if names.is_empty() { text } else { format!("{text} [{}]", Vec::from_iter(names).join(", ")) }
 }
 
 /// The anomalies that violate an isolation level. The checker's own reason goes on to rank all other levels.
