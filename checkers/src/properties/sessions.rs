@@ -145,6 +145,14 @@ pub fn session(guarantee: Guarantee, options: SessionOptions) -> impl Checker {
             findings.guilty(guarantee.name(), operations, message, details);
         }
         findings.untold(guarantee.name(), untold);
+        let is_own_run = !operations.is_empty() && operations.phase(0) == Some("warm-up");
+        // The keys of Tribunal's own runs start empty. In another history it may be the initial value.
+        for (id, value) in accesses.unwritten.iter().filter(|_| is_own_run) {
+            let message = format!(
+                "operation {id} found {value}, which was never written to its key, or only by a write that failed"
+            );
+            findings.guilty("garbage-read", vec![*id], message, json!({"value": value}));
+        }
         findings.stat("sessions", accesses.sessions.len());
         findings.stat("reads_that_could_show_it", chances);
         findings.stat("reads_that_say_nothing", accesses.vague);
@@ -153,12 +161,17 @@ pub fn session(guarantee: Guarantee, options: SessionOptions) -> impl Checker {
             findings.doubt("there are too many sessions and elements to compare all of them");
         }
         if chances == 0 {
-            findings.doubt(nothing_to_see(guarantee));
-        }
-        if !broken && chances == 0 && guarantee != Guarantee::Causal {
-            let mut judge = Judge::new(&accesses, operations, options.linearizable_writes);
-            judge.judge(Guarantee::Causal);
-            if let Some(fault) = judge.faults.first() {
+            let mut causal = Judge::new(&accesses, operations, options.linearizable_writes);
+            if !broken && guarantee != Guarantee::Causal {
+                causal.judge(Guarantee::Causal);
+            }
+            // A run can claim these two only for registers, where no read tests them alone.
+            let needs_sets = matches!(guarantee, Guarantee::MonotonicWrites | Guarantee::WritesFollowReads);
+            let is_implied = causal.faults.is_empty() && causal.chances > 0 && causal.steps_left > 0;
+            if !(is_own_run && needs_sets && is_implied) {
+                findings.doubt(nothing_to_see(guarantee));
+            }
+            if let Some(fault) = causal.faults.first() {
                 findings.doubt(format!("causal consistency is violated: {}", fault.message));
             }
         }

@@ -65,6 +65,8 @@ pub(super) struct Accesses {
     pub(super) processes: Vec<u64>,
     /// Reads that say nothing: their value was written more than once, never, or later.
     pub(super) vague: u64,
+    /// Those among them that found a value in a register to which nothing can have written it.
+    pub(super) unwritten: Vec<(usize, Value)>,
     /// Operations on keys that are neither registers nor sets.
     pub(super) foreign: u64,
 }
@@ -280,7 +282,9 @@ impl Accesses {
                 Some(Seen::Write(*write))
             }
             None if *value == Value::Nil => Some(Seen::Nothing),
-            _ => {
+            writer => {
+                let is_unwritten = writer.is_none() && form == Form::Register;
+                self.unwritten.extend(is_unwritten.then(|| (operation.id, value.clone())));
                 self.vague += 1;
                 None
             }
