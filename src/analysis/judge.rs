@@ -236,6 +236,11 @@ pub(crate) fn named_checker(name: &str, plan: &RunPlan) -> Result<Box<dyn Checke
     if let Some(checker) = claimed.zip(claims.as_deref()).and_then(|(name, claim)| set_checker(name, claim)) {
         return Ok(checker);
     }
+    if claimed == Some("sequential") && plan.scenario.samples_replicas() {
+        // The claim is about the writes. Samples of replicas may be stale.
+        let options = checkers::SequentialOptions { stale_reads: false, ..Default::default() };
+        return Ok(Box::new(checkers::sequential(options)));
+    }
     if let Some(leases) = plan.scenario.leases().filter(|_| name == "lock") {
         // The system's clock may run a little faster than the tester's, and count whole milliseconds.
         let lease = leases.lease.map(|it| properties::Span((it.0 - it.0 / 100).saturating_sub(2_000_000)));
