@@ -11,14 +11,16 @@
 use serde_json::json;
 
 use super::{final_reads::is_final, loss_checker};
-use crate::{Checker, Mop, Op, OpOutcome, Operations, Ret, Value, registry::Entry};
+use crate::{Checker, Mop, Op, OpOutcome, Operations, Ret, Value, registry::Entry, transactions::Phenomenon};
 
 const NAME: &str = "bank";
 const FINAL_NAME: &str = "final-bank";
 
 pub(crate) const ENTRY: Entry =
-    Entry::new(NAME, "transfers preserve the total balance, and no account is overdrawn", || {
-        Box::new(bank(BankOptions::default()))
+    Entry::with(NAME, "transfers preserve the total balance, and no account is overdrawn", &[], |settings| {
+        let allows_old_reads =
+            settings.consistency_model.is_some_and(|it| !it.forbids(Phenomenon::GSingleRealtime));
+        Ok(Box::new(checker(BankOptions::default(), allows_old_reads)))
     });
 
 pub(crate) const FINAL: Entry = Entry::new(
@@ -42,6 +44,11 @@ pub struct BankOptions {
 /// Judges reads of all accounts. Unknown if none succeeded, or if only one did and the total is not
 /// told.
 pub fn bank(options: BankOptions) -> impl Checker {
+    checker(options, false)
+}
+
+/// With `allows_old_reads`, any read but a final one may see the bank before it was opened.
+fn checker(options: BankOptions, allows_old_reads: bool) -> impl Checker {
     let known = &["read", "transfer", "txn", "cas"];
     loss_checker(
         if options.end { FINAL_NAME } else { NAME },
@@ -61,7 +68,9 @@ pub fn bank(options: BankOptions) -> impl Checker {
                     (Op::Read { .. }, OpOutcome::Ok(Ret::Value(read))) => read.clone(),
                     (Op::Txn { mops }, OpOutcome::Ok(Ret::Txn(found))) if found.len() == mops.len() => {
                         // Before the bank is opened there is nothing.
-                        if found.iter().all(|balance| *balance == Value::Nil) && operation.call <= opened {
+                        let may_be_early =
+                            operation.call <= opened || allows_old_reads && !is_final(&operation);
+                        if found.iter().all(|balance| *balance == Value::Nil) && may_be_early {
                             continue;
                         }
                         let balance =
