@@ -25,6 +25,7 @@ jobs:
           - campaigns
           - bugs
           - agents
+          - matrix
           - containers
           - networks
           - processes
