@@ -1,6 +1,7 @@
 //! Which anomalies are names for the same failure. Pure.
 
 use crate::campaign::{RunSummary, Sighting, Symptom};
+use checkers::properties::DURABILITY;
 
 /// One defect is reported under any name of a family, depending on what the clients happened to observe.
 #[derive(Clone, Copy, PartialEq)]
@@ -33,7 +34,13 @@ fn families(anomaly: &str) -> &'static [Family] {
 /// Whether two symptoms count as the same failure.
 pub(crate) fn are_related(a: &Symptom, b: &Symptom) -> bool {
     let share_family = || families(&a.anomaly).iter().any(|family| families(&b.anomaly).contains(family));
+    // The floor under all claims names the loss that the claim's own checker sees as a cycle.
+    let is_loss_of = |loss: &Symptom, cycle: &Symptom| {
+        loss.checker == DURABILITY && families(&cycle.anomaly).contains(&Family::Forgotten)
+    };
     a.checker == b.checker && (a.anomaly == b.anomaly || share_family())
+        || is_loss_of(a, b)
+        || is_loss_of(b, a)
 }
 
 /// A run's sighting of a symptom, or else of a related one.
@@ -60,5 +67,7 @@ mod tests {
             assert_eq!(are_related(&symptom("c", a), &symptom("c", b)), expected, "{a} {b}");
             assert!(!are_related(&symptom("c", a), &symptom("other", b)), "{a} {b}");
         }
+        let loss = symptom(DURABILITY, "lost");
+        assert_eq!(["G0-realtime", "G2"].map(|it| are_related(&loss, &symptom("c", it))), [true, false]);
     }
 }
