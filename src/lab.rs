@@ -39,6 +39,11 @@ pub(crate) trait Lab: Sync {
     /// Reports progress.
     fn say(&self, text: &str);
 
+    /// The text of a test file, below a comment.
+    fn write(&self, test: &Test, comment: &str) -> Result<String, serde_yaml::Error> {
+        test.brief(comment)
+    }
+
     /// Reports routine progress, which may be left out if anything was said recently.
     fn mention(&self, text: &str) {
         self.say(text);

@@ -130,10 +130,14 @@ pub(crate) struct Shrunk {
 impl Shrunk {
     /// The test as a file, below a comment that says what it shows and how often.
     pub(crate) fn file(&self) -> Result<String, serde_yaml::Error> {
+        self.test.brief(&self.comment())
+    }
+
+    pub(crate) fn comment(&self) -> String {
         let Sighting { title, symptom, .. } = self.last.as_ref().unwrap_or(&self.original);
         let mut rate = self.confirmation();
         rate[..1].make_ascii_uppercase();
-        self.test.brief(&format!("{title} ({symptom}). {rate}."))
+        format!("{title} ({symptom}). {rate}.")
     }
 
     /// How often the test failed, or why that is not known.

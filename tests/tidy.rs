@@ -301,6 +301,19 @@ fn modules_have_no_import_cycles() {
 }
 
 #[test]
+fn each_part_of_explore_imports_only_those_below_it() {
+    let parts = ["scope", "record", "conclude", "report", "choose", "execute"];
+    for (at, part) in parts.iter().enumerate() {
+        let files = Vec::from_iter(SOURCES.iter().filter(|file| file.is_in(&format!("src/explore/{part}"))));
+        assert!(files.len() > 1, "{part} was not found");
+        for (file, above) in files.iter().flat_map(|file| parts[at + 1..].iter().map(move |it| (file, it))) {
+            let paths = ["explore", "super"].map(|root| format!("{root}::{above}::"));
+            assert!(!paths.iter().any(|path| file.code.contains(path)), "{} imports {above}", file.path);
+        }
+    }
+}
+
+#[test]
 fn help_and_listings_use_standard_terms() {
     let private = regex::bytes::RegexBuilder::new(concat!(
         r"\s(judg\w+|trials?|planted|folders?|speaks?|liars?|ships|mend|agree\s+later",

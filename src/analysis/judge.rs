@@ -22,7 +22,7 @@ use crate::{
     },
     runner::{
         executed,
-        journal::{self, Book},
+        journal::Book,
         notes::{Notes, Settling},
         options::RunOptions,
         record::Record,
@@ -394,6 +394,8 @@ pub(crate) fn check_stored(
     (record.online, record.inside) = (None, None);
     // The weaker models are those of registers.
     let registers = plan.scenario.has_built_in_workload() && plan.scenario.workload.model.is_none();
+    // A search checks hundreds of images, and reports only their replays.
+    let registers = registers && !(options.skips_replay && plan.scenario.recover_from.is_some());
     let of_test = self::checkers(plan)?.len();
     for verdict in assessed.iter_mut().take(of_test).filter(|_| registers) {
         let violated = matches!(&*verdict.checker, "linearizable" | "sequential")
@@ -472,18 +474,6 @@ pub(crate) fn check_stored(
         coverage,
         performance: figures.performance.finish(),
     })
-}
-
-/// Lets the test's checker program see a history that is not stored.
-pub(crate) fn check_by_program(
-    command: &[String],
-    history: &History,
-    scratch: &hosts::store::Store,
-    bounds: &BoundsSection,
-) -> Result<Verdict> {
-    scratch.write("history.jsonl", journal::bytes(history)?)?;
-    let file = scratch.file("history.jsonl");
-    Ok(Program { command, history: &file, limit: bounds.check.0 }.check(history, &Budget::unlimited()))
 }
 
 /// Whether there were logs to look through. A cluster that was not started by the tester keeps its

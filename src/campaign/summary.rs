@@ -17,7 +17,7 @@ use crate::{
     scenario::{faults::removes_leader, pacing::Paced},
     sim::Judged,
 };
-use checkers::{Anomaly, Validity, Verdict};
+use checkers::{Anomaly, Validity, Verdict, properties::DOUBTS};
 use nemesis::{AnyKind, MessageCount, NodeName, Span};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -103,6 +103,12 @@ pub(crate) enum Outcome {
     Failed,
 }
 
+impl Outcome {
+    pub(crate) fn is_verdict(self) -> bool {
+        matches!(self, Outcome::Valid | Outcome::Invalid)
+    }
+}
+
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -153,6 +159,15 @@ pub(crate) struct RunSummary {
     /// The clearest first.
     #[serde(skip)]
     pub(crate) sightings: Vec<Sighting>,
+    /// What `outcome` and `objection` would be without any of the sightings.
+    #[serde(skip)]
+    pub(crate) otherwise: (Outcome, String),
+    /// The symptoms that [`RunSummary::ignore`] has taken out of `sightings`.
+    #[serde(skip)]
+    pub(crate) ignored: Vec<Symptom>,
+    /// The guards that it has tripped.
+    #[serde(skip)]
+    pub(crate) guards: Vec<Guard>,
     /// The checkers that passed it, if nothing went wrong around the cluster.
     #[serde(skip)]
     pub(crate) passed: Vec<String>,
@@ -249,6 +264,17 @@ impl RunSummary {
         RunSummary::new(Facts::new(seed, verdicts, record), None)
     }
 
+    /// A run with these verdicts.
+    #[cfg(test)]
+    pub(crate) fn of_verdicts(verdicts: impl IntoIterator<Item = Verdict>) -> RunSummary {
+        let verdicts = [Guard::verdict(&[])]
+            .into_iter()
+            .chain(verdicts)
+            .map(|verdict| (verdict.checker.clone(), verdict))
+            .collect();
+        RunSummary::new(Facts::new(0, verdicts, &Record::default()), None)
+    }
+
     /// The run that has this `results.json`.
     pub(crate) fn read(results: &Json, folder: PathBuf) -> serde_json::Result<RunSummary> {
         Ok(RunSummary::new(Facts::deserialize(results)?, Some(folder)))
@@ -266,20 +292,9 @@ impl RunSummary {
         });
 
         let guards = run.checkers.get(guards::NAME).map(Guard::all_in).unwrap_or_default();
-        let had_effect = run.faults.iter().any(|fault| fault.effect.seen);
-        // A search counts the faults that took effect over all of its runs.
-        let outcome = match verdict::validity(run.checkers.values(), |guard| guard.kind.is_missing_fault()) {
-            Validity::Invalid => Outcome::Invalid,
-            Validity::Valid if guards.is_empty() || had_effect => Outcome::Valid,
-            Validity::Valid => Outcome::NoEffect,
-            Validity::Unknown if run.interrupted => Outcome::CutShort,
-            Validity::Unknown => Outcome::Unknown,
-        };
-        let doubts = with(Validity::Unknown).filter_map(|verdict| verdict.reason.clone());
-        let objection = match sightings.first() {
-            Some(first) => first.headline.clone(),
-            None => doubts.filter(|_| outcome != Outcome::Valid).collect::<Vec<_>>().join("; "),
-        };
+        let otherwise = apart_from_anomalies(&run, &guards);
+        let (outcome, objection) =
+            sightings.first().map_or(otherwise.clone(), |first| (Outcome::Invalid, first.headline.clone()));
         let settling = run.checkers.get(guards::NAME).and_then(|verdict| verdict.stats.get(Settling::STAT));
         let untroubled = run.troubles.is_empty() && outcome != Outcome::CutShort;
         let answered = run.coverage.map_or(0, |coverage| coverage.all.ok + coverage.all.refused);
@@ -308,8 +323,43 @@ impl RunSummary {
             settling: settling.and_then(|json| Settling::deserialize(json).ok()).unwrap_or_default(),
             reason: objection.clone(),
             objection,
+            otherwise,
+            guards,
             ..RunSummary::default()
         }
+    }
+
+    /// Makes it unknown, unless it has an anomaly or was cut short.
+    pub(crate) fn withhold_pass(&mut self, why: String) {
+        self.set_otherwise(
+            if self.outcome == Outcome::CutShort { self.outcome } else { Outcome::Unknown },
+            why,
+        );
+    }
+
+    /// Sets the outcome that it has apart from its anomalies.
+    pub(crate) fn set_otherwise(&mut self, outcome: Outcome, why: String) {
+        self.otherwise = (outcome, why);
+        if self.sightings.is_empty() {
+            (self.outcome, self.objection) = self.otherwise.clone();
+        }
+    }
+
+    /// Takes out the anomalies that have one of these names. The run then passes only if it would have without them.
+    pub(crate) fn ignore(&mut self, names: &[String]) {
+        let is_named = |seen: &mut Sighting| names.iter().any(|name| seen.symptom.is_called(name));
+        let named = Vec::from_iter(self.sightings.extract_if(.., is_named));
+        // A node that did not recover has not shown its data.
+        let unread = named.iter().find(|seen| seen.symptom.checker == restarts::NAME);
+        (self.outcome, self.objection) = match (self.sightings.first(), unread) {
+            _ if named.is_empty() => return,
+            (Some(first), _) => (Outcome::Invalid, first.headline.clone()),
+            (None, Some(seen)) => {
+                (Outcome::Unknown, format!("the ignored `{}` left data unread", seen.symptom.anomaly))
+            }
+            (None, None) => self.otherwise.clone(),
+        };
+        self.ignored.extend(named.into_iter().map(|seen| seen.symptom));
     }
 
     /// Its name, with its seed unless it is a gap.
@@ -354,6 +404,25 @@ impl RunSummary {
             .filter_map(replaced)
             .max()
     }
+}
+
+/// The outcome of a run and the reason for it, if its anomalies are left aside.
+fn apart_from_anomalies(run: &Facts, guards: &[Guard]) -> (Outcome, String) {
+    let (violated, others): (Vec<_>, Vec<_>) =
+        run.checkers.values().partition(|it| it.validity == Validity::Invalid && !verdict::is_missed(it));
+    let doubtful = Vec::from_iter(violated.into_iter().filter(|it| it.stats.contains_key(DOUBTS)));
+    // A search counts the faults that took effect over all of its runs.
+    let validity = verdict::validity(others.iter().copied(), |guard| guard.kind.is_missing_fault());
+    let outcome = match validity == Validity::Valid && doubtful.is_empty() {
+        true if guards.is_empty() || run.faults.iter().any(|fault| fault.effect.seen) => {
+            return (Outcome::Valid, String::new());
+        }
+        true => Outcome::NoEffect,
+        false if run.interrupted => Outcome::CutShort,
+        false => Outcome::Unknown,
+    };
+    let unknown = others.into_iter().filter(|it| it.validity == Validity::Unknown).chain(doubtful);
+    (outcome, Vec::from_iter(unknown.filter_map(|it| it.reason.as_deref())).join("; "))
 }
 
 fn sightings(verdict: &Verdict, since_load: &dyn Fn(u64) -> Span) -> Vec<Sighting> {
@@ -430,6 +499,26 @@ fn moment_of_recovery(anomaly: &Anomaly, since_load: &dyn Fn(u64) -> Span) -> Op
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_ignored_anomaly_hides_no_guard_and_no_doubt() {
+        let noisy = Verdict::from_anomalies("logs", [Anomaly::new("noise", "", [])]);
+        let mut doubtful = noisy.clone();
+        doubtful.stats.insert(DOUBTS.to_owned(), 1.into());
+        for (verdicts, expected) in [
+            (vec![noisy.clone()], Outcome::Valid),
+            (vec![doubtful], Outcome::Unknown),
+            (
+                vec![noisy.clone(), Guard::verdict(&[Guard::new(GuardKind::LowCoverage, "")])],
+                Outcome::Unknown,
+            ),
+            (vec![noisy, Verdict::from_anomalies("set", [Anomaly::new("lost", "", [])])], Outcome::Invalid),
+        ] {
+            let mut run = RunSummary::of_verdicts(verdicts);
+            run.ignore(&["noise".to_owned()]);
+            assert_eq!((run.outcome, run.ignored.len()), (expected, 1));
+        }
+    }
 
     #[test]
     fn an_anomaly_without_operations_happens_at_its_last_sample() {

@@ -86,9 +86,14 @@ fn markdown(all: &[RunSummary]) -> String {
 /// Tells GitHub's job: a table in its summary, and an annotation for each run that is not valid.
 /// Nothing elsewhere.
 pub(super) fn tell_github(all: &[RunSummary]) -> Result<()> {
+    tell_github_with(&markdown(all), all)
+}
+
+/// The same with a summary of the caller's, in Markdown.
+pub(super) fn tell_github_with(summary: &str, all: &[RunSummary]) -> Result<()> {
     if let Some(file) = std::env::var_os("GITHUB_STEP_SUMMARY").filter(|file| !file.is_empty()) {
         let mut file = OpenOptions::new().create(true).append(true).open(Path::new(&file))?;
-        file.write_all(markdown(all).as_bytes())?;
+        file.write_all(summary.as_bytes())?;
     }
     if std::env::var_os("GITHUB_ACTIONS").is_some_and(|set| set == "true") {
         for row in all.iter().filter(|row| row.exit_code != exit::VALID) {

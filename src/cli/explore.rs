@@ -2,7 +2,7 @@
 
 use super::{
     Failure, OrArguments,
-    batch::{run_command, shown},
+    batch::{run_command, shown, tell_github_with},
     dry_run,
     flags::{
         BudgetFlag, CampaignFlags, CommonFlags, OutputFlags, Purpose, RateFlag, SeedFlag, SystemFlags,
@@ -19,11 +19,14 @@ use crate::{
     diagnostic::{did_you_mean, notice},
     exit,
     explore::{
-        Settings, Subject,
-        brief::{self, Next},
+        FINDINGS, Phase, Settings, Subject, Summary,
         earlier::{Earlier, Identity},
-        explore, report,
-        summary::{FINDINGS, Phase, Summary},
+        explore,
+        report::{
+            self,
+            brief::{self, Next},
+            job_summary,
+        },
     },
     lab::{Lab, RealLab},
     scenario::{Test, plan::RunPlan},
@@ -205,6 +208,10 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     })?;
     drop(lab);
     publish(&summary);
+    let row = RunSummary { name: summary.name.clone(), ..entry(&summary, &store) };
+    if let Err(error) = tell_github_with(&job_summary::markdown(&summary), &[row]) {
+        notice(format!("cannot write the job summary: {error:#}"));
+    }
     if json {
         let mut json = serde_json::to_value(&summary)?;
         json["folder"] = store.folder().to_string_lossy().into();

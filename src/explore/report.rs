@@ -1,11 +1,17 @@
 //! A campaign's [`Summary`] as text, as one HTML page and as JUnit XML.
 
-use super::{
-    outages::Outage,
-    summary::{Logged, Reported, Summary},
-};
+pub(crate) mod brief;
+pub(super) mod bug_report;
+mod images;
+pub(crate) mod job_summary;
+mod page;
+
 use crate::{
     campaign::Outcome,
+    explore::{
+        conclude::{log::Logged, outages::Outage, summary::Summary},
+        record::{Shortcut, reported::Reported},
+    },
     lab::minutes,
     report::{
         columns::{Table, WIDTH, fitted, paragraph},
@@ -21,17 +27,20 @@ use maud::html;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use std::{path::Path, time::Duration};
 
-pub(super) const OUTAGES: &str = "Nodes that exited or stayed down";
+const OUTAGES: &str = "Nodes that exited or stayed down";
 const SHOWN_OUTAGES: usize = 3;
 
-pub(super) fn count(n: usize, what: &str) -> String {
+fn count(n: usize, what: &str) -> String {
     format!("{n} {what}{}", if n == 1 { "" } else { "s" })
 }
 
 /// How much was found, in how many runs and how much time.
-pub(super) fn outcome(s: &Summary) -> String {
-    let found =
-        if s.findings.is_empty() { "No finding".to_owned() } else { count(s.findings.len(), "finding") };
+fn outcome(s: &Summary) -> String {
+    let found = match (s.findings.len(), s.unconfirmed.len()) {
+        (0, 0) => "No finding".to_owned(),
+        (0, failures) => count(failures, "unconfirmed failure"),
+        (findings, _) => count(findings, "finding"),
+    };
     let state = match (s.interrupted, s.finished) {
         (true, _) => ", interrupted",
         (false, false) => ", still running",
@@ -65,7 +74,7 @@ pub(crate) fn headline(s: &Summary) -> String {
 }
 
 /// The faults that a finding needs.
-pub(super) fn cause(f: &Reported) -> String {
+fn cause(f: &Reported) -> String {
     if f.faults.is_empty() {
         "no faults".to_owned()
     } else {
@@ -74,13 +83,13 @@ pub(super) fn cause(f: &Reported) -> String {
 }
 
 /// How often its test file has failed.
-pub(super) fn reproduction(f: &Reported) -> Option<String> {
+fn reproduction(f: &Reported) -> Option<String> {
     let (Rate { failures, runs }, shorter) = (f.reproduced, f.shorter_replays.of_shorter_replays());
     (runs > 0).then(|| format!("Its test file reproduced it in {failures} of {runs} runs{shorter}."))
 }
 
 /// Why a fault has one time in the plan and another in the counterexample.
-pub(super) fn clocks(f: &Reported) -> Option<String> {
+fn clocks(f: &Reported) -> Option<String> {
     let start = if f.rounds.is_some() { "each round" } else { "the load" };
     (!f.faults.is_empty() && f.bug_report.is_none())
         .then(|| format!("The plan counts time from the start of {start}, and the counterexample from the start of the run."))
@@ -115,7 +124,8 @@ fn facts(f: &Reported) -> Vec<String> {
 
 fn tables(s: &Summary) -> Vec<(&'static str, Table)> {
     let tried = s.tried.iter().map(|row| {
-        let counts = [row.valid, row.invalid, row.inconclusive].map(|n| n.to_string());
+        let counts =
+            [row.results.valid, row.results.invalid, row.results.inconclusive].map(|n| n.to_string());
         [row.what.clone(), row.phase.name().to_owned()].into_iter().chain(counts).collect()
     });
     let faults = s
@@ -153,11 +163,12 @@ fn tables(s: &Summary) -> Vec<(&'static str, Table)> {
 fn notes(s: &Summary) -> Vec<String> {
     let images = s.crash_images.iter().filter_map(|images| images.note());
     let errors = s.io_errors.iter().map(|errors| format!("I/O errors: {}.", errors.checked()));
-    images.chain(errors).chain(caveats(s)).collect()
+    let gaps = s.gaps.iter().skip(1).map(|gap| format!("Also, {gap}."));
+    gaps.chain(images).chain(errors).chain(caveats(s)).collect()
 }
 
 /// What a reader must know to judge the verdict.
-pub(super) fn caveats(s: &Summary) -> Vec<String> {
+fn caveats(s: &Summary) -> Vec<String> {
     let ignored = s
         .log
         .ignored
@@ -181,11 +192,23 @@ pub(super) fn caveats(s: &Summary) -> Vec<String> {
     });
     (continued.into_iter().chain(s.crash_images.iter().flat_map(|images| images.caveats())))
         .chain(with_log.map(|row| format!("Not tried ({}): {}", row.what, row.why)))
+        .chain(explained(s))
         .chain(ignored)
         .chain(
             s.log.warnings.iter().chain(&late).chain(&skipped).map(|warning| format!("Warning: {warning}.")),
         )
         .collect()
+}
+
+/// A sentence about the failures that came from a lack of time. Images that do not capture the system are listed as not tried.
+fn explained(s: &Summary) -> Option<String> {
+    let all = Vec::from_iter(s.explained.iter().filter(|it| it.shortcut != Shortcut::CopiedState));
+    let (first, failures) = (all.first()?, count(all.len(), "failure"));
+    let anomaly = &first.symptom.anomaly;
+    Some(format!(
+        "{failures} did not recur when the system was given more time. The first was `{anomaly}` ({}).",
+        first.what
+    ))
 }
 
 /// The outages that a report shows, and a sentence about the others.
@@ -196,7 +219,7 @@ fn shown_outages(s: &Summary) -> (Vec<&Outage>, Option<String>) {
     (shown, (more > 0).then(|| format!("{more} more are in explore.json.")))
 }
 
-pub(super) fn outages_as_text(s: &Summary) -> String {
+fn outages_as_text(s: &Summary) -> String {
     let ((shown, more), mut out) = (shown_outages(s), String::new());
     for outage in shown {
         out += &format!("\n{}", paragraph(&outage.title(), "  ", "  "));
@@ -245,7 +268,7 @@ pub(crate) fn page(s: &Summary) -> String {
     let header =
         html! { p.summary { (summary) } (with_logs(log)) @for note in notes(s) { (with_logs(&note)) } };
     let main = html! {
-        @for (kind, f) in all_findings(s) { (super::page::finding(kind, f, &facts(f))) }
+        @for (kind, f) in all_findings(s) { (page::finding(kind, f, &facts(f))) }
         @if !s.outages.is_empty() {
             @let (shown, more) = shown_outages(s);
             section {
@@ -311,9 +334,10 @@ pub(crate) fn junit(s: &Summary) -> String {
             &outages_as_text(s),
         );
     }
-    for row in s.tried.iter().filter(|row| row.invalid == 0) {
+    for row in s.tried.iter().filter(|row| row.results.invalid == 0) {
         let doubtful = s.log.runs.iter().find(|it| it.what == row.what && it.run.outcome != Outcome::Valid);
-        let status = if row.valid > 0 { TestCaseStatus::success() } else { TestCaseStatus::skipped() };
+        let status =
+            if row.results.valid > 0 { TestCaseStatus::success() } else { TestCaseStatus::skipped() };
         add(
             format!("{}: {}", row.phase.name(), row.what),
             status,

@@ -1,19 +1,39 @@
 //! Campaigns against scripted systems whose bugs are known.
 
 #[cfg(feature = "slow-tests")]
+mod evidence;
+mod image_order;
+#[cfg(feature = "slow-tests")]
+mod matrix;
+#[cfg(feature = "slow-tests")]
+mod properties;
+#[cfg(feature = "slow-tests")]
 mod scheduling;
+#[cfg(feature = "slow-tests")]
+mod system;
 
-use super::*;
+use super::{earlier::Identity, report::brief, *};
 use crate::{
     analysis::recovery,
+    campaign::{Outcome, RunSummary, Sighting},
     installed,
-    lab::scripted::{Attempt, Scripted},
+    lab::{
+        Lab,
+        scripted::{Attempt, Scripted},
+    },
     runner::options::RunOptions,
-    scenario::TestFile,
+    scenario::{Test, TestFile},
 };
+use anyhow::Result;
 use checkers::Validity;
-use nemesis::{FaultKind, Planned, Target};
-use std::collections::BTreeSet;
+use nemesis::{FaultKind, Planned, Span, Target};
+use parking_lot::Mutex;
+use std::{
+    collections::BTreeSet,
+    path::PathBuf,
+    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    time::Duration,
+};
 
 const SERVICE: &str = "name: kv, start: [kv], failover: 2s, read: {get: '/{{ key }}', value: body}, \
     write: {put: '/{{ key }}', json: '{{ value }}'}, \
@@ -21,13 +41,19 @@ const SERVICE: &str = "name: kv, start: [kv], failover: 2s, read: {get: '/{{ key
 const REGISTER: &str = "{workload: register}";
 
 fn subject(test: &str, faults: &[&str]) -> Result<Subject> {
+    subject_with(test, &[], faults)
+}
+
+fn subject_with(test: &str, workloads: &[&str], faults: &[&str]) -> Result<Subject> {
+    let [workloads, faults] =
+        [workloads, faults].map(|all| Vec::from_iter(all.iter().map(ToString::to_string)));
     let load = |workload: Option<&str>| {
         let mut file = TestFile::parse_with(test, installed::registry())?;
         file.scenario.name = "t".to_owned();
         workload.inspect(|name| file.set_workload(name));
         Ok(file)
     };
-    Subject::new(&load, true, &[], &faults.iter().map(ToString::to_string).collect::<Vec<_>>(), &[])
+    Subject::new(&load, true, &workloads, &faults, &[])
 }
 
 fn settings(minutes: u64) -> Settings {
@@ -65,7 +91,7 @@ fn a_correct_system_gets_baselines_then_probes_then_every_pattern() {
     phases.dedup();
     assert_eq!(phases[..4], [Phase::Baseline, Phase::Probe, Phase::Swarm, Phase::Probe]);
     assert_eq!(summary.coverage.probes_with_verdict, summary.coverage.probes);
-    for (name, _) in patterns::PATTERNS {
+    for (name, _) in choose::patterns::PATTERNS {
         assert!(summary.tried.iter().any(|row| row.what == name), "{name}: {:?}", summary.not_tried);
     }
     assert!(summary.tried.iter().filter(|row| row.phase == Phase::Baseline).count() > 5);
@@ -252,6 +278,9 @@ impl<F: Fn(usize, (&Test, &RunOptions), &mut RunSummary) + Sync> Lab for Altered
     fn read(&self, file: &str, written_for: &Test) -> Result<Test, String> {
         self.0.read(file, written_for)
     }
+    fn write(&self, test: &Test, comment: &str) -> Result<String, serde_yaml::Error> {
+        test.in_full(comment)
+    }
     fn elapsed(&self) -> Duration {
         self.0.elapsed()
     }
@@ -285,7 +314,7 @@ fn a_probe_without_a_verdict_is_repeated_on_a_new_cluster() {
     );
     let probes = Vec::from_iter(summary.tried.iter().filter(|row| row.phase == Phase::Probe));
     assert!(
-        probes.len() > 1 && probes.iter().all(|row| (row.inconclusive, row.valid) == (1, 1)),
+        probes.len() > 1 && probes.iter().all(|row| (row.results.inconclusive, row.results.valid) == (1, 1)),
         "{probes:?}"
     );
     assert_eq!(summary.coverage.probes_with_verdict, summary.coverage.probes);
@@ -302,7 +331,10 @@ fn points_that_have_not_fired_get_runs_of_their_own_and_are_listed() {
         }
     };
     let summary = probes_only(alter, true);
-    assert_eq!(summary.tried.last().map(|row| (&*row.what, row.valid)), Some(("unfired crash points", 3)));
+    assert_eq!(
+        summary.tried.last().map(|row| (&*row.what, row.results.valid)),
+        Some(("unfired crash points", 3))
+    );
     assert_eq!((summary.coverage.points_fired, summary.coverage.points_seen), (1, 2));
     assert!(summary.not_tried.iter().any(|row| row.what == "crash point: never"));
 }
@@ -392,7 +424,7 @@ fn runs_at_message_points_count_as_probes() {
     let summary =
         explore(&lab, &subject, &Settings { budget: Duration::from_secs(30), ..settings(0) }, &|_| {})
             .unwrap();
-    let valid = summary.tried.iter().filter(|row| row.phase == Phase::Probe && row.valid > 0).count();
+    let valid = summary.tried.iter().filter(|row| row.phase == Phase::Probe && row.results.valid > 0).count();
     assert!(valid >= 2 && summary.coverage.probes > valid, "{:?}", summary.tried);
     assert_eq!(summary.coverage.probes_with_verdict, valid);
 }

@@ -107,6 +107,7 @@ impl Lab for Scripted {
         };
         RunSummary {
             outcome: if shown.is_some() { Outcome::Invalid } else { self.otherwise },
+            otherwise: (self.otherwise, String::new()),
             seed: plan.seed,
             sightings: shown.map(sighting).into_iter().collect(),
             passed: Vec::from_iter((self.otherwise == Outcome::Valid).then(|| "linearizable".to_owned())),

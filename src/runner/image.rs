@@ -7,7 +7,7 @@ use super::explanations::HarmlessLines;
 use crate::scenario::Test;
 use checkers::Event;
 use hosts::images::{Image, Recorder, Site};
-use nemesis::{IoError, Receipt, Trigger};
+use nemesis::{IoError, NodeName, Receipt, Trigger};
 use serde::{Deserialize, Serialize};
 use std::{
     path::PathBuf,
@@ -95,6 +95,8 @@ pub(crate) struct Recording {
     pub(crate) held_ns: Arc<AtomicU64>,
     /// Ends the load early.
     pub(crate) is_done: Box<dyn Fn() -> bool + Send + Sync>,
+    /// Called when the load has ended. Returns the node whose call has been made to fail.
+    pub(crate) end: Box<dyn Fn() -> Option<NodeName> + Send + Sync>,
 }
 
 impl Manifest {

@@ -38,10 +38,17 @@ impl Test {
             }
         }
         let text = Some(block(&short)?).filter(|text| means_the_same(text));
-        let comment: String =
-            comment.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
-        Ok(comment + &text.map_or_else(|| serde_yaml::to_string(&short), Ok)?)
+        Ok(as_comment(comment) + &text.map_or_else(|| serde_yaml::to_string(&short), Ok)?)
     }
+
+    /// The same with every key, which is much faster.
+    pub(crate) fn in_full(&self, comment: &str) -> Result<String, serde_yaml::Error> {
+        Ok(as_comment(comment) + &serde_yaml::to_string(&self.to_stored()?)?)
+    }
+}
+
+fn as_comment(text: &str) -> String {
+    text.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect()
 }
 
 /// The path of every key, parents first.

@@ -42,7 +42,7 @@ pub(super) fn further_wait(trials: &Trials<'_>) -> Duration {
 /// Runs the file of a test as often as the limits ask and allow, with nothing else running.
 pub(super) fn confirm(trials: &mut Trials<'_>, test: &Test) -> Confirmation {
     let (mut all, wanted) = (Confirmation::default(), trials.limits.confirmations);
-    let file = test.brief("").map_err(|error| error.to_string());
+    let file = trials.lab.write(test, "").map_err(|error| error.to_string());
     let test = match file.and_then(|file| trials.lab.read(&file, test)) {
         Ok(test) => test,
         Err(why) => {

@@ -1,17 +1,19 @@
 //! Runs tests whose nodes start from a crash image: a stored one for `recover-from`, or one in memory.
 
-use super::{Options, blueprint, defendant, trial};
+use super::{Options, blueprint, defendant, open_store, trial};
 use crate::{
     adapter::{Adapter, guarded::Guarded, hooks::ManualStart},
+    analysis::judge::{self, Results},
     exit::Refused,
+    report,
     runner::{
         doubt::{Cause, Doubt},
         image::{CrashImage, ImageRun, Task},
-        journal::{Book, Kept},
+        journal::{self, Book, Kept},
+        logs,
         notes::Notes,
         options::{RunOptions, Waits},
         progress::Progress,
-        record::Record,
         run::{self, Trial},
     },
     scenario::{
@@ -21,8 +23,11 @@ use crate::{
     },
 };
 use anyhow::{Context, Result, bail};
+use checkers::{Header, History};
 use hosts::{Blueprint, images::Site, store::Store};
-use std::{path::Path, sync::Arc, time::SystemTime};
+use std::{fs, path::Path, sync::Arc, time::SystemTime};
+
+const HISTORY: &str = "history.jsonl";
 
 /// Milliseconds since 1970.
 pub(crate) fn now_ms() -> u64 {
@@ -91,15 +96,15 @@ pub(super) async fn place(run: &ImageRun, around: Blueprint) -> Result<Blueprint
     Ok(around.with_site(run.site.clone(), recorder))
 }
 
-/// Makes a run that is neither checked nor stored. Its history goes to `history`, and the nodes' logs
-/// replace those in `store`.
-pub(crate) async fn execute_in_memory(
+/// Makes a run and checks it as any other. Its history and the nodes' logs replace those in `store`, and nothing
+/// else is written. With `memory`, the caller can watch the history grow, and late effects are not awaited.
+pub(crate) async fn execute_unstored(
     plan: RunPlan,
     run: ImageRun,
-    history: Kept,
+    memory: Option<Kept>,
     store: Store,
     options: Options,
-) -> Result<(Record, Notes)> {
+) -> Result<(Results, Notes)> {
     let own =
         RunContext { nodes: plan.nodes.clone(), program: options.program.clone(), ..RunContext::default() };
     let prepared = plan.scenario.system.definition().prepare(&plan.scenario, &context(&run, own));
@@ -112,21 +117,58 @@ pub(crate) async fn execute_in_memory(
     let cluster = defendant(Environment::Process, Some(around), adapter.clone(), &plan).await?;
     let mut trial = Trial {
         hooks,
-        book: Book::Memory(history),
+        book: memory.clone().map_or(Book::File(store.file(HISTORY)), Book::Memory),
         image: Some(run),
-        options: RunOptions::of_search(Waits::Short),
+        options: RunOptions::of_search(Waits::ForLosses),
         ..trial(plan, adapter, cluster, &store, String::new(), &options)
     };
     trial.hooks.stored_in(&store);
     if let Some(log) = trial.hooks.client_log() {
         trial.logs.push(log.get_or_init(|| store.file("clients.log")).clone());
     }
-    trial.logs.iter().for_each(|log| drop(std::fs::remove_file(log)));
+    trial.logs.iter().chain([&store.file(HISTORY)]).for_each(|file| drop(fs::remove_file(file)));
     let record = run::run(&trial, &Progress::none()).await.map_err(super::without_secrets)?;
     guarded.trouble().into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::Tester, why)));
     let start = |node| {
         trial.hooks.manual_start(node).or_else(|| Some(ManualStart::of(&trial.adapter.command(node)?)))
     };
     let starts = trial.defendant.uncut().iter().filter_map(start).collect();
-    Ok((record, Notes { starts, ..trial.take_notes() }))
+    let notes = Notes { starts, ..trial.take_notes() };
+    let (plan, of_run) = (trial.plan.clone(), trial.options.clone());
+    let check = move || {
+        let nodes = plan.scenario.node_names();
+        if let Some(events) = memory {
+            let header = Header::new(plan.scenario.name.clone(), plan.seed, "", nodes.clone());
+            store.write(HISTORY, journal::bytes(&History::new(header, events.lock().clone()))?)?;
+        }
+        // A node need not log anything in so short a run.
+        logs::record_findings(
+            &store,
+            &nodes,
+            &plan.scenario.logs,
+            true,
+            &record.deliberate_exits,
+            &mut Default::default(),
+        )?;
+        let results =
+            judge::check_stored(&store.file(HISTORY), &plan, record, &notes, &of_run, store.folder())?;
+        Ok((results, notes))
+    };
+    tokio::task::spawn_blocking(check).await?
+}
+
+/// Gives the last run of [`execute_unstored`] a directory of its own, with its history, its logs and a report.
+pub(crate) fn keep(results: &mut Results, plan: &RunPlan, scratch: &Store, options: &Options) -> Result<()> {
+    let mut plan = plan.clone();
+    plan.scenario.recover_from = None;
+    let (store, _) = open_store(&plan, options)?;
+    fs::copy(scratch.file(HISTORY), store.file(HISTORY))?;
+    let scrubber = store.scrubber();
+    for node in plan.nodes.iter().filter(|node| scratch.node_log(node).exists()) {
+        fs::copy(scratch.node_log(node), store.node_log(node))?;
+    }
+    drop(scrubber);
+    results.folder = store.folder().display().to_string();
+    store.write("results.json", serde_json::to_vec_pretty(results)?)?;
+    report::write_all(results, &plan, &store).pop().map_or(Ok(()), |why| bail!(why))
 }

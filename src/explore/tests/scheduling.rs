@@ -1,6 +1,8 @@
 //! What runs beside what, and campaigns that continue each other.
 
 use super::*;
+use crate::explore::earlier::Earlier;
+use std::sync::atomic::AtomicBool;
 
 fn lost_after_pause(attempt: &Attempt<'_>) -> Option<(&'static str, Span)> {
     Some(("lost", attempt.faults.iter().find(|fault| fault.planned.kind() == FaultKind::Pause)?.at))
@@ -9,7 +11,7 @@ fn lost_after_pause(attempt: &Attempt<'_>) -> Option<(&'static str, Span)> {
 /// The settings that continue a campaign, by way of its files.
 fn continuing(earlier: &Summary, seconds: u64) -> Settings {
     let directory = tempfile::tempdir().unwrap();
-    std::fs::create_dir(directory.path().join(summary::FINDINGS)).unwrap();
+    std::fs::create_dir(directory.path().join(FINDINGS)).unwrap();
     for finding in earlier.findings.iter().chain(&earlier.unconfirmed) {
         std::fs::write(directory.path().join(&finding.test_file), &finding.test).unwrap();
     }
@@ -31,7 +33,7 @@ fn short_campaigns_add_up_to_a_pass_without_repeating_a_probe() {
         all.push(campaign(&Scripted::new(|_| None), REGISTER, &continuing(all.last().unwrap(), 45)));
     }
     assert_eq!((all[0].valid, all[5].valid), (Validity::Unknown, Validity::Valid));
-    assert_eq!(all[0].reason.as_deref(), Some("no `pause` took effect"));
+    assert!(all[0].gaps.len() == 1 && all[0].gaps[0].starts_with("fewer than half"), "{:?}", all[0].gaps);
     let runs = all.iter().flat_map(|summary| &summary.log.runs);
     let probes = Vec::from_iter(runs.filter(|run| run.phase == Phase::Probe).map(|run| &run.what));
     assert_eq!((BTreeSet::from_iter(&probes).len(), all[5].coverage.probes), (probes.len(), probes.len()));

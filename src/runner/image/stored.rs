@@ -22,7 +22,9 @@ impl CrashImage {
     /// Writes it to a new directory.
     pub(crate) fn save(&self, directory: &Path, started: String) -> Result<()> {
         let Manifest { run, seed, nodes, .. } = &self.manifest;
-        self.files.write(&directory.join(DATA))?;
+        let data = directory.join(DATA);
+        fs::create_dir_all(&data).with_context(|| format!("cannot create {}", data.display()))?;
+        self.files.write(&data)?;
         write(&directory.join(LAYOUT), &serde_json::to_vec(&self.files.layout())?)?;
         let mut history = Vec::new();
         jsonl::write_header(&mut history, &Header::new(run.clone(), *seed, started, nodes.clone()))?;

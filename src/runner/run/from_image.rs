@@ -7,7 +7,7 @@
 
 use super::{
     Trial, interrupted,
-    recovery::{Recovery, Setback},
+    recovery::{Recovery, Setback, classify_exits},
     settling::read_after_recovery,
     shared,
 };
@@ -86,15 +86,25 @@ pub(super) async fn phases(
             Task::Record(recording) => load(Recovery::new(trial, image, 0), recording, &shared).await,
         }
     };
-    tokio::select! {
+    let setback = tokio::select! {
         biased;
-        () = interrupted(&mut interrupt) => record.interrupted = true,
-        ended = work => match ended {
-            Ok(()) => {}
-            Err(Setback::Failed(failed)) => record.failed_restarts.push(*failed),
-            Err(Setback::Doubt(doubt)) => trial.doubt(doubt),
-        },
+        () = interrupted(&mut interrupt) => {
+            record.interrupted = true;
+            None
+        }
+        ended = work => ended.err(),
+    };
+    let is_cut_short = setback.is_some();
+    let failed_node = if let Task::Record(recording) = &run.task { (recording.end)() } else { None };
+    match setback {
+        Some(Setback::Failed(failed)) if failed_node.is_none() || failed.failure == Failure::DoesNotServe => {
+            record.failed_restarts.push(*failed);
+        }
+        Some(Setback::Doubt(doubt)) if failed_node.is_none() => trial.doubt(doubt),
+        // After an I/O error a system may stop or refuse. Its images show whether it can start again.
+        _ => {}
     }
+    classify_exits(trial, image, failed_node, clock.now(), record).await;
     // The bounds of a stored image are tight, so a slow start on a busy machine looks like no service.
     if matches!(trial.book, Book::File(_))
         && record.failed_restarts.iter().any(|failed| failed.failure == Failure::DoesNotServe)
@@ -113,11 +123,7 @@ pub(super) async fn phases(
     }
     // A recording has no final reads, so an effect that its last read lacks may still be on its way.
     let may_lag = matches!(run.task, Task::Record(_)) && (test.is_eventual() || test.allows_late_effects());
-    if may_lag
-        || record.interrupted
-        || !record.failed_restarts.is_empty()
-        || !trial.notes.lock().doubts.is_empty()
-    {
+    if may_lag || record.interrupted || is_cut_short || !trial.notes.lock().doubts.is_empty() {
         worker::note_cut_short(&shared);
     }
     shared.responses.iter().for_each(Responses::flush);

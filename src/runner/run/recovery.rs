@@ -3,15 +3,20 @@
 use super::{Trial, all_ready, start};
 use crate::{
     runner::{
+        crashes::{Context, Meaning},
         doubt::{Cause, Doubt, Outage},
+        excuses::Excuses,
         explanations::{Evidence, Explanation},
         image::CrashImage,
+        record::Record,
         restarts::{self, FailedRestart, Failure, STARTS},
         starts,
     },
+    scenario::recovery::NodeAnomaly,
     time,
 };
-use nemesis::NodeState;
+use hosts::Ending;
+use nemesis::{NodeName, NodeState};
 use std::time::Duration;
 
 const POLL: Duration = Duration::from_millis(10);
@@ -165,6 +170,42 @@ impl<'a> Recovery<'a> {
                 exit: how,
                 log: hosts::excerpt(&self.trial.logs[at], new),
             })),
+        }
+    }
+}
+
+/// Records the crashes among the exits of a run from an image, by the rules of any other run. `failed_node` has had
+/// an I/O error, so it may have stopped on purpose.
+pub(super) async fn classify_exits(
+    trial: &Trial,
+    image: &CrashImage,
+    failed_node: Option<NodeName>,
+    now_ns: u64,
+    record: &mut Record,
+) {
+    let (test, harmless) = (&trial.plan.scenario, &image.manifest.harmless_lines);
+    let excuses = Excuses::new(test, &trial.plan.schedule);
+    let context = Context { excuses: &excuses, faults: &[], allowed: &test.logs.ignore, harmless };
+    trial.defendant.deaths().await;
+    for mut exit in trial.defendant.exits(0) {
+        // The excuse only served to start the node again.
+        exit.is_excused = false;
+        let is_reported = record.failed_restarts.iter().any(|failed| failed.node == exit.node)
+            || record.crashes.iter().any(|crash| crash.node == exit.node);
+        if failed_node.as_ref() == Some(&exit.node) {
+            if exit.ending != Ending::SEGFAULT {
+                record.deliberate_exits.push(exit);
+                continue;
+            }
+            // Its last words are probably about the injected error, which is no shortage of the machine.
+            exit.tail.clear();
+        }
+        if let Meaning::Crash(crash) = context.meaning(now_ns, (&exit).into())
+            && test.reports(NodeAnomaly::Crashed)
+            && !is_reported
+            && Evidence::of(&exit).explanation(harmless).is_none()
+        {
+            record.crashes.push(crash);
         }
     }
 }

@@ -1,0 +1,167 @@
+//! Which I/O errors have been injected at which crash points, and which come next. Pure.
+
+use crate::{
+    campaign::Outcome,
+    explore::{
+        conclude::evidence::Counts,
+        record::{
+            names::common_pattern,
+            recording::{Hit, Recorded, point_of},
+        },
+        scope::{ErrorTarget, Stage},
+    },
+};
+use hosts::images::CallRecord;
+use nemesis::IoError;
+use rand::{Rng, RngExt};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// After so many trials without a verdict, or loads that did not reach it, an error at a point is given up.
+const ATTEMPTS: u32 = 2;
+/// A frequent call first fails at this occurrence, so that there is data to lose.
+const WARM: u64 = 8;
+
+#[derive(Clone, Debug)]
+struct Tried {
+    /// The position of the workload that reaches it, and how often that did.
+    workload: usize,
+    seen: u64,
+    /// One of the calls at its point.
+    call: CallRecord,
+    results: Counts,
+    misses: u32,
+}
+
+impl Tried {
+    fn is_open(&self) -> bool {
+        !self.results.has_verdict() && self.misses < ATTEMPTS && self.results.inconclusive < ATTEMPTS
+    }
+}
+
+/// The errors that one trial waits for. The first to be reached is injected.
+#[derive(Clone)]
+pub(crate) struct Aim {
+    pub(crate) workload: usize,
+    pub(crate) stage: Stage,
+    /// Each with the occurrence of its point from which on it is due.
+    errors: Vec<(ErrorTarget, Tried, u64)>,
+    known_files: BTreeSet<String>,
+}
+
+impl Aim {
+    pub(crate) fn targets(&self) -> impl Iterator<Item = &ErrorTarget> {
+        self.errors.iter().map(|(target, ..)| target)
+    }
+
+    pub(crate) fn only(mut self, wanted: &ErrorTarget) -> Aim {
+        self.errors.retain(|(target, ..)| target == wanted);
+        self
+    }
+
+    /// The errors that are due at a call, whose masked path is `file`. A generated name that a recording had only
+    /// once cannot be told from a fixed one, so a file that no recording had may be an awaited one by another name.
+    pub(crate) fn hits(
+        &self,
+        stage: Stage,
+        call: &CallRecord,
+        file: &str,
+        occurrence: u64,
+    ) -> impl Iterator<Item = Hit> {
+        let alike = self.errors.iter().filter(move |(_, tried, _)| {
+            stage == self.stage && (tried.call.call, tried.call.after) == (call.call, call.after)
+        });
+        alike.filter_map(move |(aimed, tried, from)| {
+            let hit = |target, file| Hit { target, aimed: aimed.clone(), file };
+            if self.known_files.contains(file) {
+                return (tried.call.file == file && occurrence >= *from)
+                    .then(|| hit(aimed.clone(), file.to_owned()));
+            }
+            let pattern = common_pattern(&tried.call.path, &call.path);
+            let is_extension_kept = !call.path.contains('.') || pattern.contains('.');
+            match tried.call.path.len() == call.path.len() && is_extension_kept {
+                true => Some(hit(aimed.clone(), pattern)),
+                false => {
+                    (tried.misses > 0).then(|| hit(((stage, point_of(call, &pattern)), aimed.1), pattern))
+                }
+            }
+        })
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Injections {
+    errors: BTreeMap<ErrorTarget, Tried>,
+    known_files: BTreeSet<String>,
+}
+
+impl Injections {
+    /// Adds the points of a load, or those of a recovery up to its first successful operation. Returns their errors.
+    pub(crate) fn add(&mut self, recorded: &Recorded, errors: &[IoError]) -> Vec<ErrorTarget> {
+        let mut reached = BTreeMap::new();
+        for (at, call) in recorded.calls.iter().enumerate() {
+            let key = recorded.key(at);
+            if key.0 == Stage::Load || key.0 == Stage::Recovery && at < recorded.served_from {
+                self.known_files.insert(call.file.clone());
+                let admitted = errors.iter().filter(|error| call.admits(**error));
+                admitted.for_each(|error| reached.entry((key.clone(), *error)).or_insert((call, 0)).1 += 1);
+            }
+        }
+        for (target, &(call, seen)) in &reached {
+            let tried = Tried {
+                workload: recorded.workload,
+                seen,
+                call: call.clone(),
+                results: Counts::default(),
+                misses: 0,
+            };
+            self.errors.entry(target.clone()).or_insert(tried);
+        }
+        reached.into_keys().collect()
+    }
+
+    /// The aim of a trial that waits for every open error of a workload and a stage at once, so that rare points
+    /// delay no others. Jobs take turns at the errors of one point.
+    pub(crate) fn open(&self, job: usize) -> Option<Aim> {
+        let occurrence = |tried: &Tried| if tried.seen >= 2 * WARM { WARM + job as u64 % WARM } else { 1 };
+        let open = self.errors.iter().filter(|(_, tried)| tried.is_open());
+        self.aim(open.map(|(target, tried)| (target.clone(), tried.clone(), occurrence(tried))).collect())
+    }
+
+    /// The same for a drawn occurrence of the error that has been tried least, and has not failed.
+    pub(crate) fn further(&self, rng: &mut dyn Rng) -> Option<Aim> {
+        let passing =
+            self.errors.iter().filter(|(_, tried)| tried.results.valid > 0 && tried.results.invalid == 0);
+        let (target, tried) =
+            passing.min_by_key(|(_, it)| (it.results.total() + it.misses, rng.random::<u32>()))?;
+        self.aim(vec![(target.clone(), tried.clone(), rng.random_range(1..=tried.seen))])
+    }
+
+    fn aim(&self, mut errors: Vec<(ErrorTarget, Tried, u64)>) -> Option<Aim> {
+        let place = |(((stage, _), _), tried, _): &(ErrorTarget, Tried, u64)| (tried.workload, *stage);
+        let (workload, stage) = place(errors.first()?);
+        errors.retain(|it| place(it) == (workload, stage));
+        Some(Aim { workload, stage, errors, known_files: self.known_files.clone() })
+    }
+
+    /// A load has ended without reaching it. Returns whether it is now given up without ever having been injected.
+    pub(crate) fn miss(&mut self, target: &ErrorTarget) -> bool {
+        self.errors.get_mut(target).is_some_and(|tried| {
+            tried.misses += 1;
+            tried.misses >= ATTEMPTS && tried.results.total() == 0
+        })
+    }
+
+    pub(crate) fn finish(&mut self, target: &ErrorTarget, outcome: Outcome) {
+        self.errors.get_mut(target).into_iter().for_each(|tried| tried.results.add(outcome));
+    }
+
+    pub(crate) fn count_open(&self) -> u32 {
+        self.errors.values().filter(|tried| tried.is_open()).count() as u32
+    }
+
+    pub(crate) fn progress(&self) -> String {
+        let count = |test: fn(&Counts) -> bool| self.errors.values().filter(|it| test(&it.results)).count();
+        let (begun, failing) = (count(|it| it.total() > 0), count(|it| it.invalid > 0));
+        format!("I/O errors: {begun} of {} injected, {failing} failing", self.errors.len())
+    }
+}

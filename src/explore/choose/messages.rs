@@ -1,0 +1,220 @@
+//! Takes each kind of fault through the message points that the runs so far have seen. Pure.
+//!
+//! The run's own trigger `message-point` chooses among the points, by counts that all runs share. This
+//! decides which kind runs next, and for how long.
+
+use super::terrain::{Experiment, LEAD, Terrain};
+use crate::{
+    campaign::{Outcome, RunSummary},
+    explore::record::{Ledger, Note, Requirement, sweep_name},
+};
+use nemesis::{AnyKind, FaultKind, MessageKind, MessagePoint, Side, Span};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A point is regular if it comes in a run without faults, or this often in another. The others follow
+/// reconnections, and only the cheapest faults wait for them.
+const REGULAR: u64 = 15;
+/// The longest load, in milliseconds. A failure of a longer run would take long to shrink.
+const LONGEST: u64 = 25_000;
+/// The load after the last fault is due.
+const TAIL: u64 = 1_500;
+
+/// One kind of fault at one class of points.
+#[derive(Clone, Copy)]
+struct Sweep {
+    fault: Fault,
+    /// Whether it leaves out the requests that change nothing.
+    only_writes: bool,
+    /// Whether it runs before all other phases. These are quick, or find the most.
+    is_early: bool,
+}
+
+#[derive(Clone, Copy)]
+enum Fault {
+    Message(MessageKind),
+    /// At the replies, or at all messages.
+    Process(FaultKind, Option<Side>),
+}
+
+const SWEEPS: [Sweep; 7] = {
+    use {Fault::*, MessageKind::*};
+    const fn sweep(fault: Fault, only_writes: bool, is_early: bool) -> Sweep {
+        Sweep { fault, only_writes, is_early }
+    }
+    [
+        sweep(Message(DropReply), false, true),
+        sweep(Message(DropRequest), false, true),
+        sweep(Process(FaultKind::Kill, Some(Side::Reply)), true, true),
+        sweep(Message(DelayReply), true, false),
+        sweep(Message(DelayRequest), true, false),
+        sweep(Process(FaultKind::Pause, None), true, false),
+        sweep(Process(FaultKind::Kill, None), false, false),
+    ]
+};
+
+impl Sweep {
+    fn kind(self) -> AnyKind {
+        match self.fault {
+            Fault::Message(kind) => kind.name().to_owned().into(),
+            Fault::Process(kind, _) => kind.into(),
+        }
+    }
+
+    fn at(self, point: &MessagePoint) -> Requirement {
+        Requirement::Message { fault: self.kind().to_string(), point: point.to_string() }
+    }
+
+    fn drops(self) -> bool {
+        matches!(self.fault, Fault::Message(kind) if kind.drops())
+    }
+
+    fn wants(self, point: &MessagePoint, tally: &Tally) -> bool {
+        let side = match self.fault {
+            Fault::Message(kind) => Some(kind.side()),
+            Fault::Process(_, side) => side,
+        };
+        side.is_none_or(|side| side == point.side)
+            && (point.request.writes || !self.only_writes)
+            && (tally.is_regular || self.drops())
+            && !tally.fired.contains_key(self.kind().name())
+    }
+
+    /// How long one fault lasts, and about how long it takes with the rest after it, in milliseconds.
+    fn times(self, terrain: &Terrain<'_>) -> (u64, u64) {
+        // Longer than the clients wait, and than the five seconds that many libraries do.
+        let late = (terrain.test.load.op_timeout.ns() / 1_000_000 + 1_000).max(5_500);
+        match self.fault {
+            _ if self.drops() => (50, 500),
+            Fault::Message(_) => (late, late + 500),
+            Fault::Process(FaultKind::Pause, _) => (late, 2 * late),
+            Fault::Process(..) => (50, 3_000),
+        }
+    }
+
+    /// The experiment for so many points, cut to `most` milliseconds if one fault fits.
+    fn experiment(self, terrain: &Terrain<'_>, points: usize, most: u64) -> Option<Experiment> {
+        let (lasts, each) = self.times(terrain);
+        let fault = json!({"fault": self.kind(), "when": "message-point"});
+        let lane = json!({"every": "0s", "for": Span::ms(lasts), "faults": [fault]});
+        let faults = (each * (points as u64 + 1)).min(LONGEST).min(most).max(each);
+        terrain.with_plan(
+            &sweep_name(self.kind().name()),
+            &json!({"start-after": Span::ms(LEAD), "lanes": [lane]}),
+            LEAD + faults + TAIL,
+        )
+    }
+}
+
+/// The sweeps from which the next one is taken.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Among<'a> {
+    /// The early ones that have not begun.
+    First,
+    /// The early ones, until they have been through the regular points.
+    Early,
+    Kind(&'a str),
+    All,
+}
+
+/// What the runs with a verdict did at one point.
+#[derive(Default)]
+struct Tally {
+    /// How often each kind of fault began there.
+    fired: BTreeMap<String, u64>,
+    is_regular: bool,
+}
+
+/// The message points of a campaign, and the progress of each sweep.
+#[derive(Default)]
+pub(super) struct Messages {
+    points: BTreeMap<MessagePoint, Tally>,
+    /// By sweep: the points that its current run is after.
+    running: BTreeMap<usize, BTreeSet<MessagePoint>>,
+    /// By sweep: the runs in a row that fired none of theirs, and the points that it has given up.
+    idle: [(u32, BTreeSet<MessagePoint>); SWEEPS.len()],
+}
+
+impl Messages {
+    /// Learns from any run. `sweep` is the one that it belongs to.
+    pub(super) fn note(&mut self, sweep: Option<usize>, run: &RunSummary, ledger: &mut Ledger) {
+        let has_verdict = run.outcome.is_verdict();
+        for count in &run.messages {
+            let tally = self.points.entry(count.point.clone()).or_default();
+            tally.is_regular |= count.seen >= if run.effects.is_empty() { 2 } else { REGULAR };
+            for (kind, times) in count.fired.iter().filter(|_| has_verdict) {
+                *tally.fired.entry(kind.clone()).or_default() += times;
+            }
+        }
+        let Some((at, wanted)) = sweep.and_then(|at| self.running.remove_entry(&at)) else { return };
+        let has_progress = wanted.iter().any(|point| !SWEEPS[at].wants(point, &self.points[point]));
+        let (idle, given_up) = &mut self.idle[at];
+        *idle = if has_progress { 0 } else { *idle + 1 };
+        // A run without a verdict is repeated once.
+        if run.outcome != Outcome::CutShort && *idle > u32::from(run.outcome == Outcome::Unknown) {
+            let why = if run.outcome == Outcome::Unknown {
+                "it had no verdict"
+            } else {
+                "it was not reached again"
+            };
+            wanted.iter().for_each(|point| ledger.note(Note::Waived(SWEEPS[at].at(point), why)));
+            given_up.extend(wanted);
+        }
+    }
+
+    fn wanted(&self, at: usize) -> BTreeSet<MessagePoint> {
+        let points = self.points.iter().filter(|(point, tally)| SWEEPS[at].wants(point, tally));
+        points.map(|(point, _)| point).filter(|point| !self.idle[at].1.contains(point)).cloned().collect()
+    }
+
+    /// The sweeps of this shard that have points left, with those.
+    fn open(
+        &self,
+        terrain: &Terrain<'_>,
+        (shard, shards): (usize, usize),
+    ) -> Vec<(usize, BTreeSet<MessagePoint>)> {
+        let is_allowed = |at: &usize| terrain.subject.repertoire.at_messages.contains(&SWEEPS[*at].kind());
+        let sweeps = (0..SWEEPS.len()).filter(is_allowed).skip(shard).step_by(shards);
+        sweeps.map(|at| (at, self.wanted(at))).filter(|(_, wanted)| !wanted.is_empty()).collect()
+    }
+
+    /// The next sweep, with its run. `fits` says whether there is time for so much load.
+    pub(super) fn next(
+        &mut self,
+        terrain: &Terrain<'_>,
+        shard: (usize, usize),
+        (among, most): (Among<'_>, u64),
+        fits: &dyn Fn(Span) -> bool,
+    ) -> Option<(usize, Experiment)> {
+        let mut open = self.open(terrain, shard);
+        open.retain(|(at, _)| !self.running.contains_key(at));
+        // Each kind gets a run before any goes after the rare points that its first has missed.
+        let has_begun =
+            |at: usize| self.points.values().any(|it| it.fired.contains_key(SWEEPS[at].kind().name()));
+        open.retain(|(at, wanted)| match among {
+            Among::First => SWEEPS[*at].is_early && !has_begun(*at),
+            Among::Early => {
+                SWEEPS[*at].is_early
+                    && (!has_begun(*at) || wanted.iter().any(|point| self.points[point].is_regular))
+            }
+            Among::Kind(name) => SWEEPS[*at].kind().name() == name,
+            Among::All => true,
+        });
+        open.sort_by_key(|(at, _)| has_begun(*at));
+        let (at, wanted, experiment) = open.into_iter().find_map(|(at, wanted)| {
+            let experiment = SWEEPS[at].experiment(terrain, wanted.len(), most)?;
+            fits(experiment.load()).then_some((at, wanted, experiment))
+        })?;
+        self.running.insert(at, wanted);
+        Some((at, experiment))
+    }
+
+    /// Makes a goal of each point that a sweep has left.
+    pub(super) fn plan(&self, terrain: &Terrain<'_>, shard: (usize, usize), ledger: &mut Ledger) {
+        for (at, wanted) in self.open(terrain, shard) {
+            let (sweep, each) = (SWEEPS[at], Span::ms(SWEEPS[at].times(terrain).1).0);
+            ledger.plan(Requirement::Probe(sweep_name(sweep.kind().name())), false, Span::ms(LEAD + TAIL).0);
+            wanted.iter().for_each(|point| ledger.plan(sweep.at(point), false, each));
+        }
+    }
+}

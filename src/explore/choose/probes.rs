@@ -1,0 +1,274 @@
+//! The fixed list of runs with one kind of fault each, the most revealing first. Pure.
+
+use super::terrain::{Experiment, LEAD, Rounds, Terrain, Victim, fault, step};
+use crate::{
+    scenario::faults::removes_leader,
+    trial::swarm::{MIXES, retry},
+};
+use nemesis::{AnyFault, AnyKind, FaultKind};
+use serde_json::{Value as Json, json};
+
+/// The length of the probe of crash points, in milliseconds.
+const CRASH_POINTS: u64 = 25_000;
+/// That of a probe that repeats its fault, and the most faults that it has then.
+const LENGTH: u64 = 9_000;
+const MOST_FAULTS: usize = 12;
+
+pub(super) struct Probe {
+    pub(super) name: String,
+    pub(super) load: Load,
+    /// Injected in turn.
+    faults: Vec<Json>,
+    times: Times,
+}
+
+/// The load that is most likely to reveal what a probe is after.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Load {
+    Usual,
+    /// Writes that no later write hides.
+    Durable,
+    Reads,
+    Retries,
+    /// As many writes as the system takes.
+    Flood,
+}
+
+#[derive(Clone, Copy)]
+enum Times {
+    /// Repeatedly, for a few seconds or until the system has failed over.
+    Short,
+    /// Repeatedly, for a moment.
+    Brief,
+    /// Once, for longer than `failover`.
+    Long,
+    /// Once on each target, for the time of an election or for longer than `failover`.
+    InTurn {
+        is_long: bool,
+    },
+    Once,
+    /// The fault's `link` applies to all links throughout.
+    Throughout,
+    CrashPoints,
+}
+
+/// Crashes at the points that have fired least, if that is possible.
+pub(super) fn crash_points(terrain: &Terrain<'_>, name: &str) -> Option<Probe> {
+    let repertoire = &terrain.subject.repertoire;
+    let crash = if repertoire.has(FaultKind::Kill) { FaultKind::Kill } else { FaultKind::PowerFailure };
+    let faults = vec![json!({"fault": crash, "when": "crash-point"})];
+    let probe = Probe { name: name.to_owned(), load: Load::Durable, faults, times: Times::CrashPoints };
+    repertoire.crash_points.then_some(probe)
+}
+
+/// The probes that suit a system. Some may turn out not to be possible here.
+pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
+    use FaultKind::{Kill, Partition, Pause, PowerFailure, Restart, Slow};
+    let (repertoire, victims) = (&terrain.subject.repertoire, terrain.victims());
+    let probe = |name: &str, load, times, faults| Probe { name: name.to_owned(), load, faults, times };
+    let each = |kind: FaultKind, load, times| {
+        let of = |victim: &Victim| {
+            let aimed = |target: &String| {
+                if kind == Partition { terrain.isolate(target) } else { fault(kind, target) }
+            };
+            let verb = if kind == Partition { "isolate" } else { kind.name() };
+            let long = if matches!(times, Times::Long) { " beyond failover" } else { "" };
+            // Any of them may be a primary, which is replaced only if it stays away for long enough.
+            let is_in_turn = kind == Partition && victim.targets.len() > 1 && !terrain.has_leader();
+            let times = if is_in_turn { Times::InTurn { is_long: !long.is_empty() } } else { times };
+            probe(
+                &format!("{verb} {}{long}", victim.name),
+                load,
+                times,
+                victim.targets.iter().map(aimed).collect(),
+            )
+        };
+        victims.iter().filter(|_| kind != Partition || terrain.is_cluster()).map(of).collect::<Vec<_>>()
+    };
+    let mut all = each(Partition, Load::Reads, Times::Short);
+    all.extend(each(Kill, Load::Durable, Times::Short));
+    if terrain.is_cluster() {
+        all.push(probe("kill all nodes", Load::Durable, Times::Brief, vec![fault(Kill, "all")]));
+    }
+    all.push(probe(
+        "power failure of all nodes",
+        Load::Durable,
+        Times::Brief,
+        vec![fault(PowerFailure, "all")],
+    ));
+    all.extend(each(Pause, Load::Retries, Times::Short));
+    if terrain.test.has_replicas() {
+        // A leader that can only send gets no acknowledgement for writes that its successor then commits.
+        let shapes: &[&str] =
+            if terrain.has_leader() { &["leader-deaf", "leader-mute"] } else { &["one-way"] };
+        let faults = shapes.iter().map(|shape| json!({"fault": Partition, "shape": shape})).collect();
+        all.push(probe("one-way partitions", Load::Durable, Times::Short, faults));
+    }
+    let probed = [Kill, Partition, Pause, PowerFailure, Restart, Slow].map(AnyKind::from);
+    for kind in repertoire.kinds.iter().filter(|kind| !probed.contains(kind)) {
+        let once = kind.built_in().is_some_and(|kind| kind.damages() || kind == FaultKind::Promote);
+        let (load, times) = if once { (Load::Durable, Times::Once) } else { (Load::Usual, Times::Short) };
+        all.push(probe(kind.name(), load, times, terrain.examples(kind)));
+    }
+    all.push(probe(
+        "slow links",
+        Load::Usual,
+        Times::Throughout,
+        vec![json!({"fault": Slow, "link": {"delay": "5ms"}})],
+    ));
+    all.extend(each(Partition, Load::Usual, Times::Long));
+    let deaf = json!({"fault": Partition, "shape": "clients-deaf"});
+    all.push(probe("drop responses to clients", Load::Retries, Times::Short, vec![deaf]));
+    all.extend(each(Restart, Load::Durable, Times::Short));
+    // Only where another node may take over meanwhile.
+    if terrain.has_leader() {
+        all.extend(each(Pause, Load::Usual, Times::Long).into_iter().take(1));
+        all.extend(each(Kill, Load::Durable, Times::Long).into_iter().take(1));
+        all.push(probe(
+            "isolate a follower under heavy writes",
+            Load::Flood,
+            Times::Long,
+            vec![terrain.isolate("follower")],
+        ));
+    }
+    let at = if terrain.is_cluster() { all.len() } else { 0 };
+    all.splice(at..at, crash_points(terrain, "crash points"));
+    let is_claimed = |fault: &Json| {
+        fault["fault"].as_str().is_some_and(|kind| repertoire.kinds.contains(&kind.to_owned().into()))
+    };
+    all.retain(|probe| probe.faults.first().is_some_and(is_claimed));
+    all
+}
+
+impl Probe {
+    /// The name of its kind of fault.
+    pub(super) fn kind(&self) -> &str {
+        self.faults[0]["fault"].as_str().unwrap_or_default()
+    }
+
+    /// Whether it crashes all nodes at once, so that no replica can make up for another.
+    pub(super) fn crashes_all(&self) -> bool {
+        matches!(self.times, Times::Brief)
+    }
+
+    fn removes_leader(&self) -> bool {
+        serde_json::from_value::<AnyFault>(self.faults[0].clone()).is_ok_and(|fault| removes_leader(&fault))
+    }
+
+    /// Its experiment, which is cut to `most` milliseconds of load if that keeps its meaning.
+    pub(super) fn experiment(&self, mut terrain: Terrain<'_>, most: u64) -> Option<Experiment> {
+        self.shape_load(&mut terrain);
+        let pace = terrain.pace;
+        let repeats = matches!(self.times, Times::Short | Times::Brief);
+        let needs_failover = self.removes_leader() && terrain.expects_failover();
+        let lengths = match self.times {
+            Times::Short if terrain.is_paced() && terrain.is_cluster() => {
+                vec![self.until_failover(&terrain).min(most).max(3_000), 1_000, 3_000, 300]
+            }
+            Times::Short if terrain.is_paced() => vec![1_000, 300, 2_000, 300],
+            Times::Short if needs_failover && pace.needs_longer_faults => vec![pace.long(), 1_000],
+            Times::Short => vec![1_000, 3_000, 2_000],
+            Times::InTurn { is_long } => {
+                let lasts = if is_long { pace.long() } else { pace.time_to_elect().max(4_000) };
+                let count = self.faults.len().min((most / lasts).max(1) as usize);
+                let scripts =
+                    self.faults[..count].iter().map(|fault| vec![(0, lasts, fault.clone())]).collect();
+                let rounds = Rounds {
+                    scripts,
+                    length: LEAD + count as u64 * lasts * 5 / 4,
+                    least: count,
+                    heals_early: false,
+                };
+                return terrain.with_rounds(&self.name, &rounds, json!({"one-at-a-time": true}));
+            }
+            Times::Brief => vec![200; 4],
+            Times::Long if self.load == Load::Flood => vec![2 * pace.failover],
+            Times::Long => vec![pace.long()],
+            // The nodes' roles may change for good, so there is no recovery to wait for.
+            Times::Once => {
+                let step = step(LEAD, 3_000, &self.faults[0]);
+                return terrain.with_plan(
+                    &self.name,
+                    &json!({"steps": [step]}),
+                    LEAD + 4_000 + (pace.quiet + 500).max(2_250),
+                );
+            }
+            Times::Throughout => {
+                return terrain.with_plan(&self.name, &json!({"links": self.faults[0]["link"]}), 8_000);
+            }
+            Times::CrashPoints => {
+                let (_, shipped) = nemesis::all_plans().find(|(name, _)| *name == "crash-points")?;
+                let mut plan: Json = serde_yaml::from_str(shipped).ok()?;
+                plan["lanes"][0]["faults"] = json!(self.faults);
+                return terrain.with_plan(&self.name, &plan, most.clamp(10_000, CRASH_POINTS));
+            }
+        };
+        let count = if repeats && terrain.is_paced() { MOST_FAULTS } else { lengths.len() };
+        // So that each target meets each length.
+        let shift =
+            |round: usize| if self.faults.len().is_multiple_of(2) { round / lengths.len() } else { 0 };
+        let script = |round: usize| {
+            let fault = &self.faults[(round + shift(round)) % self.faults.len()];
+            vec![(0, lengths[round % lengths.len()], fault.clone())]
+        };
+        let length =
+            if repeats { LENGTH.max(1_500 * self.faults.len() as u64) } else { LEAD + lengths[0] * 5 / 4 };
+        let rounds = Rounds {
+            scripts: (0..count).map(script).collect(),
+            length,
+            least: 1 + usize::from(repeats),
+            heals_early: repeats,
+        };
+        let experiment = terrain.with_rounds(&self.name, &rounds, json!({"one-at-a-time": true}))?;
+        Some(Experiment { needs_failover, ..experiment })
+    }
+
+    /// The longest that its first fault lasts, in milliseconds. It is healed as soon as another node has taken over.
+    fn until_failover(&self, terrain: &Terrain<'_>) -> u64 {
+        match self.removes_leader() {
+            true if terrain.expects_failover() => terrain.pace.long(),
+            true => terrain.pace.time_to_elect(),
+            false => terrain.pace.time_to_elect().min(4_000),
+        }
+    }
+
+    fn shape_load(&self, Terrain { subject, test, .. }: &mut Terrain<'_>) {
+        match self.load {
+            Load::Usual => {}
+            Load::Durable if test.operations().contains(&"add") => {}
+            Load::Durable => {
+                subject.vary(test, &["workload.ops-per-key"], |test| test.workload.ops_per_key = 20)
+            }
+            Load::Reads => {
+                // A set shows lost writes rather than stale reads, so it keeps its writes.
+                if !test.operations().contains(&"add") {
+                    subject.vary(test, &["workload.mix"], |test| test.remix(MIXES[1]));
+                }
+                subject.vary(test, &["load.clients"], |test| test.load.clients *= 2);
+            }
+            Load::Retries if !test.system.definition().deduplicates() => {}
+            Load::Retries => {
+                subject.vary(test, &["load.retries", "load.op-timeout", "load.attempt-timeout"], |test| {
+                    retry(&mut test.load)
+                });
+            }
+            Load::Flood => {
+                subject.vary(test, &["workload.mix"], |test| {
+                    *test = test.without_operation("read").unwrap_or(test.clone())
+                });
+                // A system that needs a lower rate may fail most requests of many clients.
+                let is_slow = test.load.rate < subject.test().load.rate;
+                let clients = if is_slow { test.cluster.nodes } else { 24 };
+                subject.vary(test, &["load.clients"], |test| test.load.clients = clients);
+                subject
+                    .vary(test, &["load.op-timeout"], |test| test.load.op_timeout = nemesis::Span::ms(5_000));
+                subject.vary(test, &["load.rate"], |test| test.load.rate = 0.0);
+                if test.workload.name == "watch" {
+                    subject.vary(test, &["workload.mix"], |test| test.workload.mix.read = 0);
+                    subject
+                        .vary(test, &["workload.ops-per-key"], |test| test.workload.ops_per_key = 1_000_000);
+                }
+            }
+        }
+    }
+}

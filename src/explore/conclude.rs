@@ -1,0 +1,15 @@
+//! Pure functions of the ledger. `standing` decides what each failure proves, `evidence` which requirements are met,
+//! and `verdict` combines the two. The other parts derive the fields of the [`summary`].
+
+mod coverage;
+pub(super) mod evidence;
+pub(super) mod images;
+pub(super) mod io_errors;
+mod listing;
+pub(super) mod log;
+mod not_tried;
+pub(super) mod outages;
+mod role_traffic;
+pub(super) mod standing;
+pub(super) mod summary;
+pub(super) mod verdict;

@@ -1,0 +1,92 @@
+//! The control image, which shows that an image of this system means what a real crash does.
+
+use super::{
+    cluster::Patience,
+    job::{FIRST_LOAD, Job},
+};
+use crate::{
+    campaign::Outcome,
+    explore::{
+        conclude::standing::UNFAITHFUL_REPLAYS,
+        record::{Observation, Purpose, Role, recording::Recorded},
+    },
+    runner::image::CrashImage,
+};
+use std::sync::Arc;
+
+impl Job<'_, '_> {
+    /// Finds an image that passes. That is the one of the idle system, unless the system loses data at any kill.
+    pub(super) fn choose_control(&mut self, recorded: &mut Recorded) -> Result<(), String> {
+        let (subject, workload, rest) =
+            (self.shared.campaign.subject, recorded.workload, Arc::new(recorded.at_rest()));
+        self.cluster.first_start = recorded.first_start;
+        let first = self.try_control(workload, &rest, self.cluster.purpose(&rest));
+        if first.run.outcome == Outcome::Valid {
+            self.cluster.has_no_leases =
+                subject.test().profile().is_library && !subject.is_fixed("system.failover");
+            recorded.manifest.has_no_leases = self.cluster.has_no_leases;
+            return Ok(());
+        }
+        let is_timeout =
+            |it: &Observation| it.run.sightings.iter().any(|seen| seen.symptom.anomaly == "does-not-serve");
+        if is_timeout(&first) {
+            self.cluster.be_more_patient();
+        }
+        let again = Arc::new(self.record(workload, None, FIRST_LOAD / 4)?.1.at_rest());
+        let in_place = self.cluster.check(
+            &self.shared.tests[workload],
+            &again,
+            first.follow_up(Role::InPlace),
+            Patience::Long,
+        );
+        let has_control = if in_place.has_failed() && !is_timeout(&in_place) {
+            let empty = Arc::new(recorded.empty());
+            self.is_movable = Some(false);
+            self.try_control(workload, &empty, self.cluster.purpose(&empty)).run.outcome == Outcome::Valid
+        } else {
+            // If the image passes now, then it is faithful, and its failure was a rare one of the system.
+            let replays = if first.has_failed() && in_place.run.outcome == Outcome::Valid {
+                UNFAITHFUL_REPLAYS
+            } else {
+                0
+            };
+            (0..replays).any(|_| {
+                self.try_control(workload, &rest, first.follow_up(Role::Replay)).run.outcome == Outcome::Valid
+            })
+        };
+        let why = &first.run.objection;
+        has_control
+            .then_some(())
+            .ok_or(format!("an image of the idle system does not recover, so images prove nothing: {why}"))
+    }
+
+    /// Checks an image with the test's own time to start. If it passes, it becomes the control and sets the pace.
+    fn try_control(
+        &mut self,
+        workload: usize,
+        image: &Arc<CrashImage>,
+        purpose: Purpose,
+    ) -> Arc<Observation> {
+        let test = &self.shared.tests[workload];
+        let check = self.cluster.check(test, image, purpose, Patience::Full);
+        if check.run.outcome == Outcome::Valid {
+            self.cluster.usual = self.cluster.usual.max(Some(check.took));
+            self.control = Some((image.clone(), test.clone()));
+        }
+        check
+    }
+
+    /// Checks that the control still passes, now that a failure has recurred.
+    pub(super) fn check_control(&self, failure: &Observation) -> Result<(), String> {
+        let Some((image, test)) = &self.control else { return Ok(()) };
+        let purpose = Purpose { role: Role::Control(failure.id), ..self.cluster.purpose(image) };
+        let run = &self.cluster.check(test, image, purpose, Patience::Long).run;
+        match run.outcome {
+            Outcome::Valid => Ok(()),
+            _ => Err(format!(
+                "an image that had recovered no longer does, so images prove nothing: {}",
+                run.objection
+            )),
+        }
+    }
+}

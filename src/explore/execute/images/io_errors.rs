@@ -1,0 +1,193 @@
+//! The phase `io-errors`: makes one call fail, lets the load go on, and checks images of what is left.
+//!
+//! ```text
+//! load ─ the call fails ─ more load, or the node exits ─┬─ an anomaly, or no answers ─▶ a live run decides
+//!                                                       └─ images after the next writes, and at the end
+//! ```
+
+use super::{
+    job::{FIRST_LOAD, Job},
+    lab::Order,
+    sampler::PATIENCE,
+};
+use crate::{
+    campaign::Outcome,
+    explore::{
+        choose::{image_steps::Step, injection::Aim},
+        record::{
+            Note, ObservationId, Requirement, Role,
+            recording::{Check, Choice, Recorded},
+        },
+        scope::{ErrorPlan, ErrorTarget, Model, Phase, Stage},
+    },
+};
+use std::time::Duration;
+
+/// How long a load waits for a point, and how long a recovery does once it serves.
+const WAIT: Duration = FIRST_LOAD.saturating_add(Duration::from_secs(1));
+const WAIT_IN_RECOVERY: Duration = Duration::from_millis(300);
+/// How many images are checked of the time just after an error, each after a further acknowledged write.
+const EARLY_IMAGES: usize = 2;
+
+/// The images of a trial, the one that needs the fewest faults first.
+fn images(recorded: &Recorded, recording: usize, models: &[Model]) -> Vec<Choice> {
+    let (last, mut all) = (recorded.shots.len() - 1, Vec::new());
+    all.extend(models.iter().map(|&model| Choice { recording, shot: last, model }));
+    let mut acknowledged = recorded.injected.as_ref().map_or(0, |it| it.clients.acknowledged_writes);
+    let has_more = |shot: &usize| {
+        let now = recorded.shots[*shot].clients.acknowledged_writes;
+        std::mem::replace(&mut acknowledged, now) < now
+    };
+    let early = (0..last).filter(has_more).take(EARLY_IMAGES);
+    all.extend(early.flat_map(|shot| models.last().map(|&model| Choice { recording, shot, model })));
+    all
+}
+
+impl Job<'_, '_> {
+    pub(super) fn inject_errors(&mut self, plan: &ErrorPlan) -> Result<(), String> {
+        let (shared, deadlines) = (self.shared, self.shared.campaign.error_deadlines(self.shared.is_late));
+        self.cluster.phase = Phase::IoErrors;
+        if self.first_look_ends.is_some() && !shared.is_over(Phase::IoErrors, deadlines) {
+            self.record_next(Step::RecordLoad)?;
+        }
+        self.record_workloads(deadlines)?;
+        let models = if shared.is_over(Phase::IoErrors, deadlines) {
+            Vec::new()
+        } else {
+            self.survived_crashes(plan)?
+        };
+        if self.pool.len() == shared.tests.len() && !shared.is_over(Phase::IoErrors, deadlines) {
+            self.record_next(Step::RecordRecovery)?;
+        }
+        while !shared.is_over(Phase::IoErrors, deadlines) && !models.is_empty() {
+            let (state, began) = (shared.campaign.images.lock(), shared.now());
+            let further =
+                || (began < deadlines.further).then(|| state.injections.further(&mut self.rng)).flatten();
+            let Some(aim) = state.injections.open(self.number - 1).or_else(further) else {
+                break;
+            };
+            drop(state);
+            self.trial(aim, &models)?;
+            let mut state = shared.campaign.images.lock();
+            state.injecting = (state.injecting.0 + (shared.now() - began), state.injecting.1 + 1);
+            drop(state);
+            shared.report(false);
+        }
+        let state = shared.campaign.images.lock();
+        let open = state.injections.count_open();
+        let each = state.injecting.0.checked_div(state.injecting.1).unwrap_or(state.longest_recording);
+        drop(state);
+        shared.note_needed_budget(open * each, deadlines.all);
+        Ok(())
+    }
+
+    /// The crashes that the idle system survives without an error. After the others, every error would be blamed.
+    fn survived_crashes(&mut self, plan: &ErrorPlan) -> Result<Vec<Model>, String> {
+        let mut survived = plan.models.clone();
+        for (recording, &model) in
+            (0..self.shared.tests.len()).flat_map(|at| plan.models.iter().map(move |it| (at, it)))
+        {
+            let choice = Choice { recording, shot: self.pool[recording].shots.len() - 1, model };
+            if !self.pool[recording].shots[choice.shot].checks.contains_key(&model) {
+                self.shared.campaign.images.lock().order.start(&self.pool, &choice);
+                self.check(choice).and_then(|()| self.catch_up(true))?;
+            }
+            let result = self.pool[recording].shots[choice.shot].checks.get(&model);
+            survived.retain(|other| *other != model || matches!(result, Some((_, Outcome::Valid, _))));
+        }
+        Ok(survived)
+    }
+
+    /// Records a run until one of these errors has been injected, and checks what follows from it.
+    fn trial(&mut self, aim: Aim, models: &[Model]) -> Result<(), String> {
+        let (shared, is_recovery) = (self.shared, aim.stage == Stage::Recovery);
+        let recovery =
+            self.pool.get(shared.tests.len()).filter(|it| is_recovery && it.workload == aim.workload);
+        let (from, wait) =
+            (recovery.and_then(|it| it.parent.clone()), if is_recovery { WAIT_IN_RECOVERY } else { WAIT });
+        let order =
+            Order { aim: Some((aim.clone(), wait)), ..self.order(aim.workload, from, wait + 2 * PATIENCE) };
+        let (observation, recorded) = self.cluster.record(&order, Role::Recording);
+        let (mut outcome, mut executions) = (observation.run.outcome, vec![observation.id]);
+        if let Some(recorded) = recorded.as_ref().filter(|_| observation.has_failed()) {
+            outcome = self.file_recording(&observation, &order, recorded)?;
+        }
+        let hit = recorded.as_ref().and_then(|it| Some(it.injected.as_ref()?.hit.clone()));
+        let Some((hit, recorded)) = hit.zip(recorded) else {
+            match outcome {
+                Outcome::Valid => aim.targets().for_each(|target| self.miss(target)),
+                // No error is to blame, and none has been tested.
+                _ => aim
+                    .targets()
+                    .take(1)
+                    .for_each(|it| shared.campaign.images.lock().injections.finish(it, Outcome::Unknown)),
+            }
+            if !observation.run.outcome.is_verdict() {
+                let first = aim.targets().take(1).cloned().map(Requirement::IoError);
+                shared.campaign.ledger.lock().credit(first.collect(), executions);
+            }
+            return Ok(());
+        };
+        if outcome == Outcome::Valid {
+            self.pool.push(recorded);
+            let checked = self.check_trial(models, &mut executions);
+            self.pool.pop();
+            outcome = checked?;
+        }
+        if outcome == Outcome::CutShort {
+            return Ok(());
+        } else if hit.target != hit.aimed {
+            self.miss(&hit.aimed);
+        }
+        shared.campaign.images.lock().injections.finish(&hit.target, outcome);
+        let mut tested = Vec::from(Requirement::of_fault(&observation.workload, hit.target.1.name()));
+        let (error, mut ledger) = (Requirement::IoError(hit.target), shared.campaign.ledger.lock());
+        let is_mandatory = ledger.is_mandatory(&Requirement::Phase(Phase::IoErrors));
+        ledger.plan(error.clone(), is_mandatory, Duration::ZERO);
+        tested.extend([error, Requirement::Phase(Phase::IoErrors)]);
+        ledger.credit(tested, executions);
+        Ok(())
+    }
+
+    fn miss(&self, target: &ErrorTarget) {
+        if self.shared.campaign.images.lock().injections.miss(target) {
+            let why = "two further runs did not reach their calls, so a pass does not need them";
+            self.shared.campaign.note(Note::Waived(Requirement::IoError(target.clone()), why));
+        }
+    }
+
+    /// Checks the images of the last recording in the pool, until one does not pass.
+    fn check_trial(
+        &mut self,
+        models: &[Model],
+        executions: &mut Vec<ObservationId>,
+    ) -> Result<Outcome, String> {
+        let (recording, state) = (self.pool.len() - 1, self.shared.campaign.images.lock());
+        let (recorded, mut choices) =
+            (&self.pool[recording], images(&self.pool[recording], recording, models));
+        // The error is not to blame where a crash alone fails.
+        choices.retain(|it| !state.order.has_failed(&recorded.shots[it.shot].key(), it.model));
+        drop(state);
+        if choices.is_empty() {
+            choices.push(Choice { recording, shot: recorded.shots.len() - 1, model: models[0] });
+        }
+        for choice in choices {
+            let check = self.check_with_fewest_faults(choice, models[0])?;
+            executions.push(check.observation.id);
+            if check.outcome != Outcome::Valid {
+                return Ok(check.outcome);
+            }
+        }
+        Ok(Outcome::Valid)
+    }
+
+    /// If an image fails, the `mildest` crash at that instant may do so too. It is filed first, and gives the finding.
+    fn check_with_fewest_faults(&mut self, choice: Choice, mildest: Model) -> Result<Check, String> {
+        let attempt = self.attempt(choice);
+        if attempt.check.outcome == Outcome::Invalid && choice.model != mildest {
+            let milder = self.attempt(Choice { model: mildest, ..choice });
+            self.conclude(milder)?;
+        }
+        self.conclude(attempt)
+    }
+}

@@ -1,0 +1,109 @@
+//! The things that a campaign sets out to test, and which of them a run is evidence for.
+
+use super::Observation;
+use crate::{
+    explore::scope::{ErrorTarget, Model, Phase, PointKey, Stage},
+    scenario::Test,
+};
+use nemesis::{FaultKind, LinkShape};
+use std::{collections::BTreeSet, time::Duration};
+
+/// The name of the probe that runs the fault plan of the test file.
+pub(crate) const OWN_PLAN: &str = "the test's own plan";
+
+/// The name of the probe that takes a kind of fault through the message points.
+pub(crate) fn sweep_name(kind: &str) -> String {
+    format!("{kind} at message points")
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Requirement {
+    AnyRun,
+    /// Any probe or run of the swarm.
+    AnyFault,
+    Workload(String),
+    /// A workload under any fault.
+    UnderFaults(String),
+    Fault(String),
+    Pair {
+        workload: String,
+        fault: String,
+    },
+    Phase(Phase),
+    Probe(String),
+    Pattern(String),
+    CrashPoint(String),
+    Message {
+        fault: String,
+        point: String,
+    },
+    Recording(Stage),
+    Image(PointKey, Model),
+    IoError(ErrorTarget),
+}
+
+/// A requirement that a campaign has set itself.
+#[derive(Clone, Debug)]
+pub(crate) struct Goal {
+    pub(crate) requirement: Requirement,
+    /// Whether there is no pass without it. The others are listed as not tried.
+    pub(crate) is_mandatory: bool,
+    /// About how much load it takes, if that is known.
+    pub(crate) load: Duration,
+}
+
+impl Requirement {
+    /// What a workload meets if a fault of this kind takes effect during it.
+    pub(crate) fn of_fault(workload: &str, fault: &str) -> [Requirement; 3] {
+        let (workload, fault) = (workload.to_owned(), fault.to_owned());
+        [
+            Requirement::Fault(fault.clone()),
+            Requirement::UnderFaults(workload.clone()),
+            Requirement::Pair { workload, fault },
+        ]
+    }
+
+    /// What a run of the search meets if it has a verdict. A step that missed its target counts for nothing.
+    pub(crate) fn of_run(observation: &Observation, test: &Test) -> Vec<Requirement> {
+        let Observation { purpose, workload, run, .. } = observation;
+        // A violation may end a run before its later steps.
+        let missed = run.guards.iter().filter(|it| it.kind.is_missing_fault() && !observation.has_failed());
+        let missed = Vec::from_iter(missed.map(|guard| guard.fault.as_ref()));
+        let hit = run.effects.iter().filter(|(kind, is_seen)| *is_seen && !missed.contains(&Some(kind)));
+        let mut faults = BTreeSet::from_iter(hit.map(|(kind, _)| kind.name()));
+        let has_delay = test.plan().is_ok_and(|plan| plan.links != LinkShape::default());
+        faults.extend(has_delay.then(|| FaultKind::Slow.name()));
+
+        let mut all = BTreeSet::from([Requirement::AnyRun, Requirement::Workload(workload.clone())]);
+        all.extend(faults.iter().flat_map(|fault| Requirement::of_fault(workload, fault)));
+        all.extend((!faults.is_empty()).then_some(Requirement::AnyFault));
+        all.extend((missed.is_empty() || !faults.is_empty()).then_some(Requirement::Phase(purpose.phase)));
+        all.extend(match purpose.phase {
+            Phase::Probe if missed.is_empty() => Some(Requirement::Probe(purpose.what.clone())),
+            Phase::Swarm if missed.is_empty() => Some(Requirement::Pattern(purpose.what.clone())),
+            _ => None,
+        });
+        let fired = run.points.iter().filter(|(_, times)| **times > 0);
+        all.extend(fired.map(|(point, _)| Requirement::CrashPoint(point.clone())));
+        for count in &run.messages {
+            for fault in count.fired.keys() {
+                all.insert(Requirement::Probe(sweep_name(fault)));
+                all.insert(Requirement::Message { fault: fault.clone(), point: count.point.to_string() });
+            }
+        }
+        all.into_iter().collect()
+    }
+
+    /// Its name in `progress.evidence`, which is a stored format. `None` if each campaign has to meet it anew.
+    pub(crate) fn stored_name(&self) -> Option<String> {
+        match self {
+            Requirement::UnderFaults(workload) => Some(format!("workload {workload}")),
+            Requirement::Fault(fault) => Some(format!("fault {fault}")),
+            Requirement::Pair { workload, fault } => Some(format!("workload {workload} under {fault}")),
+            Requirement::Phase(phase @ (Phase::Probe | Phase::Swarm)) => {
+                Some(format!("phase {}", phase.flag_name()))
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! A campaign in Markdown, for the summary of a CI job.
+
+use super::{all_findings, brief, cause, caveats, outcome};
+use crate::{explore::conclude::summary::Summary, report::text::word};
+
+/// Text that may come from the system or the test, on one line and without markup.
+fn escaped(text: &str) -> String {
+    let escape = |c: char| match c {
+        '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '|' | '&' | '~' | '#' | '$' => format!("\\{c}"),
+        c if c.is_control() => " ".to_owned(),
+        c => c.to_string(),
+    };
+    text.chars().map(escape).collect()
+}
+
+fn list(items: impl Iterator<Item = String>) -> String {
+    items.map(|item| format!("- {}\n", escaped(&item))).collect()
+}
+
+pub(crate) fn markdown(s: &Summary) -> String {
+    let mut blocks = vec![format!("## {} {}\n\n{}\n", word(s.valid), escaped(&s.name), escaped(&outcome(s)))];
+    blocks.push(list(s.gaps.iter().map(|gap| format!("No verdict: {gap}."))));
+    for (kind, f) in all_findings(s) {
+        let facts = [
+            format!("Cause: {}", cause(f)),
+            format!("Result: {}", f.sighting.headline),
+            format!("Test file: {}", f.test_file),
+        ];
+        blocks.push(format!(
+            "### {kind} {}: {}\n\n{}",
+            f.id,
+            escaped(&f.sighting.title),
+            list(facts.into_iter())
+        ));
+    }
+    let tried = brief::tried(s).into_iter().map(|(label, text)| format!("{label}: {text}"));
+    blocks.push(format!("### Tried\n\n{}", list(tried.chain(caveats(s)))));
+    if !s.not_tried.is_empty() {
+        let rows = list(s.not_tried.iter().map(|row| format!("{} ({})", row.what, row.why)));
+        blocks.push(format!("<details><summary>Not tried</summary>\n\n{rows}\n</details>\n"));
+    }
+    blocks.retain(|block| !block.is_empty());
+    blocks.join("\n") + "\n"
+}

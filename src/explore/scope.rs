@@ -1,0 +1,19 @@
+//! What a campaign is asked to explore: the system, its faults, the flags, and the campaign that it continues.
+
+mod crashes;
+pub(crate) mod earlier;
+mod identity;
+mod phase;
+mod repertoire;
+mod settings;
+mod skipped;
+mod subject;
+
+pub(crate) use crashes::{ErrorPlan, ErrorTarget, Model, PointKey, Stage};
+pub(crate) use phase::Phase;
+pub(crate) use settings::Settings;
+pub(crate) use skipped::{Skipped, Unit};
+pub(crate) use subject::Subject;
+
+/// The directory of the findings' test files, within the campaign's.
+pub(crate) const FINDINGS: &str = "findings";

@@ -1,0 +1,118 @@
+//! What confirms a failure, what explains one, and what a pass needs.
+
+use super::{system::*, *};
+use crate::analysis::{guards::GuardKind, restarts};
+use Validity::{Invalid, Unknown, Valid};
+
+fn of_phase(phase: Phase, script: Script<'_>) -> Summary {
+    explored(&single_node(&[], &["kill"], &[phase]), &within(40), script).0
+}
+
+#[test]
+fn a_short_deadline_explains_one_timeout_and_never_a_wrong_value() {
+    let is_nth = |it: &Asked<'_>| it.kind == Kind::Image && it.number == 4;
+    let slow = of_phase(Phase::CrashImages, &|it| anomaly(is_nth(it), restarts::NAME, "does-not-serve"));
+    assert_eq!((slow.valid, slow.explained.len()), (Valid, 1));
+    let wrong = of_phase(Phase::CrashImages, &|it| anomaly(is_nth(it), "set", "lost"));
+    assert!(wrong.valid == Unknown && wrong.unconfirmed[0].image.is_some(), "{wrong:#?}");
+    for (checker, name) in [(restarts::NAME, "does-not-serve"), ("set", "lost")] {
+        let often = of_phase(Phase::CrashImages, &|it| {
+            anomaly(it.kind == Kind::Image && it.number % 5 == 4, checker, name)
+        });
+        assert_eq!(often.valid, Invalid, "{name}");
+    }
+}
+
+#[test]
+fn images_that_do_not_capture_the_system_accuse_nobody() {
+    let script: Script<'_> = &|it| anomaly(it.kind == Kind::Image, "set", "lost");
+    assert!(of_phase(Phase::CrashImages, script).reason.unwrap().contains("images prove nothing"));
+    assert_eq!(explored(&single_node(&[], &["kill"], &[]), &within(40), script).0.valid, Valid);
+    let spoiled =
+        of_phase(Phase::CrashImages, &|it| anomaly(it.kind == Kind::Image && it.number > 3, "set", "lost"));
+    assert_eq!((spoiled.valid, spoiled.unconfirmed.len()), (Unknown, 1));
+}
+
+#[test]
+fn an_anomaly_before_any_crash_is_confirmed_by_running_the_system_again() {
+    for (fails_live, failures) in [(true, 1), (false, 0)] {
+        let fails = |it: &Asked<'_>| it.has("disk-error") && (fails_live || it.kind == Kind::Recording);
+        let summary = of_phase(Phase::IoErrors, &|it| anomaly(fails(it), recovery::NAME, recovery::CRASHED));
+        let finding = &summary.findings[0];
+        assert!(finding.test.contains("fault: disk-error") && !finding.test.contains("recover-from"));
+        assert_eq!(finding.reproduced.failures, failures);
+    }
+}
+
+#[test]
+fn a_replay_whose_fault_did_not_fire_explains_nothing() {
+    for (has_fired, valid) in [(true, Valid), (false, Unknown)] {
+        let script: Script<'_> = &|it| match it.kind {
+            Kind::Run => guard(it.has("disk-error") && !has_fired, GuardKind::TriggerUnfired),
+            kind => anomaly(
+                kind == Kind::Recording && it.has("disk-error"),
+                recovery::NAME,
+                recovery::DOES_NOT_RECOVER,
+            ),
+        };
+        assert_eq!(
+            explored(&single_node(&[], &["kill"], &[Phase::IoErrors]), &within(90), script).0.valid,
+            valid
+        );
+    }
+}
+
+#[test]
+fn each_named_workload_meets_each_named_fault() {
+    for phase in [Phase::Probe, Phase::Swarm] {
+        let subject = single_node(&["register", "set"], &["kill", "pause"], &[phase]);
+        let script: Script<'_> =
+            &|it| anomaly(it.has("kill") && it.test.workload.name == "register", "set", "lost");
+        assert_eq!(explored(&subject, &within(90), script).0.valid, Invalid);
+    }
+}
+
+#[test]
+fn what_is_named_needs_a_verdict_and_comes_first() {
+    let subject = single_node(&[], &["kill", "pause"], &[Phase::Probe, Phase::Swarm]);
+    let gaps = |seconds, script| explored(&subject, &within(seconds), script).0.gaps;
+    assert_eq!(gaps(55, &|_| vec![]), [""; 0]);
+    assert_eq!(gaps(35, &|_| vec![]), ["nothing in the phase swarm had a verdict"]);
+    let unhealed = gaps(90, &|it| guard(it.has("pause"), GuardKind::FaultUnhealed));
+    assert!(unhealed.iter().any(|gap| gap.starts_with("no run with `pause` had a verdict")), "{unhealed:?}");
+}
+
+#[test]
+fn a_busy_machine_does_not_excuse_a_panic_but_a_shared_port_may() {
+    for (shares_nothing, valid) in [(true, Invalid), (false, Unknown)] {
+        let mut subject = subject(REGISTER, &["kill"]).unwrap();
+        subject.shares_nothing = shares_nothing;
+        let panics = |earlier: usize, _: (&Test, &RunOptions), run: &mut RunSummary| {
+            if earlier == 1 {
+                let crashed = RunSummary::of_verdicts(anomaly(true, recovery::NAME, recovery::CRASHED));
+                (run.outcome, run.sightings, run.overlapped) = (crashed.outcome, crashed.sightings, true);
+            }
+        };
+        let summary =
+            explore(&Altered(Scripted::new(|_| None), panics), &subject, &within(40), &|_| {}).unwrap();
+        assert_eq!(summary.valid, valid);
+        let text = report::job_summary::markdown(&summary);
+        assert!(text.contains(r"\<it\>") && !text.contains("No finding"), "{text}");
+    }
+}
+
+#[test]
+fn a_probe_of_the_leader_stays_open_without_a_failover() {
+    for (is_replaced, valid) in [(true, 1), (false, 0)] {
+        let brief_faults = |_, _: (&Test, &RunOptions), run: &mut RunSummary| {
+            run.executed.iter_mut().flatten().for_each(|fault| fault.lasts = Span::ms(300));
+            run.leaders.extend(is_replaced.then(|| (Span::ms(2_100), "n2".into())));
+        };
+        let summary = probes_only(brief_faults, false);
+        assert_eq!(
+            summary.tried.iter().find(|row| row.what == "kill the leader").unwrap().results.valid,
+            valid
+        );
+        assert_eq!(summary.progress.probes.contains("kill the leader"), is_replaced);
+    }
+}
