@@ -17,7 +17,10 @@ use crate::{
     scenario::{faults::removes_leader, pacing::Paced},
     sim::Judged,
 };
-use checkers::{Anomaly, Validity, Verdict, properties::DOUBTS};
+use checkers::{
+    Anomaly, Validity, Verdict,
+    properties::{DOUBTS, DURABILITY},
+};
 use nemesis::{AnyKind, MessageCount, NodeName, Span};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -165,6 +168,12 @@ pub(crate) struct RunSummary {
     /// The symptoms that [`RunSummary::ignore`] has taken out of `sightings`.
     #[serde(skip)]
     pub(crate) ignored: Vec<Symptom>,
+    /// Whether a node has stopped itself on purpose, as after an I/O error.
+    #[serde(skip)]
+    pub(crate) has_deliberate_exit: bool,
+    /// Whether it is unknown only because a write may have been lost.
+    #[serde(skip)]
+    pub(crate) may_have_lost: bool,
     /// The guards that it has tripped.
     #[serde(skip)]
     pub(crate) guards: Vec<Guard>,
@@ -220,6 +229,7 @@ impl RunSummary {
         let record = &results.record;
         RunSummary {
             capacity: record.capacity,
+            has_deliberate_exit: !record.deliberate_exits.is_empty(),
             cost: Cost::of(record),
             start_up: (!record.reused_cluster).then(|| Duration::from_nanos(record.set_up_ns)),
             reused_cluster: record.reused_cluster,
@@ -301,6 +311,7 @@ impl RunSummary {
         RunSummary {
             outcome,
             exit_code: exit::of(verdict::validity(run.checkers.values(), |_| false)),
+            may_have_lost: guards.is_empty() && with(Validity::Unknown).any(|it| it.checker == DURABILITY),
             finished: true,
             folder,
             seed: run.seed,

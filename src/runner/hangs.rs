@@ -95,9 +95,12 @@ pub(super) async fn busy_machine(trial: &Trial, record: &Record) -> Option<Strin
 
 /// How long a healed system may take to serve again.
 fn patience(trial: &Trial, record: &Record) -> Duration {
-    let test = &trial.plan.scenario;
-    let ns =
-        test.bounds.heal.ns().max(FACTOR.saturating_mul(test.system.failover_ns().max(record.set_up_ns)));
+    patience_of(&trial.plan.scenario, record.set_up_ns)
+}
+
+/// The same for a system whose set-up takes so long.
+pub(crate) fn patience_of(test: &crate::scenario::Test, set_up_ns: u64) -> Duration {
+    let ns = test.bounds.heal.ns().max(FACTOR.saturating_mul(test.system.failover_ns().max(set_up_ns)));
     Duration::from_millis(ns / 1_000_000)
 }
 

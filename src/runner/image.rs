@@ -95,8 +95,23 @@ pub(crate) struct Recording {
     pub(crate) held_ns: Arc<AtomicU64>,
     /// Ends the load early.
     pub(crate) is_done: Box<dyn Fn() -> bool + Send + Sync>,
-    /// Called when the load has ended. Returns the node whose call has been made to fail.
-    pub(crate) end: Box<dyn Fn() -> Option<NodeName> + Send + Sync>,
+    /// Called when the load has ended. Returns `None` unless a call has been made to fail.
+    pub(crate) end: Box<dyn Fn() -> Option<AfterError> + Send + Sync>,
+}
+
+/// How a recording with an I/O error has ended.
+pub(crate) struct AfterError {
+    /// The node whose call has failed.
+    pub(crate) node: NodeName,
+    pub(crate) serves_reads: bool,
+}
+
+/// Whether a correct system may refuse every write after a recovery. For example, a lock may still be held by a client
+/// that is gone.
+pub(crate) fn may_refuse_writes(test: &Test) -> bool {
+    !test.has_built_in_workload()
+        || test.operations().contains(&"acquire")
+        || test.expected_refusals().is_some()
 }
 
 impl Manifest {

@@ -41,6 +41,9 @@ pub(crate) fn open_ledger(subject: &Subject, settings: &Settings) -> Ledger {
             ledger.plan(Requirement::Phase(phase), is_mandatory, load);
         }
     }
+    for name in subject.named_workloads.iter().filter(|_| is_named(Phase::IoErrors)) {
+        ledger.plan(Requirement::UnderErrors(name.clone()), true, Duration::ZERO);
+    }
     for (name, _) in PATTERNS.iter().filter(|_| subject.runs(Phase::Swarm)) {
         ledger.plan(Requirement::Pattern((*name).to_owned()), false, RUN);
     }

@@ -90,7 +90,8 @@ impl Aim {
 
 #[derive(Default)]
 pub(crate) struct Injections {
-    errors: BTreeMap<ErrorTarget, Tried>,
+    /// Workloads may reach one point through different code, so each has its own trials.
+    errors: BTreeMap<(ErrorTarget, usize), Tried>,
     known_files: BTreeSet<String>,
 }
 
@@ -114,7 +115,7 @@ impl Injections {
                 results: Counts::default(),
                 misses: 0,
             };
-            self.errors.entry(target.clone()).or_insert(tried);
+            self.errors.entry((target.clone(), recorded.workload)).or_insert(tried);
         }
         reached.into_keys().collect()
     }
@@ -124,14 +125,16 @@ impl Injections {
     pub(crate) fn open(&self, job: usize) -> Option<Aim> {
         let occurrence = |tried: &Tried| if tried.seen >= 2 * WARM { WARM + job as u64 % WARM } else { 1 };
         let open = self.errors.iter().filter(|(_, tried)| tried.is_open());
-        self.aim(open.map(|(target, tried)| (target.clone(), tried.clone(), occurrence(tried))).collect())
+        self.aim(
+            open.map(|((target, _), tried)| (target.clone(), tried.clone(), occurrence(tried))).collect(),
+        )
     }
 
     /// The same for a drawn occurrence of the error that has been tried least, and has not failed.
     pub(crate) fn further(&self, rng: &mut dyn Rng) -> Option<Aim> {
         let passing =
             self.errors.iter().filter(|(_, tried)| tried.results.valid > 0 && tried.results.invalid == 0);
-        let (target, tried) =
+        let ((target, _), tried) =
             passing.min_by_key(|(_, it)| (it.results.total() + it.misses, rng.random::<u32>()))?;
         self.aim(vec![(target.clone(), tried.clone(), rng.random_range(1..=tried.seen))])
     }
@@ -144,15 +147,18 @@ impl Injections {
     }
 
     /// A load has ended without reaching it. Returns whether it is now given up without ever having been injected.
-    pub(crate) fn miss(&mut self, target: &ErrorTarget) -> bool {
-        self.errors.get_mut(target).is_some_and(|tried| {
+    pub(crate) fn miss(&mut self, workload: usize, target: &ErrorTarget) -> bool {
+        self.errors.get_mut(&(target.clone(), workload)).is_some_and(|tried| {
             tried.misses += 1;
             tried.misses >= ATTEMPTS && tried.results.total() == 0
         })
     }
 
-    pub(crate) fn finish(&mut self, target: &ErrorTarget, outcome: Outcome) {
-        self.errors.get_mut(target).into_iter().for_each(|tried| tried.results.add(outcome));
+    pub(crate) fn finish(&mut self, workload: usize, target: &ErrorTarget, outcome: Outcome) {
+        self.errors
+            .get_mut(&(target.clone(), workload))
+            .into_iter()
+            .for_each(|tried| tried.results.add(outcome));
     }
 
     pub(crate) fn count_open(&self) -> u32 {

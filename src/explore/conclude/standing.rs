@@ -137,7 +137,11 @@ fn explains(ledger: &Ledger, failure: &Observation, shortcut: Shortcut) -> bool 
         Shortcut::ShortDeadline | Shortcut::ShortWait | Shortcut::NoLeaseWait | Shortcut::EarlyEnd => {
             let replays = || follow_ups(failure.id, Role::Replay);
             replays().all(|it| !it.has_failed())
-                && replays().any(|it| !it.took_shortcut(shortcut) && has_survived_its_faults(&it.run))
+                && replays().any(|it| {
+                    !it.took_shortcut(shortcut)
+                        && has_survived_its_faults(&it.run)
+                        && (shortcut != Shortcut::EarlyEnd || it.run.has_deliberate_exit)
+                })
         }
         Shortcut::CopiedState => {
             let image = failure.purpose.role.parent().unwrap_or(failure.id);

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     campaign::Outcome,
     explore::{
-        record::{Ledger, Note, Observation, Requirement, Role},
+        record::{Ledger, Note, Observation, Requirement, Role, Shortcut},
         scope::{Phase, Stage},
     },
 };
@@ -30,6 +30,8 @@ pub(crate) enum Gap<'a> {
     AwaitedLoss(u64),
     /// A backlog never drained. A worker that hangs after one kind of fault shows only this way.
     PendingWork(&'a Observation),
+    /// A checker could not tell a lost write from one that was replaced.
+    PossibleLoss(&'a Observation),
     Inherited(&'a str),
     ImageObstacle(&'a str),
     NoLoadPoints,
@@ -65,6 +67,9 @@ fn suspicions(ledger: &Ledger) -> impl Iterator<Item = Gap<'_>> {
     // An effect is not overdue while it is no later than others that have arrived.
     let usual = waits().filter_map(|it| it.last_effect_ns).max();
     let overdue = waits().filter_map(|it| it.awaited_ns).max().filter(|ns| Some(*ns) > usual);
+    let may_have_lost = |it: &Observation| {
+        it.run.may_have_lost && it.run.outcome == Outcome::Unknown && !it.took_shortcut(Shortcut::ShortWait)
+    };
     let all = [
         images::uncovered(ledger).pop_first().map(|(stage, files)| Gap::Uncovered(stage, files)),
         failures(ledger)
@@ -73,6 +78,7 @@ fn suspicions(ledger: &Ledger) -> impl Iterator<Item = Gap<'_>> {
         (outages > 1).then_some(Gap::Outages(outages)),
         overdue.map(|ns| Gap::AwaitedLoss(ns / 1_000_000_000)),
         log::runs(ledger).find(|it| it.run.settling.probes_timed_out).map(Gap::PendingWork),
+        ledger.observations().find(|it| may_have_lost(it)).map(|it| Gap::PossibleLoss(it)),
         ledger.earlier().suspicion.as_deref().map(Gap::Inherited),
     ];
     all.into_iter().flatten()
@@ -107,7 +113,14 @@ fn missing_evidence<'a>(evidence: &Evidence<'a>) -> Vec<Gap<'a>> {
 impl Gap<'_> {
     /// Whether a campaign that continues this one inherits it: it looks like a failure, and has no file to replay.
     pub(super) fn is_lasting(&self) -> bool {
-        matches!(self, Gap::Uncovered(..) | Gap::Outages(_) | Gap::AwaitedLoss(_) | Gap::PendingWork(_))
+        matches!(
+            self,
+            Gap::Uncovered(..)
+                | Gap::Outages(_)
+                | Gap::AwaitedLoss(_)
+                | Gap::PendingWork(_)
+                | Gap::PossibleLoss(_)
+        )
     }
 
     pub(super) fn in_words(&self, ledger: &Ledger) -> String {
@@ -133,7 +146,8 @@ impl Gap<'_> {
             Gap::PendingWork(it) => {
                 format!("work may be stuck or only slow after the run `{}`: {}", it.purpose.what, it.run.objection)
             }
-            Gap::Inherited(why) => format!("in an earlier campaign, {why}. Only one without --continue can pass"),
+Gap::PossibleLoss(it) => format!("a write may have been lost ({}): {}", it.title(), it.run.objection),
+ Gap::Inherited(why) => format!("in an earlier campaign, {why}. Only one without --continue can pass"),
             Gap::ImageObstacle(why) => (*why).to_owned(),
             Gap::NoLoadPoints => {
                 "no system call changed a data directory during the load, so only the system at rest was checked".to_owned()
@@ -190,6 +204,7 @@ fn unmet(ledger: &Ledger, open: &[&Requirement]) -> String {
         Requirement::AnyFault => "no run under faults had a verdict within the budget".to_owned(),
         Requirement::Workload(name) => format!("no run of the workload {name} had a verdict"),
         Requirement::UnderFaults(name) => format!("no run of the workload {name} had a verdict under faults"),
+        Requirement::UnderErrors(name) => format!("no I/O error had a verdict under the workload {name}"),
         Requirement::Fault(kind) if doubt.is_none() => format!("no `{kind}` took effect"),
         Requirement::Fault(kind) => format!("no run with `{kind}` had a verdict"),
         Requirement::Pair { workload, fault } => format!("{workload} had no verdict under `{fault}`"),

@@ -18,6 +18,7 @@ mod job;
 pub(in crate::explore) mod lab;
 mod live;
 mod sampler;
+mod silence;
 mod timing;
 
 use super::Campaign;

@@ -1,6 +1,6 @@
 //! One execution of the system: why it was made, which shortcuts it took, and what the checkers said.
 
-use crate::{campaign::RunSummary, explore::scope::Phase, scenario::Test};
+use crate::{analysis::restarts, campaign::RunSummary, explore::scope::Phase, scenario::Test};
 use serde::Serialize;
 use std::{sync::Arc, time::Duration};
 
@@ -113,6 +113,14 @@ impl Observation {
 
     pub(crate) fn has_failed(&self) -> bool {
         !self.run.sightings.is_empty()
+    }
+
+    /// Whether nodes that were started on an image ran, but did not respond in time.
+    pub(crate) fn has_timed_out(&self) -> bool {
+        self.run
+            .sightings
+            .iter()
+            .any(|it| it.symptom.checker == restarts::NAME && it.symptom.anomaly == "does-not-serve")
     }
 
     pub(crate) fn took_shortcut(&self, shortcut: Shortcut) -> bool {

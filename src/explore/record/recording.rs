@@ -65,10 +65,7 @@ pub(crate) struct Clients {
     pub(crate) acknowledged: usize,
     pub(crate) acknowledged_writes: usize,
     pub(crate) open: usize,
-    pub(crate) open_writes: usize,
     pub(crate) answered_writes: usize,
-    /// When the last of those was counted.
-    pub(crate) answered_ns: u64,
 }
 
 /// A snapshot, with the state of the clients at its instant.

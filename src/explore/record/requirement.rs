@@ -24,6 +24,8 @@ pub(crate) enum Requirement {
     Workload(String),
     /// A workload under any fault.
     UnderFaults(String),
+    /// A workload under any I/O error at a call.
+    UnderErrors(String),
     Fault(String),
     Pair {
         workload: String,

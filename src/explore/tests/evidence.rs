@@ -116,3 +116,45 @@ fn a_probe_of_the_leader_stays_open_without_a_failover() {
         assert_eq!(summary.progress.probes.contains("kill the leader"), is_replaced);
     }
 }
+
+#[test]
+fn a_recovery_that_is_slow_but_within_the_bounds_is_correct() {
+    let is_too_slow =
+        |it: &Asked<'_>| it.kind == Kind::Image && it.number > 3 && it.test.bounds.set_up < Span::ms(29_000);
+    assert_eq!(
+        of_phase(Phase::CrashImages, &|it| anomaly(is_too_slow(it), restarts::NAME, "does-not-serve")).valid,
+        Valid
+    );
+}
+
+#[test]
+fn a_loss_that_needs_much_data_is_not_blamed_on_the_images() {
+    let load = Mutex::new(Span::ms(0));
+    let script: Script<'_> = &|it| {
+        if it.kind == Kind::Recording {
+            *load.lock() = it.test.load.time_limit;
+        }
+        anomaly(it.has("kill") && *load.lock() > Span::ms(2_000), "set", "lost")
+    };
+    assert_eq!(of_phase(Phase::CrashImages, script).valid, Invalid);
+}
+
+#[test]
+fn each_named_workload_gets_io_errors() {
+    let script: Script<'_> =
+        &|it| anomaly(it.has("disk-error") && it.test.workload.name == "set", "set", "lost");
+    let subject = single_node(&["register", "set"], &["kill"], &[Phase::IoErrors]);
+    assert_eq!(explored(&subject, &within(90), script).0.valid, Invalid);
+}
+
+#[test]
+fn neither_a_possible_loss_nor_a_rare_panic_is_outweighed_by_passes() {
+    let unsure = |it: &Asked<'_>| {
+        Vec::from_iter((it.number == 4).then(|| checkers::Verdict::unknown("durability", "")))
+    };
+    assert!(of_phase(Phase::CrashImages, &unsure).reason.unwrap().starts_with("a write may have been lost"));
+    let panics = |it: &Asked<'_>| {
+        anomaly(it.kind == Kind::Recording && it.has("disk-error"), "log-patterns", "log-finding")
+    };
+    assert!(!of_phase(Phase::IoErrors, &panics).unconfirmed.is_empty());
+}

@@ -66,10 +66,10 @@ fn each_point_gets_the_errors_that_its_call_can_have_until_it_has_a_verdict_or_d
             "disk-error at sync a after start"
         ]
     );
-    all.finish(aim.targets().next().unwrap(), Outcome::Valid);
+    all.finish(0, aim.targets().next().unwrap(), Outcome::Valid);
     for given_up in [false, true] {
         let rest = all.open(0).unwrap();
-        assert_eq!(Vec::from_iter(rest.targets().map(|target| all.miss(target))), [given_up; 2]);
+        assert_eq!(Vec::from_iter(rest.targets().map(|target| all.miss(0, target))), [given_up; 2]);
     }
     assert!(all.open(0).is_none());
 }
@@ -89,6 +89,6 @@ fn an_error_finds_its_call_under_another_generated_name() {
     assert_eq!(hit(&all, "next_qzxcvy"), Some(("write next_qwerty after start".into(), "next_#".into())));
     assert_eq!([hit(&all, "next_wallog"), hit(&all, "next_xy")], [None, None]);
     // Once the point has failed to recur, any new file gets the error, and counts as a point of its own.
-    all.miss(all.open(0).unwrap().targets().next().unwrap());
+    all.miss(0, all.open(0).unwrap().targets().next().unwrap());
     assert_eq!(hit(&all, "next_xy"), Some(("write next_# after start".into(), "next_#".into())));
 }

@@ -168,7 +168,7 @@ impl ImageLab for System<'_> {
         // All images have the same files, so this keeps one result from standing for the earlier ones.
         it.shots.iter_mut().rev().enumerate().for_each(|(at, shot)| shot.clients.acknowledged = at);
         it.injected = it.calls.iter().enumerate().find_map(|(at, call)| {
-            let hit = order.aim.as_ref()?.0.hits(stage, call, &call.file, u64::MAX).next()?;
+            let hit = order.trial.as_ref()?.aim.hits(stage, call, &call.file, u64::MAX).next()?;
             let (clients, after, at_ns) = Default::default();
             Some(Injected { hit, node: call.node.clone(), call: at, occurrence: 1, clients, after, at_ns })
         });

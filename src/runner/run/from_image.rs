@@ -18,7 +18,7 @@ use crate::{
         doubt::{Cause, Doubt, Outage},
         hangs,
         image::{
-            CrashImage, ImageRun, Recording, Task,
+            CrashImage, ImageRun, Recording, Task, may_refuse_writes,
             tape::{Tape, Taped, open_operations},
         },
         journal::{Book, Journal},
@@ -94,8 +94,28 @@ pub(super) async fn phases(
         }
         ended = work => ended.err(),
     };
-    let is_cut_short = setback.is_some();
-    let failed_node = if let Task::Record(recording) = &run.task { (recording.end)() } else { None };
+    let mut is_cut_short = setback.is_some();
+    let after_error = match &run.task {
+        Task::Record(recording) => {
+            recording.recorder.stop();
+            (recording.end)()
+        }
+        Task::Check { .. } => None,
+    };
+    // An isolation level allows old reads, so only final ones show that the running nodes have lost commits.
+    let may_hide_loss =
+        test.isolation_claim().is_some() && !test.is_eventual() && !test.allows_late_effects();
+    if may_hide_loss
+        && !is_cut_short
+        && !record.interrupted
+        && after_error.as_ref().is_some_and(|it| it.serves_reads)
+    {
+        is_cut_short = !matches!(
+            Recovery::new(trial, image, 0).watch(read_after_recovery(trial, progress, &shared)).await,
+            Ok(0)
+        );
+    }
+    let failed_node = after_error.map(|it| it.node);
     match setback {
         Some(Setback::Failed(failed)) if failed_node.is_none() || failed.failure == Failure::DoesNotServe => {
             record.failed_restarts.push(*failed);
@@ -117,9 +137,6 @@ pub(super) async fn phases(
             );
             trial.doubt(Doubt::of_outage(Cause::Machine, Outage::Down, why));
         }
-    }
-    if let Task::Record(recording) = &run.task {
-        recording.recorder.stop();
     }
     // A recording has no final reads, so an effect that its last read lacks may still be on its way.
     let may_lag = matches!(run.task, Task::Record(_)) && (test.is_eventual() || test.allows_late_effects());
@@ -187,9 +204,12 @@ async fn check(
     let error = || format!("no write succeeded within {}{}", test.bounds.heal, shared.last_error(SETTLE));
     match recovery.watch(write(shared, &is_write, wanted, until)).await? {
         Written::Some => {}
-        // A lock may still be held by a client that is gone.
         Written::Refused => {
-            return Err(Setback::Doubt(Doubt::new(Cause::System, format!("after the recovery {}", error()))));
+            let doubt = Doubt::new(Cause::System, format!("after the recovery {}", error()));
+            return Err(Setback::Doubt(Doubt {
+                outage: (!may_refuse_writes(test)).then_some(Outage::Down),
+                ..doubt
+            }));
         }
         Written::Unanswered => return Err(recovery.failed(0, Failure::DoesNotServe, error())),
     }

@@ -16,6 +16,7 @@ use crate::{
 use checkers::{
     Budget, Header, History, Op, jsonl,
     properties::{AcknowledgedWrites, Ending, WaitBound, Waited},
+    transactions::ConsistencyModel,
 };
 use futures_util::FutureExt;
 use nemesis::{AnyKind, FaultKind, Receipt, Span};
@@ -181,6 +182,7 @@ pub(super) async fn read_after_recovery(trial: &Trial, progress: &Progress, shar
     const BRIEF: u64 = 200_000_000;
     let (test, began) = (&trial.plan.scenario, shared.clock.now());
     let lacks_effects = || lacks_effects(trial, shared).boxed();
+    let may_read_old = test.isolation_claim().is_some_and(|it| it != ConsistencyModel::strict_serializable());
     let plain = Repeats::within(test.bounds.final_reads.ns());
     let lacks_effects = needs_checker(test).then_some(&lacks_effects as LacksEffects<'_>);
     let repeats = match poll(trial, shared, test.bounds.settle().min(test.bounds.final_reads)).await {
@@ -189,12 +191,14 @@ pub(super) async fn read_after_recovery(trial: &Trial, progress: &Progress, shar
         None if (test.is_eventual() || test.allows_late_effects()) && lacks_effects.is_some() => {
             Repeats { lacks_effects, watch: Some(0), ..plain }
         }
-        // One program that has opened its store has nothing left to catch up with.
-        None if trial.image.as_ref().is_some_and(|run| run.image.manifest.has_no_leases) => Repeats {
-            patience: plain.patience.min(BRIEF),
-            first_patience: plain.patience.min(BRIEF),
-            ..plain
-        },
+        // One program that has opened its store has nothing left to catch up with, unless it may read old snapshots.
+        None if !may_read_old && trial.image.as_ref().is_some_and(|run| run.image.manifest.has_no_leases) => {
+            Repeats {
+                patience: plain.patience.min(BRIEF),
+                first_patience: plain.patience.min(BRIEF),
+                ..plain
+            }
+        }
         None => plain,
     };
     await_late_effects(trial, progress, shared, repeats).await.0.unanswered

@@ -3,6 +3,7 @@
 use super::{
     Shared,
     lab::{Execution, Order, Scratch},
+    sampler::SHORT_SILENCE,
 };
 use crate::{
     adapter::hooks::ManualStart,
@@ -15,7 +16,7 @@ use crate::{
     lab::Claim,
     runner::{
         explanations::HarmlessLines,
-        image::{CrashImage, ImageRun, Task},
+        image::{CrashImage, ImageRun, Task, may_refuse_writes},
     },
     scenario::Test,
     trial::images::now_ms,
@@ -84,8 +85,11 @@ impl<'a, 'c> Cluster<'a, 'c> {
     /// Runs a load. There is no recording if its calls could not be traced.
     pub(super) fn record(&self, order: &Order, role: Role) -> (Arc<Observation>, Option<Recorded>) {
         let (shared, mut slowed) = (self.shared, order.clone());
-        slowed.test.load.op_timeout.0 *= SLOWDOWN;
-        slowed.test.load.attempt_timeout.0 *= SLOWDOWN;
+        let full_silence = order.trial.as_ref().map(|it| it.silence).filter(|it| *it > SHORT_SILENCE);
+        for timeout in [&mut slowed.test.load.op_timeout.0, &mut slowed.test.load.attempt_timeout.0] {
+            // Clients must send new requests before their lost ones count as a hang.
+            *timeout = full_silence.map_or(Duration::MAX, |it| it / 3).clamp(*timeout, *timeout * SLOWDOWN);
+        }
         slowed.test.bounds.set_up.0 *= SLOWDOWN / 2;
         let (_slot, began) = (shared.campaign.lab.claim(Claim::Search), shared.now());
         let names = shared.names.lock().clone();
@@ -97,9 +101,11 @@ impl<'a, 'c> Cluster<'a, 'c> {
             judge_as_recording(&mut execution, &order.test);
             let faults = recorded.earlier_faults().faults();
             purpose.what = if faults.is_empty() { purpose.what } else { faults.join(", then ") };
-            purpose
-                .shortcuts
-                .extend(recorded.injected.iter().flat_map(|_| [Shortcut::ShortDeadline, Shortcut::EarlyEnd]));
+            let (has_error, has_waited) =
+                (recorded.injected.is_some(), execution.is_stuck && full_silence.is_some());
+            purpose = purpose
+                .with_if(has_error && !has_waited, Shortcut::ShortDeadline)
+                .with_if(has_error, Shortcut::EarlyEnd);
         }
         if recorded.as_ref().is_none_or(|it| it.key(it.calls.len()).0 == Stage::FirstStart) {
             // A program that cannot run while it is traced has not gone down.
@@ -114,7 +120,7 @@ impl<'a, 'c> Cluster<'a, 'c> {
         recorded.manifest.harmless_lines.extend(&self.harmless_lines.lock());
         let mut names = self.shared.names.lock();
         // The points of a trial must keep the names by which it was aimed.
-        if order.aim.is_none() {
+        if order.trial.is_none() {
             recorded.manifest.harmless_lines.extend(&execution.notes.harmless_lines);
             names.learn(recorded.calls.iter().map(|call| &*call.path));
             self.shared
@@ -176,12 +182,13 @@ impl<'a, 'c> Cluster<'a, 'c> {
             }
         };
         let limit = Span::ms(limit.as_millis().next_multiple_of(100).try_into().unwrap_or(u64::MAX));
-        let may_lag = patience == Patience::Long && (test.is_eventual() || test.allows_late_effects());
         let mut test = test.clone();
         let bounds = &mut test.bounds;
         bounds.set_up = limit.min(bounds.set_up.max(bounds.heal));
         bounds.heal = limit.min(bounds.heal);
-        bounds.final_reads = if may_lag { bounds.final_reads } else { limit.min(bounds.final_reads) };
+        // This also sets how long a lagging replica is awaited.
+        bounds.final_reads =
+            if patience == Patience::Long { bounds.final_reads } else { limit.min(bounds.final_reads) };
         test
     }
 
@@ -200,7 +207,10 @@ impl<'a, 'c> Cluster<'a, 'c> {
         let is_patient = is_decisive && self.has_timed_out;
         let mut bounded = self.bounded(test, image, if is_patient { Patience::Full } else { patience });
         if is_decisive && !is_patient {
-            bounded.bounds.final_reads = self.bounded(test, image, Patience::Long).bounds.final_reads;
+            bounded.bounds.final_reads = test.bounds.final_reads;
+            // Refused writes are an outage, which no replay explains.
+            bounded.bounds.heal =
+                if may_refuse_writes(test) { bounded.bounds.heal } else { test.bounds.heal };
         }
         let purpose = purpose
             .with_if(bounded.bounds != test.bounds, Shortcut::ShortDeadline)
@@ -229,20 +239,20 @@ impl<'a, 'c> Cluster<'a, 'c> {
     ) -> Arc<Observation> {
         let (purpose, time) = (purpose.with(Shortcut::CopiedState), began..self.shared.now());
         let observation = self.shared.campaign.ledger.lock().observe(purpose, test, execution.run, time);
-        if observation.run.outcome == Outcome::Valid && !execution.has_stopped {
+        if observation.run.outcome == Outcome::Valid && !observation.run.has_deliberate_exit {
             self.harmless_lines.lock().extend(&execution.notes.harmless_lines);
         }
         observation
     }
 }
 
-/// Allows for the final reads that a recording lacks, and adds the hang that its short wait suggests.
-fn judge_as_recording(Execution { run, is_stuck, has_stopped, .. }: &mut Execution, test: &Test) {
+/// Allows for the final reads that a recording lacks, and adds the hang that its silence suggests.
+fn judge_as_recording(Execution { run, is_stuck, .. }: &mut Execution, test: &Test) {
     // A checker that could not decide sees this history again in every image.
     if run.guards.is_empty() && matches!(run.outcome, Outcome::Unknown | Outcome::Invalid) {
         run.set_otherwise(Outcome::Valid, String::new());
     }
-    if *is_stuck && !*has_stopped && test.checks_hangs() {
+    if *is_stuck && !run.has_deliberate_exit && test.checks_hangs() {
         add_hang(run);
     }
 }
@@ -254,7 +264,7 @@ fn add_hang(run: &mut RunSummary) {
             anomaly: recovery::DOES_NOT_RECOVER.to_owned(),
         },
         title: "No recovery".to_owned(),
-        headline: "Writes got no answer after the I/O error.".to_owned(),
+        headline: "Requests got no answer after the I/O error.".to_owned(),
         moments: Vec::new(),
         example: None,
     });

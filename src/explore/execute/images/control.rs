@@ -1,9 +1,6 @@
 //! The control image, which shows that an image of this system means what a real crash does.
 
-use super::{
-    cluster::Patience,
-    job::{FIRST_LOAD, Job},
-};
+use super::{cluster::Patience, job::Job};
 use crate::{
     campaign::Outcome,
     explore::{
@@ -12,11 +9,11 @@ use crate::{
     },
     runner::image::CrashImage,
 };
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 impl Job<'_, '_> {
     /// Finds an image that passes. That is the one of the idle system, unless the system loses data at any kill.
-    pub(super) fn choose_control(&mut self, recorded: &mut Recorded) -> Result<(), String> {
+    pub(super) fn choose_control(&mut self, recorded: &mut Recorded, load: Duration) -> Result<(), String> {
         let (subject, workload, rest) =
             (self.shared.campaign.subject, recorded.workload, Arc::new(recorded.at_rest()));
         self.cluster.first_start = recorded.first_start;
@@ -27,31 +24,34 @@ impl Job<'_, '_> {
             recorded.manifest.has_no_leases = self.cluster.has_no_leases;
             return Ok(());
         }
-        let is_timeout =
-            |it: &Observation| it.run.sightings.iter().any(|seen| seen.symptom.anomaly == "does-not-serve");
-        if is_timeout(&first) {
+        if first.has_timed_out() {
             self.cluster.be_more_patient();
+        } else if self.control.is_some() {
+            // Images do capture this system, so this one is confirmed like any other when its turn comes.
+            return Ok(());
         }
-        let again = Arc::new(self.record(workload, None, FIRST_LOAD / 4)?.1.at_rest());
+        // The check has replaced the real files. A failure may need as much data as those had.
+        let again = Arc::new(self.record(workload, None, load)?.1.at_rest());
         let in_place = self.cluster.check(
             &self.shared.tests[workload],
             &again,
             first.follow_up(Role::InPlace),
             Patience::Long,
         );
-        let has_control = if in_place.has_failed() && !is_timeout(&in_place) {
+        let has_control = if in_place.has_failed() && !in_place.has_timed_out() {
             let empty = Arc::new(recorded.empty());
             self.is_movable = Some(false);
             self.try_control(workload, &empty, self.cluster.purpose(&empty)).run.outcome == Outcome::Valid
         } else {
-            // If the image passes now, then it is faithful, and its failure was a rare one of the system.
+            // Only an image of the very files that have recovered can show that images are at fault.
             let replays = if first.has_failed() && in_place.run.outcome == Outcome::Valid {
                 UNFAITHFUL_REPLAYS
             } else {
                 0
             };
             (0..replays).any(|_| {
-                self.try_control(workload, &rest, first.follow_up(Role::Replay)).run.outcome == Outcome::Valid
+                self.try_control(workload, &again, first.follow_up(Role::Replay)).run.outcome
+                    == Outcome::Valid
             })
         };
         let why = &first.run.objection;

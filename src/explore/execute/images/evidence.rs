@@ -201,7 +201,15 @@ impl Failure<'_> {
         let (campaign, site) = (job.shared.campaign, &job.cluster.scratch.site);
         let directory = campaign.settings.directory.join(FINDINGS).join(self.name());
         let mut image = self.save(&directory)?;
-        let mut test = job.cluster.bounded(self.test, &image, Patience::Long);
+        // A lesser finding is worth neither the full bounds nor two runs, each of which may wait for a whole set-up.
+        let is_lesser = self.observation.purpose.is_lesser;
+        let may_be_slow = self.observation.has_timed_out() || !image.manifest.had_served;
+        let mut test = job.cluster.bounded(
+            self.test,
+            &image,
+            if may_be_slow && !is_lesser { Patience::Full } else { Patience::Long },
+        );
+        let is_hurried = test.bounds != self.test.bounds && !is_lesser;
         (test.name, test.seed) =
             (format!("{}-{}", campaign.subject.name, self.id), Some(image.manifest.seed));
         let file = Test { recover_from: Some(std::path::absolute(&directory)?), ..test.clone() };
@@ -209,13 +217,15 @@ impl Failure<'_> {
         let replay = |is_moved: bool, waits| {
             let options =
                 RunOptions { site: (!is_moved).then(|| site.clone()), waits, ..RunOptions::default() };
-            let purpose = self.observation.follow_up(Role::Replay).with(Shortcut::CopiedState);
+            let purpose = self
+                .observation
+                .follow_up(Role::Replay)
+                .with(Shortcut::CopiedState)
+                .with_if(is_hurried, Shortcut::ShortDeadline);
             let replay = campaign.observe(purpose, &file, &options, &format!("replay of image {}", self.id));
             replay.run.delete_data();
             replay
         };
-        // A lesser finding is not worth two runs, each of which may wait for a whole set-up.
-        let is_lesser = self.observation.purpose.is_lesser;
         let mut is_moved = is_lesser && self.is_movable;
         site.load(&Default::default())?;
         let mut replays = job.repeat(self.observation, REPLAYS, &|| replay(is_moved, Waits::Full));

@@ -177,16 +177,16 @@ impl Job<'_, '_> {
         recorded: &Recorded,
     ) -> Result<bool, String> {
         let seen = &failure.run.sightings[0];
-        let can_prove = suspects(failure, seen).all(|it| it == Shortcut::CopiedState);
+        // Only a live run rules out the other causes of a hang.
+        let can_prove = seen.symptom.anomaly != recovery::DOES_NOT_RECOVER
+            && suspects(failure, seen).all(|it| it == Shortcut::CopiedState);
         if !can_prove || self.control.is_none() || !recorded.outside.is_empty() {
             return Ok(false);
         }
-        let aim = order
-            .aim
-            .clone()
-            .zip(recorded.injected.as_ref())
-            .map(|((aim, wait), it)| (aim.only(&it.hit.aimed), wait));
-        let order = Order { aim, ..order.clone() };
+        let mut order = order.clone();
+        if let Some((trial, injected)) = order.trial.as_mut().zip(recorded.injected.as_ref()) {
+            trial.aim = trial.aim.clone().only(&injected.hit.aimed);
+        }
         let replays =
             self.repeat(failure, REPLAYS, &|| self.cluster.record(&order, Role::Replay(failure.id)).0);
         if replays.iter().any(|it| it.has_failed()) {

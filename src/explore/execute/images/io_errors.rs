@@ -8,7 +8,7 @@
 use super::{
     job::{FIRST_LOAD, Job},
     lab::Order,
-    sampler::PATIENCE,
+    sampler::{PATIENCE, SHORT_SILENCE, Trial},
 };
 use crate::{
     campaign::Outcome,
@@ -20,6 +20,7 @@ use crate::{
         },
         scope::{ErrorPlan, ErrorTarget, Model, Phase, Stage},
     },
+    runner::hangs,
 };
 use std::time::Duration;
 
@@ -66,8 +67,11 @@ impl Job<'_, '_> {
             let Some(aim) = state.injections.open(self.number - 1).or_else(further) else {
                 break;
             };
+            // Long trials would take the time that a pass needs, so only the first one comes before that.
+            let made = state.injecting.1;
+            let is_long = made == 0 || state.injections.count_open() == 0 && made.is_multiple_of(2);
             drop(state);
-            self.trial(aim, &models)?;
+            self.trial(aim, is_long, &models)?;
             let mut state = shared.campaign.images.lock();
             state.injecting = (state.injecting.0 + (shared.now() - began), state.injecting.1 + 1);
             drop(state);
@@ -99,14 +103,23 @@ impl Job<'_, '_> {
     }
 
     /// Records a run until one of these errors has been injected, and checks what follows from it.
-    fn trial(&mut self, aim: Aim, models: &[Model]) -> Result<(), String> {
+    fn trial(&mut self, aim: Aim, is_long: bool, models: &[Model]) -> Result<(), String> {
         let (shared, is_recovery) = (self.shared, aim.stage == Stage::Recovery);
         let recovery =
             self.pool.get(shared.tests.len()).filter(|it| is_recovery && it.workload == aim.workload);
         let (from, wait) =
             (recovery.and_then(|it| it.parent.clone()), if is_recovery { WAIT_IN_RECOVERY } else { WAIT });
-        let order =
-            Order { aim: Some((aim.clone(), wait)), ..self.order(aim.workload, from, wait + 2 * PATIENCE) };
+        // While a trial can decide the verdict it waits as a live run does, so that a rare hang is not explained away.
+        let test = &shared.tests[aim.workload];
+        let is_patient = test.checks_hangs() && !shared.has_violation();
+        let silence = if is_patient {
+            hangs::patience_of(test, self.cluster.first_start.as_nanos() as u64)
+        } else {
+            SHORT_SILENCE
+        };
+        let trial = Some(Trial { aim: aim.clone(), wait, silence, is_long });
+        let order = Order { trial, ..self.order(aim.workload, from, wait + 2 * PATIENCE + silence) };
+        let _overtime = shared.campaign.lab.overtime();
         let (observation, recorded) = self.cluster.record(&order, Role::Recording);
         let (mut outcome, mut executions) = (observation.run.outcome, vec![observation.id]);
         if let Some(recorded) = recorded.as_ref().filter(|_| observation.has_failed()) {
@@ -115,12 +128,11 @@ impl Job<'_, '_> {
         let hit = recorded.as_ref().and_then(|it| Some(it.injected.as_ref()?.hit.clone()));
         let Some((hit, recorded)) = hit.zip(recorded) else {
             match outcome {
-                Outcome::Valid => aim.targets().for_each(|target| self.miss(target)),
+                Outcome::Valid => aim.targets().for_each(|target| self.miss(aim.workload, target)),
                 // No error is to blame, and none has been tested.
-                _ => aim
-                    .targets()
-                    .take(1)
-                    .for_each(|it| shared.campaign.images.lock().injections.finish(it, Outcome::Unknown)),
+                _ => aim.targets().take(1).for_each(|it| {
+                    shared.campaign.images.lock().injections.finish(aim.workload, it, Outcome::Unknown)
+                }),
             }
             if !observation.run.outcome.is_verdict() {
                 let first = aim.targets().take(1).cloned().map(Requirement::IoError);
@@ -137,20 +149,24 @@ impl Job<'_, '_> {
         if outcome == Outcome::CutShort {
             return Ok(());
         } else if hit.target != hit.aimed {
-            self.miss(&hit.aimed);
+            self.miss(aim.workload, &hit.aimed);
         }
-        shared.campaign.images.lock().injections.finish(&hit.target, outcome);
+        shared.campaign.images.lock().injections.finish(aim.workload, &hit.target, outcome);
         let mut tested = Vec::from(Requirement::of_fault(&observation.workload, hit.target.1.name()));
         let (error, mut ledger) = (Requirement::IoError(hit.target), shared.campaign.ledger.lock());
         let is_mandatory = ledger.is_mandatory(&Requirement::Phase(Phase::IoErrors));
         ledger.plan(error.clone(), is_mandatory, Duration::ZERO);
-        tested.extend([error, Requirement::Phase(Phase::IoErrors)]);
+        tested.extend([
+            error,
+            Requirement::UnderErrors(observation.workload.clone()),
+            Requirement::Phase(Phase::IoErrors),
+        ]);
         ledger.credit(tested, executions);
         Ok(())
     }
 
-    fn miss(&self, target: &ErrorTarget) {
-        if self.shared.campaign.images.lock().injections.miss(target) {
+    fn miss(&self, workload: usize, target: &ErrorTarget) {
+        if self.shared.campaign.images.lock().injections.miss(workload, target) {
             let why = "two further runs did not reach their calls, so a pass does not need them";
             self.shared.campaign.note(Note::Waived(Requirement::IoError(target.clone()), why));
         }

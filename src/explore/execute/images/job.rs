@@ -204,7 +204,7 @@ impl<'a, 'c> Job<'a, 'c> {
         let mut test = self.shared.tests[workload].clone();
         test.load.clients = if self.is_sequential { 1 } else { test.load.clients };
         (test.load.time_limit.0, test.seed) = (load, Some(self.rng.random::<u32>().into()));
-        Order { workload, test, from, aim: None }
+        Order { workload, test, from, trial: None }
     }
 
     /// A recording without an anomaly, which each of its images would show too. One that has an anomaly is filed.
@@ -298,7 +298,7 @@ impl<'a, 'c> Job<'a, 'c> {
             }
             self.shared.campaign.note(Note::NoLoadPoints);
         }
-        self.choose_control(&mut recorded)?;
+        self.choose_control(&mut recorded, load)?;
         self.loads += u32::from(is_whole);
         self.adopt(workload, (observation, recorded), is_whole);
         self.shared.report(is_whole);

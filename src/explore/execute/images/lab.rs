@@ -1,12 +1,9 @@
 //! Where recordings and checks of images are executed. Like [`Lab`](crate::lab::Lab), it can be scripted in tests.
 
-use super::sampler::{Sampler, SharedSampler};
+use super::sampler::{Sampler, SharedSampler, Trial};
 use crate::{
     campaign::{Outcome, RunSummary, Runner},
-    explore::{
-        choose::injection::Aim,
-        record::{names::Names, recording::Recorded},
-    },
+    explore::record::{names::Names, recording::Recorded},
     runner::{
         image::{CrashImage, ImageRun, Manifest, Recording, Task},
         journal::Kept,
@@ -23,7 +20,6 @@ use crate::{
     },
 };
 use anyhow::Result;
-use checkers::properties::Ending;
 use hosts::{
     images::{Recorder, Site},
     store::Store,
@@ -60,16 +56,14 @@ pub(crate) struct Order {
     pub(crate) test: Test,
     /// Without an image, the nodes are new.
     pub(crate) from: Option<CrashImage>,
-    /// The I/O errors of which one is injected, and how long that is waited for.
-    pub(crate) aim: Option<(Aim, Duration)>,
+    pub(crate) trial: Option<Trial>,
 }
 
 #[derive(Default)]
 pub(crate) struct Execution {
     pub(crate) run: RunSummary,
     pub(crate) notes: Notes,
-    /// Whether a node stopped itself after an I/O error, and whether writes had no answer since that error.
-    pub(crate) has_stopped: bool,
+    /// Whether reads or writes had no answer after its I/O error.
     pub(crate) is_stuck: bool,
 }
 
@@ -108,8 +102,7 @@ fn execute(
         {
             run.folder = Some(results.folder.into());
         }
-        let has_stopped = !results.record.deliberate_exits.is_empty() || !results.record.crashes.is_empty();
-        Ok(Execution { run, notes, has_stopped, is_stuck: false })
+        Ok(Execution { run, notes, is_stuck: false })
     };
     attempt().unwrap_or_else(|error| Execution {
         run: RunSummary::failed(&test.name, seed, &error),
@@ -130,7 +123,8 @@ impl ImageLab for Runner {
         let (test, from, began) = (&order.test, order.start(), time::now());
         let (file_system, rng) =
             (test.system.file_system(), stream(test.seed.unwrap_or_default(), "snapshots"));
-        let sampler = Sampler::new(order.from.as_ref(), rng, names, order.aim.clone());
+        let sampler =
+            Sampler::new(order.from.as_ref(), rng, names, order.trial.clone(), test.load.op_timeout.ns());
         let (history, tape, held_ns) =
             (sampler.history.clone(), sampler.tape.clone(), sampler.held_ns.clone());
         let sampler = Arc::new(Mutex::new(sampler));
@@ -157,8 +151,7 @@ impl ImageLab for Runner {
             }
         };
         execution.run.warnings.extend(trace.refused_io_uring.then(|| hosts::IO_URING_REFUSED.to_owned()));
-        // The history of an image goes on, and gets final reads of its own.
-        sampler.history.lock().retain(|event| Some(&event.op) != Ending::CutShort.event().as_ref());
+        sampler.rewind();
         sampler.count();
         sampler.shoot(sampler.stage, trace.calls.len(), false, trace.end);
         let history = std::mem::take(&mut *sampler.history.lock());

@@ -1,5 +1,6 @@
 //! Watches the calls and the history of a recording: takes its snapshots, and injects its I/O error.
 
+use super::silence::Silence;
 use crate::{
     adapter::hooks::is_read,
     explore::{
@@ -11,14 +12,14 @@ use crate::{
         scope::{PointKey, Stage},
     },
     runner::{
-        image::{CrashImage, tape::Tape},
+        image::{AfterError, CrashImage, tape::Tape},
         journal::Kept,
     },
     time,
 };
 use checkers::{Kind, Process};
 use hosts::images::{CallRecord, Capture, Observer, Snapshot};
-use nemesis::{IoError, NodeName};
+use nemesis::IoError;
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -42,10 +43,25 @@ const FIRST_START_NS: u64 = 5 * SECOND;
 /// After an I/O error: how many calls get a snapshot, since a later sync may hide a loss.
 const SHOTS_AFTER_ERROR: usize = 24;
 /// The load goes on for at least this long and until so many writes have been answered, but no longer than
-/// the patience. No answer for half of that suggests a hang.
+/// the patience. It does not end while answers are overdue.
 const AFTER_ERROR_NS: u64 = SECOND / 2;
 const ANSWERS: usize = 8;
 pub(super) const PATIENCE: Duration = Duration::from_secs(4);
+const OVERDUE_NS: u64 = SECOND / 4;
+/// No answer for this long suggests a hang.
+pub(super) const SHORT_SILENCE: Duration = Duration::from_secs(2);
+
+/// What makes a recording the trial of an I/O error.
+#[derive(Clone)]
+pub(crate) struct Trial {
+    pub(crate) aim: Aim,
+    /// How long it waits for one of those points once the nodes serve.
+    pub(super) wait: Duration,
+    /// How long it waits for an answer after the error.
+    pub(super) silence: Duration,
+    /// Whether it lasts for the whole [`PATIENCE`], in which background work may run into the error's effects.
+    pub(super) is_long: bool,
+}
 
 /// Takes snapshots at the first calls of each point, and then ever more rarely. With an aim, it takes them
 /// only after its error.
@@ -55,10 +71,12 @@ pub(super) struct Sampler {
     pub(super) held_ns: Arc<AtomicU64>,
     rng: ChaCha8Rng,
     names: Names,
-    /// With how long it waits for one of these points once the nodes serve.
-    aim: Option<(Aim, Duration)>,
+    trial: Option<Trial>,
+    silence: Silence,
+    /// The lengths of the history and of the tape when the load ended.
+    ended: Option<(usize, usize)>,
     pub(super) injected: Option<Injected>,
-    /// Whether, at the end, writes had had no answer for a while since that error, not even a refusal.
+    /// Whether, at the end, reads or writes had had no answer for too long since that error, not even a refusal.
     pub(super) is_stuck: bool,
     pub(super) stage: Stage,
     clients: Clients,
@@ -79,7 +97,8 @@ impl Sampler {
         from: Option<&CrashImage>,
         rng: ChaCha8Rng,
         names: Names,
-        aim: Option<(Aim, Duration)>,
+        trial: Option<Trial>,
+        op_timeout_ns: u64,
     ) -> Sampler {
         let (history, tape, held_ns, clients, seen, shots) = Default::default();
         let (injected, calls, served_from, served_ns, current) = Default::default();
@@ -92,7 +111,9 @@ impl Sampler {
             held_ns,
             rng,
             names,
-            aim,
+            trial,
+            silence: Silence::new(op_timeout_ns),
+            ended: None,
             injected,
             is_stuck: false,
             stage,
@@ -109,19 +130,18 @@ impl Sampler {
     pub(super) fn count(&mut self) {
         let (history, clients) = (self.history.lock(), &mut self.clients);
         let mut has_served = false;
-        let new = history.iter().enumerate().skip(clients.events);
-        for (at, event) in new.filter(|(_, event)| matches!(event.process, Process::Client(_))) {
+        for (at, event) in history.iter().enumerate().skip(clients.events) {
+            let Process::Client(process) = event.process else { continue };
             let (write, is_ok) = (usize::from(!is_read(&event.op)), event.kind == Kind::Ok);
+            self.silence.see(process, event, time::now());
             if event.kind == Kind::Invoke {
-                (clients.open, clients.open_writes) = (clients.open + 1, clients.open_writes + write);
+                clients.open += 1;
                 continue;
             }
-            (clients.open, clients.open_writes) =
-                (clients.open.saturating_sub(1), clients.open_writes.saturating_sub(write));
+            clients.open = clients.open.saturating_sub(1);
             clients.acknowledged += usize::from(is_ok);
             clients.acknowledged_writes += write * usize::from(is_ok);
             clients.answered_writes += write;
-            clients.answered_ns = if write > 0 { time::now() } else { clients.answered_ns };
             has_served |= is_ok && at >= self.inherited;
         }
         clients.events = history.len();
@@ -143,25 +163,34 @@ impl Sampler {
 
     /// Whether a trial has run long enough after its error, or has timed out before reaching any of its points.
     pub(super) fn is_done(&mut self) -> bool {
-        let Some(&(_, wait)) = self.aim.as_ref() else { return false };
+        let Some(&Trial { wait, silence, is_long, .. }) = self.trial.as_ref() else { return false };
         self.count();
         let Some(injected) = &self.injected else {
             return self.served_ns.is_some_and(|since| time::now() - since >= wait.as_nanos() as u64);
         };
         let (age, answers) =
             (time::now() - injected.at_ns, self.clients.answered_writes - injected.clients.answered_writes);
-        age >= AFTER_ERROR_NS && answers >= ANSWERS || age >= PATIENCE.as_nanos() as u64
+        let silent_ns = self.silence.length_ns(injected.at_ns, time::now());
+        self.is_stuck |= silent_ns >= silence.as_nanos() as u64;
+        let has_seen_enough =
+            !is_long && age >= AFTER_ERROR_NS && answers >= ANSWERS || age >= PATIENCE.as_nanos() as u64;
+        self.is_stuck || has_seen_enough && silent_ns < OVERDUE_NS
     }
 
-    /// The load has ended. Returns the node whose call was made to fail.
-    pub(super) fn end(&mut self) -> Option<NodeName> {
+    /// The load has ended, and no call is watched any more.
+    pub(super) fn end(&mut self) -> Option<AfterError> {
         self.count();
-        // The checks that follow would not know of a later error.
-        self.aim = None;
-        let injected = self.injected.as_ref()?;
-        let silence = time::now() - injected.at_ns.max(self.clients.answered_ns);
-        self.is_stuck = self.clients.open_writes > 0 && silence >= PATIENCE.as_nanos() as u64 / 2;
-        Some(injected.node.clone())
+        self.ended = Some((self.clients.events, self.tape.lock().len()));
+        let serves_reads = !self.is_stuck && !self.silence.has_last_read_failed;
+        Some(AfterError { node: self.injected.as_ref()?.node.clone(), serves_reads })
+    }
+
+    /// Drops what came after the load. The history of an image goes on, and gets final reads of its own.
+    pub(super) fn rewind(&mut self) {
+        if let Some((events, steps)) = self.ended {
+            self.history.lock().truncate(events);
+            self.tape.lock().truncate(steps);
+        }
     }
 }
 
@@ -177,7 +206,7 @@ impl Observer for SharedSampler {
         let seen = sampler.seen.entry(key.clone()).or_default();
         *seen += 1;
         let is_wanted = match sampler.stage {
-            _ if sampler.aim.is_some() => {
+            _ if sampler.trial.is_some() => {
                 sampler.injected.as_ref().is_some_and(|it| sampler.calls <= it.call + 1 + SHOTS_AFTER_ERROR)
             }
             _ if sampler.shots.len() >= MOST_SHOTS => false,
@@ -201,7 +230,8 @@ impl Observer for SharedSampler {
 
     fn inject(&mut self, call: &CallRecord, fail: &mut dyn FnMut(IoError) -> bool) {
         let sampler = &mut *self.0.lock();
-        let (None, Some((aim, _)), Some((key, _))) = (&sampler.injected, &sampler.aim, &sampler.current)
+        let (None, Some(Trial { aim, .. }), Some((key, _))) =
+            (&sampler.injected, &sampler.trial, &sampler.current)
         else {
             return;
         };
