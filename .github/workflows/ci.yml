@@ -24,8 +24,8 @@ jobs:
           - unit
           - campaigns
           - bugs
-          - agents
           - matrix
+          - agents
           - containers
           - networks
           - processes
