@@ -284,7 +284,10 @@ fn a_rename_is_lost_unless_it_is_synced_and_the_finding_names_the_model() {
         lost.results["faults"]
     );
     let kept = run("syncfs");
-    assert_eq!(kept.code, 0, "{}", kept.report);
+    // Between two writes this store has nothing unsynced, so the power failure may have no effect.
+    let has_effect = kept.results["faults"][0]["effect"]["seen"] == true;
+    assert_eq!(kept.code, if has_effect { 0 } else { 2 }, "{}", kept.report);
+    assert_eq!(kept.results["checkers"]["linearizable"]["valid"], true, "{}", kept.report);
 }
 
 #[test]
