@@ -30,7 +30,7 @@ impl Coverage {
             _ if goal.is_mandatory => goal.load,
             _ => Duration::ZERO,
         };
-        // More time is no help to what has twice been tried in vain.
+        // More time does not help a goal that has had two attempts without a verdict.
         let rest: Duration =
             evidence.open().filter(|it| evidence.results(&it.requirement).total() < 2).map(time).sum();
         let fired =
