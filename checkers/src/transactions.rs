@@ -13,6 +13,7 @@ mod atomic;
 mod components;
 mod cycles;
 mod explain;
+pub(crate) mod final_state;
 mod findings;
 mod graph;
 mod input;

@@ -14,7 +14,7 @@ const BUILT_IN: &str = "aborted-read acquired-twice another-echo applied-went-ba
     out-of-order passed-by prefixes-differ promise-went-back send-went-back sessions-differ \
     slow-recovery stale stale-token states-differ token-given-twice token-went-back \
     too-slow two-values two-values-of-a-ballot unavailable unexpected went-back \
-    went-back-in-process wrong-accounts wrong-balance wrong-sum wrong-total";
+    went-back-in-process wrong-accounts wrong-balance wrong-final-state wrong-sum wrong-total";
 
 /// The names of all checkers and anomalies. `None` if a user's checker may report any name.
 pub(crate) fn names(test: &Test) -> Option<Vec<&str>> {

@@ -38,7 +38,7 @@ pub(crate) fn are_related(a: &Symptom, b: &Symptom) -> bool {
     let is_loss_of = |loss: &Symptom, cycle: &Symptom| {
         loss.checker == DURABILITY && families(&cycle.anomaly).contains(&Family::Forgotten)
     };
-    a.checker == b.checker && (a.anomaly == b.anomaly || share_family())
+    a.checker == b.checker && (a.anomaly == b.anomaly || a.checker == DURABILITY || share_family())
         || is_loss_of(a, b)
         || is_loss_of(b, a)
 }

@@ -78,6 +78,16 @@ impl Keys {
         }
     }
 
+    /// Replaces every other key, so that no later write hides what a fault has done to it.
+    #[doc(hidden)]
+    pub fn retire_half(&mut self) {
+        for at in (0..self.active.len()).step_by(2) {
+            if self.active[at].1 > 0 {
+                self.replace(at);
+            }
+        }
+    }
+
     /// Whether a key may be picked again.
     pub fn is_in_use(&self, key: i64) -> bool {
         self.places.contains_key(&key)

@@ -15,8 +15,8 @@ use super::{
     final_reads::{FinalReads, Reader, is_final},
 };
 use crate::{
-    Budget, Checker, History, Key, Mop, Op, OpOutcome, Operation, Operations, Ret, Value,
-    transactions::{ConsistencyModel, predicate},
+    Anomaly, Budget, Checker, History, Key, Mop, Op, OpOutcome, Operation, Operations, Ret, Value,
+    transactions::{ConsistencyModel, Phenomenon, final_state::FinalState, predicate},
 };
 use rustc_hash::FxHashSet;
 use serde_json::json;
@@ -41,6 +41,15 @@ pub fn durability(model: ConsistencyModel) -> impl Checker {
                 {
                     report(&writes, finals, key, &mut reported, findings);
                 }
+            }
+        }
+        for finals in &phases {
+            if findings.found == 0 {
+                report_state(
+                    writes.state_anomaly(operations, finals, finals.are_all_stable(), budget),
+                    finals,
+                    findings,
+                );
             }
         }
         phases.last().inspect(|finals| finals.doubt_missing(findings));
@@ -71,6 +80,7 @@ enum Gap {
 }
 
 /// The writes of a history of transactions. The tester repeats a final read while it lacks one.
+#[doc(hidden)]
 pub struct AcknowledgedWrites {
     items: Items,
     rows: Rows,
@@ -93,6 +103,47 @@ impl AcknowledgedWrites {
     /// Whether [`durability`] would object to this response, as the last one to a final read.
     pub fn are_missing_from(&self, read: &Op, response: &Ret) -> bool {
         keys_read(read).into_iter().any(|key| !self.gaps(key, read, response, u64::MAX).is_empty())
+    }
+
+    /// Whether the last reads can be wrong together although each is right. If the model forbids old reads, its own
+    /// checker sees that.
+    pub fn need_whole_state(&self) -> bool {
+        self.items.datatype().is_some() && !self.items.model.forbids(Phenomenon::GSingleRealtime)
+    }
+
+    /// Whether [`durability`] would object to the latest final reads as a whole, if they did not change any more.
+    pub fn contradict_final_state(&self, history: &History) -> bool {
+        let Ok(operations) = history.paired() else { return false };
+        let anomaly = |finals| self.state_anomaly(operations, &finals, true, &Budget::unlimited());
+        matches!(final_phases(history, operations).pop().map(anomaly), Some(Ok(Some(_))))
+    }
+
+    /// Unless the reads `are_stable`, a transaction of unknown outcome may have committed between two of them.
+    fn state_anomaly(
+        &self,
+        operations: Operations<'_>,
+        finals: &FinalReads,
+        are_stable: bool,
+        budget: &Budget,
+    ) -> Result<Option<Anomaly>, String> {
+        let Some(datatype) = self.items.datatype().filter(|_| self.need_whole_state()) else {
+            return Ok(None);
+        };
+        let reads = || finals.keys().flat_map(|key| finals.last(key).map(move |read| (read, key)));
+        if reads().flat_map(|(read, key)| self.gaps_of(key, read)).any(|gap| matches!(gap, Gap::Lost { .. }))
+        {
+            return Ok(None);
+        }
+        let (model, reads) = (self.items.model, reads().map(|(read, key)| (read.id, key)).collect());
+        let includes_observed = are_stable && model.forbids(Phenomenon::G1a);
+        FinalState { operations, datatype, reads, includes_observed }.anomaly(model, budget)
+    }
+
+    fn gaps_of(&self, key: &Key, read: &Operation) -> Vec<Gap> {
+        match &read.outcome {
+            OpOutcome::Ok(response) => self.gaps(key, &read.op, response, read.call),
+            _ => vec![],
+        }
     }
 
     /// What a read that was invoked at `call` lacks of one key.
@@ -138,6 +189,19 @@ fn final_phases(history: &History, operations: Operations<'_>) -> Vec<FinalReads
     phases
 }
 
+fn report_state(anomaly: Result<Option<Anomaly>, String>, finals: &FinalReads, findings: &mut Findings) {
+    match anomaly {
+        Ok(None) => {}
+        Ok(Some(anomaly)) => match finals.why_not_one_state() {
+            None => findings.guilty(&anomaly.name, anomaly.operations, anomaly.message, json!({})),
+            Some(why) => {
+                findings.doubt(format!("the final reads contradict each other, but may be old: {why}"))
+            }
+        },
+        Err(why) => findings.doubt(format!("the final state could not be checked: {why}")),
+    }
+}
+
 /// `reported` has the operations that are already known to be lost.
 fn report(
     writes: &AcknowledgedWrites,
@@ -146,11 +210,7 @@ fn report(
     reported: &mut FxHashSet<usize>,
     findings: &mut Findings,
 ) {
-    let gaps = |read: &Operation| match &read.outcome {
-        OpOutcome::Ok(response) => writes.gaps(key, &read.op, response, read.call),
-        _ => vec![],
-    };
-    let all = Vec::from_iter(finals.last(key).map(|read| (read, gaps(read))));
+    let all = Vec::from_iter(finals.last(key).map(|read| (read, writes.gaps_of(key, read))));
     let complete = all.iter().filter(|(_, gaps)| gaps.is_empty()).count();
     if complete == all.len() || !finals.prove_loss(key, findings) {
         return;

@@ -52,6 +52,8 @@ struct Attempts {
     read: Operation,
     /// Whether a failure followed that success.
     then_failed: bool,
+    /// Whether a success came before it.
+    is_repeat: bool,
 }
 
 /// A final read of a set, and its elements.
@@ -140,9 +142,13 @@ impl FinalReads {
                 Some(earlier) if succeeded(&earlier.read) && !succeeded(operation) => {
                     earlier.then_failed = true
                 }
-                _ => drop(
-                    readers.insert(reader.clone(), Attempts { read: operation.clone(), then_failed: false }),
-                ),
+                earlier => {
+                    let is_repeat = earlier.is_some_and(|it| succeeded(&it.read));
+                    readers.insert(
+                        reader.clone(),
+                        Attempts { read: operation.clone(), then_failed: false, is_repeat },
+                    );
+                }
             }
         }
     }
@@ -154,6 +160,19 @@ impl FinalReads {
     /// Whether they are those of a Tribunal run that waited for nothing, as older versions did for transactions.
     pub(super) fn were_not_repeated(&self) -> bool {
         self.are_planned && self.ending == Ending::Unrecorded
+    }
+
+    /// Whether all keys were read until none changed, so that the last reads show one state.
+    pub(super) fn are_all_stable(&self) -> bool {
+        matches!(self.ending, Ending::Stable(_))
+            && self.reads.values().flat_map(IndexMap::values).all(|it| it.is_repeat)
+    }
+
+    /// Why the last reads of different keys and nodes may be of different states.
+    pub(super) fn why_not_one_state(&self) -> Option<String> {
+        let is_hurried = self.are_planned && !self.are_all_stable();
+        let of_key = self.keys().find_map(|key| self.why_no_proof(key));
+        of_key.or_else(|| is_hurried.then(|| "the run did not repeat them".to_owned()))
     }
 
     /// Whether a write that is missing from a key is lost. If it may only be late, this makes the

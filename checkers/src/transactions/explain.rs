@@ -300,6 +300,9 @@ fn sentence(txns: &Transactions, finding: &Finding, names: &Namer<'_>) -> String
                 t(0)
             )
         }
+        CyclicVersions if finding.mops[0] == Source::Final as u32 => {
+            format!("key {key} ends with a value that a committed write had replaced")
+        }
         CyclicVersions => {
             let round: Vec<String> = (0..finding.values.len()).chain([0]).map(value).collect();
             format!(

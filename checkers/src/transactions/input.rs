@@ -85,6 +85,8 @@ pub struct Transactions {
     pub(super) mixed: Vec<bool>,
     /// Why the first of them is set aside.
     pub(super) mixed_reason: Option<String>,
+    /// For each register whose final state is known, the value that it ends with and those that this has replaced.
+    pub(super) final_values: FxHashMap<u32, (u32, Vec<u32>)>,
 }
 
 impl Transactions {
@@ -96,8 +98,17 @@ impl Transactions {
     /// large.
     pub fn of_history(history: &History, datatype: Datatype) -> Result<Transactions, String> {
         let operations = history.paired().map_err(|error| format!("the history is malformed: {error}"))?;
+        Transactions::of_first(operations.len(), operations, datatype)
+    }
+
+    /// Reads the first `count` operations.
+    pub(super) fn of_first(
+        count: usize,
+        operations: Operations<'_>,
+        datatype: Datatype,
+    ) -> Result<Transactions, String> {
         let mut builder = Builder::new(datatype);
-        for id in 0..operations.len() {
+        for id in 0..count {
             match operations.asked(id) {
                 Some(asked) if asked.f == F::Txn => builder.transaction(&operations, id, asked),
                 _ => builder.operation(&operations.get(id))?,
@@ -204,6 +215,7 @@ impl Builder {
                 values: Vec::new(),
                 mixed: Vec::new(),
                 mixed_reason: None,
+                final_values: FxHashMap::default(),
             },
             keys: Numbers::default(),
             values,

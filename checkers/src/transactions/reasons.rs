@@ -165,6 +165,7 @@ impl<'a> Reasons<'a> {
         let (first, then) = (by(edge.by.0), by(edge.by.1));
         match edge.source {
             Source::Initial => "every other value comes after the initial nil".into(),
+            Source::Final => format!("the key ends with {to}"),
             Source::Wfr => format!("{first} read {from} and then wrote {to}"),
             Source::Sequential => {
                 format!("one process had {from} in {first} before it had {to} in {then}")

@@ -75,8 +75,9 @@ impl KeyAssumptions {
 /// | `wfr` | a transaction read v, then wrote w |
 /// | `sequential` | one process had v before w |
 /// | `linearizable` | a transaction with v returned before one with w was called |
+/// | `final` | the key ends with w |
 ///
-/// All but the first are assumptions. From "Elle" (VLDB 2020), section 5.2, and its checker, whose
+/// All but the first and the last are assumptions. From "Elle" (VLDB 2020), section 5.2, and its checker, whose
 /// names these are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
@@ -84,14 +85,15 @@ pub(super) enum Source {
     Wfr,
     Sequential,
     Linearizable,
+    Final,
 }
 
 impl Source {
-    pub(super) const ALL: [Source; 4] =
-        [Source::Initial, Source::Wfr, Source::Sequential, Source::Linearizable];
+    pub(super) const ALL: [Source; 5] =
+        [Source::Initial, Source::Wfr, Source::Sequential, Source::Linearizable, Source::Final];
 
     pub(super) fn name(self) -> &'static str {
-        ["initial", "wfr", "sequential", "linearizable"][self as usize]
+        ["initial", "wfr", "sequential", "linearizable", "final"][self as usize]
     }
 }
 

@@ -111,7 +111,29 @@ async fn await_late_effects(
     shared: &Arc<Shared>,
     repeats: Repeats<'_>,
 ) -> (worker::Unfinished, u64) {
-    await_transactions(trial, shared).await;
+    let writes = await_transactions(trial, shared).await;
+    let (left, limit) = read_and_wait(trial, progress, shared, repeats).await;
+    let is_complete = left.unanswered == 0 && !left.is_changing && left.given_up.is_none();
+    let Some(writes) = writes.filter(|it| is_complete && it.need_whole_state()) else { return (left, limit) };
+    let contradiction = || {
+        let writes = writes.clone();
+        let found = with_history(trial, shared, move |history| Some(writes.contradict_final_state(history)));
+        found.map(|it| if it == Some(false) { Lacks::No } else { Lacks::Yes }).boxed()
+    };
+    if contradiction().await == Lacks::No {
+        return (left, limit);
+    }
+    // Any of the reads may be the old one, so all are repeated.
+    let all = Repeats { watch: Some(0), lacks_effects: Some(&contradiction), ..repeats };
+    read_and_wait(trial, progress, shared, all).await
+}
+
+async fn read_and_wait(
+    trial: &Trial,
+    progress: &Progress,
+    shared: &Arc<Shared>,
+    repeats: Repeats<'_>,
+) -> (worker::Unfinished, u64) {
     let Some((least, bound)) = loss_wait(trial) else {
         return (final_reads(shared, repeats, None).await, repeats.limit);
     };
@@ -132,23 +154,36 @@ async fn await_late_effects(
 }
 
 /// Makes the final reads of transactions wait for exactly what the checker `durability` would report.
-async fn await_transactions(trial: &Trial, shared: &Shared) {
-    let Some(model) = trial.plan.scenario.isolation_claim() else { return };
-    shared.journal.written().await;
-    let book = trial.book.clone();
-    let writes = time::busy(move || {
-        let history = match book {
-            Book::File(path) => jsonl::read(BufReader::new(File::open(path).ok()?)).ok()?,
-            Book::Memory(kept) => History::new(Header::new("", 0, "", vec![]), kept.lock().clone()),
-        };
-        AcknowledgedWrites::of(history.paired().ok()?, model, &Budget::unlimited())
-    });
-    match writes.await.flatten() {
-        Some(writes) => shared.arrivals.await_writes(writes),
+async fn await_transactions(trial: &Trial, shared: &Shared) -> Option<Arc<AcknowledgedWrites>> {
+    let model = trial.plan.scenario.isolation_claim()?;
+    let writes =
+        move |history: &History| AcknowledgedWrites::of(history.paired().ok()?, model, &Budget::unlimited());
+    let writes = with_history(trial, shared, writes).await.map(Arc::new);
+    match &writes {
+        Some(writes) => shared.arrivals.await_writes(writes.clone()),
         None => {
             trial.doubt(Doubt::new(Cause::Tester, "the history could not be read before the final reads"))
         }
     }
+    writes
+}
+
+/// Examines the history so far. `None` if it cannot be read.
+async fn with_history<T: Send + 'static>(
+    trial: &Trial,
+    shared: &Shared,
+    examine: impl FnOnce(&History) -> Option<T> + Send + 'static,
+) -> Option<T> {
+    shared.journal.written().await;
+    let book = trial.book.clone();
+    let found = time::busy(move || {
+        let history = match book {
+            Book::File(path) => jsonl::read(BufReader::new(File::open(path).ok()?)).ok()?,
+            Book::Memory(kept) => History::new(Header::new("", 0, "", vec![]), kept.lock().clone()),
+        };
+        examine(&history)
+    });
+    found.await.flatten()
 }
 
 /// For how many nanoseconds this run awaits a missing effect, and why no longer. `None` if none may be late.

@@ -24,7 +24,7 @@ pub struct Arrivals {
 struct Source {
     generator: Box<dyn Generator>,
     /// What the final reads of transactions must show.
-    acknowledged: Option<AcknowledgedWrites>,
+    acknowledged: Option<Arc<AcknowledgedWrites>>,
     ops: ChaCha8Rng,
     times: ChaCha8Rng,
     pace: Pace,
@@ -150,6 +150,11 @@ impl Arrivals {
         self.lock().generator = generator;
     }
 
+    /// See [`workloads::Keys::retire_half`].
+    pub(crate) fn retire_keys(&self) {
+        self.lock().generator.keys().into_iter().for_each(workloads::Keys::retire_half);
+    }
+
     /// The load begins now (`start`) and lasts until `end`.
     pub fn open(&self, start: u64, end: u64) {
         let mut source = self.lock();
@@ -214,7 +219,7 @@ impl Arrivals {
     }
 
     /// From now on, a read that lacks one of these writes lags.
-    pub(crate) fn await_writes(&self, writes: AcknowledgedWrites) {
+    pub(crate) fn await_writes(&self, writes: Arc<AcknowledgedWrites>) {
         self.lock().acknowledged = Some(writes);
     }
 

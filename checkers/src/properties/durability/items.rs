@@ -6,7 +6,7 @@
 use super::Gap;
 use crate::{
     Key, Mop, Op, OpOutcome, Operation, Ret, Value,
-    transactions::{ConsistencyModel, Phenomenon},
+    transactions::{ConsistencyModel, Datatype, Phenomenon},
 };
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::{collections::VecDeque, sync::Arc};
@@ -41,7 +41,7 @@ struct Version {
 }
 
 pub(super) struct Items {
-    model: ConsistencyModel,
+    pub(super) model: ConsistencyModel,
     writers: Vec<Writer>,
     keys: FxHashMap<Key, Item>,
     versions: FxHashMap<(Key, Value), Version>,
@@ -92,6 +92,12 @@ impl Items {
         let (process, node) = (operation.process, operation.meta.node.clone());
         let (call, ret) = (operation.call, operation.ret.unwrap_or(u64::MAX));
         self.writers.push(Writer { operation: operation.id, process, node, call, ret, overwrites });
+    }
+
+    /// What the keys hold, if they are plain lists or registers.
+    pub(super) fn datatype(&self) -> Option<Datatype> {
+        let first = self.writers.first().filter(|_| !self.has_other_writes)?;
+        Some(if first.overwrites.is_empty() { Datatype::ListAppend } else { Datatype::RwRegister })
     }
 
     pub(super) fn is_overwritten_after(&self, key: &Key, time: u64) -> bool {

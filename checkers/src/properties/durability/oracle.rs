@@ -6,7 +6,8 @@ use crate::{
     Event, Header, Kind, Meta, Process,
     Validity::{self, Invalid, Unknown, Valid},
     jsonl,
-    properties::own_writes,
+    properties::{Ending, Waited, own_writes},
+    transactions::{Options, rw_register},
 };
 use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
@@ -118,7 +119,15 @@ fn only_a_history_without_a_legal_order_has_a_loss() {
             );
             let (read, response) =
                 (Op::Txn { mops: last.mops[..].into() }, Ret::Txn(last.results[..].into()));
-            assert_eq!(writes.unwrap().are_missing_from(&read, &response), found != Valid, "seed {seed}");
+            let writes = writes.unwrap();
+            let is_awaited =
+                writes.are_missing_from(&read, &response) || writes.contradict_final_state(&history);
+            assert_eq!(is_awaited, found != Valid, "seed {seed}");
+        }
+        if seed % 2 == 0 {
+            let own = validity(|model| rw_register(Options::new(model)), "serializable", &history);
+            let is_found = [own, validity(durability, "serializable", &history)].contains(&Invalid);
+            assert_eq!(is_found, !is_serial, "seed {seed}: {all:?}");
         }
         let count = &mut counts[seed as usize % 2];
         count.0 += u32::from(!is_serial);
@@ -161,6 +170,61 @@ fn an_older_value_in_a_register_is_a_loss_if_the_model_orders_the_writes() {
             let models = ["read-uncommitted", "serializable", "strong-read-committed"];
             assert_eq!(models.map(|model| validity(durability, model, &history)), expected, "{second}");
         }
+    }
+}
+
+#[test]
+fn final_reads_that_are_legal_alone_may_be_wrong_together() {
+    // Each case has two writers at different nodes, and the final reads. Then come the verdicts under read uncommitted
+    // and serializable if the reads were stable, and under serializable if they were taken once.
+    let (torn, whole) = ("n1 ['r',0,1];n1 ['r',1,4]", "n1 ['r',0,1];n1 ['r',1,2]");
+    for (first, second, reads, expected) in [
+        ("['w',0,1],['w',1,2]", "ok ['w',0,3],['w',1,4]", torn, [Invalid, Invalid, Unknown]),
+        ("['w',0,1],['w',1,2]", "ok ['w',0,3],['w',1,4]", whole, [Valid; 3]),
+        ("['w',0,1],['w',1,2]", "info ['w',0,3],['w',1,4]", torn, [Valid, Invalid, Valid]),
+        ("['r',1,null],['w',0,1]", "ok ['w',0,3],['w',1,4]", torn, [Valid, Invalid, Unknown]),
+        ("['w',0,1]", "ok ['w',0,2]", "n1 ['r',0,1];n2 ['r',0,2]", [Invalid, Invalid, Unknown]),
+        ("['w',0,1]", "info ['w',0,2]", "n1 ['r',0,1];n2 ['r',0,2]", [Valid, Invalid, Valid]),
+        (
+            "['append',0,1]",
+            "ok ['append',0,2]",
+            "n1 ['r',0,[1,2]];n2 ['r',0,[2,1]]",
+            [Invalid, Invalid, Unknown],
+        ),
+        (
+            "['append',0,1],['append',0,2]",
+            "fail ['append',0,3]",
+            "n1 ['r',0,[2,1]]",
+            [Invalid, Invalid, Unknown],
+        ),
+        (
+            "['append',0,1]",
+            "info ['append',0,2],['append',1,3]",
+            "n1 ['r',0,[1]];n1 ['r',1,[3]]",
+            [Valid, Invalid, Valid],
+        ),
+    ] {
+        let line = |how: String, mops: &str| format!("{how} 'f':'txn','value':[{mops}]");
+        let (outcome, mops) = second.split_once(' ').unwrap();
+        let writes = [line("ok n1 warm-up".into(), first), line(format!("{outcome} n2 load"), mops)];
+        let round =
+            Vec::from_iter(reads.split(';').map(|it| line(format!("ok {} final", &it[..2]), &it[3..])));
+        let [once, twice] = [1, 2].map(|rounds| {
+            let lines = writes.iter().chain(round.iter().cycle().take(rounds * round.len()));
+            let mut events =
+                Vec::from_iter(written(&Vec::from_iter(lines.map(String::as_str))).events.iter());
+            let (op, index) =
+                (Ending::Stable(Waited::new(false, 9, 9)).event().unwrap(), events.len() as u64);
+            let (process, kind) = (Process::Observer, Kind::Info);
+            events.push(Event { index, time: index, process, kind, op, ret: None, meta: Meta::default() });
+            History::new(Header::new("", 0, "", vec![]), events)
+        });
+        let cases = [("read-uncommitted", &twice), ("serializable", &twice), ("serializable", &once)];
+        assert_eq!(
+            cases.map(|(model, it)| validity(durability, model, it)),
+            expected,
+            "{first}, {second}: {reads}"
+        );
     }
 }
 

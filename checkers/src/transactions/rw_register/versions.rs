@@ -33,6 +33,12 @@ impl RwRegister<'_> {
         if assume.linearizable {
             complete = self.in_real_time(most);
         }
+        if let Some((last, replaced)) = self.txns.final_values.get(&key) {
+            for value in replaced {
+                let by = self.writers.of(*value).origin.good().unwrap_or(NONE);
+                self.before(self.version(*value), self.version(*last), Source::Final, (by, NONE));
+            }
+        }
         self.order.sort_unstable();
         self.order.dedup_by_key(|edge| (edge.from, edge.to));
         let kept = std::mem::take(&mut self.order);
