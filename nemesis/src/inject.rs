@@ -383,11 +383,14 @@ impl Nemesis {
         }
         let mut receipts = Vec::new();
         for mut step in queue {
-            if !self.wait(origin + step.at.ns(), &stop).await || !self.await_handover(&mut step, &stop).await
+            if !self.wait(origin + step.at.ns(), &stop).await
+                || !self.await_handover(&mut step, origin, &stop).await
             {
                 break;
             }
+            let id = step.id;
             receipts.extend(self.dispatch(step, origin, stop.clone(), Cue::default()).await);
+            self.overlaps.lock().delayed.remove(&id);
         }
         receipts
     }

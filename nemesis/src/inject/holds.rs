@@ -44,6 +44,8 @@ pub(super) struct Overlaps {
     /// How often each node has been taken down.
     pub(super) takedowns: BTreeMap<NodeName, u64>,
     pub(super) misses: Vec<Miss>,
+    /// The planned end and the nodes of each step that has had to wait for them, until it is healed.
+    pub(super) delayed: BTreeMap<usize, (u64, Vec<NodeName>)>,
 }
 
 impl Held {
@@ -99,6 +101,9 @@ impl Nemesis {
 
     pub(super) fn set_stage(&self, step: usize, stage: Stage) {
         self.lock_held().values_mut().filter(|held| held.step == step).for_each(|held| held.stage = stage);
+        if stage == Stage::Healing {
+            self.overlaps.lock().delayed.remove(&step);
+        }
     }
 
     pub(super) fn hold_on(&self, node: &NodeName) -> Option<Held> {
@@ -114,24 +119,55 @@ impl Nemesis {
         }
     }
 
+    /// Records that a step has reached no node, unless all that it names are in the wanted state already.
+    pub(super) fn note_skipped(&self, step: &Step<impl Planned>, why: &str) {
+        let kind = step.fault.built_in().map(|it| it.fault);
+        let is_reached = |node| self.hold_on(&node).is_some_and(|it| it.stands_in_for(kind));
+        if !self.named_by(step.fault.target()).is_some_and(|nodes| nodes.into_iter().all(is_reached)) {
+            self.overlaps.lock().misses.push(Miss { step: step.id, is_skipped: true, why: why.to_owned() });
+        }
+    }
+
+    /// The nodes of a target that leaves no choice.
+    fn named_by(&self, target: &Target) -> Option<Vec<NodeName>> {
+        match target {
+            Target::Named(names) => Some(names.clone()),
+            _ => (*target == Target::All || self.voters.len() == 1).then(|| self.voters.clone()),
+        }
+    }
+
     /// Delays a step while a node that it names is held by a fault whose time is over. A plan cannot know how long
     /// healing takes on real nodes. Returns false if the run was stopped first.
-    pub(super) async fn await_handover(&self, step: &mut Step<AnyFault>, stop: &CancellationToken) -> bool {
+    pub(super) async fn await_handover(
+        &self,
+        step: &mut Step<AnyFault>,
+        origin: u64,
+        stop: &CancellationToken,
+    ) -> bool {
         let needs_node = step.fault.built_in().is_none_or(|fault| fault.fault.kind().takes_down);
-        let nodes = match step.fault.target() {
-            _ if !needs_node || self.cluster.is_simulated() => return true,
-            Target::Named(names) => names.clone(),
-            target if *target == Target::All || self.voters.len() == 1 => self.voters.clone(),
-            _ => return true,
+        let Some(nodes) =
+            self.named_by(step.fault.target()).filter(|_| needs_node && !self.cluster.is_simulated())
+        else {
+            return true;
         };
         let due = self.timeline.now();
         let is_over = |held: Held| match held.stage {
             Stage::Until(end) => end <= due,
             stage => stage == Stage::Healing,
         };
+        let is_behind_another = || {
+            let comes_first = |(end, others): &(u64, Vec<NodeName>)| {
+                *end <= due && others.iter().any(|it| nodes.contains(it))
+            };
+            self.overlaps.lock().delayed.range(..step.id).any(|(_, other)| comes_first(other))
+        };
         let mut now = due;
-        while now < due + LIMIT && nodes.iter().filter_map(|node| self.hold_on(node)).any(is_over) {
+        while now < due + LIMIT
+            && (is_behind_another() || nodes.iter().filter_map(|node| self.hold_on(node)).any(is_over))
+        {
+            self.overlaps.lock().delayed.insert(step.id, (origin + step.until.ns(), nodes.clone()));
             if !self.wait(now + 5 * MS, stop).await {
+                self.overlaps.lock().delayed.remove(&step.id);
                 return false;
             }
             now = self.timeline.now();

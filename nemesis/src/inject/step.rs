@@ -1,6 +1,6 @@
 //! Carries out one step: choose, inject, observe, heal.
 
-use super::{Cue, Miss, Nemesis, Running, custom, holds::Stage, io_error, message, role};
+use super::{Cue, Nemesis, Running, custom, holds::Stage, io_error, message, role};
 use crate::{
     any::{AnyFault, AnyKind, Planned},
     cluster::Link,
@@ -77,7 +77,7 @@ impl Nemesis {
         let mut run = match self.choose(&step, method).await {
             Ok(run) => run,
             Err(why) => {
-                self.overlaps.lock().misses.push(Miss { step: step.id, is_skipped: true, why: why.clone() });
+                self.note_skipped(&step, &why);
                 return self.skipped(&step, why);
             }
         };
