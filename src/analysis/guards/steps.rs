@@ -5,7 +5,7 @@ use crate::{
     runner::record::Record,
     scenario::{NemesisSection, plan::RunPlan},
 };
-use nemesis::{AnyFault, Miss, Planned, Step, Target, plan::Explicit};
+use nemesis::{AnyFault, FaultKind, Miss, Planned, Step, Target, plan::Explicit};
 
 /// A fault that the plan asks for, and the scheduled steps of which `count` must carry it out in full.
 struct Demand<'a> {
@@ -28,7 +28,12 @@ pub(in crate::analysis) fn missed_steps(plan: &RunPlan, record: &Record, misses:
             .iter()
             .find(|miss| miss.step == step.id && !(miss.is_skipped && step.fault.is_triggered()));
         let error = || receipt(step).filter(|it| it.kind.built_in().is_some())?.error.clone();
-        miss.map(|miss| miss.why.clone()).or_else(error)
+        let no_effect = || {
+            let done =
+                receipt(step).filter(|it| !it.on.is_empty() && it.error.is_none() && !it.effect.seen)?;
+            always_shows(&step.fault).then(|| format!("it had no effect: {}", done.effect.what))
+        };
+        miss.map(|miss| miss.why.clone()).or_else(error).or_else(no_effect)
     };
     let is_complete = |step: &Step<AnyFault>| {
         receipt(step).is_some_and(|it| !it.on.is_empty() || !step.fault.is_triggered())
@@ -55,6 +60,14 @@ pub(in crate::analysis) fn missed_steps(plan: &RunPlan, record: &Record, misses:
         }
     }
     all
+}
+
+/// Whether a fault that works always has a visible effect. One of the network or the disk may meet no traffic.
+fn always_shows(fault: &AnyFault) -> bool {
+    match fault {
+        AnyFault::BuiltIn(it) => matches!(it.fault, FaultKind::Kill | FaultKind::Stop | FaultKind::Pause),
+        other => matches!(other, AnyFault::Custom(_)),
+    }
 }
 
 fn demands(plan: &RunPlan) -> Vec<Demand<'_>> {
@@ -98,6 +111,10 @@ mod tests {
 
     /// The guards of a simulated run of 6 s.
     fn missed(nemesis: &str, seed: u64) -> Vec<String> {
+        missed_if(nemesis, seed, |_| {})
+    }
+
+    fn missed_if(nemesis: &str, seed: u64, change: fn(&mut Record)) -> Vec<String> {
         let test = format!(
             "{{cluster: {{on: sim, nodes: 3}}, load: {{rate: 5, time-limit: 6s}}, nemesis: {nemesis}}}"
         );
@@ -105,7 +122,8 @@ mod tests {
         let log = tempfile::NamedTempFile::new().unwrap();
         let (progress, interrupt) = (&Progress::new(true, log.path()), tokio::sync::watch::channel(false).1);
         let means = sim::Means { progress, interrupt, fail_fast: false, online: false, only: None };
-        let (run, notes) = sim::execute_with_notes(&plan, means);
+        let (mut run, notes) = sim::execute_with_notes(&plan, means);
+        change(&mut run.record);
         missed_steps(&plan, &run.record, &notes.misses).into_iter().map(|guard| guard.message).collect()
     }
 
@@ -132,6 +150,7 @@ mod tests {
                 Some("skipped"),
             ),
             (format!("steps: [{}, {kill_all}]", step(1, 1500, "kill", "n1")), None),
+            (format!("steps: [{}, {kill_all}]", step(1, 1500, "kill", "all")), None),
             (format!("one-at-a-time: true, steps: [{pause}, {kill_all}]"), None),
             (
                 format!("one-at-a-time: true, steps: [{long_pause}, {}]", step(2, 900, "pause", "n2")),
@@ -144,6 +163,17 @@ mod tests {
             let found = missed(&format!("{{{plan}}}"), 1);
             assert_eq!(found.len(), usize::from(expected.is_some()), "{plan}: {found:?}");
             assert!(expected.is_none_or(|text| found[0].contains(text)), "{plan}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn the_effect_of_one_step_does_not_count_for_another() {
+        for (fault, guards) in [("pause", 1), ("power-failure", 0)] {
+            let [a, b] =
+                [1, 3].map(|it| format!("{{at: {it}s, for: 1s, do: {{fault: {fault}, target: n{it}}}}}"));
+            let only_first =
+                |it: &mut Record| (it.faults[0].effect.seen, it.faults[1].effect.seen) = (true, false);
+            assert_eq!(missed_if(&format!("{{steps: [{a}, {b}]}}"), 1, only_first).len(), guards, "{fault}");
         }
     }
 
