@@ -207,7 +207,9 @@ pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     let ended = ended.unwrap_or_else(|panic| Err(anyhow!("the tester panicked: {panic}")));
     if let Err(mut error) = ended {
         let has_finding = !record.crashes.is_empty() || !trial.notes.lock().corruption.is_empty();
-        if record.load_start_ns == 0 && (!has_finding || !error.is::<NoProgress>()) {
+        // A reused cluster is refused if its keys cannot be read, for example since a node has crashed.
+        let may_be_its_effect = error.is::<NoProgress>() || trial.tenancy == Tenancy::Later;
+        if record.load_start_ns == 0 && !(has_finding && may_be_its_effect) {
             if let Some(NoProgress(why)) = error.downcast_mut() {
                 // A node that exited during warm-up explains why nothing succeeded.
                 let mut deaths = trial.defendant.deaths().await;

@@ -119,6 +119,35 @@ fn a_run_tells_a_lost_write_from_a_late_one() {
     assert_cells(Run(WEAK), [None, Some((Stale, OnOneNode)), Some((Loses, AfterRecovery))]);
 }
 
+/// Runs the test of a row with some changes.
+fn run_changed(flaw: Flaw, change: impl FnOnce(&mut serde_json::Value)) -> (i32, String) {
+    let (folder, mut test) = (tempfile::tempdir().unwrap(), test_file(Run(WEAK), flaw).parse().unwrap());
+    change(&mut test);
+    std::fs::write(folder.path().join("test.yaml"), test.to_string()).unwrap();
+    execute(Run(WEAK), folder.path())
+}
+
+#[test]
+fn later_writes_do_not_hide_that_a_crash_has_erased_registers() {
+    let (code, output) = run_changed(None, |test| {
+        test["workload"] = json!({"name": "wr", "keys": 40, "ops-per-key": 10_000});
+        test["bounds"]["final-reads"] = "6s".into();
+        let forgetful = ["sh", "-c", r#"rm -f "$4"; exec "$0" "$@""#].map(Into::into);
+        test["system"]["embedded"].as_array_mut().unwrap().splice(..0, forgetful);
+    });
+    assert!(code == 1 && output.contains("durability: lost"), "{output}");
+}
+
+#[test]
+fn steps_that_follow_each_other_at_once_all_get_their_node() {
+    let (code, output) = run_changed(None, |test| {
+        let step = |(at, fault)| json!({"at": at, "for": "100ms", "do": {"fault": fault, "target": "n1"}});
+        test["nemesis"]["steps"] =
+            json!([("1s", "kill"), ("1100ms", "kill"), ("1200ms", "kill"), ("1300ms", "stop")].map(step));
+    });
+    assert_eq!(code, 0, "{output}");
+}
+
 #[test]
 fn a_benchmark_checks_its_history() {
     assert_cells(Bench, [Some((Duplicates, Rarely))]);
@@ -126,10 +155,7 @@ fn a_benchmark_checks_its_history() {
 
 #[test]
 fn the_summary_has_the_name_that_ignore_takes() {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("test.yaml"), test_file(Run(WEAK), Some((Panics, AfterRecovery))))
-        .unwrap();
-    let (code, output) = execute(Run(WEAK), folder.path());
+    let (code, output) = run_changed(Some((Panics, AfterRecovery)), |_| {});
     assert!(code == 1 && output.contains("[crashed]"), "{output}");
 }
 

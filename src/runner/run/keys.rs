@@ -12,8 +12,10 @@ use crate::{
     scenario::{Test, system::Data},
     time::timeout,
 };
-use checkers::{Op, Ret, Value};
+use checkers::{Op, Ret, Value, transactions::Phenomenon};
+use nemesis::{AnyKind, Notice};
 use rand::{Rng, RngExt};
+use std::sync::Arc;
 use workloads::{Asker, Generator, Outcome, WorkloadSpec};
 
 /// How many keys are read.
@@ -42,7 +44,8 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
     let scenario = &trial.plan.scenario;
     let (data, workload) = (scenario.profile().data, scenario.workload());
     let is_reused = trial.tenancy == Tenancy::Later;
-    let outlives = scenario.is_deployed() || data == Data::Persistent || is_reused;
+    let may_hold_other_data = scenario.is_deployed() || data == Data::Persistent;
+    let outlives = may_hold_other_data || is_reused;
     if !workload.is_relocatable() {
         let warning = "data that an earlier run left in the system would be reported as a violation";
         return Ok(outlives.then(|| warning.to_owned()));
@@ -59,7 +62,14 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
         inner.keys().into_iter().for_each(|keys| keys.skip_values(first));
         // The warm-up checks the model of declared operations that have no plain read.
         let cannot_look = scenario.own_operations().is_some() && inner.final_ops().is_empty();
-        if !cannot_look && !matches!(probe(shared, scenario, first).await, Found::Empty) {
+        let can_run = cannot_look
+            || match probe(shared, scenario, first).await {
+                Found::Empty => true,
+                // It has served such reads before. A new cluster would hide that it no longer does.
+                Found::Unknown => trial.earlier.runs > 1 && !may_hold_other_data,
+                Found::Data(_) => false,
+            };
+        if !can_run {
             return Err(Refused(
                 "the cluster of the previous run has no keys that are known to be empty".to_owned(),
             ));
@@ -93,17 +103,40 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
     if trial.hooks.mapping().is_some() || outlives { Err(Refused(why)) } else { Ok(Some(why)) }
 }
 
+/// If a claim allows old reads, only a register's final read can show a loss, and any write before it would hide that.
+/// The result therefore retires keys when a fault begins, and before it is healed.
+pub(super) fn retire_at_faults(test: &Test, shared: &Arc<Shared>) -> impl Fn(&Notice<AnyKind>) + use<> {
+    let applies = test.isolation_claim().is_some_and(|it| !it.forbids(Phenomenon::GSingleRealtime))
+        && test.workload().checkers().contains(&"rw-register")
+        && !shares_keys_with_user(test);
+    let shared = Arc::downgrade(shared);
+    move |notice| {
+        if applies && matches!(notice.phase, "started" | "stop") {
+            shared.upgrade().inspect(|shared| shared.arrivals.retire_keys());
+        }
+    }
+}
+
+/// Whether a key that [`probe`] has not read may hold the user's data.
+fn shares_keys_with_user(test: &Test) -> bool {
+    test.has_existing_nodes() && !test.profile().any_workload
+}
+
+fn reachable_keys(test: &Test) -> u32 {
+    let (load, spec) = (&test.load, test.workload.spec());
+    let operations = if load.rate > 0.0 { load.rate } else { 10_000.0 } * load.time_limit.0.as_secs_f64();
+    // Each of the up to four parts of a transaction counts towards `ops-per-key`.
+    let uses = if test.operations() == ["txn"] { 4.0 * operations } else { operations };
+    spec.keys.saturating_add((uses / f64::from(spec.ops_per_key)) as u32)
+}
+
 /// Reads the keys from `first` on, through the first node that serves them.
 async fn probe(shared: &Shared, scenario: &Test, first: i64) -> Found {
     let (workload, spec, declared) =
         (scenario.workload(), &scenario.workload.spec(), scenario.own_operations());
     // Keys that the run cannot reach need not exist.
-    let load = &scenario.load;
-    let operations = if load.rate > 0.0 { load.rate } else { 10_000.0 } * load.time_limit.0.as_secs_f64();
-    let reached = spec.keys.saturating_add((operations / f64::from(spec.ops_per_key)) as u32);
-    let is_exposed = scenario.has_existing_nodes()
-        && !scenario.profile().any_workload
-        && workload.generator(spec).keys().is_some();
+    let reached = reachable_keys(scenario);
+    let is_exposed = shares_keys_with_user(scenario) && workload.generator(spec).keys().is_some();
     let keys = match () {
         () if is_exposed && first == 0 && reached > PROBED_EXISTING => return Found::Unknown,
         () if is_exposed && first == 0 => reached,
@@ -195,6 +228,19 @@ impl Generator for Shifted {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_load_writes_no_key_beyond_those_that_are_probed() {
+        for workload in ["register", "set", "append", "wr"] {
+            let test = format!("{{workload: {workload}, load: {{rate: 100, time-limit: 30s}}}}");
+            let test = crate::installed::parse("test", &test).unwrap();
+            let (mut generator, mut rng) = (test.generator(), crate::scenario::plan::stream(1, "keys"));
+            (0..3000)
+                .for_each(|_| drop(generator.next(&Asker { process: 0, node: "n1", due_ns: 0 }, &mut rng)));
+            let used = generator.keys().map_or(0, |keys| keys.all().count());
+            assert!(used <= reachable_keys(&test) as usize, "{workload}: {used}");
+        }
+    }
 
     #[test]
     fn a_shifted_workload_still_knows_its_acknowledged_writes() {

@@ -81,12 +81,14 @@ pub(super) async fn prepare<'a>(
     }
     let restart_logs = Arc::new(RestartLogs::new(trial.logs.clone()));
     let (logs, watch) = (restart_logs.clone(), exits.clone());
+    let shared = Arc::new(shared(trial, &journal, clock));
+    let retire_keys = super::keys::retire_at_faults(&trial.plan.scenario, &shared);
     let nemesis = observed_nemesis(trial, &journal, clock, progress, move |notice| {
         logs.on_fault(notice);
         watch.on_fault(notice);
+        retire_keys(notice);
     });
     let probed_delay = nemesis.prepare().await?;
-    let shared = Arc::new(shared(trial, &journal, clock));
     progress.phase("warming up");
     let (warnings, connections) = tokio::select! {
         biased;
