@@ -63,3 +63,8 @@ pub(crate) fn all(ledger: &Ledger) -> Vec<Outage> {
     all.sort_by_key(|outage| outage.folder.is_none());
     all
 }
+
+/// Whether this execution has the campaign's only outage so far.
+pub(crate) fn is_the_only(ledger: &Ledger, observation: &Observation) -> bool {
+    !observation.purpose.is_lesser && Outage::of(observation).is_some_and(|it| all(ledger) == [it])
+}

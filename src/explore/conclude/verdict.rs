@@ -146,8 +146,8 @@ impl Gap<'_> {
             Gap::PendingWork(it) => {
                 format!("work may be stuck or only slow after the run `{}`: {}", it.purpose.what, it.run.objection)
             }
-Gap::PossibleLoss(it) => format!("a write may have been lost ({}): {}", it.title(), it.run.objection),
- Gap::Inherited(why) => format!("in an earlier campaign, {why}. Only one without --continue can pass"),
+            Gap::PossibleLoss(it) => format!("a write may have been lost ({}): {}", it.title(), it.run.objection),
+            Gap::Inherited(why) => format!("in an earlier campaign, {why}. Only one without --continue can pass"),
             Gap::ImageObstacle(why) => (*why).to_owned(),
             Gap::NoLoadPoints => {
                 "no system call changed a data directory during the load, so only the system at rest was checked".to_owned()

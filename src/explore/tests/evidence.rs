@@ -158,3 +158,14 @@ fn neither_a_possible_loss_nor_a_rare_panic_is_outweighed_by_passes() {
     };
     assert!(!of_phase(Phase::IoErrors, &panics).unconfirmed.is_empty());
 }
+
+#[test]
+fn an_image_after_which_the_system_stays_down_is_checked_again() {
+    let stays_down = |it: &Asked<'_>| guard(it.kind == Kind::Image && it.number == 4, GuardKind::NoSuccess);
+    let (summary, ledger) =
+        explored(&single_node(&[], &["kill"], &[Phase::CrashImages]), &within(40), &stays_down);
+    let [first, second] = [4, 5].map(|at| ledger.observations().nth(at).unwrap());
+    assert_eq!((summary.valid, first.run.outages.len(), first.title()), (Valid, 1, second.title()));
+    let is_credited = |id| ledger.credits().iter().any(|it| it.observations.contains(&id));
+    assert_eq!([first.id, second.id].map(is_credited), [false, true]);
+}

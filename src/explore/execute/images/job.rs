@@ -14,6 +14,7 @@ use crate::{
         conclude::{
             evidence::Evidence,
             images::{self, ImageSummary},
+            outages,
         },
         record::{
             Note, Observation, Requirement, Role, Shortcut,
@@ -343,8 +344,16 @@ impl<'a, 'c> Job<'a, 'c> {
         let mut check = match recorded.identical(choice.shot, &image) {
             Some(known) => Check { choice, seed, ..known.clone() },
             None => {
-                let observation =
-                    self.cluster.check(test, &image, self.cluster.purpose(&image), Patience::Short);
+                let recover =
+                    || self.cluster.check(test, &image, self.cluster.purpose(&image), Patience::Short);
+                let mut observation = recover();
+                // A pass allows for one outage as an accident. It is none if the same image causes another.
+                if outages::is_the_only(&shared.campaign.ledger.lock(), &observation)
+                    && !observation.has_failed()
+                {
+                    let _overtime = shared.campaign.lab.overtime();
+                    observation = recover();
+                }
                 Check { choice, seed, outcome: observation.run.outcome, observation }
             }
         };
