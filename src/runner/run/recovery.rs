@@ -208,4 +208,15 @@ pub(super) async fn classify_exits(
             record.crashes.push(crash);
         }
     }
+    // An I/O error explains the exit of its own node, and of those that cannot run without that one.
+    if let Some(failed) =
+        failed_node.filter(|_| record.deliberate_exits.is_empty() && record.crashes.is_empty())
+    {
+        for node in trial.plan.nodes.iter().filter(|node| **node != failed) {
+            if let NodeState::Dead(how) = trial.defendant.state(node).await {
+                let why = format!("{node} exited ({how}) after an I/O error on {failed}");
+                trial.doubt(Doubt::of_outage(Cause::System, Outage::Exit(node.clone()), why));
+            }
+        }
+    }
 }
