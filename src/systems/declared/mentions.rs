@@ -32,7 +32,7 @@ impl Declared {
     }
 }
 
-/// The existing files in an argument, the value of a variable or a script, except those that output is redirected to.
+/// The existing files in an argument, the value of a variable or a script, except logs, pid files and redirected output.
 fn files_in(text: &str, directory: &Path) -> Vec<PathBuf> {
     static OUTPUT: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"(?:>+|tee (?:-a)?) *[^ \n;&|]+").expect("the pattern is valid"));
@@ -50,6 +50,7 @@ fn files_in(text: &str, directory: &Path) -> Vec<PathBuf> {
     });
     let paths = names.flat_map(|name| directories.iter().map(move |directory| directory.join(name)));
     paths
+        .filter(|path| path.extension().is_none_or(|it| it != "log" && it != "pid"))
         .filter(|path| path.is_file() && !["/proc", "/sys", "/dev"].iter().any(|it| path.starts_with(it)))
         .collect()
 }
@@ -62,17 +63,18 @@ mod tests {
     fn a_file_is_found_however_it_is_attached_unless_it_is_output() {
         let directory = tempfile::tempdir().unwrap();
         std::fs::create_dir(directory.path().join("app")).unwrap();
-        for name in ["a.json", "my conf", "out.log", "app/b"] {
+        for name in ["a.json", "my conf", "out.txt", "app.log", "app/b"] {
             std::fs::write(directory.path().join(name), "").unwrap();
         }
         for (text, expected) in [
             ("--config=a.json", "a.json"),
             ("-ca.json", "a.json"),
             ("-Dconfig=file:./a.json,other", "a.json"),
+            ("serve --log=app.log --log-config=a.json", "a.json"),
             ("@a.json", "a.json"),
             ("--config=my conf", "my conf"),
-            ("serve -c 'my conf' >>out.log 2>&1", "my conf"),
-            ("serve $(cat<$PWD/a.json /proc/uptime)| tee -a out.log", "a.json"),
+            ("serve -c 'my conf' >>out.txt 2>&1", "my conf"),
+            ("serve $(cat<$PWD/a.json /proc/uptime)| tee -a out.txt", "a.json"),
             ("cd app && exec ./b", "app/b"),
         ] {
             let found = BTreeSet::from_iter(files_in(text, directory.path()));
