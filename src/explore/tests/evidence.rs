@@ -1,7 +1,10 @@
 //! What confirms a failure, what explains one, and what a pass needs.
 
 use super::{system::*, *};
-use crate::analysis::{guards::GuardKind, restarts};
+use crate::analysis::{
+    guards::{Guard, GuardKind},
+    restarts,
+};
 use Validity::{Invalid, Unknown, Valid};
 
 fn of_phase(phase: Phase, script: Script<'_>) -> Summary {
@@ -161,7 +164,8 @@ fn neither_a_possible_loss_nor_a_rare_panic_is_outweighed_by_passes() {
 
 #[test]
 fn an_image_after_which_the_system_stays_down_is_checked_again() {
-    let stays_down = |it: &Asked<'_>| guard(it.kind == Kind::Image && it.number == 4, GuardKind::NoSuccess);
+    let outage = [Guard { outage: true, ..Guard::new(GuardKind::NoSuccess, "down") }];
+    let stays_down = |it: &Asked<'_>| Vec::from_iter((it.number == 4).then(|| Guard::verdict(&outage)));
     let (summary, ledger) =
         explored(&single_node(&[], &["kill"], &[Phase::CrashImages]), &within(40), &stays_down);
     let [first, second] = [4, 5].map(|at| ledger.observations().nth(at).unwrap());
