@@ -60,9 +60,10 @@ pub(super) async fn prepare<'a>(
 ) -> Result<Option<(ActiveRun<'a>, Connections)>> {
     let (mut interrupt, began) = (trial.interrupt.clone(), time::now());
     progress.phase("setting up");
+    let mut still_ready = Ok(());
     tokio::select! {
         biased;
-        ready = start_nodes(trial) => ready?,
+        ready = start_nodes(trial) => if trial.tenancy == Tenancy::Later { still_ready = ready } else { ready? },
         node = trial.defendant.lost_node() => return Err(anyhow!("{node} was lost during set-up")),
         () = interrupted(&mut interrupt) => record.interrupted = true,
     }
@@ -79,6 +80,9 @@ pub(super) async fn prepare<'a>(
         // An empty history is judged like any other.
         return writer.close().map(|()| None);
     }
+    // A reused cluster has served, so it may have crashed since its last run.
+    *exit_watch = record.reused_cluster.then(|| exits.clone());
+    still_ready?;
     let restart_logs = Arc::new(RestartLogs::new(trial.logs.clone()));
     let (logs, watch) = (restart_logs.clone(), exits.clone());
     let shared = Arc::new(shared(trial, &journal, clock));
@@ -94,7 +98,7 @@ pub(super) async fn prepare<'a>(
         biased;
         warm = warm_clients(trial, &shared) => {
             // Only a node that has served can crash.
-            *exit_watch = (journal.counts().ok.load(Relaxed) > 0).then(|| exits.clone());
+            *exit_watch = (record.reused_cluster || journal.counts().ok.load(Relaxed) > 0).then(|| exits.clone());
             warm?
         }
         why = trial.hooks.rejected() => return Err(Refused(why).into()),
