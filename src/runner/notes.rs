@@ -16,6 +16,8 @@ pub(crate) struct Notes {
     pub(crate) misses: Vec<nemesis::Miss>,
     /// When the last fault was healed, by [`crate::time::now`].
     pub(crate) healed_at: Option<u64>,
+    /// Reads and their results, which the next run on this cluster must still find.
+    pub(crate) samples: Vec<(checkers::Op, checkers::Ret)>,
     /// How to start each node by hand, if the run is not stored.
     pub(crate) starts: Vec<ManualStart>,
     /// The first operations that have met corruption.
@@ -47,6 +49,9 @@ pub(crate) struct Settling {
     pub(crate) probes_timed_out: bool,
     /// Whether a search left out the wait for duplicates.
     pub(crate) skipped_duplicates: bool,
+    /// Whether data of an earlier run on the same cluster stayed missing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) lacks_earlier_data: bool,
 }
 
 impl Settling {

@@ -9,6 +9,7 @@
 //! Every phase is bounded, and every way out of it tears the cluster down.
 
 mod closing;
+mod earlier_data;
 mod exits;
 mod faults;
 mod from_image;
@@ -85,6 +86,8 @@ pub(crate) struct Earlier {
     pub(crate) harmless_lines: HarmlessLines,
     /// When the last fault was healed, by [`crate::time::now`].
     pub(crate) healed_at: Option<u64>,
+    /// See [`Notes::samples`].
+    pub(crate) samples: Vec<(checkers::Op, checkers::Ret)>,
 }
 
 /// How a run checks its own history before it has ended.

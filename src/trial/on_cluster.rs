@@ -209,13 +209,14 @@ async fn record(trial: &Trial, cluster: &mut Cluster, store: &Store, progress: &
     let relocated = |message: &str| standby::relocated(message, &cluster.home, store);
     let (record, test) = (record.map_err(|error| reworded(error, relocated))?, &trial.plan.scenario);
     cluster.earlier = {
-        let Notes { doubts, harmless_lines, healed_at, .. } = &mut *trial.notes.lock();
+        let Notes { doubts, harmless_lines, healed_at, samples, .. } = &mut *trial.notes.lock();
         doubts.iter_mut().for_each(|doubt| doubt.message = relocated(&doubt.message));
         Earlier {
             runs: trial.earlier.runs + 1,
             set_up_ns: record.set_up_ns,
             harmless_lines: harmless_lines.clone(),
             healed_at: healed_at.or(trial.earlier.healed_at),
+            samples: std::mem::take(samples),
         }
     };
     cluster.adapter.trouble().into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::Tester, why)));

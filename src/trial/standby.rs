@@ -14,7 +14,7 @@ use crate::{
 use anyhow::Result;
 use checkers::Validity;
 use hosts::{TestedCluster, store::Store};
-use nemesis::{Capability, LinkShape, inject::all_links};
+use nemesis::{Capability, LinkShape, Planned, Target, inject::all_links};
 use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -102,6 +102,11 @@ pub(super) fn relocated(message: &str, home: &Store, run: &Store) -> String {
     message.replace(&*home.folder().to_string_lossy(), &run.folder().to_string_lossy())
 }
 
+fn kills_all(plan: &RunPlan) -> bool {
+    let mut faults = plan.schedule.steps.iter().filter_map(|step| step.fault.built_in());
+    faults.any(|it| it.fault.is_crash() && (it.target == Target::All || plan.nodes.len() == 1))
+}
+
 impl Standby {
     /// Whether a run needs nothing of its cluster that is decided at the start, and leaves it as it was.
     pub(super) fn is_eligible(&self, plan: &RunPlan, options: &RunOptions) -> bool {
@@ -136,7 +141,13 @@ impl Standby {
         let is_same = earlier.system == test.system
             && earlier.cluster == test.cluster
             && earlier.workload.name == test.workload.name;
-        if !is_same || !self.is_eligible(plan, options) || options.needs_tap(plan) && nodes.tap().is_none() {
+        // Without samples of the earlier data, only a new cluster shows that a crash loses the oldest of it.
+        let may_hide_loss = cluster.earlier.samples.is_empty() && kills_all(plan);
+        if !is_same
+            || may_hide_loss
+            || !self.is_eligible(plan, options)
+            || options.needs_tap(plan) && nodes.tap().is_none()
+        {
             drop(nodes);
             cluster.end(None).await;
             return Ok(None);

@@ -139,6 +139,20 @@ fn later_writes_do_not_hide_that_a_crash_has_erased_registers() {
 }
 
 #[test]
+fn a_reused_cluster_does_not_hide_the_loss_of_its_oldest_data() {
+    let (folder, column) = (tempfile::tempdir().unwrap(), Explore("probes"));
+    let mut test: serde_json::Value = test_file(column, None).parse().unwrap();
+    let loses_key_0 =
+        ["sh", "-c", r#"[ ! -f "$4" ] || echo '[[0,null]]' >>"$4"; exec "$0" "$@""#].map(Into::into);
+    test["system"]["embedded"].as_array_mut().unwrap().splice(..0, loses_key_0);
+    test["bounds"]["final-reads"] = "6s".into();
+    std::fs::write(folder.path().join("test.yaml"), test.to_string()).unwrap();
+    let words = "explore test.yaml --seed 1 --rate 50 --jobs 1 --budget 30s --phases probes --faults restart --fail-fast";
+    let (code, out, err) = run(tribunal(folder.path()).args(words.split(' ')));
+    assert!(code == 1 || code == 2 && out.contains("lost"), "{out}{err}");
+}
+
+#[test]
 fn steps_that_follow_each_other_at_once_all_get_their_node() {
     let (code, output) = run_changed(None, |test| {
         let step = |(at, fault)| json!({"at": at, "for": "100ms", "do": {"fault": fault, "target": "n1"}});

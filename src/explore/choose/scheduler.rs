@@ -314,11 +314,13 @@ impl<'a> Scheduler<'a> {
         run.points.keys().for_each(|it| ledger.plan(Requirement::CrashPoint(it.clone()), false, PER_POINT));
         self.note_position(ledger);
         // The system may not work with the data or the state that earlier runs have left.
-        self.reuses_clusters &= !(run.reused_cluster && run.outcome == Outcome::Invalid);
+        self.reuses_clusters &=
+            !(run.reused_cluster && run.outcome == Outcome::Invalid) && !run.settling.lacks_earlier_data;
         if *phase != Phase::Baseline {
             self.adjust_workload(experiment, run);
-            if origin.is_none() && aim.is_none() && !run.outages.is_empty() && outages::all(ledger).len() == 1
-            {
+            let is_first_outage = !run.outages.is_empty() && outages::all(ledger).len() == 1;
+            let may_have_lost = run.settling.lacks_earlier_data && !observation.has_failed();
+            if may_have_lost || origin.is_none() && aim.is_none() && is_first_outage {
                 self.to_repeat = Some((*phase, experiment.clone()));
             }
         }

@@ -30,7 +30,7 @@ pub(crate) enum Gap<'a> {
     AwaitedLoss(u64),
     /// A backlog never drained. A worker that hangs after one kind of fault shows only this way.
     PendingWork(&'a Observation),
-    /// A checker could not tell a lost write from one that was replaced.
+    /// A checker could not tell a lost write from one that was replaced, or a reused cluster lacks its earlier data.
     PossibleLoss(&'a Observation),
     Inherited(&'a str),
     ImageObstacle(&'a str),
@@ -68,7 +68,10 @@ fn suspicions(ledger: &Ledger) -> impl Iterator<Item = Gap<'_>> {
     let usual = waits().filter_map(|it| it.last_effect_ns).max();
     let overdue = waits().filter_map(|it| it.awaited_ns).max().filter(|ns| Some(*ns) > usual);
     let may_have_lost = |it: &Observation| {
-        it.run.may_have_lost && it.run.outcome == Outcome::Unknown && !it.took_shortcut(Shortcut::ShortWait)
+        it.run.settling.lacks_earlier_data
+            || it.run.may_have_lost
+                && it.run.outcome == Outcome::Unknown
+                && !it.took_shortcut(Shortcut::ShortWait)
     };
     let all = [
         images::uncovered(ledger).pop_first().map(|(stage, files)| Gap::Uncovered(stage, files)),

@@ -1,7 +1,7 @@
 //! The third phase of a run: heals all faults, waits for the recovery, and takes the final reads.
 
 use super::{
-    Trial, all_ready, exits, interrupted,
+    Trial, all_ready, earlier_data, exits, interrupted,
     load::{End, Load},
     readiness::all_healthy,
     set_up::ActiveRun,
@@ -112,6 +112,7 @@ async fn aftermath(
         return trial.doubt(Doubt::new(Cause::System, why));
     }
     read_final_state(trial, progress, shared, record).await;
+    earlier_data::check(trial, shared).await;
 }
 
 /// Sends every kind of operation until it succeeds, and says which did not. Watched replicas are spared
