@@ -15,6 +15,8 @@ TABLE = "CREATE TABLE IF NOT EXISTS lists (id INTEGER PRIMARY KEY, items TEXT)"
 def transact(execute: Execute, begin: str, errors: type[Exception], op: Json, rewrite: bool) -> Json:
     """With `rewrite`, half of the appends delete the row and insert it again."""
     steps = op["value"]
+    if any(f == "w" for f, _, _ in steps):
+        raise Aborted("this program has only lists: use the workload append")
     try:
         try:
             execute(begin)

@@ -46,8 +46,10 @@ def transact(op: Json) -> Json:
             for step in steps:
                 if step[0] == "append":
                     append(db, step[1], step[2])
-                else:
+                elif step[0] == "r":
                     step[2] = read(db, step[1])
+                else:
+                    raise Aborted("this program has only lists: use the workload append")
         except sqlite3.Error as error:
             raise Aborted(error) from error
         # A commit that fails may still have taken effect, so its error is no `Aborted`.
