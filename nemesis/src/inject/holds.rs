@@ -119,10 +119,12 @@ impl Nemesis {
         }
     }
 
-    /// Records that a step has reached no node, unless all that it names are in the wanted state already.
-    pub(super) fn note_skipped(&self, step: &Step<impl Planned>, why: &str) {
+    /// Records that a step has reached no node, unless all that it names are in the wanted state until its end.
+    pub(super) fn note_skipped(&self, step: &Step<impl Planned>, origin: u64, why: &str) {
         let kind = step.fault.built_in().map(|it| it.fault);
-        let is_reached = |node| self.hold_on(&node).is_some_and(|it| it.stands_in_for(kind));
+        let outlasts =
+            |held: Held| matches!(held.stage, Stage::Until(end) if end >= origin + step.until.ns());
+        let is_reached = |node| self.hold_on(&node).is_some_and(|it| it.stands_in_for(kind) && outlasts(it));
         if !self.named_by(step.fault.target()).is_some_and(|nodes| nodes.into_iter().all(is_reached)) {
             self.overlaps.lock().misses.push(Miss { step: step.id, is_skipped: true, why: why.to_owned() });
         }

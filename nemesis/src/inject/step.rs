@@ -77,7 +77,7 @@ impl Nemesis {
         let mut run = match self.choose(&step, method).await {
             Ok(run) => run,
             Err(why) => {
-                self.note_skipped(&step, &why);
+                self.note_skipped(&step, origin, &why);
                 return self.skipped(&step, why);
             }
         };

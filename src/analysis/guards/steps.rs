@@ -151,6 +151,7 @@ mod tests {
             ),
             (format!("steps: [{}, {kill_all}]", step(1, 1500, "kill", "n1")), None),
             (format!("steps: [{}, {kill_all}]", step(1, 1500, "kill", "all")), None),
+            (format!("steps: [{pause}, {}]", step(2, 3000, "pause", "n1")), Some("skipped")),
             (format!("one-at-a-time: true, steps: [{pause}, {kill_all}]"), None),
             (
                 format!("one-at-a-time: true, steps: [{long_pause}, {}]", step(2, 900, "pause", "n2")),
