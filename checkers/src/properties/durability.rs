@@ -106,9 +106,13 @@ impl AcknowledgedWrites {
     }
 
     /// Whether the last reads can be wrong together although each is right. If the model forbids old reads, its own
-    /// checker sees that.
+    /// checker sees that, except for a transaction of unknown outcome, which may have committed between two reads.
     pub fn need_whole_state(&self) -> bool {
-        self.items.datatype().is_some() && !self.items.model.forbids(Phenomenon::GSingleRealtime)
+        self.items.datatype().is_some() && (self.allow_old_reads() || self.items.has_unknown_outcomes())
+    }
+
+    fn allow_old_reads(&self) -> bool {
+        !self.items.model.forbids(Phenomenon::GSingleRealtime)
     }
 
     /// Whether [`durability`] would object to the latest final reads as a whole, if they did not change any more.
@@ -126,7 +130,8 @@ impl AcknowledgedWrites {
         are_stable: bool,
         budget: &Budget,
     ) -> Result<Option<Anomaly>, String> {
-        let Some(datatype) = self.items.datatype().filter(|_| self.need_whole_state()) else {
+        let is_needed = self.need_whole_state() && (are_stable || self.allow_old_reads());
+        let Some(datatype) = self.items.datatype().filter(|_| is_needed) else {
             return Ok(None);
         };
         let reads = || finals.keys().flat_map(|key| finals.last(key).map(move |read| (read, key)));
@@ -193,7 +198,10 @@ fn report_state(anomaly: Result<Option<Anomaly>, String>, finals: &FinalReads, f
     match anomaly {
         Ok(None) => {}
         Ok(Some(anomaly)) => match finals.why_not_one_state() {
-            None => findings.guilty(&anomaly.name, anomaly.operations, anomaly.message, json!({})),
+            None => {
+                findings.wait = finals.wait();
+                findings.guilty(&anomaly.name, anomaly.operations, anomaly.message, json!({}));
+            }
             Some(why) => {
                 findings.doubt(format!("the final reads contradict each other, but may be old: {why}"))
             }

@@ -168,6 +168,11 @@ impl FinalReads {
             && self.reads.values().flat_map(IndexMap::values).all(|it| it.is_repeat)
     }
 
+    /// How long the tester waited, and how to wait longer.
+    pub(super) fn wait(&self) -> Option<String> {
+        self.ending.wait()
+    }
+
     /// Why the last reads of different keys and nodes may be of different states.
     pub(super) fn why_not_one_state(&self) -> Option<String> {
         let is_hurried = self.are_planned && !self.are_all_stable();

@@ -100,6 +100,10 @@ impl Items {
         Some(if first.overwrites.is_empty() { Datatype::ListAppend } else { Datatype::RwRegister })
     }
 
+    pub(super) fn has_unknown_outcomes(&self) -> bool {
+        self.writers.iter().any(|it| it.ret == u64::MAX)
+    }
+
     pub(super) fn is_overwritten_after(&self, key: &Key, time: u64) -> bool {
         let last = self.keys.get(key).and_then(|item| item.overwrites.last());
         last.is_some_and(|(writer, _)| self.writers[*writer].call > time)

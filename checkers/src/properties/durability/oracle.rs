@@ -291,3 +291,18 @@ fn a_missed_own_write_is_told_from_an_unrepeatable_read() {
         assert_eq!(found, expected, "{fields}");
     }
 }
+
+#[test]
+fn half_of_an_unanswered_transaction_is_read_again_under_a_strict_claim_too() {
+    for (first, is_torn) in [("[]", true), ("[1]", false)] {
+        let history = written(&[
+            "info n1 load 'f':'txn','value':[['append',0,1],['append',1,2]]",
+            &format!("ok n1 final 'f':'txn','value':[['r',0,{first}]]"),
+            "ok n1 final 'f':'txn','value':[['r',1,[2]]]",
+        ]);
+        let model = ConsistencyModel::strict_serializable();
+        let writes = AcknowledgedWrites::of(history.paired().unwrap(), model, &Budget::unlimited()).unwrap();
+        assert_eq!(writes.contradict_final_state(&history), is_torn);
+        assert_eq!(validity(durability, model.name(), &history), Valid);
+    }
+}
