@@ -311,7 +311,8 @@ impl RunSummary {
         RunSummary {
             outcome,
             exit_code: exit::of(verdict::validity(run.checkers.values(), |_| false)),
-            may_have_lost: guards.is_empty() && with(Validity::Unknown).any(|it| it.checker == DURABILITY),
+            may_have_lost: guards.iter().all(|it| it.kind.is_missing_fault() || it.kind.is_underserved())
+                && with(Validity::Unknown).any(|it| it.checker == DURABILITY),
             finished: true,
             folder,
             seed: run.seed,

@@ -139,20 +139,6 @@ fn later_writes_do_not_hide_that_a_crash_has_erased_registers() {
 }
 
 #[test]
-fn a_reused_cluster_does_not_hide_the_loss_of_its_oldest_data() {
-    let (folder, column) = (tempfile::tempdir().unwrap(), Explore("probes"));
-    let mut test: serde_json::Value = test_file(column, None).parse().unwrap();
-    let loses_key_0 =
-        ["sh", "-c", r#"[ ! -f "$4" ] || echo '[[0,null]]' >>"$4"; exec "$0" "$@""#].map(Into::into);
-    test["system"]["embedded"].as_array_mut().unwrap().splice(..0, loses_key_0);
-    test["bounds"]["final-reads"] = "6s".into();
-    std::fs::write(folder.path().join("test.yaml"), test.to_string()).unwrap();
-    let words = "explore test.yaml --seed 1 --rate 50 --jobs 1 --budget 30s --phases probes --faults restart --fail-fast";
-    let (code, out, err) = run(tribunal(folder.path()).args(words.split(' ')));
-    assert!(code == 1 || code == 2 && out.contains("lost"), "{out}{err}");
-}
-
-#[test]
 fn steps_that_follow_each_other_at_once_all_get_their_node() {
     let (code, output) = run_changed(None, |test| {
         let step = |(at, fault)| json!({"at": at, "for": "100ms", "do": {"fault": fault, "target": "n1"}});
@@ -184,6 +170,36 @@ fn every_phase_has_a_column() {
 
 mod nightly {
     use super::*;
+
+    #[test]
+    fn a_reused_cluster_does_not_hide_the_loss_of_its_oldest_data() {
+        let (folder, column) = (tempfile::tempdir().unwrap(), Explore("probes"));
+        let mut test: serde_json::Value = test_file(column, None).parse().unwrap();
+        let loses_key_0 =
+            ["sh", "-c", r#"[ ! -f "$4" ] || echo '[[0,null]]' >>"$4"; exec "$0" "$@""#].map(Into::into);
+        test["system"]["embedded"].as_array_mut().unwrap().splice(..0, loses_key_0);
+        test["bounds"]["final-reads"] = "6s".into();
+        std::fs::write(folder.path().join("test.yaml"), test.to_string()).unwrap();
+        let words = "explore test.yaml --seed 1 --rate 50 --jobs 1 --budget 90s --phases probes --faults pause,restart --fail-fast";
+        let (code, out, err) = run(tribunal(folder.path()).args(words.split(' ')));
+        assert!(code == 1 && out.contains("lost"), "{out}{err}");
+    }
+
+    #[test]
+    fn data_that_cannot_be_read_after_a_restart_prevents_a_pass() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut test: serde_json::Value = test_file(Explore("probes"), None).parse().unwrap();
+        // After a restart, the transactions fail that only read the first key of a run.
+        let filter = r#"/"value":\[\["r",(0|[0-9]+000000),(null|\[[0-9,]*\])\]\]/s/"ok"/"fail"/"#;
+        let script = format!(r#"[ -f "$4" ] || exec "$0" "$@"; "$0" "$@" | sed -uE '{filter}'"#);
+        test["system"]["embedded"].as_array_mut().unwrap().splice(..0, ["sh", "-c", &script].map(Into::into));
+        (test["system"]["tolerates"], test["bounds"]["final-reads"]) =
+            (json!(["pause", "restart"]), "3s".into());
+        std::fs::write(folder.path().join("test.yaml"), test.to_string()).unwrap();
+        let words = "explore test.yaml --seed 1 --rate 50 --budget 90s --phases probes";
+        let (code, out, err) = run(tribunal(folder.path()).args(words.split(' ')));
+        assert!(code == 2 && crate::common::joined(&out).contains("stayed down 2 times"), "{out}{err}");
+    }
 
     macro_rules! columns {
         ($($name:ident: $column:expr,)*) => {

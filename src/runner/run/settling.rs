@@ -3,14 +3,14 @@
 use super::Trial;
 use crate::{
     runner::{
-        doubt::{Cause, Doubt},
+        doubt::{Cause, Doubt, Outage},
         journal::Book,
         options::Waits,
         progress::Progress,
         record::Record,
         worker::{self, Lacks, LacksEffects, LossWait, Repeats, Shared},
     },
-    scenario::Test,
+    scenario::{Test, recovery::NodeAnomaly},
     time,
 };
 use checkers::{
@@ -57,7 +57,10 @@ pub(super) async fn read_final_state(
     if left.unanswered > 0 {
         let (count, error) = (left.unanswered, shared.last_error(worker::FINAL));
         let why = format!("{count} final reads got no response within {}{error}", bounds.final_reads);
-        trial.doubt(Doubt::new(Cause::System, why));
+        // Without an error, there were only too many reads for their time.
+        let is_down =
+            shared.errors.lock().contains_key(worker::FINAL) && test.reports(NodeAnomaly::DoesNotRecover);
+        trial.doubt(Doubt { outage: is_down.then_some(Outage::Down), ..Doubt::new(Cause::System, why) });
     } else if left.is_changing && repeats.watch.is_some() {
         let (key, seconds) =
             (if limit > repeats.round { "settle" } else { "final-reads" }, limit as f64 / 1e9);
