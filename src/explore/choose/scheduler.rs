@@ -315,7 +315,7 @@ impl<'a> Scheduler<'a> {
         self.note_position(ledger);
         // The system may not work with the data or the state that earlier runs have left.
         self.reuses_clusters &=
-            !(run.reused_cluster && run.outcome == Outcome::Invalid) && !run.settling.lacks_earlier_data;
+            !(run.settling.lacks_earlier_data || run.reused_cluster && run.outcome == Outcome::Invalid);
         if *phase != Phase::Baseline {
             self.adjust_workload(experiment, run);
             let is_first_outage = !run.outages.is_empty() && outages::all(ledger).len() == 1;
