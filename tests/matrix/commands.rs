@@ -83,7 +83,8 @@ fn execute(column: Column, folder: &Path) -> (i32, String) {
         }
         Shrink => match execute(Run(STRICT), folder) {
             (1, _) => match command("shrink store/latest --budget 60s --confirm 2 --output shrunk.yaml") {
-                (0, _) => command("run shrunk.yaml --seeds 1..5"),
+                // The budget may end before the file is confirmed. It must fail all the same.
+                (0 | 2, _) => command("run shrunk.yaml --seeds 1..5"),
                 other => other,
             },
             other => other,
