@@ -111,7 +111,8 @@ mod nightly {
         let finding = first["findings"].as_array().unwrap().iter().find(|it| it["finished"] == true).unwrap();
         let file: Json = serde_yaml::from_str(finding["test"].as_str().unwrap()).unwrap();
         let [step] = &file["nemesis"]["steps"].as_array().unwrap()[..] else { panic!("{file}") };
-        assert_eq!(step["do"]["shape"], "isolate-leader");
+        // Both lose writes, and either may be found first.
+        assert!(matches!(step["do"]["shape"].as_str(), Some("isolate-leader" | "leader-deaf")), "{step}");
         let page = fs::read_to_string(directory.join("store/latest/report.html")).unwrap();
         for part in ["partition starts", "is seen to lead", "class=\"s1\"", "of-operation"] {
             assert!(page.contains(part), "{part}");
