@@ -76,9 +76,10 @@ pub(crate) fn label_change(cluster: &Cluster) {
     cluster.kubectl(&["label", "pods", "--selector=app=etcd", "role=member"]);
     cluster.etcdctl(&["put", "1", "precious"]);
     let label = |value| format!("[kubectl, --namespace=test, label, --overwrite, pod, etcd-2, role={value}]");
+    // Without pre-vote, a member that rejoins can leave etcd without a leader for 6 s. The load must outlast that.
     let test = format!(
         "system: {{name: etcd, faults: {{demote: {{do: {}, undo: {}, takes-down: false}}}}}}
-load: {{rate: 50, time-limit: 7s}}
+load: {{rate: 50, time-limit: 20s}}
 nemesis:
   steps:
     - {{at: 1s, for: 3s, do: {{fault: partition, groups: [[n3], [n1, n2]]}}}}
