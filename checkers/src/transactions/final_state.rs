@@ -17,6 +17,9 @@ use crate::{Anomaly, Budget, Key, Operations, Validity, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 const NAME: &str = "wrong-final-state";
+/// An anomaly that these models allow, such as write skew, keeps its own name. A user can then ignore it and still
+/// learn of a torn transaction.
+const WEAKER: [&str; 2] = ["read-committed", "read-uncommitted"];
 
 pub(crate) struct FinalState<'a> {
     pub(crate) operations: Operations<'a>,
@@ -53,17 +56,32 @@ impl FinalState<'_> {
         if final_values.is_empty() {
             return Ok(None);
         }
-        let checker = rw_register(Options::new(model));
-        txns.final_values = final_values;
-        let verdict = checker.judge(&txns, budget);
-        txns.final_values.clear();
-        // What is wrong without the final state is for the workload's own checker to report.
-        if verdict.validity == Validity::Valid || checker.judge(&txns, budget).validity == verdict.validity {
-            return Ok(None);
+        let weaker = WEAKER.into_iter().flat_map(str::parse).filter(|it| model.implies(*it) && *it != model);
+        let mut found = Ok(None);
+        for judged in [model].into_iter().chain(weaker) {
+            let checker = rw_register(Options::new(judged));
+            txns.final_values = final_values;
+            let verdict = checker.judge(&txns, budget);
+            final_values = std::mem::take(&mut txns.final_values);
+            if verdict.validity == Validity::Valid {
+                break;
+            }
+            // What is wrong without the final state is for the workload's own checker to report.
+            if checker.judge(&txns, budget).validity == verdict.validity {
+                continue;
+            }
+            match verdict.anomalies.into_iter().next() {
+                Some(first) => {
+                    let message =
+                        format!("{model} cannot leave the final state ({}): {}", first.name, first.message);
+                    let name = if WEAKER.contains(&judged.name()) { NAME } else { &first.name };
+                    found = Ok(Some(Anomaly::new(name, message, first.operations)));
+                }
+                None if matches!(found, Ok(None)) => found = Err(verdict.reason.unwrap_or_default()),
+                None => {}
+            }
         }
-        let first = verdict.anomalies.into_iter().next().ok_or(verdict.reason.unwrap_or_default())?;
-        let message = format!("{model} cannot leave the final state ({}): {}", first.name, first.message);
-        Ok(Some(Anomaly::new(NAME, message, first.operations)))
+        found
     }
 
     /// `None` if the key has no final read after its writes, or if their values are ambiguous.

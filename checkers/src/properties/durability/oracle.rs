@@ -229,6 +229,43 @@ fn final_reads_that_are_legal_alone_may_be_wrong_together() {
 }
 
 #[test]
+fn another_anomaly_does_not_hide_a_torn_transaction() {
+    let write_skew = ["['r',2,null],['w',3,1]", "['r',3,null],['w',2,1]"];
+    let intermediate_read = ["['w',2,1],['w',2,2]", "['r',2,1]"];
+    for other in [write_skew, intermediate_read] {
+        for (end, expected) in [("['r',0,1],['r',1,4]", Invalid), ("['r',0,1],['r',1,2]", Valid)] {
+            let lines = [
+                ("n1 load", other[0]),
+                ("n1 load", other[1]),
+                ("n1 load", "['w',0,1],['w',1,2]"),
+                ("n2 load", "['w',0,3],['w',1,4]"),
+                ("n1 final", end),
+            ];
+            let lines = lines.map(|(how, mops)| format!("ok {how} 'f':'txn','value':[{mops}]"));
+            let history = written(&lines.each_ref().map(String::as_str));
+            assert_eq!(validity(|model| rw_register(Options::new(model)), "serializable", &history), Invalid);
+            assert_eq!(validity(durability, "serializable", &history), expected, "{other:?}, {end}");
+        }
+    }
+}
+
+#[test]
+fn a_final_state_that_read_committed_can_leave_is_named_after_its_anomaly() {
+    for (first, name) in
+        [("['r',1,null],['w',0,1]", "G-single"), ("['w',1,2],['w',0,1]", "wrong-final-state")]
+    {
+        let history = written(&[
+            &format!("ok n1 load 'f':'txn','value':[{first}]"),
+            "ok n2 load 'f':'txn','value':[['w',0,3],['w',1,4]]",
+            "ok n1 final 'f':'txn','value':[['r',0,1]]",
+            "ok n1 final 'f':'txn','value':[['r',1,4]]",
+        ]);
+        let verdict = durability("serializable".parse().unwrap()).check(&history, &Budget::unlimited());
+        assert!(verdict.anomalies[0].name.starts_with(name), "{verdict:?}");
+    }
+}
+
+#[test]
 fn a_missing_append_is_lost_only_if_the_final_state_was_seen() {
     let read = |how: &str, list: &str| format!("{how} 'f':'txn','value':[['r',0,{list}]]");
     let lacking = read("ok n1 final", "[]");
