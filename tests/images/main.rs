@@ -265,6 +265,15 @@ mod nightly {
     }
 
     #[test]
+    fn an_io_error_does_not_excuse_the_exit_of_another_node() {
+        let Some(place) = Workplace::new() else { return };
+        let words = "explore pair.yaml --phases io-errors --faults kill,disk-error --seed 1 --budget 60s";
+        place.json(words, 0);
+        let campaign = place.json(&format!("{words} --set reaction=exit"), 2).to_string();
+        assert!(campaign.contains("after an I/O error on store"), "{campaign}");
+    }
+
+    #[test]
     fn a_confirmation_outlasts_the_budget() {
         let Some(place) = Workplace::new() else { return };
         let test = fs::read_to_string(place.path("engine.yaml")).unwrap() + "  failover: 20s\n";
