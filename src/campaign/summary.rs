@@ -16,6 +16,7 @@ use crate::{
     },
     scenario::{faults::removes_leader, pacing::Paced},
     sim::Judged,
+    trial::standby::OnReusedCluster,
 };
 use checkers::{
     Anomaly, Validity, Verdict,
@@ -263,6 +264,7 @@ impl RunSummary {
             outcome,
             objection,
             outages,
+            reused_cluster: error.is::<OnReusedCluster>(),
             ..Default::default()
         }
     }

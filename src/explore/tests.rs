@@ -364,6 +364,19 @@ fn a_hang_or_a_failure_on_a_used_cluster_must_recur() {
     }
 }
 
+#[test]
+fn a_change_of_earlier_data_is_cleared_only_by_a_pass_on_a_new_cluster() {
+    for (is_always_reused, valid) in [(false, Validity::Valid), (true, Validity::Unknown)] {
+        let alter = |earlier: usize, (_, options): (&Test, &RunOptions), run: &mut RunSummary| {
+            run.reused_cluster = is_always_reused || options.shares_cluster;
+            if earlier == 2 {
+                (run.outcome, run.settling.changed_earlier_data) = (Outcome::Unknown, true);
+            }
+        };
+        assert_eq!(probes_only(alter, false).valid, valid);
+    }
+}
+
 const SHOP: &str = "{workload: register, system: {name: shop, client: [cat], \
     roles: {api: {clients: true, start: [cat]}, db: {start: [cat]}}}}";
 

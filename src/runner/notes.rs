@@ -18,6 +18,8 @@ pub(crate) struct Notes {
     pub(crate) healed_at: Option<u64>,
     /// Reads and their results, which the next run on this cluster must still find.
     pub(crate) samples: Vec<(checkers::Op, checkers::Ret)>,
+    /// Where the keys begin on a new cluster.
+    pub(crate) first_key: i64,
     /// How to start each node by hand, if the run is not stored.
     pub(crate) starts: Vec<ManualStart>,
     /// The first operations that have met corruption.
@@ -52,6 +54,9 @@ pub(crate) struct Settling {
     /// Whether data of an earlier run on the same cluster stayed missing.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) lacks_earlier_data: bool,
+    /// Whether such data differed in any way.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) changed_earlier_data: bool,
 }
 
 impl Settling {

@@ -88,6 +88,15 @@ pub(crate) struct Earlier {
     pub(crate) healed_at: Option<u64>,
     /// See [`Notes::samples`].
     pub(crate) samples: Vec<(checkers::Op, checkers::Ret)>,
+    /// How many of those are from the first run.
+    pub(crate) oldest_samples: usize,
+    /// Where the keys of the first run began.
+    pub(crate) first_key: i64,
+}
+
+impl Earlier {
+    /// A cluster is ended after so many runs.
+    pub(crate) const MOST_RUNS: u32 = 1_000;
 }
 
 /// How a run checks its own history before it has ended.

@@ -23,7 +23,7 @@ use crate::{
     },
     scenario::{existing, plan::RunPlan, system::Prepared},
 };
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
 use checkers::Header;
 use hosts::store::Store;
 use nemesis::{Capability, Tap, Tripwire};
@@ -129,14 +129,22 @@ impl Run<'_> {
         let Some(standby) = standby else { return results };
         if results.as_ref().is_ok_and(|results| standby::is_healthy(&trial.plan.scenario, results)) {
             standby.keep(trial.plan, cluster).await;
-        } else if tenancy == Tenancy::Later && results.as_ref().is_err_and(|error| error.is::<Refused>()) {
+        } else if tenancy == Tenancy::Later
+            && let Err(error) = &results
+            && error.is::<Refused>()
+        {
+            // The test has run on a reused cluster before, so this is no mistake in the test.
+            if trial.earlier.runs > 1 {
+                cluster.end(Some(&store)).await;
+                return Err(anyhow!("{error:#}").context(standby::OnReusedCluster));
+            }
             standby.reject(&trial.plan.scenario, cluster).await;
             let _ = hosts::store::remove_tree(store.folder());
             return Err(standby::NeedsNewCluster.into());
         } else {
             cluster.end(Some(&store)).await;
         }
-        results
+        if tenancy == Tenancy::Later { results.context(standby::OnReusedCluster) } else { results }
     }
 
     /// [`Run::new_cluster`] for one that later runs may use too.
@@ -209,14 +217,20 @@ async fn record(trial: &Trial, cluster: &mut Cluster, store: &Store, progress: &
     let relocated = |message: &str| standby::relocated(message, &cluster.home, store);
     let (record, test) = (record.map_err(|error| reworded(error, relocated))?, &trial.plan.scenario);
     cluster.earlier = {
-        let Notes { doubts, harmless_lines, healed_at, samples, .. } = &mut *trial.notes.lock();
+        let Notes { doubts, harmless_lines, healed_at, samples, first_key, .. } = &mut *trial.notes.lock();
         doubts.iter_mut().for_each(|doubt| doubt.message = relocated(&doubt.message));
         Earlier {
             runs: trial.earlier.runs + 1,
             set_up_ns: record.set_up_ns,
             harmless_lines: harmless_lines.clone(),
             healed_at: healed_at.or(trial.earlier.healed_at),
+            oldest_samples: if trial.earlier.runs == 0 {
+                samples.len()
+            } else {
+                trial.earlier.oldest_samples
+            },
             samples: std::mem::take(samples),
+            first_key: trial.earlier.first_key.max(*first_key),
         }
     };
     cluster.adapter.trouble().into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::Tester, why)));

@@ -26,8 +26,7 @@ use std::{
 
 /// The directory of the clusters, next to those of the runs.
 const HOMES: &str = ".clusters";
-/// A cluster is ended after so many runs, or once its logs, which every run copies, have so many bytes.
-const MOST_RUNS: u32 = 1_000;
+/// A cluster is ended once its logs, which every run copies, have so many bytes.
 const MOST_LOGGED: u64 = 32 << 20;
 
 /// A cluster, and what speaks to it.
@@ -53,10 +52,15 @@ pub(crate) struct Standby {
     unshared: Mutex<BTreeSet<String>>,
 }
 
-/// A run was refused on a reused cluster, for example for lack of empty keys, and is to be made on a new one.
+/// The second run on a cluster was refused, for example for lack of empty keys, and is to be made on a new one.
 #[derive(Debug, thiserror::Error)]
 #[error("the run needs a new cluster")]
 pub(super) struct NeedsNewCluster;
+
+/// The context of an error that ended a run on a reused cluster before its load.
+#[derive(Debug, thiserror::Error)]
+#[error("on the cluster of the previous run")]
+pub(crate) struct OnReusedCluster;
 
 /// What a shared cluster is prepared for. The faults that need no more leave nothing behind once they are healed.
 pub(super) fn capabilities(test: &Test) -> &'static [Capability] {
@@ -141,8 +145,8 @@ impl Standby {
         let is_same = earlier.system == test.system
             && earlier.cluster == test.cluster
             && earlier.workload.name == test.workload.name;
-        // Without samples of the earlier data, only a new cluster shows that a crash loses the oldest of it.
-        let may_hide_loss = cluster.earlier.samples.is_empty() && kills_all(plan);
+        // Without conclusive samples, only a new cluster shows that a crash loses the oldest data.
+        let may_hide_loss = !cluster.earlier.would_prove_loss(test) && kills_all(plan);
         if !is_same
             || may_hide_loss
             || !self.is_eligible(plan, options)
@@ -164,8 +168,8 @@ impl Standby {
     /// Keeps a healthy cluster that has run this plan, unless it is too old.
     pub(super) async fn keep(&self, plan: RunPlan, cluster: Cluster) {
         let sizes = plan.nodes.iter().filter_map(|node| cluster.home.node_log(node).metadata().ok());
-        let is_young =
-            sizes.map(|file| file.len()).sum::<u64>() < MOST_LOGGED && cluster.earlier.runs < MOST_RUNS;
+        let is_young = sizes.map(|file| file.len()).sum::<u64>() < MOST_LOGGED
+            && cluster.earlier.runs < Earlier::MOST_RUNS;
         // Healing leaves the plan's `links` in force.
         let plain = all_links(&plan.nodes).into_iter().map(|link| (link, LinkShape::default())).collect();
         if is_young
@@ -177,11 +181,9 @@ impl Standby {
         }
     }
 
-    /// Ends a cluster on which a run was refused. If that was its second run, no cluster will do better.
+    /// Ends a cluster whose second run was refused. No other cluster would do better.
     pub(super) async fn reject(&self, test: &Test, cluster: Cluster) {
-        if cluster.earlier.runs == 1 {
-            self.unshared.lock().insert(test.workload.name.clone());
-        }
+        self.unshared.lock().insert(test.workload.name.clone());
         cluster.end(None).await;
     }
 

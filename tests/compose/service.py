@@ -15,6 +15,8 @@ KEEPS_EVERY = 1
 DIRECTORIES = [Path(name) for name in os.environ.get("DIRECTORIES", "/tmp").split()]
 # With this many seconds, additions are written only at the end of a shutdown that long.
 SHUTDOWN = float(os.environ.get("SHUTDOWN", "0"))
+# After a request for this key, it answers every request with an error.
+FATAL_KEY = os.environ.get("FATAL_KEY")
 unwritten = []
 
 
@@ -26,6 +28,8 @@ def write():
 
 
 class Store(BaseHTTPRequestHandler):
+    has_failed = False
+
     def answer(self):
         if self.command == "POST":
             if int(self.path.split("/")[2]) % KEEPS_EVERY == 0:
@@ -36,6 +40,10 @@ class Store(BaseHTTPRequestHandler):
         return json.dumps([int(line.split("/")[2]) for line in lines if line.startswith(self.path + "/")]).encode()
 
     def do_GET(self):
+        Store.has_failed |= self.path == f"/{FATAL_KEY}"
+        if Store.has_failed:
+            self.send_error(503)
+            return
         body = self.answer()
         self.send_response(200)
         self.send_header("Content-Length", str(len(body)))

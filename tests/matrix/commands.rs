@@ -9,7 +9,7 @@ use serde_json::json;
 use std::path::Path;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Column {
+pub(crate) enum Column {
     /// `run` with this claim, and `check` on the run's directory.
     Run(&'static str),
     /// `run` on the test that `shrink` makes of a failed run.
@@ -39,7 +39,7 @@ fn expected(column: Column, flaw: Flaw) -> Cell {
 }
 
 /// One embedded node, or three servers for a defect of one of them.
-fn test_file(column: Column, flaw: Flaw) -> String {
+pub(crate) fn test_file(column: Column, flaw: Flaw) -> String {
     let (program, row) =
         (std::env::current_exe().unwrap(), flaws().position(|it| it == flaw).unwrap().to_string());
     let mut node = vec![program.to_str().unwrap(), "matrix-node", "append", &row, "{{ nodes[0].data }}/log"];
@@ -171,36 +171,6 @@ fn every_phase_has_a_column() {
 
 mod nightly {
     use super::*;
-
-    #[test]
-    fn a_reused_cluster_does_not_hide_the_loss_of_its_oldest_data() {
-        let (folder, column) = (tempfile::tempdir().unwrap(), Explore("probes"));
-        let mut test: serde_json::Value = test_file(column, None).parse().unwrap();
-        let loses_key_0 =
-            ["sh", "-c", r#"[ ! -f "$4" ] || echo '[[0,null]]' >>"$4"; exec "$0" "$@""#].map(Into::into);
-        test["system"]["embedded"].as_array_mut().unwrap().splice(..0, loses_key_0);
-        test["bounds"]["final-reads"] = "6s".into();
-        std::fs::write(folder.path().join("test.yaml"), test.to_string()).unwrap();
-        let words = "explore test.yaml --seed 1 --rate 50 --jobs 1 --budget 90s --phases probes --faults pause,restart --fail-fast";
-        let (code, out, err) = run(tribunal(folder.path()).args(words.split(' ')));
-        assert!(code == 1 && out.contains("lost"), "{out}{err}");
-    }
-
-    #[test]
-    fn data_that_cannot_be_read_after_a_restart_prevents_a_pass() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut test: serde_json::Value = test_file(Explore("probes"), None).parse().unwrap();
-        // After a restart, the transactions fail that only read the first key of a run.
-        let filter = r#"/"value":\[\["r",(0|[0-9]+000000),(null|\[[0-9,]*\])\]\]/s/"ok"/"fail"/"#;
-        let script = format!(r#"[ -f "$4" ] || exec "$0" "$@"; "$0" "$@" | sed -uE '{filter}'"#);
-        test["system"]["embedded"].as_array_mut().unwrap().splice(..0, ["sh", "-c", &script].map(Into::into));
-        (test["system"]["tolerates"], test["bounds"]["final-reads"]) =
-            (json!(["pause", "restart"]), "3s".into());
-        std::fs::write(folder.path().join("test.yaml"), test.to_string()).unwrap();
-        let words = "explore test.yaml --seed 1 --rate 50 --budget 90s --phases probes";
-        let (code, out, err) = run(tribunal(folder.path()).args(words.split(' ')));
-        assert!(code == 2 && crate::common::joined(&out).contains("stayed down 2 times"), "{out}{err}");
-    }
 
     macro_rules! columns {
         ($($name:ident: $column:expr,)*) => {

@@ -8,4 +8,5 @@ mod commands;
 mod common;
 mod history;
 mod process;
+mod reuse;
 mod store;

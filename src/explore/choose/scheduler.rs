@@ -314,14 +314,17 @@ impl<'a> Scheduler<'a> {
         run.points.keys().for_each(|it| ledger.plan(Requirement::CrashPoint(it.clone()), false, PER_POINT));
         self.note_position(ledger);
         // The system may not work with the data or the state that earlier runs have left.
-        self.reuses_clusters &=
-            !(run.settling.lacks_earlier_data || run.reused_cluster && run.outcome == Outcome::Invalid);
+        let changes = ledger.observations().filter(|it| it.run.settling.changed_earlier_data).count();
+        self.reuses_clusters &= !(changes > 1
+            || run.settling.lacks_earlier_data
+            || run.reused_cluster && run.outcome == Outcome::Invalid);
         if *phase != Phase::Baseline {
             self.adjust_workload(experiment, run);
             let is_first_outage = !run.outages.is_empty() && outages::all(ledger).len() == 1;
-            let may_have_lost = run.settling.lacks_earlier_data && !observation.has_failed();
+            let may_have_lost = run.settling.changed_earlier_data && !observation.has_failed();
             if may_have_lost || origin.is_none() && aim.is_none() && is_first_outage {
-                self.to_repeat = Some((*phase, experiment.clone()));
+                let (_, repeated) = self.to_repeat.insert((*phase, experiment.clone()));
+                repeated.options.shares_cluster &= !may_have_lost;
             }
         }
     }

@@ -26,11 +26,13 @@ pub(crate) enum Gap<'a> {
     Unconfirmed(&'a Observation),
     /// So many outages, with those of earlier campaigns. A single one may be an accident of the machine.
     Outages(usize),
+    /// A cluster passed a run, and failed before the load of the next. Repeating that one on a new cluster proves nothing.
+    FailedBetweenRuns(&'a Observation),
     /// The budget ended after a missing effect had been awaited for so many seconds.
     AwaitedLoss(u64),
     /// A backlog never drained. A worker that hangs after one kind of fault shows only this way.
     PendingWork(&'a Observation),
-    /// A checker could not tell a lost write from one that was replaced, or a reused cluster lacks its earlier data.
+    /// A checker could not tell a lost write from one that was replaced, or a reused cluster's earlier data differs.
     PossibleLoss(&'a Observation),
     Inherited(&'a str),
     ImageObstacle(&'a str),
@@ -69,6 +71,7 @@ fn suspicions(ledger: &Ledger) -> impl Iterator<Item = Gap<'_>> {
     let overdue = waits().filter_map(|it| it.awaited_ns).max().filter(|ns| Some(*ns) > usual);
     let may_have_lost = |it: &Observation| {
         it.run.settling.lacks_earlier_data
+            || it.run.settling.changed_earlier_data && !has_passed_on_new_cluster(ledger, it)
             || it.run.may_have_lost
                 && it.run.outcome == Outcome::Unknown
                 && !it.took_shortcut(Shortcut::ShortWait)
@@ -79,12 +82,23 @@ fn suspicions(ledger: &Ledger) -> impl Iterator<Item = Gap<'_>> {
             .find(|it| it.standing == Standing::Unconfirmed)
             .map(|it| Gap::Unconfirmed(it.observation)),
         (outages > 1).then_some(Gap::Outages(outages)),
+        log::runs(ledger)
+            .find(|it| it.run.reused_cluster && it.run.outcome == Outcome::Failed)
+            .map(Gap::FailedBetweenRuns),
         overdue.map(|ns| Gap::AwaitedLoss(ns / 1_000_000_000)),
         log::runs(ledger).find(|it| it.run.settling.probes_timed_out).map(Gap::PendingWork),
         ledger.observations().find(|it| may_have_lost(it)).map(|it| Gap::PossibleLoss(it)),
         ledger.earlier().suspicion.as_deref().map(Gap::Inherited),
     ];
     all.into_iter().flatten()
+}
+
+fn has_passed_on_new_cluster(ledger: &Ledger, run: &Observation) -> bool {
+    let is_repetition =
+        |it: &&Observation| it.id > run.id && it.title() == run.title() && it.workload == run.workload;
+    log::runs(ledger)
+        .filter(is_repetition)
+        .any(|it| !it.run.reused_cluster && it.run.outcome == Outcome::Valid)
 }
 
 /// What a pass needs and was not tested.
@@ -120,6 +134,7 @@ impl Gap<'_> {
             self,
             Gap::Uncovered(..)
                 | Gap::Outages(_)
+                | Gap::FailedBetweenRuns(_)
                 | Gap::AwaitedLoss(_)
                 | Gap::PendingWork(_)
                 | Gap::PossibleLoss(_)
@@ -141,6 +156,10 @@ impl Gap<'_> {
                 let earlier = Some(ledger.earlier().outages).filter(|earlier| *earlier > 0);
                 let scope = earlier.map(|it| format!(" ({it} in earlier campaigns)")).unwrap_or_default();
                 format!("a node exited or stayed down {count} times{scope}, without a certain explanation")
+            }
+            Gap::FailedBetweenRuns(it) => {
+                let why = it.run.objection.lines().next().unwrap_or_default();
+format!("the run `{}` could not begin {why}", it.purpose.what)
             }
             Gap::AwaitedLoss(seconds) => format!(
                 "an effect had been missing for {seconds} s when the budget ran out, and may be lost or only late; \

@@ -2,7 +2,7 @@
 //!
 //! Each run has keys of its own, so its checkers would miss a fault that destroys only old data, such as a snapshot.
 
-use super::{Tenancy, Trial};
+use super::{Earlier, Tenancy, Trial};
 use crate::{
     adapter::hooks::is_read,
     runner::{
@@ -10,6 +10,7 @@ use crate::{
         notes::Notes,
         worker::{HOLD_BACK, Shared},
     },
+    scenario::Test,
     time,
 };
 use checkers::{Op, Ret, Value};
@@ -20,57 +21,97 @@ use workloads::Outcome;
 /// So many reads are kept of the oldest data, and as many of the latest run.
 const KEPT: usize = 8;
 
+/// How a read differs from what it returned after an earlier run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Difference {
+    /// A late write of unknown outcome, a lagging replica or an expiry may explain it.
+    Changed,
+    Lost,
+}
+
+/// What a correct system may do to keys that get no more requests.
+#[derive(Clone, Copy)]
+struct Allowed {
+    removals: bool,
+    late_additions: bool,
+}
+
 /// Repeats the reads of earlier runs through every node, and leaves some of this run for the next.
 pub(super) async fn check(trial: &Trial, shared: &Shared) {
     let (test, earlier) = (&trial.plan.scenario, &trial.earlier.samples);
-    let only_grows = test.has_built_in_workload() && !test.operations().contains(&"delete");
     let has_failed = |notes: &Notes| !notes.doubts.is_empty() || notes.settling.given_up.is_some();
-    if trial.tenancy == Tenancy::Sole || !only_grows || has_failed(&trial.notes.lock()) {
+    if trial.tenancy == Tenancy::Sole || has_failed(&trial.notes.lock()) {
         return;
     }
-    let own = shared.arrivals.final_ops().into_iter().filter(is_read).take(KEPT);
-    let reads = Vec::from_iter(earlier.iter().map(|(read, _)| read.clone()).chain(own));
+    let only_reads = |op: &Op| test.own_operations().map_or_else(|| is_read(op), |own| own.is_read(op.f()));
+    let own = shared.arrivals.final_ops().into_iter().filter(only_reads).take(KEPT);
+    let reads = &Vec::from_iter(earlier.iter().map(|(read, _)| read.clone()).chain(own));
     if reads.is_empty() {
         return;
     }
-    // As long as the final reads await a missing write.
-    let patience = (test.bounds.final_reads.ns() / 3).max(if test.allows_late_effects() {
-        test.loss_wait().ns()
-    } else {
-        0
-    });
-    let until = shared.clock.now().saturating_add(patience);
-    let first_loss =
-        |results: &[Ret]| earlier.iter().zip(results).position(|((_, old), new)| lacks(new, old));
-    let reads = &reads;
+    let (allowed, began, patience) =
+        (Allowed::by(test), shared.clock.now(), test.bounds.final_reads.ns() / 3);
+    // A loss is awaited for as long as in the final reads.
+    let deadline = |difference| match difference {
+        Difference::Lost if test.allows_late_effects() => {
+            began.saturating_add(patience.max(test.loss_wait().ns()))
+        }
+        _ => began.saturating_add(patience),
+    };
+    let worst = |results: &[Ret]| {
+        let all = earlier.iter().zip(results).enumerate().filter_map(|(at, ((read, old), new))| {
+            // Late writes often change recent keys, and this run's own keys show what a fault does to recent data.
+            let counts = |it: &Difference| *it == Difference::Lost || at < trial.earlier.oldest_samples;
+            Some((allowed.compare(new, old).filter(counts)?, read))
+        });
+        all.rev().max_by_key(|(difference, _)| *difference)
+    };
     let through = |node| async move {
         loop {
-            let results = read(shared, node, reads, until).await;
-            if results.as_ref().is_some_and(|it| first_loss(it).is_none()) || shared.clock.now() >= until {
+            let results = read(shared, node, reads, deadline(allowed.absence())).await;
+            if results.as_deref().and_then(worst).is_none_or(|(it, _)| shared.clock.now() >= deadline(it)) {
                 return (&shared.members[node].name, results);
             }
             time::sleep(5 * HOLD_BACK).await;
         }
     };
+    let mut differences = Vec::new();
     for (node, results) in join_all((0..shared.voters).map(through)).await {
-        let why = match results.map(|it| (first_loss(&it), it)) {
-            None if earlier.is_empty() => continue,
-            None => format!("{node} no longer serves the keys of earlier runs on this cluster"),
-            Some((Some(at), _)) => format!(
-                "`{}` through {node} lacks data that it had after an earlier run on this cluster",
-                reads[at]
-            ),
+        match results.map(|it| (worst(&it), it)) {
+            None if earlier.is_empty() => {}
+            None => differences
+                .push((allowed.absence(), format!("{node} no longer serves the keys of earlier runs"))),
+            Some((Some((difference, read)), _)) => {
+                let how =
+                    if difference == Difference::Lost { "lacks data that" } else { "has other data than" };
+                differences
+                    .push((difference, format!("`{read}` through {node} {how} it had after an earlier run")));
+            }
             Some((None, results)) => {
                 let own = reads.iter().cloned().zip(results).skip(earlier.len());
-                let own =
-                    own.filter(|(_, result)| values(result).iter().any(|it| value_lacks(&Value::Nil, it)));
                 trial.notes.lock().samples = earlier.iter().take(KEPT).cloned().chain(own).collect();
-                continue;
             }
-        };
-        trial.notes.lock().settling.lacks_earlier_data = true;
-        return trial.doubt(Doubt::new(Cause::System, why));
+        }
     }
+    let Some((difference, why)) = differences.into_iter().max() else { return };
+    trial.doubt(Doubt::new(Cause::System, why + " on this cluster"));
+    let settling = &mut trial.notes.lock().settling;
+    (settling.changed_earlier_data, settling.lacks_earlier_data) = (true, difference == Difference::Lost);
+}
+
+impl Earlier {
+    /// Whether the samples would prove it if the cluster lost all of its data.
+    pub(crate) fn would_prove_loss(&self, test: &Test) -> bool {
+        let mut values = self.samples.iter().flat_map(|(_, result)| values(result));
+        !Allowed::by(test).removals && values.any(|it| lacks(&Value::Nil, it))
+    }
+}
+
+/// Whether some node still answers a read of an earlier run. True if no such read was kept.
+pub(super) async fn is_served(trial: &Trial, shared: &Shared) -> bool {
+    let Some((oldest, _)) = trial.earlier.samples.first() else { return true };
+    let through = |node| read(shared, node, std::slice::from_ref(oldest), 0);
+    join_all((0..shared.voters).map(through)).await.iter().any(Option::is_some)
 }
 
 /// These reads stay out of the history, which does not have their writes.
@@ -100,12 +141,37 @@ fn values(result: &Ret) -> &[Value] {
     }
 }
 
-fn lacks(new: &Ret, old: &Ret) -> bool {
-    values(new).iter().zip(values(old)).any(|(new, old)| value_lacks(new, old))
+impl Allowed {
+    fn by(test: &Test) -> Allowed {
+        Allowed {
+            removals: !test.has_built_in_workload() || test.operations().contains(&"delete"),
+            late_additions: test.is_eventual() || test.allows_late_effects(),
+        }
+    }
+
+    /// What it means if data is gone.
+    fn absence(self) -> Difference {
+        if self.removals { Difference::Changed } else { Difference::Lost }
+    }
+
+    fn compare(self, new: &Ret, old: &Ret) -> Option<Difference> {
+        if values(new).iter().zip(values(old)).any(|(new, old)| lacks(new, old)) {
+            return Some(self.absence());
+        }
+        let is_same = match (new, old) {
+            // A set has no order.
+            (Ret::Value(Value::List(new)), Ret::Value(Value::List(old))) => {
+                let known = BTreeSet::from_iter(&old[..]);
+                new.iter().filter(|it| !self.late_additions || known.contains(it)).count() == old.len()
+            }
+            _ => new == old,
+        };
+        (!is_same).then_some(Difference::Changed)
+    }
 }
 
 /// A write of unknown outcome may still change a value, but it removes nothing.
-fn value_lacks(new: &Value, old: &Value) -> bool {
+fn lacks(new: &Value, old: &Value) -> bool {
     match (new, old) {
         (Value::List(new), Value::List(old)) => {
             !BTreeSet::from_iter(&old[..]).is_subset(&new.iter().collect())
@@ -121,11 +187,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_late_write_is_no_loss() {
+    fn only_what_no_late_write_explains_is_a_loss() {
+        let (changed, lost) = (Some(Difference::Changed), Some(Difference::Lost));
         let result = |text| Ret::Value(serde_json::from_str(text).unwrap());
-        for (old, kept, lost) in [("[1,2]", "[2,3,1]", "[2,3]"), ("[1]", "[1]", "null"), ("7", "8", "null")] {
-            assert_eq!([kept, lost].map(|new| lacks(&result(new), &result(old))), [false, true], "{old}");
+        for (old, new, expected) in [
+            ("[1,2]", "[2,1]", [None; 2]),
+            ("[1,2]", "[2,3,1]", [changed, None]),
+            ("[1,2]", "[1,2,1]", [changed; 2]),
+            ("[1,2]", "[2,3]", [lost, changed]),
+            ("[1]", "null", [lost, changed]),
+            ("7", "7", [None; 2]),
+            ("7", "3", [changed; 2]),
+            ("7", "null", [lost, changed]),
+            ("null", "7", [changed; 2]),
+        ] {
+            let systems = [false, true].map(|it| Allowed { removals: it, late_additions: it });
+            assert_eq!(
+                systems.map(|it| it.compare(&result(new), &result(old))),
+                expected,
+                "{old}, then {new}"
+            );
         }
-        assert!(!lacks(&result("null"), &result("[]")));
     }
 }

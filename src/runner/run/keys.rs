@@ -3,15 +3,16 @@
 //! Checkers assume that every key starts empty. Where data can outlive a run, the first keys are read
 //! before the history begins; if they are in use, the workload counts its keys from a random number.
 
-use super::{Tenancy, Trial};
+use super::{Earlier, NoProgress, Tenancy, Trial, earlier_data};
 use crate::{
     adapter::{hooks::is_read, keys::shift},
     exit::Refused,
     operations::normalized,
-    runner::worker::Shared,
+    runner::worker::{self, HOLD_BACK, Shared, WARM_UP},
     scenario::{Test, system::Data},
-    time::timeout,
+    time::{sleep, timeout},
 };
+use anyhow::{Result, bail};
 use checkers::{Op, Ret, Value, transactions::Phenomenon};
 use nemesis::{AnyKind, Notice};
 use rand::{Rng, RngExt};
@@ -40,12 +41,11 @@ enum Found {
 }
 
 /// Moves the workload to unused keys if it must. Returns a warning that says so.
-pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<String>, Refused> {
+pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<String>> {
     let scenario = &trial.plan.scenario;
     let (data, workload) = (scenario.profile().data, scenario.workload());
     let is_reused = trial.tenancy == Tenancy::Later;
-    let may_hold_other_data = scenario.is_deployed() || data == Data::Persistent;
-    let outlives = may_hold_other_data || is_reused;
+    let outlives = scenario.is_deployed() || data == Data::Persistent || is_reused;
     if !workload.is_relocatable() {
         let warning = "data that an earlier run left in the system would be reported as a violation";
         return Ok(outlives.then(|| warning.to_owned()));
@@ -62,17 +62,8 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
         inner.keys().into_iter().for_each(|keys| keys.skip_values(first));
         // The warm-up checks the model of declared operations that have no plain read.
         let cannot_look = scenario.own_operations().is_some() && inner.final_ops().is_empty();
-        let can_run = cannot_look
-            || match probe(shared, scenario, first).await {
-                Found::Empty => true,
-                // It has served such reads before. A new cluster would hide that it no longer does.
-                Found::Unknown => trial.earlier.runs > 1 && !may_hold_other_data,
-                Found::Data(_) => false,
-            };
-        if !can_run {
-            return Err(Refused(
-                "the cluster of the previous run has no keys that are known to be empty".to_owned(),
-            ));
+        if !cannot_look {
+            check_unused(trial, shared, first).await?;
         }
         shared.arrivals.use_generator(Box::new(Shifted { inner, first }));
         return Ok(None);
@@ -89,6 +80,7 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
             continue;
         }
         shared.arrivals.use_generator(Box::new(Shifted { inner: scenario.generator(), first }));
+        trial.notes.lock().first_key = first;
         return Ok(found.map(|read| {
             format!("the system held earlier data ({read}), so this run's keys start at {first}")
         }));
@@ -100,7 +92,52 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Option<Stri
         if scenario.own_operations().is_some() { "the model does in its `initial` state" } else { "nil" }
     );
     // A Rust adapter's caller expects results, and its system may really invent values.
-    if trial.hooks.mapping().is_some() || outlives { Err(Refused(why)) } else { Ok(Some(why)) }
+    if trial.hooks.mapping().is_some() || outlives { Err(Refused(why).into()) } else { Ok(Some(why)) }
+}
+
+/// Checks that a reused cluster has empty keys from `first` on.
+async fn check_unused(trial: &Trial, shared: &Shared, first: i64) -> Result<()> {
+    let (test, is_first_reuse) = (&trial.plan.scenario, trial.earlier.runs == 1);
+    // A limit on keys must show at the first reuse, since it would later be taken for damage.
+    let last = is_first_reuse.then_some(i64::from(Earlier::MOST_RUNS) * PER_RUN);
+    let until = shared.clock.now().saturating_add(test.bounds.heal.ns());
+    for from in [first].into_iter().chain(last) {
+        let mut serves_old_keys = false;
+        loop {
+            match probe(shared, test, from).await {
+                Found::Empty => break,
+                Found::Data(read) => {
+                    bail!(Refused(format!("keys that no run has written hold data ({read})")))
+                }
+                Found::Unknown if serves_old_keys => {
+                    bail!(Refused(format!("the keys from {from} on are not served")))
+                }
+                Found::Unknown => sleep(HOLD_BACK).await,
+            }
+            serves_old_keys = is_first_reuse && earlier_data::is_served(trial, shared).await;
+            if !serves_old_keys && shared.clock.now() >= until {
+                bail!(NoProgress(format!(
+                    "no read of the keys from {from} on was served for {}",
+                    test.bounds.heal
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whether the operations that fail in a cluster's second run succeed with the keys and values of its first, as with
+/// 16-bit columns. The run cannot go on afterwards.
+pub(super) async fn are_out_of_range(trial: &Trial, shared: &Arc<Shared>) -> bool {
+    // After a crash the history is checked, so it must not show the data of another run.
+    if trial.earlier.runs != 1 || !trial.defendant.deaths().await.is_empty() {
+        return false;
+    }
+    let (test, first) = (&trial.plan.scenario, trial.earlier.first_key);
+    shared.arrivals.use_generator(Box::new(Shifted { inner: test.generator(), first }));
+    worker::each_kind(shared.clone(), WARM_UP, &test.operations(), shared.clock.now() + PATIENCE)
+        .await
+        .is_empty()
 }
 
 /// If a claim allows old reads, only a register's final read can show a loss, and any write before it would hide that.

@@ -54,7 +54,10 @@ pub(super) async fn warm_up(trial: &Trial, shared: &Arc<Shared>) -> Result<Vec<S
         if let Some(log) = log.filter(|log| !log.is_empty()) {
             why += &format!("\n  the end of clients.log:\n    {}", log.replace('\n', "\n    "));
         }
-        return Err(NoProgress(why).into());
+        return Err(match keys::are_out_of_range(trial, shared).await {
+            true => Refused(why).into(),
+            false => NoProgress(why).into(),
+        });
     }
     if let Some(mapping) = mapping {
         confirm(shared, rehearsal.unwrap_or(mapping), mapping, &scenario.operations()).await;
