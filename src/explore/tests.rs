@@ -377,6 +377,24 @@ fn a_change_of_earlier_data_is_cleared_only_by_a_pass_on_a_new_cluster() {
     }
 }
 
+#[test]
+fn a_run_with_other_faults_does_not_clear_a_change_of_earlier_data() {
+    for (repetition, valid) in [(Outcome::Valid, Validity::Valid), (Outcome::Unknown, Validity::Unknown)] {
+        let alter = |earlier: usize, (test, _): (&Test, &RunOptions), run: &mut RunSummary| {
+            run.seed = test.seed.unwrap();
+            match earlier {
+                4 => (run.outcome, run.settling.changed_earlier_data) = (Outcome::Unknown, true),
+                5 => run.outcome = repetition,
+                _ => {}
+            }
+        };
+        let mut subject = subject(REGISTER, &["kill"]).unwrap();
+        subject.phases = vec![Phase::Swarm];
+        let lab = Altered(Scripted::new(|_| None), alter);
+        assert_eq!(explore(&lab, &subject, &settings(10), &|_| {}).unwrap().valid, valid);
+    }
+}
+
 const SHOP: &str = "{workload: register, system: {name: shop, client: [cat], \
     roles: {api: {clients: true, start: [cat]}, db: {start: [cat]}}}}";
 

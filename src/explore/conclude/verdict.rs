@@ -94,10 +94,13 @@ fn suspicions(ledger: &Ledger) -> impl Iterator<Item = Gap<'_>> {
 }
 
 fn has_passed_on_new_cluster(ledger: &Ledger, run: &Observation) -> bool {
+    // Runs of the swarm share their titles, and only the same seed has the same faults.
+    let has_same_faults = |it: &&Observation| it.purpose.phase != Phase::Swarm || it.run.seed == run.run.seed;
     let is_repetition =
         |it: &&Observation| it.id > run.id && it.title() == run.title() && it.workload == run.workload;
     log::runs(ledger)
         .filter(is_repetition)
+        .filter(has_same_faults)
         .any(|it| !it.run.reused_cluster && it.run.outcome == Outcome::Valid)
 }
 
@@ -159,7 +162,7 @@ impl Gap<'_> {
             }
             Gap::FailedBetweenRuns(it) => {
                 let why = it.run.objection.lines().next().unwrap_or_default();
-format!("the run `{}` could not begin {why}", it.purpose.what)
+                format!("the run `{}` could not begin {why}", it.purpose.what)
             }
             Gap::AwaitedLoss(seconds) => format!(
                 "an effect had been missing for {seconds} s when the budget ran out, and may be lost or only late; \
