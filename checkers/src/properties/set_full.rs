@@ -250,8 +250,13 @@ fn checker(claim: Claim) -> impl Checker {
                         stale += 1;
                         latencies.push(call - known);
                         if forbids_stale {
+                            let doubt = if element.acknowledged.is_none() {
+                                "; its add was never acknowledged"
+                            } else {
+                                ""
+                            };
                             let message = format!(
-                                "{value} was in key {key} since operation {by}, and operation {read}, called {} ms later, did not read it",
+                                "{value} was in key {key} since operation {by}, and operation {read}, called {} ms later, did not read it{doubt}",
                                 (call - known) / 1_000_000
                             );
                             findings.guilty("stale", vec![by, read], message, details());
