@@ -18,6 +18,9 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 pub const NODE_WATCH: &str = "node-watch";
 /// The name of the event for what was seen of one node: a [`NodeState`].
 pub const NODE_STATE: &str = "node-state";
+/// The name of the event for a replica's `digest` at a `position`. It also has `node`, and `final` if the replica was at
+/// that position after the load. [`NODE_WATCH`] lists the nodes that must agree, in `groups`.
+pub const NODE_DIGEST: &str = "node-digest";
 
 /// Whether a process set out to look at the nodes of this history: then one without a look is no
 /// pass.

@@ -8,6 +8,7 @@
 //! The observer's events [`NODE_STATE`] are judged. [`node_invariants`] lists the anomalies. A
 //! cluster can keep all invariants and still answer clients wrongly.
 
+mod digests;
 mod end;
 #[cfg(test)]
 mod oracle;
@@ -22,7 +23,7 @@ use std::collections::BTreeMap;
 use super::{Findings, checker_of_history};
 use crate::{
     Checker, Event, Op, Process, Verdict,
-    node_state::{NODE_STATE, NODE_WATCH, NodeState},
+    node_state::{NODE_DIGEST, NODE_STATE, NODE_WATCH, NodeState},
     registry::Entry,
 };
 
@@ -140,6 +141,7 @@ struct Judge {
     prefixes: prefix::Prefixes,
     order: order::Orders,
     end: end::End,
+    digests: Option<digests::Digests>,
 }
 
 impl Judge {
@@ -147,6 +149,15 @@ impl Judge {
         let Op::Custom { f, value, .. } = &event.op else { return };
         match (&event.process, &**f) {
             (Process::Nemesis, kind) => self.power_failed |= LOSES_POWER.contains(&kind),
+            (_, NODE_WATCH) if value["groups"].is_array() => {
+                self.digests = Some(digests::Digests::of(&value["groups"]))
+            }
+            (_, NODE_DIGEST) => {
+                let accepted = self.digests.as_mut().and_then(|all| all.see(value, event.time));
+                if accepted.is_none() {
+                    findings.doubt(format!("event {} is not the digest of a known replica", event.index));
+                }
+            }
             (_, NODE_WATCH) => {
                 let named = |field: &str| {
                     let names = value[field].as_array().into_iter().flatten();
@@ -177,6 +188,12 @@ impl Judge {
     }
 
     fn conclude(self, findings: &mut Findings) {
+        if let Some(digests) = self.digests {
+            digests.conclude(findings);
+            if self.nodes.is_empty() && self.answers.is_empty() {
+                return;
+            }
+        }
         let (slots, compared) = (self.slots.count(), self.prefixes.compared() + self.slots.compared());
         for (name, count) in [
             ("looks", self.answers.values().sum()),
