@@ -243,6 +243,8 @@ pub(crate) enum Extension {
     Greet { token: String },
     /// [`Request::Mount`] with a model of directory entries, and the seed of their loss.
     MountAs { folder: PathBuf, at: PathBuf, model: FileSystem, seed: u64 },
+    /// [`Request::Damage`] for a file that matches a pattern.
+    DamageFile { folder: PathBuf, pattern: String, truncate: bool, seed: u64 },
 }
 
 /// A request of either kind, with its number.
@@ -391,6 +393,9 @@ impl Agent {
             Extension::MountAs { folder, at, model, seed } => {
                 value(self.disks.mount(&self.run, &folder, &at, model, seed))
             }
+            Extension::DamageFile { folder, pattern, truncate, seed } => {
+                value(damage::damage(&folder, Some(&pattern), truncate, seed))
+            }
             Extension::Greet { token } => value(greet(token).map_err(|e| e.to_string())),
         }
     }
@@ -424,7 +429,9 @@ impl Agent {
             Request::DiskStats { at } => self.disks.stats(&at),
             Request::CutPower { at } => value(self.disks.cut_power(&at)),
             Request::PowerFailure { at, torn } => self.disks.power_failure(&at, torn),
-            Request::Damage { folder, truncate, seed } => value(damage::damage(&folder, truncate, seed)),
+            Request::Damage { folder, truncate, seed } => {
+                value(damage::damage(&folder, None, truncate, seed))
+            }
             Request::Wipe { folder } => {
                 value(damage::wipe(&folder).inspect(|_| self.disks.commit_entries(&folder)))
             }

@@ -382,6 +382,18 @@ impl Cluster for Assembly {
         on("damage the data of", node, self.p.disks.damage(self.index("damage", node)?, damage, seed).await)
     }
 
+    async fn damage_file(
+        &self,
+        node: &NodeName,
+        damage: Damage,
+        pattern: &str,
+        seed: u64,
+    ) -> Result<String, ClusterError> {
+        let done =
+            self.p.disks.damage_file(self.index("damage", node)?, damage, Some(pattern.to_owned()), seed);
+        on("damage the data of", node, done.await)
+    }
+
     async fn repair(&self, node: &NodeName) -> Result<(), ClusterError> {
         on("repair the data of", node, self.p.disks.repair(self.index("repair", node)?).await)
     }

@@ -213,6 +213,17 @@ impl Disks {
 
     /// Damages synced bytes of a node that is not running.
     pub async fn damage(&self, i: usize, damage: Damage, seed: u64) -> Result<String, String> {
+        self.damage_file(i, damage, None, seed).await
+    }
+
+    /// The same for a file that matches a pattern, if there is one.
+    pub(crate) async fn damage_file(
+        &self,
+        i: usize,
+        damage: Damage,
+        pattern: Option<String>,
+        seed: u64,
+    ) -> Result<String, String> {
         let folder = &self.folders[i];
         let agent = folder.agent.as_ref().ok_or("no agent reaches its data directory")?;
         if damage == Damage::Wipe {
@@ -220,9 +231,13 @@ impl Disks {
             // below it.
             return agent.ask(Request::Wipe { folder: self.folder(i) }).await;
         }
-        let truncate = damage == Damage::Truncate;
-        let (words, undo): (String, Request) =
-            agent.ask(Request::Damage { folder: folder.backing.clone(), truncate, seed }).await?;
+        let (folder, truncate) = (folder.backing.clone(), damage == Damage::Truncate);
+        let (words, undo): (String, Request) = match pattern {
+            Some(pattern) => {
+                agent.send(crate::agent::Extension::DamageFile { folder, pattern, truncate, seed }).await?
+            }
+            None => agent.ask(Request::Damage { folder, truncate, seed }).await?,
+        };
         *self.damaged[i].lock() = Some(undo);
         Ok(words)
     }

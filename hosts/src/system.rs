@@ -64,6 +64,11 @@ pub trait Membership: Send + Sync {
     /// committed this, now or earlier. A call that fails or is dropped is repeated, perhaps elsewhere.
     async fn set_member(&self, via: &Node, node: &Node, member: bool) -> Result<(), String>;
 
+    /// How long one member has to confirm a change, before the next is asked.
+    fn attempt_timeout(&self) -> Duration {
+        Duration::from_secs(2)
+    }
+
     /// Whether a node is a member when the run begins. Others, such as learners, are left alone.
     fn is_initial_member(&self, _node: &Node) -> bool {
         true

@@ -15,8 +15,8 @@
 //! ```
 
 use crate::{
-    CallFault, ClockChange, CustomFault, DiskTrouble, Fault, FaultKind, IoError, Limits, Link, LinkShape,
-    MessageFault, MessageKind, NodeName, Restart, Shape, Span, Target, Trigger, Triggered,
+    CallFault, ClockChange, CustomFault, DiskTrouble, Fault, FaultKind, FileDamage, IoError, Limits, Link,
+    LinkShape, MessageFault, MessageKind, NodeName, Restart, Shape, Span, Target, Trigger, Triggered,
     custom::{IMAGE, Options, ROLLOUT},
 };
 use serde::{Deserialize, Serialize};
@@ -153,6 +153,8 @@ pub enum AnyFault {
     Message(MessageFault),
     /// The failure of one file system call. It occurs only within [`AnyFault::Triggered`].
     Call(CallFault),
+    /// Damage to a chosen file.
+    Damage(FileDamage),
 }
 
 impl AnyFault {
@@ -183,6 +185,7 @@ impl Planned for AnyFault {
             AnyFault::Message(fault) => fault.kind(),
             AnyFault::Call(fault) => fault.kind(),
             AnyFault::Restart(restart) => restart.fault.kind().into(),
+            AnyFault::Damage(damage) => damage.fault.kind().into(),
             AnyFault::Triggered(triggered) => triggered.fault.kind(),
         }
     }
@@ -193,6 +196,7 @@ impl Planned for AnyFault {
             AnyFault::Message(fault) => fault.target(),
             AnyFault::Call(fault) => fault.target(),
             AnyFault::Restart(restart) => restart.fault.target(),
+            AnyFault::Damage(damage) => damage.fault.target(),
             AnyFault::Triggered(triggered) => triggered.fault.target(),
         }
     }
@@ -203,6 +207,7 @@ impl Planned for AnyFault {
             AnyFault::Message(fault) => fault.weight(),
             AnyFault::Call(fault) => fault.weight(),
             AnyFault::Restart(restart) => restart.fault.weight(),
+            AnyFault::Damage(damage) => damage.fault.weight(),
             AnyFault::Triggered(triggered) => triggered.fault.weight(),
         }
     }
@@ -213,6 +218,7 @@ impl Planned for AnyFault {
             AnyFault::Message(fault) => fault.built_in(),
             AnyFault::Call(fault) => fault.built_in(),
             AnyFault::Restart(restart) => restart.fault.built_in(),
+            AnyFault::Damage(damage) => damage.fault.built_in(),
             AnyFault::Triggered(triggered) => triggered.fault.built_in(),
         }
     }
@@ -223,6 +229,7 @@ impl Planned for AnyFault {
             AnyFault::Message(fault) => fault.mistake(),
             AnyFault::Call(fault) => fault.mistake(),
             AnyFault::Restart(restart) => restart.fault.mistake(),
+            AnyFault::Damage(damage) => damage.fault.mistake(),
             AnyFault::Triggered(triggered) => triggered.mistake(),
         }
     }
@@ -239,6 +246,7 @@ impl Planned for AnyFault {
             AnyFault::Message(fault) => fault.describe(),
             AnyFault::Call(fault) => fault.describe(),
             AnyFault::Restart(restart) => restart.describe(),
+            AnyFault::Damage(damage) => damage.describe(),
             AnyFault::Triggered(triggered) => triggered.describe(),
         }
     }
@@ -288,6 +296,7 @@ struct Written {
     weight: u32,
     options: Option<Options>,
     image: Option<String>,
+    file: Option<String>,
     rolling: Option<Span>,
     #[serde(default)]
     set: Options,
@@ -343,6 +352,9 @@ impl TryFrom<Written> for AnyFault {
             }
             .map(|fault| fault.when(when));
         }
+        if let Some(file) = written.file.take() {
+            return FileDamage::new(written.try_into()?, &file).map(AnyFault::Damage);
+        }
         let Written {
             fault,
             target: AnyTarget(target),
@@ -360,6 +372,7 @@ impl TryFrom<Written> for AnyFault {
             rolling,
             set,
             image: _,
+            file: _,
             when: _,
         } = written;
         let (peers, special) = (peers.map(|peers| peers.0), rolling.is_some() || !set.is_empty());

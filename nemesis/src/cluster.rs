@@ -501,6 +501,16 @@ pub trait Cluster: Send + Sync {
     async fn damage(&self, node: &NodeName, _damage: Damage, _seed: u64) -> Result<String, ClusterError> {
         Err(unsupported("damage the data of", node))
     }
+    /// [`Cluster::damage`] for one of the files whose paths below the data directory match a pattern.
+    async fn damage_file(
+        &self,
+        node: &NodeName,
+        _damage: Damage,
+        _pattern: &str,
+        _seed: u64,
+    ) -> Result<String, ClusterError> {
+        Err(unsupported("choose a file of", node))
+    }
     /// Puts back what [`Cluster::damage`] took, if the node has not run on it.
     async fn repair(&self, node: &NodeName) -> Result<(), ClusterError> {
         Err(unsupported("repair the data of", node))

@@ -106,6 +106,10 @@ impl std::fmt::Display for FaultError {
 pub trait Injector: Send + Sync {
     /// Whether the fault's targets may stop serving, or exit.
     fn takes_down(&self, fault: &CustomFault) -> bool;
+    /// Whether it is maintenance that changes no result. An attempt that fails has then merely had no effect.
+    fn is_maintenance(&self, _fault: &CustomFault) -> bool {
+        false
+    }
     /// Starts the fault.
     async fn inject(&self, step: &Step<CustomFault>, targets: &[NodeName]) -> Result<(), FaultError>;
     /// Whether the fault is in effect.

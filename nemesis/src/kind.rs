@@ -85,6 +85,10 @@ pub(crate) trait Method<F: Planned = Fault>: Sync {
         Resource::Node
     }
 
+    fn is_maintenance(&self, _fault: &F) -> bool {
+        false
+    }
+
     /// Takes hold of what is wanted, or says why nothing is done.
     ///
     /// `leader` is the node that leads, if the fault is about that.

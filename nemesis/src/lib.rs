@@ -13,6 +13,7 @@ pub mod any;
 pub mod cluster;
 pub mod custom;
 pub mod fault;
+mod file_damage;
 pub mod grudge;
 pub mod inject;
 mod io_error;
@@ -37,6 +38,7 @@ pub use cluster::{
 };
 pub use custom::{CustomFault, FaultError, Injector};
 pub use fault::{Fault, FaultKind};
+pub use file_damage::FileDamage;
 pub use grudge::{Shape, grudge};
 pub use inject::{Firing, LogFollower, Logs, Miss, Nemesis, Notice, Timeline};
 #[doc(hidden)]
@@ -44,9 +46,9 @@ pub use io_error::TrappedCall;
 pub use io_error::{CallFault, IoError};
 pub use message::{Batch, MessageFault, MessageKind, MessagePattern, MessagePoint, Request, Side};
 pub use plan::{Lane, Plan, PlanError};
-#[doc(hidden)]
-pub use point::mask as masked;
 pub use point::{After, Call};
+#[doc(hidden)]
+pub use point::{mask as masked, selects_file};
 pub use receipt::{Deviation, Effect, Receipt};
 pub use restart::Restart;
 pub use schedule::{Schedule, Step, schedule, schedule_any};

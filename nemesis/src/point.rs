@@ -136,7 +136,35 @@ fn is_generated(word: &str) -> bool {
     let changes = bytes[1..].windows(2).filter(|pair| class(&pair[0]) != class(&pair[1])).count();
     // Camel case changes too, but less often for its length.
     let random = changes >= 3 && 3 * changes >= bytes.len();
-    random || hexadecimal && (bytes.len() >= 8 || bytes.iter().any(u8::is_ascii_digit))
+    random || is_scrambled(word) || hexadecimal && (bytes.len() >= 8 || bytes.iter().any(u8::is_ascii_digit))
+}
+
+/// Whether a word mixes cases without being camel case, as `DNAS5jep` does.
+fn is_scrambled(word: &str) -> bool {
+    let is_lower = |c: char| c.is_ascii_lowercase();
+    let has_digit_inside =
+        word.as_bytes().windows(2).any(|it| it[0].is_ascii_digit() && it[1].is_ascii_lowercase());
+    let mut syllables = word.split(|c| !is_lower(c)).filter(|run| !run.is_empty());
+    let capitals = word.bytes().filter(u8::is_ascii_uppercase).count();
+    word.len() == 8
+        && capitals > 0
+        && (has_digit_inside
+            || capitals > 2 && syllables.any(|run| run.len() < 2 || !run.contains(['a', 'e', 'i', 'o', 'u'])))
+}
+
+/// Checks the value of a key `file`, and returns it as a pattern.
+pub(crate) fn pattern(file: &str) -> Result<String, String> {
+    if file.is_empty() || file.starts_with('/') || file.starts_with("../") {
+        return Err(format!(
+            "`file` is `{file}`; it must be a path below the node's data directory, such as `*/log.#`"
+        ));
+    }
+    Ok(file.trim_start_matches("./").to_owned())
+}
+
+/// Whether a pattern matches a path, either as it is or with its generated parts masked.
+pub fn selects_file(pattern: &str, path: &str) -> bool {
+    matches(pattern, path) || matches(pattern, &mask(path))
 }
 
 /// Whether a pattern matches a whole path. `*` matches any text, and a leading `*/` also no directory.
@@ -156,6 +184,16 @@ pub(crate) fn glob(pattern: &str, text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn random_names_with_few_changes_of_case_are_masked() {
+        for name in ["DNAS5jep", "abc7kqWE", "QWERTYbc"] {
+            assert_eq!(mask(&format!("S-R3F-{name}/tav.idx")), "S-R#F-#/tav.idx");
+        }
+        for name in ["MANIFEST", "RaftMeta", "WALIndex", "snapshot"] {
+            assert_eq!(mask(name), name);
+        }
+    }
 
     #[test]
     fn generated_parts_of_a_name_are_masked_and_words_are_kept() {

@@ -67,6 +67,7 @@ impl Plan<AnyFault> {
             let fault = match fault {
                 AnyFault::BuiltIn(fault) => fault,
                 AnyFault::Restart(restart) => &mut restart.fault,
+                AnyFault::Damage(damage) => &mut damage.fault,
                 AnyFault::Custom(custom) => {
                     target(&mut custom.target);
                     continue;

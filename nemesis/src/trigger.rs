@@ -9,7 +9,7 @@
 //! ```
 
 use crate::{
-    AnyFault, FaultKind, Plan, Planned, Span, Target,
+    AnyFault, FaultKind, Plan, Planned, Shape, Span, Target,
     fault::is_one,
     message::{MessagePattern, Side},
     point::{self, After, Call, Point},
@@ -22,8 +22,8 @@ pub(crate) const HOLD: Span = Span::ms(50);
 const LONGEST_HOLD: Span = Span::ms(60_000);
 
 /// The faults that can be triggered by a file system call.
-const AT_CALLS: [FaultKind; 4] =
-    [FaultKind::Kill, FaultKind::PowerFailure, FaultKind::TornWrite, FaultKind::Pause];
+const AT_CALLS: [FaultKind; 5] =
+    [FaultKind::Kill, FaultKind::PowerFailure, FaultKind::TornWrite, FaultKind::Pause, FaultKind::Partition];
 
 const FORMS: &str = "crash-point, message-point, leader-change, {call: CALL, file: PATTERN}, \
     {request: NAME}, {reply: NAME} or {log: PATTERN}";
@@ -187,7 +187,6 @@ impl TryFrom<Keys> for Trigger {
     type Error = String;
 
     fn try_from(keys: Keys) -> Result<Self, String> {
-        let outside = |file: &str| file.is_empty() || file.starts_with('/') || file.starts_with("../");
         match &keys {
             Keys { log: Some(log), .. } if log.is_empty() => Err("`log` is empty".to_owned()),
             Keys { log: Some(log), .. } => keys.only("log", &[]).map(|()| Trigger::Log { log: log.clone() }),
@@ -200,14 +199,11 @@ impl TryFrom<Keys> for Trigger {
             Keys { hold: Some(hold), .. } if *hold > LONGEST_HOLD => {
                 Err(format!("`hold` is {hold}; it must be at most {LONGEST_HOLD}"))
             }
-            Keys { file: Some(file), .. } if outside(file) => Err(format!(
-                "`file` is `{file}`; it must be a path below the node's data directory, such as `*/log.#`"
-            )),
             Keys { call: Some(call), file, after, nth, hold, .. } => {
                 keys.only("call", &["file", "after", "nth", "hold"])?;
                 Ok(Trigger::Call(CallPattern {
                     call: *call,
-                    file: file.as_deref().map_or("*", |file| file.trim_start_matches("./")).to_owned(),
+                    file: point::pattern(file.as_deref().unwrap_or("*"))?,
                     after: after.clone().map(After::try_from).transpose()?,
                     nth: nth.unwrap_or(1),
                     hold: hold.unwrap_or(HOLD),
@@ -297,10 +293,12 @@ impl Triggered {
         self.when.reads_messages() && self.has_open_target()
     }
 
-    /// Whether the event may choose its target. A partition between nodes has a shape instead.
+    /// Whether the event may choose its target. Most partitions between nodes have only a shape.
     pub(crate) fn has_open_target(&self) -> bool {
+        let takes_target =
+            |shape: Shape| shape.of_clients() || shape == Shape::IsolateOne && !self.when.reads_messages();
         let has_target = self.fault.kind() != FaultKind::Partition
-            || self.fault.built_in().and_then(|fault| fault.shape).is_some_and(|shape| shape.of_clients());
+            || self.fault.built_in().and_then(|fault| fault.shape).is_some_and(takes_target);
         has_target && *self.fault.target() == Target::One
     }
 
@@ -335,6 +333,7 @@ impl Serialize for Triggered {
             AnyFault::BuiltIn(fault) => Flat { fault, when }.serialize(s),
             AnyFault::Custom(fault) => Flat { fault, when }.serialize(s),
             AnyFault::Restart(fault) => Flat { fault, when }.serialize(s),
+            AnyFault::Damage(fault) => Flat { fault, when }.serialize(s),
             AnyFault::Message(fault) => Flat { fault, when }.serialize(s),
             AnyFault::Call(fault) => Flat { fault, when }.serialize(s),
             AnyFault::Triggered(_) => Err(serde::ser::Error::custom("a fault has two triggers")),

@@ -10,7 +10,7 @@ use crate::{
     AnyKind, IoError, NodeName, TrappedCall,
     message::MessagePoint,
     point::{After, Call, Point},
-    trigger::CallPattern,
+    trigger::{CallPattern, HOLD},
 };
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -85,6 +85,8 @@ struct State {
     armed: BTreeMap<usize, Armed>,
     /// The crashes of a node that was serving, as opposed to recovering.
     interruptions: u64,
+    /// The points since the last [`Tripwire::take_recent`], once that has been called.
+    recent: Option<Vec<(NodeName, Point)>>,
 }
 
 #[derive(Default)]
@@ -148,6 +150,10 @@ impl Tripwire {
     ) {
         let mut state = self.state.lock();
         let after = state.advance(node, call, path, source);
+        if let Some(recent) = state.recent.as_mut().filter(|recent| recent.len() < MOST_POINTS) {
+            let reached = (node.clone(), Point::new(call, path, after));
+            recent.extend((!recent.contains(&reached)).then_some(reached));
+        }
         if !state.counting {
             return;
         }
@@ -215,6 +221,13 @@ impl Tripwire {
             fired: counts.fired,
         };
         self.state.lock().points.iter().map(count).collect()
+    }
+
+    /// The points that each node has reached since the last call of this method, in order.
+    #[doc(hidden)]
+    pub fn take_recent(&self) -> Vec<(NodeName, CallPattern)> {
+        let recent = self.state.lock().recent.replace(Vec::new()).unwrap_or_default();
+        recent.into_iter().map(|(node, point)| (node, CallPattern::of(&point, 1, HOLD))).collect()
     }
 
     pub(crate) fn set_counting(&self, counting: bool) {

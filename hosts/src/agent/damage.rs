@@ -6,7 +6,7 @@
 //! Works on the backing folder of a node that is down, and answers the request that undoes it.
 
 use super::Request;
-use rand::{RngExt, SeedableRng};
+use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
 use std::{
     fs::{self, File, OpenOptions},
@@ -17,7 +17,12 @@ use std::{
 
 /// Damages one file below the folder and returns what was done, in words, and the request that
 /// undoes it.
-pub(super) fn damage(folder: &Path, truncate: bool, seed: u64) -> Result<(String, Request), String> {
+pub(super) fn damage(
+    folder: &Path,
+    pattern: Option<&str>,
+    truncate: bool,
+    seed: u64,
+) -> Result<(String, Request), String> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut files = Vec::new();
     collect(folder, &mut files).map_err(|e| format!("cannot list {}: {e}", folder.display()))?;
@@ -25,8 +30,15 @@ pub(super) fn damage(folder: &Path, truncate: bool, seed: u64) -> Result<(String
     let configuration = fs::read_to_string(&marker).unwrap_or_default();
     files.retain(|file| *file != marker && configuration.lines().all(|name| *file != folder.join(name)));
     files.sort();
-    // The largest: what a node cannot do without, and not a hint beside it.
-    let file = files.iter().max_by_key(|file| file.metadata().map(|m| m.len()).unwrap_or(0));
+    let file = match pattern {
+        // The largest: what a node cannot do without, and not a hint beside it.
+        None => files.iter().max_by_key(|file| file.metadata().map(|m| m.len()).unwrap_or(0)),
+        Some(pattern) => {
+            let is_selected = |name: &Path| nemesis::selects_file(pattern, &name.to_string_lossy());
+            files.retain(|file| file.strip_prefix(folder).is_ok_and(is_selected));
+            Some(files.choose(&mut rng).ok_or_else(|| format!("no file with data matches `{pattern}`"))?)
+        }
+    };
     let file = file.ok_or_else(|| format!("there are no bytes in {}", folder.display()))?;
     let failed = |e: std::io::Error| format!("cannot damage {}: {e}", file.display());
     let mut open = OpenOptions::new().read(true).write(true).open(file).map_err(failed)?;
@@ -135,7 +147,7 @@ mod tests {
             fs::create_dir_all(folder.join("wal")).unwrap();
             let original: Vec<u8> = (1..=200).chain([0; 100]).collect();
             fs::write(&file, &original).unwrap();
-            let (words, undo) = damage(&folder, truncate, 3).unwrap();
+            let (words, undo) = damage(&folder, None, truncate, 3).unwrap();
             let damaged = fs::read(&file).unwrap();
             assert_ne!(damaged, original, "{words}");
             assert_eq!(damaged.len() < original.len(), truncate);
@@ -154,7 +166,7 @@ mod tests {
             let folder = parent.path().join("n1");
             fs::create_dir(&folder).unwrap();
             fs::write(folder.join("log"), [1; 1000]).unwrap();
-            let (words, undo) = damage(&folder, truncate, seed).unwrap();
+            let (words, undo) = damage(&folder, None, truncate, seed).unwrap();
             let Request::WriteBack { offset, .. } = undo else { panic!("{undo:?}") };
             assert!(offset < 750 && (!truncate || offset >= 500), "{words}");
         }
@@ -162,7 +174,7 @@ mod tests {
         let folder = parent.path().join("n1");
         fs::create_dir(&folder).unwrap();
         fs::write(folder.join("log"), [1, 1]).unwrap();
-        assert!(damage(&folder, true, 1).is_ok() && damage(&folder, false, 1).is_err());
+        assert!(damage(&folder, None, true, 1).is_ok() && damage(&folder, None, false, 1).is_err());
     }
 
     /// A file is looked at from its end, and only what is taken is kept.
@@ -175,7 +187,7 @@ mod tests {
         file.set_len(1 << 26).unwrap();
         file.write_all_at(&[1; 1000], (1 << 26) - 100_000).unwrap();
         for truncate in [false, true] {
-            let (words, undo) = damage(&folder, truncate, 1).unwrap();
+            let (words, undo) = damage(&folder, None, truncate, 1).unwrap();
             let Request::WriteBack { file, length, offset, saved } = undo else { panic!("{undo:?}") };
             let taken = fs::metadata(&saved).unwrap().len();
             assert!(taken <= if truncate { 1 << 25 } else { 1 }, "{words}: {taken} bytes");
@@ -198,7 +210,7 @@ mod tests {
     #[test]
     fn nothing_to_damage_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
-        assert!(damage(folder.path(), false, 1).unwrap_err().contains("no bytes"));
+        assert!(damage(folder.path(), None, false, 1).unwrap_err().contains("no bytes"));
     }
 
     #[test]
@@ -209,7 +221,7 @@ mod tests {
         fs::write(data.join(crate::SET_UP_MARKER), "./server.conf\n").unwrap();
         fs::write(data.join("server.conf"), [1; 1000]).unwrap();
         fs::write(data.join("log"), [1; 8]).unwrap();
-        let (description, _) = damage(&data, true, 1).unwrap();
+        let (description, _) = damage(&data, None, true, 1).unwrap();
         assert!(description.starts_with("log was cut off"), "{description}");
     }
 }

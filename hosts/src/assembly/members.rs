@@ -17,8 +17,6 @@ use parking_lot::Mutex;
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{sleep, timeout};
 
-/// How long one member has to confirm a change, before the next is asked.
-const ATTEMPT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy, PartialEq)]
@@ -127,7 +125,9 @@ impl Assembly {
         let nodes = &self.p.members;
         loop {
             for via in (0..nodes.len()).filter(|via| self.stage(*via).is_none()) {
-                match timeout(ATTEMPT, system.set_member(&nodes[via], self.own(i), member)).await {
+                match timeout(system.attempt_timeout(), system.set_member(&nodes[via], self.own(i), member))
+                    .await
+                {
                     Ok(Ok(())) => return,
                     Ok(Err(why)) => *self.away.obstacle.lock() = format!("{}: {why}", nodes[via].name),
                     Err(_) => {}

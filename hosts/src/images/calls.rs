@@ -129,6 +129,7 @@ impl State {
             after,
             bytes: None,
             detail: call.detail(),
+            is_truncating_open: call.is_truncating_open(),
             can_fail: syscall.is_some(),
             can_be_short: false,
             error: None,

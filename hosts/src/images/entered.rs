@@ -75,9 +75,21 @@ impl Entered {
         })
     }
 
+    pub(super) fn is_truncating_open(&self) -> bool {
+        let flags = match self.number {
+            libc::SYS_openat => Some(self.argument(2)),
+            libc::SYS_openat2 => self.arguments.word(self.argument(2)),
+            #[cfg(target_arch = "x86_64")]
+            libc::SYS_open => Some(self.argument(1)),
+            #[cfg(target_arch = "x86_64")]
+            libc::SYS_creat => return true,
+            _ => None,
+        };
+        flags.is_some_and(|flags| flags as i32 & libc::O_TRUNC != 0)
+    }
+
     /// What a reader must know of it besides its class and its file.
     pub(super) fn detail(&self) -> Option<String> {
-        let opens = |flags: u64| (flags as i32 & libc::O_TRUNC != 0).then_some("open with O_TRUNC");
         let words = match self.number {
             libc::SYS_truncate | libc::SYS_ftruncate => {
                 return Some(format!("to {} bytes", self.argument(1)));
@@ -90,8 +102,6 @@ impl Entered {
                     self.argument(1)
                 ));
             }
-            libc::SYS_openat => opens(self.argument(2))?,
-            libc::SYS_openat2 => opens(self.arguments.word(self.argument(2))?)?,
             libc::SYS_fsync => "fsync",
             libc::SYS_fdatasync => "fdatasync",
             libc::SYS_msync => "msync",
@@ -101,8 +111,6 @@ impl Entered {
             libc::SYS_linkat => "link",
             libc::SYS_symlinkat => "symlink",
             #[cfg(target_arch = "x86_64")]
-            libc::SYS_open => opens(self.argument(1))?,
-            #[cfg(target_arch = "x86_64")]
             libc::SYS_creat => "creat",
             #[cfg(target_arch = "x86_64")]
             libc::SYS_mkdir => "mkdir",
@@ -110,6 +118,7 @@ impl Entered {
             libc::SYS_link => "link",
             #[cfg(target_arch = "x86_64")]
             libc::SYS_symlink => "symlink",
+            _ if self.is_truncating_open() => "open with O_TRUNC",
             _ => return None,
         };
         Some(words.to_owned())

@@ -41,6 +41,8 @@ pub struct CallRecord {
     pub bytes: Option<(u64, u64)>,
     /// What its class does not tell, such as `fdatasync` or `to 0 bytes`.
     pub detail: Option<String>,
+    /// Whether it opens its file with `O_TRUNC`.
+    pub is_truncating_open: bool,
     /// The error that was injected into it.
     pub error: Option<IoError>,
     pub(super) can_fail: bool,
@@ -60,6 +62,7 @@ impl CallRecord {
             after,
             bytes: None,
             detail: None,
+            is_truncating_open: false,
             error: None,
             can_fail: true,
             can_be_short: false,

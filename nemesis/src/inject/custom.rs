@@ -85,6 +85,10 @@ impl Method<CustomFault> for Custom<'_> {
         self.0.takes_down(fault)
     }
 
+    fn is_maintenance(&self, fault: &CustomFault) -> bool {
+        self.0.is_maintenance(fault)
+    }
+
     fn choose(
         &self,
         nemesis: &Nemesis,
@@ -115,6 +119,10 @@ impl Method<CustomFault> for Custom<'_> {
                 run.receipt.effect = Effect::seen(format!("{DISRUPTED} ({why})"));
                 Ok(())
             }
+            Err(why) if self.0.is_maintenance(&step.fault) => {
+                (run.receipt.effect, run.was_declined) = (Effect::missing(why.to_string()), true);
+                Ok(())
+            }
             done => done.map_err(|why| failed("inject into", run, why)),
         }
     }
@@ -127,6 +135,9 @@ impl Method<CustomFault> for Custom<'_> {
         until: u64,
         stop: &CancellationToken,
     ) {
+        if run.was_declined {
+            return;
+        }
         let mut is_first = true;
         while run.receipt.error.is_none() {
             match unless_interrupted(nemesis, self.0.observe(step, &run.targets)).await {

@@ -23,7 +23,7 @@ pub(crate) const BIT_FLIP: Kind = Kind {
     mistake: |_| None,
     takes_down: true,
     damages: true,
-    method: &Damages,
+    method: &Damages { file: None },
 };
 pub(crate) const TRUNCATE: Kind = Kind {
     name: "truncate",
@@ -36,10 +36,13 @@ pub(crate) const WIPE: Kind = Kind {
     ..BIT_FLIP
 };
 
-struct Damages;
+pub(super) struct Damages<'a> {
+    /// A pattern for the file. Without one, the largest is damaged.
+    pub(super) file: Option<&'a str>,
+}
 
 #[async_trait]
-impl Method for Damages {
+impl Method for Damages<'_> {
     async fn inject(&self, nemesis: &Nemesis, step: &Step, run: &mut Running) -> Result<(), ClusterError> {
         let damage = match step.fault.fault {
             FaultKind::BitFlip => Damage::BitFlip,
@@ -49,7 +52,10 @@ impl Method for Damages {
         for node in &run.targets {
             nemesis.cluster.kill(node).await?;
             nemesis.cluster.excuse(node, true);
-            run.lost.push(nemesis.cluster.damage(node, damage, step.choice).await?);
+            run.lost.push(match self.file {
+                Some(file) => nemesis.cluster.damage_file(node, damage, file, step.choice).await?,
+                None => nemesis.cluster.damage(node, damage, step.choice).await?,
+            });
             nemesis.cluster.start(node).await?;
         }
         Ok(())

@@ -19,6 +19,8 @@ pub(crate) struct Running {
     pub(super) spared: Vec<NodeName>,
     /// For an action: how often its targets had been taken down when they were last seen up.
     pub(super) takedowns: Option<u64>,
+    /// Whether it is maintenance that the system did not carry out.
+    pub(super) was_declined: bool,
     pub(super) links: Set<Link>,
     pub(super) at_cut: BTreeMap<Link, LinkStats>,
     pub(super) before: BTreeMap<Link, LinkStats>,
@@ -43,6 +45,7 @@ impl Running {
             targets: vec![],
             spared: vec![],
             takedowns: None,
+            was_declined: false,
             links: Set::new(),
             at_cut: BTreeMap::new(),
             before: BTreeMap::new(),

@@ -1,6 +1,6 @@
 //! Carries out one step: choose, inject, observe, heal.
 
-use super::{Cue, Nemesis, Running, custom, holds::Stage, io_error, message, role};
+use super::{Cue, Nemesis, Running, custom, damage::Damages, holds::Stage, io_error, message, role};
 use crate::{
     any::{AnyFault, AnyKind, Planned},
     cluster::Link,
@@ -31,6 +31,10 @@ impl Nemesis {
                     cue,
                 )
                 .await
+            }
+            (AnyFault::Damage(damage), _) => {
+                let method = Damages { file: Some(&damage.file) };
+                self.carry_out(step.with_fault((*damage.fault).clone()), &method, origin, stop, cue).await
             }
             (AnyFault::Restart(restart), _) => {
                 self.restart(step.with_fault((*restart.fault).clone()), restart, origin, stop).await?
@@ -91,9 +95,10 @@ impl Nemesis {
         let pauses = run.receipt.kind == FaultKind::Pause;
         // Such a node is down for much of the time that injecting and healing take.
         let awaited = self.cluster.is_orchestrated() && method.takes_down(&step.fault) && !pauses;
-        let begun = self.timeline.now();
+        let (begun, is_maintenance) = (self.timeline.now(), method.is_maintenance(&step.fault));
         let injected = cue.inject(self, pauses, method.inject(self, &step, &mut run)).await;
-        run.receipt.start_ns = if awaited { begun } else { self.timeline.now() };
+        // An action does its work while it is injected.
+        run.receipt.start_ns = if awaited || is_maintenance { begun } else { self.timeline.now() };
         if let Err(e) = &injected {
             run.receipt.error = Some(e.to_string());
         }

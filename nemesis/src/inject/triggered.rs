@@ -244,6 +244,7 @@ fn aimed(fault: &AnyFault, targets: &[NodeName]) -> AnyFault {
         AnyFault::Custom(fault) => fault.target = Target::Named(targets.to_vec()),
         AnyFault::Message(fault) => fault.target = Target::Named(targets.to_vec()),
         AnyFault::Call(fault) => fault.target = Target::Named(targets.to_vec()),
+        AnyFault::Damage(damage) => damage.fault.target = Target::Named(targets.to_vec()),
         AnyFault::Restart(_) | AnyFault::Triggered(_) => {}
     }
     fault
