@@ -14,6 +14,7 @@ pub(crate) mod exchange;
 pub mod guarded;
 pub(crate) mod hooks;
 pub(crate) mod keys;
+pub(crate) mod life_cycle;
 mod nodes;
 mod program;
 pub(crate) mod readiness;

@@ -1,5 +1,6 @@
 //! The trait of user-defined faults.
 
+pub(crate) mod action;
 pub(crate) mod delete_pod;
 pub(crate) mod injector;
 pub(crate) mod rollout;
@@ -84,6 +85,12 @@ pub trait Fault: Send + Sync {
     /// already only if the user names it.
     fn is_reversible(&self) -> bool {
         true
+    }
+
+    /// Whether it is maintenance that must change no result, such as a compaction. It then excuses no crash, an
+    /// `inject` that fails merely has no effect, and `explore` aims other faults at it.
+    fn is_maintenance(&self) -> bool {
+        false
     }
 
     /// The time limit of each call of `inject`, `observe` and `heal`.

@@ -26,5 +26,6 @@ pub(crate) mod run;
 pub(crate) mod service;
 pub(crate) mod situation;
 mod starts;
+pub(crate) mod survey;
 pub(crate) mod triggers;
 pub mod worker;

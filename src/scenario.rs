@@ -22,6 +22,7 @@ mod file;
 pub(crate) mod kubernetes;
 mod late_effects;
 pub(crate) mod legacy;
+pub(crate) mod life_cycle;
 pub(crate) mod limits;
 mod load;
 pub(crate) mod logs;

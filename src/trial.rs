@@ -115,7 +115,10 @@ fn refuse_unsupported(plan: &RunPlan, adapter: &dyn Adapter) -> Result<()> {
     run::refuse_unsupported_operations(plan, adapter)?;
     let (needs, name) = (plan.faults.needs(), adapter.name());
     let why = if adapter.ports().is_empty() && !needs.is_empty() {
-        let own = if plan.scenario.faults(&RunContext::default()).is_ok_and(|all| all.own().next().is_some())
+        let own = if plan
+            .scenario
+            .faults(&RunContext::default())
+            .is_ok_and(|all| all.own().any(|it| plan.scenario.built_in_action(&it.name).is_none()))
         {
             " or only user-defined faults"
         } else {

@@ -61,6 +61,8 @@ const TABLE: &str = "
 --value-size 64           | workload.value-size      | 64                | bemhpa
 --value-size 8            | workload.value-size      | 8                 |
                           | workload.ops-per-key     | 9                 | bemhpa
+                          | workload.preload         | 100               | bemhp
+                          | workload.preload         | 20000000          |
                           | workload.mix.cas         | 0                 | bemhpa
                           | workload.read-mode       | quorum            | bp
 --on sim                  | cluster.on               | sim               | b
@@ -155,6 +157,8 @@ const TABLE: &str = "
                           | system.roles.app.nodes   | 2                 |
                           | system.ready.run         | [cat]             | hpa
                           | system.leader            | client            | pa
+                          | system.agreement         | client            | p
+                          | system.vary.snapshot-count | [5]             | e
                           | system.promote           | client            | p
                           | system.ready.get         | /up               | hpa
                           | system.ready.get         | http://a/up       |

@@ -12,6 +12,8 @@ mod clusters;
 mod common;
 #[path = "systems/explore.rs"]
 mod explore;
+#[path = "systems/life_cycle.rs"]
+mod life_cycle;
 #[path = "systems/recovery.rs"]
 mod recovery;
 #[path = "systems/triggers.rs"]

@@ -211,6 +211,10 @@ impl Membership for Guarded {
         changed.unwrap_or_else(|panic| Err(self.panics.note("set_member", &panic)))
     }
 
+    fn attempt_timeout(&self) -> std::time::Duration {
+        self.adapter.membership().map(Membership::attempt_timeout).unwrap_or_default()
+    }
+
     fn is_initial_member(&self, node: &Node) -> bool {
         self.adapter.membership().is_some_and(|system| system.is_initial_member(node))
     }

@@ -1,5 +1,6 @@
 //! What a system may observe of its run, and contribute to it, apart from operations.
 
+use super::life_cycle::{Action, AgreementProbe};
 use async_trait::async_trait;
 use checkers::{Mop, Op, transactions::predicate};
 use hosts::{Node, TestedCluster};
@@ -33,6 +34,19 @@ pub(crate) trait RunHooks: Send + Sync {
     /// Evaluates the `settled` probes once; `None` if the system declares none. The error says
     /// which probe does not hold, and what it answered.
     async fn settled(&self, _nodes: &[Node]) -> Option<Result<(), String>> {
+        None
+    }
+
+    async fn act(&self, action: Action, _target: &Node) -> Result<(), String> {
+        Err(action.unsupported())
+    }
+
+    fn agreement(&self) -> Option<&dyn AgreementProbe> {
+        None
+    }
+
+    /// Writes many keys with one request. `None` if each has to be written by a client.
+    async fn preload(&self, _via: &Node, _keys: std::ops::Range<i64>) -> Option<Result<(), String>> {
         None
     }
 

@@ -18,7 +18,7 @@ use crate::{
 use anyhow::{Context, Result};
 use checkers::{
     History, OpOutcome, Operation, Process, Verdict,
-    node_state::{self, NODE_STATE},
+    node_state::{self, NODE_DIGEST, NODE_STATE},
     performance::Analyser,
     properties::{self, AvailabilityOptions, NodeInvariants},
 };
@@ -97,7 +97,9 @@ impl Contents {
             (stream::events(file)?, NodeInvariants::default(), Vec::new());
         while let Some(event) = reader.next()? {
             nodes.see(&event);
-            if !matches!(event.process, Process::Client(_)) && event.op.f() != NODE_STATE {
+            if !matches!(event.process, Process::Client(_))
+                && ![NODE_STATE, NODE_DIGEST].contains(&event.op.f())
+            {
                 kept.push(event);
             }
         }

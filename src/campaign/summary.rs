@@ -210,6 +210,9 @@ pub(crate) struct RunSummary {
     /// Whether a guard found that too little of the load was served.
     #[serde(skip)]
     pub(crate) starved: bool,
+    /// Whether a search has cut the rests between its faults short.
+    #[serde(skip)]
+    pub(crate) was_hurried: bool,
     /// Crash points, each with the number of times that it fired.
     #[serde(skip)]
     pub(crate) points: BTreeMap<String, u64>,
@@ -308,6 +311,9 @@ impl RunSummary {
         let (outcome, objection) =
             sightings.first().map_or(otherwise.clone(), |first| (Outcome::Invalid, first.headline.clone()));
         let settling = run.checkers.get(guards::NAME).and_then(|verdict| verdict.stats.get(Settling::STAT));
+        let mut settling = settling.and_then(|json| Settling::deserialize(json).ok()).unwrap_or_default();
+        settling.replicas_stayed_apart |=
+            run.checkers.values().any(|it| it.stats.contains_key("doubtful_differences"));
         let untroubled = run.troubles.is_empty() && outcome != Outcome::CutShort;
         let answered = run.coverage.map_or(0, |coverage| coverage.all.ok + coverage.all.refused);
         RunSummary {
@@ -334,13 +340,19 @@ impl RunSummary {
             messages: run.triggers.messages,
             warnings: run.warnings,
             outages: guards.iter().filter(|guard| guard.outage).cloned().collect(),
-            settling: settling.and_then(|json| Settling::deserialize(json).ok()).unwrap_or_default(),
+            settling,
             reason: objection.clone(),
             objection,
             otherwise,
             guards,
             ..RunSummary::default()
         }
+    }
+
+    /// Whether it lacks a verdict only because it was hurried. That says nothing about the system.
+    pub(crate) fn lacks_rest(&self) -> bool {
+        let is_explained = |guard: &Guard| guard.kind.is_underserved() || guard.kind.is_missing_fault();
+        self.was_hurried && self.starved && self.guards.iter().all(is_explained)
     }
 
     /// Makes it unknown, unless it has an anomaly or was cut short.

@@ -284,6 +284,7 @@ fn describe(subject: &Subject, settings: &Settings, output: &OutputFlags) -> Res
         ),
         ("workloads", workloads.join(", ")),
         ("faults", if faults.is_empty() { "none".to_owned() } else { faults.join(", ") }),
+        ("varied", subject.age.in_words()),
         ("images", images.join(", ")),
         ("errors", errors.join(", ")),
         ("ignored", ignore.join(", ")),

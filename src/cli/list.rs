@@ -184,8 +184,22 @@ pub(super) fn faults(registry: &Registry) -> impl Iterator<Item = (&str, String)
             .into_iter()
             .chain(on_messages)
             .chain(attached)
+            .chain(actions(registry))
             .filter(|(name, _)| registry.faults.get(name).is_none()),
     )
+}
+
+/// The actions of the built-in systems, each with those that have it.
+pub(super) fn actions(registry: &Registry) -> impl Iterator<Item = (&str, String)> {
+    let mut systems = std::collections::BTreeMap::<&str, Vec<&str>>::new();
+    for system in registry.systems.iter() {
+        for action in system.part.life_cycle().actions {
+            systems.entry(action.name()).or_default().push(&system.name);
+        }
+    }
+    systems
+        .into_iter()
+        .map(|(name, of)| (name, format!("an action of {}; it must change no result", of.join(" and "))))
 }
 
 #[cfg(test)]

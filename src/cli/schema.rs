@@ -201,7 +201,9 @@ fn names(registry: &Registry) -> Vec<(&'static str, Json)> {
         workloads::ALIASES.iter().map(|(alias, name)| (*alias, format!("Maelstrom's name for {name}"))),
     );
     let faults = registry.faults.iter().filter(|fault| nemesis::all_plans().all(|plan| plan.0 != fault.name));
-    let faults = faults.map(|fault| (fault.name.clone(), fault.doc.clone()));
+    let faults = faults
+        .map(|fault| (fault.name.clone(), fault.doc.clone()))
+        .chain(super::list::actions(registry).map(|(name, doc)| (name.to_owned(), doc)));
     let plans =
         [false, true].into_iter().flat_map(super::list::plans).map(|(name, doc)| (name.to_owned(), doc));
     let list_or_literal = json!({"type": "string", "pattern": ",|^\\{"});

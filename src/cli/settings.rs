@@ -48,6 +48,7 @@ pub(super) fn apply(set: &[(String, serde_json::Value)], test: &mut TestFile) ->
         }
         test.mark(&key);
     }
+    set.iter().for_each(|(name, _)| test.mark(&format!("system.settings.{name}")));
     test.scenario.system.set(&set.iter().cloned().collect()).map_err(Diagnostic::plain)
 }
 

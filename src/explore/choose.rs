@@ -1,12 +1,13 @@
 //! What a campaign tries next. Pure.
 //!
-//! The `scheduler` orders the live runs, which `probes`, `messages`, `swarm` and `patterns` describe. `image_steps`,
-//! `image_order` and `injection` do the same for crash images and I/O errors.
+//! The `scheduler` orders the live runs, which `probes`, `messages`, `life_cycle`, `swarm` and `patterns` describe.
+//! `image_steps`, `image_order` and `injection` do the same for crash images and I/O errors.
 
 mod goals;
 pub(super) mod image_order;
 pub(super) mod image_steps;
 pub(super) mod injection;
+mod life_cycle;
 mod messages;
 pub(super) mod patterns;
 mod probes;

@@ -11,5 +11,6 @@ mod not_tried;
 pub(super) mod outages;
 mod role_traffic;
 pub(super) mod standing;
+pub(super) mod states;
 pub(super) mod summary;
 pub(super) mod verdict;

@@ -133,6 +133,14 @@ fn tables(s: &Summary) -> Vec<(&'static str, Table)> {
         .faults
         .iter()
         .map(|(kind, n)| vec![kind.clone(), n.injected.to_string(), n.took_effect.to_string()]);
+    let states = s.states.iter().map(|it| {
+        let faults = Some(format!("{} of {}", it.aimed_faults_with_verdict, it.aimed_faults))
+            .filter(|_| it.aimed_faults > 0);
+        let detail = it.detail.as_deref().unwrap_or("not tried");
+        [it.name.as_str(), if it.reached { "yes" } else { "no" }, detail, &faults.unwrap_or_default()]
+            .map(str::to_owned)
+            .to_vec()
+    });
     let mut skipped: Vec<Vec<String>> = Vec::new();
     for row in &s.not_tried {
         // A cell would rewrap a quoted log, so the notes have that.
@@ -154,6 +162,14 @@ fn tables(s: &Summary) -> Vec<(&'static str, Table)> {
         (
             "Faults",
             Table { header: vec!["kind", "injected", "took effect"], rows: faults.collect(), numbers: 2 },
+        ),
+        (
+            "States",
+            Table {
+                header: vec!["state", "reached", "seen", "aimed faults"],
+                rows: states.collect(),
+                numbers: 1,
+            },
         ),
         ("Not tried", Table { header: vec!["what", "why"], rows: skipped, numbers: 0 }),
     ];

@@ -1,5 +1,6 @@
 //! What a campaign is asked to explore: the system, its faults, the flags, and the campaign that it continues.
 
+mod age;
 mod crashes;
 pub(crate) mod earlier;
 mod identity;

@@ -89,7 +89,7 @@ fn a_correct_system_gets_baselines_then_probes_then_every_pattern() {
     assert_eq!(summary.valid, Validity::Valid);
     let mut phases: Vec<Phase> = summary.log.runs.iter().map(|run| run.phase).collect();
     phases.dedup();
-    assert_eq!(phases[..4], [Phase::Baseline, Phase::Probe, Phase::Swarm, Phase::Probe]);
+    assert_eq!(phases[..4], [Phase::Baseline, Phase::Probe, Phase::LifeCycle, Phase::Swarm]);
     assert_eq!(summary.coverage.probes_with_verdict, summary.coverage.probes);
     for (name, _) in choose::patterns::PATTERNS {
         assert!(summary.tried.iter().any(|row| row.what == name), "{name}: {:?}", summary.not_tried);

@@ -98,6 +98,10 @@ impl Injector for CustomFaults {
         self.by_name.get(&fault.fault).is_some_and(|entry| entry.takes_down)
     }
 
+    fn is_maintenance(&self, fault: &CustomFault) -> bool {
+        self.by_name.get(&fault.fault).is_some_and(|entry| entry.fault.is_maintenance())
+    }
+
     async fn inject(&self, step: &Step<CustomFault>, targets: &[NodeName]) -> Result<(), FaultError> {
         self.call(step, targets, async |fault, context| fault.inject(&context).await).await
     }

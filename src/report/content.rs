@@ -173,8 +173,11 @@ pub(super) fn outcome(r: &Results) -> String {
     };
     let load = &r.performance.total;
     let operations = if is_unmeasured(r) { r.operations.asked } else { load.ok + load.fail + load.info };
-    let checked: Vec<String> =
+    let mut checked: Vec<String> =
         r.checkers.values().filter(|verdict| is_about_operations(verdict)).map(property).collect();
+    let compared =
+        r.checkers.get("node-invariants").and_then(|it| it.stats.get("positions_compared")?.as_u64());
+    checked.extend((compared > Some(0)).then(|| "agreement of replicas".to_owned()));
     format!("{verdict} {}, checked for {}", some(operations as usize, "operation"), checked.join(" and "))
 }
 

@@ -187,11 +187,32 @@ pub(super) struct Context<'a> {
 }
 
 impl Context<'_> {
+    fn is_allowed(&self, panic: &str) -> bool {
+        let matches = |set: RegexSet| panic.lines().any(|line| set.is_match(line.as_bytes()));
+        logs::set(self.allowed).is_ok_and(matches)
+    }
+
+    /// Whether an exit within a tolerated wipe or removal rules out a pass. A member may exit in an orderly way when it
+    /// is removed, or when it reaches no member that knows of its return.
+    pub(super) fn is_failed_return(&self, at_ns: u64, exit: &Exit) -> bool {
+        let is_violent = exit.ending.fatal_signal().is_some()
+            || panic_in(&exit.output).is_some_and(|it| !self.is_allowed(it));
+        match self.excuses.absence(&exit.node, at_ns, self.faults).and_then(AnyKind::built_in) {
+            Some(nemesis::FaultKind::Wipe) => true,
+            Some(nemesis::FaultKind::RemoveMember) => is_violent,
+            _ => {
+                self.excuses.at(&exit.node, at_ns, self.faults) == Leeway::None
+                    && self.excuses.was_back_early(&exit.node, at_ns, self.faults)
+            }
+        }
+    }
+
     pub(super) fn meaning(&self, at_ns: u64, exit: Symptoms<'_>) -> Meaning {
         let (signal, is_code) = (exit.ending.fatal_signal(), exit.ending.is_own_code());
         match self.excuses.at(exit.node, at_ns, self.faults) {
             // An exit is excused while the power is being cut.
-            Leeway::None if !exit.is_excused => {}
+            Leeway::None
+                if !exit.is_excused || self.excuses.was_back_early(exit.node, at_ns, self.faults) => {}
             // Programs abort or trap on purpose, and a mapped file that cannot be read gives SIGBUS. In a
             // container even `abort` may end as SIGSEGV.
             Leeway::Stop if exit.ending == Ending::SEGFAULT => {}
@@ -199,11 +220,7 @@ impl Context<'_> {
             _ => return Meaning::Unclear,
         }
         let panic = panic_in(exit.output).filter(|_| exit.ending != Ending::Code(0));
-        let is_allowed = |text: &str| {
-            let matches = |set: RegexSet| text.lines().any(|line| set.is_match(line.as_bytes()));
-            logs::set(self.allowed).is_ok_and(matches)
-        };
-        if signal.is_none() && (panic.is_none() || !is_code) || panic.is_some_and(is_allowed) {
+        if signal.is_none() && (panic.is_none() || !is_code) || panic.is_some_and(|it| self.is_allowed(it)) {
             return Meaning::Unclear;
         }
         let log = match panic.filter(|panic| !exit.tail.contains(panic)) {

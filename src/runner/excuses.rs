@@ -1,7 +1,11 @@
 //! Which faults excuse a node that exits, cannot start or no longer serves. Pure.
 
-use crate::scenario::Test;
-use nemesis::{AnyFault, AnyKind, FaultKind, Planned, Receipt, Schedule};
+use crate::scenario::{Test, life_cycle::is_upgrade};
+use nemesis::{AnyFault, AnyKind, FaultKind, Notice, Planned, Receipt, Schedule};
+use std::collections::BTreeMap;
+
+/// When a node first served an operation after a step, by the step and the node.
+pub(crate) type Returns = BTreeMap<(usize, String), u64>;
 
 /// How long after a fault is healed a node may still exit because of it, in nanoseconds.
 pub(super) const AFTERMATH: u64 = 10_000_000_000;
@@ -15,6 +19,8 @@ pub(super) enum Leeway {
     Stop,
     /// The same for any node, and in any way.
     StopAny,
+    /// Its targets may fail in any way until they have served an operation.
+    UntilServed,
     /// Its targets may fail in any way, for good.
     Targets,
     /// Any node may, because replication carries the effects everywhere.
@@ -22,15 +28,65 @@ pub(super) enum Leeway {
 }
 
 /// The leeway that the steps of one run give.
-pub(super) struct Excuses(Vec<Leeway>);
+pub(super) struct Excuses(Vec<Leeway>, Returns);
 
 impl Excuses {
     pub(super) fn new(test: &Test, schedule: &Schedule<AnyFault>) -> Self {
-        let listed = test.system.definition().explored_faults(test).unwrap_or_default();
-        let of = |fault: &AnyFault| {
-            leeway(fault, !test.has_drawn_plan(), listed.iter().any(|name| name == fault.kind().name()))
+        let (listed, actions) = (test.listed_faults(), test.actions());
+        let of = |fault: &AnyFault| match fault.kind().to_string() {
+            name if actions.contains(&name) => Leeway::None,
+            name => leeway(fault, !test.has_drawn_plan(), listed.contains(&name)),
         };
-        Excuses(schedule.steps.iter().map(|step| of(&step.fault)).collect())
+        Excuses(schedule.steps.iter().map(|step| of(&step.fault)).collect(), Returns::new())
+    }
+
+    pub(super) fn with_returns(self, returns: &Returns) -> Self {
+        Excuses(self.0, returns.clone())
+    }
+
+    /// Whether an operation that begins from now on can end the excuse of a step. A removed member may still forward
+    /// requests, so it must have been added again.
+    pub(super) fn awaits_return(&self, notice: &Notice<AnyKind>) -> bool {
+        let phase = if notice.kind == FaultKind::RemoveMember { "stopped" } else { "started" };
+        (self.0.get(notice.step) == Some(&Leeway::UntilServed) || is_damage(&notice.kind))
+            && notice.phase == phase
+    }
+
+    /// When a node was back from a fault. It must also have been ready, since its client may have turned to another.
+    fn returned(&self, node: &str, fault: &Receipt<AnyKind>) -> Option<u64> {
+        self.1.get(&(fault.step, node.to_owned())).copied().filter(|_| fault.healed.seen)
+    }
+
+    fn is_away(&self, node: &str, ns: u64, fault: &Receipt<AnyKind>) -> bool {
+        self.of(fault) == Leeway::UntilServed
+            && hit(fault, node)
+            && self.returned(node, fault).is_none_or(|at| ns < at)
+    }
+
+    /// Whether a node was back at some time from a fault that had not ended yet.
+    pub(super) fn was_back_early(&self, node: &str, ns: u64, faults: &[Receipt<AnyKind>]) -> bool {
+        faults.iter().any(|it| {
+            hit(it, node) && self.returned(node, it).is_some_and(|at| (at..=it.end_ns).contains(&ns))
+        })
+    }
+
+    /// Whether an exit is a refusal to start on damaged data, without data, or with a new version.
+    pub(super) fn is_refusal(&self, node: &str, ns: u64, faults: &[Receipt<AnyKind>]) -> bool {
+        faults.iter().filter(|it| hit(it, node) && it.start_ns <= ns).any(|it| match is_damage(&it.kind) {
+            true => ns <= it.end_ns && self.returned(node, it).is_none_or(|at| ns < at),
+            false => self.is_away(node, ns, it) && (ns <= it.end_ns || !it.healed.seen),
+        })
+    }
+
+    /// The upgrade, wipe or removal from which a node had not yet returned.
+    pub(super) fn absence<'a>(
+        &self,
+        node: &str,
+        ns: u64,
+        faults: &'a [Receipt<AnyKind>],
+    ) -> Option<&'a AnyKind> {
+        let open = faults.iter().filter(|it| it.start_ns <= ns && self.is_away(node, ns, it));
+        open.max_by_key(|it| it.start_ns).map(|it| &it.kind)
     }
 
     /// Whether no step could excuse any exit.
@@ -40,6 +96,8 @@ impl Excuses {
 
     fn of(&self, fault: &Receipt<AnyKind>) -> Leeway {
         match self.0.get(fault.step) {
+            // A member that cannot join again may be the result of a crash elsewhere, and must not excuse that.
+            Some(Leeway::UntilServed) => Leeway::UntilServed,
             _ if fault.unhealed => Leeway::Everybody,
             Some(Leeway::StopAny) if fault.error.is_some() => Leeway::Everybody,
             // It was skipped.
@@ -50,12 +108,17 @@ impl Excuses {
 
     /// Whether the whole system must serve again once these faults are healed.
     pub(super) fn are_tolerated(&self, faults: &[Receipt<AnyKind>]) -> bool {
-        faults.iter().all(|fault| !matches!(self.of(fault), Leeway::Targets | Leeway::Everybody))
+        faults.iter().all(|fault| {
+            !matches!(self.of(fault), Leeway::Targets | Leeway::Everybody)
+                && !fault.targets.iter().any(|node| self.is_away(node, u64::MAX, fault))
+        })
     }
 
     /// Whether a fault may have left this node unable to run.
     pub(super) fn may_have_broken(&self, node: &str, fault: &Receipt<AnyKind>) -> bool {
-        self.of(fault) == Leeway::Everybody || self.of(fault) == Leeway::Targets && hit(fault, node)
+        self.of(fault) == Leeway::Everybody
+            || self.of(fault) == Leeway::Targets && hit(fault, node)
+            || self.is_away(node, u64::MAX, fault)
     }
 
     /// The most leeway that a node had at some time.
@@ -63,12 +126,18 @@ impl Excuses {
         let begun = || faults.iter().filter(|fault| fault.start_ns <= ns);
         let recent = || begun().filter(|fault| ns <= fault.end_ns + AFTERMATH);
         match () {
-            () if begun().any(|fault| self.may_have_broken(node, fault)) => Leeway::Everybody,
+            () if begun().any(|fault| self.may_have_broken(node, fault) || self.is_away(node, ns, fault)) => {
+                Leeway::Everybody
+            }
             () if recent().any(|fault| self.of(fault) == Leeway::StopAny) => Leeway::StopAny,
             () if recent().any(|fault| self.of(fault) == Leeway::Stop && hit(fault, node)) => Leeway::Stop,
             () => Leeway::None,
         }
     }
+}
+
+fn is_damage(kind: &AnyKind) -> bool {
+    matches!(kind.built_in(), Some(FaultKind::BitFlip | FaultKind::Truncate))
 }
 
 pub(super) fn hit(fault: &Receipt<AnyKind>, node: &str) -> bool {
@@ -80,7 +149,8 @@ fn leeway(fault: &AnyFault, is_asked: bool, is_listed: bool) -> Leeway {
     use FaultKind::*;
     match fault.built_in().map(|fault| fault.fault) {
         _ if matches!(fault.untriggered(), AnyFault::Message(_) | AnyFault::Call(_)) => Leeway::Stop,
-        _ if fault.restart().is_some_and(|restart| !restart.set.is_empty()) => Leeway::Everybody,
+        _ if is_upgrade(fault) => Leeway::UntilServed,
+        Some(Wipe | RemoveMember) if is_listed => Leeway::UntilServed,
         Some(Kill | PowerFailure | Pause | Restart | Stop | SlowDisk | CpuLimit) => Leeway::None,
         Some(Partition | Slow | Loss | Duplicate | Reorder | Corrupt) => Leeway::None,
         Some(TornWrite) if is_asked => Leeway::None,
@@ -125,7 +195,10 @@ pub(super) mod tests {
             unhealed: false,
         };
         let receipts = schedule.steps.iter().zip(faults).map(receipt).collect();
-        let excuses = Excuses(schedule.steps.iter().map(|step| leeway(&step.fault, true, false)).collect());
+        let excuses = Excuses(
+            schedule.steps.iter().map(|step| leeway(&step.fault, true, false)).collect(),
+            Returns::new(),
+        );
         (schedule, excuses, receipts)
     }
 
@@ -139,6 +212,19 @@ pub(super) mod tests {
             [false, true, false, false]
         );
         assert_eq!(leeway(&schedule.steps[0].fault, false, false), Leeway::Targets);
+    }
+
+    #[test]
+    fn an_upgrade_excuses_only_its_node_and_only_until_that_has_served() {
+        let (_, excuses, faults) = run(&[("restart, set: {bin: v2}", "n2", true)]);
+        let is_excused = |of: &Excuses, node, seconds| of.at(node, seconds * SECOND, &faults) != Leeway::None;
+        assert!(
+            is_excused(&excuses, "n2", 50)
+                && !is_excused(&excuses, "n1", 3)
+                && !excuses.are_tolerated(&faults)
+        );
+        let back = excuses.with_returns(&[((0, "n2".to_owned()), 4 * SECOND)].into());
+        assert!(is_excused(&back, "n2", 3) && !is_excused(&back, "n2", 5) && back.are_tolerated(&faults));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Warnings about faults that were not quite what the plan asked for.
 
-use nemesis::{Deviation, Nemesis};
+use nemesis::{AnyKind, Deviation, Nemesis, Receipt};
 
 /// The warnings to show next to the verdict.
 pub(crate) fn of(nemesis: &Nemesis) -> impl Iterator<Item = String> + use<> {
@@ -18,4 +18,14 @@ pub(crate) fn of(nemesis: &Nemesis) -> impl Iterator<Item = String> + use<> {
          (`--on netns` and `--on docker` can)",
     );
     random.into_iter().chain(udp)
+}
+
+/// A warning for each action of which only some attempts succeeded. One that never did trips a guard instead.
+pub(crate) fn of_actions(actions: &[String], faults: &[Receipt<AnyKind>]) -> Vec<String> {
+    let warning = |name: &String| {
+        let attempts = || faults.iter().filter(|it| it.kind.name() == name && !it.targets.is_empty());
+        let failed = attempts().find(|it| !it.effect.seen).filter(|_| attempts().any(|it| it.effect.seen))?;
+        Some(format!("some attempts of the action `{name}` failed: {}", failed.effect.what))
+    };
+    actions.iter().filter_map(warning).collect()
 }

@@ -10,7 +10,6 @@ mod strain;
 
 use super::{
     doubt::{Cause, Doubt, Outage},
-    excuses::Excuses,
     record::Record,
     restarts::is_dead,
     run::Trial,
@@ -111,7 +110,7 @@ pub(super) async fn examine(trial: &Trial, shared: &Shared, record: &Record) -> 
     let applies = test.checks_hangs()
         && !trial.defendant.is_simulated()
         && shared.adapter.refuses_by_design().is_none()
-        && Excuses::new(test, &trial.plan.schedule).are_tolerated(&faults);
+        && trial.excuses().are_tolerated(&faults);
     let first = faults.iter().map(|fault| fault.start_ns).min().unwrap_or(u64::MAX);
     let duties = shared.service.lock().duties(shared.voters, first);
     let healed_ns = faults.iter().map(|fault| fault.end_ns).max().unwrap_or(record.load_end_ns);

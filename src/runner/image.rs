@@ -11,7 +11,10 @@ use nemesis::{IoError, NodeName, Receipt, Trigger};
 use serde::{Deserialize, Serialize};
 use std::{
     path::PathBuf,
-    sync::{Arc, atomic::AtomicU64},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64},
+    },
     time::Duration,
 };
 use tape::{Step, Tape};
@@ -91,6 +94,9 @@ pub(crate) enum Task {
 pub(crate) struct Recording {
     pub(crate) recorder: Arc<Recorder>,
     pub(crate) tape: Tape,
+    /// The names of the actions that run beside the load.
+    pub(crate) actions: Vec<String>,
+    pub(crate) is_acting: Arc<AtomicBool>,
     /// For how long calls have been held. The load is longer by that much.
     pub(crate) held_ns: Arc<AtomicU64>,
     /// Ends the load early.

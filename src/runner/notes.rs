@@ -1,9 +1,10 @@
 //! What a run finds out beyond its [`Record`](super::record::Record), which is a released struct and cannot grow.
 
-use super::{doubt::Doubt, explanations::HarmlessLines, responses::Invocation};
+use super::{doubt::Doubt, excuses::Returns, explanations::HarmlessLines, responses::Invocation};
 use crate::adapter::{exchange::Corruption, hooks::ManualStart};
 use checkers::properties::{Ending, WaitBound, Waited};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Notes {
@@ -24,6 +25,13 @@ pub(crate) struct Notes {
     pub(crate) starts: Vec<ManualStart>,
     /// The first operations that have met corruption.
     pub(crate) corruption: Vec<(Invocation, Corruption)>,
+    /// How many keys have been preloaded.
+    pub(crate) preloaded: i64,
+    pub(crate) returns: Returns,
+    /// The exits with which nodes have refused to start on damaged data, or with a new version.
+    pub(crate) refusals: Vec<hosts::Exit>,
+    /// Whether each action of a recording has ever succeeded.
+    pub(crate) actions: BTreeMap<String, Result<(), String>>,
 }
 
 impl Notes {
@@ -57,6 +65,9 @@ pub(crate) struct Settling {
     /// Whether such data differed in any way.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) changed_earlier_data: bool,
+    /// Whether replicas never reached one position, so that their digests could not be compared.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) replicas_stayed_apart: bool,
 }
 
 impl Settling {

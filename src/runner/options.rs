@@ -3,9 +3,11 @@
 //! These are handles, hints for the schedule, and shortcuts. None is stored, so the default is what `tribunal run`
 //! does, and a finding is confirmed with it.
 
+use super::survey::Survey;
 use crate::scenario::{Test, pacing::Pacing, plan::RunPlan};
 use hosts::images::Site;
 use nemesis::{FiredPoints, Span};
+use parking_lot::Mutex;
 use std::sync::Arc;
 
 #[derive(Clone, Default)]
@@ -17,6 +19,10 @@ pub(crate) struct RunOptions {
     /// Whether it may run on the cluster of an earlier run, and leave its own to a later one.
     pub(crate) shares_cluster: bool,
     pub(crate) pacing: Option<Pacing>,
+    /// Whether the rests between faults are cut short. The guards still apply, so it may be unable to pass.
+    pub(crate) is_hurried: bool,
+    /// Receives the calls and the log lines of the nodes.
+    pub(crate) survey: Option<Arc<Mutex<Survey>>>,
     /// Whether its message points are listed even if no trigger needs them.
     pub(crate) lists_messages: bool,
     /// Whether anomalies that its claim allows get a counterexample too.
@@ -49,6 +55,10 @@ impl RunOptions {
     /// Whether a run of this plan reads the messages between its nodes.
     pub(crate) fn needs_tap(&self, plan: &RunPlan) -> bool {
         self.lists_messages || plan.faults.reads_messages()
+    }
+
+    pub(crate) fn traps_files(&self, plan: &RunPlan) -> bool {
+        plan.faults.traps_files() || self.survey.as_ref().is_some_and(|survey| survey.lock().traps_files)
     }
 
     /// About how long the load of a test takes.

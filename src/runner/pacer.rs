@@ -33,6 +33,8 @@ const STALL: u64 = 400 * MS;
 const DWELL: u64 = 400 * MS;
 /// The shortest rest.
 const REST: u64 = 200 * MS;
+/// The longest rest of a hurried run.
+const HURRIED_REST: u64 = 3_000 * MS;
 /// The share of the planned operations that a rest aims at.
 const SERVED: f64 = 0.5;
 /// How long a trigger is waited for beyond the planned end of its round.
@@ -47,6 +49,7 @@ pub(super) struct Pacer {
     pub(super) stop: CancellationToken,
     /// How long the nodes took to start, which a restart may take again.
     pub(super) set_up_ns: u64,
+    pub(super) is_hurried: bool,
 }
 
 impl Pacer {
@@ -63,6 +66,7 @@ impl Pacer {
             .await;
         // A slow start is made up for like an outage.
         self.rest(self.now().saturating_sub(start + 2 * LEAD), latest).await;
+        self.until(latest.min(self.now() + pacing.quiet.ns()), || false).await;
         let (first, duties) = (self.now(), self.shared.service.lock().duties(self.shared.voters, u64::MAX));
         for (done, round) in self.rounds(pacing).enumerate() {
             let (began, planned) = (self.now(), span(round));
@@ -81,6 +85,7 @@ impl Pacer {
                 break;
             }
             self.rest(self.now() - began, limit).await;
+            self.until(limit.min(healed + pacing.quiet.ns()), || false).await;
         }
         (receipts, self.end_load(steps))
     }
@@ -116,7 +121,7 @@ impl Pacer {
             match round {
                 [only] if pacing.heals_early => self.failover(&only.fault).await,
                 _ if round.iter().any(|step| step.fault.trigger().is_some()) => {
-                    time::sleep(Duration::from_nanos(span(round) + TRIGGER)).await;
+                    time::sleep(Duration::from_nanos(span(round) + TRIGGER + pacing.patience.ns())).await;
                 }
                 _ => std::future::pending().await,
             }
@@ -171,7 +176,8 @@ impl Pacer {
         // A backlog is answered in a moment, which does not make up for the time without service.
         let least = began + (round / 5).max(REST.min(round));
         let is_rested = || self.now() >= least && self.writes() >= writes + WRITES && is_served();
-        self.until(deadline.min(began + round * 5 / 2), is_rested).await;
+        let longest = (round * 5 / 2).min(if self.is_hurried { HURRIED_REST } else { u64::MAX });
+        self.until(deadline.min(began + longest), is_rested).await;
     }
 
     async fn more_writes(&self, count: u64, deadline: u64) -> bool {

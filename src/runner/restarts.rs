@@ -14,7 +14,6 @@ use crate::{
     runner::{
         clock::Clock,
         doubt::{Cause, Doubt, Outage},
-        excuses::Excuses,
         explanations::{Evidence, Explanation},
         record::Record,
         run::Trial,
@@ -66,7 +65,7 @@ pub struct FailedRestart {
 /// it was the only node, or triggers wait for it. Otherwise never returns.
 pub(super) async fn exit_after_crash(trial: &Trial, nemesis: &Nemesis) -> NodeName {
     let in_vain = trial.plan.nodes.len() == 1 || trial.tripwire.is_some();
-    let excuses = Excuses::new(&trial.plan.scenario, &trial.plan.schedule);
+    let excuses = trial.excuses();
     if !in_vain || trial.defendant.is_simulated() || !excuses.has_none() {
         return std::future::pending().await;
     }
@@ -111,7 +110,7 @@ pub(super) async fn examine(trial: &Trial, clock: Clock, record: &mut Record) {
         return;
     }
     let firing = |step: usize| record.triggers.fired.iter().find(|firing| firing.step == step);
-    let (excuses, mut suspects) = (Excuses::new(&trial.plan.scenario, &trial.plan.schedule), Vec::new());
+    let (excuses, mut suspects) = (trial.excuses(), Vec::new());
     for (at, node) in cluster.uncut().iter().enumerate() {
         let only_connects = cluster.only_connects(&node.name);
         let crash =

@@ -8,6 +8,7 @@
 //! ```
 //! Every phase is bounded, and every way out of it tears the cluster down.
 
+mod agreement;
 mod closing;
 mod earlier_data;
 mod exits;
@@ -16,13 +17,16 @@ mod from_image;
 mod healing;
 mod keys;
 mod load;
+mod preload;
 mod readiness;
+mod recorded_actions;
 mod recovery;
 mod refusal;
 mod script;
 mod set_up;
 mod settling;
 mod start;
+mod surveyor;
 mod warm_up;
 mod watchers;
 
@@ -33,6 +37,7 @@ use crate::{
         clock::Clock,
         crashes::ExitWatch,
         doubt::{Cause, Doubt},
+        excuses::Excuses,
         explanations::HarmlessLines,
         image::ImageRun,
         journal::{Book, Journal},
@@ -179,6 +184,10 @@ impl Trial {
 
     pub(crate) fn doubt(&self, doubt: Doubt) {
         self.notes.lock().doubts.push(doubt);
+    }
+
+    pub(super) fn excuses(&self) -> Excuses {
+        Excuses::new(&self.plan.scenario, &self.plan.schedule).with_returns(&self.notes.lock().returns)
     }
 
     /// The notes so far, without secrets.

@@ -55,6 +55,10 @@ pub(crate) struct Service {
     answers: BTreeMap<u64, u32>,
     /// Those of the first successes.
     latencies: Vec<u64>,
+    /// The steps after which the first success of each node matters, with their times.
+    awaited: Vec<(usize, u64)>,
+    /// For each node, when it first succeeded after each of those.
+    returns: BTreeMap<usize, Vec<u64>>,
 }
 
 impl Service {
@@ -64,8 +68,23 @@ impl Service {
             let (_, last) = self.served.entry(duty).or_insert((call, call));
             *last = call.max(*last);
         }
+        if let Some(node) = node.filter(|_| !self.awaited.is_empty()) {
+            let returns = self.returns.entry(node).or_default();
+            returns.resize(self.awaited.partition_point(|(_, since)| *since <= call).max(returns.len()), ret);
+        }
         self.writes += u64::from(access == Access::Write);
         self.latencies.extend((self.latencies.len() < LATENCIES).then(|| ret.saturating_sub(call)));
+    }
+
+    pub(super) fn await_returns(&mut self, step: usize, now: u64) {
+        self.awaited.push((step, now));
+    }
+
+    /// Each awaited step, with a node and the time of that node's first success since.
+    pub(super) fn returns(&self) -> impl Iterator<Item = (usize, usize, u64)> {
+        self.returns.iter().flat_map(|(node, times)| {
+            self.awaited.iter().zip(times).map(|((step, _), ns)| (*step, *node, *ns))
+        })
     }
 
     pub(super) fn failed(&mut self, access: Access, node: usize, error: String) {

@@ -45,6 +45,9 @@ impl Test {
                 Some("a promoted standby stays a primary, so all later runs would test a split deployment")
             }
             true if !named => Some("it cannot be undone on nodes that exist already; name it in --faults"),
+            _ if !named && self.shares_servers() && self.actions().iter().any(|it| it == kind.name()) => {
+                Some("it would reach data that is not the run's own; name it in --faults")
+            }
             _ => None,
         }
     }

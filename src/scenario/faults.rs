@@ -3,7 +3,9 @@
 mod single;
 
 use super::{
-    Environment, LoadSection, NemesisSection, Test, limits,
+    Environment, LoadSection, NemesisSection, Test,
+    life_cycle::is_upgrade,
+    limits,
     plan::turns,
     registry::{FaultImpl, Parts},
     system::RunContext,
@@ -13,12 +15,12 @@ use super::{
 use crate::{
     diagnostic,
     fault::{
-        injector, of_pods,
+        action, injector, of_pods,
         rollout::{IMAGE, ROLLOUT},
     },
 };
 use nemesis::{AnyFault, FaultKind, LinkShape, MessageKind, NodeName, Planned, Range, Shape, Span, Target};
-use std::{path::Path, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 type Plan = nemesis::Plan<AnyFault>;
 
@@ -46,10 +48,16 @@ pub(crate) fn resolve(s: &Test) -> Result<(Plan, Vec<String>), String> {
         if known.get(&planned.fault).is_none() {
             needs_no_pods(&planned.fault)?;
         }
+        if let Some(why) = s.action_obstacle(&planned.fault) {
+            return Err(format!("`{}` does not apply to this test: {why}", planned.fault));
+        }
         if let Some(fault) = known.find(&planned.fault)?.part.custom() {
             injector::validate(&*fault, planned)
                 .map_err(|why| format!("in the options of `{}`: {why}", planned.fault))?;
         }
+    }
+    if s.cluster.on == Environment::Sim && plan.faults().any(|fault| matches!(fault, AnyFault::Damage(_))) {
+        return Err("`file` cannot choose among the files of a simulated node: use `on: process`".to_owned());
     }
     hold_last_image(s, &mut plan);
     validate_restarts(s, &plan, &names)?;
@@ -57,6 +65,9 @@ pub(crate) fn resolve(s: &Test) -> Result<(Plan, Vec<String>), String> {
     let mut removed = Vec::new();
     for kind in plan.built_in().kinds() {
         let Err(why) = system.tolerates(kind, s) else { continue };
+        if plan.faults().filter(|fault| fault.kind() == kind).any(is_upgrade) {
+            continue;
+        }
         plan = plan.without(kind.into());
         if plan.kinds().is_empty() {
             return Err(format!("`{kind}` does not apply to this cluster: {why}"));
@@ -120,6 +131,11 @@ impl Test {
         for fault in of_pods(None, &[]).into_iter().filter(|fault| self.is_fault_of_pods(fault.name())) {
             all.replace(fault.name(), fault.doc(), FaultImpl::Custom(fault.clone()));
         }
+        for fault in self.life_cycle().actions.iter().map(|it| action::as_fault(*it, Arc::new(()))) {
+            if all.get(fault.name()).is_none() {
+                all.replace(fault.name(), fault.doc(), FaultImpl::Custom(fault.clone()));
+            }
+        }
         Ok(all)
     }
 
@@ -142,8 +158,11 @@ impl Test {
 pub(super) fn not_injected(s: &Test) -> Option<String> {
     let default = matches!(&s.nemesis, NemesisSection::Named(name) if name == "chaos" || name == "none");
     let known = s.faults(&RunContext::default()).ok()?;
-    let own: Vec<&str> =
-        known.own().map(|fault| fault.name.as_str()).filter(|name| !s.is_fault_of_pods(name)).collect();
+    let own: Vec<&str> = known
+        .own()
+        .map(|fault| fault.name.as_str())
+        .filter(|name| !s.is_fault_of_pods(name) && s.built_in_action(name).is_none())
+        .collect();
     (default && !s.context.names_nemesis && !own.is_empty()).then(|| {
         format!("registered faults are not injected unless the test names them: use `--nemesis {0}` or `nemesis: {0}`", own.join(","))
     })

@@ -16,6 +16,10 @@ pub(crate) struct Pacing {
     pub(crate) heals_early: bool,
     /// Whether the first round waits until the system has caught up with the load.
     pub(crate) awaits_start: bool,
+    /// The least load without faults before and after each round.
+    pub(crate) quiet: Span,
+    /// How much longer than usual a trigger is waited for.
+    pub(crate) patience: Span,
 }
 
 /// What a paced run did.

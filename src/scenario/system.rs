@@ -2,7 +2,7 @@
 
 use super::Test;
 use crate::{
-    adapter::{Adapter, Program, hooks::RunHooks},
+    adapter::{Adapter, Program, hooks::RunHooks, life_cycle::LifeCycle},
     fault::Fault,
 };
 use hosts::Role;
@@ -71,6 +71,11 @@ pub(crate) trait Definition: Any + Send + Sync {
 
     fn explored_faults(&self, _test: &Test) -> Option<Vec<String>> {
         None
+    }
+
+    /// Only built-in and declared systems have one.
+    fn life_cycle(&self) -> LifeCycle {
+        LifeCycle::default()
     }
 
     fn max_damaged_nodes(&self, _test: &Test) -> usize {

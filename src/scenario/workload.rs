@@ -47,6 +47,9 @@ pub(crate) struct WorkloadSection {
     /// The size to which written values are padded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) value_size: Option<ValueSize>,
+    /// How many keys outside the checked ones are written before the load.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) preload: Option<u32>,
 }
 
 /// Read modes by their names.
@@ -80,6 +83,7 @@ impl Default for WorkloadSection {
             check: None,
             distribution: Distribution::default(),
             value_size: None,
+            preload: None,
         }
     }
 }
@@ -210,6 +214,7 @@ impl Test {
             self.declaration_mistake()
                 .or_else(|| self.workload.spec().mistake_for(&*workload))
                 .or_else(|| self.shape_mistake())
+                .or_else(|| self.preload_mistake())
                 .map_or(Ok(()), Err)?;
             let checkers: Vec<&str> =
                 workload.checkers().iter().copied().chain(extra.iter().map(String::as_str)).collect();

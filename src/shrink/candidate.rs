@@ -241,7 +241,12 @@ impl Original {
                 || planned.target() == &Target::Bridge
                 || is_bridge(planned)
         };
+        // The event chooses the node, which may be another one next time.
+        let follows_event = !kept.untriggered
+            && self.test.has_replicas()
+            && c.steps.iter().any(|other| self.suspects().provokes(other.index, kept.index));
         let fault = match c.by_name && !(c.is_repeated() && has_role()) {
+            _ if follows_event => planned.clone(),
             true if planned.target() == &Target::All || !planned.needs_leader() && is_fixed(planned) => {
                 planned.clone()
             }

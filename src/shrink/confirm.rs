@@ -10,7 +10,7 @@ use crate::{
 };
 use std::{collections::BTreeSet, time::Duration};
 
-/// A campaign waits during a confirmation. Once a file with rounds has had so many runs, it waits only so long.
+/// A campaign waits during a confirmation. Once the file of a cluster has had so many runs, it waits only so long.
 const ENOUGH: (u32, Duration) = (3, Duration::from_secs(30));
 
 /// How the runs of a file ended. A run without a verdict did not reproduce the anomaly.
@@ -53,7 +53,10 @@ pub(super) fn confirm(trials: &mut Trials<'_>, test: &Test) -> Confirmation {
     let (_alone, began) = (trials.lab.claim(Claim::Alone), trials.lab.elapsed());
     while all.runs() < wanted {
         let is_enough = all.runs() >= ENOUGH.0 && trials.lab.elapsed() >= began + ENOUGH.1;
-        if is_enough && trials.between.is_some() && test.nemesis.rounds().is_some() {
+        if is_enough
+            && trials.between.is_some()
+            && (test.nemesis.rounds().is_some() || test.has_replicas() && all.exact.failures == all.runs())
+        {
             break;
         }
         let may_shorten = all.failed.is_some() && trials.original.waits == Waits::Short;

@@ -23,6 +23,8 @@ pub(crate) struct Original {
     pub(super) sighting: Sighting,
     /// How long the runs of smaller tests wait. They may do without a wait that this run did not need.
     pub(super) waits: Waits,
+    /// Whether a search goes on afterwards, with the time that is left.
+    pub(crate) shares_budget: bool,
     pub(super) links: LinkShape,
     pub(super) one_at_a_time: bool,
     pub(super) leaders: Vec<(Span, NodeName)>,
@@ -47,6 +49,7 @@ impl Original {
             test: Test { seed: Some(run.seed), objectives: ObjectivesSection::default(), ..test.clone() },
             steps: run.executed.clone().ok_or("the run does not have its executed plan")?,
             sighting: sighting.clone(),
+            shares_budget: false,
             waits: match run.settling {
                 Settling { given_up: Some(_), .. } if sighting.symptom.may_be_late() => Waits::Short,
                 Settling { skipped_duplicates: true, .. } => Waits::ForLosses,

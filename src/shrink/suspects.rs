@@ -106,11 +106,25 @@ impl<'a> Suspects<'a> {
         let touch =
             |a: &Executed, b: &Executed| a.start().0 <= b.end().0 + CLOSE && b.start().0 <= a.end().0 + CLOSE;
         while let Some(next) = in_time.iter().find(|step| {
-            !episode.contains(step) && episode.iter().any(|of| touch(&self.steps[*of], &self.steps[**step]))
+            !episode.contains(step)
+                && episode.iter().any(|of| {
+                    touch(&self.steps[*of], &self.steps[**step])
+                        || self.provokes(**step, *of)
+                        || self.provokes(*of, **step)
+                })
         }) {
             episode.push(*next);
         }
         self.with_earlier_crashes(episode)
+    }
+
+    /// Whether a timed step began or ended while another waited for a call or a log line, and so may have caused that.
+    pub(super) fn provokes(&self, timed: usize, waiting: usize) -> bool {
+        let (timed, waiting) = (&self.steps[timed], &self.steps[waiting]);
+        let armed = waiting.at.0.saturating_sub(SLACK)..=waiting.start().0;
+        matches!(waiting.planned.trigger(), Some(Trigger::Call(_) | Trigger::Log { .. }))
+            && !timed.planned.is_triggered()
+            && [timed.start(), timed.end()].iter().any(|time| armed.contains(&time.0))
     }
 
     /// These steps and the crashes that their crash points may need, ascending.

@@ -10,6 +10,7 @@
 //! An answer that is neither `ok` nor `fail` leaves the outcome unknown.
 
 mod adapter;
+mod agreement;
 mod arguments;
 mod caveats;
 mod check;
@@ -27,6 +28,7 @@ mod grpc;
 mod html;
 mod http;
 mod init;
+mod life_cycle;
 mod log_probe;
 mod logged_out;
 mod logins;
@@ -85,6 +87,7 @@ use super::{
     maelstrom::MAELSTROM,
     shipped::{Shipped, Speaker},
 };
+use crate::adapter::life_cycle::Variations;
 use checkers::ReadMode;
 use nemesis::Span;
 use serde::{
@@ -125,6 +128,7 @@ keys! {
     "tolerates" => tolerates,
     "max-damaged-nodes" => max_damaged_nodes,
     "settings" => settings,
+    "vary" => vary,
     "ports" => ports,
     "start" => start,
     "files" => files,
@@ -138,6 +142,7 @@ keys! {
     "leader" => leader,
     "promote" => promote,
     "settled" => settled,
+    "agreement" => agreement,
     "session" => session,
     "logged-out" => logged_out,
     "fail" => fail,
@@ -183,6 +188,9 @@ pub(crate) struct Declared {
     /// Names of the author's own, for templates.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     settings: Settings,
+    /// The values that `explore` may give to settings, in place of a built-in system's own list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    vary: Option<Variations>,
     /// What the ports of a node are called. Clients use the last one.
     ports: Vec<String>,
     /// The command of a node, or several that run side by side.
@@ -200,6 +208,9 @@ pub(crate) struct Declared {
     /// The settings that restarts have changed in this view.
     #[serde(skip)]
     changed: Vec<String>,
+    /// Whether this is the view of a removed node that joins again.
+    #[serde(skip)]
+    is_joining: bool,
     /// What runs once when all nodes listen.
     #[serde(skip_serializing_if = "Option::is_none")]
     init: Option<Init>,
@@ -237,6 +248,9 @@ pub(crate) struct Declared {
     /// How it says that no asynchronous work is left.
     #[serde(skip_serializing_if = "Settled::is_empty")]
     settled: Settled,
+    /// How a replica tells its position and the digest of its state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    agreement: Option<Probe>,
     /// The requests that log a client in.
     #[serde(skip_serializing_if = "Option::is_none")]
     session: Option<Steps>,
@@ -297,6 +311,9 @@ impl Default for Declared {
             roles: Roles::default(),
             role: None,
             changed: vec![],
+            is_joining: false,
+            vary: None,
+            agreement: None,
             init: None,
             faults: BTreeMap::new(),
             files: BTreeMap::new(),
@@ -344,6 +361,9 @@ impl Declared {
                         it.replace(&name, value).map_err(de::Error::custom)?;
                     }
                 }
+                "agreement" | "vary" => {
+                    it.read_unless_operation(field, map.next_value()?).map_err(de::Error::custom)?
+                }
                 key if it.read_key(key, &mut map)? => {}
                 _ if OPERATIONS.contains(&field.as_str()) => {
                     drop(it.requests.insert(field, map.next_value()?))
@@ -376,10 +396,16 @@ impl Declared {
         Ok(it)
     }
 
-    /// Takes `session` and `settled` for requests of operations, if the workload has operations of those names.
+    /// Takes `session`, `agreement` and `settled` for requests of operations, if the workload has operations of those names.
     fn yield_to_operations(&mut self, operations: &[&str]) {
         if let Some(steps) = self.session.take_if(|_| operations.contains(&"session")) {
             self.requests.insert("session".to_owned(), steps);
+        }
+        let is_operation = |it: &mut Probe| {
+            operations.contains(&"agreement") && it.request().is_some_and(|it| it.position.is_none())
+        };
+        if let Some(Probe::Request(request)) = self.agreement.take_if(is_operation) {
+            self.requests.insert("agreement".to_owned(), Steps { all: vec![*request], listed: false });
         }
         let all: Option<Vec<Request>> = self.settled.probes.iter().map(|it| it.request().cloned()).collect();
         if let Some(all) = all.filter(|all| !all.is_empty() && operations.contains(&"settled")) {
@@ -528,7 +554,7 @@ impl Declared {
 fn sample_operation(f: &str) -> Json {
     // A key of its own for each kind of object.
     match f {
-        "ready" | "leader" | "promote" | "settled" | "session" | "init" => json!({}),
+        "ready" | "leader" | "promote" | "settled" | "agreement" | "session" | "init" => json!({}),
         "cas" => json!({"f": f, "key": 1, "value": [1, 2]}),
         "txn" => json!({"f": f, "value": [["append", 2, 3], ["r", 2, null]]}),
         "read" | "delete" => json!({"f": f, "key": 1}),

@@ -2,13 +2,14 @@
 //! 0 or empty is left out.
 
 mod auth;
+mod maintenance;
 mod members;
 mod quota;
 mod watch;
 
 use super::{
     etcd::watch::Watcher,
-    shipped::{MemberChanger, Reached, Shipped, Speaker},
+    shipped::{MemberChanger, Reached, Shipped, Speaker, StateHasher},
     support::{
         access::Access,
         http::{Http, Unanswered},
@@ -18,12 +19,13 @@ use super::{
 };
 use crate::adapter::{
     Node,
+    life_cycle::{Action, LifeCycle},
     readiness::{NotReady, Obstacle},
 };
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use http::Request;
-use nemesis::NodeName;
+use nemesis::{FaultKind, NodeName};
 use serde_json::{Value as Json, json};
 use std::sync::Arc;
 use workloads::{Client, Outcome};
@@ -62,8 +64,9 @@ struct Etcd;
 #[async_trait]
 impl MemberChanger for Etcd {
     fn removal_noise(&self) -> Option<&'static str> {
-        // 3.4 panics on a request in the second between its own removal and its exit.
-        Some("^panic: failed to find local ID in cluster members")
+        // It panics on a request in the second between its own removal and its exit. The kill that follows a removal can
+        // cut that line short, and the next start then continues it.
+        Some(r#"^panic: (failed to find local ID in cluster members|\{"level":|$)"#)
     }
 
     fn join_flags(&self, at: &Reached<'_>, members: &[NodeName]) -> Vec<String> {
@@ -103,6 +106,24 @@ impl Speaker for Etcd {
     }
 
     fn membership(&self) -> Option<&dyn MemberChanger> {
+        Some(self)
+    }
+
+    fn life_cycle(&self) -> LifeCycle {
+        LifeCycle {
+            actions: &[Action::Compact, Action::Defragment, Action::TransferLeader],
+            variations: [("snapshot-count".to_owned(), vec![100.into(), 10.into()])].into(),
+            preload: 500,
+            further_faults: vec![FaultKind::RemoveMember, FaultKind::SlowDisk],
+            ..LifeCycle::default()
+        }
+    }
+
+    async fn act(&self, action: Action, at: &Reached<'_>) -> Result<(), String> {
+        maintenance::act(action, at).await
+    }
+
+    fn hashes(&self) -> Option<&dyn StateHasher> {
         Some(self)
     }
 

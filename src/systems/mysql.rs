@@ -5,7 +5,10 @@ use super::{
     sql::{Dialect, connection},
     support::access::Access,
 };
-use crate::adapter::readiness::NotReady;
+use crate::adapter::{
+    life_cycle::{Action, LifeCycle},
+    readiness::NotReady,
+};
 use async_trait::async_trait;
 use workloads::Client;
 
@@ -144,6 +147,18 @@ impl Speaker for Mysql {
         let database = at.database().ok()?;
         let mut connection = database.open(&at.address("main")).await.ok()?;
         (!database.is_replica(&mut connection).await.ok()?).then_some(1)
+    }
+
+    fn life_cycle(&self) -> LifeCycle {
+        LifeCycle { actions: &[Action::Rebuild], preload: 20_000, ..LifeCycle::default() }
+    }
+
+    async fn act(&self, action: Action, at: &Reached<'_>) -> Result<(), String> {
+        use super::sql::maintenance::{on_each_table, writer};
+        match action {
+            Action::Rebuild => on_each_table(at, &writer(at).await?.address, "ALTER TABLE {} FORCE").await,
+            other => Err(other.unsupported()),
+        }
     }
 
     async fn connect(&self, at: &Reached<'_>) -> Result<Box<dyn Client>, String> {

@@ -14,7 +14,10 @@ use super::{
         versioned::{self, Held, Store, Versioned},
     },
 };
-use crate::adapter::readiness::{NotReady, Obstacle};
+use crate::adapter::{
+    life_cycle::{Action, LifeCycle},
+    readiness::{NotReady, Obstacle},
+};
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value as Json, json};
@@ -131,6 +134,19 @@ impl Speaker for Nats {
             }
             Err(code) => Err(format!("its stream is not there yet (error {code})").into()),
         }
+    }
+
+    fn life_cycle(&self) -> LifeCycle {
+        LifeCycle { actions: &[Action::TransferLeader], preload: 2_000, ..LifeCycle::default() }
+    }
+
+    async fn act(&self, action: Action, at: &Reached<'_>) -> Result<(), String> {
+        if action != Action::TransferLeader {
+            return Err(action.unsupported());
+        }
+        let mut server = Server::open(at).await.map_err(not_ready)?;
+        let reply = server.api("STREAM.LEADER.STEPDOWN", &json!({})).await.map_err(not_ready)?;
+        reply.map(drop).map_err(|code| format!("error {code}"))
     }
 
     async fn space(&self, at: &Reached<'_>) -> Result<Option<Space>, String> {

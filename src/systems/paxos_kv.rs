@@ -11,7 +11,7 @@ pub(crate) mod signed;
 pub(crate) mod words;
 
 use crate::{
-    adapter::{Adapter, Program},
+    adapter::{Adapter, Program, life_cycle::LifeCycle},
     scenario::{
         Test,
         claims::EVENTUAL,
@@ -97,6 +97,17 @@ impl Definition for Bundled {
                 .map(|kind| kind.to_string())
                 .collect(),
         )
+    }
+
+    fn life_cycle(&self) -> LifeCycle {
+        let has_log = self.protocol.decides() && self.protocol != crate::scenario::Protocol::BasicPaxos;
+        let snapshots = ("snapshot-every".to_owned(), vec![100.into(), 10.into()]);
+        LifeCycle {
+            variations: has_log.then_some(snapshots).into_iter().collect(),
+            preload: 500,
+            further_faults: vec![FaultKind::RemoveMember, FaultKind::Wipe],
+            ..LifeCycle::default()
+        }
     }
 
     fn deduplicates(&self) -> bool {

@@ -9,7 +9,10 @@ use super::{
     },
     support::access::Access,
 };
-use crate::adapter::readiness::NotReady;
+use crate::adapter::{
+    life_cycle::{Action, LifeCycle},
+    readiness::NotReady,
+};
 use async_trait::async_trait;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
@@ -177,6 +180,23 @@ impl Speaker for Postgres {
             at.access.probes.lock().insert(address, Box::new(connection));
         }
         timeline
+    }
+
+    fn life_cycle(&self) -> LifeCycle {
+        // An `ALTER TABLE` that rewrites the table is left out, since it may change what older snapshots see.
+        let actions = &[Action::Checkpoint, Action::Reindex, Action::Vacuum];
+        LifeCycle { actions, preload: 100_000, ..LifeCycle::default() }
+    }
+
+    async fn act(&self, action: Action, at: &Reached<'_>) -> Result<(), String> {
+        let primary = async || find_primary(at).await.map(|it| it.address).ok_or("there is no primary");
+        let (address, statement) = match action {
+            Action::Checkpoint => (at.address("main"), "CHECKPOINT"),
+            Action::Reindex => (primary().await?, "REINDEX TABLE CONCURRENTLY {}"),
+            Action::Vacuum => (primary().await?, "VACUUM (FREEZE, ANALYZE) {}"),
+            other => return Err(other.unsupported()),
+        };
+        sql::maintenance::on_each_table(at, &address, statement).await
     }
 
     fn promotion(&self) -> Option<&dyn Promoter> {

@@ -19,6 +19,7 @@ use super::{
     support::{access::Access, encoding::to_bytes as json, space::Space},
 };
 use crate::adapter::Node;
+use crate::adapter::life_cycle::{Action, LifeCycle};
 use crate::adapter::readiness::NotReady;
 use async_trait::async_trait;
 use checkers::{Mop, Op, Ret, Value};
@@ -130,6 +131,22 @@ impl Speaker for Redis {
             return Ok(());
         }
         Err(format!("its sentinel knows {replicas} replicas and {others} sentinels of {wanted}").into())
+    }
+
+    fn life_cycle(&self) -> LifeCycle {
+        LifeCycle { actions: &[Action::Compact, Action::Snapshot], preload: 2_000, ..LifeCycle::default() }
+    }
+
+    async fn act(&self, action: Action, at: &Reached<'_>) -> Result<(), String> {
+        let command = match action {
+            Action::Compact => "BGREWRITEAOF",
+            Action::Snapshot => "BGSAVE",
+            other => return Err(other.unsupported()),
+        };
+        match Connection::open(at.access, &at.address("main")).await?.ask(&[command]).await? {
+            Reply::Error(why) => Err(why),
+            _ => Ok(()),
+        }
     }
 
     async fn space(&self, at: &Reached<'_>) -> Result<Option<Space>, String> {

@@ -13,7 +13,10 @@ use super::{
     zookeeper::ZOOKEEPER,
 };
 use crate::adapter::readiness::NotReady;
-use crate::adapter::{Node, Session};
+use crate::adapter::{
+    Node, Session,
+    life_cycle::{Action, LifeCycle, ReplicaState},
+};
 use async_trait::async_trait;
 use nemesis::NodeName;
 use serde_json::Value as Json;
@@ -104,6 +107,26 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
         None
     }
 
+    fn life_cycle(&self) -> LifeCycle {
+        LifeCycle::default()
+    }
+
+    /// Carries out one of its actions, at the leader if only that can.
+    async fn act(&self, action: Action, _at: &Reached<'_>) -> Result<(), String> {
+        Err(action.unsupported())
+    }
+
+    /// The settings that have no default. Each comes with the environment variable that passes it to a node, and the text
+    /// before its value there.
+    fn optional_settings(&self) -> &'static [(&'static str, &'static str, &'static str)] {
+        &[]
+    }
+
+    /// How replicas are compared, if they can be.
+    fn hashes(&self) -> Option<&dyn StateHasher> {
+        None
+    }
+
     /// How many messages the nodes of a run have sent each other so far, where that is counted.
     fn messages(&self, _run: &str) -> Option<u64> {
         None
@@ -117,6 +140,14 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
 #[async_trait]
 pub(crate) trait Promoter: Sync {
     async fn promote(&self, at: &Reached<'_>) -> Result<(), String>;
+}
+
+/// See [`AgreementProbe`](crate::adapter::life_cycle::AgreementProbe).
+#[async_trait]
+pub(crate) trait StateHasher: Sync {
+    async fn state(&self, at: &Reached<'_>) -> Result<ReplicaState, String>;
+
+    async fn earlier_state(&self, at: &Reached<'_>, current: &Json, wanted: &Json) -> Option<ReplicaState>;
 }
 
 /// The part of a protocol that removes and adds members.

@@ -11,6 +11,7 @@ mod database;
 mod engine;
 mod forms;
 mod integrity;
+pub(super) mod maintenance;
 mod mysql;
 mod postgres;
 mod replication;

@@ -7,6 +7,7 @@ use super::{
     shipped::{Reached, Shipped, Speaker},
     support::versioned::{self, Held, Store, Versioned},
 };
+use crate::adapter::life_cycle::LifeCycle;
 use crate::adapter::readiness::NotReady;
 use async_trait::async_trait;
 use std::io;
@@ -69,6 +70,15 @@ impl Speaker for Zookeeper {
 
     fn usual_ports(&self) -> &'static [(&'static str, u16)] {
         &[("peer", 2888), ("election", 3888), ("client", 2181)]
+    }
+
+    fn life_cycle(&self) -> LifeCycle {
+        let variations = [("snap-count".to_owned(), vec![100.into(), 10.into()])].into();
+        LifeCycle { variations, preload: 500, ..LifeCycle::default() }
+    }
+
+    fn optional_settings(&self) -> &'static [(&'static str, &'static str, &'static str)] {
+        &[("snap-count", "JAVA_TOOL_OPTIONS", "-Dzookeeper.snapCount=")]
     }
 
     async fn ready(&self, at: &Reached<'_>) -> Result<(), NotReady> {

@@ -3,7 +3,7 @@
 
 use super::{Options, Refused, blueprint, defendant, doctor, open_store, trial};
 use crate::{
-    adapter::{Adapter, Node, Session, exchange, hooks::RunHooks, keys::shift},
+    adapter::{Adapter, Node, Session, exchange, hooks::RunHooks, keys::shift, life_cycle::ReplicaState},
     analysis::{judge::read_history, program::Program},
     runner::{
         clock::Clock,
@@ -55,6 +55,8 @@ pub(crate) struct Tried {
     pub port: Option<String>,
     /// Those of the `settled` probes, and whether they held in the end.
     pub settled: Option<(Vec<String>, Result<(), String>)>,
+    /// What the declared `agreement` gives for each replica.
+    pub(crate) states: Vec<(String, Result<ReplicaState, String>)>,
     pub faults: Vec<Receipt<AnyKind>>,
     /// What went wrong beside the operations and the faults.
     pub troubles: Vec<String>,
@@ -126,6 +128,7 @@ pub(crate) async fn ask_once(scenario: &Test, options: &Options) -> Result<Tried
         }
         tried.asked = ask(&trial, (ops, key), sender.as_ref(), &trace, &journal).await?;
         tried.settled = settle(&*state, &trial, &trace).await;
+        tried.states = replica_states(&*state, &trial).await;
         inject(&trial, &journal, clock, &progress, &mut tried).await;
         writer.close()?;
         anyhow::Ok(tried)
@@ -220,6 +223,16 @@ async fn ask(
         }
     }
     Ok(all)
+}
+
+async fn replica_states(hooks: &dyn RunHooks, trial: &Trial) -> Vec<(String, Result<ReplicaState, String>)> {
+    let Some(probe) = hooks.agreement().filter(|probe| probe.is_declared()) else { return vec![] };
+    let mut all = Vec::new();
+    for node in trial.defendant.uncut().iter().filter(|node| probe.covers(node)) {
+        let state = time::timeout(trial.plan.scenario.bounds.set_up.0, probe.state(node)).await;
+        all.push((node.name.to_string(), state.unwrap_or(Err("no response".to_owned()))));
+    }
+    all
 }
 
 /// Asks the `settled` probes until they hold. Returns the last round.

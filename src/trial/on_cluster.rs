@@ -52,7 +52,7 @@ impl Run<'_> {
         wrong_version.iter().cloned().for_each(notice);
         let scrubber = store.scrubber();
         let fired = of_run.fired_points.clone().unwrap_or_default();
-        let tripwire = plan.faults.traps_files().then(|| Arc::new(Tripwire::new(fired)));
+        let tripwire = of_run.traps_files(plan).then(|| Arc::new(Tripwire::new(fired)));
         let kept = if let Some(standby) = standby { standby.take(plan, of_run).await? } else { None };
         let standby = standby.filter(|standby| standby.is_eligible(plan, of_run));
         let (cluster, tenancy) = match (kept, standby) {
@@ -236,7 +236,8 @@ async fn record(trial: &Trial, cluster: &mut Cluster, store: &Store, progress: &
     cluster.adapter.trouble().into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::Tester, why)));
     if !trial.adapter.ports().is_empty() {
         let nodes: Vec<String> = trial.plan.nodes.iter().map(ToString::to_string).collect();
-        let (store, patterns, exits) = (store.clone(), test.logs.clone(), record.deliberate_exits.clone());
+        let exits = [record.deliberate_exits.clone(), trial.notes.lock().refusals.clone()].concat();
+        let (store, patterns) = (store.clone(), test.logs.clone());
         let quiet = test.profile().logs_may_be_empty;
         cluster.notice_rotation(&store, &nodes);
         let mut scanned = cluster.scanned.clone();

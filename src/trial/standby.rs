@@ -129,7 +129,7 @@ impl Standby {
             && !test.samples_replicas()
             && test.check_command().is_none()
             && plan.faults.needs().iter().all(|need| capabilities(test).contains(need))
-            && !plan.faults.traps_files()
+            && !options.traps_files(plan)
             && plan.faults.custom().next().is_none()
             && plan.faults.restarts().all(|restart| restart.set.is_empty())
     }
@@ -144,6 +144,7 @@ impl Standby {
         let (test, nodes) = (&plan.scenario, cluster.nodes.clone().as_cluster());
         let is_same = earlier.system == test.system
             && earlier.cluster == test.cluster
+            && earlier.workload.preload == test.workload.preload
             && earlier.workload.name == test.workload.name;
         // Without conclusive samples, only a new cluster shows that a crash loses the oldest data.
         let may_hide_loss = !cluster.earlier.would_prove_loss(test) && kills_all(plan);

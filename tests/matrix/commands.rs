@@ -192,5 +192,6 @@ mod nightly {
         explore_io_errors: Explore("io-errors"),
         explore_probes: Explore("probes"),
         explore_swarm: Explore("swarm"),
+        explore_life_cycle: Explore("life-cycle"),
     }
 }

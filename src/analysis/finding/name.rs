@@ -46,6 +46,7 @@ pub(super) fn of(
         (Some(usual), _) if adya => format!("{usual} ({name})"),
         (Some(usual), _) => usual.to_owned(),
         _ if adya => format!("Dependency cycle ({name})"),
+        (_, "states-differ") if anomaly.details.get("position").is_some() => "Diverged replicas".to_owned(),
         _ if verdict.checker == "node-invariants" => format!("Node invariant violated ({name})"),
         (_, "not-linearizable") => "Linearizability violation".to_owned(),
         (_, "unexpected" | "duplicated") if verdict.checker == eventual::NAME => {

@@ -249,6 +249,13 @@ declared:
     leader:
       description: The probe for whether a node is the leader.
       $ref: "#/definitions/probe"
+    agreement:
+      description: The probe for a replica's position and digest. Replicas must have equal digests at equal positions.
+      $ref: "#/definitions/probe"
+    vary:
+      description: The values that `explore` may give to each of these settings. They must not change any guarantee.
+      type: [object, "null"]
+      additionalProperties: {type: array, minItems: 1}
     promote:
       description: What promotes a node to leader.
       $ref: "#/definitions/probe"
@@ -436,6 +443,10 @@ request:
       description: "In `leader`: an expression for whether the node is the leader."
     rank:
       description: "In `leader`: an expression for the node's term. The highest wins."
+    position:
+      description: "In `agreement`: an expression for how far the replica has come."
+    digest:
+      description: "In `agreement`: an expression for a hash of its state at that position."
 
 cluster:
   properties:
@@ -801,6 +812,9 @@ fault:
       description: How often the fault is chosen, relative to the others in its lane.
       type: integer
       minimum: 0
+    file:
+      description: "A pattern for the file that `bit-flip` or `truncate` damages. Default: the largest file."
+      type: string
     rolling:
       description: Restart the targets one after the other, this far apart.
       $ref: "#/definitions/duration"

@@ -21,6 +21,7 @@ role:
     ready: {description: "The readiness probe. Default: the node accepts a connection.", $ref: "#/definitions/probe"}
     leader: {description: The probe for whether a node is the leader., $ref: "#/definitions/probe"}
     promote: {description: What promotes a node to leader., $ref: "#/definitions/probe"}
+    agreement: {description: "The probe for a replica's position and digest.", $ref: "#/definitions/probe"}
     version: {description: A command that prints the version of its program., $ref: "#/definitions/words"}
 
 command-probe:
@@ -30,6 +31,8 @@ command-probe:
     ok: {description: "An expression over `status` and `body` for success. Default: exit code 0."}
     claims: {description: "An expression for whether the node leads. Default: the command succeeds."}
     rank: {description: An expression for the node's term.}
+    position: {description: "In `agreement`: an expression for how far the replica has come."}
+    digest: {description: "In `agreement`: an expression for a hash of its state at that position."}
 
 log-probe:
   required: [log]

@@ -22,6 +22,11 @@ workload:
       description: How operations are spread over the keys.
       type: string
       pattern: "^(uniform|zipf(ian)?(:.+)?)$"
+    preload:
+      description: How many keys outside the checked ones are written before the load.
+      type: [integer, "null"]
+      minimum: 0
+      maximum: 10000000
     value-size:
       description: Written values are strings of this many bytes, such as 256, 1kB or 4KiB.
       type: [integer, string, "null"]

@@ -75,6 +75,14 @@ pub(super) fn render(
         out += &block("settled", trace, if held.is_ok() { "ok" } else { "does not hold" });
         to_mend.extend(held.as_ref().err().map(|why| format!("`settled` never held: {why}")));
     }
+    for (node, state) in &tried.states {
+        match state {
+            Ok(it) => {
+                out += &format!("agreement on {node}\n  position {}, digest {}\n\n", it.position, it.digest)
+            }
+            Err(why) => to_mend.push(format!("`agreement` gives no state of {node}: {why}")),
+        }
+    }
     for receipt in &tried.faults {
         out += &format!("fault {} on {}\n", receipt.kind, receipt.on);
         out += &format!("  after do    {}\n  after undo  {}\n\n", receipt.effect.what, receipt.healed.what);

@@ -36,6 +36,7 @@ pub(crate) fn open_ledger(subject: &Subject, settings: &Settings) -> Ledger {
         (Phase::IoErrors, subject.io_errors().is_some(), is_named(Phase::IoErrors), Duration::ZERO),
         (Phase::Probe, subject.runs(Phase::Probe), is_named(Phase::Probe), Duration::ZERO),
         (Phase::Swarm, subject.runs(Phase::Swarm), is_named(Phase::Swarm), RUN),
+        (Phase::LifeCycle, subject.runs(Phase::LifeCycle), is_named(Phase::LifeCycle), RUN),
     ] {
         if runs {
             ledger.plan(Requirement::Phase(phase), is_mandatory, load);
@@ -63,6 +64,12 @@ fn plan_workloads_and_faults(subject: &Subject, ledger: &mut Ledger) {
         }
     }
     subject.named_faults.iter().for_each(|name| ledger.plan(Requirement::Fault(name.clone()), true, load));
+    for name in subject.declared_actions().filter(|_| has_live_faults || subject.has_images()) {
+        ledger.plan(Requirement::Fault(name.clone()), true, load);
+    }
+    for (setting, ..) in subject.age.values().filter(|_| has_live_faults || subject.age.is_declared) {
+        ledger.plan(Requirement::Setting(setting), subject.age.is_declared && has_live_faults, load);
+    }
     // Each probe uses one workload, and a defect may need another one together with that fault.
     let is_paired = |kind: &&AnyKind| {
         let is_classic =

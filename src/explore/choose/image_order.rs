@@ -117,8 +117,10 @@ impl ImageOrder {
                     // One image shows a store that never syncs.
                     let is_quick_test = shot.stage == Stage::Load && model == Model::PowerFailure && is_last;
                     let begun = point.begun.get(&(recorded.workload, model)).map_or(0, |(begun, _)| *begun);
+                    let rarity = Reverse(begun.is_multiple_of(2).then_some(shot.occasion));
                     // Later snapshots go first, since a pass also holds for an identical earlier image.
-                    let order = (need, begun, !is_quick_test, model, shot.stage, recording, Reverse(at));
+                    let order =
+                        (need, begun, !is_quick_test, model, shot.stage, rarity, recording, Reverse(at));
                     all.push((order, Choice { recording, shot: at, model }));
                 }
             }

@@ -47,6 +47,8 @@ enum Times {
         is_long: bool,
     },
     Once,
+    /// As an action is: on random nodes, soon after the last has ended.
+    BackToBack,
     /// The fault's `link` applies to all links throughout.
     Throughout,
     CrashPoints,
@@ -107,7 +109,11 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
     let probed = [Kill, Partition, Pause, PowerFailure, Restart, Slow].map(AnyKind::from);
     for kind in repertoire.kinds.iter().filter(|kind| !probed.contains(kind)) {
         let once = kind.built_in().is_some_and(|kind| kind.damages() || kind == FaultKind::Promote);
-        let (load, times) = if once { (Load::Durable, Times::Once) } else { (Load::Usual, Times::Short) };
+        let (load, times) = match () {
+            () if once => (Load::Durable, Times::Once),
+            () if repertoire.is_action(kind) => (Load::Usual, Times::BackToBack),
+            () => (Load::Usual, Times::Short),
+        };
         all.push(probe(kind.name(), load, times, terrain.examples(kind)));
     }
     all.push(probe(
@@ -157,7 +163,10 @@ impl Probe {
 
     /// Its experiment, which is cut to `most` milliseconds of load if that keeps its meaning.
     pub(super) fn experiment(&self, mut terrain: Terrain<'_>, most: u64) -> Option<Experiment> {
-        self.shape_load(&mut terrain);
+        self.load.shape(&mut terrain);
+        if self.load == Load::Flood || matches!(self.times, Times::BackToBack) {
+            terrain.test = terrain.subject.age.applied(&terrain.test, || 0);
+        }
         let pace = terrain.pace;
         let repeats = matches!(self.times, Times::Short | Times::Brief);
         let needs_failover = self.removes_leader() && terrain.expects_failover();
@@ -181,6 +190,7 @@ impl Probe {
                 };
                 return terrain.with_rounds(&self.name, &rounds, json!({"one-at-a-time": true}));
             }
+            Times::BackToBack => return terrain.with_repeated(&self.name, self.kind(), LENGTH),
             Times::Brief => vec![200; 4],
             Times::Long if self.load == Load::Flood => vec![2 * pace.failover],
             Times::Long => vec![pace.long()],
@@ -231,9 +241,11 @@ impl Probe {
             false => terrain.pace.time_to_elect().min(4_000),
         }
     }
+}
 
-    fn shape_load(&self, Terrain { subject, test, .. }: &mut Terrain<'_>) {
-        match self.load {
+impl Load {
+    pub(super) fn shape(self, Terrain { subject, test, .. }: &mut Terrain<'_>) {
+        match self {
             Load::Usual => {}
             Load::Durable if test.operations().contains(&"add") => {}
             Load::Durable => {

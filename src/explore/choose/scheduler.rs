@@ -3,6 +3,7 @@
 mod requirements;
 
 use super::{
+    life_cycle::{LifeCycle, Task},
     messages::{Among, Messages},
     patterns::PATTERNS,
     probes::{self, Load, Probe},
@@ -75,12 +76,12 @@ impl TimeLeft {
 }
 
 /// What has to learn how a run ended.
-#[derive(Clone, Copy)]
 enum Origin {
     /// The probe with this index.
     Probe(usize),
     /// That sweep of the message points.
     Sweep(usize),
+    LifeCycle(Task),
 }
 
 /// What the runs without faults say about a workload.
@@ -109,6 +110,9 @@ pub(crate) struct Scheduler<'a> {
     /// A run with the first outage, which nothing else would repeat.
     to_repeat: Option<(Phase, Experiment)>,
     messages: Messages,
+    life_cycle: LifeCycle,
+    /// The load of the runs that were chosen so far: of all, and of the life cycle's.
+    loads: (Duration, Duration),
     /// Whether a cluster may serve several probes.
     reuses_clusters: bool,
     /// The turns that this shard has had, in all of its campaigns.
@@ -133,6 +137,8 @@ impl<'a> Scheduler<'a> {
             fired_points: FiredPoints::default(),
             to_repeat: None,
             messages: Messages::default(),
+            life_cycle: LifeCycle::default(),
+            loads: Default::default(),
             reuses_clusters: true,
             swarm_turns: earlier.swarm_turns,
             is_swarm_over: false,
@@ -178,6 +184,13 @@ impl<'a> Scheduler<'a> {
             }
         }
         self.skip_decided_probes(ledger);
+        let (subject, terrain) = (self.subject, self.main_terrain());
+        let is_worthwhile = subject.has_life_cycle()
+            || subject.phases.contains(&Phase::LifeCycle)
+            || terrain.test.has_replicas() && subject.repertoire.crash_points;
+        if subject.runs(Phase::LifeCycle) && terrain.is_paced() && is_worthwhile {
+            self.life_cycle = LifeCycle::plan(&terrain, self.settings.shard, ledger);
+        }
     }
 
     /// Replaces a workload that fails without faults by one that does not. That failure may have ended runs before
@@ -294,7 +307,24 @@ impl<'a> Scheduler<'a> {
     /// Learns from a run, credits it with what it has tested, and plans the points that it has seen.
     pub(crate) fn ended(&mut self, turn: &Turn, observation: &Observation, ledger: &mut Ledger) {
         let (Turn { phase, experiment, origin, aim }, run) = (turn, &*observation.run);
-        let tested = Requirement::of_run(observation, &experiment.test);
+        let mut tested = Requirement::of_run(observation, &experiment.test);
+        if tested.contains(&Requirement::AnyFault) {
+            tested.extend(self.subject.age.values_of(&experiment.test).into_iter().map(Requirement::Setting));
+        }
+        if let Some(Origin::LifeCycle(task)) = origin {
+            tested.extend(self.life_cycle.ended(
+                (task, experiment),
+                &self.main_terrain(),
+                observation,
+                ledger,
+            ));
+        }
+        // Reaching a state only prepares what the phase is for. A kill can be aimed at any state.
+        if self.subject.repertoire.has(nemesis::FaultKind::Kill)
+            && !tested.iter().any(|it| matches!(it, Requirement::Aim { .. }))
+        {
+            tested.retain(|it| *it != Requirement::Phase(Phase::LifeCycle));
+        }
         let probe = Requirement::Probe(experiment.name.clone());
         self.runs += 1;
         self.pace.learn(&experiment.test, run);
@@ -304,14 +334,16 @@ impl<'a> Scheduler<'a> {
             self.probes.ended(at, if has_missed { Outcome::Unknown } else { run.outcome });
         }
         ledger.credit(tested, vec![observation.id]);
-        if run.outcome == Outcome::NoEffect && experiment.name != OWN_PLAN {
+        if run.outcome == Outcome::NoEffect && experiment.name != OWN_PLAN && *phase != Phase::LifeCycle {
             ledger.note(Note::Waived(probe, "its faults had no effect"));
         }
         self.messages.note(if let Some(Origin::Sweep(at)) = *origin { Some(at) } else { None }, run, ledger);
         if self.subject.explores_messages() {
             self.messages.plan(&self.main_terrain(), self.settings.shard, ledger);
         }
-        run.points.keys().for_each(|it| ledger.plan(Requirement::CrashPoint(it.clone()), false, PER_POINT));
+        observation
+            .crash_points()
+            .for_each(|(it, _)| ledger.plan(Requirement::CrashPoint(it.clone()), false, PER_POINT));
         self.note_position(ledger);
         // The system may not work with the data or the state that earlier runs have left.
         let changes = ledger.observations().filter(|it| it.run.settling.changed_earlier_data).count();
@@ -319,10 +351,14 @@ impl<'a> Scheduler<'a> {
             || run.settling.lacks_earlier_data
             || run.reused_cluster && run.outcome == Outcome::Invalid);
         if *phase != Phase::Baseline {
-            self.adjust_workload(experiment, run);
+            // Neither a lack of rest nor the cost of maintenance says what rate the system sustains.
+            if !run.lacks_rest() && (*phase != Phase::LifeCycle || run.starved) {
+                self.adjust_workload(experiment, run);
+            }
             let is_first_outage = !run.outages.is_empty() && outages::all(ledger).len() == 1;
             let may_have_lost = run.settling.changed_earlier_data && !observation.has_failed();
-            if may_have_lost || origin.is_none() && aim.is_none() && is_first_outage {
+            let is_once = matches!(origin, None | Some(Origin::LifeCycle(_)));
+            if may_have_lost || is_once && aim.is_none() && is_first_outage {
                 let (_, repeated) = self.to_repeat.insert((*phase, experiment.clone()));
                 repeated.options.shares_cluster &= !may_have_lost;
             }
@@ -351,6 +387,18 @@ impl<'a> Scheduler<'a> {
 
     /// The next experiment that fits into the budget. What a pass needs comes first.
     pub(crate) fn next(&mut self, left: TimeLeft, ledger: &mut Ledger) -> Option<Turn> {
+        let mut turn = self.choose(left, ledger)?;
+        let load = turn.experiment.load().0;
+        self.loads.0 += load;
+        self.loads.1 += if turn.phase == Phase::LifeCycle { load } else { Duration::ZERO };
+        // Only a pass needs long rests, and it does not need these runs.
+        turn.experiment.options.is_hurried |= turn.phase == Phase::Swarm;
+        turn.experiment.options.is_hurried &=
+            turn.aim.is_none() && Evidence::of(ledger).is_met(&Requirement::AnyFault);
+        Some(turn)
+    }
+
+    fn choose(&mut self, left: TimeLeft, ledger: &mut Ledger) -> Option<Turn> {
         self.usable().first()?;
         if let Some((phase, experiment)) = self.to_repeat.take().filter(|(_, it)| left.fits(it.load())) {
             return Some(Turn::new(phase, experiment));
@@ -369,6 +417,12 @@ impl<'a> Scheduler<'a> {
         if urgent.is_some() {
             return urgent;
         }
+        if !is_tight
+            && self.is_life_cycle_due(left.ms())
+            && let Some(turn) = self.next_of_life_cycle(left)
+        {
+            return Some(turn);
+        }
         while !is_tight && self.is_pattern_due(left.ms()) {
             if let Some(experiment) = self.swarm(true, left) {
                 return Some(Turn::new(Phase::Swarm, experiment));
@@ -380,6 +434,43 @@ impl<'a> Scheduler<'a> {
         probe
             .or_else(|| may_crash.then(|| self.unfired_points(left, ledger))?)
             .or_else(|| self.next_of_swarm(left))
+            .or_else(|| self.next_of_life_cycle(left))
+    }
+
+    /// A life cycle gets half of the time: from the start if the test describes it, and otherwise after the classic
+    /// probes, as long as the others fit too. Without one, the phase waits for the probes and the patterns.
+    fn is_life_cycle_due(&self, left: u64) -> bool {
+        let ((all, own), subject) = (self.loads, self.subject);
+        match () {
+            () if subject.declares_life_cycle() => 2 * own < all,
+            () if subject.has_life_cycle() => {
+                2 * own < all
+                    && (!self.has_probes()
+                        || self.begun_probes() >= CLASSIC_PROBES && self.has_time_for_probes(left))
+            }
+            () => 4 * own < all && !self.has_probes() && self.has_tried_patterns(),
+        }
+    }
+
+    fn next_of_life_cycle(&mut self, left: TimeLeft) -> Option<Turn> {
+        let (terrain, workloads) = (self.main_terrain(), Vec::from_iter(self.usable().into_iter().cloned()));
+        let role = format!("life cycle {} {:?}", self.settings.shard.0, self.loads.1);
+        let most = left.all.saturating_sub(left.overhead).as_millis() as u64;
+        let (task, experiment) =
+            self.life_cycle.next(&terrain, &workloads, most, &mut stream(self.settings.seed, &role))?;
+        Some(Turn {
+            origin: Some(Origin::LifeCycle(task)),
+            ..Turn::new(Phase::LifeCycle, self.seeded(experiment, &role))
+        })
+    }
+
+    fn begun_probes(&self) -> usize {
+        self.probes.0.iter().filter(|entry| entry.state != State::Pending).count()
+    }
+
+    fn has_time_for_probes(&self, left: u64) -> bool {
+        let needed: Duration = self.probes.outstanding().map(|entry| entry.load.0).sum();
+        2 * needed + Duration::from_secs(60) < Duration::from_millis(left)
     }
 
     fn next_of_swarm(&mut self, left: TimeLeft) -> Option<Turn> {
@@ -398,10 +489,9 @@ impl<'a> Scheduler<'a> {
     /// Whether a pattern goes before the next probe. In a cluster they alternate after the classic probes, as long as
     /// that leaves ample time for all probes.
     fn is_pattern_due(&self, left: u64) -> bool {
-        let begun = self.probes.0.iter().filter(|entry| entry.state != State::Pending).count();
-        let needed: Duration = self.probes.outstanding().map(|entry| entry.load.0).sum();
-        (self.swarm_turns as usize) < (begun + 1).saturating_sub(CLASSIC_PROBES).min(PATTERNS.len())
-            && 2 * needed + Duration::from_secs(60) < Duration::from_millis(left)
+        (self.swarm_turns as usize)
+            < (self.begun_probes() + 1).saturating_sub(CLASSIC_PROBES).min(PATTERNS.len())
+            && self.has_time_for_probes(left)
             && self.subject.runs(Phase::Swarm)
             && self.subject.test().has_replicas()
     }

@@ -1,11 +1,15 @@
 //! Swarm testing of real systems: each run draws a few kinds of faults and a load, and leaves out
-//! the rest. The system's settings and claims are never drawn. Pure.
+//! the rest. Of the system's settings, only those that may vary are drawn. Pure.
 
 use super::{
     patterns::{Draw, PATTERNS},
     terrain::{Experiment, LEAD, Rounds, Script, Terrain, fault, length_of},
 };
-use crate::trial::swarm::{MIXES, one_of, retry};
+use crate::{
+    explore::scope::Subject,
+    scenario::{Test, plan::stream},
+    trial::swarm::{MIXES, one_of, retry},
+};
 use nemesis::{AnyKind, FaultKind, Span};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -85,6 +89,24 @@ fn draw_load(Terrain { subject, test, .. }: &mut Terrain<'_>, rng: &mut ChaCha8R
         subject.vary(test, &["load.retries", "load.op-timeout", "load.attempt-timeout"], |test| {
             retry(&mut test.load)
         });
+    }
+    // With a generator of its own, so that a life cycle changes none of the other draws.
+    let rng = &mut stream(rng.clone().random(), "age");
+    if rng.random_ratio(1, 2) {
+        *test = subject.age.applied(test, || rng.random::<u16>().into());
+        draw_value_size(subject, test, rng);
+    }
+}
+
+/// Large values fill pages and logs sooner. A user's mapping may take only numbers, and lists would grow too large.
+pub(super) fn draw_value_size(subject: &Subject, test: &mut Test, rng: &mut ChaCha8Rng) {
+    if test.life_cycle().preload > 0
+        && test.has_own_nodes()
+        && !test.shares_servers()
+        && test.operations().contains(&"write")
+    {
+        let size = one_of(rng, &["", "300", "1000"]).parse().ok();
+        subject.vary(test, &["workload.value-size"], |test| test.workload.value_size = size);
     }
 }
 

@@ -251,8 +251,17 @@ impl Terrain<'_> {
             least_rounds: rounds.least,
             heals_early: rounds.heals_early,
             awaits_start: self.pace.has_slow_start,
+            quiet: Span::default(),
+            patience: Span::default(),
         });
         Some(experiment)
+    }
+
+    /// The experiment that carries out an action again and again. Most of its bugs are races with the load.
+    pub(crate) fn with_repeated(&self, name: &str, action: &str, limit: u64) -> Option<Experiment> {
+        let plan =
+            json!({"one-at-a-time": true, "start-after": "1s", "lanes": [lane_of(&[action.to_owned()])]});
+        self.with_plan(name, &plan, limit)
     }
 
     /// The experiment that repeats a script, whose time `elected_at` waits for another leader.
@@ -283,6 +292,7 @@ impl Terrain<'_> {
             self.subject.vary(&mut test, &["bounds.set-up"], |test| test.bounds.set_up = Span::ms(120_000));
         }
         test.load.time_limit = Span::ms(limit.div_ceil(1_000) * 1_000);
+        test.ignore_removal_noise();
         let planned = RunPlan::new(&test, 0)
             .ok()
             .filter(|_| self.subject.repertoire.permits(&plan) && test.is_runnable())?;
@@ -298,4 +308,10 @@ pub(crate) fn step(at: u64, lasts: u64, fault: &Json) -> Json {
 
 pub(crate) fn fault(kind: FaultKind, target: &str) -> Json {
     json!({"fault": kind, "target": target})
+}
+
+/// A lane of a plan that repeats these actions on random nodes.
+pub(crate) fn lane_of(actions: &[String]) -> Json {
+    let faults = Vec::from_iter(actions.iter().map(|name| json!({"fault": name})));
+    json!({"every": "400ms", "for": "50ms", "faults": faults})
 }

@@ -92,14 +92,15 @@ impl Log {
         log
     }
 
-    fn add(&mut self, Observation { purpose, workload, run, .. }: &Observation) {
+    fn add(&mut self, observation: &Observation) {
+        let Observation { purpose, workload, run, .. } = observation;
         for (kind, took_effect) in &run.effects {
             let count = self.faults.entry(kind.to_string()).or_default();
             count.injected += 1;
             count.took_effect += u32::from(*took_effect);
         }
         self.warnings.extend(run.warnings.iter().filter(|_| purpose.phase == Phase::Baseline).cloned());
-        for (point, fired) in &run.points {
+        for (point, fired) in observation.crash_points() {
             *self.crash_points.entry(point.clone()).or_default() += fired;
         }
         for count in &run.messages {

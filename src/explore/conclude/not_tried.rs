@@ -1,6 +1,6 @@
 //! What a campaign has left out, and each of its goals that lacks evidence.
 
-use super::{evidence::Evidence, images::ImageSummary, log, role_traffic::RoleTraffic};
+use super::{evidence::Evidence, images::ImageSummary, log, role_traffic::RoleTraffic, states};
 use crate::explore::{
     record::{Ledger, Note, OWN_PLAN, Requirement},
     scope::{Phase, Skipped, Stage, Unit},
@@ -42,6 +42,7 @@ fn pending(evidence: &Evidence<'_>) -> &'static str {
 fn unmet_goals(evidence: &Evidence<'_>) -> Vec<Skipped> {
     let (ledger, pending) = (evidence.ledger, pending(evidence));
     let (mut all, mut messages, mut errors) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+    let (states, mut aims) = (states::all(evidence), BTreeMap::new());
     let goals = || ledger.goals().iter().map(|goal| &goal.requirement);
     let of_workload = |name: &String| evidence.results(&Requirement::Workload(name.clone()));
     let was_run =
@@ -78,6 +79,14 @@ fn unmet_goals(evidence: &Evidence<'_>) -> Vec<Skipped> {
             Requirement::Probe(name) if name == OWN_PLAN => add(name.clone(), None),
             Requirement::Probe(name) => add(format!("probe: {name}"), Some(Unit::Probe)),
             Requirement::Pattern(name) => add(format!("swarm: {name}"), Some(Unit::Pattern)),
+            Requirement::Setting(setting) => add(format!("the setting {setting}"), None),
+            // The table of states has those that were tried in vain.
+            Requirement::State(name)
+                if states.iter().any(|it| it.name == *name && (it.reached || it.detail.is_none())) =>
+            {
+                add(format!("state: {name}"), Some(Unit::State));
+            }
+            Requirement::Aim { state, .. } => *aims.entry((state, why)).or_insert(0) += 1,
             Requirement::CrashPoint(point) => add(format!("crash point: {point}"), Some(Unit::CrashPoint)),
             Requirement::Phase(Phase::CrashImages) if lacks_recording => add("crash images".to_owned(), None),
             Requirement::Phase(Phase::IoErrors) if lacks_recording => add("I/O errors".to_owned(), None),
@@ -89,6 +98,10 @@ fn unmet_goals(evidence: &Evidence<'_>) -> Vec<Skipped> {
     all.extend(messages.into_iter().map(|((fault, why), count)| {
         Skipped::new(format!("{fault} at {count} message point{}", plural(count)), why)
             .counted(count, Unit::MessageFault)
+    }));
+    all.extend(aims.into_iter().map(|((state, why), count)| {
+        Skipped::new(format!("{count} fault{} aimed at {state}", plural(count)), why)
+            .counted(count, Unit::AimedFault)
     }));
     let total = goals().filter(|it| matches!(it, Requirement::IoError(_))).count();
     all.extend(errors.into_iter().map(|(why, count)| {

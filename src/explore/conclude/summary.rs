@@ -9,6 +9,7 @@ use super::{
     log::{Log, Tried},
     not_tried::not_tried,
     outages::{self, Outage},
+    states::{self, StateSummary},
     verdict::{Gap, verdict},
 };
 use crate::explore::{
@@ -43,6 +44,7 @@ pub(crate) struct Summary {
     pub(crate) explained: Vec<Explained>,
     pub(crate) outages: Vec<Outage>,
     pub(crate) coverage: Coverage,
+    pub(crate) states: Vec<StateSummary>,
     pub(crate) crash_images: Option<ImageSummary>,
     pub(crate) io_errors: Option<ErrorSummary>,
     #[serde(flatten)]
@@ -101,6 +103,7 @@ impl Summary {
             unconfirmed,
             explained,
             coverage: Coverage::of(&evidence, &log, timing.overhead),
+            states: states::all(&evidence),
             not_tried: not_tried(&evidence, crash_images.as_ref(), settings.fail_on_first_start),
             continues: settings.earlier.as_ref().map(|earlier| earlier.directory.clone()),
             progress: Progress {

@@ -34,6 +34,8 @@ pub(crate) enum Gap<'a> {
     PendingWork(&'a Observation),
     /// A checker could not tell a lost write from one that was replaced, or a reused cluster's earlier data differs.
     PossibleLoss(&'a Observation),
+    /// Replicas never reached one position, or had different digests that a wrong probe could explain.
+    ReplicasApart(&'a Observation),
     Inherited(&'a str),
     ImageObstacle(&'a str),
     NoLoadPoints,
@@ -88,6 +90,7 @@ fn suspicions(ledger: &Ledger) -> impl Iterator<Item = Gap<'_>> {
         overdue.map(|ns| Gap::AwaitedLoss(ns / 1_000_000_000)),
         log::runs(ledger).find(|it| it.run.settling.probes_timed_out).map(Gap::PendingWork),
         ledger.observations().find(|it| may_have_lost(it)).map(|it| Gap::PossibleLoss(it)),
+        log::runs(ledger).find(|it| it.run.settling.replicas_stayed_apart).map(Gap::ReplicasApart),
         ledger.earlier().suspicion.as_deref().map(Gap::Inherited),
     ];
     all.into_iter().flatten()
@@ -119,7 +122,8 @@ fn missing_evidence<'a>(evidence: &Evidence<'a>) -> Vec<Gap<'a>> {
     let images = Vec::from_iter(open.extract_if(.., |it| matches!(it, Requirement::Image(..))));
     let errors = Vec::from_iter(open.extract_if(.., |it| matches!(it, Requirement::IoError(_))));
     gaps.extend([images, errors].into_iter().filter(|all| !all.is_empty()).map(Gap::Unmet));
-    let unknown = log::runs(ledger).filter(|it| matches!(it.run.outcome, Outcome::Unknown | Outcome::Failed));
+    let unknown = log::runs(ledger)
+        .filter(|it| matches!(it.run.outcome, Outcome::Unknown | Outcome::Failed) && !it.run.lacks_rest());
     let (unknown, decided) =
         (Vec::from_iter(unknown), log::runs(ledger).filter(|it| it.run.outcome.is_verdict()));
     gaps.extend((unknown.len() > decided.count()).then_some(Gap::MostlyUnknown(unknown)));
@@ -141,6 +145,7 @@ impl Gap<'_> {
                 | Gap::AwaitedLoss(_)
                 | Gap::PendingWork(_)
                 | Gap::PossibleLoss(_)
+                | Gap::ReplicasApart(_)
         )
     }
 
@@ -172,6 +177,7 @@ impl Gap<'_> {
                 format!("work may be stuck or only slow after the run `{}`: {}", it.purpose.what, it.run.objection)
             }
             Gap::PossibleLoss(it) => format!("a write may have been lost ({}): {}", it.title(), it.run.objection),
+            Gap::ReplicasApart(it) => format!("replicas may have diverged ({}): {}", it.title(), it.run.objection),
             Gap::Inherited(why) => format!("in an earlier campaign, {why}. Only one without --continue can pass"),
             Gap::ImageObstacle(why) => (*why).to_owned(),
             Gap::NoLoadPoints => {
@@ -237,7 +243,10 @@ fn unmet(ledger: &Ledger, open: &[&Requirement]) -> String {
             "no call of the nodes could be made to fail within the budget".to_owned()
         }
         Requirement::Phase(phase) => format!("nothing in the phase {} had a verdict", phase.flag_name()),
+        Requirement::Setting(setting) => format!("no run with {setting} had a verdict under faults"),
         Requirement::Probe(name)
+        | Requirement::State(name)
+        | Requirement::Aim { fault: name, .. }
         | Requirement::Pattern(name)
         | Requirement::CrashPoint(name)
         | Requirement::Message { point: name, .. } => format!("{name} was not run in full with a verdict"),

@@ -88,7 +88,7 @@ impl Campaign<'_> {
         let (subject, settings, scheduler) = (self.subject, self.settings, self.scheduler.lock());
         let is_decided = settings.fail_fast && !scheduler.findings.0.is_empty();
         let workloads = scheduler.workloads.iter().take(subject.named_workloads.len().max(1));
-        let tests = workloads.map(|(test, _)| test.clone()).collect();
+        let tests = workloads.map(|(test, _)| subject.age.configured(test, || 0)).collect();
         drop(scheduler);
         let has_time = !is_late || self.lab.fits(LEAST_TIME.min(Span(settings.budget / 10)), settings.budget);
         if !subject.has_images() || is_decided || !has_time || self.is_over() {
@@ -117,6 +117,12 @@ impl Shared<'_, '_> {
             lab.say(&format!("crash images: no verdict ({})", why.lines().next().unwrap_or_default()));
             self.campaign.note(Note::ImageObstacle(why));
         }
+    }
+
+    /// The actions that run in the recordings of a test.
+    fn actions(&self, test: &Test) -> Vec<String> {
+        let all = self.campaign.subject.repertoire.actions.iter();
+        all.filter(|name| test.action_obstacle(name).is_none()).cloned().collect()
     }
 
     fn now(&self) -> Duration {

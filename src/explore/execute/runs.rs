@@ -42,6 +42,7 @@ impl Campaign<'_> {
         run: RunSummary,
         began: Duration,
     ) -> Arc<Observation> {
+        let run = RunSummary { was_hurried: options.is_hurried, ..run };
         let purpose = purpose
             .with_if(run.settling.is_cut(), Shortcut::ShortWait)
             .with_if(options.skips_replay, Shortcut::NoHangReplay)

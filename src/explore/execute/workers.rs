@@ -112,6 +112,7 @@ impl Campaign<'_> {
         let (settings, began) = (self.settings, self.lab.elapsed());
         let test = Test { name: format!("{}-{}", self.subject.name, finding.id), ..finding.test.clone() };
         let mut original = Original::new(&test, &finding.run, &finding.sighting).ok()?;
+        original.shares_budget = !settings.fail_fast;
         if log::probes_miss_work(&self.ledger.lock()) {
             original.await_losses_in_full();
         }

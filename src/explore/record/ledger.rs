@@ -43,6 +43,11 @@ pub(crate) enum Note {
     Skipped(Skipped),
     /// A goal that more time would not reach, and why.
     Waived(Requirement, &'static str),
+    /// What a run that provoked a state saw of it, or why it did not reach it.
+    State {
+        name: String,
+        evidence: Result<String, String>,
+    },
     /// The probes of earlier campaigns no longer count, since all are run again.
     ProbesStartOver,
     /// Where the search stands, for a campaign that continues it.

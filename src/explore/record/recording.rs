@@ -68,6 +68,15 @@ pub(crate) struct Clients {
     pub(crate) answered_writes: usize,
 }
 
+/// What sets an occurrence of a point apart. Maintenance can make the same calls as an ordinary write, and would rarely
+/// be sampled among them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Occasion {
+    /// The previous call on its file has emptied that.
+    pub(crate) is_after_truncation: bool,
+    pub(crate) is_in_action: bool,
+}
+
 /// A snapshot, with the state of the clients at its instant.
 pub(crate) struct Shot {
     pub(crate) stage: Stage,
@@ -75,6 +84,7 @@ pub(crate) struct Shot {
     /// The position of its call. That is the number of calls if it is at rest.
     pub(crate) call: usize,
     pub(crate) is_under_way: bool,
+    pub(crate) occasion: Occasion,
     /// Whether it has failed in a way that is not confirmed yet.
     pub(crate) is_postponed: bool,
     snapshot: Snapshot,
@@ -94,8 +104,19 @@ impl Shot {
         clients: Clients,
         steps: usize,
     ) -> Shot {
-        let (point, checks) = Default::default();
-        Shot { stage, point, call, is_under_way, is_postponed: false, snapshot, clients, steps, checks }
+        let (point, occasion, checks) = Default::default();
+        Shot {
+            stage,
+            point,
+            call,
+            is_under_way,
+            occasion,
+            is_postponed: false,
+            snapshot,
+            clients,
+            steps,
+            checks,
+        }
     }
 
     pub(crate) fn key(&self) -> PointKey {

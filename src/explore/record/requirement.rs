@@ -5,11 +5,14 @@ use crate::{
     explore::scope::{ErrorTarget, Model, Phase, PointKey, Stage},
     scenario::Test,
 };
-use nemesis::{FaultKind, LinkShape};
+use nemesis::{AnyKind, FaultKind, LinkShape};
 use std::{collections::BTreeSet, time::Duration};
 
 /// The name of the probe that runs the fault plan of the test file.
 pub(crate) const OWN_PLAN: &str = "the test's own plan";
+
+/// The state that a catch-up may reach, which is recognised by a guess.
+pub(crate) const SNAPSHOT_INSTALL: &str = "snapshot install";
 
 /// The name of the probe that takes a kind of fault through the message points.
 pub(crate) fn sweep_name(kind: &str) -> String {
@@ -35,6 +38,15 @@ pub(crate) enum Requirement {
     Probe(String),
     Pattern(String),
     CrashPoint(String),
+    /// A value of `vary`, as `NAME=VALUE`, under any fault.
+    Setting(String),
+    /// A state of the life cycle, such as a catch-up.
+    State(String),
+    /// A fault that is aimed at one moment of such a state.
+    Aim {
+        state: String,
+        fault: String,
+    },
     Message {
         fault: String,
         point: String,
@@ -70,7 +82,12 @@ impl Requirement {
         let Observation { purpose, workload, run, .. } = observation;
         // A violation may end a run before its later steps.
         let missed = run.guards.iter().filter(|it| it.kind.is_missing_fault() && !observation.has_failed());
-        let missed = Vec::from_iter(missed.map(|guard| guard.fault.as_ref()));
+        let mut missed = Vec::from_iter(missed.map(|guard| guard.fault.as_ref()));
+        // A system may decline an action now and then, so its successes are what counts.
+        let has_succeeded = |kind: &AnyKind| {
+            run.effects.contains(&(kind.clone(), true)) && test.actions().contains(&kind.to_string())
+        };
+        missed.retain(|kind| purpose.what == OWN_PLAN || !kind.is_some_and(has_succeeded));
         let hit = run.effects.iter().filter(|(kind, is_seen)| *is_seen && !missed.contains(&Some(kind)));
         let mut faults = BTreeSet::from_iter(hit.map(|(kind, _)| kind.name()));
         let has_delay = test.plan().is_ok_and(|plan| plan.links != LinkShape::default());
@@ -100,9 +117,11 @@ impl Requirement {
     pub(crate) fn stored_name(&self) -> Option<String> {
         match self {
             Requirement::UnderFaults(workload) => Some(format!("workload {workload}")),
+            Requirement::Setting(setting) => Some(format!("setting {setting}")),
+            Requirement::Aim { state, fault } => Some(format!("in {state}: {fault}")),
             Requirement::Fault(fault) => Some(format!("fault {fault}")),
             Requirement::Pair { workload, fault } => Some(format!("workload {workload} under {fault}")),
-            Requirement::Phase(phase @ (Phase::Probe | Phase::Swarm)) => {
+            Requirement::Phase(phase @ (Phase::Probe | Phase::Swarm | Phase::LifeCycle)) => {
                 Some(format!("phase {}", phase.flag_name()))
             }
             _ => None,

@@ -99,10 +99,14 @@ pub(super) fn tried(s: &Summary) -> Vec<(&'static str, String)> {
     let kinds = s.log.faults.iter().map(|(kind, n)| (kind.as_str(), n.took_effect as usize));
     let injected = s.log.faults.values().map(|n| n.injected as usize).sum();
     let has_only_images = injected == 0 && (s.crash_images.is_some() || s.io_errors.is_some());
+    let reached = s.states.iter().filter(|it| it.reached).map(|it| it.name.clone());
+    let missed = s.states.iter().filter(|it| !it.reached).filter_map(|it| it.detail.clone());
     let all = [
         ("Workloads", Some(Vec::from_iter(workloads).join(", "))),
         ("Faults", (!has_only_images).then(|| took_effect(kinds, injected))),
         ("Coverage", s.coverage.done()),
+        ("Reached", reached.reduce(|all, next| format!("{all}, {next}"))),
+        ("Missed", missed.reduce(|all, next| format!("{all}; {next}"))),
         ("Images", s.crash_images.as_ref().and_then(|images| images.covered())),
         ("I/O errors", s.io_errors.as_ref().map(|errors| errors.checked())),
         (
@@ -122,11 +126,12 @@ fn not_tried(s: &Summary) -> String {
             None => names.push(skipped.what.clone()),
         }
     }
+    let apart = if counts.contains_key(&Unit::AimedFault) { ", apart from the aimed faults" } else { "" };
     let all =
         Vec::from_iter(counts.into_iter().map(|(unit, number)| count(number, unit.noun())).chain(names));
     let rest = s.coverage.rest_needs;
     let budget = match s.crash_images.as_ref().and_then(|images| images.needed_budget) {
-        _ if !rest.is_zero() => format!("; needs about {rest} more of --budget"),
+        _ if !rest.is_zero() => format!("; needs about {rest} more of --budget{apart}"),
         Some(budget) => format!("; needs about --budget {budget}"),
         None => String::new(),
     };

@@ -13,6 +13,7 @@ pub(crate) enum Phase {
     #[value(name = "probes", alias = "probe")]
     Probe,
     Swarm,
+    LifeCycle,
 }
 
 impl Phase {
@@ -29,6 +30,7 @@ impl Phase {
             Phase::IoErrors => "io-errors",
             Phase::Probe => "probe",
             Phase::Swarm => "swarm",
+            Phase::LifeCycle => "life-cycle",
         }
     }
 }

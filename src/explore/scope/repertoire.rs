@@ -4,11 +4,11 @@
 use super::{ErrorPlan, Model, Phase, Skipped, Unit};
 use crate::{
     diagnostic::did_you_mean,
-    scenario::{Test, system::RunContext, triggers, untrapped::DirectLinks},
+    scenario::{Test, life_cycle::is_upgrade, system::RunContext, triggers, untrapped::DirectLinks},
     trial::{doctor, swarm::shipped_faults},
 };
 use nemesis::{
-    AnyFault, AnyKind, Capability, FaultKind, IoError, LinkShape, MessageKind, Plan, Span, Trigger,
+    AnyFault, AnyKind, Capability, FaultKind, IoError, LinkShape, MessageKind, Plan, Planned, Span, Trigger,
 };
 use sorted::Set;
 use std::collections::BTreeSet;
@@ -27,6 +27,10 @@ const USUAL: [FaultKind; 7] = [
 #[derive(Clone, Debug)]
 pub(crate) struct Repertoire {
     pub(crate) kinds: BTreeSet<AnyKind>,
+    /// The names of those that are maintenance.
+    pub(crate) actions: Vec<String>,
+    /// Whether the upgrades of the test's own plan are tolerated, even if other restarts are not.
+    has_upgrades: bool,
     /// Whether faults can be triggered at crash points.
     pub(crate) crash_points: bool,
     /// The faults that are taken through the message points. Those on messages are not among `kinds`.
@@ -56,7 +60,13 @@ impl Repertoire {
         let usual =
             || USUAL.iter().map(|kind| kind.name()).chain(own.iter().copied()).map(str::to_owned).collect();
         let wanted = if asked.is_empty() {
-            system.explored_faults(test).unwrap_or_else(usual)
+            let further = test.life_cycle().further_faults.into_iter().filter(|_| !test.may_hold_user_data());
+            system
+                .explored_faults(test)
+                .unwrap_or_else(usual)
+                .into_iter()
+                .chain(further.map(|it| it.to_string()))
+                .collect()
         } else {
             asked.to_vec()
         };
@@ -86,7 +96,11 @@ impl Repertoire {
         let is_imaged = |kind: &AnyKind| imaged.contains(&kind.name());
         let (mut kinds, mut skipped) = (BTreeSet::new(), Vec::new());
         for kind in wanted.iter().cloned().map(AnyKind::from) {
-            let lasting = || test.not_explored(&kind, !asked.is_empty()).map(str::to_owned);
+            let lasting = || {
+                test.not_explored(&kind, !asked.is_empty())
+                    .or(test.action_obstacle(kind.name()))
+                    .map(str::to_owned)
+            };
             match kind.built_in().and_then(|kind| obstacle(kind, test)).or_else(lasting) {
                 None => drop(kinds.insert(kind)),
                 Some(why) if is_imaged(&kind) => skipped
@@ -138,6 +152,12 @@ impl Repertoire {
         }
         Ok((
             Repertoire {
+                actions: test
+                    .actions()
+                    .into_iter()
+                    .filter(|name| kinds.contains(&name.clone().into()))
+                    .collect(),
+                has_upgrades: asked.is_empty(),
                 kinds,
                 crash_points: crashes && traps.is_ok(),
                 at_messages,
@@ -155,8 +175,13 @@ impl Repertoire {
         self.kinds.contains(&kind.into())
     }
 
+    pub(crate) fn is_action(&self, kind: &AnyKind) -> bool {
+        self.actions.iter().any(|name| name == kind.name())
+    }
+
     pub(crate) fn permits(&self, plan: &Plan<AnyFault>) -> bool {
-        plan.kinds().iter().all(|kind| self.kinds.contains(kind) || self.at_messages.contains(kind))
+        let is_known = |kind| self.kinds.contains(&kind) || self.at_messages.contains(&kind);
+        plan.faults().all(|fault| is_known(fault.kind()) || self.has_upgrades && is_upgrade(fault))
             && plan.needs().iter().all(|need| self.able.contains(need) || *need == Capability::Promote)
             && self.direct_links.as_ref().is_none_or(|links| links.refusal(plan).is_none())
             && (self.crash_points || !plan.traps_files())

@@ -1,13 +1,15 @@
 //! What a campaign explores: a system's workloads and faults, and the settings that the user fixed.
 
-use super::{ErrorPlan, Model, Phase, Skipped, Unit, repertoire::Repertoire};
+use super::{ErrorPlan, Model, Phase, Skipped, Unit, age::Age, repertoire::Repertoire};
 use crate::{
     diagnostic::{Diagnostic, notice},
-    scenario::{NemesisSection, ObjectivesSection, Test, TestFile, claims, plan::RunPlan},
+    scenario::{
+        NemesisSection, ObjectivesSection, Test, TestFile, claims, life_cycle::is_upgrade, plan::RunPlan,
+    },
     trial::refuse_anywhere,
 };
 use anyhow::{Result, bail};
-use nemesis::{IoError, LinkShape, Plan};
+use nemesis::{AnyFault, FaultKind, IoError, LinkShape, Plan, plan::Explicit};
 
 /// The workloads of a system whose clients support them all, the most revealing first.
 const WORKLOADS: [&str; 10] =
@@ -15,7 +17,7 @@ const WORKLOADS: [&str; 10] =
 /// These check that nothing is lost or duplicated, which every consistency model implies.
 const DURABILITY: [&str; 3] = ["set", "queue", "unique-ids"];
 /// The keys that are varied unless the user sets them.
-const VARIED: [&str; 12] = [
+const VARIED: [&str; 13] = [
     "system.failover",
     "system.sql.forms",
     "bounds.set-up",
@@ -23,6 +25,7 @@ const VARIED: [&str; 12] = [
     "workload.keys",
     "workload.ops-per-key",
     "workload.mix",
+    "workload.value-size",
     "load.clients",
     "load.rate",
     "load.op-timeout",
@@ -38,6 +41,9 @@ pub(crate) struct Subject {
     /// The test as the user wrote it, if it has a fault plan.
     pub(crate) as_written: Option<Test>,
     pub(crate) repertoire: Repertoire,
+    pub(crate) age: Age,
+    /// The steps of the test's own plan in order, if some of them upgrade nodes.
+    pub(crate) upgrade: Vec<Explicit<AnyFault>>,
     pub(crate) skipped: Vec<Skipped>,
     /// Those of `--workload` and of `--faults`. A pass needs each to have been tested.
     pub(crate) named_workloads: Vec<String>,
@@ -64,7 +70,7 @@ impl Subject {
             bail!("`matrix` is for `run`: explore one system at a time");
         }
         let runs = |phase| phases.is_empty() || phases.contains(&phase);
-        let is_live = runs(Phase::Probe) || runs(Phase::Swarm);
+        let is_live = runs(Phase::Probe) || runs(Phase::Swarm) || runs(Phase::LifeCycle);
         let name =
             if file.is_users() || named { &file.scenario.name } else { &file.scenario.system.name }.clone();
         let mut tests = vec![without_faults(&file)?];
@@ -140,18 +146,30 @@ impl Subject {
             }
             _ => {}
         }
-        if let Some(name) = faults.iter().find(|name| !is_live && !repertoire.imaged.contains(&name.as_str()))
-        {
+        if phases.contains(&Phase::LifeCycle) && !tests[0].can_be_paced() {
+            bail!(
+                "the phase `life-cycle` needs real nodes that Tribunal starts, and at least one client for each"
+            );
+        }
+        let is_imaged =
+            |name: &String| repertoire.imaged.contains(&name.as_str()) || repertoire.actions.contains(name);
+        if let Some(name) = faults.iter().find(|name| !is_live && !is_imaged(name)) {
             let phase = if IoError::named(name).is_some() { "`io-errors`, `probes`" } else { "`probes`" };
             bail!("`--faults {name}` needs the phase {phase} or `swarm`");
         }
-        let all = [Phase::CrashImages, Phase::IoErrors, Phase::Probe, Phase::Swarm];
+        let all = [Phase::CrashImages, Phase::IoErrors, Phase::Probe, Phase::Swarm, Phase::LifeCycle];
         let left_out = all.into_iter().filter(|phase| !runs(*phase));
         skipped.extend(left_out.map(|phase| {
             Skipped::new(format!("the phase {}", phase.flag_name()), "not among --phases")
                 .counted(1, Unit::Phase)
         }));
         as_written.take_if(|_| !runs(Phase::Probe));
+        let age = Age::new(&file, &tests[0], &mut skipped).map_err(anyhow::Error::msg)?;
+        let upgrades = |plan: &Plan<AnyFault>| {
+            plan.steps.iter().any(|it| is_upgrade(&it.fault)) && repertoire.permits(plan)
+        };
+        let mut upgrade = own_plan.clone().filter(upgrades).map(|plan| plan.steps).unwrap_or_default();
+        upgrade.sort_by_key(|step| step.at);
         let is_unwanted = !faults.is_empty() && own_plan.is_some_and(|plan| !repertoire.permits(&plan));
         if as_written.take_if(|_| is_unwanted).is_some() {
             skipped.push(Skipped::new("the test's own plan", "it has faults that are not among --faults"));
@@ -169,6 +187,8 @@ impl Subject {
             workloads: tests.into_iter().map(explored).collect(),
             as_written: as_written.map(explored),
             repertoire,
+            age,
+            upgrade,
             skipped,
             named_workloads: tested,
             named_faults: faults.to_vec(),
@@ -204,9 +224,26 @@ impl Subject {
         self.runs(Phase::Probe) && !self.repertoire.at_messages.is_empty()
     }
 
+    /// The actions that the user has written, and so wants tested.
+    pub(crate) fn declared_actions(&self) -> impl Iterator<Item = &String> {
+        self.repertoire.actions.iter().filter(|name| self.test().built_in_action(name).is_none())
+    }
+
+    /// Whether the test itself describes a life cycle.
+    pub(crate) fn declares_life_cycle(&self) -> bool {
+        self.age.is_declared || !self.upgrade.is_empty() || self.declared_actions().next().is_some()
+    }
+
+    /// Whether the test or its built-in system does.
+    pub(crate) fn has_life_cycle(&self) -> bool {
+        let changes_nodes = |kind: FaultKind| kind.damages() || kind == FaultKind::RemoveMember;
+        !(self.age.is_empty() && self.upgrade.is_empty() && self.repertoire.actions.is_empty())
+            || self.repertoire.kinds.iter().any(|kind| kind.built_in().is_some_and(changes_nodes))
+    }
+
     /// Whether faults are injected into running nodes.
     pub(crate) fn is_live(&self) -> bool {
-        self.runs(Phase::Probe) || self.runs(Phase::Swarm)
+        self.runs(Phase::Probe) || self.runs(Phase::Swarm) || self.runs(Phase::LifeCycle)
     }
 
     /// Whether the phase `crash-images` or `io-errors` runs.

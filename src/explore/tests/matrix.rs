@@ -18,7 +18,7 @@ fn columns(phase: Phase) -> Vec<(&'static str, Column)> {
     match phase {
         Phase::Replay => unreachable!("`--phases` cannot name it"),
         Phase::Baseline => vec![("runs", |_| true)],
-        Phase::Probe | Phase::Swarm => vec![("runs", |it| it.has("kill"))],
+        Phase::Probe | Phase::Swarm | Phase::LifeCycle => vec![("runs", |it| it.has("kill"))],
         Phase::CrashImages => vec![
             ("images", |it| it.kind != Kind::Recording && it.has("kill")),
             ("images of a recovery", |it| it.kind == Kind::Image && it.faults.len() > 1),

@@ -137,3 +137,12 @@ fn a_probe_that_a_failure_without_faults_has_ended_is_repeated() {
     let runs = summary.log.runs.iter().filter(|it| it.what == "kill the leader");
     assert_eq!(Vec::from_iter(runs.map(|it| it.run.outcome)), [Outcome::Invalid, Outcome::Valid]);
 }
+
+#[test]
+fn a_drawn_removal_ignores_what_a_removed_member_is_known_to_log() {
+    let lab = Scripted::new(|_| None);
+    campaign(&lab, "{workload: register, system: {name: etcd, tolerates: [remove-member]}}", &settings(2));
+    let tests = lab.tests.lock();
+    let removals = Vec::from_iter(tests.iter().filter(|test| !test.plan().unwrap().kinds().is_empty()));
+    assert!(!removals.is_empty() && removals.iter().all(|test| test.logs.ignore.len() == 1));
+}

@@ -5,7 +5,7 @@ use crate::{
     runner::{
         crashes::{Context, ExitWatch, Meaning},
         doubt::{Cause, Doubt, Outage},
-        excuses::{AFTERMATH, Excuses},
+        excuses::AFTERMATH,
         explanations::{Evidence, HarmlessLines},
         notes::Notes,
         record::Record,
@@ -31,11 +31,12 @@ pub(super) struct Classified {
 /// Decides what each exit means.
 pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) -> Classified {
     let (test, faults) = (&trial.plan.scenario, record.all_faults());
-    let excuses = Excuses::new(test, &trial.plan.schedule);
+    let excuses = trial.excuses();
     let harmless = &trial.notes.lock().harmless_lines.clone();
     let context = Context { excuses: &excuses, faults: &faults, allowed: &test.logs.ignore, harmless };
     trial.notes.lock().healed_at = faults.iter().map(|fault| watch.zero() + fault.end_ns).max();
     let (exits, mut unclear, mut ignored) = (watch.all(), Vec::new(), Vec::new());
+    let mut failed_returns = BTreeMap::new();
     let mut by_policy = BTreeMap::<&NodeName, Vec<&Exit>>::new();
     // Nodes wait for each other during set-up, and when one of them has exited because of that or of a fault.
     // A reused cluster has no set-up, but may still feel the last fault of the run before.
@@ -52,6 +53,9 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
             .failed_restarts
             .iter()
             .any(|failed| failed.node == *node && failed.crash.start_ns <= *at_ns);
+        if excuses.is_refusal(node, *at_ns, &faults) {
+            trial.notes.lock().refusals.push(exit.clone());
+        }
         match context.meaning(*at_ns, exit.into()) {
             Meaning::Deliberate => record.deliberate_exits.push(exit.clone()),
             _ if is_at_start || record.crashes.iter().any(|crash| crash.node == *node) => {}
@@ -62,6 +66,11 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
             }
             Meaning::Crash(crash) if test.reports(NodeAnomaly::Crashed) => record.crashes.push(crash),
             Meaning::Crash(_) => ignored.extend((!is_excused).then(|| node.clone())),
+            Meaning::Unclear if *is_excused && context.is_failed_return(*at_ns, exit) => {
+                let (how, log) = (&exit.how, hosts::quote_log(&exit.excerpt));
+                let message = format!("{node} exited ({how}) after a wipe or a change of members{log}");
+                failed_returns.entry(node).or_insert(message);
+            }
             Meaning::Unclear if watch.is_routine(*at_ns, exit, unsettled_ns) => {
                 by_policy.entry(node).or_default().push(exit);
                 // An exit that only another exit excuses must not excuse the next, or a crash loop would excuse itself.
@@ -71,6 +80,10 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
             }
             Meaning::Unclear => unclear.extend((!is_excused).then_some(node)),
         }
+    }
+    for (node, message) in failed_returns {
+        unclear.push(node);
+        trial.doubt(Doubt::of_outage(Cause::System, Outage::Exit(node.clone()), message));
     }
     if trial.plan.faults.reads_messages() {
         let nodes = BTreeMap::from_iter(record.deliberate_exits.iter().map(|exit| (&exit.node, &exit.how)));

@@ -2,7 +2,7 @@
 
 use super::Trial;
 use crate::{
-    fault::{event_name, injector::CustomFaults, of_pods},
+    fault::{action, event_name, injector::CustomFaults, of_pods},
     runner::{clock::Clock, journal::Journal, progress::Progress, triggers},
     scenario::system::RunContext,
 };
@@ -23,9 +23,13 @@ pub(super) fn observed_nemesis(
     observer: impl Fn(&Notice<AnyKind>) + Send + Sync + 'static,
 ) -> Nemesis {
     let (journal, faults) = (journal.clone(), progress.faults());
-    let hooks = trial.hooks.clone();
+    let (hooks, actions) = (trial.hooks.clone(), trial.plan.scenario.actions());
+    let planned = Vec::from_iter(trial.plan.faults.custom().map(|planned| planned.fault.clone()));
     let sink = move |notice: Notice<AnyKind>| {
-        hooks.on_fault(notice.kind.name(), notice.phase);
+        // Maintenance is no excuse for anything that the clients see.
+        if actions.iter().all(|action| action != notice.kind.name()) {
+            hooks.on_fault(notice.kind.name(), notice.phase);
+        }
         faults.notice(&notice);
         observer(&notice);
         let value = serde_json::json!({
@@ -43,7 +47,7 @@ pub(super) fn observed_nemesis(
     )
     .among(trial.plan.voters())
     .with_interrupt(trial.interrupt.clone())
-    .with_injector(Arc::new(custom_faults(trial)));
+    .with_injector(Arc::new(custom_faults(trial, trial.plan.run_name(), &planned)));
     let nemesis = triggers::connect(nemesis, trial);
     trial
         .plan
@@ -53,19 +57,22 @@ pub(super) fn observed_nemesis(
         .fold(nemesis, |nemesis, role| nemesis.with_role(role.node_names(), role.quorum))
 }
 
-fn custom_faults(trial: &Trial) -> CustomFaults {
+/// The faults with these names, for the run that the system knows by `name`.
+pub(super) fn custom_faults(trial: &Trial, name: String, planned: &[String]) -> CustomFaults {
     let (test, nodes) = (&trial.plan.scenario, trial.defendant.uncut());
-    let planned = trial.plan.faults.custom();
-    let (name, seed) = (trial.plan.run_name(), trial.plan.seed);
+    let seed = trial.plan.seed;
     let known =
         test.faults(&RunContext { name, seed, nodes: trial.plan.nodes.clone(), ..RunContext::default() });
     let steps = trial.plan.schedule.steps.iter();
     let load_left = Vec::from_iter(steps.map(|step| test.load.time_limit.0.saturating_sub(step.at.0)));
-    let faults = planned.filter_map(|planned| match test.is_fault_of_pods(&planned.fault) {
-        true => of_pods(Some(&trial.defendant), &load_left)
-            .into_iter()
-            .find(|fault| fault.name() == planned.fault),
-        false => known.as_ref().ok()?.get(&planned.fault)?.part.custom(),
+    let faults = std::collections::BTreeSet::from_iter(planned).into_iter().filter_map(|name| {
+        match test.built_in_action(name) {
+            Some(action) => Some(action::as_fault(action, trial.hooks.clone())),
+            None if test.is_fault_of_pods(name) => {
+                of_pods(Some(&trial.defendant), &load_left).into_iter().find(|fault| fault.name() == name)
+            }
+            None => known.as_ref().ok()?.get(name)?.part.custom(),
+        }
     });
     CustomFaults::new(faults, nodes.to_vec(), test.system.addresses()).reconfiguring(trial.adapter.clone())
 }

@@ -7,6 +7,8 @@
 
 use super::{
     Trial, interrupted,
+    preload::preload,
+    recorded_actions,
     recovery::{Recovery, Setback, classify_exits},
     settling::read_after_recovery,
     shared,
@@ -34,7 +36,10 @@ use crate::{
 use anyhow::Result;
 use checkers::{Header, Kind, Meta, Op, Process, jsonl};
 use std::{
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 use tokio::task::JoinSet;
@@ -48,6 +53,8 @@ const OPERATIONS: usize = 8;
 const WRITES: usize = 2;
 /// Held calls lengthen a recording to at most this many times its load.
 const MOST_STRETCH: u64 = 3;
+/// The load goes on for at most so many nanoseconds more, until each action has had a turn.
+const LONGEST_ACTIONS: u64 = 60_000_000_000;
 /// How long open operations are awaited when a recording ends early.
 const LAST_OPERATIONS: Duration = Duration::from_millis(500);
 
@@ -272,15 +279,17 @@ async fn load(
     recording: &Recording,
     shared: &Arc<Shared>,
 ) -> Result<(), Setback> {
-    let plan = &recovery.trial.plan;
+    let (trial, image, plan) = (recovery.trial, recovery.image, &recovery.trial.plan);
     recovery.start(|| async { Ok(()) }).await?;
-    if !recovery.image.manifest.had_served {
+    if !image.manifest.had_served {
+        let preloaded = recovery.watch(preload(trial, shared)).await?;
+        preloaded.map_err(|why| Setback::Doubt(Doubt::new(Cause::System, why.to_string())))?;
         // As in other runs, a power failure does not undo the set-up.
         recording.recorder.write_back();
     }
     let (start, length) = (shared.clock.now(), plan.scenario.load.time_limit.ns());
     let given_up = start + plan.scenario.bounds.heal.ns();
-    shared.arrivals.open(start, given_up + MOST_STRETCH * length);
+    shared.arrivals.open(start, given_up + MOST_STRETCH * length + LONGEST_ACTIONS);
     let (stop, mut workers) = (CancellationToken::new(), JoinSet::new());
     for (i, client) in plan.clients.iter().enumerate() {
         workers.spawn(client_number::with(i, worker::load(shared.clone(), client.clone(), stop.clone())));
@@ -297,8 +306,18 @@ async fn load(
         let (served, held_before) = (shared.clock.now(), recording.held_ns.load(Relaxed));
         let end =
             || served + (MOST_STRETCH * length).min(length + recording.held_ns.load(Relaxed) - held_before);
-        while shared.clock.now() < end() && !recording.recorder.is_full() && !(recording.is_done)() {
-            tick().await;
+        let has_acted = AtomicBool::new(recording.actions.is_empty());
+        let is_due =
+            || shared.clock.now() >= end() + if has_acted.load(Relaxed) { 0 } else { LONGEST_ACTIONS };
+        let wait = async {
+            while !is_due() && !recording.recorder.is_full() && !(recording.is_done)() {
+                tick().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = wait => {}
+            () = recorded_actions::repeat(trial, &image.manifest.run, recording, &has_acted) => {}
         }
         stop.cancel();
         // After an I/O error an operation may never return.

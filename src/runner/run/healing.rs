@@ -27,7 +27,9 @@ use tokio::sync::watch;
 pub(super) async fn heal(run: &ActiveRun<'_>, load: &Load, record: &mut Record) {
     let ActiveRun { trial, progress, shared, .. } = run;
     progress.phase("healing");
+    run.note_returns();
     record.warnings.extend(fault_warnings::of(&run.nemesis));
+    record.warnings.extend(fault_warnings::of_actions(&trial.plan.scenario.actions(), &record.custom_faults));
     run.restart_logs.learn(trial, shared, &run.exits, record);
     let (errors, faults) = (run.nemesis.heal_everything().await, record.all_faults());
     if errors.is_empty() && !faults.iter().any(|fault| fault.unhealed) {
@@ -49,6 +51,10 @@ pub(super) async fn heal(run: &ActiveRun<'_>, load: &Load, record: &mut Record) 
             record.hang = hangs::examine(trial, shared, record).await;
         }
         aftermath(trial, progress, shared, watched, record).await;
+        if let Some(agreement) = run.agreement.as_ref().filter(|_| !record.lost_progress) {
+            progress.phase("comparing replicas");
+            agreement.conclude(trial).await;
+        }
         if let Some(why) = unstable.or(healthy.err()).filter(|_| !record.lost_progress) {
             record.lost_progress = true;
             trial.doubt(why.reworded(|why| format!("after healing: {why}")));

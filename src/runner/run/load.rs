@@ -103,11 +103,16 @@ pub(super) async fn apply(
     let resources = Sampler::new(trial.defendant.clone(), client_log.cloned(), clock);
     let sampling =
         matches!(trial.book, Book::File(_)).then(|| observers.tasks.spawn(resources.clone().watch()));
+    let mut probes = JoinSet::new();
+    probes.extend(run.agreement.clone().map(|it| it.watch(!trial.plan.schedule.steps.is_empty())));
+    probes.extend(run.surveyor.clone().map(|it| it.watch()));
     let faults = start_faults(run, &observers, record, &stop);
 
     let end = wait_for_end(run, &mut clients, record).await;
     record.load_end_ns = clock.now();
     sampling.inspect(|task| task.abort());
+    probes.shutdown().await;
+    run.surveyor.iter().for_each(|surveyor| surveyor.finish(trial));
     record.resources = resources.finish();
     pulse.beat(record.load_end_ns);
     record.stood_still_ns = pulse.still.load(Relaxed);
@@ -173,7 +178,16 @@ fn start_faults(
         return tokio::spawn(async move { (nemesis.run_any(&plan.schedule, start, stop).await, None) });
     }
     let (shared, leaders, exits) = (run.shared.clone(), observers.leaders.clone(), run.exits.clone());
-    let pacer = Pacer { plan, nemesis, shared, leaders, exits, stop, set_up_ns };
+    let pacer = Pacer {
+        plan,
+        nemesis,
+        shared,
+        leaders,
+        exits,
+        stop,
+        set_up_ns,
+        is_hurried: run.trial.options.is_hurried,
+    };
     tokio::spawn(async move {
         let (receipts, paced) = match pacing {
             Some(pacing) => pacer.run(&pacing).await,

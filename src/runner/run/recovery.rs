@@ -5,7 +5,6 @@ use crate::{
     runner::{
         crashes::{Context, Meaning},
         doubt::{Cause, Doubt, Outage},
-        excuses::Excuses,
         explanations::{Evidence, Explanation},
         image::CrashImage,
         record::Record,
@@ -184,7 +183,7 @@ pub(super) async fn classify_exits(
     record: &mut Record,
 ) {
     let (test, harmless) = (&trial.plan.scenario, &image.manifest.harmless_lines);
-    let excuses = Excuses::new(test, &trial.plan.schedule);
+    let excuses = trial.excuses();
     let context = Context { excuses: &excuses, faults: &[], allowed: &test.logs.ignore, harmless };
     trial.defendant.deaths().await;
     for mut exit in trial.defendant.exits(0) {

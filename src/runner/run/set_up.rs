@@ -1,9 +1,15 @@
 //! The first phase of a run: starts the nodes, opens the history, and warms the system up.
 
 use super::{
-    Tenancy, Trial, all_ready,
+    Tenancy, Trial,
+    agreement::Agreement,
+    all_ready,
     faults::observed_nemesis,
-    interrupted, replicas, shared, start, warm_up,
+    interrupted,
+    preload::preload,
+    replicas, shared, start,
+    surveyor::Surveyor,
+    warm_up,
     watchers::{Watched, watched},
 };
 use crate::{
@@ -46,9 +52,21 @@ pub(super) struct ActiveRun<'a> {
     /// The delay that probes measured on the links, in nanoseconds.
     pub(super) probed_delay: Option<u64>,
     pub(super) online: Option<Watched>,
+    pub(super) agreement: Option<Arc<Agreement>>,
+    pub(super) surveyor: Option<Arc<Surveyor>>,
     pub(super) writer: Writer,
     /// These tasks end when it is dropped.
     _node_watchers: JoinSet<()>,
+}
+
+impl ActiveRun<'_> {
+    /// Notes which nodes have served again so far, after the faults that excuse them until then.
+    pub(super) fn note_returns(&self) {
+        let name = |node: usize| self.shared.members[node].name.to_string();
+        let all =
+            self.shared.service.lock().returns().map(|(step, node, ns)| ((step, name(node)), ns)).collect();
+        self.trial.notes.lock().returns = all;
+    }
 }
 
 /// `None` if the run was interrupted. `exit_watch` is set once the system has served, even if this fails.
@@ -87,18 +105,26 @@ pub(super) async fn prepare<'a>(
     let (logs, watch) = (restart_logs.clone(), exits.clone());
     let shared = Arc::new(shared(trial, &journal, clock));
     let retire_keys = super::keys::retire_at_faults(&trial.plan.scenario, &shared);
+    let (excuses, served) = (trial.excuses(), Arc::downgrade(&shared));
+    let surveyor = Surveyor::of(trial, clock);
+    let survey = surveyor.clone();
     let nemesis = observed_nemesis(trial, &journal, clock, progress, move |notice| {
         logs.on_fault(notice);
         watch.on_fault(notice);
         retire_keys(notice);
+        survey.iter().for_each(|surveyor| surveyor.on_fault(notice));
+        if let Some(shared) = served.upgrade().filter(|_| excuses.awaits_return(notice)) {
+            shared.service.lock().await_returns(notice.step, clock.now());
+        }
     });
     let probed_delay = nemesis.prepare().await?;
     progress.phase("warming up");
-    let (warnings, connections) = tokio::select! {
+    let (warnings, agreement, connections) = tokio::select! {
         biased;
         warm = warm_clients(trial, &shared) => {
             // Only a node that has served can crash.
-            *exit_watch = (record.reused_cluster || journal.counts().ok.load(Relaxed) > 0).then(|| exits.clone());
+            let has_served = journal.counts().ok.load(Relaxed) > 0 || trial.notes.lock().preloaded > 0;
+            *exit_watch = (record.reused_cluster || has_served).then(|| exits.clone());
             warm?
         }
         why = trial.hooks.rejected() => return Err(Refused(why).into()),
@@ -120,6 +146,8 @@ pub(super) async fn prepare<'a>(
         restart_logs,
         probed_delay,
         online,
+        agreement,
+        surveyor,
         writer,
         _node_watchers,
     };
@@ -165,15 +193,21 @@ fn header(trial: &Trial) -> Header {
 }
 
 /// Logs in and sends the warm-up. Returns its warnings, and the connections that are made early.
-async fn warm_clients(trial: &Trial, shared: &Arc<Shared>) -> Result<(Vec<String>, Connections)> {
+async fn warm_clients(
+    trial: &Trial,
+    shared: &Arc<Shared>,
+) -> Result<(Vec<String>, Option<Arc<Agreement>>, Connections)> {
     let homes: Vec<_> = trial.plan.clients.iter().map(|client| &shared.members[client.home]).collect();
     let mut warnings =
         Vec::from_iter(trial.hooks.check_space(trial.defendant.uncut()).await.map_err(Refused)?);
     trial.hooks.log_in(&homes).await;
+    // Before the warm-up, which notices if these writes have reached the checked keys.
+    preload(trial, shared).await?;
     warnings.extend(warm_up::warm_up(trial, shared).await?);
+    let agreement = Agreement::begin(trial, shared, &mut warnings).await?;
     // Client programs take time to start, which must not be taken from the load.
     let early = trial.plan.clients.iter().filter(|_| shared.client_programs);
     let early =
         early.enumerate().map(|(i, client)| client_number::with(i, worker::connect_early(shared, client)));
-    Ok((warnings, join_all(early).await))
+    Ok((warnings, agreement, join_all(early).await))
 }

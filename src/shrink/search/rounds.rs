@@ -49,14 +49,19 @@ impl Evidence {
 }
 
 impl Search<'_> {
-    /// Finds a first test that fails. Half of the budget is left for what follows.
+    /// Finds a first test that fails. Without one there is nothing to reduce, so it may take all but one run of the
+    /// budget, or half of a budget that it shares with a search.
     pub(super) fn reproduce_in_rounds(&mut self) -> bool {
         let mut forms = self.original.reproductions();
         if self.round_length(&forms[0]) > LONG_ROUND {
             forms.insert(0, forms[0].with_count(1));
         }
         for form in forms.iter().chain(&forms) {
-            let reserve = if self.trials.runs == 0 { Duration::ZERO } else { self.budget / 2 };
+            let reserve = match self.trials.runs {
+                0 => Duration::ZERO,
+                _ if self.original.shares_budget => self.budget / 2,
+                _ => self.estimate(form).min(self.budget / 2),
+            };
             self.trials.sample(form, 2, reserve, Purpose::Trying);
             if self.counts(form).0 > 0 {
                 self.accept(form);

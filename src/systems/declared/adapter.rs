@@ -270,11 +270,23 @@ impl DeclaredAdapter {
         }
         let mut command =
             start::command(&start, &before, &files, &changed, &node.data, view.user.as_deref())?;
-        command.envs(view.path_variable());
+        command.envs(view.path_variable()).envs(view.optional_variables());
         command.envs(environment.into_iter().filter_map(|(name, value)| Some((name, value?))));
-        command.envs(Adapter::environment(self, node).ok()?);
+        command.envs(self.environment_of(view, node).ok()?);
         command.envs(embedded.into_iter().flat_map(|launch| launch.environment));
         Some(command)
+    }
+
+    fn environment_of(&self, view: &Declared, node: &Node) -> Result<Vec<(String, String)>, String> {
+        let scope = view.scope(node, &self.run, json!({}));
+        let variable = |(name, value): (&String, &Template)| match value.is_undefined_in(&scope) {
+            true => Err(format!(
+                "`{}` names a port whose number is unknown: set it in `cluster.ports`",
+                value.source()
+            )),
+            false => Ok((name.clone(), value.render(&scope)?)),
+        };
+        view.env.iter().map(variable).collect()
     }
 
     /// [`Self::command_of`] without the set-up, the watchdog and the relay of an embedded program.
@@ -421,16 +433,7 @@ impl Adapter for DeclaredAdapter {
     }
 
     fn environment(&self, node: &Node) -> Result<Vec<(String, String)>, String> {
-        let view = self.view(node);
-        let scope = view.scope(node, &self.run, json!({}));
-        let variable = |(name, value): (&String, &Template)| match value.is_undefined_in(&scope) {
-            true => Err(format!(
-                "`{}` names a port whose number is unknown: set it in `cluster.ports`",
-                value.source()
-            )),
-            false => Ok((name.clone(), value.render(&scope)?)),
-        };
-        view.env.iter().map(variable).collect()
+        self.environment_of(&self.view(node), node)
     }
 
     async fn listens(&self, node: &Node) -> Result<(), String> {

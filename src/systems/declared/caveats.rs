@@ -20,7 +20,9 @@ impl Declared {
             "`leader: client` has no effect, since there is no `client` program: leadership is not recorded".to_owned()
         });
         let unconfirmed = self.faults.iter().filter(|(name, fault)| {
-            fault.seen.is_empty() && faults.custom().any(|planned| planned.fault == **name)
+            fault.seen.is_empty()
+                && !fault.is_maintenance()
+                && faults.custom().any(|planned| planned.fault == **name)
         });
         let unconfirmed = unconfirmed
             .map(|(name, _)| format!("the fault `{name}` has no `seen`, so its effect is not confirmed"));

@@ -227,6 +227,8 @@ fn unused_field(
         ("found", step.found.is_some(), name == "cas" && !own),
         ("claims", step.claims.is_some(), name == "leader"),
         ("rank", step.rank.is_some(), name == "leader"),
+        ("position", step.position.is_some(), name == "agreement" && !own),
+        ("digest", step.digest.is_some(), name == "agreement" && !own),
         ("value", step.value.is_some(), own || kind == Kind::BuiltIn && name != "cas"),
         ("keep", !step.keep.is_empty(), !only || is_kept),
         ("if", step.condition.is_some(), !only || kind == Kind::Setup),

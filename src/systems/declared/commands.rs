@@ -21,7 +21,12 @@ impl Declared {
 
     /// The probes of this view, by name.
     pub(super) fn probes(&self) -> impl Iterator<Item = (&'static str, &Probe)> {
-        let all = [("ready", &self.ready), ("leader", &self.leader), ("promote", &self.promote)];
+        let all = [
+            ("ready", &self.ready),
+            ("leader", &self.leader),
+            ("promote", &self.promote),
+            ("agreement", &self.agreement),
+        ];
         let settled =
             self.settled.probes.iter().filter(|_| !self.is_backend()).map(|probe| ("settled", probe));
         all.into_iter().filter_map(|(name, probe)| Some((name, probe.as_ref()?))).chain(settled)
@@ -93,10 +98,10 @@ impl Declared {
 
     /// The words of the commands that run on the tester's machine.
     pub(super) fn local_words_mut(&mut self) -> Vec<&mut Template> {
-        let mut probes = vec![&mut self.ready, &mut self.leader, &mut self.promote];
+        let mut probes = vec![&mut self.ready, &mut self.leader, &mut self.promote, &mut self.agreement];
         let mut all: Vec<&mut Template> = self.client.iter_mut().chain(&mut self.version).collect();
         for (_, role) in &mut self.roles.0 {
-            probes.extend([&mut role.ready, &mut role.leader, &mut role.promote]);
+            probes.extend([&mut role.ready, &mut role.leader, &mut role.promote, &mut role.agreement]);
             all.extend(&mut role.version);
         }
         for probe in probes.into_iter().flatten().chain(&mut self.settled.probes) {

@@ -151,6 +151,7 @@ impl Declared {
                 && (&it.roles, &it.init, &it.faults) == (&self.roles, &self.init, &self.faults)
                 && (&it.ready, &it.leader, &it.promote, &it.settled)
                     == (&self.ready, &self.leader, &self.promote, &self.settled)
+                && self.agreement.is_none()
                 && it.settings.get("flags") == self.settings.get("flags")
         };
         self.server().is_some() && self.built_in().is_some_and(is_as_shipped)

@@ -5,7 +5,7 @@
 //!   leave: {do: [./admin, remove, "{{ node.name }}"], undo: [./admin, add, "{{ node.name }}"], seen: [./admin, gone]}
 //! ```
 
-use super::{Declared, DeclaredAdapter, Template, template};
+use super::{Declared, DeclaredAdapter, Template, members::REMOVE_MEMBER, template};
 use crate::fault::{Fault, FaultContext, FaultError, FaultOptions, Observation};
 use async_trait::async_trait;
 use hosts::command::{self, Finished, OnExit};
@@ -46,6 +46,18 @@ pub(super) struct FaultSpec {
 }
 
 impl FaultSpec {
+    pub(super) fn limit(&self) -> Duration {
+        self.timeout.unwrap_or(TIMEOUT).0
+    }
+
+    pub(super) fn takes_down(&self) -> bool {
+        self.takes_down.unwrap_or(true)
+    }
+
+    pub(super) fn is_maintenance(&self) -> bool {
+        !self.takes_down() && self.undo.is_empty()
+    }
+
     pub(super) fn templates(&self) -> impl Iterator<Item = &Template> {
         self.inject.iter().chain(&self.undo).chain(&self.seen)
     }
@@ -60,6 +72,14 @@ impl FaultSpec {
 }
 
 impl Declared {
+    /// What the templates of a fault are tried with.
+    pub(super) fn sample_variables(&self, name: &str, fault: &FaultSpec) -> Json {
+        match name {
+            REMOVE_MEMBER => self.member_variables(&self.sample(3)),
+            _ => fault.variables(&FaultContext::default()),
+        }
+    }
+
     pub(super) fn command_faults(&self, run: &str) -> Vec<Arc<dyn Fault>> {
         let system = Arc::new(self.clone());
         let fault = |(name, spec): (&String, &FaultSpec)| -> Arc<dyn Fault> {
@@ -72,7 +92,7 @@ impl Declared {
                 active: Mutex::default(),
             })
         };
-        self.faults.iter().map(fault).collect()
+        self.faults.iter().filter(|(name, _)| *name != REMOVE_MEMBER).map(fault).collect()
     }
 }
 
@@ -90,10 +110,6 @@ struct CommandFault {
 impl CommandFault {
     fn adapter(&self) -> &DeclaredAdapter {
         self.adapter.get_or_init(|| DeclaredAdapter::new((*self.system).clone(), self.run.clone(), None))
-    }
-
-    fn limit(&self) -> Duration {
-        self.spec.timeout.unwrap_or(TIMEOUT).0
     }
 
     /// One command for each target; identical ones count once.
@@ -121,7 +137,7 @@ impl CommandFault {
     ) -> Result<Vec<Finished>, String> {
         let mut results = Vec::new();
         for command in self.commands(words, context)? {
-            results.push(command::run(command, self.limit()).await.and_then(|finished| {
+            results.push(command::run(command, self.spec.limit()).await.and_then(|finished| {
                 // A shell exits with 126 or 127 if it cannot run a program.
                 let says_no = key == "seen" && finished.status.code().is_some_and(|code| code < 126);
                 if finished.status.success() || says_no { Ok(finished) } else { Err(finished.summary()) }
@@ -147,7 +163,11 @@ impl Fault for CommandFault {
     }
 
     fn takes_down(&self) -> bool {
-        self.spec.takes_down.unwrap_or(true)
+        self.spec.takes_down()
+    }
+
+    fn is_maintenance(&self) -> bool {
+        self.spec.is_maintenance()
     }
 
     fn is_reversible(&self) -> bool {
@@ -156,14 +176,14 @@ impl Fault for CommandFault {
 
     /// Each command has its own limit, and there may be one for every node.
     fn timeout(&self) -> Duration {
-        self.limit().saturating_mul(64)
+        self.spec.limit().saturating_mul(64)
     }
 
     async fn inject(&self, context: &FaultContext) -> Result<(), FaultError> {
         // Armed first: the tester may end while `do` runs.
         let undo = self.commands(&self.spec.undo, context)?;
         let armed =
-            undo.iter().map(|command| OnExit::new(command, self.limit())).collect::<Result<_, _>>()?;
+            undo.iter().map(|command| OnExit::new(command, self.spec.limit())).collect::<Result<_, _>>()?;
         self.active.lock().insert(context.step, armed);
         self.run("do", &self.spec.inject, context).await?;
         Ok(())
@@ -176,10 +196,8 @@ impl Fault for CommandFault {
         }
         if self.spec.seen.is_empty() {
             let key = if active { "do" } else { "undo" };
-            return Ok(Observation::new(
-                active,
-                format!("`{key}` succeeded; there is no `seen` to confirm it"),
-            ));
+            let doubt = if self.spec.is_maintenance() { "" } else { "; there is no `seen` to confirm it" };
+            return Ok(Observation::new(active, format!("`{key}` succeeded{doubt}")));
         }
         let all = self.run("seen", &self.spec.seen, context).await?;
         let shown = all

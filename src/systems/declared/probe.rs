@@ -17,7 +17,7 @@ pub(super) const CLIENT: &str = "client";
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Probe {
     Request(Box<Request>),
-    Run(Run),
+    Run(Box<Run>),
     Client,
     Log(LogProbe),
 }
@@ -35,11 +35,19 @@ pub(super) struct Run {
     pub(super) claims: Option<Expression>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) rank: Option<Expression>,
+    /// How far the replica has come, and a hash of its state there (`agreement`).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) position: Option<Expression>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) digest: Option<Expression>,
 }
 
 impl Run {
     pub(super) fn expressions(&self) -> impl Iterator<Item = &Template> {
-        [&self.ok, &self.claims, &self.rank].into_iter().flatten().map(|expression| &expression.0)
+        [&self.ok, &self.claims, &self.rank, &self.position, &self.digest]
+            .into_iter()
+            .flatten()
+            .map(|expression| &expression.0)
     }
 }
 
@@ -69,7 +77,7 @@ impl<'de> Deserialize<'de> for Probe {
         let json = Json::deserialize(d)?;
         match &json {
             Json::String(word) if word == CLIENT => Ok(Probe::Client),
-            Json::Object(keys) if keys.contains_key("run") => Run::deserialize(json).map(Probe::Run),
+            Json::Object(keys) if keys.contains_key("run") => Box::deserialize(json).map(Probe::Run),
             Json::Object(keys) if keys.contains_key("log") => LogProbe::deserialize(json).map(Probe::Log),
             Json::Object(_) => Box::deserialize(json).map(Probe::Request),
             _ => Err(de::Error::custom(format!(

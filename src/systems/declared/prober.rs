@@ -11,7 +11,7 @@ use crate::{
     adapter::{Claim, Node, Session},
     time,
 };
-use minijinja::value::merge_maps;
+use minijinja::{Value, value::merge_maps};
 use nemesis::NodeName;
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
@@ -56,6 +56,10 @@ impl Reply {
     pub(super) fn claim(self) -> Option<Claim> {
         Some(Claim { rank: (self.rank, 0), node: self.leader? })
     }
+}
+
+fn holds(expression: Option<&template::Expression>, scope: &Value, default: bool) -> Result<bool, String> {
+    expression.map_or(Ok(default), |expression| expression.0.value(scope).map(|value| value.is_true()))
 }
 
 fn rank(value: Option<impl ToString>) -> u64 {
@@ -103,21 +107,30 @@ impl DeclaredAdapter {
         node: &Node,
         needs_success: bool,
     ) -> Result<Reply, String> {
+        let scope = self.run_command(view, run, node, needs_success).await?;
+        let rank = rank(run.rank.as_ref().and_then(|rank| rank.0.value(&scope).ok()));
+        Ok(Reply { leader: holds(run.claims.as_ref(), &scope, true)?.then(|| node.name.clone()), rank })
+    }
+
+    /// Runs the command of a probe. Returns what its expressions see, if it has succeeded.
+    pub(super) async fn run_command(
+        &self,
+        view: &Declared,
+        run: &Run,
+        node: &Node,
+        needs_success: bool,
+    ) -> Result<Value, String> {
         let scope = view.scope(node, &self.run, json!({}));
         let finished = hosts::command::run(view.local_command(&run.run, &scope)?, LIMIT).await?;
         let text = finished.stdout.trim();
         let body = serde_json::from_str(text).unwrap_or_else(|_| Json::from(text));
         let scope = merge_maps([known(json!({"status": finished.status.code(), "body": body})), scope]);
-        let holds = |expression: &Option<template::Expression>, default: bool| {
-            expression
-                .as_ref()
-                .map_or(Ok(default), |expression| expression.0.value(&scope).map(|value| value.is_true()))
-        };
-        if needs_success && !finished.status.success() || !holds(&run.ok, finished.status.success())? {
+        if needs_success && !finished.status.success()
+            || !holds(run.ok.as_ref(), &scope, finished.status.success())?
+        {
             return Err(format!("`{}` ended with {}", run.run[0].source(), finished.summary()));
         }
-        let rank = rank(run.rank.as_ref().and_then(|rank| rank.0.value(&scope).ok()));
-        Ok(Reply { leader: holds(&run.claims, true)?.then(|| node.name.clone()), rank })
+        Ok(scope)
     }
 
     /// Sends `{"f": NAME}` to the node's client program, and returns its `ok` response. The exchange

@@ -95,6 +95,11 @@ pub(super) struct Request {
     /// Its term; of several that claim to lead, the highest is believed (`leader`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) rank: Option<Expression>,
+    /// How far the replica has come, and a hash of its state there (`agreement`).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) position: Option<Expression>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) digest: Option<Expression>,
 }
 
 impl Request {
@@ -156,6 +161,8 @@ impl Request {
             &self.found,
             &self.claims,
             &self.rank,
+            &self.position,
+            &self.digest,
         ];
         all.into_iter().flatten().chain(self.keep.values()).map(|expression| &expression.0).collect()
     }

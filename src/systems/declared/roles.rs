@@ -48,6 +48,8 @@ pub(super) struct RoleSpec {
     pub(super) leader: Option<Probe>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) promote: Option<Probe>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) agreement: Option<Probe>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) version: Vec<Template>,
 }
@@ -179,6 +181,7 @@ impl Declared {
                 ready: inherited(&role.ready, &self.ready),
                 leader: inherited(&role.leader, &self.leader),
                 promote: inherited(&role.promote, &self.promote),
+                agreement: inherited(&role.agreement, &self.agreement),
                 version: if role.version.is_empty() && layout.clients {
                     &self.version
                 } else {

@@ -86,6 +86,9 @@ impl Declared {
             other["data"] =
                 json!(if i == at { data.clone() } else { data_of(&place.name, &node.name, &data) });
         }
+        if self.faults.contains_key(super::members::REMOVE_MEMBER) {
+            nodes[at]["joining"] = self.is_joining.into();
+        }
         let of_role = |role: &Option<String>, except: Option<usize>| -> Vec<&Json> {
             (0..nodes.len())
                 .filter(|i| places[*i].role == *role && Some(*i) != except)

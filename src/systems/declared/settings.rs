@@ -137,7 +137,12 @@ impl Declared {
 
     /// A setting of a built-in system with a value that it does not know.
     pub(super) fn wrong_setting(&self) -> Option<String> {
-        self.built_in()?.settings.iter().find_map(|(name, default)| self.wrong_value(name, default))
+        let optional = || self.optional_settings().find_map(|name| self.wrong_value(name, &0.into()));
+        self.built_in()?
+            .settings
+            .iter()
+            .find_map(|(name, default)| self.wrong_value(name, default))
+            .or_else(optional)
     }
 
     pub(super) fn wrong_value(&self, name: &str, default: &Json) -> Option<String> {
@@ -184,7 +189,9 @@ impl Declared {
             .into_iter()
             .filter(|_| self.built_in_speaker().is_none())
             .flat_map(|t| t.paths());
-        paths.filter_map(|path| Some(path.strip_prefix("settings.")?.split('.').next()?.to_owned())).collect()
+        let named =
+            paths.filter_map(|path| Some(path.strip_prefix("settings.")?.split('.').next()?.to_owned()));
+        named.chain(self.optional_settings().map(str::to_owned)).collect()
     }
 
     pub(super) fn has_setting(&self, name: &str) -> bool {

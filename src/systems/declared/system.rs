@@ -5,6 +5,7 @@ use crate::{
     adapter::{
         Adapter, Node, Program, client_number,
         hooks::{MappingCheck, RunHooks},
+        life_cycle::{Action, AgreementProbe, LifeCycle},
     },
     fault::Fault,
     scenario::{
@@ -64,6 +65,8 @@ impl Definition for Declared {
             .or_else(|| self.unused_statements(test))
             .or_else(|| self.unused_consent(test))
             .or_else(|| self.unreadable_log())
+            .or_else(|| self.wrong_agreement())
+            .or_else(|| self.wrong_members(test))
             .or_else(|| maelstrom::mistake(test));
         mistake.map_or(Ok(()), |why| Err(ConfigError::Unsupported(why)))
     }
@@ -111,7 +114,7 @@ impl Definition for Declared {
         test.system.edit::<Declared, _>(|declared| declared.declared_writes = writes);
         let origin = Origin::of(test);
         test.system.edit::<Declared, _>(|declared| declared.origin = origin);
-        this.ignore_removal_noise(test);
+        test.ignore_removal_noise();
         maelstrom::apply_defaults(test, given.0);
     }
 
@@ -156,6 +159,10 @@ impl Definition for Declared {
 
     fn explored_faults(&self, _: &Test) -> Option<Vec<String>> {
         self.tolerates.clone()
+    }
+
+    fn life_cycle(&self) -> LifeCycle {
+        self.own_life_cycle()
     }
 
     fn max_damaged_nodes(&self, _: &Test) -> usize {
@@ -258,10 +265,7 @@ impl Definition for Declared {
         let hooks: Arc<dyn RunHooks> =
             match maelstrom::prepare(test, &run.name).map_err(ConfigError::Unsupported)? {
                 Some(environment) => Arc::new(environment),
-                None if self.speaker().is_none() || self.dialect().is_some() || test.shares_servers() => {
-                    adapter.clone()
-                }
-                None => Arc::new(()),
+                None => adapter.clone(),
             };
         Ok(Prepared { adapter, hooks })
     }
@@ -339,6 +343,21 @@ impl RunHooks for DeclaredAdapter {
 
     async fn settled(&self, nodes: &[Node]) -> Option<Result<(), String>> {
         if self.spec.settled.is_empty() { None } else { Some(self.ask_settled(nodes).await) }
+    }
+
+    async fn act(&self, action: Action, target: &Node) -> Result<(), String> {
+        let speaker = self.spec.built_in_speaker().ok_or_else(|| action.unsupported())?;
+        speaker.act(action, &self.reached(target, None)?).await.map_err(|why| self.redact(why))
+    }
+
+    fn agreement(&self) -> Option<&dyn AgreementProbe> {
+        Some(self)
+    }
+
+    async fn preload(&self, via: &Node, keys: std::ops::Range<i64>) -> Option<Result<(), String>> {
+        let inserted =
+            crate::systems::sql::maintenance::insert_rows(&self.reached(via, None).ok()?, keys).await?;
+        Some(inserted.map_err(|why| self.redact(why)))
     }
 
     async fn check_space(&self, nodes: &[Node]) -> Result<Option<String>, String> {

@@ -67,12 +67,16 @@ impl Declared {
                 Err(why) => return Some(why),
             }
         }
-        self.wrong_command().or_else(|| self.wrong_fail()).or_else(|| self.unknown_fault())
+        self.wrong_command()
+            .or_else(|| self.wrong_fail())
+            .or_else(|| self.unknown_fault())
+            .or_else(|| self.wrong_variation())
     }
 
     fn unknown_fault(&self) -> Option<String> {
         let built_in = nemesis::FaultKind::ALL.iter().map(|kind| kind.name());
         let built_in = built_in.chain(nemesis::IoError::ALL.iter().map(|error| error.name()));
+        let built_in = built_in.chain(self.own_life_cycle().actions.iter().map(|action| action.name()));
         let known: Vec<&str> = built_in.chain(self.faults.keys().map(String::as_str)).collect();
         let name = self.tolerates.iter().flatten().find(|name| !known.contains(&name.as_str()))?;
         Some(format!(
@@ -122,6 +126,7 @@ impl Declared {
             ("before", parts.iter().any(|part| !part.before.is_empty())),
             ("env", parts.iter().any(|part| !part.env.is_empty()) && self.init_commands().is_empty()),
             ("user", parts.iter().any(|part| part.user.is_some())),
+            ("vary", self.vary.is_some()),
             ("max-damaged-nodes", self.max_damaged_nodes != 1),
         ];
         let key = first(&of_start).filter(|_| !self.at.is_empty())?;

@@ -1,7 +1,7 @@
 //! Finds what is wrong with the commands and probes of a declared system before any node starts.
 
 use super::{Declared, Template, init::Init, probe::Probe};
-use crate::{fault::FaultContext, scenario::Test};
+use crate::scenario::Test;
 use minijinja::Value;
 use nemesis::{FaultKind, Planned};
 use serde_json::{Value as Json, json};
@@ -23,8 +23,7 @@ impl Declared {
                 if fault.inject.is_empty() || fault.timeout.is_some_and(|limit| limit.is_zero()) {
                     return Some(format!("`{name}` needs a command in `do`, and a `timeout` above zero"));
                 }
-                let mistake =
-                    first_mistake(fault.templates(), &scope(fault.variables(&FaultContext::default())))?;
+                let mistake = first_mistake(fault.templates(), &scope(self.sample_variables(name, fault)))?;
                 Some(format!("{mistake}, in the fault `{name}`"))
             })
         };
@@ -58,14 +57,20 @@ impl Declared {
                 Some(format!("`{name}` is a request, but there is no port"))
             }
             // It may be an operation's, which is known only with the workload; see `wrong_operation`.
-            Probe::Request(_) if name == "settled" => None,
+            Probe::Request(_) if name == "settled" || name == "agreement" => None,
             Probe::Request(request) => self.wrong_request(name, request),
             Probe::Run(run) if run.run.is_empty() => Some(format!("`run` is empty, in `{name}`")),
             Probe::Run(run) if name != "leader" && (run.claims.is_some() || run.rank.is_some()) => {
                 Some(format!("`claims` and `rank` would have no effect in `{name}`"))
             }
+            Probe::Run(run) if name != "agreement" && (run.position.is_some() || run.digest.is_some()) => {
+                Some(format!("`position` and `digest` would have no effect in `{name}`"))
+            }
             Probe::Run(run) => first_mistake(&run.run, &scope(json!({})))
-                .or_else(|| first_mistake(run.expressions(), &scope(json!({"status": 0, "body": null}))))
+                .or_else(|| {
+                    run.expressions()
+                        .find_map(|it| it.unknown_name(&scope(json!({"status": 0, "body": null}))))
+                })
                 .map(|mistake| format!("{mistake}, in `{name}`")),
             // `leader` is only needed by some plans; see `wrong_in`.
             Probe::Client if self.client.is_empty() && name != "leader" => {
@@ -147,11 +152,10 @@ impl Declared {
             .find_map(in_part)
             .or_else(|| undefined(self, json!({"client": 0}), common))
             .or_else(|| {
-            self.faults.values().find_map(|fault| {
+            self.faults.iter().find_map(|(name, fault)| {
                 // A fault may be meant for one role only.
-                let in_part = |part| {
-                    undefined(part, fault.variables(&FaultContext::default()), fault.templates().collect())
-                };
+                let in_part =
+                    |part| undefined(part, self.sample_variables(name, fault), fault.templates().collect());
                 parts.iter().map(in_part).collect::<Option<Vec<_>>>()?.pop()
             })
         })?;

@@ -82,6 +82,18 @@ impl Scheduler<'_> {
                 return Some(Turn::new(Phase::Probe, experiment));
             }
             Requirement::Phase(Phase::Swarm) => return self.next_of_swarm(left),
+            Requirement::Phase(Phase::LifeCycle) => return self.next_of_life_cycle(left),
+            Requirement::Setting(wanted) => {
+                let (.., at) = self.subject.age.values().find(|(setting, ..)| setting == wanted)?;
+                let test = self.subject.age.applied(self.usable().first()?, || at);
+                let experiment = self.further_probe(&test, None, left)?;
+                let experiment =
+                    Experiment { name: format!("{} with {wanted}", experiment.name), ..experiment };
+                let phase = [Phase::Probe, Phase::LifeCycle, Phase::Swarm]
+                    .into_iter()
+                    .find(|it| self.subject.runs(*it))?;
+                return Some(Turn::new(phase, self.seeded(experiment, &(wanted.clone() + &again))));
+            }
             Requirement::Fault(fault) => (None, Some(&**fault)),
             Requirement::UnderFaults(workload) => (Some(workload), None),
             Requirement::Pair { workload, fault } => (Some(workload), Some(&**fault)),
@@ -98,6 +110,10 @@ impl Scheduler<'_> {
                 let role = requirement.stored_name()? + &again;
                 let (phase, experiment) = match self.subject.runs(Phase::Probe) {
                     true => (Phase::Probe, self.further_probe(test, fault, left)?),
+                    false if !self.subject.runs(Phase::Swarm) => (
+                        Phase::LifeCycle,
+                        self.further_probe(test, fault, left).filter(|_| self.subject.is_live())?,
+                    ),
                     false => (Phase::Swarm, self.further_draw(test, fault, &role, left)?),
                 };
                 Some(Turn::new(phase, self.seeded(experiment, &role)))

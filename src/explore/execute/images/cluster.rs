@@ -10,7 +10,7 @@ use crate::{
     analysis::recovery,
     campaign::{Outcome, RunSummary, Sighting, Symptom},
     explore::{
-        record::{Note, Observation, Purpose, Role, Shortcut, recording::Recorded},
+        record::{Note, Observation, Purpose, Requirement, Role, Shortcut, recording::Recorded},
         scope::{Phase, Stage},
     },
     lab::Claim,
@@ -25,7 +25,7 @@ use anyhow::Result;
 use hosts::{images::Site, store::Store};
 use nemesis::Span;
 use parking_lot::Mutex;
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// The least time that a system gets for each step of its recovery.
 const LEAST: Duration = Duration::from_millis(1500);
@@ -111,7 +111,36 @@ impl<'a, 'c> Cluster<'a, 'c> {
             // A program that cannot run while it is traced has not gone down.
             execution.run.outages.clear();
         }
-        (self.enter(purpose, &order.test, execution, began), recorded)
+        let actions = std::mem::take(&mut execution.notes.actions);
+        let observation = self.enter(purpose, &order.test, execution, began);
+        if order.trial.is_none() && order.from.is_none() {
+            self.credit_life_cycle(&order.test, actions, &observation);
+        }
+        (observation, recorded)
+    }
+
+    /// Enters the settings of a recording, and the actions that have succeeded in it.
+    fn credit_life_cycle(
+        &self,
+        test: &Test,
+        actions: BTreeMap<String, Result<(), String>>,
+        recording: &Observation,
+    ) {
+        let campaign = self.shared.campaign;
+        let mut tested =
+            Vec::from_iter(campaign.subject.age.values_of(test).into_iter().map(Requirement::Setting));
+        for (name, result) in actions {
+            match result {
+                Ok(()) => tested.push(Requirement::Fault(name)),
+                Err(why) => {
+                    campaign.note(Note::ImageWarning(format!("no `{name}` succeeded in a recording: {why}")))
+                }
+            }
+        }
+        // With live phases, these have to be tested on running nodes.
+        if !campaign.subject.is_live() {
+            campaign.ledger.lock().credit(tested, vec![recording.id]);
+        }
     }
 
     fn complete(&self, recorded: &mut Recorded, order: &Order, execution: &Execution) {

@@ -266,6 +266,7 @@ impl Failure<'_> {
             manifest,
             self.recorded.took + 2 * job.cluster.usual.unwrap_or_default(),
         )
+        .and_then(|live| live::with_actions(live, &job.shared.actions(test)))
         .map(|live| {
             lab.write(&live, &format!("{comment}\nThis test crashes running nodes at the same call."))
         })

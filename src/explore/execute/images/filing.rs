@@ -127,7 +127,11 @@ impl Job<'_, '_> {
         }
         let id = campaign.next_finding_id();
         let named = Test { name: format!("{}-{id}", campaign.subject.name), ..order.test.clone() };
-        let Some(test) = live::of_recording(named, recorded) else { return Ok(Outcome::Unknown) };
+        let Some(test) =
+            live::of_recording(named, recorded).and_then(|it| live::with_actions(it, &order.actions))
+        else {
+            return Ok(Outcome::Unknown);
+        };
         campaign.lab.say(&format!("{}: confirming `{}`", failure.title(), seen.symptom.anomaly));
         let _alone = campaign.lab.claim(Claim::Alone);
         let replays = self.replay_live(failure, &test, order.test.seed.unwrap_or_default());

@@ -205,7 +205,7 @@ impl<'a, 'c> Job<'a, 'c> {
         let mut test = self.shared.tests[workload].clone();
         test.load.clients = if self.is_sequential { 1 } else { test.load.clients };
         (test.load.time_limit.0, test.seed) = (load, Some(self.rng.random::<u32>().into()));
-        Order { workload, test, from, trial: None }
+        Order { actions: self.shared.actions(&test), workload, test, from, trial: None }
     }
 
     /// A recording without an anomaly, which each of its images would show too. One that has an anomaly is filed.

@@ -57,6 +57,8 @@ pub(crate) struct Order {
     /// Without an image, the nodes are new.
     pub(crate) from: Option<CrashImage>,
     pub(crate) trial: Option<Trial>,
+    /// The names of the actions that run beside its load.
+    pub(crate) actions: Vec<String>,
 }
 
 #[derive(Default)]
@@ -133,6 +135,8 @@ impl ImageLab for Runner {
         let recording = Recording {
             recorder: recorder.clone(),
             tape,
+            actions: order.actions.clone(),
+            is_acting: sampler.lock().is_acting.clone(),
             held_ns,
             is_done: Box::new(move || polled.lock().is_done()),
             end: Box::new(move || asked.lock().end()),

@@ -2,7 +2,7 @@
 
 use crate::{
     explore::{
-        choose::terrain::step,
+        choose::terrain::{lane_of, step},
         record::recording::{Recorded, trigger},
         scope::Stage,
     },
@@ -74,4 +74,14 @@ pub(super) fn with_crashes(test: Test, manifest: &Manifest, round: Duration) -> 
     let mut test = Test { nemesis: NemesisSection::of(&plan), ..test };
     (test.load.time_limit, test.seed) = (Span::ms(2_000 + (ROUNDS + 1) * round), None);
     Some(test)
+}
+
+/// A test that also repeats the actions of a recording.
+pub(super) fn with_actions(test: Test, actions: &[String]) -> Option<Test> {
+    if actions.is_empty() {
+        return Some(test);
+    }
+    let mut plan = test.plan().ok()?;
+    plan.lanes.push(serde_json::from_value(lane_of(actions)).ok()?);
+    Some(Test { nemesis: NemesisSection::of(&plan), ..test })
 }

@@ -7,7 +7,7 @@ use crate::{
         choose::injection::Aim,
         record::{
             names::Names,
-            recording::{Clients, HOLD, Injected, Shot, point_of},
+            recording::{Clients, HOLD, Injected, Occasion, Shot, point_of},
         },
         scope::{PointKey, Stage},
     },
@@ -19,15 +19,15 @@ use crate::{
 };
 use checkers::{Kind, Process};
 use hosts::images::{CallRecord, Capture, Observer, Snapshot};
-use nemesis::IoError;
+use nemesis::{IoError, NodeName};
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -69,6 +69,7 @@ pub(super) struct Sampler {
     pub(super) history: Kept,
     pub(super) tape: Tape,
     pub(super) held_ns: Arc<AtomicU64>,
+    pub(super) is_acting: Arc<AtomicBool>,
     rng: ChaCha8Rng,
     names: Names,
     trial: Option<Trial>,
@@ -88,7 +89,11 @@ pub(super) struct Sampler {
     served_ns: Option<u64>,
     /// The point of the last call, and since when the nodes have waited if it gets a snapshot.
     current: Option<(PointKey, u64)>,
+    occasion: Occasion,
     seen: BTreeMap<PointKey, u64>,
+    seen_on: BTreeMap<(PointKey, Occasion), u64>,
+    /// The files whose last call has emptied them.
+    truncated: BTreeSet<(NodeName, String)>,
     pub(super) shots: Vec<Shot>,
 }
 
@@ -102,6 +107,7 @@ impl Sampler {
     ) -> Sampler {
         let (history, tape, held_ns, clients, seen, shots) = Default::default();
         let (injected, calls, served_from, served_ns, current) = Default::default();
+        let (is_acting, occasion, seen_on, truncated) = Default::default();
         let (stage, inherited) =
             from.map_or((Stage::FirstStart, 0), |image| (Stage::Recovery, image.history.len()));
         Sampler {
@@ -123,6 +129,10 @@ impl Sampler {
             served_ns,
             current,
             seen,
+            is_acting,
+            occasion,
+            seen_on,
+            truncated,
             shots,
         }
     }
@@ -157,7 +167,9 @@ impl Sampler {
         let steps = self.tape.lock().len();
         // The first success may have come while the call was held.
         if stage == self.stage {
-            self.shots.push(Shot::new(stage, (call, is_under_way), snapshot, self.clients, steps));
+            let mut shot = Shot::new(stage, (call, is_under_way), snapshot, self.clients, steps);
+            shot.occasion = std::mem::take(&mut self.occasion);
+            self.shots.push(shot);
         }
     }
 
@@ -203,7 +215,13 @@ impl Observer for SharedSampler {
         sampler.calls += 1;
         sampler.served_from += usize::from(sampler.served_ns.is_none());
         let key = (sampler.stage, point_of(call, &sampler.names.mask(&call.path)));
-        let seen = sampler.seen.entry(key.clone()).or_default();
+        let file = (call.node.clone(), call.path.clone());
+        let (is_after_truncation, is_in_action) =
+            (sampler.truncated.remove(&file), sampler.is_acting.load(Relaxed));
+        sampler.truncated.extend(call.is_truncating_open.then_some(file));
+        sampler.occasion = Occasion { is_after_truncation, is_in_action };
+        *sampler.seen.entry(key.clone()).or_default() += 1;
+        let seen = sampler.seen_on.entry((key.clone(), sampler.occasion)).or_default();
         *seen += 1;
         let is_wanted = match sampler.stage {
             _ if sampler.trial.is_some() => {

@@ -1,0 +1,230 @@
+//! Records the replicas' digests during the load, and again afterwards until all have reached one position.
+//!
+//! The checker `node-invariants` compares them.
+
+use super::Trial;
+use crate::{
+    adapter::{
+        Node,
+        hooks::RunHooks,
+        life_cycle::{AgreementProbe, ReplicaState},
+    },
+    exit::Refused,
+    runner::{
+        doubt::{Cause, Doubt},
+        worker::Shared,
+    },
+    time,
+};
+use checkers::{
+    Kind, Meta, Op, Process,
+    node_state::{NODE_DIGEST, NODE_WATCH},
+};
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use serde_json::{Value as Json, json};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+/// The least pause between two samples during the load.
+const PAUSE: Duration = Duration::from_millis(200);
+/// The pause is also so many times as long as a probe takes, so that hashing does not become the load.
+const IDLE_FACTOR: u32 = 10;
+const LONGEST_PROBE: Duration = Duration::from_secs(10);
+/// A probe that no replica answers for so many nanoseconds before the load is wrong.
+const FIRST_ANSWER: u64 = 5_000_000_000;
+
+pub(super) struct Agreement {
+    hooks: Arc<dyn RunHooks>,
+    shared: Arc<Shared>,
+    /// The replicas that must agree: those of each role.
+    groups: Vec<Vec<Node>>,
+    seen: Mutex<Seen>,
+}
+
+#[derive(Default)]
+struct Seen {
+    /// The last event of each node, which is not recorded twice.
+    last: BTreeMap<String, Json>,
+    first_digest: Option<Json>,
+    has_changed: bool,
+}
+
+/// One sample of each replica of a group.
+struct Round {
+    current: Vec<Result<ReplicaState, String>>,
+    /// The states that some had earlier, at the positions of others.
+    earlier: Vec<ReplicaState>,
+    fastest: Option<Duration>,
+}
+
+impl Agreement {
+    /// `None` if there are no replicas to compare. A declared probe that does not work is refused.
+    pub(super) async fn begin(
+        trial: &Trial,
+        shared: &Arc<Shared>,
+        warnings: &mut Vec<String>,
+    ) -> Result<Option<Arc<Self>>, Refused> {
+        let Some(probe) = trial.hooks.agreement() else { return Ok(None) };
+        let covered = || trial.defendant.uncut().iter().filter(|node| probe.covers(node));
+        let of_role =
+            |names: Vec<_>| Vec::from_iter(covered().filter(|node| names.contains(&node.name)).cloned());
+        let groups = Vec::from_iter(
+            trial.plan.scenario.node_groups().into_iter().map(of_role).filter(|it| it.len() > 1),
+        );
+        if groups.is_empty() {
+            warnings.extend(
+                probe
+                    .is_declared()
+                    .then(|| "`agreement` is not checked, since there is only one replica".to_owned()),
+            );
+            return Ok(None);
+        }
+        let names =
+            Vec::from_iter(groups.iter().map(|group| Vec::from_iter(group.iter().map(|it| it.name.clone()))));
+        let this =
+            Agreement { hooks: trial.hooks.clone(), shared: shared.clone(), groups, seen: Mutex::default() };
+        this.record(NODE_WATCH, json!({"groups": names}));
+        let deadline = time::now() + FIRST_ANSWER;
+        for group in this.groups.iter().filter(|_| probe.is_declared()) {
+            while let round @ Round { fastest: None, .. } =
+                this.sample(probe, group, LONGEST_PROBE, false).await
+            {
+                if time::now() >= deadline {
+                    return Err(Refused(format!(
+                        "`agreement` gives no state: {}",
+                        round.in_words(&group[..1])
+                    )));
+                }
+                time::sleep(PAUSE).await;
+            }
+        }
+        Ok(Some(Arc::new(this)))
+    }
+
+    /// Samples until it is dropped. A built-in probe leaves a load without faults alone, since that may be a benchmark.
+    pub(super) async fn watch(self: Arc<Self>, has_faults: bool) {
+        let Some(probe) = self.hooks.agreement().filter(|probe| has_faults || probe.is_declared()) else {
+            return;
+        };
+        let watch_group = async |group: &Vec<Node>| {
+            let mut took = None;
+            loop {
+                // A paused node must not hold up the others for long.
+                let patience = took.map_or(LONGEST_PROBE, |took| 4 * took + 3 * PAUSE);
+                took = self.sample(probe, group, patience, false).await.fastest;
+                time::sleep(PAUSE.max(IDLE_FACTOR * took.unwrap_or_default()).min(LONGEST_PROBE)).await;
+            }
+        };
+        join_all(self.groups.iter().map(watch_group)).await;
+    }
+
+    /// Waits until the replicas of each group have been at one position, or are seen to differ.
+    pub(super) async fn conclude(&self, trial: &Trial) {
+        let (Some(probe), test) = (self.hooks.agreement(), &trial.plan.scenario) else { return };
+        let limit = test.bounds.heal.max(test.bounds.final_reads);
+        let deadline = time::now() + limit.ns();
+        for group in &self.groups {
+            if let Err(last) = self.await_one_position(probe, group, deadline).await {
+                trial.notes.lock().settling.replicas_stayed_apart = true;
+                let why =
+                    format!("the replicas did not reach one position within {limit} after the load: {last}");
+                trial.doubt(Doubt::new(Cause::System, why));
+            }
+        }
+        if probe.is_declared() && !self.seen.lock().has_changed && self.shared.service.lock().writes > 0 {
+            trial.doubt(Doubt::new(
+                Cause::Tester,
+                "the digest of `agreement` never changed, although data was written",
+            ));
+        }
+    }
+
+    /// The error has the last position of each replica.
+    async fn await_one_position(
+        &self,
+        probe: &dyn AgreementProbe,
+        group: &[Node],
+        deadline: u64,
+    ) -> Result<(), String> {
+        let (mut visitors, mut digests) = (BTreeMap::<_, BTreeSet<usize>>::new(), BTreeMap::new());
+        loop {
+            let round = self.sample(probe, group, LONGEST_PROBE, true).await;
+            for (node, state) in round.current.iter().enumerate() {
+                visitors
+                    .entry(state.as_ref().ok().map(|it| it.position.to_string()))
+                    .or_default()
+                    .insert(node);
+            }
+            let differs = |it: &ReplicaState| {
+                *digests.entry(it.position.to_string()).or_insert(it.digest.clone()) != it.digest
+            };
+            if round.current.iter().flatten().chain(&round.earlier).any(differs)
+                || visitors.iter().any(|(position, nodes)| position.is_some() && nodes.len() == group.len())
+            {
+                return Ok(());
+            } else if time::now() >= deadline {
+                return Err(round.in_words(group));
+            }
+            time::sleep(PAUSE / 2).await;
+        }
+    }
+
+    async fn sample(
+        &self,
+        probe: &dyn AgreementProbe,
+        group: &[Node],
+        patience: Duration,
+        is_final: bool,
+    ) -> Round {
+        let began = time::now();
+        let ask = async |node| {
+            let state =
+                time::timeout(patience, probe.state(node)).await.unwrap_or(Err("no response".to_owned()));
+            let took = state.is_ok().then(|| Duration::from_nanos(time::now() - began));
+            (state.inspect(|state| self.note(node, state, is_final)), took)
+        };
+        let (current, times): (Vec<_>, Vec<_>) = join_all(group.iter().map(ask)).await.into_iter().unzip();
+        let mut earlier = Vec::new();
+        for (node, own) in group.iter().zip(&current) {
+            let Ok(own) = own else { continue };
+            for other in current.iter().flatten() {
+                let asked =
+                    time::timeout(patience, probe.earlier_state(node, &own.position, &other.position));
+                if let Some(state) = asked.await.flatten() {
+                    self.note(node, &state, false);
+                    earlier.push(state);
+                    break;
+                }
+            }
+        }
+        Round { current, earlier, fastest: times.into_iter().flatten().min() }
+    }
+
+    fn note(&self, node: &Node, ReplicaState { position, digest }: &ReplicaState, is_final: bool) {
+        let event = json!({"node": node.name, "position": position, "digest": digest, "final": is_final});
+        let seen = &mut *self.seen.lock();
+        seen.has_changed |= seen.first_digest.get_or_insert_with(|| digest.clone()) != digest;
+        if seen.last.insert(node.name.to_string(), event.clone()).as_ref() != Some(&event) {
+            self.record(NODE_DIGEST, event);
+        }
+    }
+
+    fn record(&self, name: &str, value: Json) {
+        let op = Op::Custom { f: name.into(), key: None, value };
+        self.shared.journal.record(Process::Observer, Kind::Info, op, None, Meta::default());
+    }
+}
+
+impl Round {
+    fn in_words(&self, group: &[Node]) -> String {
+        let each = group.iter().zip(&self.current).map(|(node, state)| match state {
+            Ok(state) => format!("{} is at {}", node.name, state.position),
+            Err(why) => format!("the probe of {} failed ({why})", node.name),
+        });
+        Vec::from_iter(each).join(", ")
+    }
+}

@@ -1,0 +1,133 @@
+//! `workload.preload`: fills a new cluster with keys that the run does not check.
+//!
+//! Maintenance on an empty store is over too quickly to meet a write or a fault. These writes are not in the history.
+
+use super::{NoProgress, Tenancy, Trial};
+use crate::{
+    adapter::{Session, client_number, keys::with_keys},
+    exit::Refused,
+    runner::worker::{HOLD_BACK, Shared},
+    scenario::{life_cycle::FIRST_PRELOADED, plan::stream},
+    time,
+};
+use anyhow::Result;
+use checkers::Op;
+use futures_util::future::try_join_all;
+use parking_lot::Mutex;
+use std::ops::Range;
+use workloads::{Asker, Client, Outcome};
+
+/// The keys of one request, for a system that takes many at once.
+const BATCH: i64 = 5_000;
+/// How many declared operations are drawn to find one that writes.
+const DRAWS: usize = 10_000;
+
+struct Preloader<'a> {
+    trial: &'a Trial,
+    shared: &'a Shared,
+    keys: Mutex<Range<i64>>,
+    workload: &'static str,
+    next_write: Mutex<Box<dyn FnMut() -> Option<Op> + Send + 'a>>,
+}
+
+pub(super) async fn preload(trial: &Trial, shared: &Shared) -> Result<()> {
+    let count = trial.plan.scenario.workload.preload.unwrap_or(0);
+    if count == 0 || trial.tenancy == Tenancy::Later {
+        return Ok(());
+    }
+    let preloader = Preloader::new(trial, shared, count);
+    let write = async {
+        preloader.in_batches().await?;
+        try_join_all((0..shared.clients).map(|it| client_number::with(it, preloader.one_by_one(it)))).await
+    };
+    let written = tokio::select! {
+        biased;
+        written = write => written,
+        why = trial.hooks.short_of_space(trial.defendant.uncut()) => return Err(Refused(why).into()),
+    };
+    let (done, limit) = (trial.notes.lock().preloaded, trial.plan.scenario.bounds.set_up);
+    let stuck = |why| {
+        NoProgress(format!("`preload` could not write a key for {limit}, after {done} of {count}: {why}"))
+    };
+    Ok(written.map(drop).map_err(stuck)?)
+}
+
+impl<'a> Preloader<'a> {
+    fn new(trial: &'a Trial, shared: &'a Shared, count: u32) -> Self {
+        let test = &trial.plan.scenario;
+        let (workload, write) = test.preloading_write().unzip();
+        let (mut generator, mut rng) = (test.generator(), stream(trial.plan.seed, "preload"));
+        generator.keys().into_iter().for_each(|keys| keys.skip_values(FIRST_PRELOADED));
+        let writes_key = |op: &Op| {
+            test.own_operations()
+                .and_then(|own| own.rule(op.f()))
+                .is_some_and(|it| it.writes() && it.needs_key())
+        };
+        let next_write = move || {
+            let asker = Asker { process: 0, node: &shared.members[0].name, due_ns: 0 };
+            write.clone().or_else(|| (0..DRAWS).map(|_| generator.next(&asker, &mut rng)).find(writes_key))
+        };
+        Preloader {
+            trial,
+            shared,
+            keys: Mutex::new(FIRST_PRELOADED..FIRST_PRELOADED + i64::from(count)),
+            workload: workload.unwrap_or(shared.workload),
+            next_write: Mutex::new(Box::new(next_write)),
+        }
+    }
+
+    /// Leaves the keys to [`Self::one_by_one`] if the system has no such request.
+    async fn in_batches(&self) -> Result<(), String> {
+        let (limit, all) = (self.trial.plan.scenario.bounds.set_up, self.keys.lock().clone());
+        for first in all.clone().step_by(BATCH as usize) {
+            let (batch, deadline) = (first..all.end.min(first + BATCH), time::now() + limit.ns());
+            loop {
+                let request = self.trial.hooks.preload(&self.shared.members[0], batch.clone());
+                match time::timeout(limit.0, request).await.ok_or("no response")? {
+                    None => return Ok(()),
+                    Some(Ok(())) => break,
+                    Some(Err(why)) if time::now() >= deadline => return Err(why),
+                    Some(Err(_)) => time::sleep(HOLD_BACK).await,
+                }
+            }
+            self.keys.lock().start = batch.end;
+            self.trial.notes.lock().preloaded += batch.end - first;
+        }
+        Ok(())
+    }
+
+    /// The work of one client, which turns to the next node after a failure.
+    async fn one_by_one(&self, mut node: usize) -> Result<(), String> {
+        let (mut client, next_key) = (None, || self.keys.lock().next());
+        while let Some(key) = next_key() {
+            let deadline = time::now() + self.trial.plan.scenario.bounds.set_up.ns();
+            while let Err(why) = self.write(&mut client, node % self.shared.voters, key).await {
+                if time::now() >= deadline {
+                    return Err(why);
+                }
+                (client, node) = (None, node + 1);
+                time::sleep(HOLD_BACK).await;
+            }
+            self.trial.notes.lock().preloaded += 1;
+        }
+        Ok(())
+    }
+
+    async fn write(&self, client: &mut Option<Box<dyn Client>>, node: usize, key: i64) -> Result<(), String> {
+        let shared = self.shared;
+        let op =
+            with_keys(self.next_write.lock()().ok_or("the workload draws no write")?, |it| *it = key.into());
+        let client = match client {
+            Some(client) => client,
+            None => {
+                let session =
+                    Session { workload: self.workload, ..shared.session(shared.new_process(), node, false) };
+                client.insert(shared.connect(&session).await?)
+            }
+        };
+        match time::timeout(shared.op_timeout, client.invoke(&op)).await.ok_or("no response")? {
+            Outcome::Ok(..) => Ok(()),
+            Outcome::Fail(why) | Outcome::Info(why) => Err(why),
+        }
+    }
+}
