@@ -1,18 +1,20 @@
 #!/usr/bin/env python3
-"""Measures how quickly `explore` turns known failures of clusters into files that fail again.
+"""Measures whether `explore` finds fixed upstream bugs of clustered systems, and turns them into files that fail again.
 
-    benches/clusters.py target/release/tribunal target/clusters [CASE…]
+    benches/clusters.py target/release/tribunal /var/tmp/clusters [CASE…]
 
-Each case is explored without its plan until it has a file, which then gets ten fresh runs. Every
-campaign and every run is recorded in the output directory as it ends, and the same command resumes
-from there. Run it on an idle machine, with the programs of examples/clusters/README.md on the PATH.
+Each case is explored without a plan until it has a file for its bug. That file then gets fresh runs on the affected
+release and on the fixed one. Every campaign and every run is recorded in the output directory as it ends, and the same
+command resumes from there. Run it as root on an idle machine; releases.py installs the servers.
 """
 
 import argparse
 import hashlib
 import json
 import math
+import re
 import shlex
+import shutil
 import signal
 import statistics
 import subprocess
@@ -22,27 +24,11 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
+from cluster_cases import BUGS, CASES, SPEED, Case, Evidence
+from releases import install
+
 Json = dict[str, Any]
 EXAMPLES = Path(__file__).resolve().parent.parent / "examples" / "clusters"
-REDIS = "--system redis --rate 100 --set appendfsync=always"
-PAXOS = "--workload register --rate 100 --bug"
-# A case gives the configuration and the workload of a violation, but none of its faults.
-CASES = {
-    "etcd-stale-reads": "--system etcd --workload register --rate 20 --set serializable=true",
-    "redis-lost-writes": f"{REDIS} --workload set",
-    "redis-wait": f"{REDIS} --workload set --set wait=1",
-    "redis-stale-primary": f"{REDIS} --workload register --set wait=1 --claims linearizable",
-    "postgres-lost-writes": "--system postgres --workload set --rate 100",
-    "nats-isolated-leader": "../../benches/nats-reads.yaml",
-    "pysyncobj": "pysyncobj.yaml",
-    "valkey-cluster": "valkey-cluster.yaml",
-    "patroni-async": "patroni.yaml --set synchronous=false",
-    "redis-min-replicas": f"{REDIS} --workload set --set min-replicas=1",
-    "quorum-off-by-one": f"{PAXOS} quorum-off-by-one",
-    "lease-not-waited-out": "hunt-reads --rate 100 --bug lease-not-waited-out",
-    "doubt-is-failure": f"{PAXOS} doubt-is-failure",
-    "learns-any-vote": f"{PAXOS} learns-any-vote",
-}
 
 
 @dataclass
@@ -55,63 +41,90 @@ class Result:
     faults: list[str] = field(default_factory=list)
     is_minimal: bool = False
     anomaly: str = ""
-    exit_codes: list[int] = field(default_factory=list)
+    other_findings: list[str] = field(default_factory=list)
+    # Whether each fresh run showed the bug.
+    on_affected: list[bool] = field(default_factory=list)
+    on_fixed: list[bool] = field(default_factory=list)
 
     def is_reproducible(self) -> bool:
-        return bool(self.exit_codes) and 2 * self.exit_codes.count(1) >= len(self.exit_codes)
+        return bool(self.on_affected) and 2 * sum(self.on_affected) >= len(self.on_affected)
 
 
-def cluster_findings(campaign: Path) -> list[Json]:
-    """The findings so far that need several nodes and a live fault, as far as is known."""
+def evidence(run: Path) -> Evidence:
+    results = json.loads((run / "results.json").read_text())
+    anomalies = {it["name"] for verdict in results["checkers"].values() for it in verdict.get("anomalies", [])}
+    logs = "".join(log.read_text(errors="replace") for log in sorted(run.glob("nodes/*.log")))
+    return Evidence(anomalies, "; ".join(fault["fault"] for fault in results["faults"]), logs)
+
+
+def findings(campaign: Path, case: Case, known: dict[str, bool]) -> tuple[list[Json], list[Json]]:
+    """The findings so far that are the case's bug, and the others. `known` remembers the runs that were read."""
     results = campaign / "explore.json"
-    findings = json.loads(results.read_text())["findings"] if results.exists() else []
-    return [it for it in findings if it["nodes"] > 1 and it["faults"] and not it.get("image")]
+    everything = json.loads(results.read_text())["findings"] if results.exists() else []
+    for run in {it["run"] for it in everything if it["run"]} - known.keys():
+        known[run] = case.is_shown_by(evidence(Path(run)))
+    own = [it for it in everything if known.get(it["run"])]
+    return own, [it for it in everything if it not in own]
+
+
+def release_flags(release: str | None) -> list[str | Path]:
+    return ["--bin", install(release)] if release else []
 
 
 def explore(args: argparse.Namespace, name: str) -> Result:
-    """Explores until such a finding has a file that has failed, or the budget is spent."""
-    store = args.output / name
+    """Explores until the bug has a file that has failed, or the budget is spent."""
+    case, store = CASES[name], args.output / name
     store.mkdir(exist_ok=True)
     campaign = store / "latest"
     campaign.unlink(missing_ok=True)
-    command = [args.tribunal, "explore", *shlex.split(CASES[name])]
-    command += ["--budget", args.budget, "--seed", str(args.seed), "--store", store]
+    command = [args.tribunal, "explore", *shlex.split(case.test), *release_flags(case.affected), "--verbose"]
+    command += ["--budget", args.budget, "--seed", str(args.seed), "--store", store, *shlex.split(args.flags)]
     began, log = time.monotonic(), store / "explore.log"
-    with log.open("w") as out, subprocess.Popen(command, cwd=EXAMPLES, stdout=out, stderr=out) as process:
+    known: dict[str, bool] = {}
+    with log.open("w") as out, subprocess.Popen(command, cwd=args.output / "tests", stdout=out, stderr=out) as process:
         while True:
             has_ended = process.poll() is not None
-            findings, seconds = cluster_findings(campaign), time.monotonic() - began
-            done = [it for it in findings if it["reproduced"]["failures"]]
+            (own, others), seconds = findings(campaign, case, known), time.monotonic() - began
+            done = [it for it in own if it["reproduced"]["failures"]]
             if done or has_ended:
                 break
-            time.sleep(0.5)
+            time.sleep(1)
         process.send_signal(signal.SIGINT)
     if process.returncode not in (0, 1, 2):
         sys.exit(f"{name} could not be explored; see {log}")
-    if not findings:
-        return Result()
-    best = (done or findings)[0]
-    file = store / "finding.yaml"
-    file.write_text(best["test"])
-    is_minimal = bool(done and best["shrink"]["complete"])
-    finished = seconds if done else None
-    return Result(best["found_after_seconds"], finished, str(file), best["faults"], is_minimal, best["title"])
+    titles = [it["title"] for it in others]
+    if not own:
+        return Result(other_findings=titles)
+    best = (done or own)[0]
+    first, file = min(it["found_after_seconds"] for it in own), campaign.resolve() / best["test_file"]
+    is_minimal = bool(done and (best.get("shrink") or {}).get("complete"))
+    return Result(first, seconds if done else None, str(file), best["faults"], is_minimal, best["title"], titles)
+
+
+def shows_bug(args: argparse.Namespace, name: str, file: str, release: str | None, number: int) -> bool:
+    store = args.output / name / (release or "fresh")
+    command = [args.tribunal, "run", file, "--fail-fast", "--store", store, "--seed", str(1_000_000 + number)]
+    run = subprocess.run(command + release_flags(release), capture_output=True, text=True, check=False)
+    if run.returncode not in (0, 1, 2):
+        sys.exit(f"{file} could not be run:\n{run.stderr}")
+    shutil.rmtree(store / "latest" / "data", ignore_errors=True)
+    return run.returncode == 1 and CASES[name].is_shown_by(evidence(store / "latest"))
 
 
 def measure(args: argparse.Namespace, name: str) -> Result:
     """Does what the record of a case still lacks."""
-    record = args.output / f"{name}.json"
+    case, record = CASES[name], args.output / f"{name}.json"
     result = Result(**json.loads(record.read_text())) if record.exists() else explore(args, name)
     while True:
         partial = record.with_suffix(".part")
         partial.write_text(json.dumps(asdict(result)))
         partial.replace(record)
-        if result.file is None or len(result.exit_codes) >= args.runs:
+        if result.file and len(result.on_affected) < args.runs:
+            result.on_affected.append(shows_bug(args, name, result.file, case.affected, len(result.on_affected)))
+        elif result.file and case.fixed and len(result.on_fixed) < (args.runs + 1) // 2:
+            result.on_fixed.append(shows_bug(args, name, result.file, case.fixed, len(result.on_fixed)))
+        else:
             return result
-        command = [args.tribunal, "run", result.file, "--fail-fast", "--store", args.output / name / "fresh"]
-        command += ["--seed", str(1_000_000 + len(result.exit_codes))]
-        run = subprocess.run(command, cwd=EXAMPLES, capture_output=True, check=False)
-        result.exit_codes.append(run.returncode)
 
 
 def minutes(seconds: float | None) -> str:
@@ -120,16 +133,16 @@ def minutes(seconds: float | None) -> str:
 
 def row(name: str, result: Result) -> str:
     faults = "; ".join(result.faults) + ("" if result.is_minimal or not result.faults else " (not fully shrunk)")
-    rate = f"{result.exit_codes.count(1)} of {len(result.exit_codes)}"
+    rate = " | ".join(f"{sum(runs)} of {len(runs)}" if runs else "" for runs in (result.on_affected, result.on_fixed))
     times = f"{minutes(result.first_failure)} | {minutes(result.finished)}"
     return f"| `{name}` | {result.anomaly} | {times} | {faults} | {rate} |"
 
 
 def summary(results: list[Result]) -> str:
-    times = [it.finished if it.finished and it.is_minimal and it.is_reproducible() else math.inf for it in results]
+    times = [it.finished if it.finished and it.is_reproducible() else math.inf for it in results]
     found, good = sum(it.file is not None for it in results), sum(map(math.isfinite, times))
     return (
-        f"Found: {found} of {len(results)}. Fully shrunk files that fail in half of their runs: {good}. "
+        f"Found: {found} of {len(results)}. Files that fail in half of their runs: {good}. "
         f"Median time to such a file, over all cases: {minutes(statistics.median(times))}."
     )
 
@@ -137,11 +150,20 @@ def summary(results: list[Result]) -> str:
 def claim_output(args: argparse.Namespace) -> None:
     """Refuses to mix the results of different builds or settings."""
     build = hashlib.sha256(args.tribunal.read_bytes()).hexdigest()
-    settings, file = f"{build} {args.budget} {args.seed}\n", args.output / "settings"
+    settings, file = f"{build} {args.budget} {args.seed} {args.flags}\n", args.output / "settings"
     args.output.mkdir(parents=True, exist_ok=True)
     if file.exists() and file.read_text() != settings:
-        sys.exit(f"{args.output} has the results of another build, budget or seed")
+        sys.exit(f"{args.output} has the results of another build, budget, seed or flags")
     file.write_text(settings)
+
+
+def copy_tests(args: argparse.Namespace) -> None:
+    """Copies the test files, without the keys of a life cycle if the build is too old for them."""
+    tests = args.output / "tests"
+    shutil.copytree(EXAMPLES, tests, dirs_exist_ok=True)
+    usage = subprocess.run([args.tribunal, "explore", "--help"], capture_output=True, text=True, check=True).stdout
+    for file in tests.glob("*.yaml") if "life-cycle" not in usage else []:
+        file.write_text(re.sub(r"(?m)^  (vary|agreement):.*\n(    .*\n)*|, transfer-leader", "", file.read_text()))
 
 
 def main() -> None:
@@ -149,21 +171,25 @@ def main() -> None:
     parser.add_argument("tribunal", type=lambda path: Path(path).absolute(), help="the build to measure")
     parser.add_argument("output", type=lambda path: Path(path).absolute(), help="the directory of the results")
     parser.add_argument("cases", nargs="*", metavar="CASE", help=f"default: all of {', '.join(CASES)}")
-    parser.add_argument("--budget", default="10m", help="of each campaign (default: %(default)s)")
+    parser.add_argument("--budget", default="20m", help="of each campaign (default: %(default)s)")
     parser.add_argument("--seed", type=int, default=1, help="of each campaign (default: %(default)s)")
     parser.add_argument("--runs", type=int, default=10, help="fresh runs of each file (default: %(default)s)")
+    parser.add_argument("--flags", default="", help="further flags of each campaign, as in --flags='--jobs 2'")
     args = parser.parse_intermixed_args()
     if unknown := set(args.cases) - set(CASES):
         parser.error(f"no such case: {', '.join(sorted(unknown))}")
     if not args.tribunal.is_file():
         parser.error(f"there is no file {args.tribunal}")
     claim_output(args)
-    print("| Case | Anomaly | First failure | Finished file | Faults | Fails |\n|---|---|---|---|---|---|", flush=True)
-    results = []
+    copy_tests(args)
+    print("| Case | Anomaly | First failure | Finished file | Faults | Fails | On the fix |\n" + "|---" * 7 + "|")
+    results = {}
     for name in args.cases or CASES:
-        results.append(measure(args, name))
-        print(row(name, results[-1]), flush=True)
-    print(f"\n{summary(results)}")
+        results[name] = measure(args, name)
+        print(row(name, results[name]), flush=True)
+    for title, cases in [("Upstream bugs", BUGS), ("Speed", SPEED)]:
+        if measured := [result for name, result in results.items() if name in cases]:
+            print(f"\n{title}. {summary(measured)}")
 
 
 if __name__ == "__main__":
