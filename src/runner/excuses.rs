@@ -71,10 +71,11 @@ impl Excuses {
     }
 
     /// Whether an exit is a refusal to start on damaged data, without data, or with a new version.
-    pub(super) fn is_refusal(&self, node: &str, ns: u64, faults: &[Receipt<AnyKind>]) -> bool {
+    pub(super) fn is_refusal(&self, exit: &hosts::Exit, ns: u64, faults: &[Receipt<AnyKind>]) -> bool {
+        let node = &*exit.node;
         faults.iter().filter(|it| hit(it, node) && it.start_ns <= ns).any(|it| match is_damage(&it.kind) {
             true => ns <= it.end_ns && self.returned(node, it).is_none_or(|at| ns < at),
-            false => self.is_away(node, ns, it) && (ns <= it.end_ns || !it.healed.seen),
+            false => self.is_away(node, ns, it) && (exit.is_excused || ns <= it.end_ns || !it.healed.seen),
         })
     }
 

@@ -91,6 +91,7 @@ if not os.path.exists("id"):
     if bug == "aborts-if-empty" and address != primary:
         with contextlib.suppress(OSError):
             if forward("/state")["applied"]:
+                print("panic: the log is missing", flush=True)
                 os.abort()
 if address != primary:
     threading.Thread(target=follow, daemon=True).start()

@@ -53,7 +53,7 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
             .failed_restarts
             .iter()
             .any(|failed| failed.node == *node && failed.crash.start_ns <= *at_ns);
-        if excuses.is_refusal(node, *at_ns, &faults) {
+        if excuses.is_refusal(exit, *at_ns, &faults) {
             trial.notes.lock().refusals.push(exit.clone());
         }
         match context.meaning(*at_ns, exit.into()) {
