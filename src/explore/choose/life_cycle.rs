@@ -203,7 +203,13 @@ impl Entry {
             workloads.sort_by_key(|test| {
                 (!test.operations().contains(&"poll"), test.workload.name == main.test.workload.name)
             });
-            let mut terrain = aged(workloads.iter().cycle().nth(self.runs / 3)?, self.surveys - 1);
+            let mut terrain = aged(workloads.iter().cycle().nth(self.runs / 3)?, values - 1 + self.runs / 3);
+            if terrain.test.operations().contains(&"poll") {
+                // Nobody polls a key that has been replaced.
+                subject.vary(&mut terrain.test, &["workload.ops-per-key"], |test| {
+                    test.workload.ops_per_key = 100_000
+                });
+            }
             draw_value_size(subject, &mut terrain.test, rng);
             (vec![], self.repetition(&terrain, most)?)
         } else {
