@@ -437,14 +437,15 @@ impl<'a> Scheduler<'a> {
             .or_else(|| self.next_of_life_cycle(left))
     }
 
-    /// A life cycle gets half of the time: from the start if the test describes it, and otherwise after the classic
-    /// probes, as long as the others fit too. Without one, the phase waits for the probes and the patterns.
+    /// A life cycle that the test describes gets half of the time. A built-in one starts after the classic probes, if the
+    /// others fit too, and gets a quarter until each pattern has run. Without one, the phase waits for both.
     fn is_life_cycle_due(&self, left: u64) -> bool {
         let ((all, own), subject) = (self.loads, self.subject);
         match () {
             () if subject.declares_life_cycle() => 2 * own < all,
             () if subject.has_life_cycle() => {
-                2 * own < all
+                let parts = if self.has_tried_patterns() { 2 } else { 4 };
+                parts * own < all
                     && (!self.has_probes()
                         || self.begun_probes() >= CLASSIC_PROBES && self.has_time_for_probes(left))
             }
