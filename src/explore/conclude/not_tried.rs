@@ -80,7 +80,7 @@ fn unmet_goals(evidence: &Evidence<'_>) -> Vec<Skipped> {
             Requirement::Probe(name) => add(format!("probe: {name}"), Some(Unit::Probe)),
             Requirement::Pattern(name) => add(format!("swarm: {name}"), Some(Unit::Pattern)),
             Requirement::Setting(setting) => add(format!("the setting {setting}"), None),
-            // The table of states has those that were tried in vain.
+            // The table of states has those that were tried but not reached.
             Requirement::State(name)
                 if states.iter().any(|it| it.name == *name && (it.reached || it.detail.is_none())) =>
             {

@@ -107,7 +107,7 @@ impl Purpose {
 
 impl Observation {
     /// The crash points that it saw, and how often each fired. Those of a provoked state are left to the aimed faults,
-    /// since a probe would wait for them in vain.
+    /// since a probe does not reach them.
     pub(crate) fn crash_points(&self) -> impl Iterator<Item = (&String, &u64)> {
         self.run.points.iter().filter(|(_, fired)| **fired > 0 || self.purpose.phase != Phase::LifeCycle)
     }
