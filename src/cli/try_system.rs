@@ -104,7 +104,7 @@ fn resolve(args: &Args) -> Result<Test, Diagnostic> {
 }
 
 /// A plan with one short step for each of `system.faults`, aimed as the test's plan aims it, or else
-/// at the first node with clients.
+/// at the first node with clients. An action has a step for each such node, since only some may accept it.
 fn each_declared_fault(test: &Test) -> Option<String> {
     let (mut declared, plan) = (test.system.definition().faults(&RunContext::default()), test.plan().ok());
     declared.retain(|fault| {
@@ -116,17 +116,21 @@ fn each_declared_fault(test: &Test) -> Option<String> {
         }
         is_tried
     });
-    let node = test.client_nodes().first().and_then(|at| test.node_names().into_iter().nth(*at));
-    let steps = declared.iter().map(|fault| {
+    let nodes = Vec::from_iter(
+        test.client_nodes().into_iter().filter_map(|at| test.node_names().into_iter().nth(at)),
+    );
+    let steps = declared.iter().flat_map(|fault| {
         let planned =
             plan.as_ref().and_then(|plan| plan.custom().find(|planned| planned.fault == fault.name()));
-        let fault = match planned {
+        let on = |node: Option<&String>| json!({"fault": fault.name(), "target": node});
+        let faults = match planned {
             Some(planned) => {
-                json!({"fault": planned.fault, "target": planned.target, "options": planned.options})
+                vec![json!({"fault": planned.fault, "target": planned.target, "options": planned.options})]
             }
-            None => json!({"fault": fault.name(), "target": node}),
+            None if fault.is_maintenance() && nodes.len() > 1 => nodes.iter().map(Some).map(on).collect(),
+            None => vec![on(nodes.first())],
         };
-        json!({"at": "1ms", "for": "2s", "do": fault})
+        faults.into_iter().map(|fault| json!({"at": "1ms", "for": "2s", "do": fault}))
     });
     (!declared.is_empty()).then(|| json!({"steps": steps.collect::<Vec<_>>()}).to_string())
 }

@@ -265,6 +265,10 @@ fn follow_up(scenario: &Test, key: i64, asked: &[Asked]) -> Option<(&'static str
 async fn inject(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress, tried: &mut Tried) {
     let nemesis = run::nemesis(trial, journal, clock, progress);
     for step in &trial.plan.schedule.steps {
+        // The further steps of an action are for the case that a node declines it.
+        if tried.faults.iter().any(|it| it.kind == step.fault.kind() && it.effect.seen) {
+            continue;
+        }
         let schedule = Schedule { steps: vec![step.clone()], one_at_a_time: true };
         tried.faults.extend(nemesis.run_any(&schedule, clock.now(), CancellationToken::new()).await);
         let ready = run::all_ready(&trial.defendant, &trial.adapter, trial.plan.scenario.bounds.heal.0).await;

@@ -120,6 +120,20 @@ mod nightly {
     }
 
     #[test]
+    fn try_offers_an_action_to_each_node_until_one_accepts_it() {
+        for (accepting, expected) in [("n2", true), ("none", false)] {
+            let command = format!("[test, '{{{{ node.name }}}}', '=', {accepting}]");
+            let case = Case::with_bug("none").set("system.faults.compact.do", &command);
+            let (code, stdout, stderr) = run(tribunal(case.0.path()).args(["try", "test.yaml"]));
+            assert_eq!(
+                (code == 0, stdout.contains("had no effect")),
+                (expected, !expected),
+                "{stdout}\n{stderr}"
+            );
+        }
+    }
+
+    #[test]
     fn preloaded_keys_reveal_a_bug_of_large_stores() {
         let case = Case::with_bug("large").set("cluster.nodes", "1").steps(&[COMPACT]);
         case.run(0);

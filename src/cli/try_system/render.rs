@@ -86,7 +86,9 @@ pub(super) fn render(
     for receipt in &tried.faults {
         out += &format!("fault {} on {}\n", receipt.kind, receipt.on);
         out += &format!("  after do    {}\n  after undo  {}\n\n", receipt.effect.what, receipt.healed.what);
-        to_mend.extend(fault_problem(receipt).map(|why| format!("the fault `{}` {why}", receipt.kind)));
+        let is_last = tried.faults.iter().all(|it| it.kind != receipt.kind || it.step <= receipt.step);
+        let problem = fault_problem(receipt).filter(|_| is_last || receipt.error.is_some());
+        to_mend.extend(problem.map(|why| format!("the fault `{}` {why}", receipt.kind)));
     }
     to_mend.extend(tried.troubles.iter().cloned());
     if let Some(verdict) = &tried.check {
@@ -176,7 +178,9 @@ fn against_model(declared: &Declared, state: &mut Option<Json>, asked: &Asked) -
 fn fault_problem(receipt: &Receipt<AnyKind>) -> Option<String> {
     match &receipt.error {
         Some(error) => Some(format!("failed: {error}")),
-        None if !receipt.effect.seen => Some("had no effect: `seen` must exit with 0 after `do`".to_owned()),
+        None if !receipt.effect.seen => Some(
+            "had no effect: `do` must succeed, and `seen`, if there is one, must then exit with 0".to_owned(),
+        ),
         None if receipt.unhealed || !receipt.healed.seen => {
             Some("stayed in effect: `seen` must fail after `undo`".to_owned())
         }
