@@ -71,7 +71,7 @@ impl Original {
         recent.truncate(2 * pattern.steps.len() + 1);
         recent.sort_unstable();
         let (recent, longer) = (self.only(recent), Candidate { stretch: 2, ..pattern.clone() });
-        vec![
+        let mut all = vec![
             in_rounds(&pattern, by_name, if pattern.steps.len() == 1 { 2 } else { 4 }, false),
             in_rounds(&pattern, by_name, 6, true),
             in_rounds(&recent, by_name, 2, false),
@@ -80,7 +80,13 @@ impl Original {
             // In a sharded system, a leader probe knows only one of the primaries.
             in_rounds(&pattern, true, 6, false),
             in_rounds(&pattern, by_name, 12, false),
-        ]
+        ];
+        // A run ends at its anomaly, so its last episode may be only the beginning of a round.
+        let earlier = self.suspects().earlier_episode();
+        if earlier.len() > 2 * pattern.steps.len() && earlier.iter().all(|index| self.is_repeatable(*index)) {
+            all.insert(1, in_rounds(&self.only(earlier), by_name, 3, false));
+        }
+        all
     }
 
     /// The rounds that it takes for a candidate's faults to reach each node that they could be meant for.

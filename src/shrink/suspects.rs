@@ -102,7 +102,16 @@ impl<'a> Suspects<'a> {
 
     /// The most suspect step and all that overlap or adjoin it, directly or through others.
     pub(super) fn episode(&self) -> Vec<usize> {
-        let (mut episode, in_time) = (self.prime(), self.in_time());
+        self.episode_of(self.prime())
+    }
+
+    /// The episode before that one, whose damage may have shown only after the next fault began.
+    pub(super) fn earlier_episode(&self) -> Vec<usize> {
+        self.episode_of(Vec::from_iter(self.episode().first().and_then(|first| first.checked_sub(1))))
+    }
+
+    fn episode_of(&self, mut episode: Vec<usize>) -> Vec<usize> {
+        let in_time = self.in_time();
         let touch =
             |a: &Executed, b: &Executed| a.start().0 <= b.end().0 + CLOSE && b.start().0 <= a.end().0 + CLOSE;
         while let Some(next) = in_time.iter().find(|step| {

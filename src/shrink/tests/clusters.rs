@@ -73,3 +73,14 @@ fn a_file_that_has_failed_is_kept_if_a_longer_one_does_not() {
     assert!(lab.tests.lock().iter().filter(|test| rounds(test) > 4).count() >= 10, "{shrunk:?}");
     assert!(shrunk.unconfirmed.is_none() && rounds(&shrunk.test) <= 4, "{shrunk:?}");
 }
+
+#[test]
+fn damage_that_shows_in_the_next_round_is_reproduced_with_the_whole_earlier_one() {
+    let original = original(
+        "{at: 2s, for: 5s, do: {fault: pause, target: n3}}, {at: 3s, for: 1s, do: {fault: kill, target: n1}}, \
+         {at: 5s, for: 1s, do: {fault: kill, target: n2}}, {at: 12s, for: 5s, do: {fault: pause, target: n2}}",
+        &[(0, "n1")],
+    );
+    let steps = Vec::from_iter(original.reproductions().iter().take(2).map(|it| it.indexes()));
+    assert_eq!(steps, [vec![3], vec![0, 1, 2]]);
+}
