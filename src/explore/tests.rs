@@ -4,6 +4,8 @@
 mod evidence;
 mod image_order;
 #[cfg(feature = "slow-tests")]
+mod life_cycle;
+#[cfg(feature = "slow-tests")]
 mod matrix;
 #[cfg(feature = "slow-tests")]
 mod properties;

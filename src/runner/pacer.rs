@@ -66,7 +66,7 @@ impl Pacer {
             .await;
         // A slow start is made up for like an outage.
         self.rest(self.now().saturating_sub(start + 2 * LEAD), latest).await;
-        self.until(latest.min(self.now() + pacing.quiet.ns()), || false).await;
+        self.until(latest.min(self.now() + pacing.quiet.ns().min(2 * LEAD)), || false).await;
         let (first, duties) = (self.now(), self.shared.service.lock().duties(self.shared.voters, u64::MAX));
         for (done, round) in self.rounds(pacing).enumerate() {
             let (began, planned) = (self.now(), span(round));
@@ -77,7 +77,7 @@ impl Pacer {
             if !is_due || began + planned.max(usual) >= limit || self.is_over() {
                 break;
             }
-            let (actual, faults) = self.inject(round, start, pacing).await;
+            let (actual, faults) = self.inject(round, start, pacing, &duties).await;
             steps.extend(actual);
             let healed = faults.iter().map(|fault| fault.end_ns).max().unwrap_or(began);
             receipts.extend(faults);
@@ -108,6 +108,7 @@ impl Pacer {
         round: &[Step<AnyFault>],
         start: u64,
         pacing: &Pacing,
+        duties: &[Duty],
     ) -> (Vec<Step<AnyFault>>, Vec<Receipt<AnyKind>>) {
         let (offset, first) = (Span::ms((self.now() - start) / MS).0, round[0].at.0);
         let moved = |step: &Step<AnyFault>| Step {
@@ -121,7 +122,14 @@ impl Pacer {
             match round {
                 [only] if pacing.heals_early => self.failover(&only.fault).await,
                 _ if round.iter().any(|step| step.fault.trigger().is_some()) => {
-                    time::sleep(Duration::from_nanos(span(round) + TRIGGER + pacing.patience.ns())).await;
+                    time::sleep(Duration::from_nanos(span(round))).await;
+                    let end = self.now();
+                    // The event may be part of a catch-up, which begins only when the peers have reconnected.
+                    if !pacing.patience.is_zero() {
+                        self.recover(duties, end).await;
+                    }
+                    let patience = (end + pacing.patience.ns()).saturating_sub(self.now());
+                    time::sleep(Duration::from_nanos(patience + TRIGGER)).await;
                 }
                 _ => std::future::pending().await,
             }

@@ -62,6 +62,16 @@ impl Activity {
         if let Trigger::Call(call) = &self.when { Some(call) } else { None }
     }
 
+    /// The file that it creates, renames or deletes.
+    pub(crate) fn replaced_file(&self) -> Option<&str> {
+        self.call().filter(|it| changes_directory(it.call)).map(|it| &*it.file)
+    }
+
+    /// Lower for an event that is more worth a fault: first changes of directories, last calls that are also routine.
+    pub(crate) fn priority(&self) -> u8 {
+        if self.replaced_file().is_some() { 0 } else { 1 + u8::from(self.is_usual) }
+    }
+
     /// Whether it suggests that the target has installed a snapshot. This is a guess, for the report and for how long
     /// a node is made to lag.
     pub(crate) fn suggests_snapshot(&self) -> bool {
@@ -120,17 +130,12 @@ impl Survey {
             return false;
         }
         self.occurrences += 1;
-        let (is_on_target, is_elsewhere, delay_ns, rounds, is_usual) = Default::default();
-        let new = Activity {
-            when,
-            is_on_target,
-            is_elsewhere,
-            delay_ns,
-            rounds,
-            is_usual,
-            order: self.occurrences,
-        };
+        let (is_on_target, is_elsewhere, delay_ns, rounds, is_usual, order) = Default::default();
+        let new = Activity { when, is_on_target, is_elsewhere, delay_ns, rounds, is_usual, order };
         let event = self.events.entry(name).or_insert(new);
+        if event.order == 0 || self.open_since.is_some() && event.rounds.is_empty() {
+            event.order = self.occurrences;
+        }
         let Some(since) = self.open_since else { return !std::mem::replace(&mut event.is_usual, true) };
         let is_target = self.targets.get(self.rounds - 1) == Some(node);
         *if is_target { &mut event.is_on_target } else { &mut event.is_elsewhere } = true;
@@ -148,8 +153,8 @@ impl Survey {
             Window::AfterHealing(_) => event.is_on_target,
             Window::During(_) | Window::FromStart(_) => false,
         };
-        let calls = self.events.values().filter(|it| may_be_usual(it)).filter_map(Activity::call);
-        let replaced = BTreeSet::from_iter(calls.filter(|it| changes_directory(it.call)).map(|it| &it.file));
+        let candidates = self.events.values().filter(|it| may_be_usual(it));
+        let replaced = BTreeSet::from_iter(candidates.filter_map(Activity::replaced_file));
         let belongs = |event: &&Activity| match &event.when {
             // A line that does not recur may have a random word in it.
             Trigger::Log { log } => {
@@ -161,7 +166,7 @@ impl Survey {
             }
             _ => {
                 !event.is_usual
-                    || may_be_usual(event) && event.call().is_some_and(|it| replaced.contains(&it.file))
+                    || may_be_usual(event) && event.call().is_some_and(|it| replaced.contains(&*it.file))
             }
         };
         let mut all = Vec::from_iter(self.events.values().filter(belongs).cloned());
@@ -216,7 +221,11 @@ mod tests {
     fn a_catch_up_keeps_the_calls_that_it_shares_with_periodic_snapshots() {
         let snapshot =
             ["n1 {call: create, file: snap}", "n1 {call: write, file: snap}", "n1 {call: write, file: wal}"];
-        let script = [&snapshot[..], &["start", "n2 peer is down", "stop"], &snapshot].concat();
-        assert_eq!(events(Window::AfterHealing, &script), ["at create snap", "at write snap"]);
+        let absence = ["start", "n2 peer is down", "stop", "n1 {call: create, file: received}"];
+        let script = [&snapshot[..], &absence, &snapshot].concat();
+        assert_eq!(
+            events(Window::AfterHealing, &script),
+            ["at create received", "at create snap", "at write snap"]
+        );
     }
 }

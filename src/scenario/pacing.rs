@@ -16,9 +16,9 @@ pub(crate) struct Pacing {
     pub(crate) heals_early: bool,
     /// Whether the first round waits until the system has caught up with the load.
     pub(crate) awaits_start: bool,
-    /// The least load without faults before and after each round.
+    /// The least load without faults after each round. Up to two seconds of it also precede the first.
     pub(crate) quiet: Span,
-    /// How much longer than usual a trigger is waited for.
+    /// How much longer than usual a trigger is waited for. Unless this is zero, the wait also outlasts the recovery.
     pub(crate) patience: Span,
 }
 

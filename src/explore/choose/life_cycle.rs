@@ -26,7 +26,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 use states::{Absence, State};
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, ops::Range, sync::Arc, time::Duration};
 
 /// About the load of a run, in milliseconds.
 const LENGTH: u64 = 20_000;
@@ -38,7 +38,13 @@ const HEAD_START: Duration = Duration::from_secs(20);
 const AFTER_FAILURE: Duration = Duration::from_secs(90);
 
 #[derive(Default)]
-pub(super) struct LifeCycle(Vec<Entry>);
+pub(super) struct LifeCycle {
+    entries: Vec<Entry>,
+    /// Whether an aimed fault has a verdict, which a pass may need.
+    has_verdict: bool,
+    /// The files that nodes replace by themselves.
+    routine_files: BTreeSet<String>,
+}
 
 /// The search in one state.
 struct Entry {
@@ -50,9 +56,12 @@ struct Entry {
     is_surveying: bool,
     /// The runs after the first survey.
     runs: usize,
-    /// Its time so far. The state with the least for its weight goes next.
+    /// Its time so far.
     spent: Duration,
+    has_failed: bool,
     has_snapshot: bool,
+    /// Whether it creates, renames or deletes files that the background work does not.
+    replaces_files: bool,
 }
 
 struct Tracked {
@@ -87,10 +96,22 @@ impl LifeCycle {
         let entry = |state| {
             let is_common = matches!(state, State::Election | State::CatchUp(Absence::Crash));
             let spent = if is_common { HEAD_START } else { Duration::ZERO };
-            let (aims, surveys, reached, is_surveying, runs, has_snapshot) = Default::default();
-            Entry { state, aims, surveys, reached, is_surveying, runs, spent, has_snapshot }
+            let (aims, surveys, reached, is_surveying, runs, has_failed, has_snapshot, replaces_files) =
+                Default::default();
+            Entry {
+                state,
+                aims,
+                surveys,
+                reached,
+                is_surveying,
+                runs,
+                spent,
+                has_failed,
+                has_snapshot,
+                replaces_files,
+            }
         };
-        LifeCycle(own.into_iter().map(entry).collect())
+        LifeCycle { entries: own.into_iter().map(entry).collect(), ..Default::default() }
     }
 
     /// The next run with at most `most` milliseconds of load. The first of the `workloads` is that of `terrain`.
@@ -101,11 +122,12 @@ impl LifeCycle {
         most: u64,
         rng: &mut ChaCha8Rng,
     ) -> Option<(Task, Experiment)> {
-        let mut order = Vec::from_iter(0..self.0.len());
-        order.sort_by_key(|at| self.0[*at].spent / self.0[*at].weight());
+        let mut order = Vec::from_iter(0..self.entries.len());
+        order.sort_by_key(|at| self.entries[*at].turn());
         order.into_iter().find_map(|at| {
-            let entry = &mut self.0[at];
-            let (aims, experiment) = entry.next(terrain, workloads, most, rng)?;
+            let entry = &mut self.entries[at];
+            let (aims, mut experiment) = entry.next(terrain, workloads, most, rng)?;
+            experiment.options.is_hurried &= aims.is_empty() || self.has_verdict;
             entry.spent += experiment.load().0;
             Some((Task { entry: at, aims }, experiment))
         })
@@ -119,25 +141,40 @@ impl LifeCycle {
         Observation { run, took, .. }: &Observation,
         ledger: &mut Ledger,
     ) -> Vec<Requirement> {
-        let entry = &mut self.0[task.entry];
+        let entry = &mut self.entries[task.entry];
         let name = entry.state.name().to_owned();
         entry.spent += took.saturating_sub(experiment.load().0);
         entry.spent +=
             if run.outcome == Outcome::Invalid { AFTER_FAILURE * entry.weight() } else { Duration::ZERO };
+        entry.has_failed |= run.outcome == Outcome::Invalid;
         let mut tested = match &experiment.options.survey {
-            Some(survey) => entry.surveyed(&survey.lock(), terrain, run, ledger),
+            Some(survey) => {
+                let survey = survey.lock();
+                for file in survey.events().iter().filter_map(Activity::replaced_file) {
+                    entry.replaces_files |= !self.routine_files.contains(file);
+                    self.routine_files.extend((entry.state == State::Background).then(|| file.to_owned()));
+                }
+                entry.surveyed(&survey, terrain, run, ledger)
+            }
+            None if entry.state == State::Cancellation && run.outcome != Outcome::CutShort => {
+                let evidence = entry.evidence(&[], terrain, run);
+                let reached = evidence.is_ok().then(|| Requirement::State(name.clone()));
+                ledger.note(Note::State { name: name.clone(), evidence });
+                Vec::from_iter(reached)
+            }
             None => vec![],
         };
         for (at, steps) in &task.aims {
             let Tracked { aim, tries, has_hit, .. } = &mut entry.aims[*at];
-            let mut effects =
-                Vec::from_iter(run.effects.iter().take(steps.end).skip(steps.start).filter(|it| it.1));
-            let mut take =
-                |kind| effects.iter().position(|it| it.0 == kind).map(|at| effects.remove(at)).is_some();
-            let is_hit = take(aim.kind.into()) && entry.state.cause(terrain).is_none_or(take);
+            // The faults that provoke the state may be of the same kind as the aimed one.
+            let is_hit = run.effects.get(steps.clone()).is_some_and(|effects| {
+                effects.iter().all(|(kind, is_seen)| *is_seen || *kind != aim.kind)
+                    && entry.state.cause(terrain).is_none_or(|kind| effects.contains(&(kind, true)))
+            });
             let goal = Requirement::Aim { state: name.clone(), fault: aim.name() };
             *has_hit |= is_hit;
             if is_hit {
+                self.has_verdict |= run.outcome == Outcome::Valid;
                 if entry.state == State::Damage {
                     ledger.note(Note::State { name: name.clone(), evidence: Ok(aim.name()) });
                 }
@@ -158,10 +195,19 @@ impl Entry {
     fn weight(&self) -> u32 {
         match self.state {
             State::CatchUp(_) if self.has_snapshot => 8,
-            State::Action(_) if self.aims.iter().any(|it| it.aim.is_at_call()) => 4,
+            State::Action(_) if self.replaces_files => 4,
             State::MixedVersions | State::Damage => 4,
+            State::Background if self.replaces_files => 2,
             _ => 1,
         }
+    }
+
+    /// The entry with the least goes next. After a promising survey, its first runs do not wait for the other surveys.
+    fn turn(&self) -> Duration {
+        let first_runs = if matches!(self.state, State::CatchUp(_)) { 3 } else { 2 };
+        let is_promising =
+            self.runs < first_runs && self.weight() >= 4 && !self.aims.is_empty() && !self.has_failed;
+        if is_promising { Duration::ZERO } else { self.spent / self.weight() }
     }
 
     /// The aims that are still worth a try, those with the fewest first.
@@ -187,6 +233,13 @@ impl Entry {
             pace: main.pace,
         };
         let fits = |experiment: &Experiment| experiment.load() <= Span::ms(most);
+        if self.state == State::Cancellation {
+            // A transaction has the most steps at which it can be cancelled.
+            let test = in_turn(&Vec::from_iter(workloads), "txn", self.runs)?.clone();
+            let experiment = states::cancellations(&Terrain { test, ..*main }).filter(fits)?;
+            self.runs += 1;
+            return Some((vec![], experiment));
+        }
         let values = subject.age.variations.values().map(Vec::len).max().unwrap_or(1);
         let has_tried_all = open.first().is_none_or(|at| self.aims[*at].tries > 0);
         let wanted_surveys = if self.reached == 0 { values.max(TRIES as usize) } else { values };
@@ -196,20 +249,13 @@ impl Entry {
             return Some((vec![], experiment));
         }
         let suits = |test: &&Test| test.action_obstacle(self.state.name()).is_none();
-        let mut workloads = Vec::from_iter(workloads.iter().filter(suits));
+        let workloads = Vec::from_iter(workloads.iter().filter(suits));
         let repeats = self.reached > 0 && (self.has_snapshot || matches!(self.state, State::Action(_)));
-        let (aims, experiment) = if repeats && (self.runs % 3 == 1 || open.is_empty()) {
-            // A watch stays open across the state, and the main workload has had the survey.
-            workloads.sort_by_key(|test| {
-                (!test.operations().contains(&"poll"), test.workload.name == main.test.workload.name)
-            });
-            let mut terrain = aged(workloads.iter().cycle().nth(self.runs / 3)?, values - 1 + self.runs / 3);
-            if terrain.test.operations().contains(&"poll") {
-                // Nobody polls a key that has been replaced.
-                subject.vary(&mut terrain.test, &["workload.ops-per-key"], |test| {
-                    test.workload.ops_per_key = 100_000
-                });
-            }
+        let (aims, experiment) = if repeats && (self.runs % 2 == 1 || open.is_empty()) {
+            let number = if open.is_empty() { self.runs } else { self.runs / 2 };
+            // A watch stays open across the state.
+            let mut terrain = aged(in_turn(&workloads, "poll", number)?, values - 1 + number);
+            Load::Lasting.shape(&mut terrain);
             draw_value_size(subject, &mut terrain.test, rng);
             (vec![], self.repetition(&terrain, most)?)
         } else {
@@ -269,7 +315,15 @@ impl Entry {
             State::Action(name) => {
                 terrain.with_repeated(name, name, LENGTH.min(most / 1_000 * 1_000).max(LENGTH / 2))
             }
-            state => in_rounds(terrain, state.name(), self.provocation(terrain, most).0),
+            state => {
+                let mut experiment = in_rounds(terrain, state.name(), self.provocation(terrain, most).0)?;
+                // Requests may succeed while the node is still behind, so each round also waits as long as the survey did.
+                let delay =
+                    self.aims.iter().map(|it| it.aim.delay()).max().unwrap_or(0).min(terrain.pace.failover);
+                experiment.options.pacing.as_mut()?.quiet = Span::ms(delay);
+                experiment.options.is_hurried = true;
+                Some(experiment)
+            }
         }
     }
 
@@ -304,10 +358,12 @@ impl Entry {
         let mut experiment = in_rounds(terrain, &format!("faults aimed at {}", self.state.name()), scripts)?;
         let delay = aims.iter().map(|(at, _)| self.aims[*at].aim.delay()).max()?;
         let pacing = experiment.options.pacing.as_mut()?;
-        pacing.patience = Span::ms(if self.state == State::Background { 4 * QUIET } else { delay * 3 / 2 });
+        pacing.patience =
+            Span::ms(if self.state == State::Background { 4 * QUIET } else { 1 + delay * 3 / 2 });
         experiment.test.load.time_limit.0 +=
             Duration::from_secs(pacing.patience.0.as_secs() + 3) * aims.len() as u32;
-        experiment.options.is_hurried = first.tries > 0;
+        // The first try looks for a failure, and the second has time for a verdict.
+        experiment.options.is_hurried = first.tries != 1 && self.state != State::MixedVersions;
         Some((aims, experiment))
     }
 
@@ -377,6 +433,7 @@ impl Entry {
             (_, Some(kind)) if !run.effects.contains(&(kind.clone(), true)) => {
                 Err(format!("no `{kind}` took effect: {}", run.objection.lines().next().unwrap_or_default()))
             }
+            (State::Cancellation, _) => Ok("the connections of the clients were reset under load".to_owned()),
             (State::Election, _) if run.election().is_none() => Err("no other node took over".to_owned()),
             (State::Background, _) if events.is_empty() => {
                 Err("no node was seen to create or replace a file by itself".to_owned())
@@ -384,6 +441,13 @@ impl Entry {
             _ => Ok(format!("calls: {}, log lines: {lines}", events.len() - lines)),
         }
     }
+}
+
+/// The workload of the run with this number. Every second run has the first with `operation`, or else the main one.
+fn in_turn<'a>(workloads: &[&'a Test], operation: &str, number: usize) -> Option<&'a Test> {
+    let mut workloads = workloads.to_vec();
+    workloads.sort_by_key(|test| !test.operations().contains(&operation));
+    workloads.into_iter().cycle().nth(if number.is_multiple_of(2) { 0 } else { number.div_ceil(2) })
 }
 
 /// About how long rounds take with their recoveries, in milliseconds.

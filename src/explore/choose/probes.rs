@@ -28,6 +28,8 @@ pub(super) enum Load {
     Usual,
     /// Writes that no later write hides.
     Durable,
+    /// Keys that are still in use when the maintenance that may have damaged them is over.
+    Lasting,
     Reads,
     Retries,
     /// As many writes as the system takes.
@@ -111,7 +113,7 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
         let once = kind.built_in().is_some_and(|kind| kind.damages() || kind == FaultKind::Promote);
         let (load, times) = match () {
             () if once => (Load::Durable, Times::Once),
-            () if repertoire.is_action(kind) => (Load::Usual, Times::BackToBack),
+            () if repertoire.is_action(kind) => (Load::Lasting, Times::BackToBack),
             () => (Load::Usual, Times::Short),
         };
         all.push(probe(kind.name(), load, times, terrain.examples(kind)));
@@ -250,6 +252,13 @@ impl Load {
             Load::Durable if test.operations().contains(&"add") => {}
             Load::Durable => {
                 subject.vary(test, &["workload.ops-per-key"], |test| test.workload.ops_per_key = 20)
+            }
+            Load::Lasting => {
+                // Nobody polls a key that has been replaced.
+                let least = if test.operations().contains(&"poll") { 100_000 } else { 100 };
+                subject.vary(test, &["workload.ops-per-key"], |test| {
+                    test.workload.ops_per_key = test.workload.ops_per_key.max(least)
+                });
             }
             Load::Reads => {
                 // A set shows lost writes rather than stale reads, so it keeps its writes.

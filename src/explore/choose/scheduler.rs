@@ -43,6 +43,9 @@ const IMPOSSIBLE: &str = "it cannot be run on this cluster";
 /// About how long it takes to fire one more crash point.
 const PER_POINT: Duration = Duration::from_secs(4);
 
+/// Half of this budget is too little for the probes and the patterns.
+const SHORT_BUDGET: Duration = Duration::from_secs(15 * 60);
+
 /// An experiment that is due.
 pub(crate) struct Turn {
     pub(crate) phase: Phase,
@@ -438,13 +441,15 @@ impl<'a> Scheduler<'a> {
     }
 
     /// A life cycle that the test describes gets half of the time. A built-in one starts after the classic probes, if the
-    /// others fit too, and gets a quarter until each pattern has run. Without one, the phase waits for both.
+    /// others fit too, and in a short campaign gets a quarter until each pattern has run. Without one, the phase waits
+    /// for both.
     fn is_life_cycle_due(&self, left: u64) -> bool {
         let ((all, own), subject) = (self.loads, self.subject);
         match () {
             () if subject.declares_life_cycle() => 2 * own < all,
             () if subject.has_life_cycle() => {
-                let parts = if self.has_tried_patterns() { 2 } else { 4 };
+                let parts =
+                    if self.has_tried_patterns() || self.settings.budget > SHORT_BUDGET { 2 } else { 4 };
                 parts * own < all
                     && (!self.has_probes()
                         || self.begun_probes() >= CLASSIC_PROBES && self.has_time_for_probes(left))

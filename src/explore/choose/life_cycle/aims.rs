@@ -35,6 +35,8 @@ pub(super) fn list(
     events: &[Activity],
     files: &BTreeSet<String>,
 ) -> Vec<Aim> {
+    let mut events = events.to_vec();
+    events.sort_by_key(Activity::priority);
     let at = |kind, of_calls: bool| {
         let suits = move |event: &&Activity| match state {
             // The fault that changes the members holds its target.
@@ -83,10 +85,6 @@ impl Aim {
             Moment::AfterOnAll => format!("{} of all nodes afterwards", self.kind),
             Moment::File(file) => format!("{} in {file}", self.kind),
         }
-    }
-
-    pub(super) fn is_at_call(&self) -> bool {
-        matches!(&self.moment, Moment::At(event) if event.call().is_some())
     }
 
     /// How long after the start of the state its event may come, in milliseconds.

@@ -1,0 +1,92 @@
+//! What the phase `life-cycle` runs, and what it takes for evidence.
+
+use super::*;
+use nemesis::Trigger;
+
+/// A campaign of this phase alone. `alter` changes each run.
+fn explored(
+    lab: Scripted,
+    keys: &str,
+    alter: impl Fn(&Test, &RunOptions, &mut RunSummary) + Sync,
+) -> Summary {
+    let system = format!(
+        "{SERVICE}, env: {{V: '{{{{ settings.version }}}}'}}, settings: {{version: 1}}, \
+         tolerates: [kill, restart, partition, compact], faults: {{compact: {{do: [compact], takes-down: false}}}}"
+    );
+    let test = format!("{{cluster: {{nodes: 3}}, system: {{{system}}}, {keys}}}");
+    let load = |_: Option<&str>| {
+        let mut file = TestFile::parse_with(&test, installed::registry())?;
+        file.scenario.name = "t".to_owned();
+        Ok(file)
+    };
+    let subject = Subject::new(&load, true, &["register".to_owned()], &[], &[Phase::LifeCycle]).unwrap();
+    let lab = Altered(lab, |_, (test, options): (&Test, &RunOptions), run: &mut RunSummary| {
+        alter(test, options, run)
+    });
+    explore(&lab, &subject, &settings(6), &|_| {}).unwrap()
+}
+
+fn correct() -> Scripted {
+    Scripted::new(|_| None)
+}
+
+fn withhold_if(applies: bool, run: &mut RunSummary) {
+    if applies {
+        run.withhold_pass("no verdict".to_owned());
+    }
+}
+
+#[test]
+fn a_pass_needs_a_verdict_on_an_aimed_fault() {
+    assert_eq!(explored(correct(), "", |_, _, _| {}).valid, Validity::Valid);
+    let summary = explored(correct(), "", |_, options, run| {
+        withhold_if(options.pacing.as_ref().is_some_and(|it| !it.patience.is_zero()), run)
+    });
+    assert!(
+        summary.valid == Validity::Unknown && summary.gaps.concat().contains("life-cycle"),
+        "{:?}",
+        summary.gaps
+    );
+}
+
+#[test]
+fn a_pass_needs_a_verdict_on_the_upgrade() {
+    let upgrade =
+        "nemesis: {steps: [{at: 2s, for: 1s, do: {fault: restart, target: n2, set: {version: 2}}}]}";
+    assert_eq!(explored(correct(), upgrade, |_, _, _| {}).valid, Validity::Valid);
+    let summary = explored(correct(), upgrade, |_, _, run| {
+        withhold_if(run.effects.iter().any(|(kind, _)| *kind == FaultKind::Restart), run)
+    });
+    assert!(
+        summary.valid == Validity::Unknown && summary.gaps.concat().contains("mixed versions"),
+        "{:?}",
+        summary.gaps
+    );
+}
+
+#[test]
+fn a_kill_that_provokes_a_state_does_not_count_as_the_aimed_one() {
+    for fires in [true, false] {
+        let summary = explored(correct(), "", |_, options, run| {
+            if let Some(mut survey) = options.survey.as_ref().map(|it| it.lock()) {
+                survey.on_fault(&FaultKind::Partition.into(), "stop", 0);
+                survey.on_line(&"n3".into(), "installing snapshot", 0);
+            }
+            for (step, effect) in run.executed.iter().flatten().zip(&mut run.effects) {
+                effect.1 &= fires || !matches!(step.planned.trigger(), Some(Trigger::Log { .. }));
+            }
+        });
+        let is_aimed = |name: &String| name.contains("from restarted nodes: kill at the log line");
+        assert_eq!(summary.progress.evidence.iter().any(is_aimed), fires, "{:?}", summary.progress.evidence);
+    }
+}
+
+#[test]
+fn a_bug_of_cancelled_requests_is_found() {
+    let lab = Scripted::new(|attempt| {
+        let reset =
+            attempt.faults.iter().find(|it| it.planned.built_in().is_some_and(|fault| fault.reset))?;
+        Some(("crashed", reset.at))
+    });
+    assert_eq!(explored(lab, "", |_, _, _| {}).valid, Validity::Invalid);
+}
