@@ -1,13 +1,14 @@
 # Registers in Nomad variables. Nomad has no linearizable GET, so with `reads: log` a read is a check-and-set that
 # cannot match: it passes through Raft and returns the conflicting variable. `default` and `stale` are the modes of GET.
-workload: register
+workload: {name: register, preload: 200}
 cluster: {nodes: 3}
 load: {rate: 50}
 bounds: {set-up: 60s}
 x-read: &read {put: "/v1/var/k{{ key }}?cas=1", json: {Items: {v: "-1"}}, ok: status == 409, safe: true}
 system:
   name: nomad
-  settings: {reads: log}
+  settings: {reads: log, log_entries: 8192, snapshot_interval: 120s}
+  vary: {log_entries: [20], snapshot_interval: [1s]}
   ports: [rpc, serf, http]
   files:
     nomad.hcl: |
@@ -22,13 +23,25 @@ system:
       server {
         enabled = true
         bootstrap_expect = {{ nodes|length }}
+        raft_snapshot_threshold = {{ settings.log_entries }}
+        raft_trailing_logs = {{ settings.log_entries }}
+        raft_snapshot_interval = "{{ settings.snapshot_interval }}"
         server_join { retry_join = {{ peers|map(attribute='serf')|list|json }}, retry_interval = "1s" }
       }
   start: [nomad, agent, -config, "{{ node.data }}/nomad.hcl"]
   version: [nomad, version]
   failover: 5s
-  ready: {get: /v1/vars}
+  # Variables cannot be written until the leader has created a key.
+  ready: {get: /v1/operator/keyring/keys, ok: status == 200 and body|length > 0}
   leader: {get: /v1/agent/self, claims: body.stats.raft.state == 'Leader', rank: body.stats.raft.term|int}
+  # A stale listing is one snapshot of the server's own store. It has no values, but the index of each variable's last write.
+  agreement: {get: /v1/vars?stale, position: "(body|map(attribute='ModifyIndex')|list + [0])|max", digest: body}
+  faults:
+    collect-garbage: {do: [curl, -fsS, -X, PUT, "http://{{ node.http }}/v1/system/gc"], takes-down: false}
+    snapshot: {do: [curl, -fsS, -o, /dev/null, "http://{{ node.http }}/v1/operator/snapshot?stale"], takes-down: false}
+    transfer-leader:
+      do: [curl, -fsS, -X, PUT, "http://{{ node.http }}/v1/operator/raft/transfer-leadership?address={{ node.rpc }}"]
+      takes-down: false
   read:
     - {<<: *read, if: settings.reads == 'log', value: body.Items.v|int}
     - if: settings.reads != 'log'

@@ -6,7 +6,8 @@ load: {rate: 50, op-timeout: 3s}
 bounds: {set-up: 120s, heal: 90s}
 system:
   name: rabbitmq
-  settings: {confirms: true}
+  settings: {confirms: true, wal_bytes: 536870912, segment_entries: 4096}
+  vary: {wal_bytes: [32768], segment_entries: [64]}
   ports: [epmd, dist, amqp]
   files:
     .erlang.cookie: "{{ run }}"
@@ -15,6 +16,8 @@ system:
       listeners.tcp.1 = {{ node.amqp }}
       distribution.listener.interface = 127.0.0.1
       net_ticktime = 4
+      raft.wal_max_size_bytes = {{ settings.wal_bytes }}
+      raft.segment_max_entries = {{ settings.segment_entries }}
       log.connection.level = error
       cluster_formation.peer_discovery_backend = classic_config
       cluster_formation.classic_config.nodes.1 = n1@localhost
@@ -40,5 +43,14 @@ system:
     - [epmd]
     - [python3, rabbitmq_peers.py, "{{ peers|map(attribute='name') }}", "{{ peers|map(attribute='dist') }}"]
   failover: 12s
+  faults:
+    checkpoint:
+      do: [sh, rabbitmq_queues.sh, "{{ node.name }}", "{{ node.data }}", "{{ node.epmd|port }}", force_checkpoint]
+      takes-down: false
+      timeout: 30s
+    rebalance:
+      do: [sh, rabbitmq_queues.sh, "{{ node.name }}", "{{ node.data }}", "{{ node.epmd|port }}", rebalance, quorum]
+      takes-down: false
+      timeout: 30s
   client: [python3, rabbitmq_client.py]
   operations: [enqueue, dequeue]
