@@ -26,6 +26,8 @@ struct State {
     last: Claim,
     /// The thread that has the machine to itself.
     owner: Option<ThreadId>,
+    /// The threads that hold a [`Claim::Priority`].
+    shrinkers: Vec<ThreadId>,
 }
 
 impl State {
@@ -68,6 +70,9 @@ impl Slots {
         if state.owner == Some(me) {
             return None;
         }
+        // The search waits for a shrink's turn, which would never come if the shrink itself were the one waiting.
+        let claim =
+            if claim == Claim::Search && state.shrinkers.contains(&me) { Claim::Shrink } else { claim };
         state.waiting.push(claim);
         self.changed.wait_while(&mut state, |state| !state.admits(claim));
         remove_one(&mut state.waiting, claim);
@@ -75,7 +80,7 @@ impl Slots {
         match claim {
             Claim::Alone => state.owner = Some(me),
             Claim::Search | Claim::Shrink => state.last = claim,
-            Claim::Priority => {}
+            Claim::Priority => state.shrinkers.push(me),
         }
         self.changed.notify_all();
         Some(Slot(self, claim))
@@ -102,6 +107,7 @@ impl Drop for Slot<'_> {
         let mut state = self.0.state.lock();
         remove_one(&mut state.held, self.1);
         state.owner.take_if(|_| self.1 == Claim::Alone);
+        state.shrinkers.retain(|it| self.1 != Claim::Priority || *it != thread::current().id());
         self.0.changed.notify_all();
     }
 }
@@ -121,13 +127,25 @@ mod tests {
     fn a_shrink_gets_most_clusters_but_never_stops_the_search() {
         let admitted = |limit, held: &[Claim], last| {
             let state =
-                State { limit, held: held.to_vec(), waiting: vec![Search, Shrink], last, owner: None };
+                State { limit, held: held.to_vec(), waiting: vec![Search, Shrink], last, ..State::default() };
             [Search, Shrink].map(|claim| state.admits(claim))
         };
         assert_eq!(admitted(4, &[Priority, Search], Shrink), [false, true]);
         assert_eq!(admitted(4, &[Priority, Shrink, Shrink], Search), [true, false]);
         assert_eq!(admitted(1, &[Priority], Shrink), [true, false]);
         assert_eq!(admitted(1, &[Priority], Search), [false, true]);
+    }
+
+    #[test]
+    fn a_shrink_that_also_searches_does_not_wait_for_itself() {
+        let (done, has_ended) = std::sync::mpsc::channel();
+        thread::spawn(move || {
+            let slots = Slots::new(1);
+            let _priority = slots.claim(Priority);
+            (0..2).for_each(|_| drop(slots.claim(Search)));
+            done.send(())
+        });
+        assert_eq!(has_ended.recv_timeout(std::time::Duration::from_secs(60)), Ok(()));
     }
 
     #[test]
