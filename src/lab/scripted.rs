@@ -37,6 +37,8 @@ pub(crate) struct Scripted {
     pub(crate) noticed_at_once: bool,
     /// Whether a step with a trigger fires, given the steps before it.
     pub(crate) fires: fn(&Step<AnyFault>, &[Step<AnyFault>]) -> bool,
+    /// A smaller cluster does not start.
+    pub(crate) least_nodes: usize,
     pub(crate) tests: Mutex<Vec<Test>>,
     elapsed: Mutex<Duration>,
 }
@@ -51,6 +53,7 @@ impl Scripted {
             interrupted_at: Duration::MAX,
             noticed_at_once: false,
             fires: |_, _| true,
+            least_nodes: 0,
             tests: Mutex::default(),
             elapsed: Mutex::default(),
         }
@@ -64,6 +67,9 @@ impl Lab for Scripted {
         assert_eq!(plan.left_out(), Vec::<String>::new());
         self.tests.lock().push(test.clone());
         *self.elapsed.lock() += self.estimate(options.expected_load(test));
+        if plan.nodes.len() < self.least_nodes {
+            return RunSummary { outcome: Outcome::Failed, ..RunSummary::default() };
+        }
         let (leader, mut record) = (NodeName::from("n1"), Record::default());
         let awaits = test.nemesis.rounds().map_or(0, |rounds| rounds.await_leader.len());
         let mut bindings = Bindings::new(test.node_groups(), 0);

@@ -7,7 +7,11 @@ use crate::{
     runner::options::RunOptions,
     scenario::{Test, claims},
 };
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 /// The runs of one test in the search.
 #[derive(Default)]
@@ -63,6 +67,8 @@ pub(super) struct Trials<'a> {
     need_crash: BTreeSet<usize>,
     /// The steps whose crash point was not reached although nothing was missing.
     unreached: BTreeSet<usize>,
+    /// For each size of cluster that has been run, whether it has ever started.
+    starts: BTreeMap<Vec<usize>, bool>,
     /// See [`Shrunk::other`](super::Shrunk::other).
     pub(super) other: Option<Box<(Test, RunSummary)>>,
     pub(super) runs: u32,
@@ -77,7 +83,7 @@ impl<'a> Trials<'a> {
         limits: &'a Limits,
         between: Option<Between<'a>>,
     ) -> Self {
-        let (tallies, need_crash, unreached, runs, out_of_time) = Default::default();
+        let (tallies, need_crash, unreached, starts, runs, out_of_time) = Default::default();
         Trials {
             other: None,
             between,
@@ -87,6 +93,7 @@ impl<'a> Trials<'a> {
             tallies,
             need_crash,
             unreached,
+            starts,
             runs,
             out_of_time,
         }
@@ -99,7 +106,9 @@ impl<'a> Trials<'a> {
             self.tallies.push((test, c.clone(), Tally::default()));
             self.tallies.len() - 1
         });
-        Some(&mut self.tallies[at].2)
+        let tally = &mut self.tallies[at].2;
+        tally.abandoned |= self.starts.get(&c.nodes) == Some(&false);
+        Some(tally)
     }
 
     /// A candidate in a form in which its crash points can be reached, as far as runs have shown.
@@ -176,6 +185,9 @@ impl<'a> Trials<'a> {
         if is_other && test.cluster.nodes == self.original.test.cluster.nodes {
             self.other = Some(Box::new((test.clone(), run.clone())));
         }
+        // Each attempt to start too few nodes may take all of `bounds.set-up`.
+        let is_smaller = test.node_names().len() < self.original.test.node_names().len();
+        *self.starts.entry(c.nodes.clone()).or_default() |= run.outcome != Outcome::Failed || !is_smaller;
         let Some(tally) = self.tally(c) else { return };
         tally.takes = Some(tally.takes.map_or(took, |earlier| (earlier + took) / 2));
         if purpose == Purpose::Checking {

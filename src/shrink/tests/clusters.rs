@@ -84,3 +84,17 @@ fn damage_that_shows_in_the_next_round_is_reproduced_with_the_whole_earlier_one(
     let steps = Vec::from_iter(original.reproductions().iter().take(2).map(|it| it.indexes()));
     assert_eq!(steps, [vec![3], vec![0, 1, 2]]);
 }
+
+#[test]
+fn a_size_of_cluster_that_does_not_start_is_tried_once() {
+    let original = original(
+        "{at: 2s, for: 3s, do: {fault: pause, target: n1}}, {at: 3s, for: 1s, do: {fault: restart, target: n3}}, \
+         {at: 4s, for: 1s, do: {fault: kill, target: all}}",
+        &[(0, "n1")],
+    );
+    let mut lab = Scripted::new(|attempt| Some(("lost", find(attempt, FaultKind::Kill)?.at)));
+    lab.least_nodes = 3;
+    let shrunk = shrink(&lab, &original, &limits(0));
+    assert_eq!(kinds(&shrunk), ["kill"]);
+    assert_eq!(lab.tests.lock().iter().filter(|test| test.cluster.nodes == 1).count(), 1);
+}
