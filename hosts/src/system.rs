@@ -84,6 +84,12 @@ pub trait Membership: Send + Sync {
     fn join_command(&self, _node: &Node, _members: &[NodeName]) -> Option<Command> {
         None
     }
+
+    /// Asks the member `via` whether a node that has been added and serves has really joined. Implement
+    /// this if nodes join by themselves, so that `set_member` cannot confirm it.
+    async fn confirm_joined(&self, _via: &Node, _node: &Node) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// Whether a node says promptly that it can serve clients.

@@ -229,6 +229,12 @@ impl Membership for Guarded {
             .ok()
             .flatten()
     }
+
+    async fn confirm_joined(&self, via: &Node, node: &Node) -> Result<(), String> {
+        let system = self.adapter.membership().ok_or("it has no membership")?;
+        let confirmed = caught(async { system.confirm_joined(via, node).await }).await;
+        confirmed.unwrap_or_else(|panic| Err(self.panics.note("confirm_joined", &panic)))
+    }
 }
 
 struct GuardedClient {

@@ -91,7 +91,6 @@ impl Assembly {
     }
 
     async fn bring_back(&self, system: &dyn Membership, i: usize) -> Result<(), String> {
-        let node = &self.p.members[i];
         loop {
             match self.stage(i) {
                 None => return Ok(()),
@@ -104,12 +103,11 @@ impl Assembly {
                     self.join(system, i, true).await?;
                     self.reach(i, Stage::Joining);
                 }
-                Some(Stage::Joining) if !system.rejoins_empty() || answers(&*self.p.adapter, node).await => {
+                Some(Stage::Joining) if !system.rejoins_empty() || self.has_joined(system, i).await => {
                     self.away.stages.lock().remove(&i);
                     self.p.processes.excuse(i, false);
                 }
                 Some(Stage::Joining) => {
-                    *self.away.obstacle.lock() = format!("{} has been added, but does not serve", node.name);
                     sleep(4 * PAUSE).await;
                     // It gives up if it reaches no member that knows of the change.
                     if matches!(self.p.processes.state(i).await, NodeState::Dead(_)) {
@@ -118,6 +116,25 @@ impl Assembly {
                 }
             }
         }
+    }
+
+    /// Whether a node serves, and another confirms that it is a member. One that only forwards requests serves too.
+    async fn has_joined(&self, system: &dyn Membership, i: usize) -> bool {
+        let (nodes, name) = (&self.p.members, &self.names[i]);
+        if !answers(&*self.p.adapter, &nodes[i]).await {
+            *self.away.obstacle.lock() = format!("{name} has been added, but does not serve");
+            return false;
+        }
+        for via in (0..nodes.len()).filter(|via| self.stage(*via).is_none()) {
+            match timeout(system.attempt_timeout(), system.confirm_joined(&nodes[via], self.own(i))).await {
+                Ok(Ok(())) => return true,
+                Ok(Err(why)) => {
+                    *self.away.obstacle.lock() = format!("{name} serves, but has not joined: {why}")
+                }
+                Err(_) => {}
+            }
+        }
+        false
     }
 
     /// Asks the other members in turn, until one confirms that a node is a member, or is none.

@@ -61,10 +61,25 @@ impl DeclaredAdapter {
         if commands.seen.is_empty() {
             return if changed.status.success() { Ok(()) } else { Err(changed.summary()) };
         }
+        self.expect_member(commands, via, node, member)
+            .await
+            .map_err(|why| format!("{}; {why}", changed.summary()))
+    }
+
+    /// Runs `seen`, which exits with 0 if the node is no member, and with 1 if it is one.
+    async fn expect_member(
+        &self,
+        commands: &FaultSpec,
+        via: &Node,
+        node: &Node,
+        member: bool,
+    ) -> Result<(), String> {
+        let view = self.view(node);
+        let scope = view.scope(node, &self.run, view.member_variables(via));
         let seen = hosts::command::run(view.local_command(&commands.seen, &scope)?, commands.limit()).await?;
         match (seen.status.code(), member) {
             (Some(0), false) | (Some(1), true) => Ok(()),
-            _ => Err(format!("{}; `seen`: {}", changed.summary(), seen.summary())),
+            _ => Err(format!("`seen`: {}", seen.summary())),
         }
     }
 }
@@ -98,5 +113,14 @@ impl Membership for DeclaredAdapter {
             words.extend(flags.iter().filter_map(|flag| Template::text(flag).ok()));
         }
         self.command_of(&view, node)
+    }
+
+    async fn confirm_joined(&self, via: &Node, node: &Node) -> Result<(), String> {
+        match self.member_commands().filter(|commands| !commands.seen.is_empty()) {
+            Some(commands) => {
+                self.expect_member(commands, via, node, true).await.map_err(|why| self.redact(why))
+            }
+            None => Ok(()),
+        }
     }
 }
