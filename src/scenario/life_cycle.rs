@@ -72,9 +72,11 @@ impl Test {
         test.mistake().or_else(|| test.bundled_mistake()).map_or(Ok(test), Err)
     }
 
-    /// A write that preloads the key 0, and the workload that it belongs to. `None` for declared operations.
-    pub(crate) fn preloading_write(&self) -> Option<(&'static str, Op)> {
-        let (key, value, name) = (0.into(), 1.into(), self.workload().name());
+    /// A write that preloads a key, and the workload that it belongs to. `None` for declared operations.
+    pub(crate) fn preloading_write(&self, key: i64) -> Option<(&'static str, Op)> {
+        let name = self.workload().name();
+        // An application may take a value for the id of an order, whatever its key.
+        let (key, value) = (key.into(), if name == "counter" { 1 } else { key }.into());
         Some(match name {
             _ if self.profile().any_workload => ("register", Op::Write { key, value }),
             _ if !self.has_built_in_workload() => return None,
@@ -102,7 +104,7 @@ impl Test {
                 "`preload` could overwrite data on servers that exist already: load them with `init` instead"
                     .to_owned(),
             )
-        } else if self.preloading_write().is_none() && !has_separate_keys {
+        } else if self.preloading_write(FIRST_PRELOADED).is_none() && !has_separate_keys {
             Some(format!(
                 "`preload` cannot keep its data apart from what the workload `{}` checks: load data with `init` instead",
                 self.workload.name

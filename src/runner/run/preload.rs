@@ -27,7 +27,7 @@ struct Preloader<'a> {
     shared: &'a Shared,
     keys: Mutex<Range<i64>>,
     workload: &'static str,
-    next_write: Mutex<Box<dyn FnMut() -> Option<Op> + Send + 'a>>,
+    next_write: Mutex<Box<dyn FnMut(i64) -> Option<Op> + Send + 'a>>,
 }
 
 pub(super) async fn preload(trial: &Trial, shared: &Shared) -> Result<()> {
@@ -55,7 +55,7 @@ pub(super) async fn preload(trial: &Trial, shared: &Shared) -> Result<()> {
 impl<'a> Preloader<'a> {
     fn new(trial: &'a Trial, shared: &'a Shared, count: u32) -> Self {
         let test = &trial.plan.scenario;
-        let (workload, write) = test.preloading_write().unzip();
+        let workload = test.preloading_write(FIRST_PRELOADED).map(|(workload, _)| workload);
         let (mut generator, mut rng) = (test.generator(), stream(trial.plan.seed, "preload"));
         generator.keys().into_iter().for_each(|keys| keys.skip_values(FIRST_PRELOADED));
         let writes_key = |op: &Op| {
@@ -63,9 +63,10 @@ impl<'a> Preloader<'a> {
                 .and_then(|own| own.rule(op.f()))
                 .is_some_and(|it| it.writes() && it.needs_key())
         };
-        let next_write = move || {
+        let next_write = move |key| {
             let asker = Asker { process: 0, node: &shared.members[0].name, due_ns: 0 };
-            write.clone().or_else(|| (0..DRAWS).map(|_| generator.next(&asker, &mut rng)).find(writes_key))
+            let write = test.preloading_write(key).map(|(_, write)| write);
+            write.or_else(|| (0..DRAWS).map(|_| generator.next(&asker, &mut rng)).find(writes_key))
         };
         Preloader {
             trial,
@@ -115,8 +116,9 @@ impl<'a> Preloader<'a> {
 
     async fn write(&self, client: &mut Option<Box<dyn Client>>, node: usize, key: i64) -> Result<(), String> {
         let shared = self.shared;
-        let op =
-            with_keys(self.next_write.lock()().ok_or("the workload draws no write")?, |it| *it = key.into());
+        let op = with_keys(self.next_write.lock()(key).ok_or("the workload draws no write")?, |it| {
+            *it = key.into()
+        });
         let client = match client {
             Some(client) => client,
             None => {
@@ -125,7 +127,9 @@ impl<'a> Preloader<'a> {
                 client.insert(shared.connect(&session).await?)
             }
         };
-        match time::timeout(shared.op_timeout, client.invoke(&op)).await.ok_or("no response")? {
+        // A client program that is slow to start would be replaced after each timeout, and never get to write.
+        let patience = shared.op_timeout.max(self.trial.plan.scenario.bounds.set_up.0 / 4);
+        match time::timeout(patience, client.invoke(&op)).await.ok_or("no response")? {
             Outcome::Ok(..) => Ok(()),
             Outcome::Fail(why) | Outcome::Info(why) => Err(why),
         }
