@@ -28,6 +28,9 @@ pub struct Finished {
     pub stdout: String,
     /// Its standard error.
     pub stderr: String,
+    /// Whether `stdout` is all that it printed. Only the last 64 KiB are kept, and a process that it has left
+    /// running may still print more.
+    pub has_whole_stdout: bool,
 }
 
 impl Finished {
@@ -57,8 +60,8 @@ pub async fn run(mut command: Command, limit: Duration) -> Result<Finished, Stri
     let (out, err) = (Capture::start(out).map_err(failed)?, Capture::start(err).map_err(failed)?);
     let exited = time::timeout(limit, running.wait()).await;
     let status = exited.map_err(|_| format!("`{name}` did not end within {limit:?}"))?.map_err(failed)?;
-    let (stdout, stderr) = tokio::join!(out.finish(), err.finish());
-    Ok(Finished { status, stdout, stderr })
+    let ((stdout, has_whole_stdout), (stderr, _)) = tokio::join!(out.finish(), err.finish());
+    Ok(Finished { status, stdout, stderr, has_whole_stdout })
 }
 
 /// A child that has not been reaped.
@@ -85,8 +88,8 @@ impl Drop for Running {
     }
 }
 
-/// The last bytes of a pipe, which is read until it closes.
-struct Capture(Arc<Mutex<Vec<u8>>>, JoinHandle<()>);
+/// The last bytes of a pipe, which is read until it closes. The reader returns whether it has kept all.
+struct Capture(Arc<Mutex<Vec<u8>>>, JoinHandle<bool>);
 
 impl Capture {
     fn start(pipe: Option<OwnedFd>) -> io::Result<Capture> {
@@ -94,20 +97,22 @@ impl Capture {
         let kept = Arc::new(Mutex::new(Vec::new()));
         let bytes = kept.clone();
         let reader = tokio::spawn(async move {
-            let mut buffer = vec![0; 8192];
+            let (mut buffer, mut is_whole) = (vec![0; 8192], true);
             while let Ok(read @ 1..) = pipe.read(&mut buffer).await {
                 let mut bytes = bytes.lock();
                 bytes.extend(&buffer[..read]);
                 let excess = bytes.len().saturating_sub(LONGEST);
                 bytes.drain(..excess);
+                is_whole &= excess == 0;
             }
+            is_whole
         });
         Ok(Capture(kept, reader))
     }
 
-    async fn finish(self) -> String {
-        let _ = time::timeout(DRAIN, self.1).await;
-        String::from_utf8_lossy(&self.0.lock()).into_owned()
+    async fn finish(self) -> (String, bool) {
+        let is_whole = matches!(time::timeout(DRAIN, self.1).await, Ok(Ok(true)));
+        (String::from_utf8_lossy(&self.0.lock()).into_owned(), is_whole)
     }
 }
 

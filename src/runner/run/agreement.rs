@@ -49,8 +49,9 @@ pub(super) struct Agreement {
 struct Seen {
     /// The last event of each node, which is not recorded twice.
     last: BTreeMap<String, Json>,
-    first_digest: Option<Json>,
-    has_changed: bool,
+    first_digests: BTreeMap<String, Json>,
+    /// The nodes that have had another digest since.
+    changed: BTreeSet<String>,
 }
 
 /// One sample of each replica of a group.
@@ -135,11 +136,13 @@ impl Agreement {
                 trial.doubt(Doubt::new(Cause::System, why));
             }
         }
-        if probe.is_declared() && !self.seen.lock().has_changed && self.shared.service.lock().writes > 0 {
-            trial.doubt(Doubt::new(
-                Cause::Tester,
-                "the digest of `agreement` never changed, although data was written",
-            ));
+        let has_changed = |node: &Node| self.seen.lock().changed.contains(&*node.name);
+        let constant = self.groups.iter().find(|group| probe.is_declared() && !group.iter().any(has_changed));
+        if let Some(group) = constant.filter(|_| self.shared.service.lock().writes > 0) {
+            let nodes = Vec::from_iter(group.iter().map(|node| &*node.name)).join(", ");
+            let why =
+                format!("the digest of `agreement` never changed on {nodes}, although data was written");
+            trial.doubt(Doubt::new(Cause::Tester, why));
         }
     }
 
@@ -207,7 +210,9 @@ impl Agreement {
     fn note(&self, node: &Node, ReplicaState { position, digest }: &ReplicaState, is_final: bool) {
         let event = json!({"node": node.name, "position": position, "digest": digest, "final": is_final});
         let seen = &mut *self.seen.lock();
-        seen.has_changed |= seen.first_digest.get_or_insert_with(|| digest.clone()) != digest;
+        if seen.first_digests.entry(node.name.to_string()).or_insert_with(|| digest.clone()) != digest {
+            seen.changed.insert(node.name.to_string());
+        }
         if seen.last.insert(node.name.to_string(), event.clone()).as_ref() != Some(&event) {
             self.record(NODE_DIGEST, event);
         }

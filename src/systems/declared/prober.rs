@@ -122,6 +122,12 @@ impl DeclaredAdapter {
     ) -> Result<Value, String> {
         let scope = view.scope(node, &self.run, json!({}));
         let finished = hosts::command::run(view.local_command(&run.run, &scope)?, LIMIT).await?;
+        if run.digest.is_some() && !finished.has_whole_stdout {
+            return Err(format!(
+                "`{}` printed more than 64 KiB or left its output open; have it print a hash of the data",
+                run.run[0].source()
+            ));
+        }
         let text = finished.stdout.trim();
         let body = serde_json::from_str(text).unwrap_or_else(|_| Json::from(text));
         let scope = merge_maps([known(json!({"status": finished.status.code(), "body": body})), scope]);
