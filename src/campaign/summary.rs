@@ -22,7 +22,7 @@ use checkers::{
     Anomaly, Validity, Verdict,
     properties::{DOUBTS, DURABILITY},
 };
-use nemesis::{AnyKind, MessageCount, NodeName, Span};
+use nemesis::{AnyKind, MessageCount, NodeName, Planned, Receipt, Span, grudge::CLIENTS};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use std::{collections::BTreeMap, fmt, io::ErrorKind, path::PathBuf, sync::Arc, time::Duration};
@@ -187,6 +187,9 @@ pub(crate) struct RunSummary {
     /// The kind of each fault, and whether it took effect.
     #[serde(skip)]
     pub(crate) effects: Vec<(AnyKind, bool)>,
+    /// The kinds that took effect only while a fault of another kind was on the same node.
+    #[serde(skip)]
+    pub(crate) never_alone: Vec<AnyKind>,
     /// Since when each leader was seen.
     #[serde(skip)]
     pub(crate) leaders: Vec<(Span, NodeName)>,
@@ -318,6 +321,7 @@ impl RunSummary {
         let answered = run.coverage.map_or(0, |coverage| coverage.all.ok + coverage.all.refused);
         RunSummary {
             outcome,
+            never_alone: never_alone(&run.faults),
             exit_code: exit::of(verdict::validity(run.checkers.values(), |_| false)),
             may_have_lost: guards.iter().all(|it| it.kind.is_missing_fault() || it.kind.is_underserved())
                 && with(Validity::Unknown).any(|it| it.checker == DURABILITY),
@@ -353,6 +357,12 @@ impl RunSummary {
     pub(crate) fn lacks_rest(&self) -> bool {
         let is_explained = |guard: &Guard| guard.kind.is_underserved() || guard.kind.is_missing_fault();
         self.was_hurried && self.starved && self.guards.iter().all(is_explained)
+    }
+
+    /// Whether a partition has separated two nodes, rather than only clients from nodes.
+    pub(crate) fn has_cut_nodes(&self) -> bool {
+        let faults = self.executed.iter().flatten().filter_map(|step| step.done.built_in());
+        faults.flat_map(|fault| &fault.cut).any(|link| &*link.from != CLIENTS && &*link.to != CLIENTS)
     }
 
     /// Makes it unknown, unless it has an anomaly or was cut short.
@@ -430,6 +440,21 @@ impl RunSummary {
             .filter_map(replaced)
             .max()
     }
+}
+
+fn never_alone(faults: &[Receipt<AnyKind>]) -> Vec<AnyKind> {
+    let meet = |a: &Receipt<AnyKind>, b: &Receipt<AnyKind>| {
+        a.kind != b.kind
+            && a.start_ns <= b.end_ns
+            && b.start_ns <= a.end_ns
+            && a.targets.iter().any(|node| b.targets.contains(node))
+    };
+    let seen = || faults.iter().filter(|it| it.effect.seen);
+    let mut kinds = std::collections::BTreeSet::from_iter(seen().map(|it| &it.kind));
+    kinds.retain(|kind| {
+        seen().filter(|it| it.kind == **kind).all(|it| faults.iter().any(|other| meet(it, other)))
+    });
+    kinds.into_iter().cloned().collect()
 }
 
 /// The outcome of a run and the reason for it, if its anomalies are left aside.

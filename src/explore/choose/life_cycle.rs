@@ -114,6 +114,12 @@ impl LifeCycle {
         LifeCycle { entries: own.into_iter().map(entry).collect(), ..Default::default() }
     }
 
+    /// Whether some state has a moment to aim at, or has yet to be surveyed.
+    pub(super) fn may_have_aims(&self) -> bool {
+        let is_unknown = |it: &Entry| it.state != State::Cancellation && (it.surveys == 0 || it.is_surveying);
+        self.entries.iter().any(|it| !it.aims.is_empty() || is_unknown(it))
+    }
+
     /// The next run with at most `most` milliseconds of load. The first of the `workloads` is that of `terrain`.
     pub(super) fn next(
         &mut self,
@@ -175,7 +181,9 @@ impl LifeCycle {
             *has_hit |= is_hit;
             if is_hit {
                 self.has_verdict |= run.outcome == Outcome::Valid;
-                if entry.state == State::Damage {
+                if entry.state == State::Damage
+                    || entry.state == State::MixedVersions && run.outcome.is_verdict()
+                {
                     ledger.note(Note::State { name: name.clone(), evidence: Ok(aim.name()) });
                 }
                 tested.extend([goal, Requirement::State(name.clone())]);
@@ -244,7 +252,10 @@ impl Entry {
         let has_tried_all = open.first().is_none_or(|at| self.aims[*at].tries > 0);
         let wanted_surveys = if self.reached == 0 { values.max(TRIES as usize) } else { values };
         if has_tried_all && !self.is_surveying && self.surveys < wanted_surveys {
-            let experiment = self.survey(&aged(&main.test, self.surveys), most).filter(fits)?;
+            let experiment = self.survey(&aged(&main.test, self.surveys), most);
+            // A survey whose faults cannot be injected here is not awaited.
+            self.surveys += usize::from(experiment.is_none());
+            let experiment = experiment.filter(fits)?;
             (self.is_surveying, self.surveys) = (true, self.surveys + 1);
             return Some((vec![], experiment));
         }
@@ -387,6 +398,17 @@ impl Entry {
         if evidence.is_ok() || self.state == State::Background {
             self.add_aims(aims::list(&self.state, terrain, &events, &survey.files), ledger);
         }
+        let evidence = match self.state {
+            // A new version that refuses to start leaves the run without a verdict.
+            State::MixedVersions if !run.outcome.is_verdict() => evidence.and(Err(format!(
+                "its run had no verdict: {}",
+                run.objection.lines().next().unwrap_or_default()
+            ))),
+            State::CatchUp(_) | State::Wipe if run.settling.replicas_stayed_apart => {
+                evidence.and(Err("the node did not catch up".to_owned()))
+            }
+            _ => evidence,
+        };
         let mut states = Vec::from_iter((self.state != State::Damage).then_some((name, evidence)));
         // A node that starts also restores a snapshot, and creates files.
         let stays_up =

@@ -5,7 +5,7 @@ use crate::{
     scenario::faults::removes_leader,
     trial::swarm::{MIXES, retry},
 };
-use nemesis::{AnyFault, AnyKind, FaultKind};
+use nemesis::{AnyFault, AnyKind, FaultKind, Shape};
 use serde_json::{Value as Json, json};
 
 /// The length of the probe of crash points, in milliseconds.
@@ -157,6 +157,10 @@ impl Probe {
     /// Whether it crashes all nodes at once, so that no replica can make up for another.
     pub(super) fn crashes_all(&self) -> bool {
         matches!(self.times, Times::Brief)
+    }
+
+    pub(super) fn cuts_only_clients(&self) -> bool {
+        serde_json::from_value(self.faults[0]["shape"].clone()).is_ok_and(Shape::of_clients)
     }
 
     fn removes_leader(&self) -> bool {

@@ -27,7 +27,7 @@ use crate::{
     scenario::{Test, plan::stream},
     trial::swarm::one_of,
 };
-use nemesis::{FiredPoints, Span};
+use nemesis::{FaultKind, FiredPoints, Span};
 use rand::{RngExt, seq::SliceRandom};
 use requirements::Attempts;
 use std::time::Duration;
@@ -311,6 +311,10 @@ impl<'a> Scheduler<'a> {
     pub(crate) fn ended(&mut self, turn: &Turn, observation: &Observation, ledger: &mut Ledger) {
         let (Turn { phase, experiment, origin, aim }, run) = (turn, &*observation.run);
         let mut tested = Requirement::of_run(observation, &experiment.test);
+        let is_partition = |it: &Requirement| it.is_about(FaultKind::Partition);
+        if tested.iter().any(is_partition) && !run.has_cut_nodes() && self.main_terrain().can_isolate() {
+            tested.retain(|it| !is_partition(it));
+        }
         if tested.contains(&Requirement::AnyFault) {
             tested.extend(self.subject.age.values_of(&experiment.test).into_iter().map(Requirement::Setting));
         }
@@ -323,7 +327,7 @@ impl<'a> Scheduler<'a> {
             ));
         }
         // Reaching a state only prepares what the phase is for. A kill can be aimed at any state.
-        if self.subject.repertoire.has(nemesis::FaultKind::Kill)
+        if (self.subject.repertoire.has(FaultKind::Kill) || self.life_cycle.may_have_aims())
             && !tested.iter().any(|it| matches!(it, Requirement::Aim { .. }))
         {
             tested.retain(|it| *it != Requirement::Phase(Phase::LifeCycle));

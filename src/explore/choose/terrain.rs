@@ -195,6 +195,12 @@ impl Terrain<'_> {
         }
     }
 
+    /// Whether partitions can separate its nodes from each other.
+    pub(crate) fn can_isolate(&self) -> bool {
+        let plan = json!({"steps": [step(LEAD, LEAD, &self.isolate("one"))]});
+        self.is_cluster() && self.with_plan("", &plan, 3 * LEAD).is_some()
+    }
+
     /// Faults of a kind with the parameters that the shipped plans give it.
     pub(crate) fn examples(&self, kind: &AnyKind) -> Vec<Json> {
         let suits = |fault: &&nemesis::Fault| {

@@ -77,6 +77,11 @@ impl Requirement {
         ]
     }
 
+    /// Whether it asks for this kind of fault.
+    pub(crate) fn is_about(&self, kind: FaultKind) -> bool {
+        matches!(self, Requirement::Fault(fault) | Requirement::Pair { fault, .. } if fault == kind.name())
+    }
+
     /// What a run of the search meets if it has a verdict. A step that missed its target counts for nothing.
     pub(crate) fn of_run(observation: &Observation, test: &Test) -> Vec<Requirement> {
         let Observation { purpose, workload, run, .. } = observation;
@@ -90,6 +95,9 @@ impl Requirement {
         missed.retain(|kind| purpose.what == OWN_PLAN || !kind.is_some_and(has_succeeded));
         let hit = run.effects.iter().filter(|(kind, is_seen)| *is_seen && !missed.contains(&Some(kind)));
         let mut faults = BTreeSet::from_iter(hit.map(|(kind, _)| kind.name()));
+        // An action that another fault interrupts counts as injected, although it may have been about to fail.
+        let is_in_doubt = |name: &str| run.never_alone.iter().any(|kind| kind.name() == name);
+        faults.retain(|name| !(is_in_doubt(name) && test.actions().iter().any(|action| action == name)));
         let has_delay = test.plan().is_ok_and(|plan| plan.links != LinkShape::default());
         faults.extend(has_delay.then(|| FaultKind::Slow.name()));
 

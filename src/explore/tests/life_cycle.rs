@@ -9,6 +9,17 @@ fn explored(
     keys: &str,
     alter: impl Fn(&Test, &RunOptions, &mut RunSummary) + Sync,
 ) -> Summary {
+    explored_with(lab, keys, &[], alter)
+}
+
+/// The same with `--faults`.
+fn explored_with(
+    lab: Scripted,
+    keys: &str,
+    faults: &[&str],
+    alter: impl Fn(&Test, &RunOptions, &mut RunSummary) + Sync,
+) -> Summary {
+    let faults = Vec::from_iter(faults.iter().map(ToString::to_string));
     let system = format!(
         "{SERVICE}, env: {{V: '{{{{ settings.version }}}}'}}, settings: {{version: 1}}, \
          tolerates: [kill, restart, partition, compact], faults: {{compact: {{do: [compact], takes-down: false}}}}"
@@ -19,7 +30,7 @@ fn explored(
         file.scenario.name = "t".to_owned();
         Ok(file)
     };
-    let subject = Subject::new(&load, true, &["register".to_owned()], &[], &[Phase::LifeCycle]).unwrap();
+    let subject = Subject::new(&load, true, &["register".to_owned()], &faults, &[Phase::LifeCycle]).unwrap();
     let lab = Altered(lab, |_, (test, options): (&Test, &RunOptions), run: &mut RunSummary| {
         alter(test, options, run)
     });
@@ -62,6 +73,11 @@ fn a_pass_needs_a_verdict_on_the_upgrade() {
         "{:?}",
         summary.gaps
     );
+    assert!(
+        summary.states.iter().any(|it| it.name == "mixed versions" && !it.reached),
+        "{:?}",
+        summary.states
+    );
 }
 
 #[test]
@@ -89,4 +105,32 @@ fn a_bug_of_cancelled_requests_is_found() {
         Some(("crashed", reset.at))
     });
     assert_eq!(explored(lab, "", |_, _, _| {}).valid, Validity::Invalid);
+}
+
+#[test]
+fn resets_of_clients_do_not_count_as_a_partition_of_a_cluster() {
+    for (cuts_have_verdicts, valid) in [(true, Validity::Valid), (false, Validity::Unknown)] {
+        let summary = explored_with(correct(), "", &["kill", "partition"], |_, _, run| {
+            withhold_if(run.has_cut_nodes() && !cuts_have_verdicts, run)
+        });
+        assert_eq!(summary.valid, valid, "{:?}", summary.gaps);
+        assert_eq!(summary.gaps.concat().contains("`partition`"), !cuts_have_verdicts, "{:?}", summary.gaps);
+    }
+}
+
+#[test]
+fn without_kills_a_pass_needs_an_aimed_fault_if_there_is_one() {
+    for (has_line, aims_have_verdicts, is_met) in
+        [(false, false, true), (true, true, true), (true, false, false)]
+    {
+        let summary = explored_with(correct(), "", &["partition", "compact"], |_, options, run| {
+            if let Some(mut survey) = options.survey.as_ref().filter(|_| has_line).map(|it| it.lock()) {
+                survey.on_fault(&"compact".to_owned().into(), "start", 0);
+                survey.on_line(&"n1".into(), "compacting", 0);
+            }
+            let is_aimed = options.pacing.as_ref().is_some_and(|it| !it.patience.is_zero());
+            withhold_if(is_aimed && !aims_have_verdicts, run);
+        });
+        assert_eq!(!summary.gaps.concat().contains("phase life-cycle"), is_met, "{:?}", summary.gaps);
+    }
 }

@@ -100,9 +100,8 @@ impl Scheduler<'_> {
             _ => return None,
         };
         let has_workload = |test: &Test| workload.is_none_or(|name| test.workload.name == *name);
-        let suits = |it: &Self, probe: &Probe| {
-            fault.is_none_or(|kind| probe.kind() == kind) && has_workload(it.workload_of(probe))
-        };
+        let suits =
+            |it: &Self, probe: &Probe| it.tests_fault(probe, fault) && has_workload(it.workload_of(probe));
         let listed = self.probe(left, &suits);
         listed.or_else(|| self.sweep(Among::Kind(fault.filter(|_| workload.is_none())?), left)).or_else(
             || {
@@ -121,10 +120,15 @@ impl Scheduler<'_> {
         )
     }
 
+    fn tests_fault(&self, probe: &Probe, fault: Option<&str>) -> bool {
+        let is_weaker = || probe.cuts_only_clients() && self.main_terrain().can_isolate();
+        fault.is_none_or(|kind| probe.kind() == kind && !is_weaker())
+    }
+
     /// A probe of any shard, with this workload. Without a named fault, a crash reveals the most.
     fn further_probe(&self, test: &Test, fault: Option<&str>, left: TimeLeft) -> Option<Experiment> {
         let mut all = probes::list(&self.terrain(test));
-        all.retain(|probe| fault.is_none_or(|kind| probe.kind() == kind));
+        all.retain(|probe| self.tests_fault(probe, fault));
         let runs = all.iter().filter_map(|it| Some((it, it.experiment(self.terrain(test), left.ms())?)));
         let fitting = runs.filter(|(_, experiment)| left.fits(experiment.load()));
         fitting
