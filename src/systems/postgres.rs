@@ -208,9 +208,9 @@ impl Speaker for Postgres {
     }
 }
 
-/// How long a node may need to say whether it is the primary.
+/// How long a node may need to say whether it is the primary, if another has said so promptly.
 const PATIENCE: Duration = Duration::from_millis(400);
-/// The same until a primary is found, if a login takes a key derivation or many round trips.
+/// The same until a node responds, or until a primary is found if a login takes a key derivation or many round trips.
 const LOGIN_PATIENCE: Duration = Duration::from_secs(10);
 
 /// A connection to a server, with its timeline if it is a primary.
@@ -227,11 +227,15 @@ async fn find_primary(at: &Reached<'_>) -> Option<Connection> {
     let mut visits: FuturesUnordered<_> = addresses.iter().map(|address| visit(at, address)).collect();
     let slow =
         at.is_external() || at.access.attached || at.access.password.is_some() || at.access.tls.is_some();
-    let mut deadline = began + if slow { LOGIN_PATIENCE } else { PATIENCE };
+    let mut deadline = began + LOGIN_PATIENCE;
     let (mut primaries, mut silent) = (Vec::new(), addresses.len());
     let is_current = |timeline| timeline >= at.access.newest_term.fetch_max(timeline, Relaxed);
     while let Ok(Some(visited)) = timeout_at(deadline, visits.next()).await {
         silent -= usize::from(visited.is_ok());
+        // On a busy machine, clients that gave up after a fixed time would keep it busy with their next attempts.
+        if visited.is_ok() && !slow {
+            deadline = deadline.min(began + PATIENCE.max(4 * began.elapsed()));
+        }
         if let Ok((Some(timeline), connection)) = visited {
             primaries.push((timeline, connection));
             if is_current(timeline) {
@@ -265,18 +269,20 @@ mod tests {
     };
     use std::sync::Arc;
 
+    async fn primary(timeline: u32, up: Arc<parking_lot::Mutex<bool>>) -> Mock {
+        Mock::start(move |request, _| {
+            let (column, row) =
+                (format!("\0\x01c{}", "\0".repeat(19)), format!("\0\x01\0\0\0\x08{timeline:08}"));
+            match request.starts_with('Q') {
+                true => messages(&[(b'T', &column), (b'D', &row), (b'C', "SELECT 1\0"), (b'Z', "I")]),
+                false => messages(&[(b'R', "\0\0\0\0"), (b'Z', "I")]).filter(|_| *up.lock()),
+            }
+        })
+        .await
+    }
+
     #[tokio::test]
     async fn clients_do_not_return_to_a_replaced_primary() {
-        let primary = |timeline: u32, up: Arc<parking_lot::Mutex<bool>>| {
-            Mock::start(move |request, _| {
-                let (column, row) =
-                    (format!("\0\x01c{}", "\0".repeat(19)), format!("\0\x01\0\0\0\x08{timeline:08}"));
-                match request.starts_with('Q') {
-                    true => messages(&[(b'T', &column), (b'D', &row), (b'C', "SELECT 1\0"), (b'Z', "I")]),
-                    false => messages(&[(b'R', "\0\0\0\0"), (b'Z', "I")]).filter(|_| *up.lock()),
-                }
-            })
-        };
         let up = Arc::new(parking_lot::Mutex::new(true));
         let (old, new) = (primary(1, Arc::new(true.into())).await, primary(2, up.clone()).await);
         let running = vec![new.address.to_string(), old.address.to_string()];
@@ -288,5 +294,23 @@ mod tests {
         assert_eq!(timeline(&mut find_primary(&at).await.unwrap()).await, Ok(Some(2)));
         *up.lock() = false;
         assert!(find_primary(&at).await.is_none());
+    }
+
+    #[tokio::test]
+    async fn a_primary_is_found_if_all_nodes_are_slow() {
+        let primary = primary(1, Arc::new(true.into())).await;
+        let relay = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (running, address) = (vec![relay.local_addr().unwrap().to_string()], primary.address.to_string());
+        tokio::spawn(async move {
+            let (mut client, _) = relay.accept().await?;
+            tokio::time::sleep(2 * PATIENCE).await;
+            tokio::io::copy_bidirectional(&mut client, &mut tokio::net::TcpStream::connect(address).await?)
+                .await
+        });
+        let access = &Arc::new(Access { running, ..Access::default() });
+        let database = Some(&database(SQL, "{}", access.clone()));
+        let at =
+            Reached { node: &primary.node(), session: None, settings: &Default::default(), access, database };
+        assert!(find_primary(&at).await.is_some());
     }
 }
