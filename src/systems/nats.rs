@@ -123,8 +123,16 @@ impl Speaker for Nats {
             "name": name, "subjects": [format!("{root}.>")], "num_replicas": replicas, "storage": "file",
             "max_msgs_per_subject": 1, "allow_direct": true,
         });
-        // Done once, however often it is asked for.
-        match server.api("STREAM.CREATE", &stream).await.map_err(not_ready)? {
+        // Creating it again would repair the metadata of a server that has lost it. For an attached server, that request
+        // is what compares the settings.
+        let mut reply = Err(NO_STREAM);
+        if !at.access.attached {
+            reply = server.api("STREAM.INFO", &json!({})).await.map_err(not_ready)?;
+        }
+        if reply == Err(NO_STREAM) {
+            reply = server.api("STREAM.CREATE", &stream).await.map_err(not_ready)?;
+        }
+        match reply {
             Ok(made) if made["cluster"]["leader"].is_string() || at.nodes() == 1 => Ok(()),
             Ok(_) => Err("its stream has no leader yet".into()),
             Err(code @ (OTHER_CONFIGURATION | SUBJECTS_TAKEN)) if at.access.attached => {
@@ -186,6 +194,7 @@ struct Message {
 }
 
 const OTHER_CONFIGURATION: u64 = 10058;
+const NO_STREAM: u64 = 10059;
 const SUBJECTS_TAKEN: u64 = 10065;
 /// Nothing has this key.
 const NOT_FOUND: u64 = 10037;
