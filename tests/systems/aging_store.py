@@ -30,7 +30,9 @@ def rewrite_log(temporary, lines):
 
 
 def execute(action, key="", value=""):
-    if action == "add":
+    if action == "add" and bug == "unique-values" and any(line.split()[1] == value for line in entries):
+        pass
+    elif action == "add":
         save("log", "a", [f"{key} {value}"])
         entries.append(f"{key} {value}")
     elif action == "state":
@@ -41,6 +43,8 @@ def execute(action, key="", value=""):
         return {"snapshot": entries[:]} if len(entries) - int(key) > int(keep) else {"tail": entries[int(key) :]}
     elif action == "remove":
         print("removed", members.pop(key), flush=True)
+    elif action == "members":
+        return list(members)
     elif action == "join" and members.setdefault(key, value) != value and bug == "rejoin":
         os.abort()
     return [int(line.split()[1]) for line in entries if line.split()[0] == key]
@@ -57,7 +61,8 @@ def follow():
     while bug != "stuck":
         time.sleep(0.1)
         with contextlib.suppress(OSError, HTTPException, ValueError):
-            forward(f"/join/{address}/{identity}")
+            if bug != "never-joins":
+                forward(f"/join/{address}/{identity}")
             news = forward(f"/since/{len(entries)}")
             with lock:
                 if "snapshot" in news:

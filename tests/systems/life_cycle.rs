@@ -161,6 +161,53 @@ mod nightly {
     }
 
     #[test]
+    fn a_member_that_serves_without_having_joined_is_no_pass() {
+        let commands = r#"{do: [curl, -fsS, --noproxy, '*', 'http://{{ via.main }}/remove/{{ node.main }}'],
+            seen: [sh, -c, '! curl -fsS --noproxy "*" "http://$0/members" | grep -q "$1"', '{{ via.main }}', '{{ node.main }}']}"#;
+        for (when_joining, expected) in [("none", 0), ("never-joins", 2)] {
+            let start = format!(
+                "[python3, -S, aging_store.py, '{{{{ node.main }}}}', '{{{{ nodes[0].main }}}}', '{{{{ node.data }}}}', \
+                 \"{{{{ '{when_joining}' if node.joining else settings.bug }}}}\", '{{{{ settings.keep }}}}']"
+            );
+            let case = Case::with_bug("none")
+                .set("system.faults.remove-member", commands)
+                .set("system.start", &start);
+            let case = case.set("system.tolerates", "[remove-member]").set("bounds", "{heal: 5s}");
+            let results =
+                case.steps(&["{at: 2s, for: 500ms, do: {fault: remove-member, target: n2}}"]).run(expected);
+            assert_eq!(results.to_string().contains("has not joined"), expected == 2, "{results}");
+        }
+    }
+
+    #[test]
+    fn preloaded_values_differ_from_those_of_the_workload() {
+        Case::with_bug("unique-values").set("workload.preload", "20").run(0);
+    }
+
+    #[test]
+    fn a_probe_whose_output_is_cut_gives_no_digest() {
+        let probe = "{run: [sh, -c, 'seq 20000 # {{ node.name }}'], position: body|length, digest: body}";
+        Case::with_bug("none").set("system.agreement", probe).is_refused("64 KiB");
+    }
+
+    #[test]
+    fn a_digest_that_only_differs_between_nodes_has_not_changed() {
+        let probe = "{run: [echo, '{{ node.name }}'], position: body, digest: body}";
+        let case = Case::with_bug("none")
+            .set("system.agreement", probe)
+            .set("bounds", "{heal: 3s, final-reads: 3s}");
+        assert!(case.run(2)["troubles"].to_string().contains("never changed"));
+    }
+
+    #[test]
+    fn an_action_that_is_only_interrupted_has_not_been_tested() {
+        let case = Case::with_bug("none").set("system.faults.compact.do", "[sh, -c, 'sleep 3; exit 1']");
+        let case = case.steps(&[COMPACT, "{at: 3s, for: 100ms, do: {fault: kill, target: n1}}"]);
+        let campaign = case.set("system.tolerates", "[kill, compact]").explore("--budget 1m", 2);
+        assert!(campaign["gaps"].to_string().contains("`compact`"), "{campaign}");
+    }
+
+    #[test]
     fn a_node_that_aborts_once_after_a_tolerated_wipe_is_no_pass() {
         let results = Case::with_bug("aborts-if-empty").steps(&[WIPE]).run(2);
         assert!(results["troubles"].to_string().contains("n2 exited"), "{results}");
