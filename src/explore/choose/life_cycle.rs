@@ -116,8 +116,7 @@ impl LifeCycle {
 
     /// Whether some state has a moment to aim at, or has yet to be surveyed.
     pub(super) fn may_have_aims(&self) -> bool {
-        let is_unknown = |it: &Entry| it.state != State::Cancellation && (it.surveys == 0 || it.is_surveying);
-        self.entries.iter().any(|it| !it.aims.is_empty() || is_unknown(it))
+        self.entries.iter().any(|it| !it.aims.is_empty() || it.surveys == 0 || it.is_surveying)
     }
 
     /// The next run with at most `most` milliseconds of load. The first of the `workloads` is that of `terrain`.
@@ -161,12 +160,6 @@ impl LifeCycle {
                     self.routine_files.extend((entry.state == State::Background).then(|| file.to_owned()));
                 }
                 entry.surveyed(&survey, terrain, run, ledger)
-            }
-            None if entry.state == State::Cancellation && run.outcome != Outcome::CutShort => {
-                let evidence = entry.evidence(&[], terrain, run);
-                let reached = evidence.is_ok().then(|| Requirement::State(name.clone()));
-                ledger.note(Note::State { name: name.clone(), evidence });
-                Vec::from_iter(reached)
             }
             None => vec![],
         };
@@ -241,13 +234,6 @@ impl Entry {
             pace: main.pace,
         };
         let fits = |experiment: &Experiment| experiment.load() <= Span::ms(most);
-        if self.state == State::Cancellation {
-            // A transaction has the most steps at which it can be cancelled.
-            let test = in_turn(&Vec::from_iter(workloads), "txn", self.runs)?.clone();
-            let experiment = states::cancellations(&Terrain { test, ..*main }).filter(fits)?;
-            self.runs += 1;
-            return Some((vec![], experiment));
-        }
         let values = subject.age.variations.values().map(Vec::len).max().unwrap_or(1);
         let has_tried_all = open.first().is_none_or(|at| self.aims[*at].tries > 0);
         let wanted_surveys = if self.reached == 0 { values.max(TRIES as usize) } else { values };
@@ -264,8 +250,7 @@ impl Entry {
         let repeats = self.reached > 0 && (self.has_snapshot || matches!(self.state, State::Action(_)));
         let (aims, experiment) = if repeats && (self.runs % 2 == 1 || open.is_empty()) {
             let number = if open.is_empty() { self.runs } else { self.runs / 2 };
-            // A watch stays open across the state.
-            let mut terrain = aged(in_turn(&workloads, "poll", number)?, values - 1 + number);
+            let mut terrain = aged(in_turn(&workloads, number)?, values - 1 + number);
             Load::Lasting.shape(&mut terrain);
             draw_value_size(subject, &mut terrain.test, rng);
             (vec![], self.repetition(&terrain, most)?)
@@ -455,7 +440,6 @@ impl Entry {
             (_, Some(kind)) if !run.effects.contains(&(kind.clone(), true)) => {
                 Err(format!("no `{kind}` took effect: {}", run.objection.lines().next().unwrap_or_default()))
             }
-            (State::Cancellation, _) => Ok("the connections of the clients were reset under load".to_owned()),
             (State::Election, _) if run.election().is_none() => Err("no other node took over".to_owned()),
             (State::Background, _) if events.is_empty() => {
                 Err("no node was seen to create or replace a file by itself".to_owned())
@@ -465,10 +449,11 @@ impl Entry {
     }
 }
 
-/// The workload of the run with this number. Every second run has the first with `operation`, or else the main one.
-fn in_turn<'a>(workloads: &[&'a Test], operation: &str, number: usize) -> Option<&'a Test> {
+/// The workload of the run with this number. Every second run has a watch, which stays open across the state, or else
+/// the main workload.
+fn in_turn<'a>(workloads: &[&'a Test], number: usize) -> Option<&'a Test> {
     let mut workloads = workloads.to_vec();
-    workloads.sort_by_key(|test| !test.operations().contains(&operation));
+    workloads.sort_by_key(|test| !test.operations().contains(&"poll"));
     workloads.into_iter().cycle().nth(if number.is_multiple_of(2) { 0 } else { number.div_ceil(2) })
 }
 

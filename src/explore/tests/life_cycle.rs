@@ -9,14 +9,14 @@ fn explored(
     keys: &str,
     alter: impl Fn(&Test, &RunOptions, &mut RunSummary) + Sync,
 ) -> Summary {
-    explored_with(lab, keys, &[], alter)
+    explored_with(lab, keys, (&[], Phase::LifeCycle), alter)
 }
 
-/// The same with `--faults`.
+/// The same with `--faults` and `--phases`.
 fn explored_with(
     lab: Scripted,
     keys: &str,
-    faults: &[&str],
+    (faults, phase): (&[&str], Phase),
     alter: impl Fn(&Test, &RunOptions, &mut RunSummary) + Sync,
 ) -> Summary {
     let faults = Vec::from_iter(faults.iter().map(ToString::to_string));
@@ -30,7 +30,7 @@ fn explored_with(
         file.scenario.name = "t".to_owned();
         Ok(file)
     };
-    let subject = Subject::new(&load, true, &["register".to_owned()], &faults, &[Phase::LifeCycle]).unwrap();
+    let subject = Subject::new(&load, true, &["register".to_owned()], &faults, &[phase]).unwrap();
     let lab = Altered(lab, |_, (test, options): (&Test, &RunOptions), run: &mut RunSummary| {
         alter(test, options, run)
     });
@@ -98,19 +98,9 @@ fn a_kill_that_provokes_a_state_does_not_count_as_the_aimed_one() {
 }
 
 #[test]
-fn a_bug_of_cancelled_requests_is_found() {
-    let lab = Scripted::new(|attempt| {
-        let reset =
-            attempt.faults.iter().find(|it| it.planned.built_in().is_some_and(|fault| fault.reset))?;
-        Some(("crashed", reset.at))
-    });
-    assert_eq!(explored(lab, "", |_, _, _| {}).valid, Validity::Invalid);
-}
-
-#[test]
 fn resets_of_clients_do_not_count_as_a_partition_of_a_cluster() {
     for (cuts_have_verdicts, valid) in [(true, Validity::Valid), (false, Validity::Unknown)] {
-        let summary = explored_with(correct(), "", &["kill", "partition"], |_, _, run| {
+        let summary = explored_with(correct(), "", (&["kill", "partition"], Phase::Probe), |_, _, run| {
             withhold_if(run.has_cut_nodes() && !cuts_have_verdicts, run)
         });
         assert_eq!(summary.valid, valid, "{:?}", summary.gaps);
@@ -123,14 +113,15 @@ fn without_kills_a_pass_needs_an_aimed_fault_if_there_is_one() {
     for (has_line, aims_have_verdicts, is_met) in
         [(false, false, true), (true, true, true), (true, false, false)]
     {
-        let summary = explored_with(correct(), "", &["partition", "compact"], |_, options, run| {
-            if let Some(mut survey) = options.survey.as_ref().filter(|_| has_line).map(|it| it.lock()) {
-                survey.on_fault(&"compact".to_owned().into(), "start", 0);
-                survey.on_line(&"n1".into(), "compacting", 0);
-            }
-            let is_aimed = options.pacing.as_ref().is_some_and(|it| !it.patience.is_zero());
-            withhold_if(is_aimed && !aims_have_verdicts, run);
-        });
+        let summary =
+            explored_with(correct(), "", (&["partition", "compact"], Phase::LifeCycle), |_, options, run| {
+                if let Some(mut survey) = options.survey.as_ref().filter(|_| has_line).map(|it| it.lock()) {
+                    survey.on_fault(&"compact".to_owned().into(), "start", 0);
+                    survey.on_line(&"n1".into(), "compacting", 0);
+                }
+                let is_aimed = options.pacing.as_ref().is_some_and(|it| !it.patience.is_zero());
+                withhold_if(is_aimed && !aims_have_verdicts, run);
+            });
         assert_eq!(!summary.gaps.concat().contains("phase life-cycle"), is_met, "{:?}", summary.gaps);
     }
 }

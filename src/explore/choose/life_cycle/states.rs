@@ -1,10 +1,10 @@
 //! The states of a life cycle, and the faults that bring a cluster into each. Pure.
 
 use crate::{
-    explore::choose::terrain::{Experiment, Script, Terrain, fault},
+    explore::choose::terrain::{Script, Terrain, fault},
     runner::survey::Window,
 };
-use nemesis::{AnyKind, FaultKind, Span};
+use nemesis::{AnyKind, FaultKind};
 use serde_json::{Value as Json, json};
 
 /// How long a node misses writes before it has to catch up, in milliseconds.
@@ -15,8 +15,6 @@ pub(super) enum State {
     Action(String),
     /// The snapshots and compactions that nodes start by themselves.
     Background,
-    /// Clients disconnect while their requests are being executed.
-    Cancellation,
     CatchUp(Absence),
     Election,
     Rejoin,
@@ -42,7 +40,6 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<State> {
     let (subject, has) = (terrain.subject, |kind| terrain.subject.repertoire.has(kind));
     let is_replicated = terrain.test.has_replicas();
     let others = [
-        (State::Cancellation, has(Partition) && cancellations(terrain).is_some()),
         (State::CatchUp(Absence::Partition), is_replicated && has(Partition)),
         (State::CatchUp(Absence::PartitionAndRestarts), is_replicated && has(Partition) && has(Kill)),
         (State::Rejoin, has(RemoveMember)),
@@ -70,7 +67,6 @@ impl State {
             State::CatchUp(Absence::Partition) => "catch-up after a partition",
             State::CatchUp(Absence::PartitionAndRestarts) => "catch-up from restarted nodes",
             State::CatchUp(Absence::Crash) => "catch-up after a crash",
-            State::Cancellation => "cancelled requests",
             State::Election => "election",
             State::Rejoin => "rejoining member",
             State::Wipe => "catch-up after a wipe",
@@ -91,7 +87,7 @@ impl State {
             State::Background | State::Damage => return None,
             State::CatchUp(Absence::Crash) => FaultKind::Kill,
             State::Election if !terrain.subject.repertoire.has(FaultKind::Partition) => FaultKind::Kill,
-            State::Cancellation | State::CatchUp(_) | State::Election => FaultKind::Partition,
+            State::CatchUp(_) | State::Election => FaultKind::Partition,
             State::Rejoin => FaultKind::RemoveMember,
             State::Wipe => FaultKind::Wipe,
             State::MixedVersions => FaultKind::Restart,
@@ -163,19 +159,6 @@ impl State {
             _ => Vec::from_iter(Some(self.script(terrain, target).0).filter(|script| !script.is_empty())),
         }
     }
-}
-
-/// The run that resets the connections of all clients again and again.
-pub(super) fn cancellations(terrain: &Terrain<'_>) -> Option<Experiment> {
-    /// A reset may cost each client one operation, so each gets this many in between.
-    const OPERATIONS: f64 = 8.0;
-    let load = &terrain.test.load;
-    let every = if load.rate > 0.0 { (OPERATIONS * load.clients as f64 / load.rate * 1e3) as u64 } else { 0 };
-    let reset =
-        json!({"fault": FaultKind::Partition, "shape": "clients-deaf", "target": "all", "reset": true});
-    let lane = json!({"every": Span::ms(every.clamp(200, 4_000)), "for": "20ms", "faults": [reset]});
-    let plan = json!({"one-at-a-time": true, "start-after": "1s", "lanes": [lane]});
-    terrain.with_plan(State::Cancellation.name(), &plan, 12_000)
 }
 
 /// The others carry out their actions while the target is away, so that they discard what it has missed.
