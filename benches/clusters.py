@@ -3,9 +3,10 @@
 
     benches/clusters.py target/release/tribunal /var/tmp/clusters [CASE…]
 
-Each case is explored without a plan until it has a file for its bug. That file then gets fresh runs on the affected
-release and on the fixed one. Every campaign and every run is recorded in the output directory as it ends, and the same
-command resumes from there. Run it as root on an idle machine; releases.py installs the servers.
+Each case is explored without a plan until it has a file for its bug, and the cases of one release share a campaign.
+That file then gets fresh runs on the affected release and on the fixed one. Every campaign and every run is recorded in
+the output directory as it ends, and the same command resumes from there. Run it as root on an idle machine; releases.py
+installs the servers.
 """
 
 import argparse
@@ -22,12 +23,10 @@ import sys
 import time
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Any
 
 from cluster_cases import BUGS, CASES, SPEED, Case, Evidence
 from releases import install
 
-Json = dict[str, Any]
 EXAMPLES = Path(__file__).resolve().parent.parent / "examples" / "clusters"
 
 
@@ -57,48 +56,51 @@ def evidence(run: Path) -> Evidence:
     return Evidence(anomalies, "; ".join(fault["fault"] for fault in results["faults"]), logs)
 
 
-def findings(campaign: Path, case: Case, known: dict[str, bool]) -> tuple[list[Json], list[Json]]:
-    """The findings so far that are the case's bug, and the others. `known` remembers the runs that were read."""
+def outcome(campaign: Path, case: Case, known: dict[str, bool], seconds: float) -> Result:
+    """What a campaign has found after so many seconds. `known` remembers which runs show the case's bug."""
     results = campaign / "explore.json"
     everything = json.loads(results.read_text())["findings"] if results.exists() else []
     for run in {it["run"] for it in everything if it["run"]} - known.keys():
         known[run] = case.is_shown_by(evidence(Path(run)))
     own = [it for it in everything if known.get(it["run"])]
-    return own, [it for it in everything if it not in own]
+    titles = [it["title"] for it in everything if it not in own]
+    if not own:
+        return Result(other_findings=titles)
+    done = [it for it in own if it["reproduced"]["failures"]]
+    best = (done or own)[0]
+    first, file = min(it["found_after_seconds"] for it in own), campaign.resolve() / best["test_file"]
+    is_minimal = bool(done and (best.get("shrink") or {}).get("complete"))
+    return Result(first, seconds if done else None, str(file), best["faults"], is_minimal, best["title"], titles)
 
 
 def release_flags(release: str | None) -> list[str | Path]:
     return ["--bin", install(release)] if release else []
 
 
-def explore(args: argparse.Namespace, name: str) -> Result:
-    """Explores until the bug has a file that has failed, or the budget is spent."""
-    case, store = CASES[name], args.output / name
+def explore(args: argparse.Namespace, names: list[str]) -> dict[str, Result]:
+    """Explores the release of these cases until each bug has a file that has failed, or the budget is spent."""
+    case, store = CASES[names[0]], args.output / names[0]
     store.mkdir(exist_ok=True)
     campaign = store / "latest"
     campaign.unlink(missing_ok=True)
     command = [args.tribunal, "explore", *shlex.split(case.test), *release_flags(case.affected), "--verbose"]
     command += ["--budget", args.budget, "--seed", str(args.seed), "--store", store, *shlex.split(args.flags)]
     began, log = time.monotonic(), store / "explore.log"
-    known: dict[str, bool] = {}
+    known: dict[str, dict[str, bool]] = {name: {} for name in names}
+    results = {name: Result() for name in names}
     with log.open("w") as out, subprocess.Popen(command, cwd=args.output / "tests", stdout=out, stderr=out) as process:
         while True:
             has_ended = process.poll() is not None
-            (own, others), seconds = findings(campaign, case, known), time.monotonic() - began
-            done = [it for it in own if it["reproduced"]["failures"]]
-            if done or has_ended:
+            for name in names:
+                if results[name].finished is None:
+                    results[name] = outcome(campaign, CASES[name], known[name], time.monotonic() - began)
+            if has_ended or all(it.finished for it in results.values()):
                 break
             time.sleep(1)
         process.send_signal(signal.SIGINT)
     if process.returncode not in (0, 1, 2):
-        sys.exit(f"{name} could not be explored; see {log}")
-    titles = [it["title"] for it in others]
-    if not own:
-        return Result(other_findings=titles)
-    best = (done or own)[0]
-    first, file = min(it["found_after_seconds"] for it in own), campaign.resolve() / best["test_file"]
-    is_minimal = bool(done and (best.get("shrink") or {}).get("complete"))
-    return Result(first, seconds if done else None, str(file), best["faults"], is_minimal, best["title"], titles)
+        sys.exit(f"{names[0]} could not be explored; see {log}")
+    return results
 
 
 def shows_bug(args: argparse.Namespace, name: str, file: str, release: str | None, number: int) -> bool:
@@ -111,14 +113,26 @@ def shows_bug(args: argparse.Namespace, name: str, file: str, release: str | Non
     return run.returncode == 1 and CASES[name].is_shown_by(evidence(store / "latest"))
 
 
+def record(args: argparse.Namespace, name: str) -> Path:
+    return Path(args.output, f"{name}.json")
+
+
+def save(args: argparse.Namespace, name: str, result: Result) -> None:
+    partial = record(args, name).with_suffix(".part")
+    partial.write_text(json.dumps(asdict(result)))
+    partial.replace(record(args, name))
+
+
 def measure(args: argparse.Namespace, name: str) -> Result:
     """Does what the record of a case still lacks."""
-    case, record = CASES[name], args.output / f"{name}.json"
-    result = Result(**json.loads(record.read_text())) if record.exists() else explore(args, name)
+    case = CASES[name]
+    if not record(args, name).exists():
+        alike = [it for it in args.cases if (CASES[it].test, CASES[it].affected) == (case.test, case.affected)]
+        for other, found in explore(args, [it for it in alike if not record(args, it).exists()]).items():
+            save(args, other, found)
+    result = Result(**json.loads(record(args, name).read_text()))
     while True:
-        partial = record.with_suffix(".part")
-        partial.write_text(json.dumps(asdict(result)))
-        partial.replace(record)
+        save(args, name, result)
         if result.file and len(result.on_affected) < args.runs:
             result.on_affected.append(shows_bug(args, name, result.file, case.affected, len(result.on_affected)))
         elif result.file and case.fixed and len(result.on_fixed) < (args.runs + 1) // 2:
@@ -176,6 +190,7 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=10, help="fresh runs of each file (default: %(default)s)")
     parser.add_argument("--flags", default="", help="further flags of each campaign, as in --flags='--jobs 2'")
     args = parser.parse_intermixed_args()
+    args.cases = args.cases or list(CASES)
     if unknown := set(args.cases) - set(CASES):
         parser.error(f"no such case: {', '.join(sorted(unknown))}")
     if not args.tribunal.is_file():
@@ -184,7 +199,7 @@ def main() -> None:
     copy_tests(args)
     print("| Case | Anomaly | First failure | Finished file | Faults | Fails | On the fix |\n" + "|---" * 7 + "|")
     results = {}
-    for name in args.cases or CASES:
+    for name in args.cases:
         results[name] = measure(args, name)
         print(row(name, results[name]), flush=True)
     for title, cases in [("Upstream bugs", BUGS), ("Speed", SPEED)]:
