@@ -18,6 +18,8 @@ pub(crate) struct LifeCycle {
     pub(crate) has_own_variations: bool,
     /// How many keys `explore` preloads, unless the test says.
     pub(crate) preload: u32,
+    /// Whether its replicas report digests of their data.
+    pub(crate) has_digest: bool,
     /// What it tolerates beyond the usual faults.
     pub(crate) further_faults: Vec<FaultKind>,
     /// The pattern of a line that a member is known to log when it is removed.

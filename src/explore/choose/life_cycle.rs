@@ -255,10 +255,7 @@ impl Entry {
             draw_value_size(subject, &mut terrain.test, rng);
             (vec![], self.repetition(&terrain, most)?)
         } else {
-            // Writes that no later write hides reveal the most.
-            let durable =
-                workloads.iter().find(|test| test.operations().contains(&"add")).or(workloads.first())?;
-            let test = if has_tried_all { one_of(rng, &workloads) } else { durable };
+            let test = if has_tried_all { one_of(rng, &workloads) } else { most_revealing(&workloads)? };
             let mut terrain = aged(test, self.aims[*open.first()?].survey);
             Load::Durable.shape(&mut terrain);
             self.aimed(&terrain, &open, most, rng)?
@@ -447,6 +444,15 @@ impl Entry {
             _ => Ok(format!("calls: {}, log lines: {lines}", events.len() - lines)),
         }
     }
+}
+
+/// The workload for the first try of an aim. Without a digest, a lost write shows best where no later write hides it.
+/// A digest shows that anyway, and also shows a plain write that is applied twice. An `add` may be a compare-and-set,
+/// which has no effect the second time.
+fn most_revealing<'a>(workloads: &[&'a Test]) -> Option<&'a Test> {
+    let main = workloads.first()?;
+    let operation = if main.life_cycle().has_digest { "write" } else { "add" };
+    workloads.iter().find(|test| test.operations().contains(&operation)).or(Some(main)).copied()
 }
 
 /// The workload of the run with this number. Every second run has a watch, which stays open across the state, or else

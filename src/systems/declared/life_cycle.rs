@@ -37,6 +37,8 @@ impl Declared {
         if self.faults.contains_key(REMOVE_MEMBER) && !all.further_faults.contains(&FaultKind::RemoveMember) {
             all.further_faults.push(FaultKind::RemoveMember);
         }
+        all.has_digest = self.parts().iter().any(|part| part.agreement.is_some())
+            || self.built_in_speaker().is_some_and(|speaker| speaker.hashes().is_some());
         all.removal_noise = self.speaker().and_then(|speaker| speaker.membership()?.removal_noise());
         all.further_faults.retain(|_| self.tolerates.is_none());
         all
