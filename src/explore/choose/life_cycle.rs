@@ -447,8 +447,8 @@ impl Entry {
 }
 
 /// The workload for the first try of an aim. Without a digest, a lost write shows best where no later write hides it.
-/// A digest shows that anyway, and also shows a plain write that is applied twice. An `add` may be a compare-and-set,
-/// which has no effect the second time.
+/// A digest shows the loss of one replica anyway, and also a plain write that is applied twice. An `add` may be a
+/// compare-and-set, which has no effect the second time.
 fn most_revealing<'a>(workloads: &[&'a Test]) -> Option<&'a Test> {
     let main = workloads.first()?;
     let operation = if main.life_cycle().has_digest { "write" } else { "add" };
