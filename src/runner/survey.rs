@@ -53,8 +53,6 @@ pub(crate) struct Survey {
     occurrences: usize,
     /// One line of each kind from outside the windows.
     usual_lines: Vec<String>,
-    /// Patterns for the files that the nodes had in the end.
-    pub(crate) files: BTreeSet<String>,
 }
 
 impl Activity {
@@ -86,8 +84,8 @@ impl Activity {
 
 impl Survey {
     pub(crate) fn new(window: Window, targets: Vec<NodeName>, traps_files: bool) -> Survey {
-        let (rounds, open_since, events, occurrences, usual_lines, files) = Default::default();
-        Survey { traps_files, window, targets, rounds, open_since, events, occurrences, usual_lines, files }
+        let (rounds, open_since, events, occurrences, usual_lines) = Default::default();
+        Survey { traps_files, window, targets, rounds, open_since, events, occurrences, usual_lines }
     }
 
     /// `phase` is that of a [`nemesis::Notice`].
@@ -116,11 +114,6 @@ impl Survey {
         if patterns::of_line(line).is_some_and(|log| self.note(node, Trigger::Log { log }, now)) {
             self.usual_lines.push(line.to_owned());
         }
-    }
-
-    pub(crate) fn on_file(&mut self, path: &str) {
-        self.files
-            .extend((self.files.len() < MOST_EVENTS).then(|| patterns::of_file(&nemesis::masked(path))));
     }
 
     /// Returns whether this is the event's first occurrence outside the windows.

@@ -174,9 +174,7 @@ impl LifeCycle {
             *has_hit |= is_hit;
             if is_hit {
                 self.has_verdict |= run.outcome == Outcome::Valid;
-                if entry.state == State::Damage
-                    || entry.state == State::MixedVersions && run.outcome.is_verdict()
-                {
+                if entry.state == State::MixedVersions && run.outcome.is_verdict() {
                     ledger.note(Note::State { name: name.clone(), evidence: Ok(aim.name()) });
                 }
                 tested.extend([goal, Requirement::State(name.clone())]);
@@ -197,7 +195,7 @@ impl Entry {
         match self.state {
             State::CatchUp(_) if self.has_snapshot => 8,
             State::Action(_) if self.replaces_files => 4,
-            State::MixedVersions | State::Damage => 4,
+            State::MixedVersions => 4,
             State::Background if self.replaces_files => 2,
             _ => 1,
         }
@@ -297,7 +295,7 @@ impl Entry {
             .vary(&mut experiment.test, &["bounds.set-up"], |test| test.bounds.set_up = Span::ms(120_000));
         let (targets, traps) =
             (targets.into_iter().map(Into::into).collect(), terrain.subject.repertoire.crash_points);
-        experiment.options.is_hurried = matches!(self.state, State::CatchUp(_) | State::Damage);
+        experiment.options.is_hurried = matches!(self.state, State::CatchUp(_));
         experiment.options.survey =
             Some(Arc::new(Mutex::new(Survey::new(self.state.window(terrain), targets, traps))));
         Some(experiment)
@@ -378,7 +376,7 @@ impl Entry {
         self.reached += usize::from(evidence.is_ok());
         // A crash of an aged cluster is worth a try, whatever was seen of its background work.
         if evidence.is_ok() || self.state == State::Background {
-            self.add_aims(aims::list(&self.state, terrain, &events, &survey.files), ledger);
+            self.add_aims(aims::list(&self.state, terrain, &events), ledger);
         }
         let evidence = match self.state {
             // A new version that refuses to start leaves the run without a verdict.
@@ -391,7 +389,7 @@ impl Entry {
             }
             _ => evidence,
         };
-        let mut states = Vec::from_iter((self.state != State::Damage).then_some((name, evidence)));
+        let mut states = vec![(name, evidence)];
         // A node that starts also restores a snapshot, and creates files.
         let stays_up =
             matches!(self.state, State::CatchUp(Absence::Partition | Absence::PartitionAndRestarts));

@@ -236,7 +236,7 @@ impl Subject {
 
     /// Whether the test or its built-in system does.
     pub(crate) fn has_life_cycle(&self) -> bool {
-        let changes_nodes = |kind: FaultKind| kind.damages() || kind == FaultKind::RemoveMember;
+        let changes_nodes = |kind| matches!(kind, FaultKind::Wipe | FaultKind::RemoveMember);
         !(self.age.is_empty() && self.upgrade.is_empty() && self.repertoire.actions.is_empty())
             || self.repertoire.kinds.iter().any(|kind| kind.built_in().is_some_and(changes_nodes))
     }

@@ -112,7 +112,6 @@ pub(super) async fn apply(
     record.load_end_ns = clock.now();
     sampling.inspect(|task| task.abort());
     probes.shutdown().await;
-    run.surveyor.iter().for_each(|surveyor| surveyor.finish(trial));
     record.resources = resources.finish();
     pulse.beat(record.load_end_ns);
     record.stood_still_ns = pulse.still.load(Relaxed);

@@ -1,4 +1,4 @@
-//! Feeds a [`Survey`] with the calls, the log lines and the files of a run's nodes.
+//! Feeds a [`Survey`] with the calls and the log lines of a run's nodes.
 
 use super::Trial;
 use crate::{
@@ -7,11 +7,7 @@ use crate::{
 };
 use nemesis::{AnyKind, LogFollower, Logs, NodeName, Notice, Tripwire};
 use parking_lot::Mutex;
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 const POLL: Duration = Duration::from_millis(25);
 /// The most lines of one log that are read at once.
@@ -58,25 +54,4 @@ impl Surveyor {
             }
         }
     }
-
-    pub(super) fn finish(&self, trial: &Trial) {
-        for node in trial.defendant.uncut() {
-            // The marker lists the configuration files, which are never damaged.
-            let own = std::fs::read_to_string(node.data.join(hosts::SET_UP_MARKER)).unwrap_or_default();
-            let is_data = |path: &&str| own.lines().chain([hosts::SET_UP_MARKER]).all(|name| name != *path);
-            for file in files_in(&node.data) {
-                let path = file.strip_prefix(&node.data).ok().and_then(Path::to_str);
-                path.filter(is_data).inspect(|path| self.survey.lock().on_file(path));
-            }
-        }
-    }
-}
-
-fn files_in(directory: &Path) -> Vec<PathBuf> {
-    let below = |entry: std::fs::DirEntry| match entry.metadata() {
-        Ok(it) if it.is_dir() => files_in(&entry.path()),
-        Ok(it) if it.is_file() && it.len() > 0 => vec![entry.path()],
-        _ => vec![],
-    };
-    std::fs::read_dir(directory).into_iter().flatten().flatten().flat_map(below).collect()
 }

@@ -5,9 +5,8 @@ use crate::{
     explore::choose::terrain::{Script, Terrain, fault},
     runner::survey::Activity,
 };
-use nemesis::FaultKind::{self, BitFlip, Kill, Partition, Pause, PowerFailure, Truncate};
+use nemesis::FaultKind::{self, Kill, Partition, Pause, PowerFailure};
 use serde_json::{Value as Json, json};
-use std::collections::BTreeSet;
 
 /// A trigger is armed so many milliseconds before its state begins.
 const ARMING: u64 = 50;
@@ -25,16 +24,10 @@ enum Moment {
     After,
     /// The same on all nodes, so that none can make up for what another has lost.
     AfterOnAll,
-    File(String),
 }
 
-/// The aims of a state that has these events and files, the most revealing first.
-pub(super) fn list(
-    state: &State,
-    terrain: &Terrain<'_>,
-    events: &[Activity],
-    files: &BTreeSet<String>,
-) -> Vec<Aim> {
+/// The aims of a state that has these events, the most revealing first.
+pub(super) fn list(state: &State, terrain: &Terrain<'_>, events: &[Activity]) -> Vec<Aim> {
     let mut events = events.to_vec();
     events.sort_by_key(Activity::priority);
     let at = |kind, of_calls: bool| {
@@ -48,9 +41,7 @@ pub(super) fn list(
         let all = events.iter().filter(move |event| event.call().is_some() == of_calls).filter(suits);
         Vec::from_iter(all.map(|event| (kind, Moment::At(event.clone()))))
     };
-    let of_files = |kind| Vec::from_iter(files.iter().map(|file| (kind, Moment::File(file.clone()))));
     let all = match state {
-        State::Damage => vec![of_files(BitFlip), of_files(Truncate)],
         State::MixedVersions => vec![
             vec![(Partition, Moment::After), (Kill, Moment::AfterOnAll), (Kill, Moment::After)],
             vec![(Pause, Moment::After), (PowerFailure, Moment::AfterOnAll)],
@@ -83,7 +74,6 @@ impl Aim {
             Moment::At(event) => format!("{} {}", self.kind, event.when),
             Moment::After => format!("{} afterwards", self.kind),
             Moment::AfterOnAll => format!("{} of all nodes afterwards", self.kind),
-            Moment::File(file) => format!("{} in {file}", self.kind),
         }
     }
 
@@ -119,12 +109,6 @@ impl Aim {
                     true => vec![own],
                     false => rounds.into_iter().flat_map(|round| [round, own.clone()]).collect(),
                 };
-            }
-            Moment::File(file) => {
-                rounds.push(vec![(0, 3_000, json!({"fault": self.kind, "target": target, "file": file}))]);
-                // Damage spreads when its node gets to lead.
-                let elections = if super::states::list(terrain).contains(&State::Election) { 3 } else { 0 };
-                rounds.extend((0..elections).flat_map(|_| State::Election.rounds(terrain, "leader")));
             }
         }
         rounds

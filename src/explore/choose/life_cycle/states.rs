@@ -21,8 +21,6 @@ pub(super) enum State {
     Wipe,
     /// The test's own upgrade is under way.
     MixedVersions,
-    /// A node starts on a damaged file.
-    Damage,
 }
 
 /// Why a node has to catch up.
@@ -36,7 +34,7 @@ pub(super) enum Absence {
 
 /// The states that a system has, and that its faults can provoke. The most revealing come first.
 pub(super) fn list(terrain: &Terrain<'_>) -> Vec<State> {
-    use FaultKind::{BitFlip, Kill, Partition, RemoveMember, Truncate, Wipe};
+    use FaultKind::{Kill, Partition, RemoveMember, Wipe};
     let (subject, has) = (terrain.subject, |kind| terrain.subject.repertoire.has(kind));
     let is_replicated = terrain.test.has_replicas();
     let others = [
@@ -44,7 +42,6 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<State> {
         (State::CatchUp(Absence::PartitionAndRestarts), is_replicated && has(Partition) && has(Kill)),
         (State::Rejoin, has(RemoveMember)),
         (State::Wipe, is_replicated && has(Wipe)),
-        (State::Damage, has(BitFlip) || has(Truncate)),
         (State::Election, terrain.expects_failover() && (has(Partition) || has(Kill))),
         (State::CatchUp(Absence::Crash), is_replicated && has(Kill)),
     ];
@@ -71,20 +68,19 @@ impl State {
             State::Rejoin => "rejoining member",
             State::Wipe => "catch-up after a wipe",
             State::MixedVersions => "mixed versions",
-            State::Damage => "damaged file",
         }
     }
 
     /// Whether a run can reach it only once.
     pub(super) fn is_lasting(&self) -> bool {
-        matches!(self, State::Wipe | State::MixedVersions | State::Damage)
+        matches!(self, State::Wipe | State::MixedVersions)
     }
 
     /// The kind of fault that provokes it.
     pub(super) fn cause(&self, terrain: &Terrain<'_>) -> Option<AnyKind> {
         Some(AnyKind::from(match self {
             State::Action(name) => return Some(name.clone().into()),
-            State::Background | State::Damage => return None,
+            State::Background => return None,
             State::CatchUp(Absence::Crash) => FaultKind::Kill,
             State::Election if !terrain.subject.repertoire.has(FaultKind::Partition) => FaultKind::Kill,
             State::CatchUp(_) | State::Election => FaultKind::Partition,
@@ -149,13 +145,6 @@ impl State {
                 .iter()
                 .map(|it| vec![(0, it.lasts.ns() / 1_000_000, json!(it.fault))])
                 .collect(),
-            // These leave the files that a cluster has after some time.
-            State::Damage => {
-                let nodes = terrain.test.node_names();
-                let kills = nodes.iter().filter(|_| terrain.subject.repertoire.has(FaultKind::Kill));
-                let kills = kills.map(|node| fault(FaultKind::Kill, node));
-                actions(terrain, &nodes).into_iter().chain(kills).map(|fault| vec![(0, 50, fault)]).collect()
-            }
             _ => Vec::from_iter(Some(self.script(terrain, target).0).filter(|script| !script.is_empty())),
         }
     }
