@@ -55,6 +55,7 @@ mod operations;
 mod padding;
 mod passwords;
 mod pods;
+mod portable;
 mod reduce;
 mod runner;
 mod shards;

@@ -12,7 +12,7 @@
 
 pub(crate) mod aliases;
 pub(crate) mod bounds;
-mod brief;
+pub(crate) mod brief;
 pub(crate) mod claims;
 mod cluster;
 pub(crate) mod compose;

@@ -108,6 +108,10 @@ fn a_finding_in_one_shard_outranks_the_loss_of_another() {
     assert!(code == 1 && summary.contains("2 shards: 1 invalid, 1 unknown"), "{summary}");
     let finding = summary.split(' ').find(|word| word.contains("/findings/")).unwrap();
     assert!(finding.contains("/store/") && Path::new(finding).is_file(), "{summary}");
+    let report = std::fs::read_to_string(Path::new(finding).with_extension("md")).unwrap();
+    let directory =
+        report.split_once("(cd ").unwrap().1.split_once(" && tribunal run reproduce.yaml").unwrap().0;
+    expect(&Path::new(finding).with_file_name(directory), "run reproduce.yaml --dry-run", 0, "");
 }
 
 #[test]

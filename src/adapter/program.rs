@@ -1,9 +1,9 @@
 //! Identifies the program under test, for reports.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The program under test.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Program {
     /// Its path; for nodes that run elsewhere, their image, compose file, hosts or addresses.
     pub path: String,

@@ -25,6 +25,7 @@ use crate::{
         report::{
             self,
             brief::{self, Next},
+            files::FindingFiles,
             job_summary,
         },
     },
@@ -195,9 +196,10 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     {
         lab.say("one cluster at a time; if the test fixes no port and no path, --jobs 3 explores faster");
     }
+    let files = FindingFiles::new(&subject, &settings, common.test.as_deref(), &args.faults);
     // The verdict stands, whatever becomes of the files.
     let publish = |summary: &Summary| {
-        if let Err(error) = write(summary, &store, root) {
+        if let Err(error) = write(summary, &files, &store, root) {
             notice(format!("{error:#}"));
         }
         recorder.iter().for_each(|recorder| recorder.add(&entry(summary, &store)));
@@ -316,25 +318,11 @@ fn entry(summary: &Summary, store: &Store) -> RunSummary {
     }
 }
 
-fn write(summary: &Summary, store: &Store, root: &Path) -> Result<()> {
-    let all = summary.findings.iter().chain(&summary.unconfirmed).chain(&summary.first_start_findings);
-    let tests = all.clone().flat_map(|finding| finding.files()).map(|(file, text)| (file, text.clone()));
-    let files = tests.chain(all.filter_map(|finding| finding.markdown()));
-    let mut current = Vec::new();
-    for (file, text) in files {
-        let path = current.push_mut(store.file(file));
-        if !fs::read_to_string(&path).is_ok_and(|known| known == text) {
-            fs::write(path, text)?;
-        }
-    }
+fn write(summary: &Summary, files: &FindingFiles<'_>, store: &Store, root: &Path) -> Result<()> {
+    files.write(summary)?;
     // Before any file is removed: a campaign that is killed here can still be continued.
     store.write("explore.json", serde_json::to_vec_pretty(summary)?)?;
-    // Findings that turned out to be the same have been merged. The directories are images.
-    for entry in fs::read_dir(store.file(FINDINGS))?.flatten().map(|entry| entry.path()) {
-        if entry.is_file() && !current.contains(&entry) {
-            fs::remove_file(entry)?;
-        }
-    }
+    files.remove_others(summary)?;
     store.write("report.html", report::page(summary))?;
     let junit = report::junit(summary);
     store.write("junit.xml", &junit)?;

@@ -133,7 +133,8 @@ impl<'a> Campaign<'a> {
     ) -> Self {
         let mut ledger = open_ledger(subject, settings);
         let earlier = settings.earlier.iter().flat_map(|it| &it.findings);
-        let carried = Vec::from_iter(earlier.map(|(stored, test)| replays::carry(stored, test, &mut ledger)));
+        let carried =
+            Vec::from_iter(earlier.map(|(stored, test)| replays::carry(stored, test, subject, &mut ledger)));
         Campaign {
             lab,
             subject,

@@ -2,6 +2,7 @@
 
 pub(crate) mod brief;
 pub(super) mod bug_report;
+pub(crate) mod files;
 mod images;
 pub(crate) mod job_summary;
 mod page;
@@ -262,9 +263,11 @@ pub(crate) fn text(s: &Summary, folder: &Path, command: &dyn Fn(&Path) -> String
         out += &paragraph(&f.sighting.headline, "  ", "  ");
         out.extend(f.sighting.example.as_ref().map(|anomaly| format!("\n{}\n", counterexample(anomaly))));
         facts(f).iter().for_each(|fact| out += &paragraph(fact, "  ", "  "));
-        if let Some((report, file)) = f.bug_report.as_ref().zip(f.report_file.as_ref()) {
+        if let Some(report) = &f.bug_report {
             out += "\n  The last system calls:\n";
-            report.calls().iter().for_each(|call| out += &format!("    {call}\n"));
+            report.calls.iter().for_each(|call| out += &format!("    {call}\n"));
+        }
+        if let Some(file) = &f.report_file {
             out += &format!("\n  A report for its maintainers: {}\n", folder.join(file).display());
         }
         f.files().for_each(|(file, _)| out += &format!("  {}\n", command(&folder.join(file))));

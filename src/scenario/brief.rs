@@ -75,7 +75,7 @@ fn remove(root: &mut Value, path: &[Value]) -> bool {
 }
 
 /// YAML with everything on one line that fits there.
-fn block(value: &Value) -> Result<String, serde_yaml::Error> {
+pub(crate) fn block(value: &Value) -> Result<String, serde_yaml::Error> {
     let indented = |text: String| text.lines().map(|line| format!("  {line}\n")).collect::<String>();
     let short = |value: &Value| flow(value).filter(|text| text.len() <= WIDTH);
     let mut out = String::new();

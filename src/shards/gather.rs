@@ -97,7 +97,7 @@ impl Source {
 }
 
 /// Copies files and directories, but no links. The reports get the new path of `moved` for the old.
-fn copy(from: &Path, to: &Path, moved: &(PathBuf, PathBuf)) -> Result<()> {
+pub(crate) fn copy(from: &Path, to: &Path, moved: &(PathBuf, PathBuf)) -> Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from).with_context(|| format!("cannot read {}", from.display()))? {
         let entry = entry?;

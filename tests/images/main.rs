@@ -2,6 +2,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod reports;
 
 use common::{can, processes_in, run};
 use serde_json::Value as Json;
@@ -121,7 +122,10 @@ fn sqlite_loses_its_last_commit_if_the_deletion_of_its_journal_is_not_synced() {
         (&continued["runs"][0]["phase"], &continued["findings"][0]["test"]),
         (&"replay".into(), &finding["test"])
     );
-    // The new campaign has its own copy of the image.
+    // The new campaign has its own copy of the report and of the image.
+    let report = |campaign| fs::read_to_string(path_of(campaign, &finding["report_file"])).unwrap();
+    assert_eq!(report(&continued), report(&finding));
+    assert!(Path::new(&path_of(&continued, &finding["report_directory"])).join("reproduce.yaml").is_file());
     place.json(&format!("run {}", path_of(&continued, &finding["test_file"])), 1);
 
     let (file, directory) =
@@ -203,24 +207,6 @@ fn state_outside_the_data_directory_gives_no_verdict() {
         let has_reason = reasons.iter().any(|reason| report.contains(reason));
         assert!(code == 2 && has_reason && report.contains("outside.log"), "{stdout}{stderr}");
     }
-}
-
-#[test]
-fn the_report_of_a_loss_has_a_command_that_shows_it_without_tribunal() {
-    let Some(place) = Workplace::new() else { return };
-    let finding = place.find("engine.yaml --set mode=moved-in");
-    assert!(finding["headline"].to_string().contains("after a power failure"), "{finding}");
-    let report = fs::read_to_string(path_of(&finding, &finding["report_file"])).unwrap();
-    for part in ["engine 1.2.3", "keys lost acknowledged writes", "rename /", " to log\n", "The power fails."]
-    {
-        assert!(report.contains(part), "{part}: {report}");
-    }
-    let script = report.split_once("```sh\n").unwrap().1.split_once("```").unwrap().0;
-    let (code, stdout, stderr) = run(Command::new("sh").args(["-ec", script]).env("TMPDIR", place.path(".")));
-    assert!(
-        code == 0 && stdout.contains(r#"{"request": 1, "type": "ok", "value": null}"#),
-        "{script}{stdout}{stderr}"
-    );
 }
 
 #[test]

@@ -117,10 +117,12 @@ fn the_script_of_a_report_reads_its_secrets_from_the_environment() {
             fs::read_dir(root.join("store/latest/findings")).unwrap().map(|it| it.unwrap().path());
         let report =
             fs::read_to_string(files.find(|it| it.extension() == Some("md".as_ref())).unwrap()).unwrap();
-        let script = report.split_once("```sh\n").unwrap().1.split_once("\n```").unwrap().0;
+        let script = report.rsplit_once("```sh\n").unwrap().1.split_once("\n```").unwrap().0;
+        assert!(report.contains("- `A`\n- `B`\n- `C`\n- `D`\n"), "{report}");
         // The program answers only if each secret has reached it unchanged.
         let (_, stdout, stderr) = run(Command::new("sh")
             .args(["-c", script])
+            .current_dir(root.join("store/latest/findings"))
             .env("TMPDIR", root)
             .envs(VARIABLES.iter().zip(secrets)));
         assert!(script.contains("KEY=\"$A\"") && stdout.contains("hello"), "{script}\n{stderr}");

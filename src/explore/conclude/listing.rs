@@ -5,7 +5,7 @@ use crate::{
     campaign::Symptom,
     explore::record::{
         Ledger, Shortcut,
-        reported::{NOT_SHRUNK, Reported, file_text},
+        reported::{NOT_SHRUNK, Reported, Search, file_text},
     },
     shrink::{are_related, faults_in_words},
 };
@@ -67,6 +67,7 @@ impl Listing {
             last_id += 1;
             list.extend(ungrouped(last_id, &failure));
         }
+        listing.findings.iter_mut().for_each(Reported::add_report);
         listing
     }
 
@@ -96,7 +97,14 @@ fn ungrouped(id: usize, Failure { observation, sighting, .. }: &Failure<'_>) -> 
         true => (vec![observation.purpose.what.clone()], NO_FILE),
         false => (faults_in_words(&test), NOT_SHRUNK),
     };
+    let search = observation.took_shortcut(Shortcut::CopiedState).then(|| Search {
+        test: Box::new(test.clone()),
+        phase: observation.purpose.phase,
+        faults: Vec::new(),
+        is_of_first_start: false,
+    });
     Some(Reported {
+        search,
         faults,
         caveats: vec![caveat],
         // This is done for every summary.

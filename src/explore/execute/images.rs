@@ -7,11 +7,12 @@
 //! ```
 //! Each job has its own directory and ports, and checks only what it has recorded there. The jobs share
 //! the [`State`]. Reading order: `job` and `io_errors` (the two phases), `cluster`, `lab` and `sampler` (one
-//! execution), `control`, `filing`, `evidence` and `live` (what becomes of a failure).
+//! execution), `control`, `filing`, `fewer_faults`, `evidence` and `live` (what becomes of a failure).
 
 mod cluster;
 mod control;
 mod evidence;
+mod fewer_faults;
 mod filing;
 mod io_errors;
 mod job;

@@ -8,9 +8,9 @@ use crate::{
         record::{
             Ledger, Purpose, Role, Shortcut,
             findings::{Finding, Replays, Stage},
-            reported::{RECURRED, Reported},
+            reported::{RECURRED, Reported, Search},
         },
-        scope::{Phase, earlier::StoredFinding},
+        scope::{Phase, Subject, earlier::StoredFinding},
     },
     runner::options::RunOptions,
     scenario::{Test, plan::stream},
@@ -24,7 +24,7 @@ const PENDING: &str = "An earlier campaign saw it, and its file has not failed i
     is gone; after a fix, start a campaign without --continue.";
 
 /// Enters an earlier finding in the ledger. Returns how it is reported until its file fails again.
-pub(super) fn carry(stored: &StoredFinding, test: &Test, ledger: &mut Ledger) -> Reported {
+pub(super) fn carry(stored: &StoredFinding, test: &Test, subject: &Subject, ledger: &mut Ledger) -> Reported {
     let StoredFinding { id, sighting, faults, test_file, test: text, first_run, finished, .. } =
         stored.clone();
     let purpose = Purpose::new(Phase::Replay, format!("earlier finding {id}"), Role::Earlier)
@@ -36,7 +36,13 @@ pub(super) fn carry(stored: &StoredFinding, test: &Test, ledger: &mut Ledger) ->
         ..Default::default()
     };
     let failure = ledger.observe(purpose, test, run, Default::default());
-    Reported {
+    let manifest = test.recover_from.as_ref().and_then(|image| std::fs::read(image.join("image.json")).ok());
+    let search = manifest.and_then(|bytes| serde_json::from_slice(&bytes).ok()).map(|manifest| {
+        let live = Test { recover_from: None, bounds: subject.test().bounds.clone(), ..test.clone() };
+        Search::of(&live, &manifest, &subject.repertoire.actions)
+    });
+    let mut finding = Reported {
+        search,
         faults,
         finished,
         caveats: vec![PENDING],
@@ -44,7 +50,11 @@ pub(super) fn carry(stored: &StoredFinding, test: &Test, ledger: &mut Ledger) ->
         test_file,
         test: text,
         ..Reported::new(id, test, &failure, &stored.sighting)
+    };
+    if stored.report_file.is_some() {
+        finding.add_report();
     }
+    finding
 }
 
 impl Campaign<'_> {

@@ -4,12 +4,13 @@ use super::{Observation, ObservationId, findings::Finding, losses::Losses};
 use crate::{
     adapter::hooks::ManualStart,
     campaign::{Sighting, Symptom},
-    explore::scope::{FINDINGS, Model, PointKey, Stage},
+    explore::scope::{FINDINGS, Model, Phase, PointKey, Stage},
+    runner::image::Manifest,
     scenario::Test,
     shrink::{Rate, Shrunk},
 };
 use hosts::FileSystem;
-use nemesis::IoError;
+use nemesis::{FaultKind, IoError};
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -55,8 +56,14 @@ pub(crate) struct Reported {
     /// The Markdown report for the system's maintainers, relative to the campaign's directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) report_file: Option<String>,
+    /// The directory with the files that the report's commands need.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) report_directory: Option<String>,
     #[serde(skip)]
     pub(crate) bug_report: Option<BugReport>,
+    /// How to cause the failure again, if its test file does not.
+    #[serde(skip)]
+    pub(crate) search: Option<Search>,
     /// The failures that it stands for.
     #[serde(skip)]
     pub(crate) observations: Vec<ObservationId>,
@@ -106,6 +113,8 @@ impl Reported {
             shrink: None,
             image: None,
             report_file: None,
+            report_directory: None,
+            search: None,
             bug_report: None,
             observations: vec![failure.purpose.role.parent().unwrap_or(failure.id)],
         }
@@ -147,9 +156,17 @@ impl Reported {
             shrink: shrunk.cloned(),
             image: None,
             report_file: None,
+            report_directory: None,
+            search: None,
             bug_report: None,
             sighting,
         }
+    }
+
+    /// Gives it a Markdown report.
+    pub(crate) fn add_report(&mut self) {
+        self.report_file = Some(format!("{}.md", self.test_file.trim_end_matches(".yaml")));
+        self.report_directory = Some(format!("{FINDINGS}/{}-report", self.id));
     }
 
     /// The paths and the texts of its test files.
@@ -194,19 +211,48 @@ pub(crate) struct CallLine {
     pub(crate) point: PointKey,
 }
 
+/// A campaign that is narrowed to the faults of one finding. Unlike a plan, it can repeat any crash image without root,
+/// and it still has a verdict after a fix has removed the call at which the system failed.
+#[derive(Clone, Debug)]
+pub(crate) struct Search {
+    /// It has no faults of its own.
+    pub(crate) test: Box<Test>,
+    pub(crate) phase: Phase,
+    /// For `--faults`. If it is empty, those of the whole campaign apply.
+    pub(crate) faults: Vec<String>,
+    pub(crate) is_of_first_start: bool,
+}
+
+impl Search {
+    /// The search for the faults of a manifest, while these actions run.
+    pub(crate) fn of(test: &Test, manifest: &Manifest, actions: &[String]) -> Search {
+        let is_in_manifest = |kind: &FaultKind| manifest.crashes.iter().any(|crash| crash.kind == *kind);
+        let crashes = Model::ALL.map(Model::fault).into_iter().filter(is_in_manifest);
+        // The images of a power failure include torn ones, and systems list only that among what they tolerate.
+        let crashes =
+            crashes.map(|kind| if kind.cuts_power() { FaultKind::PowerFailure } else { kind }.name());
+        let mut faults = Vec::from_iter(
+            manifest.io_error.map(IoError::name).into_iter().chain(crashes).map(str::to_owned),
+        );
+        faults.dedup();
+        if !faults.is_empty() {
+            faults.extend_from_slice(actions);
+        }
+        Search {
+            test: Box::new(test.clone()),
+            phase: if manifest.io_error.is_some() { Phase::IoErrors } else { Phase::CrashImages },
+            is_of_first_start: !manifest.had_served && manifest.io_error.is_none() && !faults.is_empty(),
+            faults,
+        }
+    }
+}
+
+/// What the report of a finding says about the recording in which it was made.
 #[derive(Clone, Debug)]
 pub(crate) struct BugReport {
-    pub(crate) system: String,
-    /// With its version.
-    pub(crate) program: Option<String>,
-    pub(crate) title: String,
-    pub(crate) workload: String,
     /// What was done to the system, as sentences in order.
     pub(crate) faults: Vec<String>,
-    /// The anomaly, with the end of a node's log.
-    pub(crate) detail: String,
     pub(crate) calls: Vec<String>,
-    pub(crate) caveats: Vec<&'static str>,
     pub(crate) crash: Option<Crash>,
 }
 
@@ -218,12 +264,11 @@ pub(crate) struct Crash {
     pub(crate) losses: Losses,
     pub(crate) lost_data_in: Vec<String>,
     pub(crate) undone_entries: usize,
-    /// The directory that has each node's files.
-    pub(crate) files: PathBuf,
+    /// The directory that has each node's files, relative to the report.
+    pub(crate) files: String,
     /// Where the nodes were recorded, and whether they recover only there.
     pub(crate) site: PathBuf,
     pub(crate) is_pinned: bool,
-    pub(crate) working_directory: PathBuf,
     pub(crate) starts: Vec<ManualStart>,
 }
 

@@ -77,7 +77,7 @@ fn finding(kind: &str, f: &Reported, directory: &Path) -> String {
     ];
     blocks.extend(f.sighting.example.as_deref().map(counterexample));
     blocks.extend(f.bug_report.iter().map(|report| {
-        let calls: String = report.calls().iter().map(|call| format!("    {call}\n")).collect();
+        let calls: String = report.calls.iter().map(|call| format!("    {call}\n")).collect();
         format!("  The last system calls:\n{calls}")
     }));
     let remarks = (report::clocks(f).into_iter().chain(report::reproduction(f)))

@@ -1,23 +1,21 @@
 //! A finding as Markdown, for a maintainer who does not know Tribunal. Pure.
 
+mod crash;
+mod reproduction;
+pub(super) mod responses;
+
 use crate::{
-    explore::{
-        record::{
-            losses::Losses,
-            reported::{BugReport, Crash, Reported},
-        },
-        scope::Model,
-    },
-    shell::References,
+    adapter::Program,
+    explore::record::reported::{Crash, Reported},
+    portable::{PortableTest, replace_path},
+    report::text::counterexample,
 };
-use checkers::jsonl;
-use hosts::FileSystem;
-use serde_json::json;
+pub(super) use reproduction::{Flags, command};
+use responses::Responses;
 use std::path::PathBuf;
 
-/// How many lost keys are listed, and how many characters of a value.
+/// How many rows a table has at most.
 const LISTED: usize = 10;
-const LONGEST_VALUE: usize = 120;
 
 fn backticks(text: &str, least: usize) -> String {
     "`".repeat(least.max(text.split(|c| c != '`').map(str::len).max().unwrap_or(0) + 1))
@@ -36,183 +34,126 @@ fn block(language: &str, text: &str) -> String {
     format!("{fence}{language}\n{}\n{fence}", text.trim_end())
 }
 
-impl Crash {
-    fn acknowledged(&self) -> Vec<String> {
-        let Losses { acknowledged_writes, lost, .. } = &self.losses;
-        let count = (*acknowledged_writes > 0)
-            .then(|| format!("Writes acknowledged before the crash: {acknowledged_writes}."));
-        let Some(share) = self.losses.in_words() else { return Vec::from_iter(count) };
-        let cell = |value: &checkers::Value| {
-            let text = json!(value).to_string();
-            let cut = text.char_indices().rev().nth(LONGEST_VALUE).map(|(at, _)| format!("…{}", &text[at..]));
-            code(&cut.unwrap_or(text)).replace('|', "\\|")
-        };
-        let mut table = "| Key | Acknowledged | Read after the restart |\n|---|---|---|".to_owned();
-        for it in lost.iter().take(LISTED) {
-            table += &format!("\n| {} | {} | {} |", cell(&it.key), cell(&it.acknowledged), cell(&it.read));
-        }
-        let more = (lost.len() > LISTED).then(|| format!("The table has the first {LISTED}. "));
-        let legend = format!("{}`null` means that the key is absent.", more.unwrap_or_default());
-        vec![format!("{} **{share}.**", count.unwrap_or_default()), table, legend]
-    }
-
-    fn model_in_words(&self) -> Vec<String> {
-        let data = match self.model {
-            Model::Kill => {
-                return vec!["The processes are killed, as by `kill -9`. Everything that they wrote survives, synced or not.".to_owned()];
-            }
-            Model::PowerFailure => {
-                "Only data that a completed `fsync`, `fdatasync`, `msync` or synchronous write covers survives."
-            }
-            Model::TornWrite => {
-                "Synced data survives. Since its last sync, the size of a file and each of its 4 KiB pages have reached the \
-                 disk independently, so an append can leave zeros. An overwritten page can be torn between 512-byte sectors."
-            }
-        };
-        let entries = match self.file_system {
-            FileSystem::Ordered => {
-                "A creation, rename or deletion survives once any later sync has completed, as on ext4."
-            }
-            FileSystem::Strict => {
-                "A creation, rename or deletion survives only once its directory has been synced, and an append can be torn too. \
-                 POSIX allows that, but it may never happen on ext4."
-            }
-            _ => "Every creation, rename and deletion survives.",
-        };
-        let files = Vec::from_iter(self.lost_data_in.iter().take(LISTED).map(|file| code(file))).join(", ");
-        let lost = [
-            (!files.is_empty(), format!("Unsynced data was lost in {files}.")),
-            (
-                self.undone_entries > 0,
-                format!("Unsynced changes of directories that were undone: {}.", self.undone_entries),
-            ),
-        ];
-        let lost = lost.into_iter().filter_map(|(applies, text)| applies.then_some(text));
-        [format!("The power fails. {data} {entries}")].into_iter().chain(lost).collect()
-    }
-
-    /// What an embedded program is sent: its first line, and reads of the lost keys.
-    fn input(&self, hello: &str, workload: &str, shell: &mut References) -> String {
-        let mut readers = Vec::from_iter(self.losses.lost.iter().take(LISTED).map(|lost| &lost.reader));
-        readers.dedup();
-        let requests = readers.into_iter().zip(1..).map(|(op, number)| {
-            let mut request = jsonl::words(op);
-            request.extend([
-                ("request".into(), json!(number)),
-                ("process".into(), json!(0)),
-                ("workload".into(), json!(workload)),
-            ]);
-            json!(request).to_string()
-        });
-        let lines: String = [hello.to_owned()]
-            .into_iter()
-            .chain(requests)
-            .map(|line| format!(" \\\n  {}", shell.word(&line)))
-            .collect();
-        // Some programs end with their input, before they have answered.
-        format!("(printf '%s\\n'{lines}; sleep 3) |\n  ")
-    }
-
-    fn script(&self, workload: &str) -> String {
-        let mut shell = References::new(hosts::secrets::variables());
-        let mut path = |path: &PathBuf| shell.word(&path.to_string_lossy());
-        let copy = if self.is_pinned {
-            format!("copy={}; mkdir -p \"$copy\"", path(&self.site))
-        } else {
-            "copy=$(mktemp -d)".to_owned()
-        };
-        let mut lines =
-            vec![format!("files={}", path(&self.files)), copy, "cp -a \"$files\"/. \"$copy\"".to_owned()];
-        lines.push(format!("cd {}", path(&self.working_directory)));
-        shell.define("copy", &self.site.to_string_lossy());
-        let is_alone = self.starts.iter().map(|start| start.commands.len()).sum::<usize>() == 1;
-        for start in &self.starts {
-            let user = start.user.as_ref().map(|user| shell.word(user));
-            lines.extend(user.iter().map(|user| format!("chown -R {user} \"$copy\"")));
-            let mut prefix = Vec::from_iter(user.map(|user| format!("runuser -u {user} --")));
-            prefix.extend((!start.environment.is_empty()).then(|| "env".to_owned()));
-            for (name, value) in &start.environment {
-                prefix.push(format!("{}={}", shell.word(name), shell.word(value)));
-            }
-            let input =
-                start.input.as_ref().map(|hello| self.input(hello, workload, &mut shell)).unwrap_or_default();
-            for command in &start.commands {
-                let words = prefix.iter().cloned().chain(command.iter().map(|word| shell.word(word)));
-                lines.push(format!(
-                    "{input}{}{}",
-                    words.collect::<Vec<_>>().join(" "),
-                    if is_alone { "" } else { " &" }
-                ));
-            }
-        }
-        Vec::from_iter(shell.requirements().chain(lines)).join("\n")
-    }
+fn cell(text: &str) -> String {
+    code(text).replace('|', "\\|")
 }
 
-impl BugReport {
-    pub(crate) fn calls(&self) -> &[String] {
-        &self.calls
+/// All that a report is made of.
+pub(super) struct Report<'a> {
+    pub(super) finding: &'a Reported,
+    pub(super) system: &'a str,
+    pub(super) program: Option<Program>,
+    pub(super) responses: Option<Responses>,
+    /// The test that causes the failure, the command that runs it, and its directory relative to the report.
+    pub(super) test: &'a PortableTest,
+    pub(super) command: String,
+    pub(super) directory: String,
+    /// The directories of this machine that the system's messages may name.
+    pub(super) campaign: PathBuf,
+    pub(super) home: PathBuf,
+}
+
+impl Report<'_> {
+    fn crash(&self) -> Option<&Crash> {
+        self.finding.bug_report.as_ref()?.crash.as_ref()
     }
 
-    /// `test` is the test file that reproduces it, and `points` are all at which it was seen.
-    pub(crate) fn markdown(&self, test: &str, points: &[String]) -> String {
-        let (system, workload) = (code(&self.system), code(&self.workload));
-        let program = self.program.as_ref().map(|text| code(&text.replace('\t', " ")));
-        let program = program.unwrap_or("not known; the test has no `version` command".to_owned());
-        let has_losses = self.crash.as_ref().is_some_and(|crash| !crash.losses.lost.is_empty());
-        let title = if has_losses { "Acknowledged writes are lost" } else { &self.title };
+    fn has_losses(&self) -> bool {
+        self.crash().is_some_and(|crash| !crash.losses.lost.is_empty())
+    }
+
+    fn heading(&self) -> Vec<String> {
+        let title =
+            if self.has_losses() { "Acknowledged writes are lost" } else { &self.finding.sighting.title };
+        let title = title.replace(|c: char| c.is_control() || "<>[]`".contains(c), " ");
+        let version = self.program.as_ref().map(|program| {
+            let path = program.path.rsplit('/').next().unwrap_or_default().to_owned();
+            let text =
+                program.version.clone().unwrap_or_else(|| Program { path, ..program.clone() }.to_string());
+            code(&text.replace('\t', " "))
+        });
+        let version = version.unwrap_or("not known; the test has no `version` command".to_owned());
+        vec![format!("# {}: {title}", code(self.system)), format!("Version: {version}")]
+    }
+
+    fn events(&self) -> Vec<String> {
+        let finding = self.finding;
+        let faults = match &finding.bug_report {
+            Some(report) => report.faults.clone(),
+            None => finding.faults.iter().map(|fault| code(fault)).collect(),
+        };
+        let (workload, nodes) = (code(&finding.workload), super::count(finding.nodes, "node"));
+        let injected =
+            if faults.is_empty() { "No fault was injected." } else { "These faults were injected:" };
         let mut parts = vec![
-            format!("# {system}: {}", title.replace(|c: char| c.is_control() || "<>[]`".contains(c), " ")),
-            format!("Version: {program}"),
             "## What happened".to_owned(),
-            format!("Clients ran the workload {workload}, and every request and response was recorded."),
-            self.faults
-                .iter()
-                .zip(1..)
-                .map(|(fault, number)| format!("{number}. {fault}"))
-                .collect::<Vec<_>>()
+            format!(
+                "Clients ran the workload {workload} on {nodes}, and every request and response was recorded. {injected}"
+            ),
+            Vec::from_iter(faults.iter().zip(1..).map(|(fault, number)| format!("{number}. {fault}")))
                 .join("\n"),
         ];
-        if self.faults.iter().chain(points).any(|text| text.contains('#')) {
-            parts.push("In the name of a file, `#` stands for a number or a generated part.".to_owned());
+        parts.extend(finding.rounds.iter().map(|rounds| format!("The test has {rounds}.")));
+        if faults.iter().any(|text| text.contains('#')) {
+            parts.push("In a name, `#` stands for a number or a generated part.".to_owned());
         }
-        parts.extend(self.crash.iter().flat_map(Crash::acknowledged));
-        if !has_losses {
-            parts.push(block("text", &self.detail));
+        parts.extend(self.crash().into_iter().flat_map(Crash::acknowledged));
+        if !self.has_losses() {
+            // Paths are replaced before the lines of the counterexample are wrapped or cut.
+            let example = finding.sighting.example.as_deref().and_then(|it| serde_json::to_string(it).ok());
+            let example = example.and_then(|json| serde_json::from_str(&self.without_paths(&json)).ok());
+            let example = example.as_ref().or(finding.sighting.example.as_deref()).map(counterexample);
+            parts.push(block(
+                "text",
+                &format!("{}\n\n{}", finding.sighting.headline, example.unwrap_or_default()),
+            ));
         }
-        parts.extend(["## The last system calls".to_owned(), block("text", &self.calls.join("\n"))]);
-        if points.len() > 1 {
+        parts.extend(super::clocks(finding).filter(|_| finding.search.is_none()));
+        parts.extend(finding.wait.iter().map(|wait| format!("{wait}.")));
+        parts
+    }
+
+    fn calls(&self) -> Vec<String> {
+        let Some(report) = &self.finding.bug_report else { return Vec::new() };
+        let mut parts = vec!["## The last system calls".to_owned(), block("text", &report.calls.join("\n"))];
+        if let Some(image) = self.finding.image.as_ref().filter(|image| image.points.len() > 1) {
             parts.push("It failed in the same way at these calls:".to_owned());
-            parts.push(block("text", &points.join("\n")));
+            parts.push(block("text", &image.points.join("\n")));
         }
-        if let Some(crash) = &self.crash {
+        if let Some(crash) = &report.crash {
             parts.push("## The crash model".to_owned());
             parts.extend(crash.model_in_words());
-            parts.push("## To reproduce it".to_owned());
-            parts.push(
-                "`$files` has the data directories as the crash left them. This starts the system on a copy:"
-                    .to_owned(),
-            );
         }
-        let script = self.crash.as_ref().map(|crash| block("sh", &crash.script(&self.workload)) + "\n\n");
-        let mut notes = vec!["## Notes".to_owned()];
-        notes.extend(self.caveats.iter().map(ToString::to_string));
-        notes.push(
-            "This was found by Tribunal, a black-box tester. `tribunal run` repeats it with this test file:"
-                .to_owned(),
-        );
-        notes.push(block("yaml", test));
-        // The script is not masked as a whole, which would break it if a password is a word such as `copy`.
-        let masked = |parts: &[String]| hosts::secrets::mask(&parts.join("\n\n")).into_owned();
-        format!("{}\n\n{}{}\n", masked(&parts), script.unwrap_or_default(), masked(&notes))
+        parts
     }
-}
 
-impl Reported {
-    /// The path and the text of its Markdown report.
-    pub(crate) fn markdown(&self) -> Option<(&String, String)> {
-        let points = self.image.as_ref().map_or(&[][..], |image| &image.points);
-        Some((self.report_file.as_ref()?, self.bug_report.as_ref()?.markdown(&self.test, points)))
+    fn without_paths(&self, text: &str) -> String {
+        replace_path(&self.test.translate(&replace_path(text, &self.campaign, "store")), &self.home, "~")
+    }
+
+    pub(super) fn markdown(&self) -> String {
+        let responses = self.responses.as_ref().map(Responses::section).unwrap_or_default();
+        let account = [self.heading(), self.events(), responses, self.calls()].concat();
+        let mut parts =
+            Vec::from_iter(account.iter().map(|part| self.without_paths(&hosts::secrets::mask(part))));
+        // Commands are not masked as a whole, which would break them if a password is a word such as `copy`.
+        parts.extend(self.reproduction());
+        if let Some(crash) = self.crash().filter(|crash| !crash.is_pinned) {
+            let files = code(&crash.files);
+            parts.extend([
+                "## To inspect the damage".to_owned(),
+                format!(
+                    "The reproduction does not need {files}, which has the data directories as the crash left them. If \
+                     you have that too, this script starts the system on a copy, without Tribunal. It cannot show that \
+                     a fix prevents the damage."
+                ),
+                block("sh", &crash.script(&self.finding.workload, self.test, &self.directory)),
+            ]);
+        }
+        parts.extend((!self.finding.caveats.is_empty()).then(|| "## Notes".to_owned()));
+        parts.extend(self.finding.caveats.iter().map(ToString::to_string));
+        parts.retain(|part| !part.is_empty());
+        parts.join("\n\n") + "\n"
     }
 }
 

@@ -53,6 +53,7 @@ pub(crate) struct StoredFinding {
     pub(crate) faults: Vec<String>,
     pub(crate) test_file: String,
     pub(crate) test: String,
+    pub(crate) report_file: Option<String>,
     pub(crate) first_run: Option<PathBuf>,
     #[serde(default)]
     pub(crate) finished: bool,

@@ -13,17 +13,20 @@ use crate::{
             Observation, ObservationId, Role, Shortcut,
             losses::Losses,
             recording::{Choice, Recorded},
-            reported::{BugReport, CallLine, Crash, ImageEvidence, Reported, without_secrets},
+            reported::{
+                BugReport, CallLine, Crash, ImageEvidence, Reported, Search, file_text, without_secrets,
+            },
         },
         report::bug_report::code,
         scope::{FINDINGS, Model, PointKey},
     },
+    lab::Lab,
     runner::image::{
         CrashImage, Location, Manifest,
         tape::{Tape, Taped},
     },
     runner::options::{RunOptions, Waits},
-    scenario::{Test, system::RunContext},
+    scenario::Test,
     shrink::Rate,
     trial::time_of_day,
 };
@@ -74,7 +77,7 @@ fn in_words(call: &CallRecord) -> String {
 
 /// The calls before the first `made` end, and earlier ones that explain the failure: the call that was made to
 /// fail, the last write to each file that has `lost` data, and the last renames and deletions after those.
-pub(super) fn last_calls(recorded: &Recorded, made: usize, lost: &[String]) -> Vec<String> {
+fn last_calls(recorded: &Recorded, made: usize, lost: &[String]) -> Vec<String> {
     let calls = &recorded.calls[..made];
     let last_write = |file: &String| {
         calls.iter().rposition(|it| it.call == Call::Write && *file == format!("{}/{}", it.node, it.path))
@@ -130,8 +133,7 @@ fn sentences(manifest: &Manifest) -> Vec<String> {
 }
 
 /// The finding of a failure after the faults of a manifest, without its test file. `replays` are the runs of that.
-pub(super) fn finding(
-    job: &Job<'_, '_>,
+fn finding(
     id: usize,
     test: &Test,
     manifest: &Manifest,
@@ -147,20 +149,9 @@ pub(super) fn finding(
         let runs = ended.filter(|it| it.run.settling.is_shortened() == is_shortened);
         Rate { failures: runs.clone().filter(|it| it.has_failed()).count() as u32, runs: runs.count() as u32 }
     };
-    let run = RunContext { program: job.shared.lab.options().program.clone(), ..RunContext::default() };
-    let program = test.system.definition().program(&run).ok().flatten();
-    let report = BugReport {
-        system: test.profile().title,
-        program: program.map(|it| it.version.clone().unwrap_or_else(|| it.to_string())),
-        title: sighting.title.clone(),
-        workload: test.workload.name.clone(),
-        faults: sentences(manifest),
-        detail: detail(sighting),
-        calls: Vec::new(),
-        caveats: caveats.clone(),
-        crash: None,
-    };
-    let plain = Reported::new(id, test, shown, sighting);
+    let report = BugReport { faults: sentences(manifest), calls: Vec::new(), crash: None };
+    let mut plain = Reported::new(id, test, shown, sighting);
+    plain.add_report();
     Reported {
         faults: manifest.faults(),
         confirmed: recurred.is_some(),
@@ -168,10 +159,28 @@ pub(super) fn finding(
         reproduced: rate(false),
         shorter_replays: rate(true),
         caveats,
-        report_file: Some(plain.test_file.replace(".yaml", ".md")),
         bug_report: Some(report),
         ..plain
     }
+}
+
+/// The finding of a failure that needs only the faults of a recording, which `test` injects into running nodes.
+pub(super) fn of_live_test(
+    lab: &dyn Lab,
+    id: usize,
+    test: &Test,
+    recorded: &Recorded,
+    failure: &Observation,
+    replays: &[Arc<Observation>],
+) -> Reported {
+    let mut finding = finding(id, test, &recorded.earlier_faults(), failure, replays);
+    let faults = Some(finding.faults.join(", then ")).filter(|it| !it.is_empty());
+    let remark = format!("This test repeats {}.", faults.as_ref().unwrap_or(&failure.purpose.what));
+    finding.test = file_text(&finding.sighting, &remark, |comment| lab.write(test, comment));
+    if let Some(report) = &mut finding.bug_report {
+        report.calls = last_calls(recorded, recorded.calls.len(), &[]);
+    }
+    finding
 }
 
 /// What the replay of an image has lost, as far as its history tells.
@@ -240,7 +249,7 @@ impl Failure<'_> {
             (!is_moved).then(|| Location { directory: site.directory().to_owned(), ports: site.ports() });
         image.manifest.is_masked = image.mask_saved(&directory)?;
         image.manifest.save(&directory)?;
-        self.describe(job, &test, (&image, &directory), &replays)
+        self.describe(job, &test, &image, &replays)
     }
 
     /// That of its directory among the findings.
@@ -252,11 +261,11 @@ impl Failure<'_> {
         &self,
         job: &Job<'_, '_>,
         test: &Test,
-        (image, directory): (&CrashImage, &Path),
+        image: &CrashImage,
         replays: &[Arc<Observation>],
     ) -> Result<Reported> {
         let (manifest, name, lab) = (&image.manifest, self.name(), job.shared.campaign.lab);
-        let mut finding = finding(job, self.id, test, manifest, self.observation, replays);
+        let mut finding = finding(self.id, test, manifest, self.observation, replays);
         let Sighting { title, symptom, .. } = &finding.sighting;
         let comment = format!("{title} ({symptom}) after {}.", finding.faults.join(", then "));
         let file = Test { recover_from: Some(name.clone().into()), ..test.clone() };
@@ -275,11 +284,11 @@ impl Failure<'_> {
         let losses = losses(&failed.run, image);
         finding.caveats.extend(self.caveats(manifest));
         if let Some(report) = &mut finding.bug_report {
-            (report.calls, report.caveats) = (self.last_calls(), finding.caveats.clone());
-            report.crash =
-                Some(self.crash(directory, &job.cluster, losses.clone(), manifest.site.is_some())?);
+            report.calls = self.last_calls();
+            report.crash = Some(self.crash(&job.cluster, losses.clone(), manifest.site.is_some()));
         }
         Ok(Reported {
+            search: Some(Search::of(self.test, manifest, &job.shared.actions(test))),
             test: lab
                 .write(&file, &format!("{comment}\nThis test recovers from the image of that crash."))?,
             image: Some(ImageEvidence {
@@ -323,25 +332,18 @@ impl Failure<'_> {
         all.into_iter().filter_map(|(applies, caveat)| applies.then_some(caveat)).collect()
     }
 
-    fn crash(
-        &self,
-        directory: &Path,
-        cluster: &Cluster<'_, '_>,
-        losses: Losses,
-        is_pinned: bool,
-    ) -> Result<Crash> {
-        Ok(Crash {
+    fn crash(&self, cluster: &Cluster<'_, '_>, losses: Losses, is_pinned: bool) -> Crash {
+        Crash {
             model: self.choice.model,
             file_system: self.test.system.file_system(),
             losses,
             lost_data_in: without_secrets(self.image.files.changed_files()),
             undone_entries: self.image.files.undone_entries(),
-            files: std::path::absolute(directory.join("data"))?,
+            files: format!("{}/data", self.name()),
             site: cluster.scratch.site.directory().to_owned(),
             is_pinned,
-            working_directory: std::path::absolute(self.test.node_directory().unwrap_or(".".into()))?,
             starts: cluster.starts.lock().clone(),
-        })
+        }
     }
 
     /// The last calls, the crash, and the call that it has prevented.

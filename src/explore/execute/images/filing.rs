@@ -15,7 +15,7 @@ use crate::{
             Observation, Role, Shortcut,
             groups::{Class, error_of},
             recording::{Choice, Recorded},
-            reported::{Reported, file_text},
+            reported::{Reported, Search},
         },
         scope::{Model, PointKey},
     },
@@ -50,6 +50,9 @@ impl Job<'_, '_> {
     /// Files an image that has failed. It is then invalid, valid if it has been explained, or else unknown.
     pub(super) fn file_image(&mut self, Attempt { check, image, .. }: &Attempt) -> Result<Outcome, String> {
         let (shared, choice, observation) = (self.shared, check.choice, &*check.observation);
+        if self.fails_in_simpler_image(check)? {
+            return Ok(Outcome::Invalid);
+        }
         let (campaign, recorded) = (shared.campaign, &self.pool[choice.recording]);
         let (_confirming, mut state) = (shared.confirming.lock(), campaign.images.lock());
         // A power failure may only return the files to a state in which a kill has failed.
@@ -74,6 +77,15 @@ impl Job<'_, '_> {
         }
         campaign.lab.say(&format!("crash images: confirming a failure after {}", observation.purpose.what));
         let _alone = campaign.lab.claim(Claim::Alone);
+        if let Some(finding) =
+            class.failure.is_none().then(|| self.without_crash(observation, recorded)).flatten()
+        {
+            return Ok(self.add(
+                observation,
+                (Class { needs_power_failure: false, ..class }, error, point),
+                finding,
+            ));
+        }
         let (control, its_test) = self.control.clone().expect("the first recording has a control");
         let is_movable =
             *self.is_movable.get_or_insert_with(|| self.cluster.passes_elsewhere(&its_test, &control));
@@ -135,15 +147,12 @@ impl Job<'_, '_> {
         campaign.lab.say(&format!("{}: confirming `{}`", failure.title(), seen.symptom.anomaly));
         let _alone = campaign.lab.claim(Claim::Alone);
         let replays = self.replay_live(failure, &test, order.test.seed.unwrap_or_default());
-        let mut finding = evidence::finding(self, id, &test, &recorded.earlier_faults(), failure, &replays);
-        let remark = format!("This test repeats {}.", failure.purpose.what);
-        finding.test = file_text(&finding.sighting, &remark, |comment| campaign.lab.write(&test, comment));
+        let mut finding = evidence::of_live_test(campaign.lab, id, &test, recorded, failure, &replays);
         if !finding.confirmed && self.record_again(failure, order, recorded)? {
             (finding.confirmed, finding.caveats) = (true, vec![ONLY_RECORDED]);
-        }
-        if let Some(report) = &mut finding.bug_report {
-            (report.calls, report.caveats) =
-                (evidence::last_calls(recorded, recorded.calls.len(), &[]), finding.caveats.clone());
+            let search =
+                Search::of(&shared.tests[order.workload], &recorded.earlier_faults(), &order.actions);
+            finding.search = Some(search);
         }
         Ok(self.add(failure, (class, None, point), finding))
     }

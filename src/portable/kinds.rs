@@ -1,0 +1,84 @@
+//! What the name of a file says about it. Pure.
+
+use std::path::Path;
+
+/// Why a path that a test refers to is not copied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Omission {
+    /// It holds secrets or keys, or its name suggests that.
+    Secret,
+    Data,
+    TooLarge,
+    Unreadable,
+    /// An installed program, which the copy looks for on the `PATH`.
+    Program,
+    /// The directory that `system.path` named.
+    ProgramDirectory,
+    /// Installed libraries, or anything else outside the project.
+    External,
+}
+
+pub(super) const JAVASCRIPT: &str = "js mjs cjs ts mts";
+const CODE: &str =
+    "py sh bash rb pl pm php lua go rs c cc cpp h hpp java kt clj ex exs erl tcl awk proto sql";
+const CONFIGURATION: &str = "yaml yml toml ini conf cfg cnf properties hcl tmpl j2 html";
+const MANIFESTS: &str =
+    "package.json package-lock.json requirements.txt go.mod go.sum Cargo.lock Gemfile Makefile";
+
+pub(super) fn is_among(word: &str, words: &str) -> bool {
+    words.split(' ').any(|it| it == word)
+}
+
+pub(super) fn name(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+}
+
+pub(super) fn has_extension(path: &Path, extensions: &str) -> bool {
+    path.extension().and_then(|it| it.to_str()).is_some_and(|it| is_among(it, extensions))
+}
+
+pub(super) fn is_code(path: &Path) -> bool {
+    has_extension(path, CODE) || has_extension(path, JAVASCRIPT)
+}
+
+/// Whether it is in a language in which file names and passwords stand in quotes.
+pub(super) fn quotes_its_strings(path: &Path) -> bool {
+    is_code(path) && !has_extension(path, "sh bash")
+}
+
+pub(super) fn is_dockerfile(path: &Path) -> bool {
+    name(path).split('.').any(|part| is_among(part, "Dockerfile dockerfile Containerfile"))
+}
+
+/// Whether it is code or configuration.
+pub(super) fn is_source(path: &Path) -> bool {
+    is_code(path)
+        || has_extension(path, CONFIGURATION)
+        || is_dockerfile(path)
+        || is_among(name(path), MANIFESTS)
+}
+
+pub(super) fn is_data(path: &Path) -> bool {
+    has_extension(path, "log pid db sqlite sqlite3 rdb aof wal dump bak")
+}
+
+pub(super) fn is_env_file(path: &Path) -> bool {
+    !quotes_its_strings(path) && (name(path).starts_with(".env") || has_extension(path, "env"))
+}
+
+pub(super) fn is_secret(path: &Path) -> bool {
+    const WORDS: &str = "secret secrets credential credentials creds password passwords passwd htpasswd pgpass netrc \
+        npmrc pypirc token tokens key apikey keyfile keytab keystore kubeconfig p12 pfx jks ppk rsa ecdsa ed25519";
+    let is_below = |names| path.iter().any(|part| is_among(&part.to_string_lossy(), names));
+    let has_word = name(path).to_lowercase().split(['.', '-', '_']).any(|word| is_among(word, WORDS));
+    let is_in_secrets = path.parent().is_some_and(|it| is_among(name(it), "secrets .secrets"));
+    is_env_file(path)
+        || is_below(".ssh .aws .kube .gnupg .git")
+        || (has_word || is_in_secrets) && !is_code(path)
+}
+
+/// Whether an absolute path is the same on any machine that has the system's packages.
+pub(super) fn is_of_operating_system(path: &Path) -> bool {
+    const ROOTS: &str = "/usr /bin /sbin /lib /lib64 /etc /dev /proc /sys /run /var/lib /var/log /var/run";
+    ROOTS.split(' ').any(|root| path.starts_with(root))
+}
