@@ -57,6 +57,9 @@ pub(crate) trait Lab: Sync {
         None
     }
 
+    /// Lets overtime last so much longer than usual. Later calls add nothing to that.
+    fn extend_overtime(&self, _by: Duration) {}
+
     /// Waits until the machine has room for a claim. Runs from several threads each need one.
     fn claim(&self, _claim: Claim) -> Option<Slot<'_>> {
         None

@@ -13,6 +13,9 @@ use std::{
 pub(crate) struct FileWatch {
     pub(crate) node: NodeName,
     pub(crate) tripwire: Arc<Tripwire>,
+    /// The free space of the directory. Nodes that share the directory must share this.
+    #[cfg(target_os = "linux")]
+    pub(crate) space: Arc<crate::trap::space::Space>,
     /// The data directory as the kernel names it, and as the node is told.
     roots: [PathBuf; 2],
 }
@@ -22,6 +25,8 @@ impl FileWatch {
         Ok(FileWatch {
             node,
             tripwire,
+            #[cfg(target_os = "linux")]
+            space: Arc::default(),
             roots: [data.canonicalize()?, normalized(&std::path::absolute(data)?)],
         })
     }

@@ -22,6 +22,8 @@ mod disk;
 mod entered;
 mod file;
 mod image;
+#[cfg(target_os = "linux")]
+mod injection;
 mod inode;
 #[cfg(all(test, target_os = "linux"))]
 mod kernel;

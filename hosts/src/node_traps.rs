@@ -33,6 +33,11 @@ pub(crate) struct NodeTraps {
 }
 
 impl NodeTraps {
+    #[cfg(target_os = "linux")]
+    pub(crate) fn traps_reads(&self) -> bool {
+        self.files.as_ref().is_some_and(|watch| watch.tripwire.traps_reads())
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.files.is_none() && self.faulty_disk.is_none()
     }

@@ -10,6 +10,7 @@
 //! A process can have only one such filter, so the same one traps the calls that change files, if
 //! a plan has a trigger for those, and `sync` and `syncfs`, if it has disk faults.
 
+pub(crate) mod descriptors;
 pub(crate) mod errors;
 pub(crate) mod files;
 mod redirect;
@@ -17,6 +18,7 @@ mod redirect;
 mod restart;
 pub(crate) mod rules;
 mod sockaddr;
+pub(crate) mod space;
 mod syncs;
 mod watched;
 

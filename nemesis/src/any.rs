@@ -324,7 +324,7 @@ fn at_call(fault: IoError, mut written: Written) -> Result<AnyFault, String> {
     written.fault = AnyKind::Custom(fault.name().to_owned());
     let AnyFault::Custom(keys) = AnyFault::try_from(written)? else { unreachable!("its kind is custom") };
     match keys.misplaced.keys().map(String::as_str).chain(keys.options.keys().map(|_| "options")).next() {
-        Some(key) => Err(format!("at a call, `{fault}` takes no `{key}`; it makes that one call fail")),
+        Some(key) => Err(format!("at a call, `{fault}` takes no `{key}`; `when` says which call fails")),
         None => Ok(AnyFault::Call(CallFault { fault, target: keys.target, weight: keys.weight })),
     }
 }

@@ -1,13 +1,14 @@
-//! The faults that make one file system call fail. Pure.
+//! The faults that make a chosen file system call fail. Pure.
 //!
 //! ```yaml
 //! - {fault: disk-full, when: {call: write, file: "*.log"}}
 //! - {fault: short-write, when: {call: write, file: "*.log", nth: 20}}
+//! - {fault: disk-stays-full, when: {call: write, file: "*.log"}}
 //! ```
 
 use crate::{AnyKind, Call, Fault, Planned, Target, fault};
 use serde::{Deserialize, Serialize};
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 /// How a file system call fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -22,11 +23,22 @@ pub enum IoError {
     ShortWrite,
     /// A sync returns `EIO`, and its pages count as clean, so that a later sync does not write them.
     SyncError,
+    /// From this call on, whatever needs space is cut short or returns `ENOSPC`, until the fault ends.
+    DiskStaysFull,
+    /// A read returns `EIO`.
+    ReadError,
 }
 
 impl IoError {
     /// All kinds.
-    pub const ALL: &'static [IoError] = &[Self::DiskFull, Self::DiskError, Self::ShortWrite, Self::SyncError];
+    pub const ALL: &'static [IoError] = &[
+        Self::DiskFull,
+        Self::DiskError,
+        Self::ShortWrite,
+        Self::SyncError,
+        Self::DiskStaysFull,
+        Self::ReadError,
+    ];
 
     /// The kind that plans call so.
     pub fn named(name: &str) -> Option<IoError> {
@@ -40,17 +52,39 @@ impl IoError {
             Self::DiskError => "disk-error",
             Self::ShortWrite => "short-write",
             Self::SyncError => "sync-error",
+            Self::DiskStaysFull => "disk-stays-full",
+            Self::ReadError => "read-error",
         }
     }
 
     /// The calls that can fail in this way.
     pub const fn calls(self) -> &'static [Call] {
         match self {
-            Self::DiskFull => &[Call::Write, Call::Create, Call::Rename],
+            Self::DiskFull | Self::DiskStaysFull => {
+                &[Call::Write, Call::Create, Call::Rename, Call::Truncate]
+            }
+            Self::ReadError => &[Call::Read],
             Self::DiskError => &[Call::Write, Call::Create, Call::Rename, Call::Sync],
             Self::ShortWrite => &[Call::Write],
             Self::SyncError => &[Call::Sync],
         }
+    }
+
+    /// The kind of which it is a further form, or else itself. Exploring that kind includes this one.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn family(self) -> IoError {
+        match self {
+            Self::DiskStaysFull => Self::DiskFull,
+            Self::ReadError => Self::DiskError,
+            _ => self,
+        }
+    }
+
+    /// Whether its calls return `ENOSPC`.
+    #[doc(hidden)]
+    pub const fn is_lack_of_space(self) -> bool {
+        matches!(self.family(), Self::DiskFull)
     }
 
     /// What it does to a call, as in `the call failed with EIO`.
@@ -58,7 +92,10 @@ impl IoError {
     pub const fn effect(self) -> &'static str {
         match self {
             Self::DiskFull => "failed with ENOSPC",
-            Self::DiskError | Self::SyncError => "failed with EIO",
+            Self::DiskStaysFull => {
+                "found the disk full, and for a while whatever needed space was cut short or failed with ENOSPC"
+            }
+            Self::DiskError | Self::SyncError | Self::ReadError => "failed with EIO",
             Self::ShortWrite => "wrote only a part of its bytes",
         }
     }
@@ -120,4 +157,16 @@ pub trait TrappedCall: Send + Sync {
     fn fail(self: Box<Self>, _error: IoError) -> bool {
         false
     }
+
+    /// The disk that [`IoError::DiskStaysFull`] fills at this call.
+    fn disk(&self) -> Option<Arc<dyn FullDisk>> {
+        None
+    }
+}
+
+/// A disk that stays full until it is freed.
+#[doc(hidden)]
+pub trait FullDisk: Send + Sync {
+    /// Lets the space return. Returns how many calls were cut short or failed for lack of it.
+    fn free(&self) -> u64;
 }

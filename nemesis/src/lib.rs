@@ -41,9 +41,9 @@ pub use fault::{Fault, FaultKind};
 pub use file_damage::FileDamage;
 pub use grudge::{Shape, grudge};
 pub use inject::{Firing, LogFollower, Logs, Miss, Nemesis, Notice, Timeline};
-#[doc(hidden)]
-pub use io_error::TrappedCall;
 pub use io_error::{CallFault, IoError};
+#[doc(hidden)]
+pub use io_error::{FullDisk, TrappedCall};
 pub use message::{Batch, MessageFault, MessageKind, MessagePattern, MessagePoint, Request, Side};
 pub use plan::{Lane, Plan, PlanError};
 pub use point::{After, Call};

@@ -9,7 +9,7 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A class of system calls that change a file.
+/// A class of system calls on a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -26,11 +26,13 @@ pub enum Call {
     Rename,
     /// `unlink` and `rmdir`.
     Unlink,
+    /// `read` and its positional and vectored forms. It is no crash point, and only `read-error` can begin there.
+    Read,
 }
 
 impl Call {
-    const ALL: [Call; 6] =
-        [Call::Create, Call::Write, Call::Sync, Call::Truncate, Call::Rename, Call::Unlink];
+    const ALL: [Call; 7] =
+        [Call::Create, Call::Write, Call::Sync, Call::Truncate, Call::Rename, Call::Unlink, Call::Read];
 
     /// Its name in plans and reports.
     pub const fn name(self) -> &'static str {
@@ -41,6 +43,7 @@ impl Call {
             Call::Truncate => "truncate",
             Call::Rename => "rename",
             Call::Unlink => "unlink",
+            Call::Read => "read",
         }
     }
 }

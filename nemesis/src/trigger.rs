@@ -91,6 +91,12 @@ impl Trigger {
         matches!(self, Trigger::CrashPoint | Trigger::Call(_))
     }
 
+    /// Whether the nodes' reads must be trapped too.
+    #[doc(hidden)]
+    pub fn traps_reads(&self) -> bool {
+        matches!(self, Trigger::Call(CallPattern { call: Call::Read, .. }))
+    }
+
     /// Whether the messages between nodes must be read for it.
     pub fn reads_messages(&self) -> bool {
         matches!(self, Trigger::MessagePoint | Trigger::Message(_))
@@ -201,10 +207,15 @@ impl TryFrom<Keys> for Trigger {
             }
             Keys { call: Some(call), file, after, nth, hold, .. } => {
                 keys.only("call", &["file", "after", "nth", "hold"])?;
+                let after = after.clone().map(After::try_from).transpose()?;
+                if after.and_then(|it| it.0).is_some_and(|it| (it == Call::Read) != (*call == Call::Read)) {
+                    return Err("a read comes after `start` or `read`, and no other call comes after `read`"
+                        .to_owned());
+                }
                 Ok(Trigger::Call(CallPattern {
                     call: *call,
                     file: point::pattern(file.as_deref().unwrap_or("*"))?,
-                    after: after.clone().map(After::try_from).transpose()?,
+                    after,
                     nth: nth.unwrap_or(1),
                     hold: hold.unwrap_or(HOLD),
                 }))
@@ -271,10 +282,13 @@ impl Triggered {
                 }
             });
         }
+        if self.when.traps_reads() {
+            return Some(format!("`{kind}` cannot be triggered by a read; only read-error can"));
+        }
         if self.when.traps_files() && !AT_CALLS.iter().any(|allowed| kind == *allowed) {
             let allowed = AT_CALLS.map(FaultKind::name).join(", ");
             return Some(format!(
-                "`{kind}` cannot be triggered by a file system call; only {allowed}, disk-full, disk-error and short-write can"
+                "`{kind}` cannot be triggered by a file system call; only {allowed}, disk-full, disk-stays-full, disk-error and short-write can"
             ));
         }
         match (&*self.fault, &self.when) {
@@ -395,6 +409,8 @@ mod tests {
                 "kill n1 at write */log.# after start (call 2)",
             ),
             ("{fault: disk-full, when: {call: rename}}", "disk-full one at rename *"),
+            ("{fault: disk-stays-full, when: {call: truncate}}", "disk-stays-full one at truncate *"),
+            ("{fault: read-error, when: {call: read, after: read}}", "read-error one at read * after read"),
             ("{fault: short-write, target: n2, when: {call: write}}", "short-write n2 at write *"),
             ("{fault: mine, options: {a: 1}, when: {log: 'a|b'}}", "mine one at the log line /a|b/"),
             ("{fault: partition, shape: halves, when: leader-change}", "partition halves at a leader change"),
@@ -442,6 +458,9 @@ mod tests {
             ("disk-full", "{call: sync}", "write, create, rename"),
             ("disk-error", "crash-point", "--phases io-errors"),
             ("disk-full, disk: {space-bytes: 1}", "{call: write}", "takes no `disk`"),
+            ("read-error", "{call: write}", "`when`: read"),
+            ("read-error", "{call: read, after: sync}", "after `start` or `read`"),
+            ("kill", "{call: read}", "only read-error"),
             ("sync-error", "{call: sync}", "only in a crash image"),
             ("stop", "crash-point", "only kill, power-failure"),
             ("partition", "leader-change", "needs a `shape`"),

@@ -68,6 +68,7 @@ pub struct PointCount {
 pub struct Tripwire {
     state: Mutex<State>,
     overall: FiredPoints,
+    traps_reads: bool,
 }
 
 // No panic leaves the counts half changed, and the public types that hold one have these traits.
@@ -80,6 +81,8 @@ struct State {
     counting: bool,
     /// For each node that has made a call, the last call on each file since the node started.
     last: BTreeMap<NodeName, BTreeMap<String, Call>>,
+    /// The files that each node has read since it started.
+    read: BTreeMap<NodeName, BTreeSet<String>>,
     points: BTreeMap<Point, Counts>,
     /// By step.
     armed: BTreeMap<usize, Armed>,
@@ -124,12 +127,27 @@ pub(crate) struct Caught {
 impl Tripwire {
     /// A tripwire that adds its firings to `overall`, and goes by those counts.
     pub fn new(overall: FiredPoints) -> Self {
-        Tripwire { state: Mutex::default(), overall }
+        Tripwire { state: Mutex::default(), overall, traps_reads: false }
+    }
+
+    /// Says whether hosts must report reads too, which slows the nodes down further.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_reads(self, traps_reads: bool) -> Self {
+        Tripwire { traps_reads, ..self }
+    }
+
+    /// See [`Tripwire::with_reads`].
+    #[doc(hidden)]
+    pub fn traps_reads(&self) -> bool {
+        self.traps_reads
     }
 
     /// A node is about to be started.
     pub fn starting(&self, node: &NodeName) {
-        self.state.lock().last.get_mut(node).map(BTreeMap::clear);
+        let mut state = self.state.lock();
+        state.last.get_mut(node).map(BTreeMap::clear);
+        state.read.remove(node);
     }
 
     /// A node is about to make a call on `path`, relative to its data directory. `source` is the old
@@ -150,7 +168,10 @@ impl Tripwire {
     ) {
         let mut state = self.state.lock();
         let after = state.advance(node, call, path, source);
-        if let Some(recent) = state.recent.as_mut().filter(|recent| recent.len() < MOST_POINTS) {
+        let is_crash_point = call != Call::Read;
+        if let Some(recent) =
+            state.recent.as_mut().filter(|recent| is_crash_point && recent.len() < MOST_POINTS)
+        {
             let reached = (node.clone(), Point::new(call, path, after));
             recent.extend((!recent.contains(&reached)).then_some(reached));
         }
@@ -159,13 +180,14 @@ impl Tripwire {
         }
         let point = Point::new(call, path, after);
         let State { points, armed, interruptions, .. } = &mut *state;
-        if points.len() < MOST_POINTS || points.contains_key(&point) {
+        if is_crash_point && (points.len() < MOST_POINTS || points.contains_key(&point)) {
             let counts = points.entry(point.clone()).or_default();
             counts.seen += 1;
             counts.recent_writes += u64::from(call == Call::Write);
         }
         let mut watching = armed.iter_mut().filter(|(_, armed)| armed.nodes.contains(node));
         let wanted = watching.find_map(|(step, armed)| match &mut armed.aim {
+            Aim::LeastFired { .. } if !is_crash_point => None,
             // Whether a crash at the write of the log loses an acknowledged write depends on a race, so
             // one try says little. Every second interruption goes to the most frequent write.
             Aim::LeastFired { slack } => {
@@ -270,6 +292,9 @@ impl Tripwire {
 
     /// Counts a fault that began at a point.
     pub(crate) fn fired(&self, point: &Point) {
+        if point.call == Call::Read {
+            return;
+        }
         let mut state = self.state.lock();
         state.interruptions += u64::from(busiest(&state.points).is_some());
         state.points.values_mut().for_each(|counts| counts.recent_writes = 0);
@@ -287,6 +312,14 @@ fn busiest(points: &BTreeMap<Point, Counts>) -> Option<&Point> {
 impl State {
     /// Records a call, and returns the previous one on its file. A file keeps that when it is renamed.
     fn advance(&mut self, node: &NodeName, call: Call, path: &str, source: Option<&str>) -> After {
+        // Reads are followed separately, so that trapping them renames no crash point.
+        if call == Call::Read {
+            let files = self.read.entry(node.clone()).or_default();
+            if files.len() >= MOST_FILES {
+                files.clear();
+            }
+            return After((!files.insert(path.to_owned())).then_some(Call::Read));
+        }
         let files = self.last.entry(node.clone()).or_default();
         let previous = files.remove(source.unwrap_or(path));
         if files.len() >= MOST_FILES {

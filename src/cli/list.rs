@@ -177,6 +177,11 @@ pub(super) fn faults(registry: &Registry) -> impl Iterator<Item = (&str, String)
             nemesis::IoError::SyncError,
             "one sync fails, and a retry succeeds without saving the data; only for `explore --faults`",
         ),
+        (
+            nemesis::IoError::DiskStaysFull,
+            "from one call on, whatever needs space is cut short or fails (when: {call: write})",
+        ),
+        (nemesis::IoError::ReadError, "one read of a file fails with EIO (when: {call: read})"),
     ];
     described(&registry.faults).chain(
         at_calls

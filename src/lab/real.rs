@@ -45,6 +45,7 @@ pub(crate) struct RealLab {
     opened: u64,
     /// The end of the budget locks it for writing.
     overtime: Arc<RwLock<()>>,
+    extension: Arc<Mutex<Duration>>,
     /// Of the runs so far, sorted.
     overheads: Mutex<Vec<Duration>>,
     running: Mutex<Vec<String>>,
@@ -66,11 +67,19 @@ impl RealLab {
         let (ctrl_c, (stop, interrupt)) = (runner.options.interrupt.clone(), watch::channel(false));
         let mut pressed = ctrl_c.clone();
         let overtime = Arc::<RwLock<()>>::default();
-        let ended = overtime.clone().write_owned();
+        let extension = Arc::<Mutex<Duration>>::default();
+        let (mut ended, extended) = (Box::pin(overtime.clone().write_owned()), extension.clone());
+        let spent = async move {
+            time::sleep(budget).await;
+            if time::timeout(MOST_OVERTIME, &mut ended).await.is_none() {
+                let further = *extended.lock();
+                time::timeout(further, ended).await;
+            }
+        };
         runner.runtime.spawn(async move {
             tokio::select! {
                 Ok(()) = async { pressed.wait_for(|pressed| *pressed).await.map(drop) } => {}
-                () = async { time::sleep(budget).await; time::timeout(MOST_OVERTIME, ended).await; } => {}
+                () = spent => {}
             }
             let _ = stop.send(true);
             stop.closed().await;
@@ -83,6 +92,7 @@ impl RealLab {
             ctrl_c,
             opened: time::now(),
             overtime,
+            extension,
             overheads: Mutex::default(),
             running: Mutex::default(),
             standby: Arc::default(),
@@ -190,6 +200,10 @@ impl Lab for RealLab {
 
     fn overtime(&self) -> Overtime {
         self.overtime.clone().try_read_owned().ok()
+    }
+
+    fn extend_overtime(&self, by: Duration) {
+        *self.extension.lock() = by;
     }
 
     fn claim(&self, claim: Claim) -> Option<Slot<'_>> {

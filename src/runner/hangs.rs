@@ -22,7 +22,7 @@ use futures_util::{
     FutureExt,
     future::{BoxFuture, join_all},
 };
-use nemesis::{AnyKind, NodeName, Receipt, Span};
+use nemesis::{AnyKind, IoError, NodeName, Receipt, Span};
 use parking_lot::Mutex;
 use std::{collections::BTreeSet, time::Duration};
 use strain::Strain;
@@ -31,6 +31,8 @@ use workloads::{Client, Outcome};
 const SECOND: u64 = 1_000_000_000;
 /// A system gets so many times its `failover` and its start-up time to recover.
 const FACTOR: u64 = 3;
+/// The least that it gets after a full disk. Some programs, such as MySQL, sleep for a minute before they try again.
+pub(crate) const AFTER_FULL_DISK: Duration = Duration::from_secs(90);
 /// The longest pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(500);
 /// How many operations are drawn in search of a read or a write.
@@ -94,10 +96,14 @@ pub(super) async fn busy_machine(trial: &Trial, record: &Record) -> Option<Strin
 
 /// How long a healed system may take to serve again.
 fn patience(trial: &Trial, record: &Record) -> Duration {
-    patience_of(&trial.plan.scenario, record.set_up_ns)
+    let was_full = |fault: &Receipt<AnyKind>| {
+        fault.effect.seen && IoError::named(fault.kind.name()).is_some_and(IoError::is_lack_of_space)
+    };
+    let usual = patience_of(&trial.plan.scenario, record.set_up_ns);
+    if record.all_faults().iter().any(was_full) { usual.max(AFTER_FULL_DISK) } else { usual }
 }
 
-/// The same for a system whose set-up takes so long.
+/// The same for a system whose set-up takes so long, and whose disk was not full.
 pub(crate) fn patience_of(test: &crate::scenario::Test, set_up_ns: u64) -> Duration {
     let ns = test.bounds.heal.ns().max(FACTOR.saturating_mul(test.system.failover_ns().max(set_up_ns)));
     Duration::from_millis(ns / 1_000_000)

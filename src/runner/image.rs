@@ -53,6 +53,9 @@ pub(crate) struct Manifest {
     /// The error of the one among `crashes` that is the failure of a call.
     #[serde(default)]
     pub(crate) io_error: Option<IoError>,
+    /// For how many milliseconds that error kept the disk full.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) full_ms: Option<u64>,
     /// Where it was recorded, if it cannot be recovered anywhere else.
     pub(crate) site: Option<Location>,
     /// Whether secrets in its files have been overwritten.
@@ -99,6 +102,8 @@ pub(crate) struct Recording {
     pub(crate) is_acting: Arc<AtomicBool>,
     /// For how long calls have been held. The load is longer by that much.
     pub(crate) held_ns: Arc<AtomicU64>,
+    /// Whether all keys are read before the load, whose writes would hide what the recovery has lost.
+    pub(crate) reads_first: bool,
     /// Ends the load early.
     pub(crate) is_done: Box<dyn Fn() -> bool + Send + Sync>,
     /// Called when the load has ended. Returns `None` unless a call has been made to fail.

@@ -52,7 +52,8 @@ impl Run<'_> {
         wrong_version.iter().cloned().for_each(notice);
         let scrubber = store.scrubber();
         let fired = of_run.fired_points.clone().unwrap_or_default();
-        let tripwire = of_run.traps_files(plan).then(|| Arc::new(Tripwire::new(fired)));
+        let reads = plan.faults.triggers().any(nemesis::Trigger::traps_reads);
+        let tripwire = of_run.traps_files(plan).then(|| Arc::new(Tripwire::new(fired).with_reads(reads)));
         let kept = if let Some(standby) = standby { standby.take(plan, of_run).await? } else { None };
         let standby = standby.filter(|standby| standby.is_eligible(plan, of_run));
         let (cluster, tenancy) = match (kept, standby) {

@@ -2,6 +2,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod journal;
 mod reports;
 
 use common::{can, processes_in, run};
@@ -301,7 +302,7 @@ mod nightly {
         let plan = "steps: [{at: 3s, for: 100ms, do: {fault: disk-full, when: {call: write}}}]";
         fs::write(place.path("plan.yaml"), plan).unwrap();
         for mode in ["correct", "exits"] {
-            place.inject(mode, "--budget 40s", 0);
+            place.inject(mode, "--budget 70s", 0);
             place.json(&format!("run engine.yaml --set mode={mode} --nemesis plan.yaml --time-limit 4s"), 0);
         }
     }
@@ -309,9 +310,12 @@ mod nightly {
     #[test]
     fn a_hang_and_an_ignored_sync_are_findings_and_a_repeated_sync_only_on_request() {
         let Some(place) = Workplace::new() else { return };
-        assert_eq!(place.inject("hangs", "--fail-fast", 1)["findings"][0]["anomaly"], "does-not-recover");
+        assert_eq!(
+            place.inject("hangs", "--faults disk-error --fail-fast", 1)["findings"][0]["anomaly"],
+            "does-not-recover"
+        );
         place.inject("ignores-sync", "--fail-fast", 1);
-        place.inject("retries-sync", "--budget 40s", 0);
+        place.inject("retries-sync", "--budget 70s", 0);
         place.inject("retries-sync", "--faults sync-error --fail-fast", 1);
     }
 

@@ -113,7 +113,10 @@ impl State {
             (class == Call::Write).then(|| self.note_outside(&named));
             return None;
         };
-        if name == "." && class == Call::Create || self.is_full() {
+        if name == "." && class == Call::Create
+            || class == Call::Read && !self.wants_reads()
+            || self.is_full()
+        {
             return None;
         }
         let watch = &self.watches[node];
@@ -130,6 +133,8 @@ impl State {
             bytes: None,
             detail: call.detail(),
             is_truncating_open: call.is_truncating_open(),
+            needs_space: syscall.is_some_and(|syscall| watch.space.is_needed_by(&call.arguments, syscall)),
+            watch: node,
             can_fail: syscall.is_some(),
             can_be_short: false,
             error: None,
@@ -151,6 +156,7 @@ impl State {
                 && call.argument(1) as i32 & !libc::FALLOC_FL_KEEP_SIZE != 0;
         Ok(match syscall.class {
             _ if remaps => self.open_for_resize(&path)?.map(Effect::Remap),
+            Call::Read => None,
             Call::Sync => self.begin_sync(&path)?,
             Call::Write if self.is_log(call) => None,
             Call::Write => self.files.open(&path)?.map(Effect::Write),
@@ -168,7 +174,7 @@ impl State {
         let fd = call.written();
         matches!(fd, 1 | 2)
             && fs::metadata(call.descriptor(fd)).is_ok_and(|about| !self.files.is_followed(number(&about)))
-            && call.manner(fd, 0).is_some_and(|manner| manner.appends)
+            && call.arguments.manner(fd, 0).is_some_and(|manner| manner.appends)
     }
 
     /// What is cut off may come back, so the model must have it.
@@ -228,7 +234,8 @@ impl State {
             libc::SYS_splice => {
                 // It may block on its pipe, so other calls cannot wait for it.
                 if let Some(file) = self.files.open(&call.descriptor(call.argument(2)))? {
-                    if call.manner(call.argument(2), 0).is_some_and(|manner| manner.is_synchronous) {
+                    if call.arguments.manner(call.argument(2), 0).is_some_and(|manner| manner.is_synchronous)
+                    {
                         return Err(io::Error::other(
                             "`splice` to a file with O_SYNC or O_DSYNC cannot be followed",
                         ));
@@ -346,7 +353,7 @@ impl State {
         let mut synchronous = Vec::new();
         for (at, (request, effect)) in all.into_iter().enumerate() {
             let result = results.as_ref().map(|results| results[at]);
-            match (effect, result.zip(call.manner(request.fd, request.flags))) {
+            match (effect, result.zip(call.arguments.manner(request.fd, request.flags))) {
                 (Effect::Write(file), Some((count @ 0.., manner))) => {
                     let offset = if manner.appends { self.files.len(file.number) } else { request.offset };
                     let bytes = offset..offset + count as u64;

@@ -1,7 +1,8 @@
 //! Reads the arguments of a system call that a traced thread is about to make.
 
 use crate::trap::{
-    files::{Arguments, SYSCALLS, Syscall},
+    descriptors::Manner,
+    files::{Arguments, Syscall},
     rules::{Condition, Selection},
 };
 use libc::c_long;
@@ -14,7 +15,7 @@ use std::{
     path::PathBuf,
 };
 
-/// The calls that matter besides those of [`SYSCALLS`].
+/// The calls that matter besides each [`Syscall`].
 pub(super) const OTHERS: &[Selection] = &[
     (libc::SYS_sync, None),
     (libc::SYS_syncfs, None),
@@ -23,9 +24,6 @@ pub(super) const OTHERS: &[Selection] = &[
     (libc::SYS_mmap, Some(Condition::AnyBit(3, libc::MAP_SHARED as u32))),
     (libc::SYS_mprotect, Some(Condition::AnyBit(2, libc::PROT_WRITE as u32))),
 ];
-
-/// Since Linux 6.9: the write ignores `O_APPEND`.
-const RWF_NOAPPEND: i32 = 0x20;
 
 const NO_ACCESS: &str = "the tester may not look at the descriptors of a process that runs as another user, or that is \
     not dumpable. That needs the capability CAP_SYS_PTRACE; in Docker, add `--cap-add SYS_PTRACE`";
@@ -37,19 +35,9 @@ pub(super) struct Entered {
     pub(super) arguments: Arguments,
 }
 
-/// How a write is made, by the flags of its descriptor and its own.
-#[derive(Clone, Copy)]
-pub(super) struct Manner {
-    pub(super) appends: bool,
-    pub(super) is_synchronous: bool,
-    pub(super) is_direct: bool,
-    /// The descriptor's.
-    position: u64,
-}
-
 impl Entered {
     pub(super) fn syscall(&self) -> Option<&'static Syscall> {
-        SYSCALLS.iter().find(|syscall| syscall.number == self.number)
+        Syscall::numbered(self.number)
     }
 
     pub(super) fn argument(&self, at: usize) -> u64 {
@@ -57,35 +45,11 @@ impl Entered {
     }
 
     pub(super) fn descriptor(&self, fd: u64) -> PathBuf {
-        format!("/proc/{}/fd/{}", self.arguments.thread, fd as i32).into()
-    }
-
-    /// `own` are the flags of `pwritev2` or of an asynchronous request.
-    pub(super) fn manner(&self, fd: u64, own: i32) -> Option<Manner> {
-        let info =
-            fs::read_to_string(format!("/proc/{}/fdinfo/{}", self.arguments.thread, fd as i32)).ok()?;
-        let field = |name| info.lines().find_map(|line| Some(line.strip_prefix(name)?.trim()));
-        let flags = i32::from_str_radix(field("flags:")?, 8).ok()?;
-        Some(Manner {
-            appends: flags & libc::O_APPEND != 0 && own & RWF_NOAPPEND == 0 || own & libc::RWF_APPEND != 0,
-            // `O_SYNC` includes the bit of `O_DSYNC`.
-            is_synchronous: flags & libc::O_DSYNC != 0 || own & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0,
-            is_direct: flags & libc::O_DIRECT != 0,
-            position: field("pos:")?.parse().ok()?,
-        })
+        self.arguments.descriptor(fd)
     }
 
     pub(super) fn is_truncating_open(&self) -> bool {
-        let flags = match self.number {
-            libc::SYS_openat => Some(self.argument(2)),
-            libc::SYS_openat2 => self.arguments.word(self.argument(2)),
-            #[cfg(target_arch = "x86_64")]
-            libc::SYS_open => Some(self.argument(1)),
-            #[cfg(target_arch = "x86_64")]
-            libc::SYS_creat => return true,
-            _ => None,
-        };
-        flags.is_some_and(|flags| flags as i32 & libc::O_TRUNC != 0)
+        self.arguments.open_flags(self.number).is_some_and(|flags| flags & libc::O_TRUNC != 0)
     }
 
     /// What a reader must know of it besides its class and its file.
@@ -132,7 +96,7 @@ impl Entered {
     /// Where a write of `count` bytes began, once it has returned.
     pub(super) fn placement(&self, count: u64, len_before: u64) -> Option<(u64, Manner)> {
         let own = if self.number == libc::SYS_pwritev2 { self.argument(5) as i32 } else { 0 };
-        let manner = self.manner(self.written(), own)?;
+        let manner = self.arguments.manner(self.written(), own)?;
         let offset = match self.number {
             _ if manner.appends => len_before,
             libc::SYS_pwrite64 | libc::SYS_pwritev | libc::SYS_pwritev2 if self.argument(3) != u64::MAX => {
@@ -146,16 +110,19 @@ impl Entered {
         Some((offset, manner))
     }
 
-    /// Whether it is certain to change no file, like most writes.
+    /// Whether it is certain to touch no file, like most writes.
     ///
     /// # Errors
     /// If the thread's files are hidden from the tester.
     pub(super) fn is_irrelevant(&self) -> io::Result<bool> {
+        if let Some(read) = self.syscall().filter(|syscall| syscall.class == Call::Read) {
+            return Ok(read.spares_the_disk(&self.arguments));
+        }
         let is_write = self.syscall().is_some_and(|syscall| syscall.class == Call::Write);
         let looked = match is_write {
             true => fs::metadata(self.descriptor(self.written())).map(|about| !about.is_file()),
             false => fs::read_link(format!("/proc/{}/cwd", self.arguments.thread))
-                .map(|_| self.syscall().is_some_and(|syscall| syscall.only_opens(&self.arguments))),
+                .map(|_| self.syscall().is_some_and(|syscall| syscall.spares_the_disk(&self.arguments))),
         };
         match looked {
             Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(io::Error::other(NO_ACCESS)),

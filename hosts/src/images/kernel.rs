@@ -5,6 +5,8 @@
 //! `FURTHER_SCRIPTS` adds seeds.
 
 mod device;
+#[cfg(target_arch = "x86_64")]
+mod ext4_full;
 
 use super::{
     CallRecord, Capture, Crash, Image, Observer, Recorder, Snapshot, Trace,
@@ -40,6 +42,10 @@ impl Observer for EveryCall {
 
     fn inject(&mut self, _: &CallRecord, fail: &mut dyn FnMut(IoError) -> bool) {
         self.0.take_if(|error| fail(*error));
+    }
+
+    fn keeps_disk_full(&self) -> bool {
+        true
     }
 }
 

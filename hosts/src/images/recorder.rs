@@ -21,7 +21,7 @@ const MOST_CALLS: usize = 500_000;
 /// The most names in each of the lists of a [`Trace`].
 const MOST_NAMES: usize = 100;
 
-/// A call that changes a data directory.
+/// A call that changes a data directory, or a read that the observer has asked for.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct CallRecord {
@@ -45,6 +45,10 @@ pub struct CallRecord {
     pub is_truncating_open: bool,
     /// The error that was injected into it.
     pub error: Option<IoError>,
+    /// Whether it would fail on a full disk.
+    pub needs_space: bool,
+    /// The position of its node.
+    pub(super) watch: usize,
     pub(super) can_fail: bool,
     pub(super) can_be_short: bool,
 }
@@ -64,6 +68,8 @@ impl CallRecord {
             detail: None,
             is_truncating_open: false,
             error: None,
+            needs_space: true,
+            watch: 0,
             can_fail: true,
             can_be_short: false,
         }
@@ -74,6 +80,7 @@ impl CallRecord {
         self.can_fail
             && error.calls().contains(&self.call)
             && (error != IoError::ShortWrite || self.can_be_short)
+            && (!error.is_lack_of_space() || self.needs_space)
     }
 
     pub(super) fn abandons_pages(&self) -> bool {
@@ -90,6 +97,14 @@ pub trait Observer: Send {
     fn captured(&mut self, capture: Capture);
     /// Makes a call fail instead, by calling `fail`. That returns whether the call can fail in this way.
     fn inject(&mut self, _call: &CallRecord, _fail: &mut dyn FnMut(IoError) -> bool) {}
+    /// Whether a disk that it has filled is still full. It is asked before each call.
+    fn keeps_disk_full(&self) -> bool {
+        false
+    }
+    /// Whether reads are listed too. They can be only if this was so when their node started.
+    fn wants_reads(&self) -> bool {
+        false
+    }
 }
 
 /// A snapshot, and its place among the calls.
@@ -164,6 +179,10 @@ impl Recorder {
             let mut state = self.state.lock();
             let watch = FileWatch::new(node.name.clone(), &node.data, names.clone());
             let watch = watch.and_then(|watch| state.files.watch(&node.data, self.model).map(|()| watch));
+            #[cfg(target_os = "linux")]
+            if let Ok(watch) = &watch {
+                watch.space.reserve_files_in(&node.data);
+            }
             state.watches.push(watch.with_context(|| format!("cannot read {}", node.data.display()))?);
         }
         Ok(())
@@ -179,7 +198,8 @@ impl Recorder {
     pub(crate) fn trace(&self, command: &mut std::process::Command) -> io::Result<()> {
         let mut tracer = self.tracer.lock();
         let running = tracer.take().map_or_else(|| super::tracer::Tracer::start(self.state.clone()), Ok)?;
-        tracer.insert(running).adopt(command)
+        let reads = self.state.lock().wants_reads();
+        tracer.insert(running).adopt(command, reads)
     }
 
     #[cfg(not(target_os = "linux"))]
@@ -221,6 +241,10 @@ impl Recorder {
 }
 
 impl State {
+    pub(super) fn wants_reads(&self) -> bool {
+        self.observer.as_ref().is_some_and(|observer| observer.wants_reads())
+    }
+
     pub(super) fn is_full(&self) -> bool {
         self.error.is_some() || self.calls.len() >= MOST_CALLS || page::memory() > MOST_MEMORY / 2
     }

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     agent::clock::sys::{self, Seen, Stop, SyscallStop},
     program::state_letter,
-    trap::{self, errors, files::Arguments},
+    trap::{self, files::Arguments},
 };
 use parking_lot::Mutex;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
@@ -57,12 +57,12 @@ impl Tracer {
 
     /// Makes the command's process wait, before `exec`, until it is traced.
     #[allow(unsafe_code)]
-    pub(super) fn adopt(&self, command: &mut Command) -> io::Result<()> {
+    pub(super) fn adopt(&self, command: &mut Command, reads: bool) -> io::Result<()> {
         let (ours, mut theirs) = UnixStream::pair()?;
         ours.set_nonblocking(true)?;
         // The child has a copy of our end, so it would not notice our death.
         theirs.set_read_timeout(Some(Duration::from_secs(60)))?;
-        let mut rules = trap::rules::traced(OTHERS);
+        let mut rules = trap::rules::traced(OTHERS, reads);
         // SAFETY: the closure runs between fork and exec. It makes system calls only, and allocates nothing.
         unsafe {
             command.pre_exec(move || {
@@ -282,25 +282,14 @@ impl Tracees {
     fn allow(&mut self, call: Entered, listed: Option<usize>, is_captured: bool) {
         let (thread, mut state) = (call.arguments.thread as i32, self.state.lock());
         let begun = if state.error.is_none() { state.begin(&call) } else { Ok(None) };
-        if let State { observer: Some(observer), calls, error: None, .. } = &mut *state
-            && let Some((record, syscall)) = listed.map(|at| &mut calls[at]).zip(call.syscall())
-        {
-            let mut injected = None;
-            observer.inject(record, &mut |error| {
-                let result = errors::is_possible(&call.arguments, syscall, error)
-                    .then(|| errors::inject(&call.arguments, syscall, error));
-                injected =
-                    result.flatten().and_then(|result| sys::skip_call(thread, result).ok()).map(|()| error);
-                injected.is_some()
-            });
-            record.error = injected;
-        }
+        let has_failed = listed.and_then(|at| state.inject(&call, at)).is_some_and(|result| result < 0);
         drop(state);
         let effect = begun.unwrap_or_else(|error| {
             self.give_up(thread, error);
             None
         });
-        let Some(effect) = effect else {
+        // A program may retry a refused write very often, and there is nothing to read back.
+        let Some(effect) = effect.filter(|it| !(has_failed && matches!(it, Effect::Write(_)))) else {
             let _ = sys::resume(thread, 0);
             return;
         };

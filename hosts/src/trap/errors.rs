@@ -7,6 +7,7 @@ use super::{
     files::{Arguments, Syscall},
     memory,
     redirect::duplicate,
+    space::Space,
 };
 use crate::durability::page::PAGE;
 use nemesis::IoError;
@@ -16,6 +17,7 @@ use std::{
     os::unix::fs::FileExt,
 };
 
+pub(super) const NO_SPACE: i64 = -(libc::ENOSPC as i64);
 /// The most bytes that a short write stores.
 const LONGEST: u64 = 1 << 20;
 
@@ -30,38 +32,54 @@ pub(crate) fn short_count(offset: u64, count: u64, len: u64, is_direct: bool) ->
     }
 }
 
+/// The data of a write.
+pub(super) struct Buffers {
+    /// Addresses and lengths in the caller's memory.
+    parts: Vec<(u64, u64)>,
+    pub(super) count: u64,
+    /// `None` for the descriptor's own position.
+    pub(super) offset: Option<u64>,
+}
+
+/// `None` unless the call writes from memory.
+pub(super) fn buffers(call: &Arguments, syscall: &Syscall) -> Option<Buffers> {
+    let [_, address, length, offset, ..] = call.values;
+    let vector = || {
+        let part = |at| Some((call.word(address + 16 * at)?, call.word(address + 16 * at + 8)?));
+        (0..length.min(libc::UIO_MAXIOV as u64)).map(part).collect::<Option<Vec<_>>>()
+    };
+    let (parts, offset) = match syscall.number {
+        libc::SYS_write => (vec![(address, length)], None),
+        libc::SYS_pwrite64 => (vec![(address, length)], Some(offset)),
+        libc::SYS_writev => (vector()?, None),
+        libc::SYS_pwritev => (vector()?, Some(offset)),
+        libc::SYS_pwritev2 => (vector()?, Some(offset).filter(|it| *it != u64::MAX)),
+        _ => return None,
+    };
+    let count = parts.iter().try_fold(0u64, |sum, (_, length)| sum.checked_add(*length))?;
+    Some(Buffers { parts, count, offset })
+}
+
 /// The part of a write that is carried out.
 struct ShortWrite {
     file: File,
-    /// `None` for the descriptor's own position.
-    offset: Option<u64>,
-    /// Addresses and lengths in the caller's memory.
-    buffers: Vec<(u64, u64)>,
+    buffers: Buffers,
     count: u64,
 }
 
 impl ShortWrite {
-    fn of(call: &Arguments, syscall: &Syscall) -> Option<ShortWrite> {
-        let [fd, address, length, offset, _, own_flags] = call.values;
-        let vector = || {
-            let part = |at| Some((call.word(address + 16 * at)?, call.word(address + 16 * at + 8)?));
-            (0..length.min(libc::UIO_MAXIOV as u64)).map(part).collect::<Option<Vec<_>>>()
-        };
-        let (buffers, offset) = match syscall.number {
-            libc::SYS_write => (vec![(address, length)], None),
-            libc::SYS_pwrite64 => (vec![(address, length)], Some(offset)),
-            libc::SYS_writev => (vector()?, None),
-            libc::SYS_pwritev => (vector()?, Some(offset)),
-            libc::SYS_pwritev2 if own_flags == 0 => (vector()?, Some(offset).filter(|it| *it != u64::MAX)),
-            _ => return None,
-        };
+    /// Without a `count`, the write ends near its middle.
+    fn of(call: &Arguments, syscall: &Syscall, count: Option<u64>) -> Option<ShortWrite> {
+        let [fd, .., own_flags] = call.values;
+        let buffers =
+            buffers(call, syscall).filter(|_| syscall.number != libc::SYS_pwritev2 || own_flags == 0)?;
         let mut file = File::from(duplicate(call.thread, fd as i32)?);
         let flags = rustix::fs::fcntl_getfl(&file).ok()?.bits() as i32;
         let len = file.metadata().ok().filter(|about| about.is_file())?.len();
-        let start = if flags & libc::O_APPEND != 0 { len } else { offset.or(file.stream_position().ok())? };
-        let whole = buffers.iter().try_fold(0u64, |sum, (_, length)| sum.checked_add(*length))?;
-        let count = short_count(start.min(i64::MAX as u64), whole, len, flags & libc::O_DIRECT != 0)?;
-        Some(ShortWrite { file, offset, buffers, count })
+        let start =
+            if flags & libc::O_APPEND != 0 { len } else { buffers.offset.or(file.stream_position().ok())? };
+        let middle = short_count(start.min(i64::MAX as u64), buffers.count, len, flags & libc::O_DIRECT != 0);
+        Some(ShortWrite { file, buffers, count: count.or(middle)? })
     }
 
     fn carry_out(mut self, thread: u32) -> Option<i64> {
@@ -70,12 +88,12 @@ impl ShortWrite {
         let aligned = space.as_ptr().align_offset(PAGE as usize);
         let (bytes, memory) = (&mut space[aligned..][..self.count as usize], memory(thread).ok()?);
         let mut filled = 0;
-        for (address, length) in self.buffers {
+        for (address, length) in self.buffers.parts {
             let end = bytes.len().min(filled + length as usize);
             memory.read_exact_at(&mut bytes[filled..end], address).ok()?;
             filled = end;
         }
-        let written = match self.offset {
+        let written = match self.buffers.offset {
             Some(offset) => self.file.write_at(bytes, offset),
             None => self.file.write(bytes),
         };
@@ -83,18 +101,28 @@ impl ShortWrite {
     }
 }
 
-/// Whether a call can fail in this way.
-pub(crate) fn is_possible(call: &Arguments, syscall: &Syscall, error: IoError) -> bool {
+/// Stores the first `count` bytes of a write, and returns its result. `None` if the call cannot be divided.
+pub(super) fn write_part(call: &Arguments, syscall: &Syscall, count: u64) -> Option<i64> {
+    ShortWrite::of(call, syscall, Some(count))?.carry_out(call.thread)
+}
+
+/// Whether an error can begin at a call. A disk can also become full at a call that needs no space itself.
+pub(crate) fn is_possible(call: &Arguments, syscall: &Syscall, error: IoError, space: &Space) -> bool {
     error.calls().contains(&syscall.class)
-        && (error != IoError::ShortWrite || ShortWrite::of(call, syscall).is_some())
+        && match error {
+            IoError::ShortWrite => ShortWrite::of(call, syscall, None).is_some(),
+            IoError::DiskFull => space.is_needed_by(call, syscall),
+            _ => true,
+        }
 }
 
 /// What the call returns instead of being carried out: a count, or a negative error number. `None` if it
 /// must go on after all.
-pub(crate) fn inject(call: &Arguments, syscall: &Syscall, error: IoError) -> Option<i64> {
+pub(crate) fn inject(call: &Arguments, syscall: &Syscall, error: IoError, space: &Space) -> Option<i64> {
     match error {
-        IoError::ShortWrite => ShortWrite::of(call, syscall)?.carry_out(call.thread),
-        IoError::DiskFull => Some(-i64::from(libc::ENOSPC)),
+        IoError::ShortWrite => ShortWrite::of(call, syscall, None)?.carry_out(call.thread),
+        IoError::DiskFull => Some(NO_SPACE),
+        IoError::DiskStaysFull => space.fill(call, syscall),
         _ => Some(-i64::from(libc::EIO)),
     }
 }

@@ -1,11 +1,11 @@
-//! Handles one trapped call that may change a file, and reports it if the file is in the node's data
+//! Handles one trapped call on a file, and reports it if the file is in the node's data
 //! directory.
 
-use super::{Call, Filter, Reply, errors, memory, rules::Condition};
+use super::{Call, Filter, Reply, errors, memory, rules::Condition, space::Space};
 use crate::file_watch::FileWatch;
 use nemesis::{
-    Call::{self as Class, Create, Rename, Sync, Truncate, Unlink, Write},
-    IoError, TrappedCall,
+    Call::{self as Class, Create, Read, Rename, Sync, Truncate, Unlink, Write},
+    FullDisk, IoError, TrappedCall,
 };
 use std::{
     ffi::OsStr,
@@ -27,7 +27,7 @@ pub(crate) enum Operand {
 
 use Operand::{At, Descriptor, Mapping, Path};
 
-/// A system call that changes files.
+/// A system call that changes or reads files.
 pub(crate) struct Syscall {
     pub(crate) number: libc::c_long,
     /// What an argument must be for it to be trapped.
@@ -52,12 +52,27 @@ const fn on(number: libc::c_long, class: Class, file: Operand) -> Syscall {
 }
 
 impl Syscall {
-    /// Whether a trapped call changes nothing after all. Seccomp cannot read the flags of `openat2`.
-    pub(crate) fn only_opens(&self, call: &Arguments) -> bool {
-        self.number == libc::SYS_openat2
-            && call.word(call.values[2]).is_some_and(|how| how as u32 & CREATES == 0)
+    pub(crate) fn numbered(number: libc::c_long) -> Option<&'static Syscall> {
+        SYSCALLS.iter().chain(READS).find(|syscall| syscall.number == number)
+    }
+
+    /// Whether a trapped call neither changes nor reads a file after all. Seccomp cannot read the flags of `openat2`.
+    pub(crate) fn spares_the_disk(&self, call: &Arguments) -> bool {
+        match self.class {
+            Read => !call.reads_data(self.number),
+            _ => call.open_flags(self.number).is_some_and(|flags| flags as u32 & CREATES == 0),
+        }
     }
 }
+
+/// These are trapped only in runs that may make a read fail.
+pub(super) const READS: &[Syscall] = &[
+    on(libc::SYS_read, Read, Descriptor(0)),
+    on(libc::SYS_readv, Read, Descriptor(0)),
+    on(libc::SYS_pread64, Read, Descriptor(0)),
+    on(libc::SYS_preadv, Read, Descriptor(0)),
+    on(libc::SYS_preadv2, Read, Descriptor(0)),
+];
 
 pub(crate) const SYSCALLS: &[Syscall] = &[
     on(libc::SYS_write, Write, Descriptor(0)),
@@ -113,25 +128,34 @@ struct Waiting {
     call: Call,
     syscall: &'static Syscall,
     arguments: Arguments,
+    space: Arc<Space>,
     /// What it returns instead, if it is made to fail.
     result: Option<i64>,
 }
 
 impl TrappedCall for Waiting {
     fn can_fail(&self, error: IoError) -> bool {
-        errors::is_possible(&self.arguments, self.syscall, error)
+        errors::is_possible(&self.arguments, self.syscall, error, &self.space)
     }
 
     fn fail(mut self: Box<Self>, error: IoError) -> bool {
-        if self.filter.waits(&self.call) {
-            self.result = errors::inject(&self.arguments, self.syscall, error);
+        if !self.filter.waits(&self.call) {
+            return false;
         }
-        self.result.is_some()
+        self.result = errors::inject(&self.arguments, self.syscall, error, &self.space);
+        self.result.is_some() || error == IoError::DiskStaysFull
+    }
+
+    fn disk(&self) -> Option<Arc<dyn FullDisk>> {
+        Some(self.space.clone())
     }
 }
 
 impl Drop for Waiting {
     fn drop(&mut self) {
+        if self.result.is_none() && self.filter.waits(&self.call) {
+            self.result = self.space.intercept(&self.arguments, self.syscall);
+        }
         self.filter.answer(&self.call, self.result.map_or(Reply::Continue, Reply::Raw));
     }
 }
@@ -139,13 +163,21 @@ impl Drop for Waiting {
 /// Lets the call go on, at once or when the fault that it has triggered allows.
 pub(super) fn handle(call: Call, syscall: &'static Syscall, filter: &Arc<Filter>, watch: &FileWatch) {
     let arguments = Arguments { thread: call.thread, values: call.arguments };
-    let waiting = Waiting { filter: filter.clone(), call, syscall, arguments, result: None };
-    if syscall.only_opens(&arguments) {
-        return;
-    }
     let name = |operand| watch.name(&locate(&arguments, operand)?);
     // Start scripts make sure that the data directory exists, which it does.
-    let Some(file) = name(syscall.file).filter(|file| file != "." || syscall.class != Create) else { return };
+    let is_relevant =
+        |file: &String| (file != "." || syscall.class != Create) && !syscall.spares_the_disk(&arguments);
+    let Some(file) = name(syscall.file).filter(is_relevant) else {
+        return filter.answer(&call, Reply::Continue);
+    };
+    let waiting = Waiting {
+        filter: filter.clone(),
+        call,
+        syscall,
+        arguments,
+        space: watch.space.clone(),
+        result: None,
+    };
     let source = syscall.source.and_then(name);
     // A call of a process that has been killed meanwhile must not trigger a fault on its successor.
     if filter.waits(&waiting.call) {

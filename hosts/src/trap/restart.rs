@@ -5,7 +5,7 @@
 //! programs treat it as a disk error. Seccomp cannot close this gap. A tracer can: it sees each
 //! signal before the handler runs, and marks the call to be restarted whatever the handler's flags.
 
-use super::files::SYSCALLS;
+use super::files::{READS, SYSCALLS};
 use crate::agent::clock::sys::{self, Seen, Stop};
 use std::sync::mpsc;
 
@@ -15,19 +15,19 @@ const ERESTARTNOINTR: i64 = 513;
 
 /// Traces a child of this process and all that it starts, until it exits. Returns whether that is
 /// possible. The tracer shares its wait status, so the child must be reaped as `ProcessTree` does.
-pub(super) fn trace(root: i32) -> bool {
+pub(super) fn trace(root: i32, traps_reads: bool) -> bool {
     let options = libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACEFORK | libc::PTRACE_O_TRACEVFORK;
     let (report, seized) = mpsc::channel();
     let tracer = std::thread::Builder::new().name("trap-signals".to_owned()).spawn(move || {
         if sys::seize(root, options as usize).is_ok() && report.send(()).is_ok() {
-            pass_signals_on(root);
+            pass_signals_on(root, traps_reads);
         }
     });
     tracer.is_ok() && seized.recv().is_ok()
 }
 
 /// When the thread ends, the kernel detaches whatever it still traces.
-fn pass_signals_on(root: i32) {
+fn pass_signals_on(root: i32, traps_reads: bool) {
     loop {
         let thread = match sys::peek() {
             Ok((thread, false)) => thread,
@@ -42,7 +42,7 @@ fn pass_signals_on(root: i32) {
         let _ = match sys::wait(Some(thread)) {
             Ok(Seen::Stopped(_, Stop::Group)) => sys::listen(thread),
             Ok(Seen::Stopped(_, Stop::Signal(signal))) => {
-                restart_interrupted_call(thread).and_then(|()| sys::resume(thread, signal))
+                restart_interrupted_call(thread, traps_reads).and_then(|()| sys::resume(thread, signal))
             }
             Ok(Seen::Stopped(..)) => sys::resume(thread, 0),
             Ok(Seen::Nothing | Seen::Gone) | Err(_) => Ok(()),
@@ -50,7 +50,7 @@ fn pass_signals_on(root: i32) {
     }
 }
 
-fn restart_interrupted_call(thread: i32) -> Result<(), sys::Errno> {
+fn restart_interrupted_call(thread: i32, traps_reads: bool) -> Result<(), sys::Errno> {
     let mut regs = sys::regs(thread)?;
     if regs.rax as i64 != -ERESTARTSYS {
         return Ok(());
@@ -62,6 +62,9 @@ fn restart_interrupted_call(thread: i32) -> Result<(), sys::Errno> {
         // Only the requests that clone a file are trapped.
         libc::SYS_ioctl => super::files::CLONES.contains(&(regs.rsi as u32)),
         libc::SYS_bind | libc::SYS_getpeername | libc::SYS_sync | libc::SYS_syncfs => true,
+        number if READS.iter().any(|read| read.number == number) => {
+            traps_reads && !may_block(thread, regs.rdi as i32)
+        }
         number => SYSCALLS.iter().any(|syscall| syscall.number == number),
     };
     regs.rax = -ERESTARTNOINTR as u64;

@@ -1,6 +1,9 @@
 //! The seccomp program that says which system calls are trapped. Pure.
 
-use super::{files::SYSCALLS, syncs};
+use super::{
+    files::{READS, SYSCALLS},
+    syncs,
+};
 use crate::node_traps::NodeTraps;
 use libc::{BPF_ABS, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_JSET, BPF_K, BPF_LD, BPF_RET, BPF_W, sock_filter};
 
@@ -28,8 +31,8 @@ pub(crate) enum Condition {
 /// A system call, and when it is trapped.
 pub(crate) type Selection = (libc::c_long, Option<Condition>);
 
-fn file_calls() -> impl Iterator<Item = Selection> {
-    SYSCALLS.iter().map(|syscall| (syscall.number, syscall.condition))
+fn file_calls(reads: bool) -> impl Iterator<Item = Selection> {
+    SYSCALLS.iter().chain(if reads { READS } else { &[] }).map(|syscall| (syscall.number, syscall.condition))
 }
 
 /// Traps `connect`, `bind` and `getpeername` if `sockets`, and the calls that `traps` asks for.
@@ -38,13 +41,13 @@ pub(super) fn program(sockets: bool, traps: &NodeTraps) -> Vec<sock_filter> {
     let of_sockets =
         [libc::SYS_getpeername, libc::SYS_connect, libc::SYS_bind].into_iter().filter(|_| sockets);
     let plain = of_sockets.chain(syncs::SYSCALLS.into_iter().filter(|_| traps.faulty_disk.is_some()));
-    let all = plain.map(|number| (number, None)).chain(file_calls().filter(|_| files));
+    let all = plain.map(|number| (number, None)).chain(file_calls(traps.traps_reads()).filter(|_| files));
     compile(all, libc::SECCOMP_RET_USER_NOTIF, sockets || files)
 }
 
-/// Reports the calls that change files, and `others`, to a tracer.
-pub(crate) fn traced(others: &[Selection]) -> Vec<sock_filter> {
-    compile(file_calls().chain(others.iter().copied()), libc::SECCOMP_RET_TRACE, true)
+/// Reports the calls that change files, `others`, and reads if `reads`, to a tracer.
+pub(crate) fn traced(others: &[Selection], reads: bool) -> Vec<sock_filter> {
+    compile(file_calls(reads).chain(others.iter().copied()), libc::SECCOMP_RET_TRACE, true)
 }
 
 /// Makes syncs succeed at once.

@@ -52,7 +52,7 @@ use super::restart::trace;
 
 /// Other processors decide about a restart before the tracer is asked.
 #[cfg(not(target_arch = "x86_64"))]
-fn trace(_: i32) -> bool {
+fn trace(_: i32, _: bool) -> bool {
     false
 }
 
@@ -65,10 +65,12 @@ fn serve(filter: &Arc<Filter>, detours: Option<&Detours>, traps: &NodeTraps) {
     let mut needs_tracer = traps.files.is_some();
     while let Ok(call) = filter.next(None) {
         let Some(call) = call else { continue };
-        if std::mem::take(&mut needs_tracer) && !(traps.may_trace && trace(call.thread as i32)) {
+        if std::mem::take(&mut needs_tracer)
+            && !(traps.may_trace && trace(call.thread as i32, traps.traps_reads()))
+        {
             traps.is_interruptible.store(true, Relaxed);
         }
-        let on_file = files::SYSCALLS.iter().find(|syscall| syscall.number == call.number);
+        let on_file = files::Syscall::numbered(call.number);
         let disk = traps.faulty_disk.as_ref().filter(|_| syncs::SYSCALLS.contains(&call.number));
         match (on_file.zip(traps.files.as_ref()), disk, detours) {
             _ if call.number == libc::SYS_io_uring_setup => filter.refuse_io_uring(&call, traps),

@@ -1,4 +1,4 @@
-//! The failure of a single file system call. The step's cue makes the call fail, so this has the node
+//! An I/O error at a file system call. The step's cue makes the calls fail, so this has the node
 //! supervised: it may exit because of the error, and is then started again.
 
 use super::{Nemesis, Resource, Running};

@@ -107,6 +107,7 @@ impl Nemesis {
         let until = origin + step.until.ns();
         method.observe_early(self, &step, &mut run, until).await;
         method.last(self, &step, &mut run, until, &stop).await;
+        cue.free_disk(&mut run);
         method.observe_late(self, &step, &mut run).await;
         if let (Some(error), true) = (&run.receipt.error, run.receipt.effect.seen) {
             // A part of it was done at most.

@@ -841,7 +841,7 @@ when:
   properties:
     call:
       description: The class of a system call in the node's data directory.
-      enum: [create, write, sync, truncate, rename, unlink]
+      enum: [create, write, sync, truncate, rename, unlink, read]
     file:
       description: "The path below the data directory; `*` matches any text, and `#` a number. Default: any."
       type: string

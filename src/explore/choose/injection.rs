@@ -12,7 +12,7 @@ use crate::{
     },
 };
 use hosts::images::CallRecord;
-use nemesis::IoError;
+use nemesis::{Call, IoError};
 use rand::{Rng, RngExt};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,6 +53,11 @@ impl Aim {
         self.errors.iter().map(|(target, ..)| target)
     }
 
+    /// Whether its errors are those of reads. A trial has either only those, or none.
+    pub(crate) fn fails_reads(&self) -> bool {
+        self.targets().any(|(_, error)| *error == IoError::ReadError)
+    }
+
     pub(crate) fn only(mut self, wanted: &ErrorTarget) -> Aim {
         self.errors.retain(|(target, ..)| target == wanted);
         self
@@ -67,8 +72,11 @@ impl Aim {
         file: &str,
         occurrence: u64,
     ) -> impl Iterator<Item = Hit> {
-        let alike = self.errors.iter().filter(move |(_, tried, _)| {
-            stage == self.stage && (tried.call.call, tried.call.after) == (call.call, call.after)
+        let alike = self.errors.iter().filter(move |((_, error), tried, _)| {
+            let is_spared = error.is_lack_of_space() && tried.call.needs_space && !call.needs_space;
+            !is_spared
+                && stage == self.stage
+                && (tried.call.call, tried.call.after) == (call.call, call.after)
         });
         alike.filter_map(move |(aimed, tried, from)| {
             let hit = |target, file| Hit { target, aimed: aimed.clone(), file };
@@ -107,6 +115,17 @@ impl Injections {
                 admitted.for_each(|error| reached.entry((key.clone(), *error)).or_insert((call, 0)).1 += 1);
             }
         }
+        // A load that only overwrites must still be shown to work on a full disk.
+        let error = IoError::DiskStaysFull;
+        if errors.contains(&error) && reached.keys().all(|(_, other)| *other != error) {
+            let mut writes = recorded
+                .calls
+                .iter()
+                .enumerate()
+                .filter(|(_, call)| call.call == Call::Write && call.admits(IoError::DiskError));
+            let last = writes.rfind(|(at, _)| recorded.key(*at).0 == Stage::Load);
+            reached.extend(last.map(|(at, call)| ((recorded.key(at), error), (call, 1))));
+        }
         for (target, &(call, seen)) in &reached {
             let tried = Tried {
                 workload: recorded.workload,
@@ -140,9 +159,16 @@ impl Injections {
     }
 
     fn aim(&self, mut errors: Vec<(ErrorTarget, Tried, u64)>) -> Option<Aim> {
-        let place = |(((stage, _), _), tried, _): &(ErrorTarget, Tried, u64)| (tried.workload, *stage);
-        let (workload, stage) = place(errors.first()?);
-        errors.retain(|it| place(it) == (workload, stage));
+        let place = |(((stage, _), error), tried, _): &(ErrorTarget, Tried, u64)| {
+            (tried.workload, *stage, *error == IoError::ReadError)
+        };
+        // A disk that stays full includes a short write and a failed one, so it comes first. Reads come before the many
+        // writes of a recovery.
+        errors.sort_by_key(|(((stage, _), error), ..)| {
+            (*stage, *error != IoError::ReadError, *error != IoError::DiskStaysFull)
+        });
+        let first @ (workload, stage, _) = place(errors.first()?);
+        errors.retain(|it| place(it) == first);
         Some(Aim { workload, stage, errors, known_files: self.known_files.clone() })
     }
 

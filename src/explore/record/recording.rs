@@ -56,6 +56,27 @@ pub(crate) struct Injected {
     /// How long the nodes had served.
     pub(crate) after: Duration,
     pub(crate) at_ns: u64,
+    /// `None` while the disk is still full.
+    pub(crate) end: Option<ErrorEnd>,
+    /// The longest time for which requests then had no answer.
+    pub(crate) silence: Duration,
+}
+
+/// The instant from which the disk works again.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ErrorEnd {
+    /// The position of the next call.
+    pub(crate) call: usize,
+    pub(crate) clients: Clients,
+    pub(crate) at_ns: u64,
+}
+
+impl Injected {
+    /// For how many milliseconds the disk stayed full, if that is the error and the space has returned.
+    pub(crate) fn full_ms(&self) -> Option<u64> {
+        let end = self.end.filter(|_| self.hit.target.1 == IoError::DiskStaysFull)?;
+        Some(((end.at_ns - self.at_ns) / 1_000_000).next_multiple_of(100))
+    }
 }
 
 /// Counts of the history so far.
@@ -247,9 +268,9 @@ impl Recorded {
     /// The manifest with the crash that it started from and its I/O error, but without a crash of its own.
     pub(crate) fn earlier_faults(&self) -> Manifest {
         let mut manifest = self.manifest.clone();
-        if let Some(Injected { hit, call, occurrence, clients, .. }) = &self.injected {
+        if let Some(injected @ Injected { hit, call, occurrence, clients, .. }) = &self.injected {
             let (point, error) = (self.key(*call).1, &hit.target.1);
-            let kind = if *error == IoError::DiskFull { FaultKind::DiskFull } else { FaultKind::DiskError };
+            let kind = if error.is_lack_of_space() { FaultKind::DiskFull } else { FaultKind::DiskError };
             let (call, fault) = (&self.calls[*call], format!("{error} at {point}"));
             let receipt = self.receipt(&manifest, clients, (kind, fault), vec![call.node.to_string()]);
             // It must have ended when the crash begins, which may be before the next event.
@@ -259,7 +280,7 @@ impl Recorded {
                 ..receipt
             });
             manifest.triggers.push(trigger(call, *occurrence));
-            manifest.io_error = Some(*error);
+            (manifest.io_error, manifest.full_ms) = (Some(*error), injected.full_ms());
         }
         manifest
     }

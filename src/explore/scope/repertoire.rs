@@ -244,9 +244,15 @@ fn error_plan(
     if errors.is_empty() {
         return Err("none is among the faults; see `tolerates`, --faults and --phases".to_owned());
     }
+    let is_included = |error: &IoError| {
+        errors.contains(error)
+            || errors.contains(&error.family()) && own.own().all(|fault| fault.name != error.name())
+    };
+    errors = IoError::ALL.iter().copied().filter(is_included).collect();
     errors.retain(|error| {
-        let kind = if *error == IoError::DiskFull { FaultKind::DiskFull } else { FaultKind::DiskError };
-        listed.iter().flatten().any(|name| name == error.name()) || system.tolerates(kind, test).is_ok()
+        let kind = if error.is_lack_of_space() { FaultKind::DiskFull } else { FaultKind::DiskError };
+        listed.iter().flatten().any(|name| name == error.name() || name == error.family().name())
+            || system.tolerates(kind, test).is_ok()
     });
     let crashes = [FaultKind::Kill, FaultKind::PowerFailure].map(|kind| kind.name().to_owned()).to_vec();
     let crashes = if asked.iter().any(|name| crashes.contains(name)) {

@@ -169,8 +169,18 @@ impl ImageLab for System<'_> {
         it.shots.iter_mut().rev().enumerate().for_each(|(at, shot)| shot.clients.acknowledged = at);
         it.injected = it.calls.iter().enumerate().find_map(|(at, call)| {
             let hit = order.trial.as_ref()?.aim.hits(stage, call, &call.file, u64::MAX).next()?;
-            let (clients, after, at_ns) = Default::default();
-            Some(Injected { hit, node: call.node.clone(), call: at, occurrence: 1, clients, after, at_ns })
+            let (clients, after, at_ns, end, silence) = Default::default();
+            Some(Injected {
+                hit,
+                node: call.node.clone(),
+                call: at,
+                occurrence: 1,
+                clients,
+                after,
+                at_ns,
+                end,
+                silence,
+            })
         });
         (
             Execution {

@@ -29,6 +29,7 @@ use crate::{
         record::Record,
         responses::Responses,
         restarts::Failure,
+        service::Access,
         worker::{self, FINAL, HOLD_BACK, Shared},
     },
     time,
@@ -51,6 +52,8 @@ const SETTLE: &str = "settle";
 /// How many of those must be answered, and how many must be successful writes.
 const OPERATIONS: usize = 8;
 const WRITES: usize = 2;
+/// The most reads that a node gets before the load of a recording.
+const FIRST_READS: usize = 200;
 /// Held calls lengthen a recording to at most this many times its load.
 const MOST_STRETCH: u64 = 3;
 /// The load goes on for at most so many nanoseconds more, until each action has had a turn.
@@ -274,6 +277,23 @@ async fn write(
     }
 }
 
+/// Sends the workload's final reads to each node as ordinary reads, until one does not succeed there.
+async fn read_once(shared: &Shared) {
+    let reads = Vec::from_iter(
+        shared.arrivals.final_ops().into_iter().filter(|op| shared.access(op) == Access::Read),
+    );
+    for node in 0..shared.voters {
+        let session = shared.session(shared.new_process(), node, false);
+        let Ok(mut client) = shared.connect(&session).await else { continue };
+        for op in reads.iter().rev().take(FIRST_READS).cloned() {
+            let meta = Meta { node: Some(session.home.name.clone()), ..Meta::default() };
+            if !matches!(shared.ask(&mut *client, session.process, op, meta).await, Outcome::Ok(..)) {
+                break;
+            }
+        }
+    }
+}
+
 async fn load(
     mut recovery: Recovery<'_>,
     recording: &Recording,
@@ -286,6 +306,9 @@ async fn load(
         preloaded.map_err(|why| Setback::Doubt(Doubt::new(Cause::System, why.to_string())))?;
         // As in other runs, a power failure does not undo the set-up.
         recording.recorder.write_back();
+    }
+    if recording.reads_first {
+        recovery.watch(read_once(shared)).await?;
     }
     let (start, length) = (shared.clock.now(), plan.scenario.load.time_limit.ns());
     let given_up = start + plan.scenario.bounds.heal.ns();

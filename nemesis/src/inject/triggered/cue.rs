@@ -2,10 +2,11 @@
 
 use super::{MS, armed::Event};
 use crate::{
-    AnyFault, Effect, FaultKind, IoError, Planned,
+    AnyFault, Effect, FaultKind, FullDisk, IoError, Planned,
     inject::{Nemesis, Running},
 };
 use futures_util::future::join;
+use std::sync::Arc;
 use tokio::sync::oneshot;
 
 /// How long SIGSTOP gets to be sent before the held call goes on.
@@ -18,6 +19,7 @@ pub(in crate::inject) struct Cue {
     ending: Option<oneshot::Sender<Unhealed>>,
     message: Option<Message>,
     io_error: Option<IoError>,
+    full_disk: Option<Arc<dyn FullDisk>>,
 }
 
 /// The message at which a fault begins.
@@ -77,7 +79,16 @@ impl Cue {
         let aimed =
             || Message { fault: fault.clone().when(event.firing.when.clone()), fate: Fate::Delivered };
         let message = event.message.is_some().then(aimed);
-        (Cue { event: Some(event), ending: Some(ending), message, io_error: fault.io_error() }, Ending(ended))
+        (
+            Cue {
+                event: Some(event),
+                ending: Some(ending),
+                message,
+                io_error: fault.io_error(),
+                full_disk: None,
+            },
+            Ending(ended),
+        )
     }
 
     pub(in crate::inject) fn has_message(&self) -> bool {
@@ -119,9 +130,21 @@ impl Cue {
     pub(in crate::inject) fn fail_call(&mut self, run: &mut Running) {
         let Some(error) = self.io_error else { return };
         let held = self.event.as_mut().and_then(|event| event.held.take());
+        self.full_disk =
+            held.as_ref().filter(|_| error == IoError::DiskStaysFull).and_then(|held| held.disk());
         run.receipt.effect = match held.is_some_and(|held| held.fail(error)) {
             true => Effect::seen(format!("a call of {} {}", run.receipt.on, error.effect())),
             false => Effect::missing("the call could not be made to fail"),
+        };
+    }
+
+    /// Lets the space return, if the fault has filled a disk.
+    pub(in crate::inject) fn free_disk(&mut self, run: &mut Running) {
+        let Some(disk) = self.full_disk.take().filter(|_| run.receipt.effect.seen) else { return };
+        let on = &run.receipt.on;
+        run.receipt.effect = match disk.free() {
+            0 => Effect::missing(format!("no call of {on} needed space while its disk was full")),
+            calls => Effect::seen(format!("the disk of {on} was too full for {calls} of its calls")),
         };
     }
 

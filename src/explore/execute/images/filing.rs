@@ -91,10 +91,11 @@ impl Job<'_, '_> {
             *self.is_movable.get_or_insert_with(|| self.cluster.passes_elsewhere(&its_test, &control));
         let (id, test) = (campaign.next_finding_id(), &shared.tests[recorded.workload]);
         let failure = Failure { id, test, recorded, choice, image, observation, is_movable };
-        let finding = failure.replay(self).map_err(|error| format!("{error:#}"))?;
+        let mut finding = failure.replay(self).map_err(|error| format!("{error:#}"))?;
         if finding.confirmed {
             self.check_control(observation)
                 .inspect_err(|_| evidence::delete(&finding, &campaign.settings.directory))?;
+            finding.caveats.extend(self.inject_again(observation, choice));
         }
         let outcome = self.add(observation, (class, error, point), finding);
         if outcome == Outcome::Valid {

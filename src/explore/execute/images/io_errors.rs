@@ -1,4 +1,4 @@
-//! The phase `io-errors`: makes one call fail, lets the load go on, and checks images of what is left.
+//! The phase `io-errors`: makes a call fail or fills the disk there, lets the load go on, and checks images of what is left.
 //!
 //! ```text
 //! load ─ the call fails ─ more load, or the node exits ─┬─ an anomaly, or no answers ─▶ a live run decides
@@ -6,6 +6,7 @@
 //! ```
 
 use super::{
+    cluster::Patience,
     job::{FIRST_LOAD, Job},
     lab::Order,
     sampler::{PATIENCE, SHORT_SILENCE, Trial},
@@ -15,38 +16,57 @@ use crate::{
     explore::{
         choose::{image_steps::Step, injection::Aim},
         record::{
-            Note, ObservationId, Requirement, Role,
+            Note, Observation, ObservationId, Requirement, Role,
             recording::{Check, Choice, Recorded},
         },
         scope::{ErrorPlan, ErrorTarget, Model, Phase, Stage},
     },
     runner::hangs,
+    shrink::related_sighting,
 };
-use std::time::Duration;
+use nemesis::IoError;
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// How long a load waits for a point, and how long a recovery does once it serves.
 const WAIT: Duration = FIRST_LOAD.saturating_add(Duration::from_secs(1));
 const WAIT_IN_RECOVERY: Duration = Duration::from_millis(300);
 /// How many images are checked of the time just after an error, each after a further acknowledged write.
 const EARLY_IMAGES: usize = 2;
+/// At most so much of the time for which programs sleep after a full disk is added to the budget.
+const MOST_EXTENSION: Duration = Duration::from_secs(300);
+/// How often the error of a new finding is injected again, at most.
+const REPEATS: usize = 3;
+const NOT_REPEATED: &str = "Its image fails again, but further injections of the same error left no such image. It may depend on timing.";
 
 /// The images of a trial, the one that needs the fewest faults first.
 fn images(recorded: &Recorded, recording: usize, models: &[Model]) -> Vec<Choice> {
     let (last, mut all) = (recorded.shots.len() - 1, Vec::new());
     all.extend(models.iter().map(|&model| Choice { recording, shot: last, model }));
-    let mut acknowledged = recorded.injected.as_ref().map_or(0, |it| it.clients.acknowledged_writes);
-    let has_more = |shot: &usize| {
-        let now = recorded.shots[*shot].clients.acknowledged_writes;
-        std::mem::replace(&mut acknowledged, now) < now
+    let Some(injected) = &recorded.injected else { return all };
+    let after = |mut acknowledged: usize| {
+        let has_more = move |shot: &usize| {
+            let (before, now) = (acknowledged, recorded.shots[*shot].clients.acknowledged_writes);
+            acknowledged = before.max(now);
+            before < now
+        };
+        (0..last).filter(has_more).take(EARLY_IMAGES)
     };
-    let early = (0..last).filter(has_more).take(EARLY_IMAGES);
-    all.extend(early.flat_map(|shot| models.last().map(|&model| Choice { recording, shot, model })));
+    let mut early = BTreeSet::from_iter(after(injected.clients.acknowledged_writes));
+    if let Some(end) = injected.end.filter(|_| injected.full_ms().is_some()) {
+        // What the full disk has left, and the first writes on top of that.
+        early.extend((0..last).find(|shot| recorded.shots[*shot].call >= end.call));
+        early.extend(after(end.clients.acknowledged_writes));
+    }
+    all.extend(
+        early.into_iter().flat_map(|shot| models.last().map(|&model| Choice { recording, shot, model })),
+    );
     all
 }
 
 impl Job<'_, '_> {
     pub(super) fn inject_errors(&mut self, plan: &ErrorPlan) -> Result<(), String> {
-        let (shared, deadlines) = (self.shared, self.shared.campaign.error_deadlines(self.shared.is_late));
+        let (shared, mut deadlines) =
+            (self.shared, self.shared.campaign.error_deadlines(self.shared.is_late));
         self.cluster.phase = Phase::IoErrors;
         if self.first_look_ends.is_some() && !shared.is_over(Phase::IoErrors, deadlines) {
             self.record_next(Step::RecordLoad)?;
@@ -60,6 +80,13 @@ impl Job<'_, '_> {
         if self.pool.len() == shared.tests.len() && !shared.is_over(Phase::IoErrors, deadlines) {
             self.record_next(Step::RecordRecovery)?;
         }
+        // The budget does not interrupt the phase from here on. It ends by its deadlines, which may move.
+        let (_overtime, latest) = (shared.campaign.lab.overtime(), deadlines.mandatory + MOST_EXTENSION);
+        if let Some(&model) = models.first().filter(|_| plan.errors.contains(&IoError::ReadError))
+            && !shared.is_over(Phase::IoErrors, deadlines)
+        {
+            (0..shared.tests.len()).try_for_each(|workload| self.plan_reads(workload, model))?;
+        }
         while !shared.is_over(Phase::IoErrors, deadlines) && !models.is_empty() {
             let (state, began) = (shared.campaign.images.lock(), shared.now());
             let further =
@@ -71,7 +98,7 @@ impl Job<'_, '_> {
             let made = state.injecting.1;
             let is_long = made == 0 || state.injections.count_open() == 0 && made.is_multiple_of(2);
             drop(state);
-            self.trial(aim, is_long, &models)?;
+            deadlines.mandatory = latest.min(deadlines.mandatory + self.trial(aim, is_long, &models)?);
             let mut state = shared.campaign.images.lock();
             state.injecting = (state.injecting.0 + (shared.now() - began), state.injecting.1 + 1);
             drop(state);
@@ -102,8 +129,42 @@ impl Job<'_, '_> {
         Ok(survived)
     }
 
-    /// Records a run until one of these errors has been injected, and checks what follows from it.
-    fn trial(&mut self, aim: Aim, is_long: bool, models: &[Model]) -> Result<(), String> {
+    /// A recording of the reads with which the nodes recover from a crash after the whole load.
+    fn order_with_reads(&mut self, workload: usize, model: Model, load: Duration) -> Order {
+        let image = self.pool[workload].image(self.pool[workload].shots.len() - 1, model, 0);
+        Order { has_reads: true, actions: Vec::new(), ..self.order(workload, Some(image), load) }
+    }
+
+    /// Enters the reads of a recovery as goals. Other recordings do not trace reads, which are no crash points.
+    fn plan_reads(&mut self, workload: usize, model: Model) -> Result<(), String> {
+        let (campaign, order) =
+            (self.shared.campaign, self.order_with_reads(workload, model, WAIT_IN_RECOVERY));
+        let (observation, recorded) = self.cluster.record(&order, Role::Recording);
+        let recorded = match (observation.run.outcome, recorded) {
+            (Outcome::Valid, Some(recorded)) => recorded,
+            (Outcome::Invalid, Some(recorded)) => {
+                if self.file_recording(&observation, &order, &recorded)? != Outcome::Valid {
+                    return Ok(());
+                }
+                recorded
+            }
+            _ => {
+                return Err(format!(
+                    "the reads of a recovery could not be recorded: {}",
+                    observation.run.objection
+                ));
+            }
+        };
+        let targets = campaign.images.lock().injections.add(&recorded, &[IoError::ReadError]);
+        let mut ledger = campaign.ledger.lock();
+        let is_mandatory = ledger.is_mandatory(&Requirement::Phase(Phase::IoErrors));
+        targets
+            .into_iter()
+            .for_each(|it| ledger.plan(Requirement::IoError(it), is_mandatory, Duration::ZERO));
+        Ok(())
+    }
+
+    fn order_of_trial(&mut self, aim: &Aim, is_long: bool, mildest: Model) -> Order {
         let (shared, is_recovery) = (self.shared, aim.stage == Stage::Recovery);
         let recovery =
             self.pool.get(shared.tests.len()).filter(|it| is_recovery && it.workload == aim.workload);
@@ -117,15 +178,31 @@ impl Job<'_, '_> {
         } else {
             SHORT_SILENCE
         };
-        let trial = Some(Trial { aim: aim.clone(), wait, silence, is_long });
-        let order = Order { trial, ..self.order(aim.workload, from, wait + 2 * PATIENCE + silence) };
-        let _overtime = shared.campaign.lab.overtime();
+        let silence_after_full_disk = if is_patient { silence.max(hangs::AFTER_FULL_DISK) } else { silence };
+        let trial = Some(Trial { aim: aim.clone(), wait, silence, silence_after_full_disk, is_long });
+        let load = wait + 3 * PATIENCE + silence_after_full_disk;
+        match aim.fails_reads() {
+            true => Order { trial, ..self.order_with_reads(aim.workload, mildest, load) },
+            false => Order { trial, ..self.order(aim.workload, from, load) },
+        }
+    }
+
+    /// Records a run until one of these errors has been injected, and checks what follows from it. Returns for how
+    /// long a system that passed has slept after a full disk.
+    fn trial(&mut self, aim: Aim, is_long: bool, models: &[Model]) -> Result<Duration, String> {
+        let (shared, order) = (self.shared, self.order_of_trial(&aim, is_long, models[0]));
         let (observation, recorded) = self.cluster.record(&order, Role::Recording);
         let (mut outcome, mut executions) = (observation.run.outcome, vec![observation.id]);
+        let injected = recorded.as_ref().and_then(|it| it.injected.as_ref());
+        let has_slept =
+            injected.is_some_and(|it| it.hit.target.1.is_lack_of_space() && it.silence > PATIENCE);
+        if has_slept {
+            shared.campaign.lab.extend_overtime(MOST_EXTENSION);
+        }
         if let Some(recorded) = recorded.as_ref().filter(|_| observation.has_failed()) {
             outcome = self.file_recording(&observation, &order, recorded)?;
         }
-        let hit = recorded.as_ref().and_then(|it| Some(it.injected.as_ref()?.hit.clone()));
+        let hit = injected.map(|it| it.hit.clone());
         let Some((hit, recorded)) = hit.zip(recorded) else {
             match outcome {
                 Outcome::Valid => aim.targets().for_each(|target| self.miss(aim.workload, target)),
@@ -138,8 +215,10 @@ impl Job<'_, '_> {
                 let first = aim.targets().take(1).cloned().map(Requirement::IoError);
                 shared.campaign.ledger.lock().credit(first.collect(), executions);
             }
-            return Ok(());
+            return Ok(Duration::ZERO);
         };
+        let slept = if has_slept && outcome == Outcome::Valid { recorded.took } else { Duration::ZERO };
+        self.trial_order = Some(order);
         if outcome == Outcome::Valid {
             self.pool.push(recorded);
             let checked = self.check_trial(models, &mut executions);
@@ -147,12 +226,15 @@ impl Job<'_, '_> {
             outcome = checked?;
         }
         if outcome == Outcome::CutShort {
-            return Ok(());
+            return Ok(Duration::ZERO);
         } else if hit.target != hit.aimed {
             self.miss(aim.workload, &hit.aimed);
         }
         shared.campaign.images.lock().injections.finish(aim.workload, &hit.target, outcome);
-        let mut tested = Vec::from(Requirement::of_fault(&observation.workload, hit.target.1.name()));
+        let names = BTreeSet::from([hit.target.1.name(), hit.target.1.family().name()]);
+        let mut tested = Vec::from_iter(
+            names.into_iter().flat_map(|name| Requirement::of_fault(&observation.workload, name)),
+        );
         let (error, mut ledger) = (Requirement::IoError(hit.target), shared.campaign.ledger.lock());
         let is_mandatory = ledger.is_mandatory(&Requirement::Phase(Phase::IoErrors));
         ledger.plan(error.clone(), is_mandatory, Duration::ZERO);
@@ -162,7 +244,33 @@ impl Job<'_, '_> {
             Requirement::Phase(Phase::IoErrors),
         ]);
         ledger.credit(tested, executions);
-        Ok(())
+        Ok(slept)
+    }
+
+    /// Repeats the I/O error that came before a failing image, since the replay of an image only opens what the error has
+    /// left. Returns a caveat if no new image fails in the same way.
+    pub(super) fn inject_again(&self, failure: &Observation, choice: Choice) -> Option<&'static str> {
+        let (injected, mut order) =
+            (self.pool[choice.recording].injected.as_ref()?, self.trial_order.clone()?);
+        let trial = order.trial.as_mut()?;
+        trial.aim = trial.aim.clone().only(&injected.hit.aimed);
+        let is_alike = |other: &Observation| {
+            failure.run.sightings.iter().any(|seen| related_sighting(&other.run, &seen.symptom).is_some())
+        };
+        let fails = |recorded: &Recorded, Choice { shot, model, .. }| {
+            let (test, image) =
+                (&self.shared.tests[order.workload], Arc::new(recorded.image(shot, model, 0)));
+            is_alike(&self.cluster.check(test, &image, self.cluster.purpose(&image), Patience::Short))
+        };
+        let recurs = |_| {
+            let (observation, recorded) = self.cluster.record(&order, Role::Recording);
+            is_alike(&observation)
+                || recorded
+                    .is_some_and(|new| images(&new, 0, &[choice.model]).into_iter().any(|it| fails(&new, it)))
+        };
+        self.shared.campaign.lab.say("I/O errors: injecting that error again");
+        let has_recurred = (0..REPEATS).take_while(|_| !self.shared.is_stopped()).any(recurs);
+        (!has_recurred).then_some(NOT_REPEATED)
     }
 
     fn miss(&self, workload: usize, target: &ErrorTarget) {

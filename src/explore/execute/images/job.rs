@@ -68,6 +68,8 @@ pub(super) struct Job<'a, 'c> {
     /// Whether the workload fails without a crash unless it has only one client.
     is_sequential: bool,
     pub(super) first_look_ends: Option<Duration>,
+    /// That of the latest trial of an I/O error.
+    pub(super) trial_order: Option<Order>,
     loads: u32,
     recoveries: u32,
     unusable: u32,
@@ -92,6 +94,7 @@ impl<'a, 'c> Job<'a, 'c> {
             is_movable: None,
             is_sequential: false,
             first_look_ends: None,
+            trial_order: None,
             loads: 0,
             recoveries: 0,
             unusable: 0,
@@ -205,7 +208,7 @@ impl<'a, 'c> Job<'a, 'c> {
         let mut test = self.shared.tests[workload].clone();
         test.load.clients = if self.is_sequential { 1 } else { test.load.clients };
         (test.load.time_limit.0, test.seed) = (load, Some(self.rng.random::<u32>().into()));
-        Order { actions: self.shared.actions(&test), workload, test, from, trial: None }
+        Order { actions: self.shared.actions(&test), workload, test, from, trial: None, has_reads: false }
     }
 
     /// A recording without an anomaly, which each of its images would show too. One that has an anomaly is filed.

@@ -57,6 +57,8 @@ pub(crate) struct Order {
     /// Without an image, the nodes are new.
     pub(crate) from: Option<CrashImage>,
     pub(crate) trial: Option<Trial>,
+    /// Whether the reads before its first successful operation are recorded too.
+    pub(crate) has_reads: bool,
     /// The names of the actions that run beside its load.
     pub(crate) actions: Vec<String>,
 }
@@ -125,8 +127,7 @@ impl ImageLab for Runner {
         let (test, from, began) = (&order.test, order.start(), time::now());
         let (file_system, rng) =
             (test.system.file_system(), stream(test.seed.unwrap_or_default(), "snapshots"));
-        let sampler =
-            Sampler::new(order.from.as_ref(), rng, names, order.trial.clone(), test.load.op_timeout.ns());
+        let sampler = Sampler::new(order, rng, names);
         let (history, tape, held_ns) =
             (sampler.history.clone(), sampler.tape.clone(), sampler.held_ns.clone());
         let sampler = Arc::new(Mutex::new(sampler));
@@ -138,6 +139,7 @@ impl ImageLab for Runner {
             actions: order.actions.clone(),
             is_acting: sampler.lock().is_acting.clone(),
             held_ns,
+            reads_first: order.has_reads,
             is_done: Box::new(move || polled.lock().is_done()),
             end: Box::new(move || asked.lock().end()),
         };

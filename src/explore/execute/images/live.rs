@@ -16,6 +16,11 @@ use std::time::Duration;
 /// How often a live plan repeats its crashes.
 const ROUNDS: u64 = 5;
 
+/// The `for` of a step. A disk stays full for as long as it did in the recording.
+fn length_ms(full_ms: Option<u64>) -> u64 {
+    full_ms.unwrap_or(200)
+}
+
 /// A test that does to running nodes what was done to those of a recording.
 pub(super) fn of_recording(mut test: Test, recorded: &Recorded) -> Option<Test> {
     match (&recorded.injected, &recorded.parent) {
@@ -35,15 +40,16 @@ fn with_error(test: Test, recorded: &Recorded) -> Option<Test> {
     let error = if *error == IoError::SyncError { IoError::DiskError } else { *error };
     let fault =
         json!({"fault": error, "when": trigger(&recorded.calls[injected.call], injected.occurrence)?});
+    let length = length_ms(injected.full_ms());
     let steps = match stage {
         Stage::Recovery => {
-            vec![step(1_000, 200, &json!({"fault": "kill", "target": "all"})), step(1_001, 200, &fault)]
+            vec![step(1_000, 200, &json!({"fault": "kill", "target": "all"})), step(1_100, length, &fault)]
         }
-        _ => vec![step(0, 200, &fault)],
+        _ => vec![step(0, length, &fault)],
     };
     let plan: Plan<AnyFault> = serde_json::from_value(json!({"steps": steps})).ok()?;
     let mut test = Test { nemesis: NemesisSection::of(&plan), seed: None, ..test };
-    test.load.time_limit = Span::ms(1_000 * (5 + 2 * injected.after.as_secs()));
+    test.load.time_limit = Span::ms(1_000 * (5 + 2 * (injected.after.as_secs() + length / 1_000)));
     Some(test)
 }
 
@@ -58,16 +64,16 @@ pub(super) fn with_crashes(test: Test, manifest: &Manifest, round: Duration) -> 
         // A crash must not come before the error.
         let when = when.as_ref().filter(|_| manifest.io_error.is_none() || crash.kind.fails_writes());
         when.iter().for_each(|when| fault["when"] = json!(when));
-        fault
+        (fault, length_ms(manifest.full_ms.filter(|_| crash.kind.fails_writes())))
     });
-    let faults: Vec<Json> = faults.collect();
-    let round = round.as_secs().max(3) * 1_000;
+    let faults: Vec<(Json, u64)> = faults.collect();
+    let round = round.as_secs().max(3) * 1_000 + 2 * manifest.full_ms.unwrap_or(0);
     let steps = (0..ROUNDS).flat_map(|number| {
         let at = 2_000 + number * round;
-        faults.iter().zip(0..).map(move |(fault, later)| match fault.get("when") {
+        faults.iter().zip(0..).map(move |((fault, length), later)| match fault.get("when") {
             // One that is armed while the node is down fires during its recovery.
-            Some(_) => step(at + later, 200, fault),
-            None => step(at + later.min(1) * round / 2, 200, fault),
+            Some(_) => step(at + later, *length, fault),
+            None => step(at + later.min(1) * round / 2, *length, fault),
         })
     });
     let plan: Plan<AnyFault> = serde_json::from_value(json!({"steps": steps.collect::<Vec<_>>()})).ok()?;

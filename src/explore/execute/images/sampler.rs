@@ -1,25 +1,25 @@
 //! Watches the calls and the history of a recording: takes its snapshots, and injects its I/O error.
 
-use super::silence::Silence;
+use super::{lab::Order, silence::Silence};
 use crate::{
     adapter::hooks::is_read,
     explore::{
         choose::injection::Aim,
         record::{
             names::Names,
-            recording::{Clients, HOLD, Injected, Occasion, Shot, point_of},
+            recording::{Clients, ErrorEnd, HOLD, Injected, Occasion, Shot, point_of},
         },
         scope::{PointKey, Stage},
     },
     runner::{
-        image::{AfterError, CrashImage, tape::Tape},
+        image::{AfterError, tape::Tape},
         journal::Kept,
     },
     time,
 };
 use checkers::{Kind, Process};
 use hosts::images::{CallRecord, Capture, Observer, Snapshot};
-use nemesis::{IoError, NodeName};
+use nemesis::{Call, IoError, NodeName};
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -48,6 +48,10 @@ const AFTER_ERROR_NS: u64 = SECOND / 2;
 const ANSWERS: usize = 8;
 pub(super) const PATIENCE: Duration = Duration::from_secs(4);
 const OVERDUE_NS: u64 = SECOND / 4;
+/// A disk stays full for at least the first time and until so many writes have been answered, but no longer than
+/// the second time. A long trial uses all of that.
+const FULL_NS: (u64, u64) = (3 * SECOND / 10, 3 * SECOND);
+const ANSWERS_WHILE_FULL: usize = 4;
 /// No answer for this long suggests a hang.
 pub(super) const SHORT_SILENCE: Duration = Duration::from_secs(2);
 
@@ -59,6 +63,8 @@ pub(crate) struct Trial {
     pub(super) wait: Duration,
     /// How long it waits for an answer after the error.
     pub(super) silence: Duration,
+    /// The same after a full disk.
+    pub(super) silence_after_full_disk: Duration,
     /// Whether it lasts for the whole [`PATIENCE`], in which background work may run into the error's effects.
     pub(super) is_long: bool,
 }
@@ -73,6 +79,7 @@ pub(super) struct Sampler {
     rng: ChaCha8Rng,
     names: Names,
     trial: Option<Trial>,
+    has_reads: bool,
     silence: Silence,
     /// The lengths of the history and of the tape when the load ended.
     ended: Option<(usize, usize)>,
@@ -91,6 +98,8 @@ pub(super) struct Sampler {
     current: Option<(PointKey, u64)>,
     occasion: Occasion,
     seen: BTreeMap<PointKey, u64>,
+    /// The same for the calls that need space, since a live `disk-full` counts only those.
+    seen_needing_space: BTreeMap<PointKey, u64>,
     seen_on: BTreeMap<(PointKey, Occasion), u64>,
     /// The files whose last call has emptied them.
     truncated: BTreeSet<(NodeName, String)>,
@@ -98,18 +107,14 @@ pub(super) struct Sampler {
 }
 
 impl Sampler {
-    pub(super) fn new(
-        from: Option<&CrashImage>,
-        rng: ChaCha8Rng,
-        names: Names,
-        trial: Option<Trial>,
-        op_timeout_ns: u64,
-    ) -> Sampler {
+    pub(super) fn new(order: &Order, rng: ChaCha8Rng, names: Names) -> Sampler {
         let (history, tape, held_ns, clients, seen, shots) = Default::default();
         let (injected, calls, served_from, served_ns, current) = Default::default();
         let (is_acting, occasion, seen_on, truncated) = Default::default();
-        let (stage, inherited) =
-            from.map_or((Stage::FirstStart, 0), |image| (Stage::Recovery, image.history.len()));
+        let (stage, inherited) = order
+            .from
+            .as_ref()
+            .map_or((Stage::FirstStart, 0), |image| (Stage::Recovery, image.history.len()));
         Sampler {
             inherited,
             history,
@@ -117,8 +122,10 @@ impl Sampler {
             held_ns,
             rng,
             names,
-            trial,
-            silence: Silence::new(op_timeout_ns),
+            trial: order.trial.clone(),
+            has_reads: order.has_reads,
+            seen_needing_space: BTreeMap::new(),
+            silence: Silence::new(order.test.load.op_timeout.ns()),
             ended: None,
             injected,
             is_stuck: false,
@@ -161,6 +168,20 @@ impl Sampler {
         }
     }
 
+    /// Ends a full disk that has lasted long enough.
+    fn free_disk_if_due(&mut self) {
+        let (Some(injected @ Injected { end: None, .. }), Some(trial)) = (&mut self.injected, &self.trial)
+        else {
+            return;
+        };
+        let (age, answers) =
+            (time::now() - injected.at_ns, self.clients.answered_writes - injected.clients.answered_writes);
+        if age >= FULL_NS.1 || !trial.is_long && age >= FULL_NS.0 && answers >= ANSWERS_WHILE_FULL {
+            let at_ns = injected.at_ns + age.min(FULL_NS.1);
+            injected.end = Some(ErrorEnd { call: self.calls, clients: self.clients, at_ns });
+        }
+    }
+
     pub(super) fn shoot(&mut self, stage: Stage, call: usize, is_under_way: bool, snapshot: Snapshot) {
         // The tape must have every operation that the history has, so it is measured second.
         self.count();
@@ -175,14 +196,21 @@ impl Sampler {
 
     /// Whether a trial has run long enough after its error, or has timed out before reaching any of its points.
     pub(super) fn is_done(&mut self) -> bool {
-        let Some(&Trial { wait, silence, is_long, .. }) = self.trial.as_ref() else { return false };
+        let Some(&Trial { wait, silence, silence_after_full_disk, is_long, .. }) = self.trial.as_ref() else {
+            return false;
+        };
         self.count();
-        let Some(injected) = &self.injected else {
+        self.free_disk_if_due();
+        let Some(injected) = &mut self.injected else {
             return self.served_ns.is_some_and(|since| time::now() - since >= wait.as_nanos() as u64);
         };
+        let Some(end) = injected.end else { return false };
         let (age, answers) =
-            (time::now() - injected.at_ns, self.clients.answered_writes - injected.clients.answered_writes);
-        let silent_ns = self.silence.length_ns(injected.at_ns, time::now());
+            (time::now() - end.at_ns, self.clients.answered_writes - end.clients.answered_writes);
+        let silent_ns = self.silence.length_ns(end.at_ns, time::now());
+        injected.silence = injected.silence.max(Duration::from_nanos(silent_ns));
+        let silence =
+            if injected.hit.target.1.is_lack_of_space() { silence_after_full_disk } else { silence };
         self.is_stuck |= silent_ns >= silence.as_nanos() as u64;
         let has_seen_enough =
             !is_long && age >= AFTER_ERROR_NS && answers >= ANSWERS || age >= PATIENCE.as_nanos() as u64;
@@ -212,6 +240,7 @@ impl Observer for SharedSampler {
     fn wants(&mut self, call: &CallRecord) -> Option<Duration> {
         let sampler = &mut *self.0.lock();
         sampler.count();
+        sampler.free_disk_if_due();
         sampler.calls += 1;
         sampler.served_from += usize::from(sampler.served_ns.is_none());
         let key = (sampler.stage, point_of(call, &sampler.names.mask(&call.path)));
@@ -221,11 +250,15 @@ impl Observer for SharedSampler {
         sampler.truncated.extend(call.is_truncating_open.then_some(file));
         sampler.occasion = Occasion { is_after_truncation, is_in_action };
         *sampler.seen.entry(key.clone()).or_default() += 1;
+        *sampler.seen_needing_space.entry(key.clone()).or_default() += u64::from(call.needs_space);
         let seen = sampler.seen_on.entry((key.clone(), sampler.occasion)).or_default();
         *seen += 1;
         let is_wanted = match sampler.stage {
-            _ if sampler.trial.is_some() => {
-                sampler.injected.as_ref().is_some_and(|it| sampler.calls <= it.call + 1 + SHOTS_AFTER_ERROR)
+            _ if call.call == Call::Read => false,
+            _ if sampler.trial.is_some() || sampler.has_reads => {
+                sampler.injected.as_ref().is_some_and(|it| {
+                    sampler.calls <= it.end.map_or(it.call + 1, |end| end.call) + SHOTS_AFTER_ERROR
+                })
             }
             _ if sampler.shots.len() >= MOST_SHOTS => false,
             Stage::FirstStart => *seen == 1 && sampler.held_ns.load(Relaxed) < FIRST_START_NS,
@@ -246,6 +279,15 @@ impl Observer for SharedSampler {
         }
     }
 
+    fn keeps_disk_full(&self) -> bool {
+        self.0.lock().injected.as_ref().is_some_and(|it| it.end.is_none())
+    }
+
+    fn wants_reads(&self) -> bool {
+        let sampler = self.0.lock();
+        sampler.has_reads && sampler.served_ns.is_none()
+    }
+
     fn inject(&mut self, call: &CallRecord, fail: &mut dyn FnMut(IoError) -> bool) {
         let sampler = &mut *self.0.lock();
         let (None, Some(Trial { aim, .. }), Some((key, _))) =
@@ -257,10 +299,20 @@ impl Observer for SharedSampler {
         let file = sampler.names.mask(&call.path);
         let hit = aim.hits(key.0, call, &file, occurrence).find(|hit| fail(hit.target.1));
         sampler.injected = hit.map(|hit| Injected {
+            occurrence: if hit.target.1 == IoError::DiskFull {
+                sampler.seen_needing_space[key].max(1)
+            } else {
+                occurrence
+            },
+            end: (hit.target.1 != IoError::DiskStaysFull).then(|| ErrorEnd {
+                call: sampler.calls,
+                clients: sampler.clients,
+                at_ns: time::now(),
+            }),
+            silence: Duration::ZERO,
             hit,
             node: call.node.clone(),
             call: sampler.calls - 1,
-            occurrence,
             clients: sampler.clients,
             after: Duration::from_nanos(sampler.served_ns.map_or(0, |since| time::now() - since)),
             at_ns: time::now(),
