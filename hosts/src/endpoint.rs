@@ -71,6 +71,25 @@ impl Endpoint {
         let _ = SockRef::from(&self.stream).set_linger(None);
     }
 
+    /// Sends last bytes and a clean end to a program that may still be sending. Closing a socket with unread input
+    /// would cause a reset, so that input is discarded until it ends, or for at most `linger`.
+    pub(crate) async fn close_after(self, mut bytes: &[u8], linger: Duration) {
+        let send = async {
+            while !bytes.is_empty() {
+                bytes = &bytes[self.write(bytes).await?..];
+            }
+            self.shut_down();
+            Ok::<(), Reset>(())
+        };
+        let discard = async {
+            let mut buffer = vec![0; 64 << 10];
+            while self.read(&mut buffer).await? > 0 {}
+            Ok(())
+        };
+        let _ = tokio::time::timeout(linger, async { tokio::try_join!(send, discard) }).await;
+        self.close();
+    }
+
     /// Reads the next bytes, or 0 at a clean end.
     pub(crate) async fn read(&self, buffer: &mut [u8]) -> Result<usize, Reset> {
         let read = self.stream.async_io(Interest::READABLE, || self.stream.try_read(buffer)).await;

@@ -1,4 +1,4 @@
-//! Finds the requests and replies on a proxied connection, and names them for the run's [`Tap`].
+//! Finds the requests and replies on a proxied connection, and names them for the run's [`nemesis::Tap`].
 //!
 //! A name is built only from a protocol's own words and from identifiers such as tables and paths, never
 //! from values, so it holds no credentials and is the same in every run. A connection whose protocol is
@@ -9,6 +9,7 @@ mod http;
 mod lines;
 mod mongodb;
 mod mysql;
+mod observer;
 mod postgres;
 mod redis;
 mod sql;
@@ -16,9 +17,8 @@ mod sql;
 mod tests;
 mod words;
 
-use nemesis::{Batch, HeldMessage, Link, Request, Side, Tap};
-use parking_lot::Mutex;
-use std::sync::Arc;
+use nemesis::{Batch, Request};
+pub(crate) use observer::{Decision, Observer};
 
 /// The most bytes that are collected to understand the beginning of a message.
 const LONGEST_HEAD: usize = 64 << 10;
@@ -51,6 +51,16 @@ trait Protocol: Send {
     /// The length of the server's message that begins here, if a delivery may follow it in the same write.
     fn reply_length(&self, _bytes: &[u8]) -> Option<usize> {
         None
+    }
+
+    /// Whether the client would take an HTTP/1 response for the answer to its last request.
+    fn takes_status(&self) -> bool {
+        false
+    }
+
+    /// Whether that response must have no body.
+    fn omits_body(&self) -> bool {
+        false
     }
 }
 
@@ -113,7 +123,9 @@ impl Conversation {
         let main = Some(requests.remove(main).0);
         let answered = requests.iter().filter(|(_, gets_reply)| *gets_reply);
         self.unanswered = Batch::new(main.clone(), answered.map(|(request, _)| request.clone()));
-        Batch::new(main, requests.into_iter().map(|(request, _)| request))
+        let mut batch = Batch::new(main, requests.into_iter().map(|(request, _)| request));
+        batch.takes_status = self.protocol.as_ref().is_some_and(|it| it.takes_status());
+        batch
     }
 
     /// Each request, with whether it gets a reply. `None` if the connection cannot be read, or no longer.
@@ -146,11 +158,13 @@ impl Conversation {
         }
         self.is_speaking = false;
         let Some(protocol) = &mut self.protocol else { return std::mem::take(&mut self.unanswered) };
+        let takes_status = protocol.takes_status();
         let mut batch = match protocol.reply(bytes) {
             Reply::Answer => std::mem::take(&mut self.unanswered),
             Reply::Delivery(delivery) => Batch::new(Some(delivery), []),
             Reply::Other => Batch::default(),
         };
+        batch.takes_status = takes_status;
         while let Some(length) = protocol.reply_length(bytes).filter(|length| *length < bytes.len()) {
             bytes = &bytes[length..];
             if let Reply::Delivery(delivery) = protocol.reply(bytes) {
@@ -158,36 +172,6 @@ impl Conversation {
             }
         }
         batch
-    }
-}
-
-/// Reports one direction of a connection to a tap.
-pub(crate) struct Observer {
-    tap: Arc<Tap>,
-    link: Link,
-    side: Side,
-    conversation: Arc<Mutex<Conversation>>,
-}
-
-impl Observer {
-    /// For the requests and for the replies of a new connection along `link`.
-    pub(crate) fn pair(tap: &Arc<Tap>, link: &Link) -> [Observer; 2] {
-        let conversation = Arc::<Mutex<Conversation>>::default();
-        [Side::Request, Side::Reply].map(|side| Observer {
-            tap: tap.clone(),
-            link: link.clone(),
-            side,
-            conversation: conversation.clone(),
-        })
-    }
-
-    /// These bytes are about to pass. They must wait if a fault begins at them.
-    pub(crate) fn passing(&self, bytes: &[u8]) -> Option<HeldMessage> {
-        let mut conversation = self.conversation.lock();
-        let batch =
-            if self.side == Side::Request { conversation.request(bytes) } else { conversation.reply(bytes) };
-        drop(conversation);
-        self.tap.messages(&self.link, self.side, &batch)
     }
 }
 

@@ -18,6 +18,7 @@ use crate::{
     CallFault, ClockChange, CustomFault, DiskTrouble, Fault, FaultKind, FileDamage, IoError, Limits, Link,
     LinkShape, MessageFault, MessageKind, NodeName, Restart, Shape, Span, Target, Trigger, Triggered,
     custom::{IMAGE, Options, ROLLOUT},
+    ending::With,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -297,6 +298,8 @@ struct Written {
     options: Option<Options>,
     image: Option<String>,
     file: Option<String>,
+    #[serde(default, deserialize_with = "With::present")]
+    with: Option<With>,
     rolling: Option<Span>,
     #[serde(default)]
     set: Options,
@@ -305,7 +308,7 @@ struct Written {
 }
 
 /// A fault on a message. Without a message in `when`, its name is free for a user-defined fault.
-fn on_message(fault: MessageKind, keys: &CustomFault) -> Result<AnyFault, String> {
+fn on_message(fault: MessageKind, keys: &CustomFault, with: Option<With>) -> Result<AnyFault, String> {
     let name = fault.name();
     let stray =
         keys.misplaced.keys().map(String::as_str).chain(keys.options.keys().map(|_| "options")).next();
@@ -314,7 +317,7 @@ fn on_message(fault: MessageKind, keys: &CustomFault) -> Result<AnyFault, String
         None if keys.target != Target::One => {
             Err(format!("`{name}` takes no `target`; choose its link with `from` and `to` in `when`"))
         }
-        None => Ok(AnyFault::Message(MessageFault { fault, target: Target::One, weight: keys.weight })),
+        None => Ok(AnyFault::Message(MessageFault { fault, target: Target::One, weight: keys.weight, with })),
     }
 }
 
@@ -346,11 +349,17 @@ impl TryFrom<Written> for AnyFault {
                 return at_call(error, written).map(|fault| fault.when(when));
             }
             let kind = MessageKind::named(written.fault.name()).filter(|_| when.reads_messages());
+            let with = written.with.take_if(|_| kind.is_some_and(MessageKind::drops));
             return match (kind, AnyFault::try_from(written)?) {
-                (Some(kind), AnyFault::Custom(keys)) => on_message(kind, &keys),
+                (Some(kind), AnyFault::Custom(keys)) => on_message(kind, &keys, with),
                 (_, fault) => Ok(fault),
             }
             .map(|fault| fault.when(when));
+        }
+        if written.with.is_some() {
+            return Err(
+                "`with` belongs to `drop-request` and `drop-reply`, with a message in `when`".to_owned()
+            );
         }
         if let Some(file) = written.file.take() {
             return FileDamage::new(written.try_into()?, &file).map(AnyFault::Damage);
@@ -371,6 +380,7 @@ impl TryFrom<Written> for AnyFault {
             options,
             rolling,
             set,
+            with: _,
             image: _,
             file: _,
             when: _,

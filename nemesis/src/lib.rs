@@ -12,6 +12,7 @@
 pub mod any;
 pub mod cluster;
 pub mod custom;
+mod ending;
 pub mod fault;
 mod file_damage;
 pub mod grudge;
@@ -37,6 +38,7 @@ pub use cluster::{
     LinkShape, LinkStats, NodeName, NodeState, Probe, Usage,
 };
 pub use custom::{CustomFault, FaultError, Injector};
+pub use ending::{Ending, Statuses};
 pub use fault::{Fault, FaultKind};
 pub use file_damage::FileDamage;
 pub use grudge::{Shape, grudge};

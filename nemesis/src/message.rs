@@ -6,7 +6,12 @@
 //! ```
 //! A name has no values and no count, so it means the same place in the application in every run.
 
-use crate::{AnyKind, Fault, Link, Planned, Target, fault, point::glob};
+use crate::{
+    AnyKind, Fault, Link, Planned, Target,
+    ending::{Ending, With},
+    fault,
+    point::glob,
+};
 use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap};
 use std::fmt;
 
@@ -51,12 +56,14 @@ pub struct Batch {
     pub main: Option<Request>,
     /// The rest, in order.
     pub others: Vec<Request>,
+    /// Whether the client would take an HTTP/1 response in their place for the answer to `main`.
+    pub takes_status: bool,
 }
 
 impl Batch {
     /// A batch of these messages.
     pub fn new(main: Option<Request>, others: impl IntoIterator<Item = Request>) -> Self {
-        Batch { main, others: Vec::from_iter(others) }
+        Batch { main, others: Vec::from_iter(others), takes_status: false }
     }
 }
 
@@ -220,9 +227,11 @@ impl MessageKind {
     pub const fn doc(self) -> &'static str {
         match self {
             Self::DropRequest => {
-                "lose a request between nodes, and reset its connection (when: {request: COMMIT})"
+                "lose a request between nodes, and end its connection (when: {request: COMMIT})"
             }
-            Self::DropReply => "lose the reply to a request that took effect, and reset its connection",
+            Self::DropReply => {
+                "lose the reply to a request that took effect (with: reset, close or a status such as 502)"
+            }
             Self::DelayRequest => "hold a request between nodes until the interval ends",
             Self::DelayReply => "hold the reply to a request until the interval ends",
         }
@@ -234,6 +243,12 @@ impl MessageKind {
             Self::DropRequest | Self::DelayRequest => Side::Request,
             Self::DropReply | Self::DelayReply => Side::Reply,
         }
+    }
+
+    /// The kind that loses messages on this side.
+    #[doc(hidden)]
+    pub const fn dropping(side: Side) -> MessageKind {
+        if matches!(side, Side::Request) { Self::DropRequest } else { Self::DropReply }
     }
 
     /// Whether the message is lost, as opposed to late.
@@ -253,6 +268,44 @@ pub struct MessageFault {
     pub(crate) target: Target,
     #[serde(skip_serializing_if = "fault::is_one")]
     pub(crate) weight: u32,
+    /// `None` for a delay, and for a drop that ends in a reset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) with: Option<With>,
+}
+
+impl MessageFault {
+    /// How the exchange ends. `None` for a delay, and for `with: any`.
+    pub fn ending(&self) -> Option<Ending> {
+        if let With::Only(ending) = self.endings()? { Some(ending) } else { None }
+    }
+
+    /// `None` for a delay.
+    pub(crate) fn endings(&self) -> Option<With> {
+        self.fault.drops().then(|| self.with.unwrap_or(With::Only(Ending::Reset)))
+    }
+
+    /// The end of its description, such as ` with status 502`.
+    pub(crate) fn ending_in_words(&self) -> String {
+        match self.ending() {
+            Some(Ending::Close) => " with an orderly close".to_owned(),
+            Some(Ending::Status(status)) => format!(" with status {status}"),
+            Some(Ending::Reset) | None => String::new(),
+        }
+    }
+}
+
+impl crate::AnyFault {
+    /// The same fault with the ending that its trigger has chosen, if it drops a message.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ending_with(mut self, ending: Option<Ending>) -> Self {
+        let plain =
+            if let Self::Triggered(triggered) = &mut self { &mut *triggered.fault } else { &mut self };
+        if let (Self::Message(fault), Some(ending)) = (plain, ending) {
+            fault.with = (ending != Ending::Reset).then_some(With::Only(ending));
+        }
+        self
+    }
 }
 
 impl Planned for MessageFault {
@@ -271,10 +324,18 @@ impl Planned for MessageFault {
         None
     }
     fn mistake(&self) -> Option<String> {
+        if let Some(status) =
+            self.ending().filter(|it| it.means_not_applied() && self.fault.side() == Side::Reply)
+        {
+            return Some(format!(
+                "`drop-reply` cannot send {status}, which tells a client that its request had no effect; use \
+                 `drop-request`, or 500, 502 or 504"
+            ));
+        }
         (self.weight == 0).then(|| fault::ZERO_WEIGHT.to_owned())
     }
     fn describe(&self) -> String {
-        self.fault.name().to_owned()
+        format!("{}{}", self.fault.name(), self.ending_in_words())
     }
 }
 

@@ -8,6 +8,7 @@
 
 use crate::{
     AnyKind, FiredPoints, Link, NodeName,
+    ending::{Ending, Statuses, With},
     message::{Batch, Fit, MessagePattern, MessagePoint, Request, Side},
 };
 use parking_lot::Mutex;
@@ -17,6 +18,9 @@ use tokio::sync::oneshot;
 
 /// Bounds the memory that an application with endless new paths or tables can take.
 const MOST_POINTS: usize = 1_000;
+
+/// How often one kind of fault has begun at each point, by its ending if it is a drop.
+pub(crate) type Firings = BTreeMap<Option<Ending>, BTreeMap<MessagePoint, u64>>;
 
 /// What one run saw of a message point.
 #[doc(hidden)]
@@ -30,6 +34,16 @@ pub struct MessageCount {
     pub seen: u64,
     /// How often a fault of each kind began there.
     pub fired: BTreeMap<String, u64>,
+    /// How often a drop there has ended in each of the possible ways.
+    #[serde(default)]
+    pub endings: BTreeMap<Ending, u64>,
+}
+
+impl MessageCount {
+    /// The ways in which drops have ended there.
+    pub fn tried_endings(&self) -> impl Iterator<Item = Ending> {
+        self.endings.iter().filter(|(_, times)| **times > 0).map(|(ending, _)| *ending)
+    }
 }
 
 /// Receives the messages between one run's nodes.
@@ -39,6 +53,7 @@ pub struct Tap {
     roles: BTreeMap<NodeName, String>,
     /// Whether there are several roles. Messages within one are then no points, though a pattern can select them.
     has_services: bool,
+    statuses: Statuses,
     state: Mutex<State>,
     overall: Mutex<FiredPoints>,
 }
@@ -64,19 +79,33 @@ struct Counts {
     fired: BTreeMap<String, u64>,
     /// The wait for it timed out, and it has not been seen since.
     is_absent: bool,
+    endings: BTreeMap<Ending, u64>,
+    /// Whether any of its messages could have been answered with a status.
+    takes_status: bool,
+    /// Whether one could since the wait for it last timed out.
+    still_takes_status: bool,
 }
 
 #[derive(Debug)]
 struct Armed {
     aim: Aim,
+    fault: TappedFault,
     caught: oneshot::Sender<Caught>,
+}
+
+/// What a step does at its message.
+#[derive(Debug)]
+pub(crate) struct TappedFault {
+    pub(crate) kind: AnyKind,
+    /// `None` unless it drops the message.
+    pub(crate) with: Option<With>,
 }
 
 /// The message that a step waits for.
 #[derive(Debug)]
 pub(crate) enum Aim {
     /// One at a point where this kind of fault has begun least often, on one side or on either.
-    LeastFired(AnyKind, Option<Side>),
+    LeastFired(Option<Side>),
     Pattern(Search),
 }
 
@@ -121,6 +150,8 @@ pub(crate) struct Caught {
     pub(crate) link: Link,
     /// The pattern that aims at it again.
     pub(crate) again: MessagePattern,
+    /// `None` unless the step drops it.
+    pub(crate) ending: Option<Ending>,
     /// Sending on this loses the message. Dropping it delivers the message.
     pub(crate) lose: oneshot::Sender<()>,
 }
@@ -128,10 +159,15 @@ pub(crate) struct Caught {
 /// A message that must wait for a fault.
 #[doc(hidden)]
 #[derive(Debug)]
-pub struct HeldMessage(oneshot::Receiver<()>);
+pub struct HeldMessage(oneshot::Receiver<()>, Ending);
 
 impl HeldMessage {
-    /// Waits until the fault has decided. If the message is lost, its connection must be reset.
+    /// How its connection must end if it is lost.
+    pub fn ending(&self) -> Ending {
+        self.1
+    }
+
+    /// Waits until the fault has decided.
     pub async fn is_lost(self) -> bool {
         self.0.await.is_ok()
     }
@@ -141,7 +177,14 @@ impl Tap {
     /// A tap that adds its firings to `overall`, and goes by those counts. `roles` has the role of each node.
     pub fn new(overall: FiredPoints, roles: BTreeMap<NodeName, String>) -> Self {
         let has_services = roles.values().min() != roles.values().max();
-        Tap { roles, has_services, state: Mutex::default(), overall: Mutex::new(overall) }
+        let (statuses, state) = Default::default();
+        Tap { roles, has_services, statuses, state, overall: Mutex::new(overall) }
+    }
+
+    /// Sets the statuses among which `with: any` chooses.
+    #[must_use]
+    pub fn with_statuses(self, statuses: Statuses) -> Self {
+        Tap { statuses, ..self }
     }
 
     /// Forgets the counts of the previous run on the same nodes.
@@ -176,50 +219,81 @@ impl Tap {
             if *counting && is_point && (points.len() < MOST_POINTS || points.contains_key(point)) {
                 let counts = points.entry(point.clone()).or_default();
                 (counts.seen, counts.is_absent) = (counts.seen + 1, false);
+                counts.takes_status |= batch.takes_status;
+                counts.still_takes_status |= batch.takes_status;
             }
         }
         if !*counting || all.is_empty() {
             return None;
         }
-        let (step, again) = armed.iter_mut().find_map(|(step, armed)| {
-            let again = match &mut armed.aim {
-                Aim::LeastFired(kind, side) => {
-                    let due = self.due(points, kind, *side);
-                    let (point, is_main) = all.iter().find(|(point, _)| is_point && due.contains(point))?;
-                    MessagePattern { batched: !is_main, ..point.pattern(1) }
+        let (step, again, ending) =
+            armed.iter_mut().find_map(|(step, Armed { aim, fault, .. })| match aim {
+                Aim::LeastFired(side) => {
+                    let mut due = self.due(points, fault, *side);
+                    due.retain(|_, ending| {
+                        is_point && (batch.takes_status || !ending.is_some_and(Ending::is_status))
+                    });
+                    let (point, is_main) = all.iter().find(|(point, _)| due.contains_key(point))?;
+                    Some((*step, MessagePattern { batched: !is_main, ..point.pattern(1) }, due[point]))
                 }
-                Aim::Pattern(search) => {
-                    all.iter().find_map(|(point, is_main)| search.offer(point, link, *is_main))?
-                }
-            };
-            Some((*step, again))
-        })?;
+                Aim::Pattern(search) => all.iter().find_map(|(point, is_main)| {
+                    let (_, ending) = self.next_ending(fault, point, batch.takes_status)?;
+                    Some((*step, search.offer(point, link, *is_main)?, ending))
+                }),
+            })?;
         let (points, (lose, lost)) = (all.into_iter().map(|(point, _)| point).collect(), oneshot::channel());
         // If the step has ended meanwhile, the message goes on.
-        armed.remove(&step)?.caught.send(Caught { points, link: link.clone(), again, lose }).ok()?;
-        Some(HeldMessage(lost))
+        armed.remove(&step)?.caught.send(Caught { points, link: link.clone(), again, ending, lose }).ok()?;
+        Some(HeldMessage(lost, ending.unwrap_or(Ending::Reset)))
     }
 
-    /// The points at which this kind of fault should begin next: those where it has begun least, and of
-    /// them the writes first, and replies before requests. Most application bugs follow a write.
+    /// The ending that a fault should have next at a point, and a rank that is lowest for the most urgent. `None` if
+    /// the fault is impossible there.
+    ///
+    /// What was tried least comes first. Of that, a short run should get one ending of each sort. Most application
+    /// bugs follow a write, so writes stay one ending ahead of reads, and replies come before requests.
+    fn next_ending(
+        &self,
+        fault: &TappedFault,
+        point: &MessagePoint,
+        takes_status: bool,
+    ) -> Option<(impl Ord + Copy + use<>, Option<Ending>)> {
+        let endings = match fault.with {
+            None => vec![None],
+            Some(With::Only(ending)) if ending.is_status() && !takes_status => vec![],
+            Some(With::Only(ending)) => vec![Some(ending)],
+            Some(With::Any) => {
+                self.statuses.endings(point.side, takes_status).into_iter().map(Some).collect()
+            }
+        };
+        let overall = self.overall.lock();
+        let overall = overall.messages.lock();
+        let (firings, reads) = (overall.get(&fault.kind), !point.request.writes);
+        let ranked = endings.into_iter().zip(usize::from(reads)..).map(|(ending, turn)| {
+            let fired = firings.and_then(|all| all.get(&ending)?.get(point)).copied().unwrap_or(0);
+            let mut tried = firings.into_iter().flat_map(|all| all.keys().flatten());
+            let is_tried = ending.is_some_and(|ending| tried.any(|other| other.is_like(ending)));
+            ((fired, is_tried, turn, reads, point.side == Side::Request), ending)
+        });
+        ranked.min()
+    }
+
+    /// The points at which a fault should begin next, with its ending at each.
     fn due(
         &self,
         points: &BTreeMap<MessagePoint, Counts>,
-        kind: &AnyKind,
+        fault: &TappedFault,
         side: Option<Side>,
-    ) -> Vec<MessagePoint> {
-        let overall = self.overall.lock();
-        let overall = overall.messages.lock();
-        let rank = |point: &MessagePoint| {
-            let fired = overall.get(kind).and_then(|points| points.get(point)).copied().unwrap_or(0);
-            (fired, !point.request.writes, point.side == Side::Request)
-        };
-        let possible = || {
-            let present = points.iter().filter(|(_, counts)| !counts.is_absent).map(|(point, _)| point);
-            present.filter(|point| side.is_none_or(|side| side == point.side))
-        };
-        let best = possible().map(rank).min();
-        possible().filter(|point| Some(rank(point)) == best).cloned().collect()
+    ) -> BTreeMap<MessagePoint, Option<Ending>> {
+        let present = points
+            .iter()
+            .filter(|(point, counts)| !counts.is_absent && side.is_none_or(|it| it == point.side));
+        let ranked = Vec::from_iter(present.filter_map(|(point, counts)| {
+            Some((point, self.next_ending(fault, point, counts.still_takes_status)?))
+        }));
+        let best = ranked.iter().map(|(_, (rank, _))| *rank).min();
+        let due = ranked.into_iter().filter(|(_, (rank, _))| Some(*rank) == best);
+        due.map(|(point, (_, ending))| (point.clone(), ending)).collect()
     }
 
     /// The points that were reached.
@@ -228,6 +302,10 @@ impl Tap {
             point: point.clone(),
             seen: counts.seen,
             fired: counts.fired.clone(),
+            endings: (self.statuses.endings(point.side, counts.takes_status).into_iter())
+                .map(|ending| (ending, 0))
+                .chain(counts.endings.clone())
+                .collect(),
         };
         self.state.lock().points.iter().map(count).collect()
     }
@@ -236,7 +314,7 @@ impl Tap {
         self.state.lock().counting = counting;
     }
 
-    pub(crate) fn arm(&self, step: usize, mut aim: Aim) -> oneshot::Receiver<Caught> {
+    pub(crate) fn arm(&self, step: usize, mut aim: Aim, fault: TappedFault) -> oneshot::Receiver<Caught> {
         let mut state = self.state.lock();
         if let Aim::Pattern(Search { pattern, has_exact_match, .. }) = &mut aim {
             let mut fits =
@@ -244,7 +322,7 @@ impl Tap {
             *has_exact_match = fits.any(|fit| fit == Fit::Exact);
         }
         let (caught, receiver) = oneshot::channel();
-        state.armed.insert(step, Armed { aim, caught });
+        state.armed.insert(step, Armed { aim, fault, caught });
         receiver
     }
 
@@ -255,9 +333,11 @@ impl Tap {
         if let Some(Armed { aim: Aim::Pattern(search), .. }) = armed.get_mut(&step) {
             search.knows_load = true;
         }
-        let Some(Armed { aim: Aim::LeastFired(kind, side), .. }) = armed.get(&step) else { return };
-        for point in self.due(points, kind, *side) {
-            points.entry(point).and_modify(|counts| counts.is_absent = true);
+        let Some(Armed { aim: Aim::LeastFired(side), fault, .. }) = armed.get(&step) else { return };
+        for point in self.due(points, fault, *side).into_keys() {
+            points
+                .entry(point)
+                .and_modify(|counts| (counts.is_absent, counts.still_takes_status) = (true, false));
         }
     }
 
@@ -266,16 +346,19 @@ impl Tap {
     }
 
     /// Counts a fault that began at a point.
-    pub(crate) fn fired(&self, kind: &AnyKind, point: &MessagePoint) {
+    pub(crate) fn fired(&self, kind: &AnyKind, point: &MessagePoint, ending: Option<Ending>) {
         let mut state = self.state.lock();
         let counts = state.points.entry(point.clone()).or_insert(Counts { seen: 1, ..Counts::default() });
         *counts.fired.entry(kind.to_string()).or_default() += 1;
+        ending.into_iter().for_each(|ending| *counts.endings.entry(ending).or_default() += 1);
         *self
             .overall
             .lock()
             .messages
             .lock()
             .entry(kind.clone())
+            .or_default()
+            .entry(ending)
             .or_default()
             .entry(point.clone())
             .or_default() += 1;
@@ -306,11 +389,45 @@ mod tests {
         }
     }
 
+    fn plain(kind: FaultKind) -> TappedFault {
+        TappedFault { kind: kind.into(), with: None }
+    }
+
+    #[test]
+    fn each_point_gets_each_ending_that_is_possible_there_before_any_gets_one_again() {
+        let (tap, kind) = (counting(&FiredPoints::default()), AnyKind::from("drop-reply".to_owned()));
+        let traffic = || {
+            for name in ["COMMIT", "PUT", "SELECT"] {
+                let batch = Batch::new(Some(Request::new(name, name != "SELECT")), []);
+                tap.messages(
+                    &"api1>db".parse().unwrap(),
+                    Side::Reply,
+                    &Batch { takes_status: name == "PUT", ..batch },
+                );
+            }
+        };
+        traffic();
+        let fired = [(); 10].map(|()| {
+            let fault = TappedFault { kind: kind.clone(), with: Some(With::Any) };
+            let mut caught = tap.arm(0, Aim::LeastFired(Some(Side::Reply)), fault);
+            traffic();
+            let Caught { points, again, ending, .. } = caught.try_recv().unwrap();
+            tap.fired(&kind, points.first().unwrap(), ending);
+            format!("{} {}", again.name, ending.unwrap())
+        });
+        assert_eq!(
+            fired.join(", "),
+            "COMMIT reset, COMMIT close, PUT 502, PUT reset, SELECT reset, PUT close, SELECT close, PUT 500, PUT 504, COMMIT reset"
+        );
+        let stored = serde_json::to_string(&tap.points()).unwrap();
+        assert_eq!(serde_json::from_str::<Vec<MessageCount>>(&stored).unwrap(), tap.points());
+    }
+
     fn fire(tap: &Tap, kind: FaultKind) -> Option<String> {
-        let mut caught = tap.arm(0, Aim::LeastFired(kind.into(), None));
+        let mut caught = tap.arm(0, Aim::LeastFired(None), plain(kind));
         transaction(tap);
         let point = caught.try_recv().ok()?.points.pop_first()?;
-        tap.fired(&kind.into(), &point);
+        tap.fired(&kind.into(), &point, None);
         Some(point.to_string())
     }
 
@@ -342,7 +459,7 @@ mod tests {
         assert!(fire(&tap, FaultKind::Kill).is_some() && fire(&tap, FaultKind::Kill).is_none());
         tap.relax(0);
         assert_eq!(fire(&tap, FaultKind::Kill).unwrap(), "the request COMMIT (api→db)");
-        let _armed = tap.arm(0, Aim::LeastFired(FaultKind::Kill.into(), None));
+        let _armed = tap.arm(0, Aim::LeastFired(None), plain(FaultKind::Kill));
         assert!(rare().is_some());
     }
 
@@ -354,7 +471,7 @@ mod tests {
         else {
             panic!("the pattern is valid")
         };
-        let _armed = tap.arm(0, Aim::Pattern(Search::new(pattern, true)));
+        let _armed = tap.arm(0, Aim::Pattern(Search::new(pattern, true)), plain(FaultKind::Kill));
         let held = [
             ("api2>db", Side::Reply, "COMMIT"),
             ("api1>db", Side::Reply, "COMMIT"),
@@ -379,7 +496,7 @@ mod tests {
         };
         let Ok(Trigger::Message(pattern)) = serde_yaml::from_str(when) else { panic!("{when}") };
         write(&writes[0]);
-        let mut caught = tap.arm(0, Aim::Pattern(Search::new(pattern, knows_load)));
+        let mut caught = tap.arm(0, Aim::Pattern(Search::new(pattern, knows_load)), plain(FaultKind::Kill));
         let at = 1 + writes[1..].iter().position(write)?;
         let MessagePattern { name, batched, .. } = caught.try_recv().unwrap().again;
         Some(format!("{at} {name}{}", if batched { " batched" } else { "" }))

@@ -321,7 +321,8 @@ impl Triggered {
         match (&**fault, when) {
             (AnyFault::Message(fault), Trigger::Message(pattern)) => {
                 let verb = if fault.fault.drops() { "drop" } else { "delay" };
-                format!("{verb} {}", MessagePattern { side: fault.fault.side(), ..pattern.clone() })
+                let message = MessagePattern { side: fault.fault.side(), ..pattern.clone() };
+                format!("{verb} {message}{}", fault.ending_in_words())
             }
             (AnyFault::BuiltIn(_) | AnyFault::Custom(_), _)
                 if self.hits_sender() && fault.kind() != FaultKind::Partition =>
@@ -415,6 +416,12 @@ mod tests {
             ("{fault: mine, options: {a: 1}, when: {log: 'a|b'}}", "mine one at the log line /a|b/"),
             ("{fault: partition, shape: halves, when: leader-change}", "partition halves at a leader change"),
             ("{fault: drop-reply, when: message-point}", "drop-reply at a message point"),
+            ("{fault: drop-reply, with: any, when: message-point}", "drop-reply at a message point"),
+            ("{fault: drop-reply, with: 502, when: {reply: PUT}}", "drop the reply to PUT with status 502"),
+            (
+                "{fault: drop-request, with: close, when: {request: 1}}",
+                "drop request 1 with an orderly close",
+            ),
             ("{fault: drop-reply, when: {request: 'POST  /charges'}}", "drop the reply to POST /charges"),
             (
                 "{fault: delay-request, when: {request: 3, to: db, nth: 2}}",
@@ -444,6 +451,11 @@ mod tests {
             ("kill", "{call: write, to: db}", "cannot be combined with `to`"),
             ("kill", "{request: ' '}", "is empty"),
             ("kill", "{request: 0}", "its position"),
+            ("drop-reply, with: 503", "{reply: A}", "had no effect"),
+            ("drop-request, with: 412", "{request: A}", "cannot be injected"),
+            ("drop-request, with: null", "{request: A}", "must be reset, close"),
+            ("delay-reply, with: close", "{reply: A}", "`with` belongs to"),
+            ("kill, with: 502", "{reply: A}", "`with` belongs to"),
             ("drop-request", "{reply: A}", "acts on a request"),
             ("drop-reply, target: db", "{reply: A}", "`from` and `to`"),
             ("delay-reply, link: {delay: 1s}", "{reply: A}", "`for`"),

@@ -8,7 +8,6 @@
 
 use crate::{
     AnyKind, IoError, NodeName, TrappedCall,
-    message::MessagePoint,
     point::{After, Call, Point},
     trigger::{CallPattern, HOLD},
 };
@@ -37,7 +36,7 @@ impl TrappedCall for HeldCall {}
 #[derive(Clone, Debug, Default)]
 pub struct FiredPoints {
     counts: Arc<Mutex<BTreeMap<Point, u64>>>,
-    pub(crate) messages: Arc<Mutex<BTreeMap<AnyKind, BTreeMap<MessagePoint, u64>>>>,
+    pub(crate) messages: Arc<Mutex<BTreeMap<AnyKind, crate::tap::Firings>>>,
     patience: Option<Duration>,
 }
 

@@ -5,7 +5,7 @@ use crate::{
     runner::record::Record,
     scenario::{plan::RunPlan, untrapped},
 };
-use nemesis::{AnyFault, Miss, Planned};
+use nemesis::{AnyFault, Ending, Miss, Planned};
 
 /// A guard for each triggered fault of the plan that fired less often than it has explicit steps, or
 /// never. Another fault of the same kind does not make up for it.
@@ -34,6 +34,11 @@ pub(super) fn unfired(plan: &RunPlan, record: &Record, misses: &[Miss]) -> Vec<G
             }
             () if when.reads_messages() && seen.messages.is_empty() => {
                 ": no message passed between roles during the load"
+            }
+            () if let AnyFault::Message(it) = fault.untriggered()
+                && matches!(it.ending(), Some(Ending::Status(_))) =>
+            {
+                ": a status needs HTTP/1 without TLS or pipelining, and the report lists the message points that were seen"
             }
             () if when.reads_messages() => ": the report lists the message points that were seen",
             () => "",

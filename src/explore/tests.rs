@@ -416,6 +416,7 @@ fn with_messages(
         let here = kind.take_if(|kind| applies(kind) && fired.lock().insert((kind.clone(), at)));
         let count = serde_json::json!({
             "from": "api", "to": "db", "request": request, "side": side, "writes": request == "COMMIT", "seen": 50,
+            "endings": {"reset": u8::from(here.as_ref().is_some_and(|kind| kind.starts_with("drop")))},
             "fired": std::collections::BTreeMap::from_iter(here.map(|kind| (kind, 1))),
         });
         run.messages.push(serde_json::from_value(count).unwrap());

@@ -2,7 +2,7 @@
 
 use super::{columns::Table, content::Part, count};
 use crate::runner::triggers::Triggers;
-use nemesis::{MessageCount, MessagePoint, Side};
+use nemesis::{MessageCount, MessageKind, MessagePoint, Side};
 
 /// The most points that are listed.
 const ROWS: usize = 60;
@@ -39,14 +39,23 @@ pub(super) fn messages(triggers: &Triggers) -> Vec<Part<'static>> {
             from.as_ref().zip(to.as_ref()).map_or("any".to_owned(), |(from, to)| format!("{from}→{to}"));
         let after = request.after.as_ref().map(|after| format!(" after {after}")).unwrap_or_default();
         let fired = |side: Side| {
-            let faults = sides.iter().filter(|it| it.point.side == side).flat_map(|it| it.fired.keys());
-            faults.cloned().collect::<Vec<_>>().join(", ")
+            sides.iter().filter(|it| it.point.side == side).flat_map(faults_at).collect::<Vec<_>>().join(", ")
         };
         let seen = sides.iter().map(|it| it.seen).max().unwrap_or(0);
         vec![link, format!("{}{after}", request.name), fired(Side::Request), fired(Side::Reply), count(seen)]
     };
     let header = vec!["link", "request", "faults at it", "faults at its reply", "seen"];
     table(Table { header, rows: exchanges.map(row).collect(), numbers: 1 })
+}
+
+/// The faults that began at a point, such as `drop-reply (reset, 502)`.
+fn faults_at(count: &MessageCount) -> impl Iterator<Item = String> {
+    let endings = Vec::from_iter(count.tried_endings().map(|ending| ending.to_string())).join(", ");
+    let drop = MessageKind::dropping(count.point.side).name();
+    count
+        .fired
+        .keys()
+        .map(move |kind| if kind == drop { format!("{kind} ({endings})") } else { kind.clone() })
 }
 
 fn table(mut table: Table) -> Vec<Part<'static>> {

@@ -50,7 +50,9 @@ pub(crate) fn of(plan: &RunPlan, record: &Record) -> Vec<Executed> {
         let receipt = receipts.iter().find(|receipt| receipt.step == step.id)?;
         let firing = record.triggers.fired.iter().find(|firing| firing.step == step.id);
         let planned = edited(&step.fault, |fault| drop(fault.remove("weight")))?;
-        let planned = firing.iter().fold(planned, |fault, firing| fault.when(firing.when.clone()));
+        let planned = firing
+            .iter()
+            .fold(planned, |fault, firing| fault.when(firing.when.clone()).ending_with(firing.with));
         Some(Executed {
             step: step.id,
             at: match firing {

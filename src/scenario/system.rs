@@ -162,6 +162,11 @@ pub(crate) trait Definition: Any + Send + Sync {
         None
     }
 
+    /// The HTTP statuses that may be injected between its nodes.
+    fn error_statuses(&self) -> nemesis::Statuses {
+        nemesis::Statuses::default()
+    }
+
     /// Whether a file declares it under the name of a built-in system, of which it has nothing else.
     fn only_shares_name(&self) -> bool {
         false

@@ -2,7 +2,7 @@
 
 use super::{Environment, Test, logs::LogsSection, system::RunContext};
 use crate::diagnostic::did_you_mean;
-use nemesis::{AnyFault, IoError, MessageKind, Plan, Planned, Trigger};
+use nemesis::{AnyFault, Ending, IoError, MessageFault, MessageKind, Plan, Planned, Trigger};
 
 /// The first trigger of a plan that does not suit the test.
 pub(super) fn mistake(test: &Test, plan: &Plan<AnyFault>) -> Option<String> {
@@ -34,6 +34,13 @@ fn message_mistake(test: &Test, fault: &AnyFault) -> Option<String> {
         }
         _ => {}
     }
+    if let Some(Ending::Status(status)) = dropped_reply(fault).and_then(MessageFault::ending)
+        && test.system.definition().error_statuses().is_definite(status)
+    {
+        return Some(format!(
+            "`drop-reply` cannot send {status}: {DEFINITE}; use `drop-request`, or another status"
+        ));
+    }
     let Trigger::Message(pattern) = fault.trigger()? else { return None };
     let mut known: Vec<String> =
         test.roles().into_iter().filter(|role| role.nodes > 1).map(|role| role.name).collect();
@@ -43,6 +50,26 @@ fn message_mistake(test: &Test, fault: &AnyFault) -> Option<String> {
         [&pattern.from, &pattern.to].into_iter().flatten().find(|name| !known.contains(&name.as_str()))?;
     let hint = did_you_mean(name, &known);
     Some(format!("in `when`: there is no role or node `{name}`{hint} (available: {})", known.join(", ")))
+}
+
+/// Why a status is not sent for a request that has been delivered.
+pub(crate) const DEFINITE: &str = "the test's `fail` or `ok` takes such a status for the outcome of a write";
+
+fn dropped_reply(fault: &AnyFault) -> Option<&MessageFault> {
+    let AnyFault::Message(fault) = fault.untriggered() else { return None };
+    (fault.fault == MessageKind::DropReply).then_some(fault)
+}
+
+/// The endings that `with: any` leaves out for the reason [`DEFINITE`], in words.
+pub(crate) fn withheld_statuses(test: &Test) -> Option<String> {
+    let all = Vec::from_iter(test.system.definition().error_statuses().withheld().iter().map(u16::to_string));
+    (!all.is_empty()).then(|| format!("drop-reply with {}", all.join(" or ")))
+}
+
+/// Says so if the test's plan would have tried those.
+pub(crate) fn status_warning(test: &Test) -> Option<String> {
+    test.plan().ok()?.faults().filter_map(dropped_reply).find(|fault| fault.ending().is_none())?;
+    Some(format!("{} is not tried: {DEFINITE}", withheld_statuses(test)?))
 }
 
 /// The first log pattern of a plan that is not a regular expression.

@@ -58,6 +58,7 @@ mod setup;
 mod space;
 mod sql;
 mod start;
+mod statuses;
 mod system;
 pub(crate) mod template;
 mod unsent;
@@ -126,6 +127,7 @@ keys! {
     "user" => user,
     "failover" => failover,
     "tolerates" => tolerates,
+    "error-statuses" => error_statuses,
     "max-damaged-nodes" => max_damaged_nodes,
     "settings" => settings,
     "vary" => vary,
@@ -183,6 +185,9 @@ pub(crate) struct Declared {
     /// The faults under which its claims hold, if it lists them.
     #[serde(skip_serializing_if = "Option::is_none")]
     tolerates: Option<Vec<String>>,
+    /// The HTTP statuses that `with: any` may inject between its nodes, if it lists them.
+    #[serde(rename = "error-statuses", skip_serializing_if = "Option::is_none")]
+    error_statuses: Option<Vec<u16>>,
     #[serde(rename = "max-damaged-nodes", skip_serializing_if = "is_one")]
     max_damaged_nodes: usize,
     /// Names of the author's own, for templates.
@@ -304,6 +309,7 @@ impl Default for Declared {
             failover: Span::ms(10_000),
             settings: Settings::default(),
             tolerates: None,
+            error_statuses: None,
             max_damaged_nodes: 1,
             ports: vec!["main".to_owned()],
             start: Commands::None,
@@ -417,14 +423,19 @@ impl Declared {
     /// Takes the last request of each writing operation to change something even if it is a GET, so that it is
     /// not sent twice.
     fn mark_writes(&mut self) {
-        for (name, steps) in &mut self.requests {
-            let writes = match self.declaration {
-                Some(_) => self.declared_writes.contains(name),
-                None => OPERATIONS.contains(&&**name) && !["read", "contains", "poll"].contains(&&**name),
-            };
+        let writes = Vec::from_iter(self.requests.keys().map(|name| self.is_write(name)));
+        for (steps, writes) in self.requests.values_mut().zip(writes) {
             if let Some(last) = steps.all.last_mut().filter(|_| writes) {
                 last.safe.get_or_insert(false);
             }
+        }
+    }
+
+    /// Whether an operation is known to change something.
+    fn is_write(&self, name: &str) -> bool {
+        match self.declaration {
+            Some(_) => self.declared_writes.iter().any(|write| write == name),
+            None => OPERATIONS.contains(&name) && !["read", "contains", "poll"].contains(&name),
         }
     }
 

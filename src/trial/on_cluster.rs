@@ -206,7 +206,9 @@ fn tap(plan: &RunPlan, options: &RunOptions) -> Option<Arc<Tap>> {
         |role: hosts::Role| role.node_names().into_iter().map(move |node| (node, role.name.clone()));
     let roles = test.roles().into_iter().flat_map(of_role).collect();
     let fired = options.fired_points.clone().unwrap_or_default();
-    options.needs_tap(plan).then(|| Arc::new(Tap::new(fired, roles)))
+    options
+        .needs_tap(plan)
+        .then(|| Arc::new(Tap::new(fired, roles).with_statuses(test.system.definition().error_statuses())))
 }
 
 /// Makes the run, and scans the nodes' logs.

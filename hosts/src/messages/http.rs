@@ -1,5 +1,7 @@
 //! HTTP/1 requests by method and path, and HTTP/2 requests, whose headers are compressed, under one name.
 
+mod turns;
+
 use super::{LONGEST_HEAD, Parsed, Protocol, Reply, big_endian, decimal, line, words};
 use nemesis::Request;
 
@@ -21,8 +23,29 @@ pub(super) fn detect(greeting: &[u8], first: &[u8]) -> Option<Box<dyn Protocol>>
     READS.iter().chain(&WRITES).any(|known| known.as_bytes() == method).then(|| Box::<Http1>::default() as _)
 }
 
+/// The response with which a gateway reports an error of its own.
+pub(super) fn error_response(status: u16, omits_body: bool) -> Vec<u8> {
+    let reason = match status {
+        403 => "Forbidden",
+        429 => "Too Many Requests",
+        502 => "Bad Gateway",
+        503 => "Service Unavailable",
+        504 => "Gateway Timeout",
+        _ => "Internal Server Error",
+    };
+    let body = format!("<html><body><h1>{status} {reason}</h1></body></html>\r\n");
+    format!(
+        "HTTP/1.1 {status} {reason}\r\nServer: tribunal\r\nContent-Type: text/html\r\nContent-Length: {}\r\n\
+         Connection: close\r\n\r\n{}",
+        body.len(),
+        if omits_body { "" } else { &body }
+    )
+    .into_bytes()
+}
+
 #[derive(Default)]
 struct Http1 {
+    turns: turns::Turns,
     body: Body,
     /// While the final response to a request is awaited: the part of a response's head that has arrived.
     awaited: Option<Vec<u8>>,
@@ -91,13 +114,23 @@ impl Protocol for Http1 {
             words::segment(method.as_bytes()),
             words::segments(path.as_bytes(), '/', SEGMENTS)
         );
+        self.turns.request(method);
         self.awaited.get_or_insert_default();
         Parsed::Message(length + body, Some(Request::new(name, WRITES.contains(&method))))
+    }
+
+    fn takes_status(&self) -> bool {
+        self.turns.awaits_response()
+    }
+
+    fn omits_body(&self) -> bool {
+        self.turns.omits_body
     }
 
     /// Skips interim responses, such as `100 Continue` and `103 Early Hints`: the request may not have taken
     /// effect when they are sent.
     fn reply(&mut self, bytes: &[u8]) -> Reply {
+        self.turns.reply(bytes);
         let Some(mut head) = self.awaited.take() else { return Reply::Answer };
         head.extend_from_slice(bytes);
         loop {

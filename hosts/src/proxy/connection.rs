@@ -6,7 +6,7 @@
 use super::LinkState;
 use crate::{
     endpoint::{self, Endpoint, Reset, STALL},
-    messages::Observer,
+    messages::{Decision, Observer},
     timer,
 };
 use nemesis::Cut;
@@ -20,23 +20,26 @@ use std::{
 };
 use tokio::{
     net::TcpStream,
-    sync::{Notify, Semaphore, mpsc},
+    sync::{Notify, Semaphore, mpsc, watch},
 };
 
 /// Bytes that may be on their way in one direction before their sender has to wait.
 const IN_FLIGHT: usize = 4 << 20;
 const CHUNK: usize = 64 << 10;
+/// How long a client may go on sending a request that a fault has answered with a status, as with nginx's
+/// `lingering_time`.
+const LINGER: Duration = Duration::from_secs(30);
 
 /// Sees the bytes of one direction before they pass, and may hold them.
 pub(super) trait Inspector: Send + Sync {
-    /// Returns when the bytes may pass, or with true if they are lost.
-    fn loses(&self, bytes: &[u8]) -> impl Future<Output = bool> + Send;
+    /// Returns when it is known what becomes of the bytes.
+    fn decide(&self, bytes: &[u8]) -> impl Future<Output = Decision> + Send;
 }
 
 impl Inspector for Observer {
-    async fn loses(&self, bytes: &[u8]) -> bool {
-        let Some(held) = self.passing(bytes) else { return false };
-        held.is_lost().await
+    async fn decide(&self, bytes: &[u8]) -> Decision {
+        let Some(held) = self.passing(bytes) else { return Decision::Pass };
+        held.await
     }
 }
 
@@ -82,24 +85,41 @@ pub(super) async fn carry(
     observers: [Option<impl Inspector>; 2],
 ) {
     let ([near, far], [requests, replies]) = (&ends, observers);
-    let (forth, back) = (Direction::new(near, far, links[0]), Direction::new(far, near, links[1]));
-    let is_clean = tokio::select! {
+    let closing = watch::Sender::new(None);
+    let forth = Direction::new(near, far, links[0], &closing);
+    let back = Direction { leads_to_client: true, ..Direction::new(far, near, links[1], &closing) };
+    let outcome = tokio::select! {
         biased;
-        _ = async { tokio::join!(forth.ended.notified(), back.ended.notified()) } => true,
-        Reset = forth.run(seed, requests) => false,
-        Reset = back.run(seed ^ 1, replies) => false,
+        _ = async { tokio::join!(forth.ended.notified(), back.ended.notified()) } => Outcome::Clean,
+        outcome = forth.run(seed, requests) => outcome,
+        outcome = back.run(seed ^ 1, replies) => outcome,
         // Nobody is left to be told.
-        _ = async { tokio::join!(near.broken(), far.broken()) } => false,
+        _ = async { tokio::join!(near.broken(), far.broken()) } => Outcome::Reset,
     };
-    if is_clean {
-        ends.into_iter().for_each(Endpoint::close);
+    match outcome {
+        Outcome::Clean => ends.into_iter().for_each(Endpoint::close),
+        Outcome::Reset => {}
+        Outcome::ClosedByFault => {
+            let ([near, far], response) = (ends, closing.send_replace(None).unwrap_or_default());
+            drop(far);
+            near.close_after(&response, if response.is_empty() { STALL } else { LINGER }).await;
+        }
     }
+}
+
+/// How a connection ends.
+enum Outcome {
+    Clean,
+    Reset,
+    ClosedByFault,
 }
 
 enum Item {
     Bytes(Vec<u8>),
     End,
     Reset,
+    /// It is queued so that the client first gets all earlier replies.
+    ClosedByFault,
 }
 
 struct Queued {
@@ -125,15 +145,31 @@ struct Direction<'a> {
     room: Semaphore,
     /// Notified when the clean end has been delivered.
     ended: Notify,
+    /// The last bytes for the client, once a fault in either direction closes the connection.
+    closing: &'a watch::Sender<Option<Vec<u8>>>,
+    leads_to_client: bool,
 }
 
 impl<'a> Direction<'a> {
-    fn new(from: &'a Endpoint, to: &'a Endpoint, link: &'a LinkState) -> Self {
-        Direction { from, to, link, room: Semaphore::new(IN_FLIGHT), ended: Notify::new() }
+    fn new(
+        from: &'a Endpoint,
+        to: &'a Endpoint,
+        link: &'a LinkState,
+        closing: &'a watch::Sender<Option<Vec<u8>>>,
+    ) -> Self {
+        Direction {
+            from,
+            to,
+            link,
+            room: Semaphore::new(IN_FLIGHT),
+            ended: Notify::new(),
+            closing,
+            leads_to_client: false,
+        }
     }
 
-    /// Forwards until the connection must be reset.
-    async fn run(&self, seed: u64, observer: Option<impl Inspector>) -> Reset {
+    /// Forwards until the connection must be reset or closed.
+    async fn run(&self, seed: u64, observer: Option<impl Inspector>) -> Outcome {
         let (queue, mut queued) = mpsc::unbounded_channel();
         // A cut that resets ends connections at once, also those that carry nothing at the moment.
         let cut = async {
@@ -143,9 +179,9 @@ impl<'a> Direction<'a> {
         };
         tokio::select! {
             biased;
-            reset = cut => reset,
-            reset = self.receive(&queue, seed, observer) => reset,
-            reset = self.send(&mut queued) => reset,
+            Reset = cut => Outcome::Reset,
+            Reset = self.receive(&queue, seed, observer) => Outcome::Reset,
+            outcome = self.send(&mut queued) => outcome,
         }
     }
 
@@ -159,19 +195,34 @@ impl<'a> Direction<'a> {
     ) -> Reset {
         let (mut rng, mut buffer) = (ChaCha8Rng::seed_from_u64(seed), vec![0; CHUNK]);
         let (mut last, mut has_ended) = (Instant::now(), false);
+        let mut closing = self.closing.subscribe();
         loop {
-            let read = if has_ended {
-                // A program that has closed its socket answers further bytes with a reset.
-                self.from.broken().await;
-                Err(Reset)
-            } else {
+            let read = async {
+                if has_ended {
+                    // A program that has closed its socket answers further bytes with a reset.
+                    self.from.broken().await;
+                    return Err(Reset);
+                }
                 self.from.read(&mut buffer).await
             };
+            let read = tokio::select! {
+                biased;
+                _ = closing.changed(), if observer.is_some() => return self.close(queue, last).await,
+                read = read => read,
+            };
             let bytes = &buffer[..*read.as_ref().unwrap_or(&0)];
-            if let Some(observer) = observer.as_ref().filter(|_| !bytes.is_empty())
-                && observer.loses(bytes).await
-            {
-                return Reset;
+            if let Some(observer) = observer.as_ref().filter(|_| !bytes.is_empty()) {
+                match observer.decide(bytes).await {
+                    Decision::Pass => {}
+                    Decision::Reset => return Reset,
+                    Decision::Close(response) => {
+                        // If both directions lose a message, the client expects the answer to the earlier request.
+                        if self.leads_to_client || self.closing.borrow().is_none() {
+                            self.closing.send_replace(Some(response));
+                        }
+                        return self.close(queue, last).await;
+                    }
+                }
             }
             let (read_at, shape) = (Instant::now(), *self.link.shape.borrow());
             let mut due = read_at + shape.delay.0;
@@ -203,8 +254,18 @@ impl<'a> Direction<'a> {
         }
     }
 
-    /// Delivers the queue, up to its reset.
-    async fn send(&self, queued: &mut mpsc::UnboundedReceiver<Queued>) -> Reset {
+    /// Forwards nothing more, since a fault closes the connection. Returns only if the client resets it first.
+    async fn close(&self, queue: &mpsc::UnboundedSender<Queued>, due: Instant) -> Reset {
+        if self.leads_to_client {
+            let _ = queue.send(Queued { item: Item::ClosedByFault, read_at: due, due });
+        }
+        let client = if self.leads_to_client { self.to } else { self.from };
+        client.broken().await;
+        Reset
+    }
+
+    /// Delivers the queue, up to the item that ends the connection.
+    async fn send(&self, queued: &mut mpsc::UnboundedReceiver<Queued>) -> Outcome {
         while let Some(Queued { item, read_at, due }) = queued.recv().await {
             timer::sleep_until(due).await;
             if self.link.passable().await.is_err() {
@@ -230,9 +291,10 @@ impl<'a> Direction<'a> {
                 }
                 Item::End => self.ended.notify_one(),
                 Item::Reset => break,
+                Item::ClosedByFault => return Outcome::ClosedByFault,
             }
         }
-        Reset
+        Outcome::Reset
     }
 
     async fn deliver(&self, item: &Item) -> Result<(), Undelivered> {
@@ -249,6 +311,7 @@ impl<'a> Direction<'a> {
                 self.to.shut_down();
             }
             Item::Reset => self.unless_stalled(self.to.flush()).await?,
+            Item::ClosedByFault => {}
         }
         Ok(())
     }

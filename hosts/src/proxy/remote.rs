@@ -12,7 +12,10 @@ use super::{
     LinkState,
     connection::{Inspector, carry},
 };
-use crate::{endpoint::Endpoint, messages::Observer};
+use crate::{
+    endpoint::Endpoint,
+    messages::{Decision, Observer},
+};
 use nemesis::{Link, Tap};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, io, net::Ipv4Addr, sync::Arc};
@@ -24,16 +27,21 @@ use tokio::{
 /// No chunk of a connection is longer.
 const LONGEST_FRAME: u32 = 1 << 20;
 
+const PASS: u8 = 0;
+const RESET: u8 = 1;
+const CLOSE: u8 = 2;
+
 /// One direction of a connection: twice the connection's number, plus 1 for the replies.
 type Direction = u64;
 
 /// The proxy's end of the stream.
 ///
 /// It sends a direction, the sender's address, a length and that many bytes; no bytes mean that the connection has
-/// ended. It receives a direction and a byte, which is 1 if the last bytes of that direction are lost.
+/// ended. It receives a direction and a byte for the [`Decision`] on the last bytes of that direction. [`CLOSE`] is
+/// followed by a length and that many bytes.
 pub(crate) struct Tester {
     frames: mpsc::UnboundedSender<Vec<u8>>,
-    waiting: Mutex<BTreeMap<Direction, oneshot::Sender<bool>>>,
+    waiting: Mutex<BTreeMap<Direction, oneshot::Sender<Decision>>>,
 }
 
 impl Tester {
@@ -52,9 +60,18 @@ impl Tester {
 
     async fn read_decisions(&self, mut input: impl AsyncRead + Unpin) -> io::Result<()> {
         loop {
-            let (direction, is_lost) = (input.read_u64().await?, input.read_u8().await? == 1);
+            let direction = input.read_u64().await?;
+            let decision = match input.read_u8().await? {
+                PASS => Decision::Pass,
+                CLOSE => {
+                    let mut response = vec![0; input.read_u16().await?.into()];
+                    input.read_exact(&mut response).await?;
+                    Decision::Close(response)
+                }
+                _ => Decision::Reset,
+            };
             if let Some(waiting) = self.waiting.lock().remove(&direction) {
-                let _ = waiting.send(is_lost);
+                let _ = waiting.send(decision);
             }
         }
     }
@@ -80,11 +97,11 @@ struct Reporter<'a> {
 }
 
 impl Inspector for Reporter<'_> {
-    async fn loses(&self, bytes: &[u8]) -> bool {
+    async fn decide(&self, bytes: &[u8]) -> Decision {
         let (decided, decision) = oneshot::channel();
         self.tester.waiting.lock().insert(self.direction, decided);
         self.tester.send(self.direction, self.sender, bytes);
-        decision.await == Ok(true)
+        decision.await.unwrap_or(Decision::Pass)
     }
 }
 
@@ -137,12 +154,19 @@ async fn decide(
         input.read_exact(&mut bytes).await?;
         let observers = connections.entry(direction / 2).or_insert_with(|| Observer::pair(tap, link));
         let decisions = decisions.clone();
-        let send = move |is_lost: bool| {
-            drop(decisions.send([&direction.to_be_bytes()[..], &[is_lost.into()]].concat()))
+        let send = move |decision: Decision| {
+            let encoded = match decision {
+                Decision::Pass => vec![PASS],
+                Decision::Reset => vec![RESET],
+                Decision::Close(bytes) => {
+                    [&[CLOSE][..], &(bytes.len() as u16).to_be_bytes(), &bytes].concat()
+                }
+            };
+            drop(decisions.send([&direction.to_be_bytes()[..], &encoded].concat()))
         };
         match observers[(direction % 2) as usize].passing(&bytes) {
-            Some(held) => drop(tokio::spawn(async move { send(held.is_lost().await) })),
-            None => send(false),
+            Some(held) => drop(tokio::spawn(async move { send(held.await) })),
+            None => send(Decision::Pass),
         }
     }
 }

@@ -2,7 +2,7 @@
 //! has the sender supervised.
 
 use super::{Effect, Nemesis, Running};
-use crate::{ClusterError, MessageFault, NodeName, Span, Step, kind::Method};
+use crate::{ClusterError, Ending, MessageFault, NodeName, Span, Step, kind::Method};
 use async_trait::async_trait;
 
 pub(super) struct Messages;
@@ -58,6 +58,6 @@ impl Method<MessageFault> for Messages {
         step: &Step<MessageFault>,
         _: &mut Running,
     ) -> Result<Effect, String> {
-        Ok(Effect::seen(if step.fault.fault.drops() { "its connection was reset" } else { "it was sent on" }))
+        Ok(Effect::seen(step.fault.ending().map_or("it was sent on".to_owned(), Ending::effect)))
     }
 }

@@ -57,6 +57,9 @@ pub struct Firing {
     /// The trigger that aims at the same event again. Never [`Trigger::CrashPoint`] or
     /// [`Trigger::MessagePoint`].
     pub when: Trigger,
+    /// How the exchange ended, if the fault dropped a message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub with: Option<crate::Ending>,
 }
 
 /// What triggers listen to, and what they have done.
@@ -204,7 +207,7 @@ impl Nemesis {
                 self.await_release(&event.targets, &stop).await;
             }
             let (me, stop, fired_ns) = (self.clone(), stop.clone(), event.firing.at_ns);
-            let mut now = step.with_fault(aimed(&step.fault, &event.targets));
+            let mut now = step.with_fault(aimed(&step.fault, &event.targets).ending_with(event.firing.with));
             now.delay(Duration::from_nanos(self.timeline.now().saturating_sub(at)));
             let (cue, ending) = Cue::new(event, &step.fault);
             faults.spawn(async move {

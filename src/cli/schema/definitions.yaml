@@ -191,6 +191,10 @@ declared:
       description: The kinds of faults under which its claims hold. Others are not injected.
       type: array
       items: {type: string}
+    error-statuses:
+      description: "The HTTP statuses that `explore` and `with: any` inject between nodes. Default: all but 403."
+      type: [array, "null"]
+      items: {enum: [403, 429, 500, 502, 503, 504]}
     allow-side-effects:
       description: Whether a built-in client may write to your servers even if that could affect their other data.
       type: boolean
@@ -815,6 +819,9 @@ fault:
     file:
       description: "A pattern for the file that `bit-flip` or `truncate` damages. Default: the largest file."
       type: string
+    with:
+      description: "What the sender sees after `drop-request` or `drop-reply`. Default: reset."
+      enum: [reset, close, any, 403, 429, 500, 502, 503, 504]
     rolling:
       description: Restart the targets one after the other, this far apart.
       $ref: "#/definitions/duration"

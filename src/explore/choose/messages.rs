@@ -8,7 +8,7 @@ use crate::{
     campaign::{Outcome, RunSummary},
     explore::record::{Ledger, Note, Requirement, sweep_name},
 };
-use nemesis::{AnyKind, FaultKind, MessageKind, MessagePoint, Side, Span};
+use nemesis::{AnyKind, Ending, FaultKind, MessageKind, MessagePoint, Side, Span};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +19,9 @@ const REGULAR: u64 = 15;
 const LONGEST: u64 = 25_000;
 /// The load after the last fault is due.
 const TAIL: u64 = 1_500;
+
+/// A point, with the ending if the fault is a drop.
+type Target = (MessagePoint, Option<Ending>);
 
 /// One kind of fault at one class of points.
 #[derive(Clone, Copy)]
@@ -61,15 +64,18 @@ impl Sweep {
         }
     }
 
-    fn at(self, point: &MessagePoint) -> Requirement {
-        Requirement::Message { fault: self.kind().to_string(), point: point.to_string() }
+    fn at(self, (point, ending): &Target) -> Requirement {
+        match ending {
+            Some(ending) => Requirement::of_ending(point, *ending),
+            None => Requirement::Message { fault: self.kind().to_string(), point: point.to_string() },
+        }
     }
 
     fn drops(self) -> bool {
         matches!(self.fault, Fault::Message(kind) if kind.drops())
     }
 
-    fn wants(self, point: &MessagePoint, tally: &Tally) -> bool {
+    fn wants(self, (point, ending): &Target, tally: &Tally) -> bool {
         let side = match self.fault {
             Fault::Message(kind) => Some(kind.side()),
             Fault::Process(_, side) => side,
@@ -77,7 +83,8 @@ impl Sweep {
         side.is_none_or(|side| side == point.side)
             && (point.request.writes || !self.only_writes)
             && (tally.is_regular || self.drops())
-            && !tally.fired.contains_key(self.kind().name())
+            && ending.is_some() == self.drops()
+            && !ending.map_or(tally.fired.contains_key(self.kind().name()), |it| tally.endings[&it] > 0)
     }
 
     /// How long one fault lasts, and about how long it takes with the rest after it, in milliseconds.
@@ -95,7 +102,10 @@ impl Sweep {
     /// The experiment for so many points, cut to `most` milliseconds if one fault fits.
     fn experiment(self, terrain: &Terrain<'_>, points: usize, most: u64) -> Option<Experiment> {
         let (lasts, each) = self.times(terrain);
-        let fault = json!({"fault": self.kind(), "when": "message-point"});
+        let mut fault = json!({"fault": self.kind(), "when": "message-point"});
+        if self.drops() {
+            fault["with"] = "any".into();
+        }
         let lane = json!({"every": "0s", "for": Span::ms(lasts), "faults": [fault]});
         let faults = (each * (points as u64 + 1)).min(LONGEST).min(most).max(each);
         terrain.with_plan(
@@ -111,7 +121,7 @@ impl Sweep {
 pub(super) enum Among<'a> {
     /// The early ones that have not begun.
     First,
-    /// The early ones, until they have been through the regular points.
+    /// The early ones, until they have been through the regular points with each sort of ending.
     Early,
     Kind(&'a str),
     All,
@@ -122,7 +132,17 @@ pub(super) enum Among<'a> {
 struct Tally {
     /// How often each kind of fault began there.
     fired: BTreeMap<String, u64>,
+    /// How often a drop there has ended in each of the possible ways.
+    endings: BTreeMap<Ending, u64>,
     is_regular: bool,
+}
+
+impl Tally {
+    /// Whether an untried fault comes before the other phases. A second status seldom shows more than the first.
+    fn is_urgent(&self, ending: Option<Ending>) -> bool {
+        let is_known = |ending| self.endings.iter().any(|(other, times)| *times > 0 && other.is_like(ending));
+        self.is_regular && !ending.is_some_and(is_known)
+    }
 }
 
 /// The message points of a campaign, and the progress of each sweep.
@@ -130,9 +150,9 @@ struct Tally {
 pub(super) struct Messages {
     points: BTreeMap<MessagePoint, Tally>,
     /// By sweep: the points that its current run is after.
-    running: BTreeMap<usize, BTreeSet<MessagePoint>>,
+    running: BTreeMap<usize, BTreeSet<Target>>,
     /// By sweep: the runs in a row that fired none of theirs, and the points that it has given up.
-    idle: [(u32, BTreeSet<MessagePoint>); SWEEPS.len()],
+    idle: [(u32, BTreeSet<Target>); SWEEPS.len()],
 }
 
 impl Messages {
@@ -142,12 +162,15 @@ impl Messages {
         for count in &run.messages {
             let tally = self.points.entry(count.point.clone()).or_default();
             tally.is_regular |= count.seen >= if run.effects.is_empty() { 2 } else { REGULAR };
+            for (ending, times) in &count.endings {
+                *tally.endings.entry(*ending).or_default() += if has_verdict { *times } else { 0 };
+            }
             for (kind, times) in count.fired.iter().filter(|_| has_verdict) {
                 *tally.fired.entry(kind.clone()).or_default() += times;
             }
         }
         let Some((at, wanted)) = sweep.and_then(|at| self.running.remove_entry(&at)) else { return };
-        let has_progress = wanted.iter().any(|point| !SWEEPS[at].wants(point, &self.points[point]));
+        let has_progress = wanted.iter().any(|target| !SWEEPS[at].wants(target, &self.points[&target.0]));
         let (idle, given_up) = &mut self.idle[at];
         *idle = if has_progress { 0 } else { *idle + 1 };
         // A run without a verdict is repeated once.
@@ -162,17 +185,18 @@ impl Messages {
         }
     }
 
-    fn wanted(&self, at: usize) -> BTreeSet<MessagePoint> {
-        let points = self.points.iter().filter(|(point, tally)| SWEEPS[at].wants(point, tally));
-        points.map(|(point, _)| point).filter(|point| !self.idle[at].1.contains(point)).cloned().collect()
+    fn wanted(&self, at: usize) -> BTreeSet<Target> {
+        let targets = self.points.iter().flat_map(|(point, tally)| {
+            let endings = tally.endings.keys().copied().map(Some).chain([None]);
+            endings
+                .map(|ending| (point.clone(), ending))
+                .filter(move |target| SWEEPS[at].wants(target, tally))
+        });
+        targets.filter(|target| !self.idle[at].1.contains(target)).collect()
     }
 
     /// The sweeps of this shard that have points left, with those.
-    fn open(
-        &self,
-        terrain: &Terrain<'_>,
-        (shard, shards): (usize, usize),
-    ) -> Vec<(usize, BTreeSet<MessagePoint>)> {
+    fn open(&self, terrain: &Terrain<'_>, (shard, shards): (usize, usize)) -> Vec<(usize, BTreeSet<Target>)> {
         let is_allowed = |at: &usize| terrain.subject.repertoire.at_messages.contains(&SWEEPS[*at].kind());
         let sweeps = (0..SWEEPS.len()).filter(is_allowed).skip(shard).step_by(shards);
         sweeps.map(|at| (at, self.wanted(at))).filter(|(_, wanted)| !wanted.is_empty()).collect()
@@ -195,7 +219,8 @@ impl Messages {
             Among::First => SWEEPS[*at].is_early && !has_begun(*at),
             Among::Early => {
                 SWEEPS[*at].is_early
-                    && (!has_begun(*at) || wanted.iter().any(|point| self.points[point].is_regular))
+                    && (!has_begun(*at)
+                        || wanted.iter().any(|(point, ending)| self.points[point].is_urgent(*ending)))
             }
             Among::Kind(name) => SWEEPS[*at].kind().name() == name,
             Among::All => true,

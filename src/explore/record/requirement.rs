@@ -5,7 +5,7 @@ use crate::{
     explore::scope::{ErrorTarget, Model, Phase, PointKey, Stage},
     scenario::Test,
 };
-use nemesis::{AnyKind, FaultKind, LinkShape};
+use nemesis::{AnyKind, Ending, FaultKind, LinkShape, MessageKind, MessagePoint};
 use std::{collections::BTreeSet, time::Duration};
 
 /// The name of the probe that runs the fault plan of the test file.
@@ -77,6 +77,12 @@ impl Requirement {
         ]
     }
 
+    /// A drop at a point that ends in this way.
+    pub(crate) fn of_ending(point: &MessagePoint, ending: Ending) -> Requirement {
+        let fault = format!("{} with {ending}", MessageKind::dropping(point.side).name());
+        Requirement::Message { fault, point: point.to_string() }
+    }
+
     /// Whether it asks for this kind of fault.
     pub(crate) fn is_about(&self, kind: FaultKind) -> bool {
         matches!(self, Requirement::Fault(fault) | Requirement::Pair { fault, .. } if fault == kind.name())
@@ -113,6 +119,7 @@ impl Requirement {
         let fired = run.points.iter().filter(|(_, times)| **times > 0);
         all.extend(fired.map(|(point, _)| Requirement::CrashPoint(point.clone())));
         for count in &run.messages {
+            all.extend(count.tried_endings().map(|ending| Requirement::of_ending(&count.point, ending)));
             for fault in count.fired.keys() {
                 all.insert(Requirement::Probe(sweep_name(fault)));
                 all.insert(Requirement::Message { fault: fault.clone(), point: count.point.to_string() });

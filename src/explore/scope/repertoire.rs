@@ -150,6 +150,9 @@ impl Repertoire {
             skipped.extend((test.roles().len() > 1).then(|| Skipped::new("message points", why)));
             at_messages.clear();
         }
+        if at_messages.iter().any(|kind| kind.name() == MessageKind::DropReply.name()) {
+            skipped.extend(triggers::withheld_statuses(test).map(|it| Skipped::new(it, triggers::DEFINITE)));
+        }
         Ok((
             Repertoire {
                 actions: test

@@ -182,6 +182,7 @@ impl Definition for Declared {
                     .to_owned(),
             );
         }
+        all.extend(crate::scenario::triggers::status_warning(test));
         all.extend(self.unused_reads(test));
         all
     }
@@ -304,6 +305,10 @@ impl Definition for Declared {
         let mut changed = self.clone();
         changed.resize_roles(sizes);
         Some(Arc::new(changed))
+    }
+
+    fn error_statuses(&self) -> nemesis::Statuses {
+        self.injectable_statuses()
     }
 
     fn shares_nothing(&self) -> bool {

@@ -69,6 +69,7 @@ impl Declared {
         }
         self.wrong_command()
             .or_else(|| self.wrong_fail())
+            .or_else(|| self.wrong_statuses())
             .or_else(|| self.unknown_fault())
             .or_else(|| self.wrong_variation())
     }

@@ -5,7 +5,7 @@ use crate::{
     AnyFault, MessagePattern, NodeName, Planned, Step, Tap, Target, TrappedCall, Trigger, Tripwire,
     inject::{Nemesis, healing::LIMIT, role},
     point::Point,
-    tap::{self, Aim, Search},
+    tap::{self, Aim, Search, TappedFault},
     trigger::{CallPattern, HOLD},
     tripwire::Caught,
 };
@@ -65,16 +65,22 @@ impl Nemesis {
             }
             when @ (Trigger::MessagePoint | Trigger::Message(_)) => {
                 let tap = self.cluster.tap().ok_or("the messages between nodes are not read")?;
-                let side = if let AnyFault::Message(fault) = plain { Some(fault.fault.side()) } else { None };
+                let (side, with) = match plain {
+                    AnyFault::Message(fault) => (Some(fault.fault.side()), fault.endings()),
+                    _ => (None, None),
+                };
                 let aim = match when {
                     Trigger::Message(pattern) => {
                         let side = side.unwrap_or(pattern.side);
                         let knows_load = step.at.ns() >= PATIENCE;
                         Aim::Pattern(Search::new(MessagePattern { side, ..pattern.clone() }, knows_load))
                     }
-                    _ => Aim::LeastFired(plain.kind(), side),
+                    _ => Aim::LeastFired(side),
                 };
-                Source::Messages { caught: tap.arm(step.id, aim), tap }
+                Source::Messages {
+                    caught: tap.arm(step.id, aim, TappedFault { kind: plain.kind(), with }),
+                    tap,
+                }
             }
             when @ (Trigger::CrashPoint | Trigger::Call(_)) => {
                 let tripwire = self.triggers.tripwire.clone().ok_or("file system calls are not trapped")?;
@@ -121,7 +127,8 @@ impl Nemesis {
         let any_one = *step.fault.target() == Target::One;
         let event = |node: &NodeName, when: Trigger, targets: Vec<NodeName>| {
             let at_ns = self.timeline.now();
-            let firing = Firing { step: step.id, node: node.to_string(), armed_ns: since_ns, at_ns, when };
+            let firing =
+                Firing { step: step.id, node: node.to_string(), armed_ns: since_ns, at_ns, when, with: None };
             Event { firing, fault, has_random_target, targets, point: None, held: None, message: None }
         };
         let is_open = matches!(&step.fault, AnyFault::Triggered(fault) if fault.has_open_target());
@@ -144,7 +151,8 @@ impl Nemesis {
                     caught = &mut caught => {
                         let caught = caught.ok()?;
                         let (sender, exact) = (&caught.link.from, caught.again.clone());
-                        let event = event(sender, Trigger::Message(exact), chosen(sender));
+                        let mut event = event(sender, Trigger::Message(exact), chosen(sender));
+                        event.firing.with = caught.ending;
                         return Some(Event { message: Some(caught), ..event });
                     }
                     () = self.timeline.sleep_until(self.timeline.now() + PATIENCE) => tap.relax(step.id),

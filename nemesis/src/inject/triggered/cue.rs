@@ -38,7 +38,7 @@ enum Fate {
     Awaited,
     /// It goes on when the fault's time is over.
     Late,
-    /// Its connection is reset when the fault's time is over.
+    /// Its connection ends when the fault's time is over.
     Dropped,
     /// It ends with the process that sent the request: either that was never sent, or the reply was never read.
     Crashed,
@@ -76,8 +76,10 @@ impl Ending {
 impl Cue {
     pub(super) fn new(event: Event, fault: &AnyFault) -> (Cue, Ending) {
         let (ending, ended) = oneshot::channel();
-        let aimed =
-            || Message { fault: fault.clone().when(event.firing.when.clone()), fate: Fate::Delivered };
+        let aimed = || Message {
+            fault: fault.clone().when(event.firing.when.clone()).ending_with(event.firing.with),
+            fate: Fate::Delivered,
+        };
         let message = event.message.is_some().then(aimed);
         (
             Cue {
@@ -120,7 +122,7 @@ impl Cue {
         if let (Some(tap), Some(caught), Some(message)) =
             (nemesis.cluster.tap(), &event.message, &mut self.message)
         {
-            caught.points.iter().for_each(|point| tap.fired(&run.receipt.kind, point));
+            caught.points.iter().for_each(|point| tap.fired(&run.receipt.kind, point, caught.ending));
             run.receipt.fault = message.fault.describe();
             message.fate = Fate::of(&message.fault, run.targets.contains(&caught.link.from));
         }

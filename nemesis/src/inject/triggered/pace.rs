@@ -82,7 +82,14 @@ mod tests {
             let at_ns = crashes * recovery_ms * MS;
             pace.crashed(
                 step,
-                &Firing { step: 0, node: "n2".into(), armed_ns: 0, at_ns, when: Trigger::CrashPoint },
+                &Firing {
+                    step: 0,
+                    node: "n2".into(),
+                    armed_ns: 0,
+                    at_ns,
+                    when: Trigger::CrashPoint,
+                    with: None,
+                },
             );
             pace.was_down(if majority { 0 } else { recovery_ms * MS });
             crashes += 1;
