@@ -428,6 +428,7 @@ fn blueprint(
     )?;
     let around = around
         .with_file_system(plan.scenario.system.file_system())
+        .with_shared_directories(plan.scenario.shared_directories())
         .with_compose(compose::options(&plan.scenario))
         .with_proxied_peers(plan.scenario.cluster.proxy_peers);
     Ok(Some(around.with_roles(plan.scenario.roles()).with_interrupt(options.interrupt.clone())))

@@ -68,7 +68,7 @@ fn keys_that_contradict_it_are_refused() {
         ("embedded: [a], read: {get: /}", "", "`read` cannot be used with `embedded`"),
         ("embedded: [a], name: redis", "", "give your system another `name`"),
         ("embedded: [a, '{{ nod.data }}']", "", "`nod` is not known here"),
-        ("embedded: [a]", "cluster: {nodes: 3}", "exactly one node"),
+        ("embedded: [a]", "cluster: {nodes: 3}", "a store of its own"),
         ("embedded: [a]", "cluster: {on: docker, image: a}", "`on` must be `process` or `netns`"),
     ] {
         let (code, output) = with_file(&format!("system: {{{system}}}\n{rest}"), "run t.yaml --dry-run");

@@ -3,6 +3,7 @@
 //! set up and torn down.
 
 mod members;
+mod power;
 
 use super::{
     Part, TestedCluster, clocks::Clocks, disks::Disks, network::Network, processes::Processes, tail,
@@ -28,9 +29,6 @@ use std::{
     },
     time::Duration,
 };
-
-/// How long a kill has to reach a node whose syncs are held before the power goes.
-const STRIKE: Duration = Duration::from_millis(300);
 
 const UNSEEN_SYNCS: &str = "a power failure undid writes of a node that was not calling fsync. If it uses sync(2) or \
     syncfs(2) instead, the loss is not its fault: those count only with `--on process` and `--on netns`";
@@ -65,6 +63,8 @@ pub struct Assembly {
     away: members::Away,
     /// Whether a power failure undid writes that a call unknown to the disk may have synced.
     may_miss_syncs: AtomicBool,
+    /// The node of each process group that has been started.
+    process_groups: parking_lot::Mutex<Map<i32, usize>>,
     /// The tasks that apply the nodes' restart policies.
     supervisors: parking_lot::Mutex<tokio::task::JoinSet<()>>,
     p: Parts,
@@ -79,6 +79,7 @@ impl Assembly {
             behind: None,
             away: Default::default(),
             may_miss_syncs: AtomicBool::new(false),
+            process_groups: Default::default(),
             supervisors: Default::default(),
             p: parts,
         }
@@ -159,6 +160,7 @@ impl Assembly {
         self.p.processes.start(i, command.map(|command| self.with_clients(command))).await?;
         self.p.network.started(i).await?;
         if let Ok(pid) = self.pid(i).await {
+            self.process_groups.lock().insert(pid, i);
             self.p.clocks.started(i, pid);
         }
         Ok(())
@@ -320,32 +322,22 @@ impl Cluster for Assembly {
     }
 
     async fn power_failure(&self, node: &NodeName, torn: Option<u64>) -> Result<(u64, String), ClusterError> {
+        self.power_failure_of_all(&self.nodes_on_disk_of(node).await, torn).await
+    }
+
+    async fn nodes_on_disk_of(&self, node: &NodeName) -> Vec<NodeName> {
+        let Ok(i) = self.index("disk", node) else { return vec![node.clone()] };
+        self.machine_of(i).await.into_iter().map(|i| self.names[i].clone()).collect()
+    }
+
+    async fn power_failure_of_all(
+        &self,
+        nodes: &[NodeName],
+        torn: Option<u64>,
+    ) -> Result<(u64, String), ClusterError> {
         const WHAT: &str = "power failure of";
-        let i = self.index(WHAT, node)?;
-        // Without power a sync fails, and a node that ends for that reason before the kill reaches
-        // it is right to.
-        self.p.processes.excuse(i, true);
-        let held = self.p.disks.hold_syncs(i).await;
-        // An engine may wait until its container is gone, which it cannot be while a sync is held.
-        let strike = self.p.processes.strike(i);
-        tokio::pin!(strike);
-        let struck = tokio::time::timeout(STRIKE, &mut strike).await;
-        let cut = self.p.disks.cut_power(i).await;
-        let struck = match struck {
-            Ok(struck) => struck,
-            Err(_) => strike.await,
-        };
-        let gone = match struck.and(cut) {
-            Ok(()) => self.p.processes.reap(i).await,
-            failed => failed,
-        };
-        let lost = self.p.disks.undo_and_restore_power(i, gone.is_ok(), torn).await;
-        self.p.processes.excuse(i, false);
-        on(WHAT, node, gone)?;
-        let (held, lost) = (on(WHAT, node, held)?, on(WHAT, node, lost)?);
-        self.may_miss_syncs.fetch_or(!held && lost.amount() > 0 && !self.p.processes.traps_syncs(i), Relaxed);
-        let under_way = if held { "" } else { " (no sync was under way)" };
-        Ok((lost.amount(), format!("{}{under_way}", lost.words(torn.is_some()))))
+        let all: Vec<usize> = nodes.iter().map(|node| self.index(WHAT, node)).collect::<Result<_, _>>()?;
+        on(WHAT, &nodes.join(" ").into(), self.fail_power(&all, torn).await)
     }
 
     async fn set_clock(&self, node: &NodeName, offset_ns: i64) -> Result<i64, ClusterError> {
@@ -373,7 +365,7 @@ impl Cluster for Assembly {
 
     async fn disk_stats(&self, node: &NodeName) -> DiskStats {
         match self.index("disk", node) {
-            Ok(i) => self.p.disks.stats(i).await,
+            Ok(i) => self.p.disks.total_stats(self.machine_of(i).await).await,
             Err(_) => DiskStats::default(),
         }
     }

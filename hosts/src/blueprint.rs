@@ -7,7 +7,7 @@ use super::{
     disks::{Disks, Folder},
 };
 use crate::{
-    FileSystem, HostSpec, Role,
+    FileSystem, HostSpec, Role, SharedDirectory,
     agent::Extension,
     docker::compose,
     file_watch::FileWatch,
@@ -54,6 +54,7 @@ pub struct Blueprint {
     /// Says that the run exists.
     pub record: Option<Record>,
     roles: Vec<Role>,
+    shared: Vec<SharedDirectory>,
     file_system: FileSystem,
     tripwire: Option<Arc<Tripwire>>,
     pub(crate) tap: Option<Arc<Tap>>,
@@ -92,6 +93,7 @@ impl Blueprint {
             program,
             record,
             roles,
+            shared: vec![],
             file_system: FileSystem::default(),
             tripwire,
             tap: None,
@@ -111,6 +113,22 @@ impl Blueprint {
             self.spec.services = roles.iter().map(|role| role.name.clone()).collect();
         }
         Blueprint { roles, ..self }
+    }
+
+    /// Says which nodes use one data directory. Only `process` and `netns` support that.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_shared_directories(self, shared: Vec<SharedDirectory>) -> Self {
+        Blueprint { shared, ..self }
+    }
+
+    /// For each node, the position of the one whose directory it uses.
+    pub(crate) fn directory_owners(&self) -> Vec<usize> {
+        let owner = |node: &NodeName| {
+            let shared = self.shared.iter().find(|it| it.nodes.contains(node))?;
+            self.names.iter().position(|name| *name == shared.owner)
+        };
+        self.names.iter().enumerate().map(|(i, node)| owner(node).unwrap_or(i)).collect()
     }
 
     /// Reports the nodes' file system calls to `tripwire`. Only `process` and `netns` do that.
@@ -167,13 +185,23 @@ impl Blueprint {
     /// One for each node, if the nodes are processes on this machine.
     pub(crate) fn node_traps(&self, nodes: &[Node]) -> Result<Vec<NodeTraps>> {
         let traps_syncs = self.needs_faulty_disks() && crate::trap::possible_for_files().is_ok();
-        self.recorder.iter().try_for_each(|recorder| recorder.watch(nodes))?;
-        let traps = |node: &Node| {
-            let watch = |tripwire| FileWatch::new(node.name.clone(), &node.data, tripwire);
-            let files = self.tripwire.clone().map(watch).transpose();
+        if let Some(recorder) = &self.recorder {
+            // An image has one directory for each node, which stays empty if the node uses that of another.
+            let own = |node: &Node| Node { data: node.data.with_file_name(&*node.name), ..node.clone() };
+            let nodes = Vec::from_iter(nodes.iter().map(own));
+            nodes.iter().try_for_each(|node| std::fs::create_dir_all(&node.data))?;
+            recorder.watch(&nodes)?;
+        }
+        let watch = |node: &Node| {
+            let own = FileWatch::new(node.name.clone(), &node.data, self.tripwire.clone()?);
+            let all = own.and_then(|own| nodes.iter().try_fold(own, |watch, other| watch.and(&other.data)));
+            Some(all.with_context(|| format!("cannot resolve {}", node.data.display())))
+        };
+        let watches: Vec<FileWatch> = nodes.iter().filter_map(watch).collect::<Result<_>>()?;
+        let traps = |(node, owner): (&Node, usize)| {
             Ok(NodeTraps {
-                files: files.with_context(|| format!("cannot resolve {}", node.data.display()))?,
-                faulty_disk: traps_syncs.then(|| node.data.clone()),
+                files: watches.get(owner).map(|watch| watch.for_node(&node.name)),
+                faulty_disk: traps_syncs.then(|| nodes[owner].data.clone()),
                 recorder: self.recorder.clone(),
                 skips_syncs: self.site.is_some() && self.recorder.is_none(),
                 may_trace: !self.needs.contains(&Capability::Clock),
@@ -181,7 +209,7 @@ impl Blueprint {
                 refused_io_uring: self.recorder.as_ref().map(|it| it.refused_io_uring()).unwrap_or_default(),
             })
         };
-        nodes.iter().map(traps).collect()
+        nodes.iter().zip(self.directory_owners()).map(traps).collect()
     }
 
     fn needs_faulty_disks(&self) -> bool {
@@ -300,12 +328,18 @@ impl Blueprint {
             true => Some(self.local_agent().await?),
             false => None,
         };
-        let mut folders = Vec::new();
+        let mut folders = Vec::<Folder>::new();
         for name in &self.names {
+            let shared = self.shared.iter().find(|it| it.is_assigned && it.nodes.contains(name));
+            let name = shared.map_or(name, |it| &it.owner);
             let backing = self
                 .site
                 .as_ref()
                 .map_or_else(|| self.store.data(name), |site| site.directory().join(&**name));
+            if let Some(same) = folders.iter().find(|folder| folder.backing == backing) {
+                folders.push(same.clone());
+                continue;
+            }
             std::fs::create_dir_all(&backing)
                 .with_context(|| format!("cannot create the directory {}", backing.display()))?;
             let mut folder = Folder { backing, mount: None, agent: agent.clone() };

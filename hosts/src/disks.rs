@@ -8,6 +8,7 @@ use nemesis::{Capability, Damage, DiskStats, DiskTrouble};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use std::{
+    collections::BTreeSet,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -18,6 +19,7 @@ use std::{
 const BROWNOUT: Duration = Duration::from_millis(400);
 
 /// One node's data folder.
+#[derive(Clone)]
 pub struct Folder {
     /// Where the bytes are.
     pub backing: PathBuf,
@@ -33,6 +35,8 @@ pub struct Disks {
     /// Why there is no file system, if there is none.
     why_not: Option<String>,
     damaged: Vec<Mutex<Option<Request>>>,
+    /// For each node, the one whose directory it is known to use. `None` if no node can reach another's.
+    owners: Option<Vec<usize>>,
 }
 
 /// What an agent says of a disk.
@@ -44,6 +48,8 @@ struct Stats {
     delayed_ns: u64,
     errors: u64,
     refused_full: u64,
+    #[serde(default)]
+    writers: Vec<i32>,
 }
 
 /// What a power failure took.
@@ -76,6 +82,13 @@ pub(crate) struct Undone {
 }
 
 impl Undone {
+    pub(crate) fn and(mut self, other: Undone) -> Undone {
+        self.data.files += other.data.files;
+        self.data.lost_bytes += other.data.lost_bytes;
+        self.data.kept_bytes += other.data.kept_bytes;
+        Undone { entries: self.entries + other.entries, ..self }
+    }
+
     /// Bytes and changes to directories together.
     pub(crate) fn amount(&self) -> u64 {
         self.data.lost_bytes + self.entries
@@ -94,7 +107,43 @@ impl Undone {
 impl Disks {
     /// Folders whose file systems, if any, are mounted already.
     pub fn new(folders: Vec<Folder>, why_not: Option<String>) -> Self {
-        Disks { damaged: folders.iter().map(|_| Mutex::default()).collect(), folders, why_not }
+        Disks { damaged: folders.iter().map(|_| Mutex::default()).collect(), folders, why_not, owners: None }
+    }
+
+    /// For nodes that are processes on this machine.
+    pub(crate) fn with_owners(self, owners: Vec<usize>) -> Self {
+        Disks { owners: Some(owners), ..self }
+    }
+
+    pub(crate) fn owners(&self) -> Option<&[usize]> {
+        self.owners.as_deref()
+    }
+
+    /// One of these nodes for each of their disks.
+    pub(crate) fn distinct(&self, nodes: impl IntoIterator<Item = usize>) -> Vec<usize> {
+        let mut seen = BTreeSet::new();
+        let path = |i: usize| (self.owners.is_none().then_some(i), &self.folders[i].backing);
+        nodes.into_iter().filter(|i| seen.insert(path(*i))).collect()
+    }
+
+    /// The process groups that have opened a file on a node's disk for writing, if it is one that can fail.
+    pub(crate) async fn writers(&self, i: usize) -> Vec<i32> {
+        self.ask_stats(i).await.map(|stats| stats.writers).unwrap_or_default()
+    }
+
+    /// The sums of [`Disks::stats`] over the disks of these nodes.
+    pub(crate) async fn total_stats(&self, nodes: BTreeSet<usize>) -> DiskStats {
+        let mut total = DiskStats::default();
+        for i in self.distinct(nodes) {
+            let stats = self.stats(i).await;
+            total.writes += stats.writes;
+            total.syncs += stats.syncs;
+            total.delayed_syncs += stats.delayed_syncs;
+            total.delayed_ns += stats.delayed_ns;
+            total.errors += stats.errors;
+            total.refused_full += stats.refused_full;
+        }
+        total
     }
 
     /// The folder that a node sees.
@@ -269,7 +318,8 @@ impl Part for Disks {
 
     async fn tear_down(&self) -> Vec<String> {
         let mut left = Vec::new();
-        for folder in &self.folders {
+        for i in self.distinct(0..self.folders.len()) {
+            let folder = &self.folders[i];
             if let (Some(agent), Some(mount)) = (&folder.agent, &folder.mount) {
                 left.extend(agent.ask::<()>(Request::Unmount { at: mount.clone() }).await.err());
             }

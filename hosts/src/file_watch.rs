@@ -13,22 +13,38 @@ use std::{
 pub(crate) struct FileWatch {
     pub(crate) node: NodeName,
     pub(crate) tripwire: Arc<Tripwire>,
-    /// The free space of the directory. Nodes that share the directory must share this.
+    /// The free space of the directory.
     #[cfg(target_os = "linux")]
     pub(crate) space: Arc<crate::trap::space::Space>,
-    /// The data directory as the kernel names it, and as the node is told.
-    roots: [PathBuf; 2],
+    /// Each data directory as the kernel names it, and as the node is told.
+    roots: Vec<PathBuf>,
 }
 
 impl FileWatch {
     pub(crate) fn new(node: NodeName, data: &Path, tripwire: Arc<Tripwire>) -> io::Result<Self> {
-        Ok(FileWatch {
+        FileWatch {
             node,
             tripwire,
             #[cfg(target_os = "linux")]
             space: Arc::default(),
-            roots: [data.canonicalize()?, normalized(&std::path::absolute(data)?)],
-        })
+            roots: vec![],
+        }
+        .and(data)
+    }
+
+    /// The same watch for a node that shares the directory, and so its free space.
+    pub(crate) fn for_node(&self, node: &NodeName) -> Self {
+        FileWatch { node: node.clone(), ..self.clone() }
+    }
+
+    /// Also watches a further data directory, which the node may share with another.
+    pub(crate) fn and(mut self, data: &Path) -> io::Result<Self> {
+        for root in [data.canonicalize()?, normalized(&std::path::absolute(data)?)] {
+            if !self.roots.contains(&root) {
+                self.roots.push(root);
+            }
+        }
+        Ok(self)
     }
 
     /// The name of a file below the data directory, which is itself `.`. `None` for any other file.

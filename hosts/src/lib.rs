@@ -58,6 +58,7 @@ pub mod program;
 pub mod proxy;
 mod roles;
 pub mod secrets;
+mod sharing;
 pub mod spawner;
 pub mod ssh;
 pub mod store;
@@ -78,6 +79,7 @@ pub use file_system::FileSystem;
 use nemesis::{Capability, Cluster};
 pub use node_traps::IO_URING_REFUSED;
 pub use roles::Role;
+pub use sharing::SharedDirectory;
 use sorted::Map;
 use std::{
     fs::File,

@@ -43,7 +43,7 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
     let network = Firewall::open(&around.run, spots.clone(), around.client_ports())
         .await
         .map_err(anyhow::Error::msg)?;
-    let disks = around.local_disks().await?;
+    let disks = around.local_disks().await?.with_owners(around.directory_owners());
     let clocks = around.local_clocks().await?;
     let addresses: Vec<Ipv4Addr> = spots.iter().map(|s| s.address).collect();
     let members = around.members(&addresses, |i| disks.folder(i))?;

@@ -92,7 +92,7 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
             doors.push(faces);
         }
     }
-    let disks = around.local_disks().await?;
+    let disks = around.local_disks().await?.with_owners(around.directory_owners());
     let clocks = around.local_clocks().await?;
     let mut members = Vec::new();
     for ((id, name), own) in (1..).zip(names).zip(&ports) {

@@ -474,6 +474,21 @@ pub trait Cluster: Send + Sync {
     ) -> Result<(u64, String), ClusterError> {
         Err(unsupported("power failure of", node))
     }
+    /// A node and all others that share a data directory with it.
+    #[doc(hidden)]
+    async fn nodes_on_disk_of(&self, node: &NodeName) -> Vec<NodeName> {
+        vec![node.clone()]
+    }
+    /// [`Cluster::power_failure`] for such a group.
+    #[doc(hidden)]
+    async fn power_failure_of_all(
+        &self,
+        nodes: &[NodeName],
+        torn: Option<u64>,
+    ) -> Result<(u64, String), ClusterError> {
+        let [node] = nodes else { return Err(unsupported("power failure of", &nodes.join(" ").into())) };
+        self.power_failure(node, torn).await
+    }
     /// Sets a node's wall clock off by so many nanoseconds, over restarts too; 0 sets it right.
     /// Returns by how much the node's clock was then measured to be off.
     async fn set_clock(&self, node: &NodeName, _offset_ns: i64) -> Result<i64, ClusterError> {

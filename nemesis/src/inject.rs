@@ -18,6 +18,7 @@ mod healing;
 mod holds;
 mod io_error;
 pub(crate) mod limits;
+mod machines;
 pub(crate) mod members;
 mod message;
 pub(crate) mod network;

@@ -29,6 +29,16 @@ impl Test {
         }
     }
 
+    pub(crate) fn shared_directories(&self) -> Vec<hosts::SharedDirectory> {
+        self.system.definition().shared_directories(self)
+    }
+
+    /// Whether all of its nodes use the same data directory.
+    pub(crate) fn has_one_directory(&self) -> bool {
+        let count = self.node_names().len();
+        count == 1 || self.shared_directories().iter().any(|it| it.nodes.len() == count)
+    }
+
     /// Whether some role has several nodes.
     pub(crate) fn has_replicas(&self) -> bool {
         self.node_groups().iter().any(|group| group.len() > 1)

@@ -162,6 +162,11 @@ pub(crate) trait Definition: Any + Send + Sync {
         None
     }
 
+    /// The data directories that several of its nodes are known to use.
+    fn shared_directories(&self, _test: &Test) -> Vec<hosts::SharedDirectory> {
+        Vec::new()
+    }
+
     /// The HTTP statuses that may be injected between its nodes.
     fn error_statuses(&self) -> nemesis::Statuses {
         nemesis::Statuses::default()
@@ -286,7 +291,7 @@ pub struct Profile {
     /// Whether the user's own file declares it.
     pub(crate) users_may_add_roles: bool,
     pub(crate) has_settled_probes: bool,
-    /// Whether it is an engine within one program, as `system.embedded` declares it.
+    /// Whether all its nodes are embedded programs, which do not connect to each other.
     pub(crate) is_library: bool,
 }
 

@@ -55,6 +55,7 @@ mod services;
 mod settings;
 mod settled;
 mod setup;
+mod sharing;
 mod space;
 mod sql;
 mod start;
@@ -151,6 +152,7 @@ keys! {
     "refuses" => refuses,
     "client" => client,
     "embedded" => embedded,
+    "shared-directory" => shared_directory,
     "operations" => operations,
     "version" => version,
 }
@@ -271,9 +273,12 @@ pub(crate) struct Declared {
     /// The command of a client, if clients are programs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     client: Vec<Template>,
-    /// The command of a program that is the only node, and gets all requests.
+    /// The command of a program that gets the requests on its standard input.
     #[serde(skip_serializing_if = "Option::is_none")]
     embedded: Option<Vec<Template>>,
+    /// Whether all nodes have the same data directory, if the test says so.
+    #[serde(rename = "shared-directory", skip_serializing_if = "Option::is_none")]
+    shared_directory: Option<bool>,
     /// What such a client speaks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     operations: Vec<String>,
@@ -339,6 +344,7 @@ impl Default for Declared {
             refuses: None,
             client: vec![],
             embedded: None,
+            shared_directory: None,
             operations: vec![],
             version: vec![],
             declaration: None,

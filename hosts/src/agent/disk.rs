@@ -227,6 +227,11 @@ impl Disk {
         self.gate.stats()
     }
 
+    /// The process groups that have opened a file for writing.
+    pub(super) fn writers(&self) -> Vec<i32> {
+        self.gate.writers.lock().iter().copied().collect()
+    }
+
     /// The power fails: all that was not synced is undone, or with a seed a random part of it. Call
     /// it when the program is dead; it can be started again on the same mount right after.
     ///

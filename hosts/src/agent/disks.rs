@@ -79,7 +79,10 @@ mod mounted {
         }
 
         pub(in crate::agent) fn stats(&self, at: &Path) -> Result<super::Value, String> {
-            serde_json::to_value(self.at(at)?.stats()).map_err(|e| e.to_string())
+            let disk = self.at(at)?;
+            let mut answer = serde_json::json!(disk.stats());
+            answer["writers"] = disk.writers().into();
+            Ok(answer)
         }
 
         pub(in crate::agent) fn power_failure(

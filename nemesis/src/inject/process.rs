@@ -91,9 +91,10 @@ impl Method for Processes {
             }
             FaultKind::PowerFailure | FaultKind::TornWrite => {
                 let torn = (step.fault.fault == FaultKind::TornWrite).then_some(step.choice);
-                let lost = join_all(run.targets.iter().map(|x| c.power_failure(x, torn))).await;
-                for (node, lost) in run.targets.iter().zip(lost) {
-                    let (bytes, words) = lost?;
+                run.machines.retain(|nodes| nodes.iter().any(|node| run.targets.contains(node)));
+                let lost = join_all(run.machines.iter().map(|x| c.power_failure_of_all(x, torn))).await;
+                for (nodes, lost) in run.machines.iter().zip(lost) {
+                    let (node, (bytes, words)) = (nodes.join(" "), lost?);
                     match bytes {
                         0 => run.unlost.push(format!("{node} lost {words}")),
                         _ => run.lost.push(format!("{node} lost {words}")),

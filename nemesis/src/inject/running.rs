@@ -15,6 +15,8 @@ pub(crate) struct Running {
     /// The fault as the plan states it.
     pub(super) planned: String,
     pub(super) targets: Vec<NodeName>,
+    /// For a fault of disks: the wanted nodes, grouped by the disks that they share.
+    pub(super) machines: Vec<Vec<NodeName>>,
     /// The wanted nodes that other faults kept it from.
     pub(super) spared: Vec<NodeName>,
     /// For an action: how often its targets had been taken down when they were last seen up.
@@ -43,6 +45,7 @@ impl Running {
         Running {
             planned: step.fault.describe(),
             targets: vec![],
+            machines: vec![],
             spared: vec![],
             takedowns: None,
             was_declined: false,

@@ -186,6 +186,7 @@ impl Nemesis {
             leader.as_ref(),
             &mut rng,
         );
+        let wanted = self.whole_machines(&step.fault, wanted, &mut run).await?;
         method.choose(self, step, leader.as_ref(), wanted, &mut run)?;
         run.receipt.targets = run.targets.iter().map(|x| x.to_string()).collect();
         run.receipt.links = run.links.iter().map(Link::to_string).collect();

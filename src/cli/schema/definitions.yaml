@@ -279,9 +279,12 @@ declared:
       type: [array, "null"]
       items: {$ref: "#/definitions/scalar"}
     embedded:
-      description: The command of a program that opens an embedded engine. It is the only node, and gets all requests.
+      description: The command of a program that opens an embedded engine. It gets the operations as lines of JSON.
       type: [array, "null"]
       items: {$ref: "#/definitions/scalar"}
+    shared-directory:
+      description: Whether all nodes have the same data directory.
+      type: [boolean, "null"]
     operations:
       description: "The operations that the client or embedded program supports. Default: read, write, cas."
       type: [array, "null"]

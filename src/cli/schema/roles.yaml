@@ -12,6 +12,8 @@ role:
     quorum: {description: Whether a majority of its nodes is enough to serve., type: boolean}
     ports: {description: "The names of a node's ports. Clients and probes use the last.", $ref: "#/definitions/words"}
     start: {description: "The command of a node, or several that run side by side.", $ref: "#/definitions/commands"}
+    embedded: {description: "In place of `start`: a program that gets the operations as lines of JSON.", $ref: "#/definitions/words"}
+    shared-directory: {description: Whether its nodes use the directory that all roles with this key share., type: boolean}
     env: {description: Variables to add to the environment of its nodes., $ref: "#/definitions/texts"}
     files: {description: "Files to create in a node's empty data directory, by name.", $ref: "#/definitions/texts"}
     before: {description: Commands that run once in a node's empty data directory., $ref: "#/definitions/commands"}

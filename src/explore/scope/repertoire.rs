@@ -43,6 +43,8 @@ pub(crate) struct Repertoire {
     pub(crate) imaged: Vec<&'static str>,
     able: Set<Capability>,
     direct_links: Option<DirectLinks>,
+    /// Whether it has several nodes that are known to have no connections with each other.
+    lacks_links: bool,
 }
 
 impl Repertoire {
@@ -169,6 +171,7 @@ impl Repertoire {
                 imaged,
                 able,
                 direct_links,
+                lacks_links: lacks_links(test),
             },
             skipped,
         ))
@@ -187,9 +190,20 @@ impl Repertoire {
         plan.faults().all(|fault| is_known(fault.kind()) || self.has_upgrades && is_upgrade(fault))
             && plan.needs().iter().all(|need| self.able.contains(need) || *need == Capability::Promote)
             && self.direct_links.as_ref().is_none_or(|links| links.refusal(plan).is_none())
+            && !(self.lacks_links && plan.faults().any(cuts_nodes))
             && (self.crash_points || !plan.traps_files())
             && (self.has(FaultKind::Slow) || plan.links == LinkShape::default())
     }
+}
+
+const NO_LINKS: &str = "the nodes meet only in their store";
+
+fn lacks_links(test: &Test) -> bool {
+    test.node_names().len() > 1 && test.profile().is_library
+}
+
+fn cuts_nodes(fault: &AnyFault) -> bool {
+    fault.built_in().and_then(|fault| fault.shape).is_some_and(|shape| !shape.of_clients())
 }
 
 /// Why a test has no message points.
@@ -200,9 +214,11 @@ fn message_obstacle(test: &Test) -> Option<String> {
     };
     let no_roles =
         (test.roles().len() < 2).then(|| "message points lie between roles; see `roles`".to_owned());
-    no_roles.or_else(unsupported).or_else(|| match test.has_own_nodes() {
-        true => doctor::test_refusal(test, &Set::from([Capability::Cut])),
-        false => Some("the tester does not start the nodes".to_owned()),
+    no_roles.or(lacks_links(test).then(|| NO_LINKS.to_owned())).or_else(unsupported).or_else(|| {
+        match test.has_own_nodes() {
+            true => doctor::test_refusal(test, &Set::from([Capability::Cut])),
+            false => Some("the tester does not start the nodes".to_owned()),
+        }
     })
 }
 
@@ -227,7 +243,7 @@ fn image_models(test: &Test, wanted: &[String]) -> Result<Vec<Model>, String> {
 }
 
 /// The I/O errors among the `wanted` faults. If none is named, the phase takes the usual ones when it is asked for,
-/// and by default for a single node: a cluster's time is better spent on faults between its nodes.
+/// and by default for a single directory: a cluster's time is better spent on faults between its nodes.
 fn error_plan(
     test: &Test,
     asked: &[String],
@@ -240,7 +256,7 @@ fn error_plan(
     };
     let (listed, mut errors) =
         (system.explored_faults(test), Vec::from_iter(IoError::ALL.iter().copied().filter(is_named)));
-    let is_default = asked.is_empty() && listed.is_none() && test.node_names().len() == 1;
+    let is_default = asked.is_empty() && listed.is_none() && test.has_one_directory();
     if errors.is_empty() && (is_default || phases.contains(&Phase::IoErrors)) {
         errors = vec![IoError::DiskFull, IoError::DiskError, IoError::ShortWrite];
     }
@@ -288,6 +304,7 @@ fn obstacle(kind: FaultKind, test: &Test) -> Option<String> {
         }
         FaultKind::Promote | FaultKind::RemoveMember | FaultKind::Twin if alone => "there is only one node",
         _ if alone && kind.keys().contains(&"link") => "there is only one node",
+        _ if lacks_links(test) && kind.keys().contains(&"link") => NO_LINKS,
         _ => {
             let example = shipped_faults().find(|fault| fault.fault == kind);
             let needs = match kind {

@@ -48,7 +48,14 @@ pub(super) fn observed_nemesis(
     .among(trial.plan.voters())
     .with_interrupt(trial.interrupt.clone())
     .with_injector(Arc::new(custom_faults(trial, trial.plan.run_name(), &planned)));
-    let nemesis = triggers::connect(nemesis, trial);
+    let (nemesis, test) = (triggers::connect(nemesis, trial), &trial.plan.scenario);
+    // The users of one store are no quorum: one that is paused may hold a lock that all others need.
+    if test.roles().is_empty()
+        && trial.plan.nodes.len() > 1
+        && (test.has_one_directory() || test.profile().is_library)
+    {
+        return nemesis.with_role(trial.plan.nodes.clone(), false);
+    }
     trial
         .plan
         .scenario

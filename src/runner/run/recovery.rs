@@ -186,12 +186,17 @@ pub(super) async fn classify_exits(
     let excuses = trial.excuses();
     let context = Context { excuses: &excuses, faults: &[], allowed: &test.logs.ignore, harmless };
     trial.defendant.deaths().await;
+    // A recording knows the directory of a call, but not which of its users has made it.
+    let mut failed_nodes = Vec::new();
+    if let Some(node) = &failed_node {
+        failed_nodes = trial.defendant.nodes_on_disk_of(node).await;
+    }
     for mut exit in trial.defendant.exits(0) {
         // The excuse only served to start the node again.
         exit.is_excused = false;
         let is_reported = record.failed_restarts.iter().any(|failed| failed.node == exit.node)
             || record.crashes.iter().any(|crash| crash.node == exit.node);
-        if failed_node.as_ref() == Some(&exit.node) {
+        if failed_nodes.contains(&exit.node) {
             if exit.ending != Ending::SEGFAULT {
                 record.deliberate_exits.push(exit);
                 continue;
@@ -211,7 +216,7 @@ pub(super) async fn classify_exits(
     if let Some(failed) =
         failed_node.filter(|_| record.deliberate_exits.is_empty() && record.crashes.is_empty())
     {
-        for node in trial.plan.nodes.iter().filter(|node| **node != failed) {
+        for node in trial.plan.nodes.iter().filter(|node| !failed_nodes.contains(node)) {
             if let NodeState::Dead(how) = trial.defendant.state(node).await {
                 let why = format!("{node} exited ({how}) after an I/O error on {failed}");
                 trial.doubt(Doubt::of_outage(Cause::System, Outage::Exit(node.clone()), why));

@@ -270,6 +270,9 @@ impl DeclaredAdapter {
         }
         let mut command =
             start::command(&start, &before, &files, &changed, &node.data, view.user.as_deref())?;
+        if self.spec.awaits_set_up(&node.name, node.peers.len() + 1) {
+            command = super::sharing::after_set_up(&command, &node.data);
+        }
         command.envs(view.path_variable()).envs(view.optional_variables());
         command.envs(environment.into_iter().filter_map(|(name, value)| Some((name, value?))));
         command.envs(self.environment_of(view, node).ok()?);
@@ -314,7 +317,7 @@ impl DeclaredAdapter {
 
     /// Which port clients use and how to choose another, for a user whose requests get no response.
     pub(crate) fn describe_port(&self, node: &Node) -> Option<String> {
-        if self.spec.embedded.is_some() {
+        if self.spec.is_embedded() {
             return None;
         }
         let address = Some(self.address(node)).filter(|address| !address.is_empty())?;
@@ -395,7 +398,7 @@ impl Adapter for DeclaredAdapter {
     }
 
     async fn readiness(&self, node: &Node) -> Result<(), NotReady> {
-        if self.spec.is_embedded() {
+        if self.view(node).embedded.is_some() {
             return Ok(embedded::client::ready(&self.address(node), &self.state).await?);
         }
         ready::check(self, node).await
@@ -411,7 +414,7 @@ impl Adapter for DeclaredAdapter {
 
     fn only_connects(&self, node: &Node) -> bool {
         (self.spec.speaker().is_none() || self.view(node).is_backend())
-            && !self.spec.is_embedded()
+            && self.view(node).embedded.is_none()
             && matches!(self.view(node).ready, None | Some(Probe::Log(_)))
     }
 

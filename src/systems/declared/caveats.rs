@@ -9,8 +9,8 @@ impl Declared {
         let disclaimer = self.speaker().and_then(|speaker| speaker.disclaimer(&self.settings));
         let has_probe =
             self.has_leader_probe() || self.built_in_speaker().is_some() && self.name != MAELSTROM.name;
-        let random =
-            (!has_probe && !self.is_embedded() && faults.faults().any(Planned::needs_leader)).then(|| {
+        let random = (!has_probe && self.embedded.is_none() && faults.faults().any(Planned::needs_leader))
+            .then(|| {
                 format!(
                     "{} has no `leader` probe: faults aimed at the leader or a follower hit a random node",
                     self.name

@@ -91,9 +91,13 @@ impl Declared {
 
     /// The words of the commands that nodes run.
     pub(super) fn node_words_mut(&mut self) -> impl Iterator<Item = &mut Template> {
-        let of_roles = self.roles.0.iter_mut().flat_map(|(_, role)| [&mut role.start, &mut role.before]);
-        let words = of_roles.chain([&mut self.start, &mut self.before]).flat_map(Commands::words_mut);
-        words.chain(self.embedded.iter_mut().flatten())
+        let of_roles =
+            self.roles.0.iter_mut().map(|(_, it)| (&mut it.start, &mut it.before, &mut it.embedded));
+        of_roles.chain([(&mut self.start, &mut self.before, &mut self.embedded)]).flat_map(
+            |(start, before, embedded)| {
+                [start, before].into_iter().flat_map(Commands::words_mut).chain(embedded.iter_mut().flatten())
+            },
+        )
     }
 
     /// The words of the commands that run on the tester's machine.

@@ -1,4 +1,4 @@
-//! `system.embedded`: one program that has the engine in its own process is the only node.
+//! `embedded`: a node is a program that has the engine or library in its own process.
 //!
 //! ```text
 //! clients ── TCP, one request at a time ──▶ relay ── stdin and stdout, numbered requests ──▶ program
@@ -34,11 +34,22 @@ pub(super) struct Launch {
 }
 
 impl Declared {
+    /// Whether embedded programs get the clients' operations.
     pub(crate) fn is_embedded(&self) -> bool {
-        self.embedded.is_some()
+        self.roles.is_empty() && self.embedded.is_some()
+            || self.roles.0.iter().any(|(_, role)| role.embedded.is_some() && self.has_clients(role))
     }
 
-    /// `None` if the system is not embedded. The templates of `embedded` see `scope`.
+    pub(super) fn has_embedded_nodes(&self) -> bool {
+        self.embedded.is_some() || self.roles.0.iter().any(|(_, role)| role.embedded.is_some())
+    }
+
+    /// Whether there are no other nodes.
+    pub(super) fn is_library(&self) -> bool {
+        self.is_embedded() && self.roles.0.iter().all(|(_, role)| role.embedded.is_some())
+    }
+
+    /// `None` if the nodes of this view are not embedded. The templates of `embedded` see `scope`.
     pub(super) fn embedded_launch(&self, node: &Node, run: &str, scope: &Value) -> Option<Launch> {
         // The templates have been tried: what fails here fails in the node's log.
         let program = template::command(self.embedded.as_ref()?, scope).unwrap_or_else(|error| vec![error]);
@@ -56,16 +67,26 @@ impl Declared {
 
     /// One node, and no partitions, which would cut nothing.
     pub(super) fn apply_embedded_defaults(&self, test: &mut Test, given: &Given<'_>) {
-        if self.is_embedded() && !given.contains("cluster.nodes") {
+        if self.is_embedded() && self.roles.is_empty() && !given.contains("cluster.nodes") {
             test.cluster.nodes = 1;
         }
-        if self.is_embedded() && !given.contains("nemesis") {
+        if self.is_library() && !given.contains("nemesis") {
             test.nemesis = NemesisSection::Named("kill,pause".to_owned());
         }
     }
 
     /// A key that contradicts `embedded`.
     pub(super) fn wrong_embedded(&self) -> Option<String> {
+        let parts = self.has_embedded_nodes().then(|| self.parts())?;
+        let is_server =
+            |part: &&Declared| self.is_embedded() && part.embedded.is_none() && !part.is_backend();
+        if let Some(role) = parts.iter().find(is_server).and_then(|part| part.role.as_ref()) {
+            return Some(format!("`clients` cannot talk both to the role {role} and to an embedded program"));
+        }
+        parts.iter().find_map(Declared::wrong_embedded_view)
+    }
+
+    fn wrong_embedded_view(&self) -> Option<String> {
         if self.embedded.as_ref()?.is_empty() {
             return Some("`embedded` is empty: give the command of a program".to_owned());
         }
@@ -73,32 +94,42 @@ impl Declared {
             let name = &self.name;
             return Some(format!("`embedded` cannot be added to {name}: give your system another `name`"));
         }
-        let (is_node, is_client) = ("is the only node", "gets all requests");
+        let (is_node, is_client) = ("is the whole node", "gets all requests");
+        let (has_clients, has_server) = (!self.is_backend(), !self.is_library());
         let keys = [
-            ("roles", !self.roles.is_empty(), is_node),
             ("start", !self.start.is_empty(), is_node),
             ("at", !self.at.is_empty(), is_node),
             ("leader", self.leader.is_some(), is_node),
             ("promote", self.promote.is_some(), is_node),
-            ("client", !self.client.is_empty(), is_client),
-            ("http", self.http.is_some(), is_client),
-            ("grpc", self.grpc.is_some(), is_client),
+            ("client", has_clients && !self.client.is_empty(), is_client),
+            ("http", !has_server && self.http.is_some(), is_client),
+            ("grpc", !has_server && self.grpc.is_some(), is_client),
             ("ports", self.ports.len() != 1, "has no ports"),
             ("ready", self.ready.is_some(), "is ready when it has responded to hello"),
-            ("fail", self.fail.is_some(), "reports failures itself"),
+            ("fail", has_clients && self.fail.is_some(), "reports failures itself"),
         ];
-        let requests = self.requests.keys().map(|name| (name.as_str(), true, is_client));
+        let requests = self.requests.keys().map(|name| (name.as_str(), has_clients, is_client));
         let (key, _, why) = keys.into_iter().chain(requests).find(|(_, is_set, _)| *is_set)?;
         Some(format!("`{key}` cannot be used with `embedded`, whose program {why}"))
     }
 
     /// What an embedded system cannot do in the cluster of this test.
     pub(super) fn wrong_embedded_cluster(&self, test: &Test) -> Option<String> {
-        self.embedded.as_ref()?;
+        self.has_embedded_nodes().then_some(())?;
         if !matches!(test.cluster.on, Environment::Process | Environment::Netns) || test.is_deployed() {
             return Some("`embedded` runs on this machine: `on` must be `process` or `netns`".to_owned());
         }
         let nodes = test.cluster.nodes;
-        (nodes != 1).then(|| format!("`nodes` is {nodes}, but an `embedded` system has exactly one node"))
+        // Programs that each have a store of their own would be accused of losing each other's writes.
+        let has_store = nodes == 1
+            || !self.is_library()
+            || test.has_one_directory()
+            || self.parts().iter().all(|part| part.shared_directory.is_some());
+        (!has_store).then(|| {
+            format!(
+                "`nodes` is {nodes}, but each `embedded` program would have a store of its own: add \
+                 `shared-directory: true` or a role for their server, or `shared-directory: false` if the store is elsewhere"
+            )
+        })
     }
 }

@@ -16,7 +16,7 @@ impl Declared {
                     changed.set(name, value.clone())?;
                     let started = self.start.all().into_iter().flatten();
                     // An embedded program is told all settings.
-                    if !self.is_embedded()
+                    if self.embedded.is_none()
                         && !started
                             .chain(self.env.values())
                             .chain(self.files.values())

@@ -30,6 +30,10 @@ pub(super) struct RoleSpec {
     ports: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Commands::is_empty")]
     pub(super) start: Commands,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) embedded: Option<Vec<Template>>,
+    #[serde(rename = "shared-directory", skip_serializing_if = "Option::is_none")]
+    pub(super) shared_directory: Option<bool>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     env: BTreeMap<String, Template>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -113,9 +117,9 @@ impl<'de> Deserialize<'de> for Roles {
 const MOST_NODES: u32 = 50;
 
 impl Declared {
-    /// Whether clients talk to a role. They do if it is the only one.
-    fn has_clients(&self, role: &RoleSpec) -> bool {
-        role.clients.unwrap_or(self.roles.0.len() == 1)
+    /// Whether clients talk to a role. They do if it is the only one, or an embedded program.
+    pub(super) fn has_clients(&self, role: &RoleSpec) -> bool {
+        role.clients.unwrap_or(self.roles.0.len() == 1 || role.embedded.is_some())
     }
 
     /// The names of a role's ports. It may have none.
@@ -174,6 +178,8 @@ impl Declared {
                 role: Some(name.clone()),
                 ports: self.ports_of(role),
                 start: role.start.clone(),
+                embedded: role.embedded.clone(),
+                shared_directory: role.shared_directory,
                 env: self.env.clone().into_iter().chain(role.env.clone()).collect(),
                 files: role.files.clone(),
                 before: role.before.clone(),
@@ -227,6 +233,7 @@ impl Declared {
         }
         let common = [
             ("start", self.start.is_empty()),
+            ("embedded", self.embedded.is_none()),
             ("files", self.files.is_empty()),
             ("before", self.before.is_empty()),
         ];

@@ -82,9 +82,14 @@ impl Declared {
         let mut nodes: Vec<Json> = places.iter().enumerate().map(one).collect();
         let at = (node.id as usize - 1).min(nodes.len() - 1);
         let data = std::path::absolute(&node.data).unwrap_or_else(|_| node.data.clone());
+        let sharers = self.sharers(places.len());
+        let owner = |name| if sharers.contains(name) { &sharers[0] } else { name };
         for (i, (other, place)) in nodes.iter_mut().zip(&places).enumerate() {
-            other["data"] =
-                json!(if i == at { data.clone() } else { data_of(&place.name, &node.name, &data) });
+            other["data"] = json!(if i == at {
+                data.clone()
+            } else {
+                data_of(owner(&place.name), owner(&node.name), &data)
+            });
         }
         if self.faults.contains_key(super::members::REMOVE_MEMBER) {
             nodes[at]["joining"] = self.is_joining.into();

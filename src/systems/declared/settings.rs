@@ -170,7 +170,7 @@ impl Declared {
     /// Whether a template may read a setting. A client program is given all of them.
     pub(super) fn uses(&self, name: &str) -> bool {
         !self.client.is_empty()
-            || self.is_embedded()
+            || self.has_embedded_nodes()
             || self.templates().iter().any(|template| reads(template, name))
     }
 

@@ -62,6 +62,7 @@ impl Definition for Declared {
             .or_else(|| self.wrong_in(test))
             .or_else(|| self.unknown_operation(test))
             .or_else(|| self.mistake_with(test.cluster.nodes, test.is_deployed()))
+            .or_else(|| self.wrong_sharing(test))
             .or_else(|| self.unused_statements(test))
             .or_else(|| self.unused_consent(test))
             .or_else(|| self.unreadable_log())
@@ -211,7 +212,7 @@ impl Definition for Declared {
             declared_without_leader: !self.has_leader_probe(),
             users_may_add_roles: self.built_in_speaker().is_none(),
             has_settled_probes: !self.settled.is_empty(),
-            is_library: self.is_embedded(),
+            is_library: self.is_library(),
             ..Profile::new(&self.name)
         }
     }
@@ -305,6 +306,10 @@ impl Definition for Declared {
         let mut changed = self.clone();
         changed.resize_roles(sizes);
         Some(Arc::new(changed))
+    }
+
+    fn shared_directories(&self, test: &Test) -> Vec<hosts::SharedDirectory> {
+        self.sharing(test)
     }
 
     fn error_statuses(&self) -> nemesis::Statuses {

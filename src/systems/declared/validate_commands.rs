@@ -101,7 +101,7 @@ impl Declared {
         if let Some(part) = self
             .parts()
             .into_iter()
-            .find(|part| part.start.is_empty() && !self.is_embedded() && self.at.is_empty() && !compose)
+            .find(|part| part.start.is_empty() && part.embedded.is_none() && self.at.is_empty() && !compose)
         {
             let whose = part.role.map(|role| format!("the role `{role}` has no `start`"));
             let missing = whose.unwrap_or_else(|| "`start` is missing".to_owned());

@@ -91,6 +91,15 @@ impl Filesystem {
         Filesystem { gate, inodes, entries, files, folders, syncs: Syncs::default() }
     }
 
+    /// Records who writes here, since a node may use the directory of another.
+    fn note_writer(&self, request: &Request) {
+        // SAFETY: the call takes no pointers. Unlike that of `rustix`, it may return 0, as it does for a group whose
+        // leader is in another PID namespace.
+        #[allow(unsafe_code)]
+        let group = unsafe { libc::getpgid(request.pid() as i32) };
+        self.gate.writers.lock().insert(group);
+    }
+
     fn place(&self, parent: INodeNo, name: &OsStr) -> io::Result<Place> {
         Ok(Place::new(self.inodes.get(parent.0)?, name))
     }
@@ -355,13 +364,17 @@ impl fuser::Filesystem for Filesystem {
         flags: i32,
         reply: ReplyCreate,
     ) {
+        self.note_writer(request);
         answer!(reply, self.create_file(request, (parent, name), mode, flags), (inode, stat, handle) => {
             let attributes = attributes(inode.id, &stat);
             reply.created(&NAME_TTL, &attributes, Generation(0), handle, FopenFlags::empty());
         });
     }
 
-    fn open(&self, _: &Request, ino: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+        if flags.0 & libc::O_ACCMODE != libc::O_RDONLY {
+            self.note_writer(request);
+        }
         let opened = self.inodes.get(ino.0).and_then(|inode| {
             let file = Arc::new(inode.open(open_flags(flags.0))?);
             Ok(self.files.add(OpenFile { file, inode }))

@@ -57,6 +57,8 @@ pub(super) struct Gate {
     state: Mutex<State>,
     changed: Condvar,
     counters: Counters,
+    /// The process groups that have opened a file for writing.
+    pub(super) writers: Mutex<std::collections::BTreeSet<i32>>,
     /// Bytes in undo logs; every inode keeps its part of it.
     pub unsynced: Arc<AtomicU64>,
 }
