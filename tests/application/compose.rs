@@ -37,14 +37,17 @@ fn the_test_that_init_writes_finds_a_double_charge() {
     assert!(test["cluster"]["set-up"][0] == "migrate" && test["system"]["roles"]["migrate"].is_null());
     let text = read(&project.0, "tribunal.yaml") + "bounds: {set-up: 3m}\n";
     fs::write(project.0.path().join("tribunal.yaml"), text).unwrap();
-    let (bug, fault) = BUGS[2];
+    let (bug, fault) = (BUGS[2].0, "{fault: drop-reply, with: 502, when: {request: POST /charges}}");
     project.tribunal(
         bug,
         &["run", "tribunal.yaml", "--nemesis", &plan(&[fault]), "--rate", "8", "--time-limit", "15s"],
         1,
     );
     let results = results(project.0.path());
-    assert_eq!(results["faults"][0]["fault"], "drop the reply to POST /charges (worker→payments)");
+    assert_eq!(
+        results["faults"][0]["fault"],
+        "drop the reply to POST /charges (worker→payments) with status 502"
+    );
     assert_eq!(results["checkers"]["set-full"]["valid"], false);
     assert_eq!(read(&project.0, "compose.yaml"), JOBS);
 }

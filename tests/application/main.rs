@@ -3,7 +3,9 @@
 #[path = "../common/mod.rs"]
 mod common;
 mod compose;
+mod endings;
 mod jobs;
+mod libraries;
 mod messages;
 mod seats;
 #[cfg(target_os = "linux")]
