@@ -9,7 +9,7 @@ nemesis:
 
 system:
   name: sqlite
-  # The only node. It keeps its files in $TRIBUNAL_DATA, and gets each operation as a line of JSON.
+  # The node. It keeps its files in $TRIBUNAL_DATA, and gets each operation as a line of JSON.
   embedded: [python3, sqlite_store.py]
   operations: [txn]
   version: [python3, -c, "import sqlite3; print(sqlite3.sqlite_version)"]

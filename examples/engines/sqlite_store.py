@@ -1,10 +1,11 @@
-"""SQLite under the workload `append`. To test another engine, replace `connect`, `append` and `read`."""
+"""SQLite under the workload `append`. To test another engine, replace `connect`, `append`, `read` and `checkpoint`."""
 
 import json
 import sqlite3
 import threading
+import time
 
-from embedded import DATA, Aborted, Json, serve, settings
+from embedded import DATA, Aborted, Json, maintain, serve, settings
 
 SETTINGS = settings()
 local = threading.local()
@@ -16,6 +17,17 @@ def connect() -> sqlite3.Connection:
     db.execute(f"PRAGMA synchronous = {SETTINGS['synchronous']}")
     db.execute(f"PRAGMA wal_autocheckpoint = {SETTINGS['checkpoint']}")
     return db
+
+
+def connection() -> sqlite3.Connection:
+    """The connection of this thread."""
+    db: sqlite3.Connection = getattr(local, "db", None) or connect()
+    local.db = db
+    return db
+
+
+def checkpoint() -> None:
+    connection().execute("PRAGMA wal_checkpoint(FULL)").fetchall()
 
 
 def read(db: sqlite3.Connection, key: int) -> list[int]:
@@ -37,9 +49,7 @@ def append(db: sqlite3.Connection, key: int, item: int) -> None:
 
 
 def transact(op: Json) -> Json:
-    if not hasattr(local, "db"):
-        local.db = connect()
-    db, steps = local.db, op["value"]
+    db, steps = connection(), op["value"]
     try:
         try:
             db.execute("BEGIN IMMEDIATE" if any(f == "append" for f, _, _ in steps) else "BEGIN")
@@ -60,6 +70,15 @@ def transact(op: Json) -> Json:
 
 
 # Opening the store runs its recovery, so it comes before `serve`.
-first = connect()
-first.execute("CREATE TABLE IF NOT EXISTS lists (key INT PRIMARY KEY, items TEXT)")
+while True:
+    try:
+        connection().execute("CREATE TABLE IF NOT EXISTS lists (key INT PRIMARY KEY, items TEXT)")
+        break
+    except sqlite3.OperationalError as error:
+        # With several nodes on one directory, another may hold the lock.
+        if "lock" not in str(error):
+            raise
+        time.sleep(0.05)
+# Many bugs need a checkpoint, a compaction or a backup to overlap with a write.
+maintain(checkpoint, seconds=0.25)
 serve(transact)
