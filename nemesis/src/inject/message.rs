@@ -34,9 +34,10 @@ impl Method<MessageFault> for Messages {
         Ok(())
     }
 
-    async fn observe_late(&self, nemesis: &Nemesis, _: &Step<MessageFault>, run: &mut Running) {
+    async fn observe_late(&self, nemesis: &Nemesis, step: &Step<MessageFault>, run: &mut Running) {
         let held = Span::ms((nemesis.timeline.now() - run.receipt.start_ns) / super::MS);
-        run.receipt.effect = Effect::seen(format!("the message was held for {held}"));
+        let ending = step.fault.ending().map(|it| format!(", and then {}", it.effect())).unwrap_or_default();
+        run.receipt.effect = Effect::seen(format!("the message was held for {held}{ending}"));
         // It may have blocked whoever waits for its sender, so no service is demanded meanwhile.
         run.receipt.majority = false;
     }
