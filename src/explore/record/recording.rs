@@ -72,10 +72,10 @@ pub(crate) struct ErrorEnd {
 }
 
 impl Injected {
-    /// For how many milliseconds the disk stayed full, if that is the error and the space has returned.
+    /// For how many milliseconds the disk stayed full, if that is the error.
     pub(crate) fn full_ms(&self) -> Option<u64> {
         let end = self.end.filter(|_| self.hit.target.1 == IoError::DiskStaysFull)?;
-        Some(((end.at_ns - self.at_ns) / 1_000_000).next_multiple_of(100))
+        Some(((end.at_ns - self.at_ns) / 1_000_000).next_multiple_of(100).max(200))
     }
 }
 

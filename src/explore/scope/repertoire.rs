@@ -86,7 +86,12 @@ impl Repertoire {
         let (at_calls, wanted): (Vec<String>, Vec<String>) = wanted.into_iter().partition(only_at_calls);
         if let Some(name) = at_calls.iter().find(|name| !asked.is_empty() && !imaged.contains(&name.as_str()))
         {
-            let why = errors.as_ref().err().map_or("it needs the phase `io-errors`", String::as_str);
+            let otherwise = if plan.is_some() {
+                "it is not among the faults in `tolerates`"
+            } else {
+                "it needs the phase `io-errors`"
+            };
+            let why = errors.as_ref().err().map_or(otherwise, String::as_str);
             return Err(format!("`{name}` cannot be explored: {why}"));
         }
         if let Some(name) = wanted.iter().find(|name| !known.contains(&name.as_str())) {

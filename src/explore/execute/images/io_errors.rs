@@ -140,6 +140,7 @@ impl Job<'_, '_> {
         let (campaign, order) =
             (self.shared.campaign, self.order_with_reads(workload, model, WAIT_IN_RECOVERY));
         let (observation, recorded) = self.cluster.record(&order, Role::Recording);
+        let is_mandatory = campaign.ledger.lock().is_mandatory(&Requirement::Phase(Phase::IoErrors));
         let recorded = match (observation.run.outcome, recorded) {
             (Outcome::Valid, Some(recorded)) => recorded,
             (Outcome::Invalid, Some(recorded)) => {
@@ -149,15 +150,17 @@ impl Job<'_, '_> {
                 recorded
             }
             _ => {
-                return Err(format!(
-                    "the reads of a recovery could not be recorded: {}",
-                    observation.run.objection
-                ));
+                let reason = observation.run.objection.lines().next().unwrap_or_default();
+                let why = format!("the reads of a recovery could not be recorded: {reason}");
+                if is_mandatory {
+                    return Err(why);
+                }
+                campaign.note(Note::ImageWarning(why));
+                return Ok(());
             }
         };
         let targets = campaign.images.lock().injections.add(&recorded, &[IoError::ReadError]);
         let mut ledger = campaign.ledger.lock();
-        let is_mandatory = ledger.is_mandatory(&Requirement::Phase(Phase::IoErrors));
         targets
             .into_iter()
             .for_each(|it| ledger.plan(Requirement::IoError(it), is_mandatory, Duration::ZERO));

@@ -221,6 +221,9 @@ impl Sampler {
     pub(super) fn end(&mut self) -> Option<AfterError> {
         self.count();
         self.ended = Some((self.clients.events, self.tape.lock().len()));
+        // The node may have exited while its disk was full.
+        let end = ErrorEnd { call: self.calls, clients: self.clients, at_ns: time::now() };
+        self.injected.as_mut()?.end.get_or_insert(end);
         let serves_reads = !self.is_stuck && !self.silence.has_last_read_failed;
         Some(AfterError { node: self.injected.as_ref()?.node.clone(), serves_reads })
     }
