@@ -30,6 +30,8 @@ struct Tried {
     call: CallRecord,
     results: Counts,
     misses: u32,
+    /// Whether it is meant for the last occurrence of its point.
+    is_last: bool,
 }
 
 impl Tried {
@@ -126,6 +128,14 @@ impl Injections {
             let last = writes.rfind(|(at, _)| recorded.key(*at).0 == Stage::Load);
             reached.extend(last.map(|(at, call)| ((recorded.key(at), error), (call, 1))));
         }
+        // A recovery may take an error at the last record for a torn write, and no later record hides that loss.
+        let repeated =
+            reached.iter().filter(|((_, error), (_, seen))| *error == IoError::ReadError && *seen > 1);
+        let last =
+            BTreeMap::from_iter(repeated.map(|(((stage, point), error), it)| {
+                (((*stage, format!("{point}, the last")), *error), *it)
+            }));
+        reached.extend(last.clone());
         for (target, &(call, seen)) in &reached {
             let tried = Tried {
                 workload: recorded.workload,
@@ -133,6 +143,7 @@ impl Injections {
                 call: call.clone(),
                 results: Counts::default(),
                 misses: 0,
+                is_last: last.contains_key(target),
             };
             self.errors.entry((target.clone(), recorded.workload)).or_insert(tried);
         }
@@ -142,7 +153,11 @@ impl Injections {
     /// The aim of a trial that waits for every open error of a workload and a stage at once, so that rare points
     /// delay no others. Jobs take turns at the errors of one point.
     pub(crate) fn open(&self, job: usize) -> Option<Aim> {
-        let occurrence = |tried: &Tried| if tried.seen >= 2 * WARM { WARM + job as u64 % WARM } else { 1 };
+        let occurrence = |tried: &Tried| match tried.seen {
+            seen if tried.is_last => seen,
+            seen if seen >= 2 * WARM => WARM + job as u64 % WARM,
+            _ => 1,
+        };
         let open = self.errors.iter().filter(|(_, tried)| tried.is_open());
         self.aim(
             open.map(|((target, _), tried)| (target.clone(), tried.clone(), occurrence(tried))).collect(),
@@ -151,8 +166,10 @@ impl Injections {
 
     /// The same for a drawn occurrence of the error that has been tried least, and has not failed.
     pub(crate) fn further(&self, rng: &mut dyn Rng) -> Option<Aim> {
-        let passing =
-            self.errors.iter().filter(|(_, tried)| tried.results.valid > 0 && tried.results.invalid == 0);
+        let passing = self
+            .errors
+            .iter()
+            .filter(|(_, tried)| !tried.is_last && tried.results.valid > 0 && tried.results.invalid == 0);
         let ((target, _), tried) =
             passing.min_by_key(|(_, it)| (it.results.total() + it.misses, rng.random::<u32>()))?;
         self.aim(vec![(target.clone(), tried.clone(), rng.random_range(1..=tried.seen))])
