@@ -1,12 +1,13 @@
 //! A copy of a test, with the files that it needs, that runs in another directory and can be given to others.
 //!
-//! `references` reads what a text refers to, `collect` follows that on disk, `kinds` and `credentials` decide what
+//! `references` reads what a text refers to, `collect` follows that on disk, `kinds` and `literals` decide what
 //! must stay behind, and `layout` gives each path its place in the copy.
 
 mod collect;
 mod credentials;
 mod kinds;
 mod layout;
+mod literals;
 mod references;
 #[cfg(test)]
 mod tests;
@@ -70,7 +71,9 @@ impl PortableTest {
         references::visit_test(&mut test, &mut |_, text| *text = layout.rewrite(text));
         let test = brief::block(&test)?;
         let texts = collection.files.iter().filter_map(|(path, file)| Some((&**path, file.text()?)));
-        let credentials = Credentials::find(texts.chain([(Path::new(TEST_FILE), &*test)]));
+        let private = collection.private_settings();
+        let credentials =
+            Credentials::find(texts.chain([(Path::new(TEST_FILE), &*test), (Path::new(".env"), &*private)]));
         let mut redacted = BTreeSet::new();
         let mut redact = |path: &Path, name: String, text: &str| {
             let clean = credentials.redact(path, text);

@@ -4,6 +4,7 @@ use super::{
     Project,
     kinds::{self, Omission, has_extension, is_among},
     layout::normalized,
+    literals::credential_files,
     references::{self, Reference},
 };
 use serde_yaml::Value;
@@ -57,9 +58,23 @@ fn is_executable(path: &Path) -> bool {
     path.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
 }
 
-/// Whether it is a list, or has a list of objects at its top, as an export of data does.
+/// Whether it is a list, has a list of objects at its top, or has objects by number, as an export of data does.
 fn has_records(json: &serde_json::Value) -> bool {
-    json.is_array() || json.as_object().is_some_and(|fields| fields.values().any(|it| it[0].is_object()))
+    let is_record = |(key, it): (&String, &serde_json::Value)| {
+        it[0].is_object() || it.is_object() && key.parse::<u64>().is_ok()
+    };
+    json.is_array() || json.as_object().is_some_and(|fields| fields.iter().any(is_record))
+}
+
+/// Whether a file whose name suggests code or configuration holds exported data.
+fn is_export(path: &Path, text: &str) -> bool {
+    if has_extension(path, "sql") {
+        let is_dump = text.lines().take(5).any(|line| line.starts_with("--") && line.contains(" dump"));
+        return (is_dump || text.len() > SMALL)
+            && (text.contains("INSERT INTO") || text.contains("FROM stdin"));
+    }
+    has_extension(path, "yaml yml")
+        && serde_yaml::from_str::<Vec<serde_yaml::Mapping>>(text).is_ok_and(|it| !it.is_empty())
 }
 
 impl Collection {
@@ -82,6 +97,7 @@ impl Collection {
         let programs = project.program_files.iter().filter(|it| project.contains(it) && kinds::is_source(it));
         programs.chain(compose.iter().flatten()).for_each(|file| all.add_file(&normalized(file), true));
         all.follow_all();
+        all.omit_credential_files(&line);
         if let Some(path) = test["system"]["path"].as_str().map(|it| normalized(&here.join(it)))
             && !all.files.keys().any(|file| file.parent() == Some(&path))
             && let Some(system) = test["system"].as_mapping_mut()
@@ -91,6 +107,31 @@ impl Collection {
             all.omitted.insert(path, Omission::ProgramDirectory);
         }
         all
+    }
+
+    fn omit_credential_files(&mut self, test: &str) {
+        let texts = self.files.values().filter_map(File::text).chain([test]);
+        let names = BTreeSet::from_iter(texts.flat_map(credential_files).map(str::to_owned));
+        let secret = self.files.extract_if(.., |path, _| names.contains(kinds::name(path)));
+        self.omitted.extend(secret.map(|(path, _)| (path, Omission::Secret)));
+    }
+
+    /// What the test gets from its environment and from the secret files that stay behind, in the form of a `.env`
+    /// file. Another file or an error message may repeat a credential from there.
+    pub(super) fn private_settings(&self) -> String {
+        let secret =
+            self.omitted.iter().filter(|(_, why)| **why == Omission::Secret).map(|(path, _)| path.clone());
+        let files = secret.chain(self.project.directories().map(|directory| directory.join(".env")));
+        let small = files.filter(|it| it.metadata().is_ok_and(|it| it.is_file() && it.len() <= SMALL as u64));
+        let texts = small.filter_map(|path| {
+            let text = fs::read_to_string(&path).ok()?;
+            let is_one_value = !kinds::is_env_file(&path) && text.split_whitespace().count() == 1;
+            Some(if is_one_value { format!("SECRET={text}") } else { text })
+        });
+        let inherited =
+            self.variables.iter().filter_map(|name| Some(format!("{name}={}", std::env::var(name).ok()?)));
+        // Elsewhere, a key is more often that of a map.
+        Vec::from_iter(texts.chain(inherited)).join("\n").replace("_KEY=", "_SECRET=")
     }
 
     /// A new place can give an earlier reference a meaning, so this goes on until nothing is new.
@@ -268,6 +309,11 @@ impl Collection {
             Some(text) if text.contains("-----BEGIN") && text.contains("PRIVATE KEY") => {
                 Err(Omission::Secret)
             }
+            // A JSON Web Key.
+            Some(text) if has_extension(path, "json jwk") && text.contains(r#""kty""#) => {
+                Err(Omission::Secret)
+            }
+            Some(text) if !is_input && is_export(path, text) => Err(Omission::Data),
             Some(text) if text.len() > LARGEST_TEXT => Err(Omission::TooLarge),
             Some(text)
                 if is_input || kinds::is_source(path) || is_configuration || text.starts_with("#!") =>

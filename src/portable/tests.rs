@@ -119,6 +119,23 @@ fn a_compose_project_is_copied_without_its_secrets_and_data() {
 }
 
 #[test]
+fn what_stays_behind_is_repeated_neither_in_files_nor_in_messages() {
+    let (copy, texts) = copy(
+        "system: {start: [python3, a.py, --password-file, pw.txt]}",
+        &[
+            ("a.py", "use('from-d0tenv', 'old.sql', 'people.yaml')"),
+            (".env", "MAIL_KEY=from-d0tenv"),
+            ("pw.txt", "from-f1le\n"),
+            ("old.sql", "-- MySQL dump\nINSERT INTO people VALUES (1);"),
+            ("people.yaml", "- {id: 1}"),
+        ],
+    );
+    assert_eq!(omitted(&copy), "old.sql: Data, people.yaml: Data, pw.txt: Secret");
+    assert!(texts["a.py"].starts_with("use('redacted1'"));
+    assert_eq!(copy.translate("denied: from-d0tenv from-f1le"), "denied: redacted1 redacted2");
+}
+
+#[test]
 fn only_whole_paths_are_replaced() {
     let text = "/a/b/c --x=/a/b /a/bc /a/b.py /z/a/b {{ data }}/a/b in /a/b.";
     assert_eq!(
