@@ -14,6 +14,11 @@ const NOT_APPLIED: [u16; 3] = [503, 429, FORBIDDEN];
 /// Clients need not recover from this one, so it is sent only if a test names it.
 const FORBIDDEN: u16 = 403;
 
+/// The statuses that can truthfully replace a message.
+fn at(side: Side) -> impl Iterator<Item = u16> {
+    NOT_APPLIED.into_iter().filter(move |_| side == Side::Request).chain(AMBIGUOUS)
+}
+
 /// How the exchange of a dropped message ends for the sender of the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "Json")]
@@ -35,6 +40,20 @@ impl Ending {
             return Ok(Ending::Status(status));
         }
         Err(format!("the status {status} cannot be injected; use 403, 429, 500, 502, 503 or 504"))
+    }
+
+    /// The reason phrase and the page of an injected response.
+    #[doc(hidden)]
+    pub fn error_page(status: u16) -> (&'static str, String) {
+        let reason = match status {
+            403 => "Forbidden",
+            429 => "Too Many Requests",
+            502 => "Bad Gateway",
+            503 => "Service Unavailable",
+            504 => "Gateway Timeout",
+            _ => "Internal Server Error",
+        };
+        (reason, format!("<html><body><h1>{status} {reason}</h1></body></html>\r\n"))
     }
 
     /// Whether both are resets, closes or statuses.
@@ -123,23 +142,28 @@ impl TryFrom<Json> for With {
 pub struct Statuses {
     /// `None` for all but 403.
     listed: Option<Vec<u16>>,
-    definite: Vec<u16>,
+    /// Those from which the test concludes that a write had no effect.
+    failures: Vec<u16>,
+    /// Those that the test takes for the server's own answer.
+    answers: Vec<u16>,
 }
 
 impl Statuses {
-    /// `is_definite` says whether the test concludes from a status what has become of an operation.
-    pub fn new(listed: Option<Vec<u16>>, is_definite: &dyn Fn(u16) -> bool) -> Self {
-        Statuses { listed, definite: AMBIGUOUS.into_iter().filter(|it| is_definite(*it)).collect() }
+    /// The functions say whether a status can meet the test's conditions `fail` and `ok`.
+    pub fn new(listed: Option<Vec<u16>>, fails: &dyn Fn(u16) -> bool, is_ok: &dyn Fn(u16) -> bool) -> Self {
+        let [failures, answers] =
+            [fails, is_ok].map(|holds| at(Side::Request).filter(|it| holds(*it)).collect());
+        Statuses { listed, failures, answers }
     }
 
-    /// Whether the test's own conditions forbid this status after a delivery.
-    pub fn is_definite(&self, status: u16) -> bool {
-        self.definite.contains(&status)
+    /// Whether the test would draw a wrong conclusion from this status in place of such a message.
+    pub fn would_mislead(&self, side: Side, status: u16) -> bool {
+        self.answers.contains(&status) || side == Side::Reply && self.failures.contains(&status)
     }
 
-    /// The statuses that would replace replies, were it not for those conditions.
-    pub fn withheld(&self) -> Vec<u16> {
-        self.definite.iter().copied().filter(|it| self.is_listed(*it)).collect()
+    /// The statuses that are left out only for that reason.
+    pub fn withheld(&self, side: Side) -> Vec<u16> {
+        at(side).filter(|it| self.is_listed(*it) && self.would_mislead(side, *it)).collect()
     }
 
     fn is_listed(&self, status: u16) -> bool {
@@ -148,10 +172,8 @@ impl Statuses {
 
     /// The endings of a message in the order in which they are tried, which begins with one of each sort.
     pub(crate) fn endings(&self, side: Side, takes_status: bool) -> Vec<Ending> {
-        let is_truthful = |it: u16| side == Side::Request || AMBIGUOUS.contains(&it) && !self.is_definite(it);
-        let all = NOT_APPLIED.into_iter().chain(AMBIGUOUS);
-        let mut statuses =
-            all.filter(|it| takes_status && self.is_listed(*it) && is_truthful(*it)).map(Ending::Status);
+        let is_allowed = |it: &u16| takes_status && self.is_listed(*it) && !self.would_mislead(side, *it);
+        let mut statuses = at(side).filter(is_allowed).map(Ending::Status);
         [Ending::Reset].into_iter().chain(statuses.next()).chain([Ending::Close]).chain(statuses).collect()
     }
 }
@@ -169,7 +191,7 @@ mod tests {
             (Some(vec![403, 504]), 0, Side::Request, "reset 403 close 504"),
             (Some(vec![403, 503]), 0, Side::Reply, "reset close"),
         ] {
-            let statuses = Statuses::new(listed, &|status| status == fails);
+            let statuses = Statuses::new(listed, &|status| status == fails, &|_| false);
             let endings = Vec::from_iter(statuses.endings(side, true).iter().map(Ending::to_string));
             assert_eq!(endings.join(" "), expected);
             assert_eq!(statuses.endings(side, false), [Ending::Reset, Ending::Close]);

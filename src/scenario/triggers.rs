@@ -2,7 +2,8 @@
 
 use super::{Environment, Test, logs::LogsSection, system::RunContext};
 use crate::diagnostic::did_you_mean;
-use nemesis::{AnyFault, Ending, IoError, MessageFault, MessageKind, Plan, Planned, Trigger};
+use nemesis::{AnyFault, AnyKind, Ending, IoError, MessageKind, Plan, Planned, Trigger};
+use std::collections::BTreeSet;
 
 /// The first trigger of a plan that does not suit the test.
 pub(super) fn mistake(test: &Test, plan: &Plan<AnyFault>) -> Option<String> {
@@ -34,12 +35,11 @@ fn message_mistake(test: &Test, fault: &AnyFault) -> Option<String> {
         }
         _ => {}
     }
-    if let Some(Ending::Status(status)) = dropped_reply(fault).and_then(MessageFault::ending)
-        && test.system.definition().error_statuses().is_definite(status)
+    if let AnyFault::Message(drop) = fault.untriggered()
+        && let Some(Ending::Status(status)) = drop.ending()
+        && test.system.definition().error_statuses().would_mislead(drop.fault.side(), status)
     {
-        return Some(format!(
-            "`drop-reply` cannot send {status}: {DEFINITE}; use `drop-request`, or another status"
-        ));
+        return Some(format!("`{kind}` cannot send {status}: {MISLEADING}"));
     }
     let Trigger::Message(pattern) = fault.trigger()? else { return None };
     let mut known: Vec<String> =
@@ -52,24 +52,25 @@ fn message_mistake(test: &Test, fault: &AnyFault) -> Option<String> {
     Some(format!("in `when`: there is no role or node `{name}`{hint} (available: {})", known.join(", ")))
 }
 
-/// Why a status is not sent for a request that has been delivered.
-pub(crate) const DEFINITE: &str = "the test's `fail` or `ok` takes such a status for the outcome of a write";
+/// Why a status is not sent.
+pub(crate) const MISLEADING: &str =
+    "the test's `fail` or `ok` takes such a status for the outcome of an operation";
 
-fn dropped_reply(fault: &AnyFault) -> Option<&MessageFault> {
-    let AnyFault::Message(fault) = fault.untriggered() else { return None };
-    (fault.fault == MessageKind::DropReply).then_some(fault)
-}
-
-/// The endings that `with: any` leaves out for the reason [`DEFINITE`], in words.
-pub(crate) fn withheld_statuses(test: &Test) -> Option<String> {
-    let all = Vec::from_iter(test.system.definition().error_statuses().withheld().iter().map(u16::to_string));
-    (!all.is_empty()).then(|| format!("drop-reply with {}", all.join(" or ")))
+/// The endings of a kind of fault that `with: any` leaves out for that reason, in words.
+pub(crate) fn withheld_statuses(test: &Test, kind: &AnyKind) -> Option<String> {
+    let side = MessageKind::named(kind.name()).filter(|kind| kind.drops())?.side();
+    let all =
+        Vec::from_iter(test.system.definition().error_statuses().withheld(side).iter().map(u16::to_string));
+    (!all.is_empty()).then(|| format!("{kind} with {}", all.join(" or ")))
 }
 
 /// Says so if the test's plan would have tried those.
-pub(crate) fn status_warning(test: &Test) -> Option<String> {
-    test.plan().ok()?.faults().filter_map(dropped_reply).find(|fault| fault.ending().is_none())?;
-    Some(format!("{} is not tried: {DEFINITE}", withheld_statuses(test)?))
+pub(crate) fn status_warnings(test: &Test) -> BTreeSet<String> {
+    let plan = test.plan().unwrap_or_else(|_| Plan::empty());
+    let chooses =
+        |fault: &&AnyFault| matches!(fault.untriggered(), AnyFault::Message(it) if it.ending().is_none());
+    let withheld = plan.faults().filter(chooses).filter_map(|fault| withheld_statuses(test, &fault.kind()));
+    withheld.map(|what| format!("{what} is not tried: {MISLEADING}")).collect()
 }
 
 /// The first log pattern of a plan that is not a regular expression.

@@ -25,15 +25,7 @@ pub(super) fn detect(greeting: &[u8], first: &[u8]) -> Option<Box<dyn Protocol>>
 
 /// The response with which a gateway reports an error of its own.
 pub(super) fn error_response(status: u16, omits_body: bool) -> Vec<u8> {
-    let reason = match status {
-        403 => "Forbidden",
-        429 => "Too Many Requests",
-        502 => "Bad Gateway",
-        503 => "Service Unavailable",
-        504 => "Gateway Timeout",
-        _ => "Internal Server Error",
-    };
-    let body = format!("<html><body><h1>{status} {reason}</h1></body></html>\r\n");
+    let (reason, body) = nemesis::Ending::error_page(status);
     format!(
         "HTTP/1.1 {status} {reason}\r\nServer: tribunal\r\nContent-Type: text/html\r\nContent-Length: {}\r\n\
          Connection: close\r\n\r\n{}",

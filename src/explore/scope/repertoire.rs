@@ -157,9 +157,8 @@ impl Repertoire {
             skipped.extend((test.roles().len() > 1).then(|| Skipped::new("message points", why)));
             at_messages.clear();
         }
-        if at_messages.iter().any(|kind| kind.name() == MessageKind::DropReply.name()) {
-            skipped.extend(triggers::withheld_statuses(test).map(|it| Skipped::new(it, triggers::DEFINITE)));
-        }
+        let withheld = at_messages.iter().filter_map(|kind| triggers::withheld_statuses(test, kind));
+        skipped.extend(withheld.map(|what| Skipped::new(what, triggers::MISLEADING)));
         Ok((
             Repertoire {
                 actions: test

@@ -7,36 +7,47 @@ use super::{
     Declared, OPERATIONS, Request, response::Response, sample_operation, template::Expression, words,
 };
 use crate::systems::support::http::Answer;
+use http::{HeaderValue, header::CONTENT_TYPE};
 use nemesis::{Ending, Statuses};
 
 impl Declared {
     pub(super) fn injectable_statuses(&self) -> Statuses {
         let is_unknown = |name: &str| self.declaration.is_none() && !OPERATIONS.contains(&name);
-        let writes = || self.requests.iter().filter(|(name, _)| self.is_write(name) || is_unknown(name));
-        Statuses::new(self.error_statuses.clone(), &|status| {
-            writes().any(|(name, steps)| steps.all.iter().any(|step| self.is_definite(name, step, status)))
-        })
+        let steps =
+            || self.requests.iter().flat_map(|(name, steps)| steps.all.iter().map(move |it| (name, it)));
+        let fails = |status| {
+            let mut writes = steps().filter(|(name, _)| self.is_write(name) || is_unknown(name));
+            writes.any(|(name, step)| {
+                step.fail.iter().chain(&self.fail).any(|it| self.may_hold(it, name, step, status))
+            })
+        };
+        let is_ok = |status| {
+            steps().any(|(name, step)| step.ok.iter().any(|it| self.may_hold(it, name, step, status)))
+        };
+        Statuses::new(self.error_statuses.clone(), &fails, &is_ok)
     }
 
-    /// Whether a response with this status can meet `fail` or `ok`, so that the outcome would not be unknown.
-    fn is_definite(&self, operation: &str, request: &Request, status: u16) -> bool {
-        let variables = words::scope(sample_operation(operation));
-        let holds = |condition: &Expression, status: u16| {
+    /// Whether an injected status that reaches the client can meet a condition of one of its requests.
+    fn may_hold(&self, condition: &Expression, operation: &str, request: &Request, status: u16) -> bool {
+        let scope = self.scope(&self.sample(3), "run", words::scope(sample_operation(operation)));
+        let holds = |status: u16, body: &str| {
             let answer = Answer {
                 status: status.try_into().ok()?,
-                headers: Default::default(),
-                body: "<html></html>".into(),
+                headers: [(CONTENT_TYPE, HeaderValue::from_static("text/html"))].into_iter().collect(),
+                body: body.to_owned().into(),
                 elsewhere: None,
                 moved: None,
                 encoding: None,
                 unframed: false,
             };
-            let scope = self.scope(&self.sample(3), "run", variables.clone());
-            Response::new(request, answer, scope).holds(condition).ok()
+            Response::new(request, answer, scope.clone()).holds(condition).ok()
         };
-        // `status == 502 and body.error` depends on a body that only the service knows, but singles the status out.
-        let may_hold = |it: &Expression| holds(it, status).unwrap_or_else(|| holds(it, 200) == Some(false));
-        request.call.is_none() && request.fail.iter().chain(&self.fail).chain(&request.ok).any(may_hold)
+        // The service may add a body of its own, as `status == 502 and 'backend' in body` expects. The condition's own
+        // text stands in for that body, since it has every word that the condition looks for.
+        let words = condition.0.source();
+        let is_singled_out = holds(status, words) != Some(false) && holds(200, words) == Some(false);
+        request.call.is_none()
+            && (is_singled_out || holds(status, &Ending::error_page(status).1) == Some(true))
     }
 
     pub(super) fn wrong_statuses(&self) -> Option<String> {
@@ -47,9 +58,14 @@ impl Declared {
 
 #[cfg(test)]
 mod tests {
+    use nemesis::Side;
+
     #[test]
-    fn a_status_is_withheld_if_it_can_decide_the_outcome_of_a_write() {
-        let cases: [(&str, &str, &str, &[u16]); 7] = [
+    fn a_status_is_withheld_if_it_can_decide_the_outcome_of_an_operation() {
+        let cases: [(&str, &str, &str, &[u16]); 10] = [
+            ("", "fail: status == 500 and 'backend' in body", "", &[500]),
+            ("", "fail: ('Bad Gateway' in body)", "", &[502]),
+            ("", "", "ok: 'status in [200, 504]'", &[504]),
             ("fail: status >= 500", "", "", &[502, 500, 504]),
             ("", "fail: status == 504", "", &[504]),
             ("", "fail: status == 500 and body.error == 'backend'", "", &[500]),
@@ -65,7 +81,13 @@ mod tests {
                  read: {{get: '/{{{{ key }}}}', value: body, {read}}}, {system}}}}}"
             );
             let test = crate::installed::parse("test", &text).unwrap();
-            assert_eq!(test.system.definition().error_statuses().withheld(), expected, "{text}");
+            let statuses = test.system.definition().error_statuses();
+            assert_eq!(statuses.withheld(Side::Reply), expected, "{text}");
+            assert_eq!(
+                statuses.withheld(Side::Request),
+                if text.contains("ok:") { expected } else { &[] },
+                "{text}"
+            );
         }
     }
 }

@@ -183,7 +183,7 @@ impl Definition for Declared {
                     .to_owned(),
             );
         }
-        all.extend(crate::scenario::triggers::status_warning(test));
+        all.extend(crate::scenario::triggers::status_warnings(test));
         all.extend(self.unused_reads(test));
         all
     }
