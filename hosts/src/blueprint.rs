@@ -16,6 +16,7 @@ use crate::{
     machine,
     node_traps::NodeTraps,
     owner::Record,
+    sharing::Caller,
     store::Store,
     system::{Node, Peer, System},
 };
@@ -203,6 +204,7 @@ impl Blueprint {
                 files: watches.get(owner).map(|watch| watch.for_node(&node.name)),
                 faulty_disk: traps_syncs.then(|| nodes[owner].data.clone()),
                 recorder: self.recorder.clone(),
+                caller: self.caller(&node.name),
                 skips_syncs: self.site.is_some() && self.recorder.is_none(),
                 may_trace: !self.needs.contains(&Capability::Clock),
                 is_interruptible: Arc::default(),
@@ -210,6 +212,13 @@ impl Blueprint {
             })
         };
         nodes.iter().zip(self.directory_owners()).map(traps).collect()
+    }
+
+    fn caller(&self, node: &NodeName) -> Option<Caller> {
+        let shared = self.shared.iter().find(|it| it.nodes.contains(node))?;
+        let role = self.roles.iter().find(|role| role.node_names().contains(node));
+        let role = role.filter(|role| (role.nodes as usize) < shared.nodes.len());
+        Some(Caller { node: node.clone(), role: role.map(|role| role.name.clone()) })
     }
 
     fn needs_faulty_disks(&self) -> bool {

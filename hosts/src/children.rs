@@ -196,7 +196,9 @@ impl Processes for Children {
             trap::skip_syncs(&mut command);
         }
         if let Some(recorder) = self.traps.get(i).and_then(|traps| traps.recorder.as_ref()) {
-            recorder.trace(&mut command).map_err(|e| format!("cannot trace `{program}`: {e}"))?;
+            recorder
+                .trace(&mut command, self.traps[i].caller.clone())
+                .map_err(|e| format!("cannot trace `{program}`: {e}"))?;
         }
         let child = match (&self.places[i].detours, self.traps.get(i).filter(|traps| !traps.is_empty())) {
             (detours, Some(traps)) => trap::spawn_watched(command, detours.clone(), traps.clone()).await,

@@ -22,6 +22,8 @@ pub(crate) struct NodeTraps {
     pub(crate) faulty_disk: Option<PathBuf>,
     /// Traces the node, if the run is recorded for crash images.
     pub(crate) recorder: Option<Arc<Recorder>>,
+    /// Names the node in that recording, if it shares its directory.
+    pub(crate) caller: Option<crate::sharing::Caller>,
     /// Whether it only recovers from a crash image, so that its syncs need not reach the disk.
     pub(crate) skips_syncs: bool,
     /// Whether the node may be traced. A process has one tracer, and clock faults need to be it.

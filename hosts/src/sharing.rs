@@ -26,6 +26,15 @@ impl SharedDirectory {
     }
 }
 
+/// A node whose calls cannot be told from those of others by their directory.
+#[derive(Clone, Debug)]
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+pub(crate) struct Caller {
+    pub(crate) node: NodeName,
+    /// Its role, if several roles share the directory.
+    pub(crate) role: Option<String>,
+}
+
 /// The nodes that `pairs` connect with `node`, directly or through others.
 pub(crate) fn connected(node: usize, pairs: &[(usize, usize)]) -> BTreeSet<usize> {
     let mut all = BTreeSet::from([node]);

@@ -44,6 +44,21 @@ mod nightly {
     }
 
     #[test]
+    fn each_role_on_a_shared_directory_gets_its_own_errors() {
+        let Some(place) = Workplace::new() else { return };
+        let janitor = "import embedded, os, time\nembedded.settings(), time.sleep(1)\n\
+                       file = os.open(embedded.DATA + '/journal', os.O_RDWR | os.O_CREAT)\n\
+                       try: os.read(file, 1)\nexcept OSError: os.ftruncate(file, 0)\nembedded.serve(dict)";
+        fs::write(place.path("janitor.py"), janitor).unwrap();
+        let roles = "roles: {store: {embedded: [python3, journal.py], shared-directory: true}, \
+                     janitor: {embedded: [python3, janitor.py], shared-directory: true, clients: false}} #";
+        let test = fs::read_to_string(place.path("journal.yaml")).unwrap().replace("embedded:", roles);
+        fs::write(place.path("journal.yaml"), test).unwrap();
+        let finding = &explore(&place, "correct", "--faults read-error,kill", 1)["findings"][0];
+        assert!(finding["faults"].to_string().contains("after start in janitor"), "{finding}");
+    }
+
+    #[test]
     fn a_store_may_rely_on_preallocated_space_and_refuse_to_start() {
         let Some(place) = Workplace::new() else { return };
         for mode in ["reserves", "preallocates"] {

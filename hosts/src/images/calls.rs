@@ -122,9 +122,14 @@ impl State {
         let watch = &self.watches[node];
         let source = syscall.and_then(|syscall| files::locate(&call.arguments, syscall.source?));
         let inside = source.as_ref().and_then(|source| watch.name(source));
-        let after: After = watch.tripwire.follow(&watch.node, class, &name, inside.as_deref());
+        let process =
+            (!self.callers.is_empty()).then(|| crate::process_table::entry(call.arguments.thread as i32));
+        let caller = process.flatten().and_then(|process| self.callers.get(&process.group));
+        let after: After =
+            watch.tripwire.follow(caller.map_or(&watch.node, |it| &it.node), class, &name, inside.as_deref());
         self.calls.push(CallRecord {
             node: watch.node.clone(),
+            role: caller.and_then(|it| it.role.clone()),
             call: class,
             file: nemesis::masked(&name),
             path: name,

@@ -59,7 +59,7 @@ fn record(
     let (data, (ports, peers)) = (top.join("n1"), Default::default());
     let recorder = Recorder::new(model, Box::new(EveryCall(error)));
     recorder.watch(&[Node { name: "n1".into(), host: None, id: 1, ports, peers, data: data.clone() }])?;
-    recorder.trace(command.current_dir(&data).process_group(0))?;
+    recorder.trace(command.current_dir(&data).process_group(0), None)?;
     let mut process = ProcessTree::new(command.spawn()?, top.join("log"));
     crate::eventually(|| process.try_wait().unwrap().is_some());
     assert!(process.try_wait()?.unwrap().success(), "{:?}", command.get_args().last());

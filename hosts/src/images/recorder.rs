@@ -1,12 +1,12 @@
 //! Records the file system calls of one run, and takes snapshots at some of them.
 
 use super::{image::Snapshot, inode::Number, readback::MOST_MEMORY, tracked::Tracked};
-use crate::{FileSystem, Node, durability::page, file_watch::FileWatch};
+use crate::{FileSystem, Node, durability::page, file_watch::FileWatch, sharing::Caller};
 use anyhow::{Context, Result, anyhow};
 use nemesis::{After, Call, IoError, NodeName, Tripwire};
 use parking_lot::Mutex;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     io,
     path::PathBuf,
     sync::{
@@ -27,6 +27,8 @@ const MOST_NAMES: usize = 100;
 pub struct CallRecord {
     /// Whose directory it changes.
     pub node: NodeName,
+    /// The role that has made it, if several roles share that directory.
+    pub role: Option<String>,
     /// Its class.
     pub call: Call,
     /// Its file, relative to that directory.
@@ -61,6 +63,7 @@ impl CallRecord {
             node,
             call,
             path,
+            role: None,
             source: None,
             file,
             after,
@@ -147,6 +150,8 @@ pub struct Recorder {
 pub(super) struct State {
     /// One for each node, as are the mirrors of `files`.
     pub(super) watches: Vec<FileWatch>,
+    /// By process group.
+    pub(super) callers: BTreeMap<i32, Caller>,
     pub(super) files: Tracked,
     snapshots: u64,
     pub(super) observer: Option<Box<dyn Observer>>,
@@ -195,15 +200,19 @@ impl Recorder {
 
     /// Has a node's command traced from its first instruction.
     #[cfg(target_os = "linux")]
-    pub(crate) fn trace(&self, command: &mut std::process::Command) -> io::Result<()> {
+    pub(crate) fn trace(
+        &self,
+        command: &mut std::process::Command,
+        caller: Option<Caller>,
+    ) -> io::Result<()> {
         let mut tracer = self.tracer.lock();
         let running = tracer.take().map_or_else(|| super::tracer::Tracer::start(self.state.clone()), Ok)?;
         let reads = self.state.lock().wants_reads();
-        tracer.insert(running).adopt(command, reads)
+        tracer.insert(running).adopt(command, reads, caller)
     }
 
     #[cfg(not(target_os = "linux"))]
-    pub(crate) fn trace(&self, _: &mut std::process::Command) -> io::Result<()> {
+    pub(crate) fn trace(&self, _: &mut std::process::Command, _: Option<Caller>) -> io::Result<()> {
         Err(io::Error::other("crash images need Linux"))
     }
 

@@ -10,6 +10,7 @@ use super::{
 use crate::{
     agent::clock::sys::{self, Seen, Stop, SyscallStop},
     program::state_letter,
+    sharing::Caller,
     trap::{self, files::Arguments},
 };
 use parking_lot::Mutex;
@@ -38,11 +39,14 @@ const FREEZE: Duration = Duration::from_secs(5);
 
 /// Dropping it ends the thread, and kills what is still traced.
 pub(super) struct Tracer {
-    children: Option<mpsc::Sender<UnixStream>>,
+    children: Option<mpsc::Sender<NewChild>>,
     thread: Option<JoinHandle<()>>,
     roots: Arc<Mutex<BTreeSet<i32>>>,
     nodes: usize,
 }
+
+/// The connection to a process that waits to be traced, and its node if that shares a directory.
+type NewChild = (UnixStream, Option<Caller>);
 
 impl Tracer {
     pub(super) fn start(state: Arc<Mutex<State>>) -> io::Result<Tracer> {
@@ -57,7 +61,7 @@ impl Tracer {
 
     /// Makes the command's process wait, before `exec`, until it is traced.
     #[allow(unsafe_code)]
-    pub(super) fn adopt(&self, command: &mut Command, reads: bool) -> io::Result<()> {
+    pub(super) fn adopt(&self, command: &mut Command, reads: bool, caller: Option<Caller>) -> io::Result<()> {
         let (ours, mut theirs) = UnixStream::pair()?;
         ours.set_nonblocking(true)?;
         // The child has a copy of our end, so it would not notice our death.
@@ -75,7 +79,7 @@ impl Tracer {
                 }
             });
         }
-        let sent = self.children.as_ref().and_then(|children| children.send(ours).ok());
+        let sent = self.children.as_ref().and_then(|children| children.send((ours, caller)).ok());
         if self.roots.lock().len() >= self.nodes {
             // A node was reaped before the thread saw it end. Programs ignore this signal.
             self.signal_roots(libc::SIGURG);
@@ -131,7 +135,7 @@ struct Tracees {
 }
 
 impl Tracees {
-    fn serve(mut self, new: &mpsc::Receiver<UnixStream>) {
+    fn serve(mut self, new: &mpsc::Receiver<NewChild>) {
         let (mut starting, mut idle) = (Vec::new(), 0);
         loop {
             match new.try_recv() {
@@ -162,7 +166,7 @@ impl Tracees {
     }
 
     /// Returns false until the child has reported, or is gone.
-    fn attach(&mut self, child: &mut UnixStream) -> bool {
+    fn attach(&mut self, (child, caller): &mut NewChild) -> bool {
         let mut pid = [0; 4];
         match child.read_exact(&mut pid) {
             Err(error) => error.kind() != ErrorKind::WouldBlock,
@@ -171,6 +175,7 @@ impl Tracees {
                 let seized = sys::seize(pid, OPTIONS as usize);
                 if seized.is_ok() {
                     self.roots.lock().insert(pid);
+                    self.state.lock().callers.extend(caller.take().map(|caller| (pid, caller)));
                     self.children.insert(pid);
                     self.threads.insert(pid);
                 }

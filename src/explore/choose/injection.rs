@@ -78,7 +78,8 @@ impl Aim {
             let is_spared = error.is_lack_of_space() && tried.call.needs_space && !call.needs_space;
             !is_spared
                 && stage == self.stage
-                && (tried.call.call, tried.call.after) == (call.call, call.after)
+                && (tried.call.call, tried.call.after, &tried.call.role)
+                    == (call.call, call.after, &call.role)
         });
         alike.filter_map(move |(aimed, tried, from)| {
             let hit = |target, file| Hit { target, aimed: aimed.clone(), file };

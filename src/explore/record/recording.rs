@@ -193,7 +193,8 @@ fn identity(image: &CrashImage) -> Identity {
 
 /// `file` is the call's path with generated parts masked.
 pub(crate) fn point_of(call: &CallRecord, file: &str) -> String {
-    format!("{} {file} after {}", call.call.name(), <&str>::from(call.after))
+    let role = call.role.as_ref().map(|role| format!(" in {role}")).unwrap_or_default();
+    format!("{} {file} after {}{role}", call.call.name(), <&str>::from(call.after))
 }
 
 /// The trigger of a live fault at the point of a call.

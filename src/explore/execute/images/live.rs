@@ -38,8 +38,9 @@ fn with_error(test: Test, recorded: &Recorded) -> Option<Test> {
     let injected = recorded.injected.as_ref()?;
     let ((stage, _), error) = &injected.hit.target;
     let error = if *error == IoError::SyncError { IoError::DiskError } else { *error };
-    let fault =
+    let mut fault =
         json!({"fault": error, "when": trigger(&recorded.calls[injected.call], injected.occurrence)?});
+    recorded.calls[injected.call].role.iter().for_each(|role| fault["target"] = json!(role));
     let length = length_ms(injected.full_ms());
     let steps = match stage {
         Stage::Recovery => {

@@ -1,6 +1,9 @@
 //! Watches the calls and the history of a recording: takes its snapshots, and injects its I/O error.
 
-use super::{lab::Order, silence::Silence};
+use super::{
+    lab::Order,
+    silence::{NodeSilences, Silence},
+};
 use crate::{
     adapter::hooks::is_read,
     explore::{
@@ -81,6 +84,8 @@ pub(super) struct Sampler {
     trial: Option<Trial>,
     has_reads: bool,
     silence: Silence,
+    /// `None` unless nodes share a directory.
+    node_silences: Option<NodeSilences>,
     /// The lengths of the history and of the tape when the load ended.
     ended: Option<(usize, usize)>,
     pub(super) injected: Option<Injected>,
@@ -125,6 +130,8 @@ impl Sampler {
             trial: order.trial.clone(),
             has_reads: order.has_reads,
             seen_needing_space: BTreeMap::new(),
+            node_silences: (!order.test.shared_directories().is_empty())
+                .then(|| NodeSilences::new(order.test.load.op_timeout.ns())),
             silence: Silence::new(order.test.load.op_timeout.ns()),
             ended: None,
             injected,
@@ -151,6 +158,7 @@ impl Sampler {
             let Process::Client(process) = event.process else { continue };
             let (write, is_ok) = (usize::from(!is_read(&event.op)), event.kind == Kind::Ok);
             self.silence.see(process, event, time::now());
+            self.node_silences.iter_mut().for_each(|it| it.see(process, event, time::now()));
             if event.kind == Kind::Invoke {
                 clients.open += 1;
                 continue;
@@ -207,7 +215,8 @@ impl Sampler {
         let Some(end) = injected.end else { return false };
         let (age, answers) =
             (time::now() - end.at_ns, self.clients.answered_writes - end.clients.answered_writes);
-        let silent_ns = self.silence.length_ns(end.at_ns, time::now());
+        let of_node = self.node_silences.as_ref().map_or(0, |it| it.length_ns(end.at_ns, time::now()));
+        let silent_ns = self.silence.length_ns(end.at_ns, time::now()).max(of_node);
         injected.silence = injected.silence.max(Duration::from_nanos(silent_ns));
         let silence =
             if injected.hit.target.1.is_lack_of_space() { silence_after_full_disk } else { silence };

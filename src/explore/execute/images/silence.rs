@@ -2,6 +2,7 @@
 
 use crate::adapter::hooks::is_read;
 use checkers::{Event, Kind};
+use nemesis::NodeName;
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -43,10 +44,57 @@ impl Silence {
     }
 }
 
+/// The silence of each node. Nodes that share a directory can block each other while one of them goes on serving.
+pub(super) struct NodeSilences {
+    op_timeout_ns: u64,
+    /// The node of each process's open operation.
+    asked: BTreeMap<u64, NodeName>,
+    /// With the time of the node's last event.
+    nodes: BTreeMap<NodeName, (Silence, u64)>,
+}
+
+impl NodeSilences {
+    pub(super) fn new(op_timeout_ns: u64) -> NodeSilences {
+        NodeSilences { op_timeout_ns, asked: BTreeMap::new(), nodes: BTreeMap::new() }
+    }
+
+    pub(super) fn see(&mut self, process: u64, event: &Event, now_ns: u64) {
+        let node = match event.kind {
+            Kind::Invoke => {
+                event.meta.node.clone().inspect(|node| drop(self.asked.insert(process, node.clone())))
+            }
+            _ => self.asked.remove(&process),
+        };
+        let Some(node) = node else { return };
+        let (silence, last_ns) = self.nodes.entry(node).or_insert((Silence::new(self.op_timeout_ns), 0));
+        silence.see(process, event, now_ns);
+        *last_ns = now_ns;
+    }
+
+    /// The longest silence of a node that clients still ask.
+    pub(super) fn length_ns(&self, from_ns: u64, now_ns: u64) -> u64 {
+        let asked = self.nodes.values().filter(|(_, last_ns)| now_ns <= last_ns + 3 * self.op_timeout_ns);
+        asked.map(|(silence, _)| silence.length_ns(from_ns, now_ns)).max().unwrap_or(0)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use checkers::{Mop, Op, Process};
+
+    #[test]
+    fn the_answers_of_one_node_do_not_end_the_silence_of_another() {
+        let mut silences = NodeSilences::new(100);
+        for (time, process, kind) in [(10, 1, Kind::Invoke), (20, 2, Kind::Invoke), (30, 2, Kind::Ok)] {
+            let meta = checkers::Meta { node: Some(format!("n{process}").into()), ..Default::default() };
+            let op = Op::Delete { key: "k".into() };
+            let event =
+                Event { index: 0, time, process: Process::Client(process), kind, op, ret: None, meta };
+            silences.see(process, &event, time);
+        }
+        assert_eq!([50, 500].map(|now| silences.length_ns(0, now)), [40, 0]);
+    }
 
     #[test]
     fn neither_a_timeout_nor_an_answered_write_ends_the_silence_of_reads() {
