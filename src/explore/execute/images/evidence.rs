@@ -183,6 +183,20 @@ pub(super) fn of_live_test(
     finding
 }
 
+/// The finding of a test that has shown the failure of a recording without any of its faults.
+pub(super) fn without_faults(
+    lab: &dyn Lab,
+    id: usize,
+    test: &Test,
+    failure: &Observation,
+    run: Arc<Observation>,
+) -> Reported {
+    let mut finding = finding(id, test, &Manifest::default(), failure, &[run]);
+    finding.test =
+        file_text(&finding.sighting, "This test needs no fault.", |comment| lab.write(test, comment));
+    Reported { bug_report: None, ..finding }
+}
+
 /// What the replay of an image has lost, as far as its history tells.
 fn losses(replay: &RunSummary, image: &CrashImage) -> Losses {
     let file = replay.folder.as_ref().and_then(|folder| fs::File::open(folder.join("history.jsonl")).ok());

@@ -13,11 +13,12 @@ use crate::{
         scope::{Model, Stage},
     },
     runner::options::RunOptions,
-    scenario::Test,
+    scenario::{NemesisSection, Test},
     shrink::related_sighting,
 };
 use checkers::{Kind, Process};
 use nemesis::IoError;
+use std::sync::Arc;
 
 fn fails_alike(failure: &Observation, other: &Observation) -> bool {
     failure.run.sightings.iter().any(|seen| related_sighting(&other.run, &seen.symptom).is_some())
@@ -78,16 +79,44 @@ impl Job<'_, '_> {
         }
         let test =
             live::with_actions(live::of_recording(plain.clone(), recorded)?, &self.shared.actions(plain))?;
-        let file = campaign.lab.read(&campaign.lab.write(&test, "").ok()?, &test).ok()?;
-        let seeded = Test { seed: Some(recorded.manifest.seed), ..file };
-        let label = "the I/O error without the crash";
-        let live =
-            campaign.observe(failure.follow_up(Role::Reduction), &seeded, &RunOptions::default(), label);
-        live.run.delete_data();
+        let live = self.run_reduced(failure, &test, recorded, "the I/O error without the crash")?;
         (fails_alike(failure, &live) && !live.run.has_deliberate_exit).then(|| {
             let id = campaign.next_finding_id();
             let named = Test { name: format!("{}-{id}", campaign.subject.name), ..test };
-            evidence::of_live_test(campaign.lab, id, &named, recorded, failure, &[live])
+            self.without_faults(id, &named, failure, recorded).unwrap_or_else(|| {
+                evidence::of_live_test(campaign.lab, id, &named, recorded, failure, &[live])
+            })
         })
+    }
+
+    /// Runs a failing live test without its I/O error. It lasts longer than the baseline, so the system may fail anyway.
+    pub(super) fn without_faults(
+        &self,
+        id: usize,
+        test: &Test,
+        failure: &Observation,
+        recorded: &Recorded,
+    ) -> Option<Reported> {
+        recorded.injected.as_ref()?;
+        let plain = Test { nemesis: NemesisSection::Named("none".to_owned()), ..test.clone() };
+        let live = self.run_reduced(failure, &plain, recorded, "the same load without faults")?;
+        fails_alike(failure, &live)
+            .then(|| evidence::without_faults(self.shared.campaign.lab, id, &plain, failure, live))
+    }
+
+    fn run_reduced(
+        &self,
+        failure: &Observation,
+        test: &Test,
+        recorded: &Recorded,
+        label: &str,
+    ) -> Option<Arc<Observation>> {
+        let campaign = self.shared.campaign;
+        let file = campaign.lab.read(&campaign.lab.write(test, "").ok()?, test).ok()?;
+        let seeded = Test { seed: Some(recorded.manifest.seed), ..file };
+        let live =
+            campaign.observe(failure.follow_up(Role::Reduction), &seeded, &RunOptions::default(), label);
+        live.run.delete_data();
+        Some(live)
     }
 }

@@ -149,7 +149,9 @@ impl Job<'_, '_> {
         let _alone = campaign.lab.claim(Claim::Alone);
         let replays = self.replay_live(failure, &test, order.test.seed.unwrap_or_default());
         let mut finding = evidence::of_live_test(campaign.lab, id, &test, recorded, failure, &replays);
-        if !finding.confirmed && self.record_again(failure, order, recorded)? {
+        if finding.confirmed {
+            finding = self.without_faults(id, &test, failure, recorded).unwrap_or(finding);
+        } else if self.record_again(failure, order, recorded)? {
             (finding.confirmed, finding.caveats) = (true, vec![ONLY_RECORDED]);
             let search =
                 Search::of(&shared.tests[order.workload], &recorded.earlier_faults(), &order.actions);
