@@ -68,7 +68,7 @@ impl PortableTest {
         test.as_mapping_mut().context("the test is empty")?.shift_remove("working-directory");
         let mut collection = Collection::of(&mut test, project);
         let layout = Layout::of(&collection, project);
-        references::visit_test(&mut test, &mut |_, text| *text = layout.rewrite(text));
+        references::visit_test(&mut test, &mut |_, text| *text = layout.rewrite_template(text));
         let test = brief::block(&test)?;
         let texts = collection.files.iter().filter_map(|(path, file)| Some((&**path, file.text()?)));
         let private = collection.private_settings();
@@ -94,7 +94,10 @@ impl PortableTest {
         }
         let of_files =
             collection.variables.iter().filter(|name| !test.contains(&format!("{name}: "))).cloned();
-        let names = inputs::variables(&test, |_| Some(String::new())).into_keys().chain(of_files);
+        let names = inputs::variables(&test, |_| Some(String::new()))
+            .into_keys()
+            .filter(|name| name != "PWD")
+            .chain(of_files);
         let variables =
             names.map(|name| (name.clone(), credentials.placeholder_of_variable(&name))).collect();
         Ok(PortableTest { test, variables, redacted, collection, layout, credentials })
@@ -134,6 +137,15 @@ impl PortableTest {
                 &file.bytes,
                 file.is_executable,
             )?;
+        }
+        for (link, target) in &self.collection.links {
+            let is_copied = [link, target].iter().all(|it| self.collection.files.contains_key(*it));
+            if let Some((place, parent)) =
+                self.layout.place(link, root).zip(link.parent()).filter(|_| is_copied)
+            {
+                fs::remove_file(&place)?;
+                std::os::unix::fs::symlink(layout::relative(target, parent), place)?;
+            }
         }
         let mut directories = self.collection.directories.iter().filter_map(|it| self.layout.place(it, root));
         directories.try_for_each(fs::create_dir_all)?;

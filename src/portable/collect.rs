@@ -39,6 +39,8 @@ pub(super) struct Collection {
     pub(super) omitted: BTreeMap<PathBuf, Omission>,
     /// The directories that the test names, which must exist even if they are empty.
     pub(super) directories: BTreeSet<PathBuf>,
+    /// The scripts that are symbolic links, with their targets, beside which they find their imports.
+    pub(super) links: BTreeMap<PathBuf, PathBuf>,
     /// The variables that the files take from the tester's environment or from a `.env` file.
     pub(super) variables: BTreeSet<String>,
     /// Whether the test has found anything by a relative path.
@@ -97,6 +99,7 @@ impl Collection {
         let programs = project.program_files.iter().filter(|it| project.contains(it) && kinds::is_source(it));
         programs.chain(compose.iter().flatten()).for_each(|file| all.add_file(&normalized(file), true));
         all.follow_all();
+        all.fill_directories();
         all.omit_credential_files(&line);
         if let Some(path) = test["system"]["path"].as_str().map(|it| normalized(&here.join(it)))
             && !all.files.keys().any(|file| file.parent() == Some(&path))
@@ -107,6 +110,21 @@ impl Collection {
             all.omitted.insert(path, Omission::ProgramDirectory);
         }
         all
+    }
+
+    /// A program may list a directory that the test names, as with migrations, so that nothing refers to its files.
+    fn fill_directories(&mut self) {
+        let mut unused = self.directories.clone();
+        unused.retain(|it| {
+            !self.project.working_directory.starts_with(it)
+                && !self.files.keys().any(|file| file.starts_with(it))
+        });
+        for directory in unused {
+            self.add_tree(&directory, &|file| has_extension(file, "sql"));
+            if entries(&directory).any(|it| it.is_file() && !self.files.contains_key(&it)) {
+                self.omitted.insert(directory, Omission::Data);
+            }
+        }
     }
 
     fn omit_credential_files(&mut self, test: &str) {
@@ -275,6 +293,11 @@ impl Collection {
                 self.places.extend(path.parent().filter(|_| is_input).map(Path::to_owned));
                 self.omitted.remove(path);
                 self.files.insert(path.to_owned(), file);
+                if let Some(target) = fs::read_link(path).ok().filter(|_| is_scanned) {
+                    let target = normalized(&path.with_file_name(target));
+                    self.add_file(&target, is_input);
+                    self.links.insert(path.to_owned(), target);
+                }
             }
             Err(why) => {
                 if kinds::is_env_file(path) {

@@ -30,8 +30,15 @@ impl Credentials {
         Credentials(all)
     }
 
+    /// A long value may be a key that the program decodes, so its placeholder keeps its length and its encoding.
     fn placeholder(&self, value: &str) -> Option<String> {
-        self.0.iter().position(|it| it == value).map(|at| format!("redacted{}", at + 1))
+        let (number, length) =
+            (self.0.iter().position(|it| it == value)? + 1, value.trim_end_matches('=').len());
+        Some(match value.len() {
+            ..32 => format!("redacted{number}"),
+            _ if value.bytes().all(|it| it.is_ascii_hexdigit()) => format!("{number:0length$}"),
+            _ => format!("{:A<length$}{}", format!("redacted{number}"), &value[length..]),
+        })
     }
 
     pub(super) fn placeholder_of_variable(&self, name: &str) -> Option<String> {

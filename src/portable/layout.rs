@@ -33,7 +33,7 @@ fn common_ancestor<'a>(a: &'a Path, b: &'a Path) -> &'a Path {
 }
 
 /// It begins with a dot, so that a program is not looked for on the `PATH`.
-fn relative(path: &Path, from: &Path) -> String {
+pub(super) fn relative(path: &Path, from: &Path) -> String {
     let shared = common_ancestor(path, from).iter().count();
     let mut parts = PathBuf::from(if path.starts_with(from) { "." } else { "" });
     parts.extend(from.iter().skip(shared).map(|_| ".."));
@@ -108,6 +108,15 @@ impl Layout {
 
     pub(super) fn rewrite(&self, text: &str) -> String {
         self.rewrite_from(&self.here, text)
+    }
+
+    /// For a template of the test. A command that changes its directory cannot use relative paths.
+    pub(super) fn rewrite_template(&self, text: &str) -> String {
+        let moves = text.split([' ', '\n', ';', '(', '&']).any(|word| word == "cd");
+        let copied = self.moved.iter().rev().filter(|(_, name)| moves && name.is_none());
+        self.rewrite(&copied.fold(text.to_owned(), |text, (path, _)| {
+            replace_path(&text, path, &format!("{{{{ env.PWD }}}}/{}", self.name(&normalized(path))))
+        }))
     }
 
     pub(super) fn rewrite_file(&self, file: &Path, text: &str) -> String {

@@ -87,9 +87,15 @@ fn literal<'a>(file: &Path, text: &'a str, found: &Captures<'a>) -> Option<Match
     };
     // A token may also be that of a lock or of a parser, and a pass that of a loop.
     let is_ambiguous = name.contains("token") || name == "pass" || name == "pwd";
-    let is_password = (!is_ambiguous || is_quoted && word.len() >= 8) && !kinds::is_among(word, PUBLIC);
-    (!is_code && !is_reference(word) && !name.starts_with("--no-") && (is_password || is_distinctive(word)))
-        .then_some(value)
+    let is_count = word.len() < 4 && word.parse::<u16>().is_ok();
+    let is_password = !is_ambiguous || word.len() >= 8 && (is_quoted || is_distinctive(word));
+    (!is_code
+        && !is_reference(word)
+        && !name.starts_with("--no-")
+        && is_password
+        && !is_count
+        && !kinds::is_among(word, PUBLIC))
+    .then_some(value)
 }
 
 /// The credentials in a file, in order and without overlaps.
@@ -136,6 +142,7 @@ mod tests {
                 "password = given\nf(password=row['password'], token=f'{a}')\nif password == x: pass",
                 "",
             ),
+            ("t.yaml", "settings: {max_pass: 3, lock_token: sha256}", ""),
             ("a.js", "const password = process.env.PASSWORD || 'one'", "one"),
             ("a.ini", "password = two words;here\nurl = pg://me:p@ss@db/x", "two words;here|p@ss"),
             ("a.conf", "password_encryption = scram-sha-256\nuser me on >one ~*", "one"),

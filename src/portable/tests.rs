@@ -136,6 +136,21 @@ fn what_stays_behind_is_repeated_neither_in_files_nor_in_messages() {
 }
 
 #[test]
+fn a_copy_survives_a_change_of_directory_and_has_its_migrations_and_a_key_of_the_same_form() {
+    let (copy, texts) = copy(
+        "system: {start: [sh, -c, 'cd / && python3 ROOT/project/a.py ROOT/project/schema']}",
+        &[
+            ("a.py", &format!("SECRET = '{}'", "ab".repeat(16))),
+            ("schema/1.sql", ""),
+            ("schema/rows.csv", ""),
+        ],
+    );
+    assert!(copy.test.contains("python3 {{ env.PWD }}/a.py") && copy.variables.is_empty(), "{}", copy.test);
+    assert_eq!([names(&texts), omitted(&copy)], ["a.py schema/1.sql", "schema: Data"]);
+    assert_eq!(texts["a.py"], format!("SECRET = '{:032}'", 1));
+}
+
+#[test]
 fn only_whole_paths_are_replaced() {
     let text = "/a/b/c --x=/a/b /a/bc /a/b.py /z/a/b {{ data }}/a/b in /a/b.";
     assert_eq!(
