@@ -151,6 +151,8 @@ pub(super) struct Messages {
     points: BTreeMap<MessagePoint, Tally>,
     /// By sweep: the points that its current run is after.
     running: BTreeMap<usize, BTreeSet<Target>>,
+    /// The sweeps that have had a run of their own.
+    started: BTreeSet<usize>,
     /// By sweep: the runs in a row that fired none of theirs, and the points that it has given up.
     idle: [(u32, BTreeSet<Target>); SWEEPS.len()],
 }
@@ -213,8 +215,12 @@ impl Messages {
         let mut open = self.open(terrain, shard);
         open.retain(|(at, _)| !self.running.contains_key(at));
         // Each kind gets a run before any goes after the rare points that its first has missed.
-        let has_begun =
-            |at: usize| self.points.values().any(|it| it.fired.contains_key(SWEEPS[at].kind().name()));
+        // The few replies that the test's own plan has dropped do not stand in for the sweep that finds the most.
+        let has_begun = |at: usize| {
+            (self.started.contains(&at)
+                || !matches!(SWEEPS[at].fault, Fault::Message(MessageKind::DropReply)))
+                && self.points.values().any(|it| it.fired.contains_key(SWEEPS[at].kind().name()))
+        };
         open.retain(|(at, wanted)| match among {
             Among::First => SWEEPS[*at].is_early && !has_begun(*at),
             Among::Early => {
@@ -230,6 +236,7 @@ impl Messages {
             let experiment = SWEEPS[at].experiment(terrain, wanted.len(), most)?;
             fits(experiment.load()).then_some((at, wanted, experiment))
         })?;
+        self.started.insert(at);
         self.running.insert(at, wanted);
         Some((at, experiment))
     }
