@@ -8,7 +8,7 @@ use std::fs;
 use tempfile::TempDir;
 
 const COUNTERS: &str = r#"
-workload: {initial: 0, keys: 1, operations: {increment: {next: state + 1}, total: {returns: state}}}
+workload: {initial: 0, keys: 1, ops-per-key: 6, operations: {increment: {next: state + 1}, total: {returns: state}}}
 load: {clients: 3, rate: 30, time-limit: 6s, op-timeout: 10s}
 bounds: {set-up: 2m}
 system:
