@@ -59,6 +59,12 @@ mod nightly {
     }
 
     #[test]
+    fn a_loss_that_a_long_shortage_hides_is_found_by_a_brief_one() {
+        let Some(place) = Workplace::new() else { return };
+        explore(&place, "gives-up-late", "--faults disk-stays-full,kill --rate 200", 1);
+    }
+
+    #[test]
     fn a_store_may_rely_on_preallocated_space_and_refuse_to_start() {
         let Some(place) = Workplace::new() else { return };
         for mode in ["reserves", "preallocates"] {

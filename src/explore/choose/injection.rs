@@ -21,6 +21,33 @@ const ATTEMPTS: u32 = 2;
 /// A frequent call first fails at this occurrence, so that there is data to lose.
 const WARM: u64 = 8;
 
+/// A second trial that an error needs at a point, since the usual one can hide a loss.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Variant {
+    /// The last read fails. A recovery may take that for a torn write, and no later record makes up for the loss.
+    LastRead,
+    /// The space returns at once, before a compaction can replace the torn file or make the store read-only.
+    BrieflyFull,
+}
+
+impl Variant {
+    /// With the target under which it is listed.
+    fn of(
+        ((stage, point), error): &ErrorTarget,
+        call: &CallRecord,
+        seen: u64,
+    ) -> Option<(ErrorTarget, Variant)> {
+        let (variant, name) = match (error, stage, call.call) {
+            (IoError::ReadError, ..) if seen > 1 => (Variant::LastRead, "the last"),
+            (IoError::DiskStaysFull, Stage::Load, Call::Write) if seen >= 2 * WARM => {
+                (Variant::BrieflyFull, "briefly")
+            }
+            _ => return None,
+        };
+        Some((((*stage, format!("{point}, {name}")), *error), variant))
+    }
+}
+
 #[derive(Clone, Debug)]
 struct Tried {
     /// The position of the workload that reaches it, and how often that did.
@@ -30,8 +57,7 @@ struct Tried {
     call: CallRecord,
     results: Counts,
     misses: u32,
-    /// Whether it is meant for the last occurrence of its point.
-    is_last: bool,
+    variant: Option<Variant>,
 }
 
 impl Tried {
@@ -58,6 +84,13 @@ impl Aim {
     /// Whether its errors are those of reads. A trial has either only those, or none.
     pub(crate) fn fails_reads(&self) -> bool {
         self.targets().any(|(_, error)| *error == IoError::ReadError)
+    }
+
+    /// Whether the disk is to be full only for a moment.
+    pub(crate) fn is_brief(&self, aimed: &ErrorTarget) -> bool {
+        self.errors
+            .iter()
+            .any(|(target, tried, _)| target == aimed && tried.variant == Some(Variant::BrieflyFull))
     }
 
     pub(crate) fn only(mut self, wanted: &ErrorTarget) -> Aim {
@@ -129,14 +162,13 @@ impl Injections {
             let last = writes.rfind(|(at, _)| recorded.key(*at).0 == Stage::Load);
             reached.extend(last.map(|(at, call)| ((recorded.key(at), error), (call, 1))));
         }
-        // A recovery may take an error at the last record for a torn write, and no later record hides that loss.
-        let repeated =
-            reached.iter().filter(|((_, error), (_, seen))| *error == IoError::ReadError && *seen > 1);
-        let last =
-            BTreeMap::from_iter(repeated.map(|(((stage, point), error), it)| {
-                (((*stage, format!("{point}, the last")), *error), *it)
-            }));
-        reached.extend(last.clone());
+        let mut variants = BTreeMap::new();
+        for (usual, (call, seen)) in reached.clone() {
+            if let Some((target, variant)) = Variant::of(&usual, call, seen) {
+                reached.insert(target.clone(), (call, seen));
+                variants.insert(target, variant);
+            }
+        }
         for (target, &(call, seen)) in &reached {
             let tried = Tried {
                 workload: recorded.workload,
@@ -144,7 +176,7 @@ impl Injections {
                 call: call.clone(),
                 results: Counts::default(),
                 misses: 0,
-                is_last: last.contains_key(target),
+                variant: variants.get(target).copied(),
             };
             self.errors.entry((target.clone(), recorded.workload)).or_insert(tried);
         }
@@ -155,7 +187,7 @@ impl Injections {
     /// delay no others. Jobs take turns at the errors of one point.
     pub(crate) fn open(&self, job: usize) -> Option<Aim> {
         let occurrence = |tried: &Tried| match tried.seen {
-            seen if tried.is_last => seen,
+            seen if tried.variant == Some(Variant::LastRead) => seen,
             seen if seen >= 2 * WARM => WARM + job as u64 % WARM,
             _ => 1,
         };
@@ -167,10 +199,9 @@ impl Injections {
 
     /// The same for a drawn occurrence of the error that has been tried least, and has not failed.
     pub(crate) fn further(&self, rng: &mut dyn Rng) -> Option<Aim> {
-        let passing = self
-            .errors
-            .iter()
-            .filter(|(_, tried)| !tried.is_last && tried.results.valid > 0 && tried.results.invalid == 0);
+        let passing = self.errors.iter().filter(|(_, tried)| {
+            tried.variant != Some(Variant::LastRead) && tried.results.valid > 0 && tried.results.invalid == 0
+        });
         let ((target, _), tried) =
             passing.min_by_key(|(_, it)| (it.results.total() + it.misses, rng.random::<u32>()))?;
         self.aim(vec![(target.clone(), tried.clone(), rng.random_range(1..=tried.seen))])

@@ -55,6 +55,8 @@ const OVERDUE_NS: u64 = SECOND / 4;
 /// the second time. A long trial uses all of that.
 const FULL_NS: (u64, u64) = (3 * SECOND / 10, 3 * SECOND);
 const ANSWERS_WHILE_FULL: usize = 4;
+/// The least time and answers of a brief trial. The first answer may be that of an earlier write.
+const BRIEFLY_FULL: (u64, usize) = (SECOND / 30, 2);
 /// No answer for this long suggests a hang.
 pub(super) const SHORT_SILENCE: Duration = Duration::from_secs(2);
 
@@ -184,7 +186,11 @@ impl Sampler {
         };
         let (age, answers) =
             (time::now() - injected.at_ns, self.clients.answered_writes - injected.clients.answered_writes);
-        if age >= FULL_NS.1 || !trial.is_long && age >= FULL_NS.0 && answers >= ANSWERS_WHILE_FULL {
+        let has_lasted = match trial.aim.is_brief(&injected.hit.aimed) {
+            true => age >= BRIEFLY_FULL.0 && answers >= BRIEFLY_FULL.1,
+            false => !trial.is_long && age >= FULL_NS.0 && answers >= ANSWERS_WHILE_FULL,
+        };
+        if age >= FULL_NS.1 || has_lasted {
             let at_ns = injected.at_ns + age.min(FULL_NS.1);
             injected.end = Some(ErrorEnd { call: self.calls, clients: self.clients, at_ns });
         }
