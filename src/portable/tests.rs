@@ -52,8 +52,8 @@ fn imports_are_followed_and_nothing_else_is_taken() {
             ("lib/unused.py", ""),
             ("db/log.py", "from .pages import Page"),
             ("db/pages.py", ""),
-            ("client.js", "require('../shared/wire')"),
-            ("../shared/wire.js", ""),
+            ("client.js", "require('../common/wire')"),
+            ("../common/wire.js", ""),
             ("api/kv.proto", "import \"types.proto\";"),
             ("api/types.proto", ""),
             ("other.py", ""),
@@ -62,7 +62,7 @@ fn imports_are_followed_and_nothing_else_is_taken() {
     );
     assert_eq!(
         names(&texts),
-        "../shared/wire.js api/kv.proto api/types.proto app.py client.js common.sh db/log.py db/pages.py lib/codec.py run.sh"
+        "../common/wire.js api/kv.proto api/types.proto app.py client.js common.sh db/log.py db/pages.py lib/codec.py run.sh"
     );
     assert_eq!(omitted(&copy), "users.json: Data");
 }
