@@ -66,6 +66,7 @@ fn keys_that_contradict_it_are_refused() {
         ("embedded: [a], start: [b]", "", "`start` cannot be used with `embedded`"),
         ("embedded: [a], client: [b]", "", "`client` cannot be used with `embedded`"),
         ("embedded: [a], read: {get: /}", "", "`read` cannot be used with `embedded`"),
+        ("embedded: [a], error-statuses: [502]", "", "`error-statuses` would have no effect"),
         ("embedded: [a], name: redis", "", "give your system another `name`"),
         ("embedded: [a, '{{ nod.data }}']", "", "`nod` is not known here"),
         ("embedded: [a]", "cluster: {nodes: 3}", "a store of its own"),

@@ -51,6 +51,12 @@ impl Declared {
     }
 
     pub(super) fn wrong_statuses(&self) -> Option<String> {
+        if self.error_statuses.is_some() && (self.is_library() || !self.at.is_empty()) {
+            return Some(
+                "`error-statuses` would have no effect: no request between these nodes is intercepted"
+                    .to_owned(),
+            );
+        }
         let why = self.error_statuses.iter().flatten().find_map(|status| Ending::status(*status).err())?;
         Some(format!("in `error-statuses`: {why}"))
     }
