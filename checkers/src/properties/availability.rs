@@ -335,6 +335,8 @@ fn recoveries(healing: Healing, options: &AvailabilityOptions, findings: &mut Fi
                 // No operation was called in time, so that none can have been kept waiting.
                 _ if since(called) > limit.0 => {}
                 _ => {
+                    unseen.remove(&demanded);
+                    unseen.remove(&None);
                     let what = match took {
                         Some(took) => format!("it took {} until a {f} succeeded", Span(took)),
                         None => format!("no {f} succeeded for {}", Span(room)),
@@ -470,6 +472,9 @@ mod tests {
             let options = AvailabilityOptions { recover_after, ..options(39) };
             assert_eq!(check(&availability(options), &history).0, validity, "{kind}");
         }
+        // A recovery that was too slow for every kind has been measured.
+        let stuck = availability(options(5)).check(&history, &Budget::unlimited());
+        assert_eq!((stuck.validity, stuck.stats.get(super::super::DOUBTS)), (Invalid, None));
         // Who asks late is answered late.
         let late = with(&[read(0, 0, 5, true), read(1, 32, 40, true), write(3, 75, 80)], &notices);
         assert_eq!(check(&availability(options(44)), &late).0, Valid);
