@@ -15,6 +15,7 @@ pub(crate) mod program;
 pub(crate) mod recovery;
 pub(crate) mod restarts;
 pub(crate) mod stream;
+pub(crate) mod throughput;
 mod triggers;
 pub(crate) mod verdict;
 pub(crate) mod ways;

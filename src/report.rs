@@ -23,6 +23,7 @@ mod layout;
 mod messages;
 mod overview;
 mod points;
+mod recovery;
 mod replicas;
 pub(crate) mod scale;
 mod statements;

@@ -27,5 +27,6 @@ pub(crate) mod service;
 pub(crate) mod situation;
 mod starts;
 pub(crate) mod survey;
+pub(crate) mod traffic;
 pub(crate) mod triggers;
 pub mod worker;

@@ -111,6 +111,10 @@ const TABLE: &str = "
                           | objectives.converge-within | 5s              |
                           | objectives.answers-per-second | 5.0          | bemhpa
                           | objectives.messages-per-operation | 5.0      | m
+                          | objectives.recovery.throughput-within | 5s   | bemhpa
+                          | objectives.recovery.max-drop | 0.5           | bemhpa
+                          | objectives.recovery.max-drop | 50.0          |
+                          | nemesis.steps            | [{at: 1s, for: 1s, do: {fault: surge, factor: 2.5}}] | bemhpa
                           | fail-fast                | true              | bemhpa
                           | drawn-plan               | true              |
                           | working-directory        | /usr              | bemhpa

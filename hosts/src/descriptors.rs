@@ -13,7 +13,7 @@ pub(crate) fn reserve_for_links(links: usize) {
 }
 
 /// Raises the soft limit to `count`, or to the hard limit.
-pub(crate) fn reserve(count: u64) {
+pub fn reserve(count: u64) {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let wanted = count.min(maximum.unwrap_or(u64::MAX));
     if current.is_some_and(|current| current < wanted) {

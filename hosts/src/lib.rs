@@ -74,6 +74,8 @@ use async_trait::async_trait;
 pub use blueprint::Blueprint;
 pub use deaths::{Ending, Exit, quote_log};
 #[doc(hidden)]
+pub use descriptors::reserve as reserve_descriptors;
+#[doc(hidden)]
 pub use excerpt::excerpt;
 pub use file_system::FileSystem;
 use nemesis::{Capability, Cluster};

@@ -16,7 +16,7 @@
 
 use crate::{
     CallFault, ClockChange, CustomFault, DiskTrouble, Fault, FaultKind, FileDamage, IoError, Limits, Link,
-    LinkShape, MessageFault, MessageKind, NodeName, Restart, Shape, Span, Target, Trigger, Triggered,
+    LinkShape, MessageFault, MessageKind, NodeName, Restart, Shape, Span, Surge, Target, Trigger, Triggered,
     custom::{IMAGE, Options, ROLLOUT},
     ending::With,
 };
@@ -53,6 +53,11 @@ pub trait Planned: Clone + Send + Sync {
     /// Whether it waits for a message between nodes, which must then pass the links that partitions cut.
     fn reads_messages(&self) -> bool {
         false
+    }
+
+    /// The fault itself, if it is a surge.
+    fn surge(&self) -> Option<&Surge> {
+        None
     }
 
     /// Whether its target depends on which node leads.
@@ -156,6 +161,8 @@ pub enum AnyFault {
     Call(CallFault),
     /// Damage to a chosen file.
     Damage(FileDamage),
+    /// A multiple of the load.
+    Surge(Surge),
 }
 
 impl AnyFault {
@@ -185,6 +192,7 @@ impl Planned for AnyFault {
             AnyFault::Custom(fault) => fault.kind(),
             AnyFault::Message(fault) => fault.kind(),
             AnyFault::Call(fault) => fault.kind(),
+            AnyFault::Surge(fault) => fault.kind(),
             AnyFault::Restart(restart) => restart.fault.kind().into(),
             AnyFault::Damage(damage) => damage.fault.kind().into(),
             AnyFault::Triggered(triggered) => triggered.fault.kind(),
@@ -196,6 +204,7 @@ impl Planned for AnyFault {
             AnyFault::Custom(fault) => fault.target(),
             AnyFault::Message(fault) => fault.target(),
             AnyFault::Call(fault) => fault.target(),
+            AnyFault::Surge(fault) => fault.target(),
             AnyFault::Restart(restart) => restart.fault.target(),
             AnyFault::Damage(damage) => damage.fault.target(),
             AnyFault::Triggered(triggered) => triggered.fault.target(),
@@ -207,6 +216,7 @@ impl Planned for AnyFault {
             AnyFault::Custom(fault) => fault.weight(),
             AnyFault::Message(fault) => fault.weight(),
             AnyFault::Call(fault) => fault.weight(),
+            AnyFault::Surge(fault) => fault.weight(),
             AnyFault::Restart(restart) => restart.fault.weight(),
             AnyFault::Damage(damage) => damage.fault.weight(),
             AnyFault::Triggered(triggered) => triggered.fault.weight(),
@@ -218,6 +228,7 @@ impl Planned for AnyFault {
             AnyFault::Custom(fault) => fault.built_in(),
             AnyFault::Message(fault) => fault.built_in(),
             AnyFault::Call(fault) => fault.built_in(),
+            AnyFault::Surge(fault) => fault.built_in(),
             AnyFault::Restart(restart) => restart.fault.built_in(),
             AnyFault::Damage(damage) => damage.fault.built_in(),
             AnyFault::Triggered(triggered) => triggered.fault.built_in(),
@@ -229,6 +240,7 @@ impl Planned for AnyFault {
             AnyFault::Custom(fault) => fault.mistake(),
             AnyFault::Message(fault) => fault.mistake(),
             AnyFault::Call(fault) => fault.mistake(),
+            AnyFault::Surge(fault) => fault.mistake(),
             AnyFault::Restart(restart) => restart.fault.mistake(),
             AnyFault::Damage(damage) => damage.fault.mistake(),
             AnyFault::Triggered(triggered) => triggered.mistake(),
@@ -236,6 +248,9 @@ impl Planned for AnyFault {
     }
     fn is_triggered(&self) -> bool {
         self.trigger().is_some()
+    }
+    fn surge(&self) -> Option<&Surge> {
+        if let AnyFault::Surge(surge) = self.untriggered() { Some(surge) } else { None }
     }
     fn reads_messages(&self) -> bool {
         self.trigger().is_some_and(Trigger::reads_messages)
@@ -246,6 +261,7 @@ impl Planned for AnyFault {
             AnyFault::Custom(fault) => fault.describe(),
             AnyFault::Message(fault) => fault.describe(),
             AnyFault::Call(fault) => fault.describe(),
+            AnyFault::Surge(fault) => fault.describe(),
             AnyFault::Restart(restart) => restart.describe(),
             AnyFault::Damage(damage) => damage.describe(),
             AnyFault::Triggered(triggered) => triggered.describe(),
@@ -296,6 +312,7 @@ struct Written {
     #[serde(default = "crate::fault::one")]
     weight: u32,
     options: Option<Options>,
+    factor: Option<f64>,
     image: Option<String>,
     file: Option<String>,
     #[serde(default, deserialize_with = "With::present")]
@@ -332,10 +349,28 @@ fn at_call(fault: IoError, mut written: Written) -> Result<AnyFault, String> {
     }
 }
 
+fn surge(factor: f64, written: Written) -> Result<AnyFault, String> {
+    let name = Surge::NAME;
+    if written.fault.name() != name {
+        return Err(format!("`factor` belongs to `{name}`, not to `{}`", written.fault));
+    }
+    let AnyFault::Custom(keys) = AnyFault::try_from(written)? else {
+        return Err(format!("`{name}` takes no `when`; it begins at its planned time"));
+    };
+    let mut stray = keys.misplaced.keys().map(String::as_str).chain(keys.options.keys().map(|_| "options"));
+    match stray.next().or((keys.target != Target::One).then_some("target")) {
+        Some(key) => Err(format!("`{name}` takes no `{key}`; it multiplies the whole load by its `factor`")),
+        None => Ok(AnyFault::Surge(Surge { factor, weight: keys.weight })),
+    }
+}
+
 impl TryFrom<Written> for AnyFault {
     type Error = String;
 
     fn try_from(mut written: Written) -> Result<Self, String> {
+        if let Some(factor) = written.factor.take() {
+            return surge(factor, written);
+        }
         if let Some(image) = written.image.take() {
             if written.fault.name() != ROLLOUT {
                 return Err(format!("`{IMAGE}` belongs to `{ROLLOUT}`, not to `{}`", written.fault));
@@ -381,6 +416,7 @@ impl TryFrom<Written> for AnyFault {
             rolling,
             set,
             with: _,
+            factor: _,
             image: _,
             file: _,
             when: _,

@@ -28,6 +28,7 @@ mod restart;
 mod role;
 mod running;
 mod step;
+mod surge;
 #[cfg(test)]
 mod tests;
 mod triggered;
@@ -110,6 +111,7 @@ pub struct Nemesis {
     restarting: Arc<tokio::sync::Mutex<()>>,
     timeline: Arc<dyn Timeline>,
     sink: Sink<AnyKind>,
+    surge_sender: Option<Arc<dyn crate::SurgeSender>>,
     injector: Option<Arc<dyn Injector>>,
     interrupt: tokio::sync::watch::Receiver<bool>,
     /// Nodes that a fault took down, and that have not answered since it was healed.
@@ -168,6 +170,7 @@ impl Nemesis {
             restarting,
             timeline,
             sink,
+            surge_sender: None,
             injector,
             interrupt: tokio::sync::watch::channel(false).1,
             recovering,

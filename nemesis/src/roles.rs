@@ -76,7 +76,7 @@ impl Plan<AnyFault> {
                     target(&mut fault.target);
                     continue;
                 }
-                AnyFault::Triggered(_) | AnyFault::Message(_) => continue,
+                AnyFault::Triggered(_) | AnyFault::Message(_) | AnyFault::Surge(_) => continue,
             };
             target(&mut fault.target);
             fault.peers.iter_mut().for_each(target);

@@ -178,6 +178,7 @@ impl<F: Planned> Step<F> {
             Some(FaultKind::Partition) => {
                 format!("{}: {}", self.fault.describe(), sides(nodes, &self.cut(nodes, None)))
             }
+            None if self.fault.surge().is_some() => self.fault.describe(),
             _ => {
                 let targets = self.fault.target().resolve(nodes, None, &mut self.rng());
                 format!("{}: {}", self.fault.describe(), targets.join(" "))

@@ -350,6 +350,7 @@ impl Serialize for Triggered {
             AnyFault::Restart(fault) => Flat { fault, when }.serialize(s),
             AnyFault::Damage(fault) => Flat { fault, when }.serialize(s),
             AnyFault::Message(fault) => Flat { fault, when }.serialize(s),
+            AnyFault::Surge(fault) => Flat { fault, when }.serialize(s),
             AnyFault::Call(fault) => Flat { fault, when }.serialize(s),
             AnyFault::Triggered(_) => Err(serde::ser::Error::custom("a fault has two triggers")),
         }

@@ -56,7 +56,7 @@ pub struct Evidence<'a> {
     pub left_out: Vec<String>,
     /// The faults that were scheduled.
     pub schedule: &'a Schedule,
-    /// The user-defined faults that the plan names, each with the number of its scheduled steps.
+    /// The user-defined faults and surges that the plan names, each with the number of its scheduled steps.
     pub custom: BTreeMap<AnyKind, usize>,
 }
 
@@ -71,6 +71,7 @@ impl<'a> Evidence<'a> {
     ) -> Evidence<'a> {
         let scheduled =
             |kind: AnyKind| plan.schedule.steps.iter().filter(|step| step.fault.kind() == kind).count();
+        let surges = plan.faults.faults().filter_map(Planned::surge).map(Planned::kind);
         Evidence {
             operations,
             record,
@@ -89,7 +90,13 @@ impl<'a> Evidence<'a> {
             planned: plan.faults.built_in().kinds(),
             drawn: plan.scenario.has_drawn_plan(),
             schedule: built_in,
-            custom: plan.faults.custom().map(|fault| (fault.kind(), scheduled(fault.kind()))).collect(),
+            custom: plan
+                .faults
+                .custom()
+                .map(Planned::kind)
+                .chain(surges)
+                .map(|kind| (kind.clone(), scheduled(kind)))
+                .collect(),
         }
     }
 }
@@ -338,6 +345,9 @@ fn faults_that_never_bit(e: &Evidence<'_>) -> Vec<Guard> {
         let why = match (scheduled, of_kind.first()) {
             (0, _) => format!("the plan names the fault `{kind}`, but the run was too short for one"),
             (_, None) => format!("no `{kind}` was injected before the run ended"),
+            (_, Some(f)) if f.on == nemesis::grudge::CLIENTS => {
+                format!("`{}` was not delivered: {}", f.fault, f.effect.what)
+            }
             (_, Some(f)) => {
                 format!("no `{kind}` had an observable effect (the first: {})", f.effect.what)
             }

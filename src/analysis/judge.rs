@@ -11,6 +11,7 @@ use crate::{
         guards::{Guard, GuardKind, leader_never_replaced},
         objectives,
         program::{self, Program},
+        throughput,
         verdict::{self, Assessment},
         ways,
     },
@@ -389,7 +390,7 @@ pub(crate) fn check_stored(
     let (bounds, profile) = (&plan.scenario.bounds, plan.scenario.profile());
     let coverage = Coverage::of_run(plan, &record, figures.served);
     let check = |checker: &dyn Checker| check_within(checker, &history, bounds);
-    let Assessment { verdicts: mut assessed, guards } =
+    let Assessment { verdicts: mut assessed, mut guards } =
         verdict::assess(plan, (&record, notes), &operations, coverage.as_ref(), &check)?;
     (record.online, record.inside) = (None, None);
     // The weaker models are those of registers.
@@ -404,11 +405,7 @@ pub(crate) fn check_stored(
             note_what_still_holds(verdict, &history, Value::Nil);
         }
     }
-    let mut of_guards = Guard::verdict(&guards);
-    if notes.settling != Settling::default() {
-        of_guards.stats.insert(Settling::STAT.to_owned(), serde_json::to_value(notes.settling)?);
-    }
-    let all = verdicts.into_iter().chain(assessed).chain([of_guards]);
+    let all = verdicts.into_iter().chain(assessed);
     let mut checkers: Map<String, Verdict> = all.map(|verdict| (verdict.checker.clone(), verdict)).collect();
     if let Some(verdict) = checkers.get_mut(errors::CHECKER) {
         figures.errors.store(verdict);
@@ -424,7 +421,7 @@ pub(crate) fn check_stored(
         GuardKind::NoWriteObserved => plan.scenario.own_operations().is_some(),
         kind => matches!(kind, GuardKind::NoResend | GuardKind::TriggerUnfired),
     };
-    record.troubles.extend(guards.into_iter().filter(is_trouble).map(|guard| guard.message));
+    record.troubles.extend(guards.iter().filter(|it| is_trouble(it)).map(|guard| guard.message.clone()));
     if logs_were_looked_through(&history) {
         let verdict = check_within(&properties::log_patterns(), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);
@@ -438,6 +435,17 @@ pub(crate) fn check_stored(
     record.warnings.extend(plan.caveats.iter().cloned().chain(leader_never_replaced(plan, &record)));
     let objectives = objectives::of_test(&plan.scenario, &checkers, &record);
     checkers.extend(objectives.map(|verdict| (verdict.checker.clone(), verdict)));
+    let has_not_recovered = throughput::judge(plan, &mut record, notes, &mut checkers);
+    if has_not_recovered || plan.has_surge() && checkers.values().any(verdict::is_missed) {
+        let restated = guards.extract_if(.., |guard| throughput::restates_miss(guard, plan, &record, notes));
+        let restated = Vec::from_iter(restated.map(|guard| guard.message));
+        record.warnings.extend(restated);
+    }
+    let mut of_guards = Guard::verdict(&guards);
+    if notes.settling != Settling::default() {
+        of_guards.stats.insert(Settling::STAT.to_owned(), serde_json::to_value(notes.settling)?);
+    }
+    checkers.insert(of_guards.checker.clone(), of_guards);
     let nodes: Vec<String> = plan.nodes.iter().map(ToString::to_string).collect();
     ways::note(&mut checkers, &history, &operations, &nodes);
     let run = finding::Run {

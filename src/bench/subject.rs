@@ -82,6 +82,11 @@ impl Subject {
             notice("`load.rate` is not used; --rates gives the rates of the steps".to_owned());
         }
         let fault = conditions.fault.clone().map(|held| held.0);
+        if fault.as_ref().is_some_and(|fault| fault.surge().is_some()) {
+            bail!(
+                "a benchmark sets the rate itself, so it cannot hold a `surge`: use --rates, or `tribunal run`"
+            );
+        }
         let settling = Span::ms(written.system.failover_ns().max(4_000_000_000) / 1_000_000);
         let warm_up = conditions.warm_up.unwrap_or(if fault.is_some() { settling } else { Span::ms(1_000) });
         let own_time = file.user_sets("load.time-limit").then_some(written.load.time_limit);

@@ -106,6 +106,7 @@ fn faults(registry: &Registry) -> String {
     let kinds = list::faults(registry).map(|(name, doc)| {
         let keys = match AnyKind::from(name.to_owned()).built_in() {
             Some(FaultKind::Restart) => vec!["rolling", "set"],
+            None if name == nemesis::Surge::NAME => vec!["factor"],
             kind => kind.map(FaultKind::keys).unwrap_or_default(),
         };
         [code([name]), doc, code(keys)]

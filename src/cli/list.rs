@@ -188,6 +188,7 @@ pub(super) fn faults(registry: &Registry) -> impl Iterator<Item = (&str, String)
             .map(|(error, doc)| (error.name(), doc.to_owned()))
             .into_iter()
             .chain(on_messages)
+            .chain([(nemesis::Surge::NAME, nemesis::Surge::DOC.to_owned())])
             .chain(attached)
             .chain(actions(registry))
             .filter(|(name, _)| registry.faults.get(name).is_none()),

@@ -211,7 +211,7 @@ fn explain(args: &Args, case: &Replay, judged: &sim::Judged) -> anyhow::Result<(
     };
     let Minimised { case, run, judged, trials, sizes: [before, after], .. } =
         shrink::minimise(case, wrong, shrink::TRIALS_MAX)?;
-    let plan = shrink::yaml(&case.scenario.plan().map_err(anyhow::Error::msg)?.built_in())?;
+    let plan = shrink::yaml_of_any(&case.scenario.plan().map_err(anyhow::Error::msg)?)?;
     let file = args.out.as_ref().map(|folder| save(folder, &case, &run)).transpose()?;
     let shrunk_again = replay(&case, Some(file.as_deref().unwrap_or("FILE".as_ref())))?;
     let size = |it: Size| json!({"faults": it.faults, "operations": it.operations, "time_limit": it.load});
@@ -256,7 +256,7 @@ fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
 fn save(folder: &Path, case: &Replay, run: &sim::Run) -> anyhow::Result<PathBuf> {
     std::fs::create_dir_all(folder).with_context(|| format!("cannot make {}", folder.display()))?;
     let file = folder.join(format!("seed-{}.yaml", case.seed));
-    write(&file, shrink::yaml(&case.scenario.plan().map_err(anyhow::Error::msg)?.built_in())?.as_bytes())?;
+    write(&file, shrink::yaml_of_any(&case.scenario.plan().map_err(anyhow::Error::msg)?)?.as_bytes())?;
     write(&file.with_extension("jsonl"), &sim::bytes(&run.history)?)?;
     Ok(file)
 }

@@ -114,6 +114,7 @@ fn tested(r: &Results) -> Vec<(&'static str, String)> {
     ];
     if r.exit_code() != exit::INVALID {
         all.extend(content::telling_error(r).map(|error| ("Errors", format!("most often {error}"))));
+        all.extend(super::recovery::summary(r).map(|words| ("Impact", words)));
         all.extend(traffic(r).map(|words| ("Cost", words)));
         all.extend(replicas::together(r).map(|words| ("Lag", words)));
         all.extend(effects::summary(r).map(|words| ("Lag", words)));

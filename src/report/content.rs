@@ -7,7 +7,7 @@
 //! sections     evidence, latency, replicas, operations, faults, checkers
 //! ```
 
-use super::{columns::Table, count, effects, ms, points, replicas, seconds, words};
+use super::{columns::Table, count, effects, ms, points, recovery, replicas, seconds, words};
 use crate::analysis::{
     errors::{self, FrequentError},
     finding::{Finding, ranked},
@@ -36,6 +36,7 @@ pub(super) struct Content<'a> {
 pub(super) enum About {
     Evidence,
     Latency,
+    Recovery,
     Effects,
     Replicas,
     Operations,
@@ -51,6 +52,7 @@ impl About {
         match self {
             About::Evidence => "Findings",
             About::Latency => "Latency",
+            About::Recovery => "Recovery",
             About::Effects => "Time to effect",
             About::Replicas => "Replicas",
             About::Operations => "Operations",
@@ -81,6 +83,7 @@ pub(super) fn of(r: &Results) -> Content<'_> {
     let sections = [
         (About::Evidence, evidence.into_iter().map(Part::Found).collect()),
         (About::Latency, if is_unmeasured(r) { vec![] } else { latency(r) }),
+        (About::Recovery, recovery::section(r)),
         (About::Effects, if is_unmeasured(r) { vec![] } else { effects::section(r) }),
         (About::Replicas, replicas(r)),
         (About::Operations, operations(r)),

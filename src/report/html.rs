@@ -164,6 +164,7 @@ fn page(r: &Results, plan: &RunPlan, store: &Store, operations: &[Operation]) ->
                     (effects::bars(r))
                 },
                 About::Replicas => section { h2 { (section.about.title()) } (parts(section)) (replicas::histograms(r)) },
+                About::Recovery => details open[r.missed()] { summary { (section.about.title()) } (parts(section)) },
                 _ => details { summary { (section.about.title()) } (parts(section)) },
             }
         }

@@ -150,6 +150,7 @@ fn leeway(fault: &AnyFault, is_asked: bool, is_listed: bool) -> Leeway {
     use FaultKind::*;
     match fault.built_in().map(|fault| fault.fault) {
         _ if matches!(fault.untriggered(), AnyFault::Message(_) | AnyFault::Call(_)) => Leeway::Stop,
+        _ if fault.surge().is_some() => Leeway::None,
         _ if is_upgrade(fault) => Leeway::UntilServed,
         Some(Wipe | RemoveMember) if is_listed => Leeway::UntilServed,
         Some(Kill | PowerFailure | Pause | Restart | Stop | SlowDisk | CpuLimit) => Leeway::None,

@@ -74,6 +74,9 @@ pub(crate) fn of(plan: &RunPlan, record: &Record) -> Vec<Executed> {
 }
 
 fn as_hit(fault: &AnyFault, receipt: &Receipt<AnyKind>) -> Option<AnyFault> {
+    if fault.surge().is_some() {
+        return Some(fault.clone());
+    }
     let partition = receipt.kind == FaultKind::Partition;
     // Another node of the same role may send the message next time.
     if fault.reads_messages() && !partition && *fault.target() == Target::One {

@@ -170,6 +170,9 @@ pub(super) async fn examine(trial: &Trial, shared: &Shared, record: &Record) -> 
     let since_ns =
         starts.filter(|start| (since_ns..since_ns + SECOND).contains(start)).min().unwrap_or(since_ns);
     let doubt = match Duration::from_nanos(backlog) > patience {
+        _ if trial.plan.has_surge() => {
+            Some(Doubt::new(Cause::System, "a surge may have left the system overloaded"))
+        }
         true => Some(Doubt::new(
             Cause::Tester,
             "the system may still be working off requests that timed out; lower the rate",

@@ -28,6 +28,8 @@ pub(crate) struct Notes {
     /// How many keys have been preloaded.
     pub(crate) preloaded: i64,
     pub(crate) returns: Returns,
+    /// The outcomes of the load over time, if it had faults.
+    pub(crate) traffic: Option<super::traffic::Traffic>,
     /// The exits with which nodes have refused to start on damaged data, or with a new version.
     pub(crate) refusals: Vec<hosts::Exit>,
     /// Whether each action of a recording has ever succeeded.

@@ -1,6 +1,6 @@
 //! What the nodes have served so far: who answers reads and writes, since when, and how fast. Pure.
 
-use super::record::Stint;
+use super::{record::Stint, traffic::Traffic};
 use std::collections::BTreeMap;
 use workloads::Outcome;
 
@@ -43,6 +43,8 @@ pub(crate) struct Service {
     /// The last error of each access at each node.
     errors: BTreeMap<(Access, usize), String>,
     pub(super) writes: u64,
+    /// Kept during a load that has faults.
+    pub(super) traffic: Option<Traffic>,
     /// How many operations of each kind have failed in a conflict.
     pub(super) conflicts: BTreeMap<String, u64>,
     /// Whether the last operation of the load was answered, and had not waited for a client.

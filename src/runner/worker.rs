@@ -12,6 +12,7 @@
 mod arrivals;
 pub(crate) mod declared;
 mod final_reads;
+pub(crate) mod surge;
 
 use crate::{
     adapter::{
@@ -28,6 +29,7 @@ use crate::{
         record::Stint,
         responses::Responses,
         service::{Access, Service},
+        traffic::{Fate, STALL},
     },
     scenario::plan::ClientPlan,
     time::{sleep, timeout},
@@ -219,6 +221,17 @@ impl Shared {
         }
     }
 
+    /// Notes a stall if a sleep until `due` has ended much too late. Returns how late it was.
+    pub(crate) fn note_wake_up(&self, due: u64) -> u64 {
+        let now = self.clock.now();
+        if now > due + STALL
+            && let Some(traffic) = &mut self.service.lock().traffic
+        {
+            traffic.note_stall(due..now);
+        }
+        now.saturating_sub(due)
+    }
+
     pub(crate) fn new_process(&self) -> u64 {
         self.next_process.fetch_add(1, Relaxed)
     }
@@ -347,14 +360,15 @@ pub(crate) async fn connect_early(shared: &Shared, plan: &ClientPlan) -> Option<
 
 /// Works until the arrivals end or `stop` is cancelled. Returns how the client fared.
 pub async fn load(shared: Arc<Shared>, plan: ClientPlan, stop: CancellationToken) -> Stint {
-    load_on(None, shared, plan, stop).await
+    load_on(None, shared, plan, None, stop).await
 }
 
-/// [`load`], starting with a connection that is already open.
+/// [`load`], starting with a connection that is already open. A client of a `surge` ends with it.
 pub(crate) async fn load_on(
     mut early: Option<Connection>,
     shared: Arc<Shared>,
     plan: ClientPlan,
+    surge: Option<Arc<Mutex<arrivals::Extra>>>,
     stop: CancellationToken,
 ) -> Stint {
     let (start, end) = shared.arrivals.window();
@@ -369,11 +383,12 @@ pub(crate) async fn load_on(
         false => home,
     };
     let mut process = early.as_ref().map_or_else(|| shared.new_process(), |(process, _)| *process);
-    let (mut stint, mut kind) = (Stint::default(), String::new());
+    let (mut stint, mut kind, mut class) = (Stint::default(), String::new(), String::new());
+    let mut uncounted = surge.as_ref();
     // Whether each operation goes to the client's own node only.
     let stays = !plan.fails_over || shared.retries == 0 && !shared.client_programs && shared.sender.is_none();
     let by_design = shared.refuses_by_design.is_some();
-    while !stop.is_cancelled() {
+    while !stop.is_cancelled() && surge.as_ref().is_none_or(|it| !it.lock().is_over(shared.clock.now())) {
         let session = shared.session(process, home, plan.fails_over);
         let began = shared.clock.now();
         let connected = match early.take() {
@@ -389,11 +404,15 @@ pub(crate) async fn load_on(
             home = turn(home);
             let stopped = rest(&stop).await;
             stint.unserved_ns += shared.clock.now() - began;
-            if stopped || shared.clock.now() >= shared.arrivals.window().1 {
+            // A surge replaces its clients, and so connects no faster than its requests are due.
+            if stopped || surge.is_some() || shared.clock.now() >= shared.arrivals.window().1 {
                 return stint;
             }
             continue;
         };
+        if let Some(extra) = uncounted.take() {
+            extra.lock().clients += 1;
+        }
         loop {
             // A system that answers at once leaves the others no turn: neither faults nor timers.
             tokio::task::consume_budget().await;
@@ -402,8 +421,13 @@ pub(crate) async fn load_on(
             let returning = std::mem::replace(&mut was_focused, focus.is_some()).then_some(plan.home);
             let moving = focus.or(returning).filter(|node| *node != home);
             let moving = moving.or_else(|| moves.next_if(|(at, _)| *at <= now).map(|(_, node)| node));
-            let arrival =
-                if moving.is_none() { shared.arrivals.next(now, process, &session.home.name) } else { None };
+            let arrival = match &surge {
+                _ if moving.is_some() => None,
+                Some(extra) => {
+                    shared.arrivals.next_in_surge(&mut extra.lock(), now, process, &session.home.name)
+                }
+                None => shared.arrivals.next(now, process, &session.home.name),
+            };
             let Some((due, op)) = arrival else {
                 if let Some(op) = shared.arrivals.parting(process) {
                     let phase = Some(SETTLE.into());
@@ -417,7 +441,7 @@ pub(crate) async fn load_on(
             if due > shared.clock.now() {
                 tokio::select! {
                     biased;
-                    () = Timeline::sleep_until(&shared.clock, due) => shared.lateness.note(shared.clock.now() - due),
+                    () = Timeline::sleep_until(&shared.clock, due) => shared.lateness.note(shared.note_wake_up(due)),
                     () = stop.cancelled() => return stint,
                 }
             }
@@ -426,15 +450,24 @@ pub(crate) async fn load_on(
             let access = shared.access(&op);
             kind.clear();
             kind.push_str(op.f());
+            op.class().clone_into(&mut class);
             let (outcome, refusal) =
                 shared.ask_in_detail(&mut *client, process, op, meta, shared.op_timeout).await;
             let is_conflict = refusal == Some(Refusal::Conflict);
+            let fate = match outcome {
+                Outcome::Ok(..) => Fate::Succeeded,
+                Outcome::Fail(_) if is_conflict || by_design => Fate::Declined,
+                _ => Fate::Failed,
+            };
             {
                 let (mut service, now) = (shared.service.lock(), shared.clock.now());
                 if is_conflict && began < shared.arrivals.window().1 {
                     *service.conflicts.entry(kind.clone()).or_default() += 1;
                 }
                 service.count(&kind, &outcome, began.saturating_sub(due), now);
+                if let Some(traffic) = &mut service.traffic {
+                    traffic.count(&class, home, began..now, fate);
+                }
                 if let Outcome::Ok(..) = outcome {
                     service.succeeded(access, stays.then_some(home), began, now);
                 }
@@ -456,8 +489,10 @@ pub(crate) async fn load_on(
                     reconnects = true;
                 }
             }
-            let forgiven = is_conflict || by_design && matches!(outcome, Outcome::Fail(_));
-            if !forgiven && !matches!(outcome, Outcome::Ok(..)) {
+            if fate == Fate::Failed {
+                if surge.is_some() {
+                    shared.arrivals.shed(&kind);
+                }
                 stint.unserved_ns += shared.clock.now() - began;
             }
             if over {

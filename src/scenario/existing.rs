@@ -5,7 +5,7 @@
 
 use super::{Test, system::RunContext};
 use crate::fault::rollout::ROLLOUT;
-use nemesis::{AnyFault, AnyKind, FaultKind, MessageKind, Plan};
+use nemesis::{AnyFault, AnyKind, FaultKind, MessageKind, Plan, Surge};
 
 impl Test {
     /// Whether its nodes ran before the test, and go on afterwards.
@@ -28,7 +28,9 @@ impl Test {
     pub(crate) fn cannot_undo(&self, kind: &AnyKind) -> bool {
         let is_reversible = |name: &str| {
             let known = self.faults(&RunContext::default()).ok()?;
-            let Some(fault) = known.get(name) else { return MessageKind::named(name).map(|_| true) };
+            let Some(fault) = known.get(name) else {
+                return Some(MessageKind::named(name).is_some() || name == Surge::NAME);
+            };
             Some(fault.part.custom()?.is_reversible())
         };
         self.has_existing_nodes()

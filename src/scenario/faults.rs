@@ -19,7 +19,9 @@ use crate::{
         rollout::{IMAGE, ROLLOUT},
     },
 };
-use nemesis::{AnyFault, FaultKind, LinkShape, MessageKind, NodeName, Planned, Range, Shape, Span, Target};
+use nemesis::{
+    AnyFault, FaultKind, LinkShape, MessageKind, NodeName, Planned, Range, Shape, Span, Surge, Target,
+};
 use std::{path::Path, sync::Arc, time::Duration};
 
 type Plan = nemesis::Plan<AnyFault>;
@@ -44,6 +46,7 @@ pub(crate) fn resolve(s: &Test) -> Result<(Plan, Vec<String>), String> {
     let names: Vec<NodeName> = s.node_names().into_iter().map(NodeName::from).collect();
     let mut plan = plan.unrolled(&names).map_err(|e| e.to_string())?;
     triggers::mistake(s, &plan).map_or(Ok(()), Err)?;
+    validate_surges(s, &plan, known.get(Surge::NAME).is_some())?;
     for planned in plan.custom() {
         if known.get(&planned.fault).is_none() {
             needs_no_pods(&planned.fault)?;
@@ -80,6 +83,24 @@ pub(crate) fn resolve(s: &Test) -> Result<(Plan, Vec<String>), String> {
     nodes.extend(plan.names().iter().filter(|name| s.is_alias(name)).map(ToString::to_string));
     plan.validate_structure(&nodes).map_err(|e| e.to_string())?;
     limits::exceeded_by(&plan, s.load.time_limit).map_or(Ok((plan, removed)), Err)
+}
+
+/// Refuses a surge that is incomplete or too large. `is_taken` says that the user has a fault of that name.
+fn validate_surges(s: &Test, plan: &Plan, is_taken: bool) -> Result<(), String> {
+    for fault in plan.faults().filter(|fault| fault.kind().name() == Surge::NAME) {
+        let mistake = match (fault.surge(), is_taken) {
+            (None, true) => None,
+            (None, false) => Some("`surge` needs a `factor`, as in `{fault: surge, factor: 5}`".to_owned()),
+            (Some(_), true) => {
+                Some("with a `factor`, `surge` is a built-in fault: rename your own".to_owned())
+            }
+            (Some(surge), false) => {
+                surge.mistake().or_else(|| limits::exceeded_in_surge(&s.load, surge.factor))
+            }
+        };
+        mistake.map_or(Ok(()), Err)?;
+    }
+    Ok(())
 }
 
 /// Lets the image of a rollout without `for` serve until the load ends, unless another fault is to follow.
@@ -203,11 +224,14 @@ fn one(name: &str, s: &Test) -> Result<Plan, String> {
     if let Some(kind) = MessageKind::named(name) {
         return single::at_messages(kind);
     }
+    if name == Surge::NAME {
+        return single::surge(s.load.time_limit);
+    }
     needs_no_pods(name)?;
     if !yaml::is_path(name) {
         let mut names: Vec<&str> = nemesis::all_plans().map(|p| p.0).collect();
         names.extend(known.names().into_iter().filter(|fault| nemesis::all_plans().all(|p| p.0 != *fault)));
-        names.extend(MessageKind::ALL.iter().map(|kind| kind.name()));
+        names.extend(MessageKind::ALL.iter().map(|kind| kind.name()).chain([Surge::NAME]));
         let hint = diagnostic::did_you_mean(name, &names);
         return Err(format!(
             "there is no fault plan `{name}`{hint} (available: {}, or give the path of a file)",

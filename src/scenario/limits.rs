@@ -1,7 +1,7 @@
 //! Upper bounds on what a test may ask for, listed in `docs/reference/limits.md`. They are checked before
 //! anything is allocated.
 
-use super::Test;
+use super::{LoadSection, Test};
 use nemesis::{Plan, Planned, Range, Span};
 
 /// Runs or simulated seeds in one command.
@@ -44,6 +44,16 @@ pub(super) fn exceeded(s: &Test) -> Option<String> {
             RATE.end()
         )
     })
+}
+
+/// The limit that a load exceeds when it is multiplied.
+pub(super) fn exceeded_in_surge(load: &LoadSection, factor: f64) -> Option<String> {
+    let (what, normal, most) = match load.rate > 0.0 {
+        true => ("requests a second", load.rate, *RATE.end()),
+        false => ("clients", load.clients.into(), 10_000.0),
+    };
+    (normal * factor > most)
+        .then(|| format!("`factor` is {factor}, which exceeds the limit of {most} {what}"))
 }
 
 /// The limit that a fault plan exceeds in a load of this length.

@@ -10,7 +10,7 @@
 //! [`crate::analysis::objectives`].
 
 use checkers::properties::{AvailabilityOptions, LatencyObjective, LatencyObjectives};
-use nemesis::Span;
+use nemesis::{Span, Surge};
 use serde::{Deserialize, Serialize};
 
 /// What is demanded; nothing by default.
@@ -24,6 +24,8 @@ pub(crate) struct ObjectivesSection {
     /// The longest time without a success, and how soon after a heal all must be served again.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) availability: AvailabilityOptions,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) recovery: RecoveryObjectives,
     /// How fast operations must be.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) latency: LatencyObjectives,
@@ -34,6 +36,18 @@ pub(crate) struct ObjectivesSection {
     /// The most messages between nodes for each operation, on average.
     #[serde(alias = "messages_per_operation", skip_serializing_if = "Option::is_none")]
     pub(crate) messages_per_operation: Option<f64>,
+}
+
+/// Bounds on what each fault may do to the rate of successes.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct RecoveryObjectives {
+    /// How soon after a heal the rate must be back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) throughput_within: Option<Span>,
+    /// The largest fraction of the rate that may be lost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) max_drop: Option<f64>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -70,7 +84,7 @@ impl ObjectivesSection {
             }
         }
         let faults = test.faults(&super::system::RunContext::default()).ok()?;
-        let known = |kind: &&String| faults.get(kind).is_some();
+        let known = |kind: &&String| faults.get(kind).is_some() || *kind == Surge::NAME;
         if let Some(kind) = self.availability.recover_after.keys().find(|kind| !known(kind)) {
             return Some(format!("`{kind}` in `recover-after` is not a kind of fault: see `tribunal list`"));
         }
@@ -82,6 +96,12 @@ impl ObjectivesSection {
             numbers.into_iter().find(|(_, n)| n.is_some_and(|n| !(n > 0.0 && n.is_finite())))
         {
             return Some(format!("`{name}` is {}; it must be more than 0", number.unwrap_or_default()));
+        }
+        if let Some(drop) = self.recovery.max_drop.filter(|drop| !(*drop > 0.0 && *drop < 1.0)) {
+            return Some(format!("`max-drop` is {drop}; it must be a fraction between 0 and 1, such as 0.5"));
+        }
+        if self.recovery.throughput_within.is_some_and(|span| span.is_zero()) {
+            return Some("`throughput-within` is zero; it must be more than 0".to_owned());
         }
         if self.converge_within.is_some_and(|span| span.is_zero()) {
             return Some("`converge-within` is zero; it must be more than 0".to_owned());

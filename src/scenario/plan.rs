@@ -180,6 +180,10 @@ impl RunPlan {
         })
     }
 
+    pub(crate) fn has_surge(&self) -> bool {
+        self.schedule.steps.iter().any(|step| step.fault.surge().is_some())
+    }
+
     /// The share of the load that the stretched faults take.
     pub(crate) fn stretched_share(&self) -> f64 {
         let lengths = self.schedule.steps.iter().map(|step| Span(step.until.0 - step.at.0));

@@ -20,7 +20,7 @@ use crate::{
     scenario::{NemesisSection, Test, plan::RunPlan},
 };
 use anyhow::{Context, Result};
-use nemesis::{LinkShape, Plan, Planned, Span, plan::Explicit};
+use nemesis::{AnyFault, LinkShape, Plan, Span, plan::Explicit};
 use serde::Serialize;
 use std::{sync::Arc, time::Duration};
 
@@ -217,17 +217,17 @@ impl Shrinking<'_> {
     }
 }
 
-fn plan_of(scenario: &Test) -> Plan {
+fn plan_of(scenario: &Test) -> Plan<AnyFault> {
     // It was carried out, so that it can be read.
-    scenario.plan().map(|plan| plan.built_in()).unwrap_or_default()
+    scenario.plan().unwrap_or_else(|_| Plan::empty())
 }
 
-fn steps(scenario: &Test) -> Vec<Explicit> {
+fn steps(scenario: &Test) -> Vec<Explicit<AnyFault>> {
     plan_of(scenario).steps
 }
 
-fn with_plan(case: &Replay, plan: Plan) -> Replay {
-    let scenario = Test { nemesis: NemesisSection::of(&plan.into_any()), ..case.scenario.clone() };
+fn with_plan(case: &Replay, plan: Plan<AnyFault>) -> Replay {
+    let scenario = Test { nemesis: NemesisSection::of(&plan), ..case.scenario.clone() };
     Replay { scenario, ..case.clone() }
 }
 
@@ -246,12 +246,11 @@ fn within(case: &Replay, limit: Span) -> Replay {
 }
 
 /// The plan that says what was really done: fixed times, and the nodes and links that were hit.
-fn as_carried_out(plan: &RunPlan, record: &Record) -> Plan {
-    let explicit = |step: Executed| {
-        Some(Explicit { at: step.at, lasts: step.lasts, fault: step.done.built_in()?.clone() })
-    };
-    let steps = executed::of(plan, record).into_iter().filter_map(explicit).collect();
-    Plan { links: plan.faults.links, steps, ..Plan::default() }
+fn as_carried_out(plan: &RunPlan, record: &Record) -> Plan<AnyFault> {
+    let explicit =
+        |step: Executed| Explicit { at: step.at, lasts: step.lasts, fault: step.done.untriggered().clone() };
+    let steps = executed::of(plan, record).into_iter().map(explicit).collect();
+    Plan { links: plan.faults.links, steps, ..Plan::empty() }
 }
 
 /// A plan as a file, without what is left at its default.
@@ -259,13 +258,18 @@ fn as_carried_out(plan: &RunPlan, record: &Record) -> Plan {
 /// # Errors
 /// If it cannot be written as YAML.
 pub fn yaml(plan: &Plan) -> Result<String> {
+    yaml_of_any(&plan.clone().into_any())
+}
+
+/// [`yaml`] for a plan that may have surges.
+pub(crate) fn yaml_of_any(plan: &Plan<AnyFault>) -> Result<String> {
     #[derive(Serialize)]
     #[serde(rename_all = "kebab-case")]
     struct File<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         links: Option<LinkShape>,
         #[serde(skip_serializing_if = "<[_]>::is_empty")]
-        steps: &'a [Explicit],
+        steps: &'a [Explicit<AnyFault>],
     }
     let links = (plan.links != LinkShape::default()).then_some(plan.links);
     serde_yaml::to_string(&File { links, steps: &plan.steps }).context("the plan cannot be written")
@@ -332,8 +336,8 @@ mod tests {
             let plan = RunPlan::new(&scenario, seed).unwrap();
             let first = execute(&plan, None);
             let explicit = as_carried_out(&plan, &first.record);
-            let text = yaml(&explicit).unwrap();
-            let read: Plan = serde_yaml::from_str(&text).unwrap();
+            let text = yaml_of_any(&explicit).unwrap();
+            let read: Plan<AnyFault> = serde_yaml::from_str(&text).unwrap();
             let case = Replay { scenario: scenario.clone(), seed, only: None };
             let again = RunPlan::new(&with_plan(&case, read).scenario, seed).unwrap();
             let again = execute(&again, None);

@@ -1,6 +1,6 @@
 //! Carries out one step: choose, inject, observe, heal.
 
-use super::{Cue, Nemesis, Running, custom, damage::Damages, holds::Stage, io_error, message, role};
+use super::{Cue, Nemesis, Running, custom, damage::Damages, holds::Stage, io_error, message, role, surge};
 use crate::{
     any::{AnyFault, AnyKind, Planned},
     cluster::Link,
@@ -55,6 +55,9 @@ impl Nemesis {
             (AnyFault::Message(_), _) => self.skipped(&step, "no message was selected".to_owned()),
             (AnyFault::Call(fault), _) => {
                 self.carry_out(step.with_fault(fault.clone()), &io_error::FailedCall, origin, stop, cue).await
+            }
+            (AnyFault::Surge(fault), _) => {
+                self.carry_out(step.with_fault(fault.clone()), &surge::Surges, origin, stop, cue).await
             }
             (AnyFault::Triggered(_), _) => self.skipped(&step, "the fault has two triggers".to_owned()),
             (AnyFault::Custom(_), None) => {

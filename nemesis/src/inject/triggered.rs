@@ -248,7 +248,7 @@ fn aimed(fault: &AnyFault, targets: &[NodeName]) -> AnyFault {
         AnyFault::Message(fault) => fault.target = Target::Named(targets.to_vec()),
         AnyFault::Call(fault) => fault.target = Target::Named(targets.to_vec()),
         AnyFault::Damage(damage) => damage.fault.target = Target::Named(targets.to_vec()),
-        AnyFault::Restart(_) | AnyFault::Triggered(_) => {}
+        AnyFault::Restart(_) | AnyFault::Triggered(_) | AnyFault::Surge(_) => {}
     }
     fault
 }

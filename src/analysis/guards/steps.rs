@@ -66,7 +66,7 @@ pub(in crate::analysis) fn missed_steps(plan: &RunPlan, record: &Record, misses:
 fn always_shows(fault: &AnyFault) -> bool {
     match fault {
         AnyFault::BuiltIn(it) => matches!(it.fault, FaultKind::Kill | FaultKind::Stop | FaultKind::Pause),
-        other => matches!(other, AnyFault::Custom(_)),
+        other => matches!(other, AnyFault::Custom(_) | AnyFault::Surge(_)),
     }
 }
 

@@ -575,6 +575,9 @@ objectives:
     availability:
       description: Limits on unavailability.
       anyOf: [{$ref: "#/definitions/availability"}, {type: "null"}]
+    recovery:
+      description: Limits on what each fault or surge does to the rate of successes.
+      anyOf: [{$ref: "#/definitions/recovery"}, {type: "null"}]
     latency:
       description: Limits on latency percentiles.
       type: [array, "null"]
@@ -600,6 +603,17 @@ availability:
       description: The recovery time, by kind of fault.
       type: [object, "null"]
       additionalProperties: {$ref: "#/definitions/duration-with-unit"}
+
+recovery:
+  properties:
+    throughput-within:
+      description: The time after each fault until the rate of successes is back.
+      anyOf: [{$ref: "#/definitions/duration"}, {type: "null"}]
+    max-drop:
+      description: The largest fraction of the rate of successes that a fault may cost, such as 0.5.
+      type: [number, "null"]
+      exclusiveMinimum: 0
+      exclusiveMaximum: 1
 
 latency:
   properties:
@@ -831,6 +845,11 @@ fault:
     set:
       description: The settings that restarted nodes have from then on.
       type: object
+    factor:
+      description: What a surge multiplies the rate by, or in a closed loop the number of clients.
+      type: number
+      exclusiveMinimum: 1
+      maximum: 1000
     image:
       description: The image that a rollout sets. The original one is restored.
       type: string

@@ -139,7 +139,7 @@ fn each_section_has_the_keys_that_the_parser_lists() {
             "command-probe" => "system: {name: x, start: [x], ready: {run: [x], zzz: 1}}".to_owned(),
             "log-probe" => "system: {name: x, start: [x], ready: {log: x, zzz: 1}}".to_owned(),
             "command-fault" => "system: {name: x, start: [x], faults: {a: {zzz: 1}}}".to_owned(),
-            "availability" => "objectives: {availability: {zzz: 1}}".to_owned(),
+            "availability" | "recovery" => format!("objectives: {{{name}: {{zzz: 1}}}}"),
             "latency" => "objectives: {latency: [{zzz: 1}]}".to_owned(),
             "rounds" => "nemesis: {rounds: {zzz: 1}}".to_owned(),
             "focus" => "nemesis: {rounds: {focus: {zzz: 1}}}".to_owned(),

@@ -95,6 +95,11 @@ impl Repertoire {
             return Err(format!("`{name}` cannot be explored: {why}"));
         }
         if let Some(name) = wanted.iter().find(|name| !known.contains(&name.as_str())) {
+            if name == nemesis::Surge::NAME {
+                return Err(format!(
+                    "`{name}` cannot be explored, since a search checks no objectives: use `tribunal run`"
+                ));
+            }
             return Err(format!(
                 "there is no fault `{name}`{} (see `tribunal list`)",
                 did_you_mean(name, &known)

@@ -7,7 +7,7 @@ use crate::{
     scenario::system::RunContext,
 };
 use checkers::{Kind, Meta, Op, Process};
-use nemesis::{AnyKind, Nemesis, Notice};
+use nemesis::{AnyKind, Nemesis, Notice, Surge};
 use std::sync::Arc;
 
 pub(crate) fn nemesis(trial: &Trial, journal: &Journal, clock: Clock, progress: &Progress) -> Nemesis {
@@ -23,11 +23,12 @@ pub(super) fn observed_nemesis(
     observer: impl Fn(&Notice<AnyKind>) + Send + Sync + 'static,
 ) -> Nemesis {
     let (journal, faults) = (journal.clone(), progress.faults());
-    let (hooks, actions) = (trial.hooks.clone(), trial.plan.scenario.actions());
+    let (hooks, mut harmless) = (trial.hooks.clone(), trial.plan.scenario.actions());
+    harmless.extend(trial.plan.has_surge().then(|| Surge::NAME.to_owned()));
     let planned = Vec::from_iter(trial.plan.faults.custom().map(|planned| planned.fault.clone()));
     let sink = move |notice: Notice<AnyKind>| {
-        // Maintenance is no excuse for anything that the clients see.
-        if actions.iter().all(|action| action != notice.kind.name()) {
+        // Maintenance and surges are no excuse for anything that the clients see.
+        if harmless.iter().all(|name| name != notice.kind.name()) {
             hooks.on_fault(notice.kind.name(), notice.phase);
         }
         faults.notice(&notice);

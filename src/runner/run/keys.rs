@@ -162,6 +162,10 @@ fn shares_keys_with_user(test: &Test) -> bool {
 fn reachable_keys(test: &Test) -> u32 {
     let (load, spec) = (&test.load, test.workload.spec());
     let operations = if load.rate > 0.0 { load.rate } else { 10_000.0 } * load.time_limit.0.as_secs_f64();
+    let added = |plan: nemesis::Plan<_>| {
+        plan.faults().filter_map(nemesis::Planned::surge).map(|it| it.factor - 1.0).sum()
+    };
+    let operations = operations * (1.0 + test.plan().map_or(0.0, added));
     // Each of the up to four parts of a transaction counts towards `ops-per-key`.
     let uses = if test.operations() == ["txn"] { 4.0 * operations } else { operations };
     spec.keys.saturating_add((uses / f64::from(spec.ops_per_key)) as u32)

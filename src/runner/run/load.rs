@@ -16,8 +16,9 @@ use crate::{
         record::{Leader, Record, Stint},
         resources::Sampler,
         restarts,
+        traffic::Traffic,
         triggers::Triggers,
-        worker,
+        worker::{self, surge::SurgeClients},
     },
     scenario::pacing::Paced,
 };
@@ -91,6 +92,8 @@ pub(super) async fn apply(
     record.deadline_ns = Some(deadline);
     record.clients = vec![Stint::default(); trial.plan.clients.len()];
     shared.arrivals.open(start, deadline);
+    shared.service.lock().traffic =
+        (!trial.plan.schedule.steps.is_empty()).then(|| Traffic::new(start..deadline));
     let stop = CancellationToken::new();
     // However this function ends, the nemesis does not go on.
     let _stopped = stop.clone().drop_guard();
@@ -98,7 +101,7 @@ pub(super) async fn apply(
     let mut clients = start_clients(run, connections, &stop);
     let mut observers = start_observers(run);
     let pulse = Arc::new(Pulse { last: AtomicU64::new(start), still: AtomicU64::new(0) });
-    observers.tasks.spawn(pulse.clone().watch(clock));
+    observers.tasks.spawn(pulse.clone().watch(shared.clone()));
     let client_log = trial.hooks.client_log().and_then(|log| log.get()).filter(|_| shared.client_programs);
     let resources = Sampler::new(trial.defendant.clone(), client_log.cloned(), clock);
     let sampling =
@@ -106,7 +109,9 @@ pub(super) async fn apply(
     let mut probes = JoinSet::new();
     probes.extend(run.agreement.clone().map(|it| it.watch(!trial.plan.schedule.steps.is_empty())));
     probes.extend(run.surveyor.clone().map(|it| it.watch()));
-    let faults = start_faults(run, &observers, record, &stop);
+    let (seats, rate) = (trial.plan.clients.clone(), trial.plan.scenario.load.rate);
+    let surges = Arc::new(SurgeClients::new(shared.clone(), seats, rate, scheduler(trial)));
+    let faults = start_faults(run, &observers, surges.clone(), record, &stop);
 
     let end = wait_for_end(run, &mut clients, record).await;
     record.load_end_ns = clock.now();
@@ -117,6 +122,7 @@ pub(super) async fn apply(
     record.stood_still_ns = pulse.still.load(Relaxed);
     stop.cancel();
     join_clients(trial, &mut clients, record).await;
+    join_surges(trial, &surges, record).await;
     record.load_operations = completed(&shared.journal) - operations;
     record.warnings.extend(trial.hooks.warning());
     record.warnings.extend(refusal::unserved_node(trial, shared, &record.clients));
@@ -126,7 +132,14 @@ pub(super) async fn apply(
     record.deadline_ns = Some(shared.arrivals.window().1);
     record.capacity = shared.service.lock().capacity();
     record.conflicts = shared.service.lock().conflicts.clone().into_iter().collect();
+    let traffic = shared.service.lock().traffic.take();
+    trial.notes.lock().traffic = traffic;
     Ok(load)
+}
+
+/// What chooses the runtime of each client.
+fn scheduler(trial: &Trial) -> fn() -> Handle {
+    if trial.plan.scenario.profile().sends_requests { client_threads::next } else { Handle::current }
 }
 
 fn start_clients(
@@ -135,12 +148,16 @@ fn start_clients(
     stop: &CancellationToken,
 ) -> JoinSet<(usize, Stint)> {
     let (plan, mut connections) = (&run.trial.plan, connections.into_iter());
-    let scheduler =
-        if plan.scenario.profile().sends_requests { client_threads::next } else { Handle::current };
+    let scheduler = scheduler(run.trial);
     let mut clients = JoinSet::new();
     for (i, client) in plan.clients.iter().enumerate() {
-        let load =
-            worker::load_on(connections.next().flatten(), run.shared.clone(), client.clone(), stop.clone());
+        let load = worker::load_on(
+            connections.next().flatten(),
+            run.shared.clone(),
+            client.clone(),
+            None,
+            stop.clone(),
+        );
         clients.spawn_on(async move { (i, client_number::with(i, load).await) }, &scheduler());
     }
     clients
@@ -167,11 +184,13 @@ fn start_observers(ActiveRun { trial, shared, .. }: &ActiveRun<'_>) -> Observers
 fn start_faults(
     run: &ActiveRun<'_>,
     observers: &Observers,
+    surges: Arc<SurgeClients>,
     record: &Record,
     stop: &CancellationToken,
 ) -> JoinHandle<Injected> {
     let (start, set_up_ns) = (record.load_start_ns, record.set_up_ns);
-    let (nemesis, plan, stop) = (run.nemesis.clone(), run.trial.plan.clone(), stop.clone());
+    let (nemesis, plan, stop) =
+        (run.nemesis.clone().with_surges(surges), run.trial.plan.clone(), stop.clone());
     let (pacing, rounds) = (run.trial.options.pacing.clone(), plan.scenario.nemesis.rounds().cloned());
     if pacing.is_none() && rounds.is_none() {
         return tokio::spawn(async move { (nemesis.run_any(&plan.schedule, start, stop).await, None) });
@@ -234,6 +253,23 @@ async fn join_clients(trial: &Trial, clients: &mut JoinSet<(usize, Stint)>, reco
         match ended {
             Ok((client, stint)) => record.clients[client] = stint,
             Err(error) => trial.doubt(Doubt::new(Cause::Tester, format!("a client was lost: {error}"))),
+        }
+    }
+}
+
+/// Credits the successes of surges to the normal clients. Their failures count only against a bound on all failures.
+async fn join_surges(trial: &Trial, surges: &SurgeClients, record: &mut Record) {
+    let stints = match surges.finish().await {
+        Ok(stints) => stints,
+        Err(error) => return trial.doubt(Doubt::new(Cause::Tester, format!("a client was lost: {error}"))),
+    };
+    let counts_failures = trial.plan.scenario.profile().availability.is_some();
+    for (seat, stint) in stints {
+        let client = &mut record.clients[seat];
+        client.ok += stint.ok;
+        if counts_failures {
+            client.refused += stint.refused;
+            client.unanswered += stint.unanswered;
         }
     }
 }

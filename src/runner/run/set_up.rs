@@ -78,6 +78,9 @@ pub(super) async fn prepare<'a>(
 ) -> Result<Option<(ActiveRun<'a>, Connections)>> {
     let (mut interrupt, began) = (trial.interrupt.clone(), time::now());
     progress.phase("setting up");
+    if trial.plan.has_surge() {
+        hosts::reserve_descriptors(worker::surge::DESCRIPTORS);
+    }
     let mut still_ready = Ok(());
     tokio::select! {
         biased;
@@ -113,6 +116,11 @@ pub(super) async fn prepare<'a>(
         watch.on_fault(notice);
         retire_keys(notice);
         survey.iter().for_each(|surveyor| surveyor.on_fault(notice));
+        if let Some(shared) = served.upgrade().filter(|_| notice.phase == "start")
+            && let Some(traffic) = &mut shared.service.lock().traffic
+        {
+            traffic.injections.entry(notice.step).or_insert(clock.now());
+        }
         if let Some(shared) = served.upgrade().filter(|_| excuses.awaits_return(notice)) {
             shared.service.lock().await_returns(notice.step, clock.now());
         }

@@ -4,10 +4,10 @@
 use super::Trial;
 use crate::{
     runner::{
-        clock::Clock,
         journal::{Book, Journal, Watch},
         record::Leader,
         responses,
+        worker::Shared,
     },
     scenario::claims,
     time,
@@ -92,10 +92,13 @@ impl Pulse {
         }
     }
 
-    pub(super) async fn watch(self: Arc<Self>, clock: Clock) {
+    pub(super) async fn watch(self: Arc<Self>, shared: Arc<Shared>) {
+        const PERIOD: u64 = 100_000_000;
         loop {
-            self.beat(clock.now());
-            time::sleep(Duration::from_millis(100)).await;
+            let now = shared.clock.now();
+            self.beat(now);
+            time::sleep(Duration::from_nanos(PERIOD)).await;
+            shared.note_wake_up(now + PERIOD);
         }
     }
 }

@@ -1,14 +1,15 @@
 //! The operations of the load, and when each is due.
 
+use crate::scenario::plan::stream;
 use checkers::{Op, Ret, properties::AcknowledgedWrites};
 use parking_lot::{Mutex, MutexGuard};
 use rand_chacha::ChaCha8Rng;
 use sorted::Map;
-use std::collections::BTreeMap;
 use std::sync::{
     Arc,
     atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
 };
+use std::{collections::BTreeMap, ops::Range};
 use workloads::{Asker, Generator, Pace};
 
 /// The stream of arrivals: what is asked, and when it is due. Workers take from it in turn.
@@ -33,6 +34,8 @@ struct Source {
     due: u64,
     end: u64,
     max_wait: u64,
+    /// When the last surge ended. What was due before that is no longer sent.
+    surge_end: u64,
     /// How many there were so far.
     arrived: u64,
     /// How many operations of each kind were due so far.
@@ -43,10 +46,44 @@ struct Source {
     succeeded: BTreeMap<String, u64>,
 }
 
+/// The arrivals that one surge adds. They have their own times, so those of the normal load stay as they are.
+pub(crate) struct Extra {
+    rate: f64,
+    /// From the last arrival that was taken to the end of the surge.
+    left: Range<u64>,
+    times: ChaCha8Rng,
+    pub(super) sent: u64,
+    /// How many clients have connected.
+    pub(super) clients: usize,
+}
+
+impl Extra {
+    pub(super) fn new(rate: f64, during: Range<u64>, seed: u64) -> Extra {
+        Extra { rate, left: during, times: stream(seed, "surge"), sent: 0, clients: 0 }
+    }
+
+    pub(super) fn taken_until(&self) -> u64 {
+        self.left.start
+    }
+
+    pub(super) fn is_over(&self, now: u64) -> bool {
+        now >= self.left.end
+    }
+
+    fn next_due(&mut self, pace: Pace, now: u64) -> Option<u64> {
+        self.left.start = if self.rate == 0.0 {
+            now
+        } else {
+            self.left.start.saturating_add(pace.gap_ns(self.rate, &mut self.times))
+        };
+        (!self.left.is_empty()).then_some(self.left.start)
+    }
+}
+
 impl Source {
     /// The next operation of the load.
-    fn draw(&mut self, process: u64, node: &str) -> Op {
-        let asker = Asker { process, node, due_ns: self.due - self.start };
+    fn draw(&mut self, due: u64, process: u64, node: &str) -> Op {
+        let asker = Asker { process, node, due_ns: due - self.start };
         let op = self.generator.next(&asker, &mut self.ops);
         self.has_writing_txns |= op.class() == Op::WRITING_TXN;
         match self.planned.get_mut(op.f()) {
@@ -81,6 +118,7 @@ impl Arrivals {
             due,
             end,
             max_wait,
+            surge_end: 0,
             arrived,
             planned,
             has_writing_txns: false,
@@ -117,16 +155,55 @@ impl Arrivals {
                 s.due = s.end;
                 return None;
             }
-            let op = s.draw(process, node);
+            let op = s.draw(s.due, process, node);
             s.arrived += 1;
             if only.is_some_and(|only| only.binary_search(&(s.arrived - 1)).is_err()) {
                 continue;
             }
-            if s.due.saturating_add(s.max_wait) >= now {
+            if s.due.saturating_add(s.max_wait) >= now && (s.due >= s.surge_end || s.rate == 0.0) {
                 return Some((s.due, op));
             }
             self.dropped.fetch_add(1, Relaxed);
         }
+    }
+
+    /// [`Arrivals::next`] for a client of a surge. It also takes what the normal clients are too busy for.
+    pub(super) fn next_in_surge(
+        &self,
+        extra: &mut Extra,
+        now: u64,
+        process: u64,
+        node: &str,
+    ) -> Option<(u64, Op)> {
+        let mut source = self.lock();
+        if extra.is_over(now) || now >= source.end {
+            return None;
+        }
+        if source.rate > 0.0 && source.due < now.min(extra.taken_until()) {
+            drop(source);
+            return self.next(now, process, node);
+        }
+        let due = extra.next_due(source.pace, now)?;
+        extra.sent += 1;
+        Some((due, source.draw(due, process, node)))
+    }
+
+    /// Drops the backlog, which would prolong the surge. Returns how many of its own arrivals were not sent.
+    pub(super) fn end_surge(&self, extra: &mut Extra, now: u64) -> u64 {
+        let pace = {
+            let mut source = self.lock();
+            source.surge_end = now;
+            source.pace
+        };
+        extra.left.end = extra.left.end.min(now);
+        let unsent = std::iter::from_fn(|| extra.next_due(pace, now)).count() as u64;
+        self.dropped.fetch_add(unsent, Relaxed);
+        unsent
+    }
+
+    /// Takes a failed request of a surge out of the plan: a system that sheds excess load has not been tested less.
+    pub(super) fn shed(&self, kind: &str) {
+        self.lock().planned.get_mut(kind).into_iter().for_each(|count| *count -= 1);
     }
 
     /// An operation outside of the schedule of arrivals.

@@ -1,7 +1,7 @@
 //! The plan of `--nemesis NAME` when the name is that of a fault.
 
 use super::{Plan, ROLLOUT, Test};
-use nemesis::{AnyFault, AnyKind, FaultKind, Lane, MessageKind, Range, Span, plan::Explicit};
+use nemesis::{AnyFault, AnyKind, FaultKind, Lane, MessageKind, Range, Span, Surge, plan::Explicit};
 use serde_json::{Value as Json, json};
 
 /// Injects the fault repeatedly, at least twice within the `load`. Damage and promotion last, so they
@@ -21,6 +21,14 @@ pub(super) fn plan(name: &str, doc: &str, load: Span) -> Result<Plan, String> {
     let lane =
         Lane { every: range(unit / 2, unit * 3 / 2), lasts: range(unit, 2 * unit), faults: vec![fault] };
     Ok(Plan { start_after: Span::ms(2 * unit), lanes: vec![lane], ..plan })
+}
+
+/// One surge, which leaves the second half of the load for the recovery.
+pub(super) fn surge(load: Span) -> Result<Plan, String> {
+    let fault =
+        serde_json::from_value(json!({"fault": Surge::NAME, "factor": 5})).map_err(|it| it.to_string())?;
+    let steps = vec![Explicit { at: Span(load.0 * 3 / 10), lasts: Span(load.0 / 5), fault }];
+    Ok(Plan { doc: Surge::DOC.to_owned(), steps, ..Plan::empty() })
 }
 
 /// Injects the fault at one message point after another.

@@ -1,0 +1,239 @@
+//! Measures how far the rate of successes fell under each fault and when it returned, and judges `objectives.recovery`.
+
+use super::{
+    Fault, Findings,
+    counts::{Load, Ticks, doubling, significant, surprise},
+};
+use crate::scenario::plan::RunPlan;
+use nemesis::Span;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+/// A rate is measured over at least so many nanoseconds, and over the time that so many successes took in the baseline.
+const INTERVAL_NS: u64 = 500_000_000;
+const INTERVAL_SUCCESSES: f64 = 20.0;
+/// The share of the baseline at which throughput is back. A closed loop follows every change in the machine's speed.
+const BACK: f64 = 0.9;
+const BACK_IN_CLOSED_LOOP: f64 = 0.8;
+
+/// What one fault did to the rate of successes. `docs/reference/results-json.md` describes the fields.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Dip {
+    pub(crate) step: usize,
+    pub(crate) fault: String,
+    pub(crate) healed_ns: u64,
+    pub(crate) window_ns: u64,
+    pub(crate) baseline_per_second: Option<f64>,
+    pub(crate) lowest_per_second: Option<f64>,
+    pub(crate) drop: Option<f64>,
+    pub(crate) outcome: Return,
+    pub(crate) returned_after_ns: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Return {
+    Returned,
+    NotReturned,
+    Overlapped,
+    WindowTooShort,
+    #[default]
+    NoBaseline,
+}
+
+struct Rates<'a> {
+    load: &'a Load<'a>,
+    /// The successes of the baseline.
+    before: f64,
+    /// The ticks over which one rate is measured.
+    interval: usize,
+    back: f64,
+}
+
+pub(super) fn judge(plan: &RunPlan, load: &Load, findings: &mut Findings) -> Vec<Dip> {
+    let (wanted, rates) = (&plan.scenario.objectives.recovery, Rates::new(load));
+    let dips = Vec::from_iter(load.faults.iter().map(|fault| {
+        let (receipt, window_ns) = (&fault.receipt, load.ns(fault.window.as_ref().map_or(0, Ticks::len)));
+        let dip = Dip {
+            step: receipt.step,
+            fault: receipt.fault.clone(),
+            healed_ns: receipt.end_ns,
+            window_ns,
+            ..Dip::default()
+        };
+        rates.iter().fold(dip, |dip, rates| rates.measure(fault, dip))
+    }));
+    let Some(rates) = rates else {
+        let why = "`objectives.recovery` was not measured, since too little load preceded the first fault; start the faults later";
+        findings.doubts.extend((*wanted != Default::default()).then(|| why.to_owned()));
+        return dips;
+    };
+    let faults = || load.faults.iter().zip(&dips);
+    if let Some(limit) = wanted.max_drop {
+        faults().for_each(|(fault, dip)| rates.judge_drop(fault, dip, limit, findings));
+    }
+    if let Some(limit) = wanted.throughput_within {
+        let windows = faults().filter_map(|(fault, dip)| Some((fault.window.as_ref()?, dip)));
+        let (measured, short): (Vec<_>, Vec<_>) = windows.partition(|(window, dip)| {
+            dip.outcome == Return::Returned
+                || dip.outcome == Return::NotReturned && window.len() > load.ticks(limit.ns())
+        });
+        for (window, dip) in &measured {
+            rates.judge_return(window, dip, limit, plan.scenario.load.op_timeout, findings);
+        }
+        if let Some((_, first)) = short.first() {
+            // Random faults are bound to follow each other closely at times.
+            let is_expected = !measured.is_empty() && !plan.faults.lanes.is_empty();
+            if is_expected { &mut findings.warnings } else { &mut findings.doubts }.push(format!(
+                "too little fault-free load followed {} of {} heals to measure `throughput-within`, first when {}",
+                short.len(),
+                short.len() + measured.len(),
+                first.ended(),
+            ));
+        }
+    }
+    dips
+}
+
+impl Dip {
+    fn ended(&self) -> String {
+        format!("`{}` ended at {:.1} s", self.fault, self.healed_ns as f64 / 1e9)
+    }
+}
+
+/// How many of the first values have the largest sum.
+fn peak(values: impl Iterator<Item = f64>) -> usize {
+    let (mut sum, mut best) = (0.0, (0.0, 0));
+    for (at, value) in values.enumerate() {
+        sum += value;
+        if sum > best.0 {
+            best = (sum, at + 1);
+        }
+    }
+    best.1
+}
+
+impl<'a> Rates<'a> {
+    /// `None` if the baseline is shorter than one interval.
+    fn new(load: &'a Load<'a>) -> Option<Rates<'a>> {
+        let (before, ticks) = (load.all.ended.during(&load.baseline).ok, load.baseline.len());
+        let interval = load
+            .ticks(INTERVAL_NS)
+            .max((INTERVAL_SUCCESSES * ticks as f64 / before.max(1.0)).ceil() as usize);
+        let back = if load.due(&load.baseline).is_some() { BACK } else { BACK_IN_CLOSED_LOOP };
+        (interval <= ticks).then_some(Rates { load, before, interval, back })
+    }
+
+    fn ok(&self, span: &Ticks) -> f64 {
+        self.load.all.ended.during(span).ok
+    }
+
+    /// The successes that a span would have at the baseline's rate.
+    fn usual(&self, span: &Ticks) -> f64 {
+        self.before * span.len() as f64 / self.load.baseline.len() as f64
+    }
+
+    /// The same, but fewer if fewer requests happened to be due.
+    fn expected(&self, span: &Ticks) -> f64 {
+        let due = self.load.due(span).zip(self.load.due(&self.load.baseline));
+        due.map_or(f64::MAX, |(now, before)| self.before * now / before).min(self.usual(span))
+    }
+
+    /// The rate in a span as a share of the baseline's, up to 1.
+    fn level(&self, span: &Ticks) -> f64 {
+        if self.ok(span) < self.expected(span) { self.ok(span) / self.expected(span) } else { 1.0 }
+    }
+
+    /// Whether chance cannot explain that a span is below a level, given the noise in both it and the baseline.
+    fn is_below(&self, span: &Ticks, level: f64, comparisons: usize) -> bool {
+        let (ok, expected) = (self.ok(span), level * self.expected(span));
+        let scale = (ok + self.before) / (expected + self.before);
+        let evidence = surprise(ok, scale * expected) + surprise(self.before, scale * self.before);
+        ok < expected && evidence >= significant(comparisons * self.load.faults.len())
+    }
+
+    /// The part of a span, of this length, with the lowest rate.
+    fn lowest(&self, span: &Ticks, length: usize) -> Ticks {
+        let all = (span.start..=span.end - length).map(|start| start..start + length);
+        all.min_by(|a, b| self.level(a).total_cmp(&self.level(b))).unwrap_or(span.clone())
+    }
+
+    /// After how many ticks of a window throughput was back. That is the point which best divides low intervals
+    /// from normal ones, so neither a burst of backlog nor a later hiccup decides it.
+    fn time_to_return(&self, window: &Ticks) -> Option<usize> {
+        let starts = window.start..window.end - self.interval + 1;
+        let vote =
+            |start: usize| if self.level(&(start..start + self.interval)) < self.back { 1.0 } else { -1.0 };
+        let low = peak(starts.clone().map(vote));
+        let has_relapsed = peak(starts.clone().rev().map(vote)) > (starts.len() / 4).max(4 * self.interval)
+            && self.is_below(&(window.end - window.len() / 4..window.end), self.back, 1);
+        // The first normal interval may still begin with an outage.
+        let ticks = (window.start + low..).take(self.interval).map(|tick| tick..tick + 1);
+        let outage = peak(ticks.map(|tick| self.usual(&tick) / 2.0 - self.ok(&tick)));
+        (low < starts.len() && !has_relapsed).then_some(low + outage)
+    }
+
+    /// From just before a fault until throughput was back.
+    fn affected(&self, fault: &Fault, dip: &Dip) -> Ticks {
+        let after = self.load.ticks(dip.returned_after_ns.unwrap_or(dip.window_ns));
+        let end = fault.during.end + after;
+        fault.during.start.min(end - self.interval)..end
+    }
+
+    fn measure(&self, fault: &Fault, dip: Dip) -> Dip {
+        let (outcome, ticks) = match &fault.window {
+            None => (Return::Overlapped, None),
+            Some(window) if window.len() < self.interval => (Return::WindowTooShort, None),
+            Some(window) => self
+                .time_to_return(window)
+                .map_or((Return::NotReturned, None), |it| (Return::Returned, Some(it))),
+        };
+        let dip = Dip { outcome, returned_after_ns: ticks.map(|ticks| self.load.ns(ticks)), ..dip };
+        let level = self.level(&self.lowest(&self.affected(fault, &dip), self.interval));
+        let baseline = self.before / self.load.seconds(self.load.baseline.len());
+        Dip {
+            baseline_per_second: Some(baseline),
+            lowest_per_second: Some(level * baseline),
+            drop: Some(1.0 - level),
+            ..dip
+        }
+    }
+
+    fn judge_drop(&self, fault: &Fault, dip: &Dip, limit: f64, findings: &mut Findings) {
+        let Some(drop) = dip.drop.filter(|drop| *drop > limit) else { return };
+        let message =
+            format!("throughput fell by {:.0} % ({}); `max-drop` is {limit}", 100.0 * drop, dip.ended());
+        let span = self.affected(fault, dip);
+        let mut lowest = doubling(self.interval, span.len()).map(|length| self.lowest(&span, length));
+        match lowest.find(|part| self.is_below(part, 1.0 - limit, span.len() / part.len())) {
+            Some(part) => findings.miss(self.load, &part, "max-drop", message, json!(dip)),
+            None => {
+                findings.doubts.push(format!("{message}, but there were too few requests to rule out chance"))
+            }
+        }
+    }
+
+    fn judge_return(&self, window: &Ticks, dip: &Dip, limit: Span, timeout: Span, findings: &mut Findings) {
+        let (load, took) = (self.load, dip.returned_after_ns.unwrap_or(dip.window_ns));
+        if took <= limit.ns() {
+            return;
+        }
+        let late = window.start + load.ticks(limit.ns())..window.start + load.ticks(took);
+        let what = if dip.outcome == Return::Returned { "returned only" } else { "had not returned" };
+        let message = format!(
+            "throughput {what} {:.1} s after {}; `throughput-within` is {limit}",
+            took as f64 / 1e9,
+            dip.ended()
+        );
+        let were_clients_stuck = took <= timeout.ns() + load.ns(self.interval)
+            && load.all.sent.during(&(window.start..late.end)).failed == 0.0
+            && load.all.ended.during(&(late.start..late.end + self.interval)).failed > 0.0;
+        if were_clients_stuck {
+            findings.doubts.push(format!("{message}, but clients were still waiting for earlier requests; add clients or lower `op-timeout`"));
+        } else if self.is_below(&late, 1.0, window.len() / self.interval) {
+            findings.miss(load, &late, "throughput-within", message, json!(dip));
+        } else {
+            findings.doubts.push(format!("{message}, but there were too few requests to rule out chance"));
+        }
+    }
+}
