@@ -8,6 +8,7 @@ mod jobs;
 mod libraries;
 mod messages;
 mod seats;
+mod surges;
 #[cfg(target_os = "linux")]
 mod without_seccomp;
 
