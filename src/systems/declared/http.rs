@@ -178,7 +178,8 @@ impl Question {
             }
             made.headers_mut().insert(COOKIE, cookies.try_into().map_err(|error| wrong(&error))?);
         }
-        let http = self.http.get_or_init(|| Http::new(self.access.tls.as_deref()));
+        let http =
+            self.http.get_or_init(|| Http::with_home(self.access.tls.as_deref(), self.origin.as_ref()));
         let answer = http.as_ref().map_err(|why| Unclear::Fail(why.clone()))?.send(made).await?;
         if let Some((jar, path)) = jar {
             jar.store(&answer.headers, &path, SystemTime::now());

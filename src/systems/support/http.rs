@@ -5,14 +5,21 @@
 //! no answer, or half of one ─▶ Unclear        it may have happened
 //! ```
 
+mod home;
+
 use super::tls::{NO_TRUST, explain};
 use bytes::Bytes;
+use home::Home;
 use http::{
     HeaderMap, Request, StatusCode,
     header::{CONTENT_ENCODING, CONTENT_LENGTH, LOCATION, TRANSFER_ENCODING},
 };
-use reqwest::{Response, redirect, retry};
+use http_body_util::BodyExt;
+use hyper::body::Body;
+use reqwest::{Response, Url, redirect, retry};
 use rustls::ClientConfig;
+use std::{error::Error, pin::pin, sync::Arc};
+use tower::BoxError;
 
 /// In bytes. A longer answer is none.
 const LONGEST_ANSWER: usize = 16 << 20;
@@ -21,7 +28,10 @@ const MOST_HEADERS: usize = 1000;
 
 /// Connections that one client keeps.
 #[derive(Clone)]
-pub(crate) struct Http(reqwest::Client);
+pub(crate) struct Http {
+    client: reqwest::Client,
+    home: Option<Arc<Home>>,
+}
 
 /// Why there is no answer.
 pub(crate) enum Unanswered {
@@ -29,6 +39,14 @@ pub(crate) enum Unanswered {
     Unsent(String),
     /// The request may have arrived.
     Unclear(String),
+}
+
+impl Unanswered {
+    fn new(unsent: bool, error: &(dyn Error + 'static)) -> Self {
+        let why = explain(error);
+        tracing::debug!(unsent, why, "HTTP request got no response");
+        if unsent { Unanswered::Unsent(why) } else { Unanswered::Unclear(why) }
+    }
 }
 
 /// An answer.
@@ -54,9 +72,15 @@ impl Http {
     /// A client that sends each request at most once, straight to the host of its URL, and leaves
     /// timeouts to the caller. With `tls` it refuses plain HTTP.
     pub(crate) fn new(tls: Option<&ClientConfig>) -> Result<Self, String> {
+        Http::with_home(tls, None)
+    }
+
+    /// [`Http::new`] for a client that sends one request at a time, mostly to the server of this URL.
+    pub(crate) fn with_home(tls: Option<&ClientConfig>, home: Option<&Url>) -> Result<Self, String> {
+        let home = home.filter(|_| tls.is_none()).and_then(Home::new).map(Arc::new);
         let builder = reqwest::Client::builder()
             .redirect(redirect::Policy::none())
-            .retry(retry::never())
+            .retry(retry::never().max_retries_per_request(0))
             .no_proxy()
             .http1_only()
             .http1_max_headers(MOST_HEADERS)
@@ -67,7 +91,7 @@ impl Http {
             .tls_backend_preconfigured(tls.unwrap_or(&NO_TRUST).clone());
         #[cfg(target_os = "linux")]
         let builder = builder.tcp_user_timeout(None);
-        builder.build().map(Http).map_err(|e| explain(&e))
+        builder.build().map(|client| Http { client, home }).map_err(|e| explain(&e))
     }
 
     /// Makes one request, whose answer goes on and on.
@@ -76,11 +100,9 @@ impl Http {
     }
 
     async fn execute(&self, request: reqwest::Request) -> Result<Response, Unanswered> {
-        self.0.execute(request).await.map_err(|e| {
+        self.client.execute(request).await.map_err(|e| {
             let unsent = e.is_connect() || e.is_builder();
-            let why = explain(&e.without_url());
-            tracing::debug!(unsent, why, "HTTP request got no response");
-            if unsent { Unanswered::Unsent(why) } else { Unanswered::Unclear(why) }
+            Unanswered::new(unsent, &e.without_url())
         })
     }
 
@@ -91,81 +113,41 @@ impl Http {
 
     /// [`Http::ask`] for a request whose URL is already parsed.
     pub(crate) async fn send(&self, request: reqwest::Request) -> Result<Answer, Unanswered> {
-        let mut answer = self.execute(request).await?;
-        let status = answer.status();
-        let same = [StatusCode::TEMPORARY_REDIRECT, StatusCode::PERMANENT_REDIRECT].contains(&status);
-        let location = answer.headers().get(LOCATION).and_then(|place| place.to_str().ok());
-        let elsewhere = location.filter(|_| same).map(str::to_owned);
-        let moved = location.filter(|_| matches!(status.as_u16(), 301 | 302)).map(str::to_owned);
-        let headers = std::mem::take(answer.headers_mut());
-        let encoding =
-            headers.get(CONTENT_ENCODING).map(|e| String::from_utf8_lossy(e.as_bytes()).to_lowercase());
-        let encoding = encoding.filter(|encoding| !["", "identity", "utf-8"].contains(&encoding.as_str()));
-        let unframed = status != StatusCode::NO_CONTENT
-            && !headers.contains_key(CONTENT_LENGTH)
-            && !headers.contains_key(TRANSFER_ENCODING);
-        let mut body = Vec::new();
-        while let Some(chunk) = answer.chunk().await.map_err(|e| Unanswered::Unclear(explain(&e)))? {
-            if body.len() + chunk.len() > LONGEST_ANSWER {
-                return Err(Unanswered::Unclear(
-                    "the response exceeds the length limit of 16 MiB".to_owned(),
-                ));
-            }
-            body.extend_from_slice(&chunk);
+        match self.home.as_ref().and_then(|home| Some((home, home.target(&request)?))) {
+            Some((home, target)) => home.send(target, request).await,
+            None => read(http::Response::from(self.execute(request).await?)).await,
         }
-        Ok(Answer { status, headers, body: body.into(), elsewhere, moved, encoding, unframed })
     }
+}
+
+/// Reads a response to its end.
+async fn read<B>(mut answer: http::Response<B>) -> Result<Answer, Unanswered>
+where
+    B: Body<Data = Bytes, Error: Into<BoxError>>,
+{
+    let status = answer.status();
+    let same = [StatusCode::TEMPORARY_REDIRECT, StatusCode::PERMANENT_REDIRECT].contains(&status);
+    let location = answer.headers().get(LOCATION).and_then(|place| place.to_str().ok());
+    let elsewhere = location.filter(|_| same).map(str::to_owned);
+    let moved = location.filter(|_| matches!(status.as_u16(), 301 | 302)).map(str::to_owned);
+    let headers = std::mem::take(answer.headers_mut());
+    let encoding =
+        headers.get(CONTENT_ENCODING).map(|e| String::from_utf8_lossy(e.as_bytes()).to_lowercase());
+    let encoding = encoding.filter(|encoding| !["", "identity", "utf-8"].contains(&encoding.as_str()));
+    let unframed = status != StatusCode::NO_CONTENT
+        && !headers.contains_key(CONTENT_LENGTH)
+        && !headers.contains_key(TRANSFER_ENCODING);
+    let (mut frames, mut body) = (pin!(answer.into_body()), Vec::new());
+    while let Some(frame) = frames.frame().await {
+        let frame = frame.map_err(|e| Unanswered::Unclear(explain(&*e.into())))?;
+        let Some(chunk) = frame.data_ref() else { continue };
+        if body.len() + chunk.len() > LONGEST_ANSWER {
+            return Err(Unanswered::Unclear("the response exceeds the length limit of 16 MiB".to_owned()));
+        }
+        body.extend_from_slice(chunk);
+    }
+    Ok(Answer { status, headers, body: body.into(), elsewhere, moved, encoding, unframed })
 }
 
 #[cfg(test)]
-mod tests {
-    use super::{super::mock::Mock, *};
-
-    #[tokio::test]
-    async fn a_request_is_sent_at_most_once() {
-        let server = Mock::start(|request, _| {
-            let (status, length) = match request.split(' ').nth(1)? {
-                "/close" => return None,
-                "/redirect" => (307, 0),
-                "/busy" => (503, 0),
-                "/huge" => (200, LONGEST_ANSWER + 1),
-                _ => (200, 0),
-            };
-            let body = "x".repeat(length);
-            Some(
-                format!("HTTP/1.1 {status} X\r\nLocation: /other\r\nContent-Length: {length}\r\n\r\n{body}")
-                    .into(),
-            )
-        })
-        .await;
-        let http = Http::new(None).unwrap();
-        // `/close` is a GET on a reused connection, which many clients repeat.
-        for (path, expected) in [
-            ("/slow", Some(200)),
-            ("/redirect", Some(307)),
-            ("/busy", Some(503)),
-            ("/close", None),
-            ("/huge", None),
-        ] {
-            let request = Request::get(format!("http://{}{path}", server.address)).body(String::new());
-            let status = match http.ask(request.unwrap()).await {
-                Ok(answer) => Some(answer.status.as_u16()),
-                Err(Unanswered::Unclear(_)) => None,
-                Err(Unanswered::Unsent(why)) => panic!("{path} was sent: {why}"),
-            };
-            assert_eq!((status, server.counts(path).iter().sum()), (expected, 1_usize), "{path}");
-        }
-        assert_eq!(server.counts("GET").iter().sum::<usize>(), 5);
-    }
-
-    #[tokio::test]
-    async fn a_tls_client_sends_nothing_to_a_plaintext_server() {
-        let server = Mock::start(|_, _| Some("HTTP/1.1 400 X\r\n\r\n".into())).await;
-        let http = Http::new(Some(&NO_TRUST)).unwrap();
-        for scheme in ["http", "https"] {
-            let request = Request::get(format!("{scheme}://{}/private", server.address)).body(String::new());
-            assert!(matches!(http.ask(request.unwrap()).await, Err(Unanswered::Unsent(_))), "{scheme}");
-        }
-        assert_eq!(server.counts("/private"), [0]);
-    }
-}
+mod tests;
