@@ -8,10 +8,10 @@ use std::sync::{
     LazyLock, OnceLock,
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::{Builder, Handle};
 
 /// Shared by all runs of the process. Each is started for its first client.
-static RUNTIMES: LazyLock<Vec<OnceLock<Option<Runtime>>>> = LazyLock::new(|| {
+static RUNTIMES: LazyLock<Vec<OnceLock<Option<Handle>>>> = LazyLock::new(|| {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     (0..cores).map(|_| OnceLock::new()).collect()
 });
@@ -19,8 +19,16 @@ static RUNTIMES: LazyLock<Vec<OnceLock<Option<Runtime>>>> = LazyLock::new(|| {
 /// The scheduler for the next client; the current one if no other can be started.
 pub(super) fn next() -> Handle {
     static ASSIGNED: AtomicUsize = AtomicUsize::new(0);
-    let start =
-        || Builder::new_multi_thread().worker_threads(1).thread_name("clients").enable_all().build().ok();
     let runtime = RUNTIMES[ASSIGNED.fetch_add(1, Relaxed) % RUNTIMES.len()].get_or_init(start);
-    runtime.as_ref().map_or_else(Handle::current, |runtime| runtime.handle().clone())
+    runtime.clone().unwrap_or_else(Handle::current)
+}
+
+/// A scheduler that never shares its tasks needs less CPU time than a work-stealing one with one worker.
+fn start() -> Option<Handle> {
+    let runtime = Builder::new_current_thread().thread_name("clients").enable_all().build().ok()?;
+    let handle = runtime.handle().clone();
+    // If the thread cannot be started, dropping the runtime here, inside another one, would panic.
+    let runtime = std::mem::ManuallyDrop::new(runtime);
+    let thread = std::thread::Builder::new().name("clients".to_owned());
+    thread.spawn(move || runtime.block_on(std::future::pending::<()>())).ok().map(|_| handle)
 }
