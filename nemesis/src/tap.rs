@@ -201,6 +201,10 @@ impl Tap {
 
     /// [`Tap::message`] for all that is written at once.
     pub fn messages(&self, link: &Link, side: Side, batch: &Batch) -> Option<HeldMessage> {
+        // Most chunks of a long message begin no new one.
+        if batch.main.is_none() && batch.others.is_empty() {
+            return None;
+        }
         let [from, to] = [&link.from, &link.to].map(|node| self.roles.get(node).cloned());
         let is_point = !self.has_services || from != to;
         let point = |request: &Request| MessagePoint {
@@ -223,7 +227,7 @@ impl Tap {
                 counts.still_takes_status |= batch.takes_status;
             }
         }
-        if !*counting || all.is_empty() {
+        if !*counting {
             return None;
         }
         let (step, again, ending) =
