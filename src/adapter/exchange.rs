@@ -69,7 +69,8 @@ pub(crate) async fn capture<T>(operation: impl Future<Output = T>) -> (T, Exchan
 
 /// Notes the response, which must be free of secrets. A later one replaces it.
 pub(crate) fn response(text: impl FnOnce() -> String) {
-    let _ = CURRENT.try_with(|current| current.borrow_mut().response = Some(cut(&text())));
+    let bounded = |text: String| if text.len() > LONGEST { cut(&text) } else { text };
+    let _ = CURRENT.try_with(|current| current.borrow_mut().response = Some(bounded(text())));
 }
 
 /// Notes where the request went, if that need not be the client's own node.

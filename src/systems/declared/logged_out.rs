@@ -60,7 +60,8 @@ impl Question {
         }
         let status = response.status();
         let (why, condition) = match response.redirect().zip(requested) {
-            Some((target, requested)) if self.is_login_page(target, requested).await => {
+            // Boxed, since its state is large and would be copied for every request.
+            Some((target, requested)) if Box::pin(self.is_login_page(target, requested)).await => {
                 let page = target.path().split(';').next().unwrap_or_default();
                 // Another path may also be that of ordinary pages.
                 let text = if is_named_like_login(page) { page } else { "TEXT OF ITS ADDRESS" };
