@@ -29,15 +29,33 @@ fn resident(pid: i32) -> Option<(u64, u64)> {
     Some((private, bytes("VmRSS:")?.saturating_sub(private)))
 }
 
-fn sum(processes: &[Entry], ticks: u64) -> Option<Footprint> {
+/// The CPU time of all threads of a process. A lightly loaded node uses only a few ticks in a short run.
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code)]
+fn exact_cpu_ns(pid: i32) -> Option<u64> {
+    let (mut clock, mut time) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
+    // SAFETY: each call only writes to the live local variable that it is given.
+    let is_read = unsafe {
+        libc::clock_getcpuclockid(pid, &mut clock) == 0 && libc::clock_gettime(clock, &mut time) == 0
+    };
+    is_read.then(|| time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn exact_cpu_ns(_: i32) -> Option<u64> {
+    None
+}
+
+fn sum(processes: &[Entry], cpu_ns: u64) -> Option<Footprint> {
     let (private, shared): (Vec<u64>, Vec<u64>) =
         processes.iter().filter_map(|entry| resident(entry.pid)).unzip();
-    Some(Footprint { cpu_ns: ticks * TICK_NS, memory: private.iter().sum::<u64>() + shared.iter().max()? })
+    Some(Footprint { cpu_ns, memory: private.iter().sum::<u64>() + shared.iter().max()? })
 }
 
 fn of_trees(table: &[Entry], is_root: impl Fn(&Entry) -> bool) -> Option<Footprint> {
     let members = process_table::with_descendants(table, is_root);
-    sum(&members, members.iter().map(|entry| entry.ticks).sum())
+    let own = |entry: &Entry| exact_cpu_ns(entry.pid).unwrap_or(entry.ticks * TICK_NS);
+    sum(&members, members.iter().map(|entry| own(entry) + entry.child_ticks * TICK_NS).sum())
 }
 
 /// For each process: it, its process group and their descendants.
@@ -80,6 +98,13 @@ pub fn of_children_logging_to(log: &Path) -> Option<Footprint> {
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cpu_time_is_finer_than_a_tick() {
+        let (before, exact, after) =
+            (own().unwrap(), exact_cpu_ns(std::process::id() as i32), own().unwrap());
+        assert!((before.cpu_ns..=after.cpu_ns).contains(&exact.unwrap()));
+    }
 
     #[test]
     fn the_work_of_a_descendant_counts() {

@@ -12,8 +12,10 @@ pub(crate) struct Entry {
     pub(crate) state: char,
     /// Start time, on Linux in clock ticks since boot. Tells apart two processes that had the same pid.
     pub(crate) started: u64,
-    /// The CPU time of the process and of the children that it has reaped, in clock ticks. Linux only.
+    /// The CPU time of the process, in clock ticks. Linux only.
     pub(crate) ticks: u64,
+    /// The same for the children that it has reaped.
+    pub(crate) child_ticks: u64,
 }
 
 /// Reads one process. `None` once it has exited.
@@ -36,7 +38,8 @@ pub(crate) fn entry(pid: i32) -> Option<Entry> {
         group: group.parse().ok()?,
         state: state.chars().next()?,
         started: started.parse().ok()?,
-        ticks: fields.get(11..15)?.iter().flat_map(|ticks| ticks.parse::<u64>()).sum(),
+        ticks: fields.get(11..13)?.iter().flat_map(|ticks| ticks.parse::<u64>()).sum(),
+        child_ticks: fields.get(13..15)?.iter().flat_map(|ticks| ticks.parse::<u64>()).sum(),
     })
 }
 
@@ -75,6 +78,7 @@ fn parse_ps_line(line: &str) -> Option<Entry> {
         },
         started: format!("{year}{month:02}{day:0>2}{}", time.replace(':', "")).parse().ok()?,
         ticks: 0,
+        child_ticks: 0,
     })
 }
 
