@@ -5,7 +5,7 @@ inputs:
     description: The release, such as 0.2.0
     required: true
   command:
-    description: Either `run` or `explore`
+    description: One of `run`, `explore` and `compare`
     default: run
   args:
     description: Arguments of that command; quotes group words, as in a shell
@@ -31,7 +31,7 @@ runs:
         RELEASES_TOKEN: ${{ inputs.token }}
       run: |
         case "$RELEASES" in *//releases/*) echo "::error::set the input 'releases'"; exit 254;; esac
-        case "${TRIBUNAL_COMMAND:=run}" in run|explore) ;; *) echo "::error::'command' must be run or explore"; exit 254;; esac
+        case "${TRIBUNAL_COMMAND:=run}" in run|explore|compare) ;; *) echo "::error::'command' must be run, explore or compare"; exit 254;; esac
         # No program inherits the token, least of all the system under test.
         token=${RELEASES_TOKEN:-}; export -n token; unset RELEASES_TOKEN
         if [ -z "$token" ]; then

@@ -6,12 +6,10 @@
 //! ```
 //! Every step has a fresh cluster, and counts only if its history passes the checkers.
 
-mod chart;
-pub(crate) mod compare;
 mod goal;
 pub(crate) mod report;
 mod search;
-mod step;
+pub(crate) mod step;
 mod subject;
 pub(crate) mod summary;
 

@@ -103,8 +103,8 @@ enum Command {
     // Work with results.
     /// Check a stored history
     Check(check::Args),
-    /// Compare the performance of two runs, two directories of runs or two benchmarks
-    Compare(compare::Args),
+    /// Compare the performance of two builds by running them alternately, or that of stored runs or benchmarks
+    Compare(Box<compare::Args>),
     /// Combine the stores of shards into one store, one summary and one exit code
     Merge(merge::Args),
     /// Browse stored runs through a local web server
@@ -221,7 +221,7 @@ fn carry_out(command: Command) -> Result<u8, Failure> {
         Command::Try(args) => try_system::main(*args),
         Command::Sim(args) => sim::main(*args),
         Command::Check(args) => check::main(args),
-        Command::Compare(args) => compare::main(args),
+        Command::Compare(args) => compare::main(*args),
         Command::Serve(args) => serve::main(args),
         Command::Convert(args) => convert::main(args),
         Command::Demo(demo) | Command::TopLevelDemo(demo) => demo::main(demo),

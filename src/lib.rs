@@ -42,6 +42,7 @@ mod analysis;
 mod bench;
 mod builder;
 mod campaign;
+mod compare;
 mod compat;
 mod diagnostic;
 mod explore;

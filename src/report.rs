@@ -11,6 +11,7 @@
 //! Drawing comes after the verdict is saved and cannot change it.
 
 pub(crate) mod brief;
+pub(crate) mod chart;
 pub(crate) mod columns;
 mod content;
 mod counterexample;
@@ -20,6 +21,7 @@ mod effects;
 pub mod html;
 pub mod junit;
 mod layout;
+pub(crate) mod markdown;
 mod messages;
 mod overview;
 mod points;

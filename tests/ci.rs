@@ -130,6 +130,19 @@ fn gitlab_script() -> String {
 }
 
 #[test]
+fn both_templates_can_compare_and_the_summary_has_the_table() {
+    let action = template("action.yml")["runs"]["steps"][0]["run"].as_str().unwrap().to_owned();
+    let settings =
+        "TRIBUNAL_COMMAND=compare ARGS='--on sim --nodes 3 --rate 50 --seed 1 --new protocol=basic-paxos'";
+    for script in [action, gitlab_script()] {
+        let folder = tempfile::tempdir().unwrap();
+        assert_eq!(run(&format!("{settings}\n{script}"), folder.path()), 3);
+        let summary = fs::read_to_string(folder.path().join("summary.md")).unwrap();
+        assert!(summary.contains("p50, ms** | **slower** |"), "{summary}");
+    }
+}
+
+#[test]
 fn both_templates_can_explore_and_refuse_other_commands() {
     let action = template("action.yml")["runs"]["steps"][0]["run"].as_str().unwrap().to_owned();
     for script in [action, gitlab_script()] {

@@ -10,6 +10,8 @@ mod bench;
 #[path = "systems/clusters.rs"]
 mod clusters;
 mod common;
+#[path = "systems/compare.rs"]
+mod compare;
 #[path = "systems/explore.rs"]
 mod explore;
 #[path = "systems/life_cycle.rs"]

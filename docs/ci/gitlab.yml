@@ -2,13 +2,13 @@
 .tribunal:
   variables:
     VERSION: 0.2.0
-    # Either `run` or `explore`.
+    # One of `run`, `explore` and `compare`.
     TRIBUNAL_COMMAND: run
     ARGS: ""
     # The URL under which you host the files from .ci/release.
     RELEASES: ""
   script:
-    - case "${TRIBUNAL_COMMAND:=run}" in run|explore) ;; *) echo "TRIBUNAL_COMMAND must be run or explore"; exit 254;; esac
+    - case "${TRIBUNAL_COMMAND:=run}" in run|explore|compare) ;; *) echo "TRIBUNAL_COMMAND must be run, explore or compare"; exit 254;; esac
     - curl -fsSLO "$RELEASES/v$VERSION/tribunal-x86_64-linux"
     - curl -fsSLO "$RELEASES/v$VERSION/tribunal-x86_64-linux.sha256"
     - sha256sum --check tribunal-x86_64-linux.sha256

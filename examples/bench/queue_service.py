@@ -8,6 +8,7 @@ import asyncio
 import contextlib
 import heapq
 import json
+import random
 import sys
 import time
 from typing import Any
@@ -21,6 +22,9 @@ class Service:
         self.first_request: float | None = None
 
     async def work(self) -> None:
+        computed = time.process_time() + self.settings.get("cpu-ms", 0) / 1000
+        while time.process_time() < computed:
+            pass
         now = time.monotonic()
         self.first_request = self.first_request or now
         start = max(now, heapq.heappop(self.free_at))
@@ -29,7 +33,8 @@ class Service:
             start = stall + 1
         done = start + self.settings["service-ms"] / 1000
         heapq.heappush(self.free_at, done)
-        await asyncio.sleep(done - now)
+        tail = self.settings.get("tail-ms", 0) / 1000 if random.random() < 0.03 else 0
+        await asyncio.sleep(done - now + tail)
 
     async def respond(self, method: bytes, path: bytes, body: bytes) -> bytes:
         if method == b"PUT" and self.settings["bug"] and path in self.values:

@@ -2,13 +2,13 @@
 
 use super::{
     HISTOGRAMS,
-    chart::{self, Line, Point},
     step::{Percentiles, Step},
     summary::{Curve, FILE, Summary},
 };
 use crate::{
     exit,
     report::{
+        chart::{self, Line, Point},
         columns::{Table, WIDTH, fitted, paragraph},
         count, html, junit, link, ms, text,
     },
@@ -26,7 +26,7 @@ fn word(s: &Summary) -> &'static str {
     if s.exit_code() == exit::MISSED { "MISSED" } else { text::word(s.valid) }
 }
 
-pub(super) fn per_second(rate: f64) -> String {
+pub(crate) fn per_second(rate: f64) -> String {
     if rate < 100.0 { format!("{}", (rate * 10.0).round() / 10.0) } else { count(rate.round() as u64) }
 }
 
@@ -165,9 +165,7 @@ pub(crate) fn text(s: &Summary, folder: &Path) -> String {
 }
 
 fn line(name: &str, curve: &Curve, value: impl Fn(&Step) -> Option<f64>) -> Line {
-    let point = |step: &Step| {
-        Some(Point { throughput: step.throughput, value: value(step)?, sustained: step.sustained })
-    };
+    let point = |step: &Step| Some(Point { x: step.throughput, value: value(step)?, solid: step.sustained });
     Line {
         name: name.to_owned(),
         points: curve.steps.iter().filter(|step| step.counts()).filter_map(point).collect(),

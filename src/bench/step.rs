@@ -9,7 +9,7 @@ use crate::{
         verdict,
     },
     report::summary,
-    runner::resources::{CLIENTS, Resources, TESTER},
+    runner::resources::{CLIENTS, Resources, SATURATED, TESTER},
 };
 use anyhow::Result;
 use checkers::{
@@ -23,8 +23,6 @@ use std::path::{Path, PathBuf};
 const UNSERVED: f64 = 0.01;
 /// or if the wait for a response grows by more than this share of the time.
 const GROWTH: f64 = 0.02;
-/// Threads or cores are saturated above this utilisation.
-const FULL: f64 = 0.85;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Step {
@@ -97,7 +95,7 @@ impl Percentiles {
     }
 
     /// `all`, `write`, `1-rtt` or `write 1-rtt`.
-    pub(super) fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         let parts: Vec<&str> = self.operation.iter().chain(&self.path).map(String::as_str).collect();
         if parts.is_empty() { "all".to_owned() } else { parts.join(" ") }
     }
@@ -218,7 +216,7 @@ impl Step {
             is_clearly_slow: record
                 .resources
                 .mean(&record.resources.tester_busy, times)
-                .is_none_or(|busy| busy <= FULL)
+                .is_none_or(|busy| busy <= SATURATED)
                 && series.iter().any(|(series, _)| subject.goal.is_clearly_missed_by(series)),
             tester_limit: tester_limit(
                 &record.resources,
@@ -233,7 +231,7 @@ impl Step {
     }
 
     /// Whether its figures may be used.
-    pub(super) fn counts(&self) -> bool {
+    pub(crate) fn counts(&self) -> bool {
         self.valid == Validity::Valid
     }
 
@@ -253,13 +251,13 @@ impl Step {
     }
 
     /// The cores that the tester with its client programs used, and those of all nodes.
-    pub(super) fn cpu(&self) -> [Option<f64>; 2] {
+    pub(crate) fn cpu(&self) -> [Option<f64>; 2] {
         split(&self.resources)
     }
 
     /// A valid step whose requests all take the same time.
     #[cfg(test)]
-    pub(super) fn example(rate: f64, throughput: f64, seconds_each: f64) -> Step {
+    pub(crate) fn example(rate: f64, throughput: f64, seconds_each: f64) -> Step {
         let ns = Some((seconds_each * 1e9) as u64);
         let all =
             Percentiles { p50_ns: ns, p99_ns: ns, p999_ns: ns, service_p50_ns: ns, ..Percentiles::default() };
@@ -305,9 +303,9 @@ fn tester_limit(all: &Resources, times: (u64, u64), late: f64) -> Option<String>
     let (busy, cores) = (all.mean(&all.tester_busy, times).unwrap_or(0.0), all.cores);
     let of_nodes = if nodes > 0.0 { format!(" and the nodes {nodes:.1}") } else { String::new() };
     let shares = format!("the tester used {tester:.1}{of_nodes} of {cores} cores");
-    if busy > FULL {
+    if busy > SATURATED {
         Some(format!("the tester's threads were busy {:.0} % of the time, and {shares}", 100.0 * busy))
-    } else if tester > nodes && tester + nodes > FULL * cores as f64 {
+    } else if tester > nodes && tester + nodes > SATURATED * cores as f64 {
         Some(shares)
     } else {
         (late > UNSERVED)

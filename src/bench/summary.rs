@@ -6,7 +6,7 @@ use checkers::Validity;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const FILE: &str = "bench.json";
-pub(super) const SCHEMA: u32 = 1;
+pub(crate) const SCHEMA: u32 = 1;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Summary {
@@ -161,12 +161,12 @@ impl Curve {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use super::*;
     use crate::bench::{Conditions, Goal};
     use crate::installed;
 
-    pub(in crate::bench) fn summary(steps: &[Step], goal: Goal) -> Summary {
+    pub(crate) fn summary(steps: &[Step], goal: Goal) -> Summary {
         let file = installed::file("t", "{cluster: {nodes: 3}}").unwrap();
         let subject =
             Subject::new("<t>".to_owned(), file, &Conditions { goal, ..Conditions::default() }).unwrap();

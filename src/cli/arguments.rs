@@ -13,7 +13,7 @@ use std::{collections::BTreeSet, ffi::OsString, path::Path};
 
 const MASK: &str = "***";
 /// The flags whose value is `NAME=VALUE`, and so may look like a connection string.
-const ASSIGNING: [&str; 2] = ["--set", "--option"];
+const ASSIGNING: [&str; 4] = ["--set", "--option", "--base", "--new"];
 
 /// Whether a word has the form of a long flag, with or without a value.
 fn is_flag(word: &str) -> bool {

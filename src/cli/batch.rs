@@ -95,14 +95,18 @@ pub(super) fn tell_github_with(summary: &str, all: &[RunSummary]) -> Result<()> 
         let mut file = OpenOptions::new().create(true).append(true).open(Path::new(&file))?;
         file.write_all(summary.as_bytes())?;
     }
-    if std::env::var_os("GITHUB_ACTIONS").is_some_and(|set| set == "true") {
-        for row in all.iter().filter(|row| row.exit_code != exit::VALID) {
-            // https://docs.github.com/actions/reference/workflow-commands-for-github-actions
-            let escaped = row.reason.replace('%', "%25").replace('\n', "%0A");
-            errln!("::error title={} {}::{escaped}", word(row.exit_code), row.title());
-        }
+    for row in all.iter().filter(|row| row.exit_code != exit::VALID) {
+        annotate(&format!("{} {}", word(row.exit_code), row.title()), &row.reason);
     }
     Ok(())
+}
+
+/// Adds an error to the annotations of GitHub's job, if this is one.
+pub(super) fn annotate(title: &str, message: &str) {
+    if std::env::var_os("GITHUB_ACTIONS").is_some_and(|set| set == "true") {
+        // https://docs.github.com/actions/reference/workflow-commands-for-github-actions
+        errln!("::error title={title}::{}", message.replace('%', "%25").replace('\n', "%0A"));
+    }
 }
 
 #[cfg(test)]

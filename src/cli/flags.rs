@@ -6,6 +6,7 @@
 mod apply;
 mod matrix;
 mod test;
+mod variant;
 
 use super::{heading, pods::PodFlags};
 use crate::scenario::limits;
@@ -21,6 +22,7 @@ use std::{
 pub(super) use test::{
     ClusterFlags, CommonFlags, FaultFlags, HostFlags, Purpose, RateFlag, SystemFlags, TestFlags,
 };
+pub(super) use variant::Change;
 
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(super) struct SeedFlag {

@@ -6,7 +6,8 @@
 //! /run/register/2026…/…       the files of a run; its report, or how far it is
 //! ```
 
-use super::{Failure, compare::compare, runtime};
+use super::{Failure, runtime};
+use crate::compare::{self, Margins};
 use crate::exit;
 use anyhow::Context;
 use axum::{
@@ -226,9 +227,17 @@ async fn comparison(State(store): Store, Query(asked): Parameters) -> Response<B
     let (Some(base), Some(new)) = (side("base"), side("new")) else {
         return refuse(StatusCode::BAD_REQUEST, "choose a run as base and another one as new");
     };
-    let compared = tokio::task::spawn_blocking(move || compare(&base, &new)).await;
+    let compared =
+        tokio::task::spawn_blocking(move || compare::stored::compare([&base, &new], &Margins::default()))
+            .await;
     let text = match compared {
-        Ok(Ok((text, _))) => text,
+        Ok(Ok(comparison)) => {
+            return answer(
+                StatusCode::OK,
+                "text/html; charset=utf-8",
+                Body::from(compare::page::render(&comparison)),
+            );
+        }
         Ok(Err(error)) => format!("{error:#}"),
         Err(error) => error.to_string(),
     };

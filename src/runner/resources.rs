@@ -13,6 +13,8 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 pub(crate) const TESTER: &str = "tester";
 /// The name of all client programs together.
 pub(crate) const CLIENTS: &str = "client programs";
+/// Threads or cores are saturated above this utilisation.
+pub(crate) const SATURATED: f64 = 0.85;
 const FIRST_INTERVAL: Duration = Duration::from_millis(500);
 /// At this many samples, pairs are merged and the interval doubles.
 const MOST_SAMPLES: usize = 400;
@@ -127,7 +129,7 @@ impl Sampler {
 
 fn rates(samples: &[Sample], names: impl Iterator<Item = String>) -> Resources {
     let per_second = |ns: u64, pair: &[Sample]| {
-        (ns as f64 / (pair[1].time - pair[0].time).max(1) as f64 * 1_000.0).round() / 1_000.0
+        (ns as f64 / (pair[1].time - pair[0].time).max(1) as f64 * 1e5).round() / 1e5
     };
     let usage = |(at, name): (usize, String)| {
         let of = |pair: &[Sample]| {

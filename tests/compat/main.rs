@@ -180,6 +180,19 @@ fn a_stored_benchmark_can_be_compared() {
 }
 
 #[test]
+fn a_comparison_keeps_its_fields() {
+    let (runs, fixture) = (copy_of("922b8b3d"), copy_of("compare-1"));
+    let (_, stdout, stderr) = run(tribunal(runs.path()).args(["compare", "run", "run", "--json"]));
+    let (old, new) =
+        (read(&fixture.path().join("compare.json")), serde_json::from_str::<Json>(&stdout).expect(&stderr));
+    for at in ["", "/sides/0", "/figures/0", "/distributions/0"] {
+        for key in old.pointer(at).unwrap().as_object().unwrap().keys() {
+            assert!(new.pointer(&format!("{at}/{key}")).is_some(), "{at}/{key}");
+        }
+    }
+}
+
+#[test]
 fn a_stored_campaign_is_read_and_a_new_one_has_its_fields() {
     let copy = copy_of("1d1d7ef");
     let stored =

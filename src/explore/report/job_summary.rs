@@ -1,21 +1,13 @@
 //! A campaign in Markdown, for the summary of a CI job.
 
 use super::{all_findings, brief, cause, caveats, outcome};
-use crate::{explore::conclude::summary::Summary, report::text::word};
-
-/// Text that may come from the system or the test, on one line and without markup.
-fn escaped(text: &str) -> String {
-    let escape = |c: char| match c {
-        '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '|' | '&' | '~' | '#' | '$' => format!("\\{c}"),
-        c if c.is_control() => " ".to_owned(),
-        c => c.to_string(),
-    };
-    text.chars().map(escape).collect()
-}
-
-fn list(items: impl Iterator<Item = String>) -> String {
-    items.map(|item| format!("- {}\n", escaped(&item))).collect()
-}
+use crate::{
+    explore::conclude::summary::Summary,
+    report::{
+        markdown::{escaped, list},
+        text::word,
+    },
+};
 
 pub(crate) fn markdown(s: &Summary) -> String {
     let mut blocks = vec![format!("## {} {}\n\n{}\n", word(s.valid), escaped(&s.name), escaped(&outcome(s)))];

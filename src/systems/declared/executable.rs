@@ -64,6 +64,22 @@ impl Declared {
         (!found).then(|| format!("`{}` does not contain {wanted}", path.display()))
     }
 
+    /// The user's own program, if neither it nor a command names any other program in `path`.
+    pub(crate) fn program_despite_path(&self) -> Option<PathBuf> {
+        let path = self.path.as_ref().filter(|_| self.server().is_none() && self.wrong_path().is_none())?;
+        let (program, words) = (self.own_program()?, self.command_words());
+        let script = std::fs::read_to_string(&program).unwrap_or_default();
+        let is_used = |entry: PathBuf| {
+            let name = entry.file_name().unwrap_or_default().to_string_lossy();
+            match entry.file_name() == program.file_name() {
+                true => entry.canonicalize().ok() == program.canonicalize().ok(),
+                false => words.iter().any(|word| *word == name) || script.contains(&*name),
+            }
+        };
+        let is_any_used = entries(path).filter(|entry| is_executable(entry)).any(is_used);
+        (!is_any_used).then_some(program)
+    }
+
     /// The program that the nodes run on this machine. A user's program is asked for its version only
     /// through `version`: given an option that it does not know, it might start serving.
     pub(crate) fn program(&self) -> Result<Option<Program>, String> {
