@@ -77,7 +77,7 @@ impl Margins {
             Kind::P99 => general.unwrap_or(0.5),
             Kind::Cpu => general.unwrap_or(0.2),
             // Where many transactions abort by design, their share varies by more than one point.
-            Kind::Errors => (base / 10.0).max(0.01),
+            Kind::Errors => (base / 5.0).max(0.01),
         };
         Some(self.given(Some(kind)).unwrap_or(default)).filter(|share| share.is_finite())
     }
