@@ -9,7 +9,7 @@ use crate::{
         verdict,
     },
     report::summary,
-    runner::resources::{CLIENTS, Resources, SATURATED, TESTER},
+    runner::resources::{CLIENTS, Resources, TESTER},
 };
 use anyhow::Result;
 use checkers::{
@@ -23,6 +23,8 @@ use std::path::{Path, PathBuf};
 const UNSERVED: f64 = 0.01;
 /// or if the wait for a response grows by more than this share of the time.
 const GROWTH: f64 = 0.02;
+/// Threads or cores are saturated above this utilisation.
+const FULL: f64 = 0.85;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Step {
@@ -216,7 +218,7 @@ impl Step {
             is_clearly_slow: record
                 .resources
                 .mean(&record.resources.tester_busy, times)
-                .is_none_or(|busy| busy <= SATURATED)
+                .is_none_or(|busy| busy <= FULL)
                 && series.iter().any(|(series, _)| subject.goal.is_clearly_missed_by(series)),
             tester_limit: tester_limit(
                 &record.resources,
@@ -298,14 +300,14 @@ fn split(uses: &[Use]) -> [Option<f64>; 2] {
 }
 
 /// `late` is the share of the requests that a free client sent late.
-fn tester_limit(all: &Resources, times: (u64, u64), late: f64) -> Option<String> {
+pub(crate) fn tester_limit(all: &Resources, times: (u64, u64), late: f64) -> Option<String> {
     let [tester, nodes] = split(&uses(all, times)).map(|cores| cores.unwrap_or(0.0));
     let (busy, cores) = (all.mean(&all.tester_busy, times).unwrap_or(0.0), all.cores);
     let of_nodes = if nodes > 0.0 { format!(" and the nodes {nodes:.1}") } else { String::new() };
     let shares = format!("the tester used {tester:.1}{of_nodes} of {cores} cores");
-    if busy > SATURATED {
+    if busy > FULL {
         Some(format!("the tester's threads were busy {:.0} % of the time, and {shares}", 100.0 * busy))
-    } else if tester > nodes && tester + nodes > SATURATED * cores as f64 {
+    } else if tester > nodes && tester + nodes > FULL * cores as f64 {
         Some(shares)
     } else {
         (late > UNSERVED)

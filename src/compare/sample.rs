@@ -2,7 +2,8 @@
 
 use crate::{
     analysis::{judge::Results, stream::Stream},
-    runner::resources::{CLIENTS, SATURATED, TESTER},
+    bench::step::tester_limit,
+    runner::resources::{CLIENTS, TESTER},
 };
 use anyhow::Result;
 use checkers::{OpOutcome, performance::Analyser};
@@ -106,7 +107,7 @@ impl Sample {
             is_delayed,
             node_cpu: cpu(is_node),
             client_cpu: cpu(|name| name == CLIENTS),
-            is_tester_saturated: resources.mean(&resources.tester_busy, (from, to)) > Some(SATURATED),
+            is_tester_saturated: tester_limit(resources, (from, to), 0.0).is_some(),
         })
     }
 }

@@ -13,8 +13,6 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 pub(crate) const TESTER: &str = "tester";
 /// The name of all client programs together.
 pub(crate) const CLIENTS: &str = "client programs";
-/// Threads or cores are saturated above this utilisation.
-pub(crate) const SATURATED: f64 = 0.85;
 const FIRST_INTERVAL: Duration = Duration::from_millis(500);
 /// At this many samples, pairs are merged and the interval doubles.
 const MOST_SAMPLES: usize = 400;

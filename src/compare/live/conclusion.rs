@@ -134,7 +134,7 @@ fn obstacle(runs: &[Run], standings: &[Standing]) -> Option<(u8, String)> {
 }
 
 fn saturated_tester(pairs: &[Pair]) -> Option<(u8, String)> {
-    let why = "The tester's threads were saturated in most base runs, which can hide a regression. Lower --rate or --clients.";
+    let why = "The tester was short of CPU in most base runs, which can hide a regression. Lower --rate or --clients.";
     let saturated = pairs.iter().filter(|[base, _]| base.is_tester_saturated).count();
     (2 * saturated > pairs.len()).then(|| (exit::UNKNOWN, why.to_owned()))
 }
