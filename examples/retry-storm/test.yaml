@@ -11,7 +11,7 @@ objectives:
 system:
   name: retry-storm
   settings: {retry-budget: false}
-  start: [python3, service.py, "{{ node.main }}", "{{ 'true' if settings['retry-budget'] else 'false' }}"]
+  start: [python3, retrying_service.py, "{{ node.main }}", "{{ 'true' if settings['retry-budget'] else 'false' }}"]
   fail: status == 503
   read: {get: "/{{ key }}", value: body.value}
   write: {put: "/{{ key }}/{{ value }}"}

@@ -1,4 +1,4 @@
-"""A key-value service that retries its slow database. Usage: service.py HOST:PORT true|false
+"""A key-value service that retries its slow database. Usage: retrying_service.py HOST:PORT true|false
 
 The second argument turns the retry budget on. The database is modelled with sleeps, so its capacity
 is the same on every machine.
