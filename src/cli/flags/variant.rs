@@ -8,7 +8,7 @@ use crate::{
     systems::declared::Declared,
 };
 use anyhow::{Result, anyhow, bail};
-use std::str::FromStr;
+use std::{path::Path, str::FromStr};
 
 /// One way in which a variant differs from its test.
 #[derive(Clone, Debug)]
@@ -73,14 +73,27 @@ impl TestFlags {
                     .push(setting(&change.text()).map_err(|why| anyhow!("in the value of `{name}`: {why}"))?),
             }
         }
+        if flags.system.hosts.compose.is_none() && !flags.system.hosts.service.is_empty() {
+            bail!("`--service` needs `--compose` or `compose=FILE`");
+        }
         let [cell] = &Cell::all(&flags, &test.matrix)?[..] else {
             bail!(
                 "a comparison runs one cell of `matrix`; choose it with --system, --protocol, --nemesis or --nodes"
             );
         };
         let file = cell.args.configure(0)?;
-        let declared = file.scenario.system.get::<Declared>().filter(|_| !named("bin").is_empty());
-        if let Some(program) = declared.and_then(Declared::program_despite_path) {
+        let declared = file.scenario.system.get::<Declared>();
+        let directory = named("system").first().and_then(|system| Path::new(&system.value).parent());
+        if let Some(name) =
+            declared.zip(directory).and_then(|(system, directory)| system.shadowed_file(directory))
+        {
+            bail!(
+                "`{name}` would be taken from the working directory and not from the variant's; run from another directory"
+            );
+        }
+        if let Some(program) =
+            declared.filter(|_| !named("bin").is_empty()).and_then(Declared::program_despite_path)
+        {
             bail!(
                 "`bin` only extends the PATH, so the test would still run {}; name the program without a directory in \
                  `start`, or put its path in a setting",

@@ -287,7 +287,16 @@ impl DeclaredAdapter {
                 "`{}` names a port whose number is unknown: set it in `cluster.ports`",
                 value.source()
             )),
-            false => Ok((name.clone(), value.render(&scope)?)),
+            false => match view
+                .path
+                .as_ref()
+                .filter(|_| name == "PATH")
+                .and_then(|it| std::path::absolute(it).ok())
+            {
+                // Otherwise another program would be tested than the one in `--bin`.
+                Some(first) => Ok((name.clone(), format!("{}:{}", first.display(), value.render(&scope)?))),
+                None => Ok((name.clone(), value.render(&scope)?)),
+            },
         };
         view.env.iter().map(variable).collect()
     }

@@ -69,15 +69,28 @@ impl Declared {
         let path = self.path.as_ref().filter(|_| self.server().is_none() && self.wrong_path().is_none())?;
         let (program, words) = (self.own_program()?, self.command_words());
         let script = std::fs::read_to_string(&program).unwrap_or_default();
+        let code = script.lines().filter(|line| !line.trim_start().starts_with('#'));
+        let called = Vec::from_iter(
+            code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && !"/._-+".contains(c))),
+        );
         let is_used = |entry: PathBuf| {
             let name = entry.file_name().unwrap_or_default().to_string_lossy();
             match entry.file_name() == program.file_name() {
                 true => entry.canonicalize().ok() == program.canonicalize().ok(),
-                false => words.iter().any(|word| *word == name) || script.contains(&*name),
+                false => words.iter().any(|word| *word == name) || called.contains(&&*name),
             }
         };
         let is_any_used = entries(path).filter(|entry| is_executable(entry)).any(is_used);
         (!is_any_used).then_some(program)
+    }
+
+    /// A file that its commands take from the working directory, although `directory` has another of that name.
+    pub(crate) fn shadowed_file(&self, directory: &Path) -> Option<String> {
+        self.command_words().into_iter().find(|word| {
+            let [here, there] =
+                [PathBuf::from(word), directory.join(word)].map(|path| path.canonicalize().ok());
+            here.zip(there).is_some_and(|(here, there)| here != there && here.is_file())
+        })
     }
 
     /// The program that the nodes run on this machine. A user's program is asked for its version only
