@@ -25,8 +25,13 @@ pub(super) fn summary(r: &Results) -> Option<String> {
         Some(ns) => format!(", and took up to {} to return", seconds(ns)),
         None => String::new(),
     };
-    (r.missed() || has_surge || open >= Some(LASTING))
-        .then(|| format!("throughput fell by up to {:.0} %{end}", 100.0 * drop))
+    (r.missed() || has_surge || open >= Some(LASTING)).then(|| {
+        if drop < 0.005 {
+            "throughput did not fall".to_owned()
+        } else {
+            format!("throughput fell by up to {:.0} %{end}", 100.0 * drop)
+        }
+    })
 }
 
 pub(super) fn section(r: &Results) -> Vec<Part<'static>> {

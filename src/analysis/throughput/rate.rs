@@ -15,6 +15,10 @@ const INTERVAL_SUCCESSES: f64 = 20.0;
 /// The share of the baseline at which throughput is back. A closed loop follows every change in the machine's speed.
 const BACK: f64 = 0.9;
 const BACK_IN_CLOSED_LOOP: f64 = 0.8;
+/// A start counts as slow below this share of the rate that follows it.
+const SLOW_START: f64 = 0.6;
+/// One dip of this length does not undo a return.
+const HICCUP_NS: u64 = 1_000_000_000;
 
 /// What one fault did to the rate of successes. `docs/reference/results-json.md` describes the fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -43,6 +47,8 @@ pub(crate) enum Return {
 
 struct Rates<'a> {
     load: &'a Load<'a>,
+    /// The load before the first fault, without a slow start.
+    baseline: Ticks,
     /// The successes of the baseline.
     before: f64,
     /// The ticks over which one rate is measured.
@@ -113,15 +119,36 @@ fn peak(values: impl Iterator<Item = f64>) -> usize {
     best.1
 }
 
+/// The tick at which the rate before the first fault rose most clearly, or 0. A slow start would lower the baseline,
+/// and so excuse a lasting loss.
+fn end_of_warm_up(load: &Load) -> usize {
+    const STEPS: usize = 16;
+    let end = load.baseline.end;
+    let rise = |at: usize| {
+        let [early, late] = [0..at, at..end].map(|span| load.all.ended.during(&span).ok);
+        let [short, long] = [0..at, at..end].map(|span| load.due(&span).unwrap_or(span.len() as f64));
+        let rate = (early + late) / (short + long);
+        let evidence = surprise(early, rate * short) + surprise(late, rate * long);
+        let is_enough = late >= 2.0 * INTERVAL_SUCCESSES && end - at >= load.ticks(INTERVAL_NS);
+        (is_enough && early * long < SLOW_START * late * short && evidence >= significant(1))
+            .then_some((evidence, at))
+    };
+    let rises = (1..=STEPS * 3 / 4).filter_map(|step| rise(end * step / STEPS));
+    rises.max_by(|a, b| a.0.total_cmp(&b.0)).map_or(0, |(_, at)| at)
+}
+
 impl<'a> Rates<'a> {
     /// `None` if the baseline is shorter than one interval.
     fn new(load: &'a Load<'a>) -> Option<Rates<'a>> {
-        let (before, ticks) = (load.all.ended.during(&load.baseline).ok, load.baseline.len());
+        let baseline = end_of_warm_up(load)..load.baseline.end;
+        // Successes beyond what was due are the backlog of the slow start.
+        let before = load.all.ended.during(&baseline).ok.min(load.due(&baseline).unwrap_or(f64::MAX));
+        let ticks = baseline.len();
         let interval = load
             .ticks(INTERVAL_NS)
             .max((INTERVAL_SUCCESSES * ticks as f64 / before.max(1.0)).ceil() as usize);
         let back = if load.due(&load.baseline).is_some() { BACK } else { BACK_IN_CLOSED_LOOP };
-        (interval <= ticks).then_some(Rates { load, before, interval, back })
+        (interval <= ticks).then_some(Rates { load, baseline, before, interval, back })
     }
 
     fn ok(&self, span: &Ticks) -> f64 {
@@ -130,12 +157,12 @@ impl<'a> Rates<'a> {
 
     /// The successes that a span would have at the baseline's rate.
     fn usual(&self, span: &Ticks) -> f64 {
-        self.before * span.len() as f64 / self.load.baseline.len() as f64
+        self.before * span.len() as f64 / self.baseline.len() as f64
     }
 
     /// The same, but fewer if fewer requests happened to be due.
     fn expected(&self, span: &Ticks) -> f64 {
-        let due = self.load.due(span).zip(self.load.due(&self.load.baseline));
+        let due = self.load.due(span).zip(self.load.due(&self.baseline));
         due.map_or(f64::MAX, |(now, before)| self.before * now / before).min(self.usual(span))
     }
 
@@ -190,7 +217,7 @@ impl<'a> Rates<'a> {
         };
         let dip = Dip { outcome, returned_after_ns: ticks.map(|ticks| self.load.ns(ticks)), ..dip };
         let level = self.level(&self.lowest(&self.affected(fault, &dip), self.interval));
-        let baseline = self.before / self.load.seconds(self.load.baseline.len());
+        let baseline = self.before / self.load.seconds(self.baseline.len());
         Dip {
             baseline_per_second: Some(baseline),
             lowest_per_second: Some(level * baseline),
@@ -213,10 +240,41 @@ impl<'a> Rates<'a> {
         }
     }
 
+    /// A return must last: a service that flaps, or that collapses before the window ends, has not recovered.
+    fn judge_lasting(&self, window: &Ticks, dip: &Dip, limit: Span, findings: &mut Findings) {
+        let (bound, hiccup) = (self.load.ticks(limit.ns()), self.load.ticks(HICCUP_NS).max(self.interval));
+        let lengths = doubling(bound.max(2 * hiccup), window.len().saturating_sub(bound));
+        let low = Vec::from_iter(
+            lengths
+                .filter(|length| *length >= 2 * hiccup)
+                .map(|length| window.end - length..window.end)
+                .filter(|span| {
+                    let worst = self.lowest(span, hiccup);
+                    self.ok(span) - self.ok(&worst)
+                        < self.back * (self.expected(span) - self.expected(&worst))
+                }),
+        );
+        let message = |span: &Ticks| {
+            format!(
+                "throughput returned after {}, but was only {:.0} % of the baseline's in the last {:.1} s without faults",
+                dip.ended(),
+                100.0 * self.level(span),
+                self.load.seconds(span.len()),
+            )
+        };
+        if let Some(span) = low.iter().rfind(|span| self.is_below(span, 1.0, window.len() / self.interval)) {
+            findings.miss(self.load, span, "throughput-within", message(span), json!(dip));
+        } else if let Some(span) = low.last().filter(|span| span.len() + bound == window.len()) {
+            findings
+                .doubts
+                .push(format!("{}; there were too few requests to rule out chance", message(span)));
+        }
+    }
+
     fn judge_return(&self, window: &Ticks, dip: &Dip, limit: Span, timeout: Span, findings: &mut Findings) {
         let (load, took) = (self.load, dip.returned_after_ns.unwrap_or(dip.window_ns));
         if took <= limit.ns() {
-            return;
+            return self.judge_lasting(window, dip, limit, findings);
         }
         let late = window.start + load.ticks(limit.ns())..window.start + load.ticks(took);
         let what = if dip.outcome == Return::Returned { "returned only" } else { "had not returned" };

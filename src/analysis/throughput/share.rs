@@ -178,7 +178,9 @@ impl Window<'_> {
         let initial = doubling(bound / 10, self.span.len().saturating_sub(bound))
             .map(move |late| start..start + bound + late);
         let relapses = parts(&self.span, ONSETS).take(ONSETS * 3 / 4).map(move |part| part.start..end);
-        initial.chain(relapses).filter(move |span| span.len() > bound)
+        let last = doubling(bound / 2, self.span.len().saturating_sub(bound))
+            .map(move |late| end.saturating_sub(bound + late).max(start)..end);
+        initial.chain(relapses).chain(last).filter(move |span| span.len() > bound)
     }
 
     /// While Tribunal catches up with its backlog, it sends more than is due. The system may refuse the excess.

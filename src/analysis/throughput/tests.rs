@@ -100,6 +100,21 @@ fn a_service_that_limps_beyond_the_bound_misses() {
 }
 
 #[test]
+fn a_slow_start_does_not_lower_the_baseline() {
+    case(|t, _, _| if t > 10.0 { 0.6 } else { low_if(t < 5.0) }).expect(RATE, &[Missed]);
+    case(|t, _, _| low_if(t < 5.0)).expect(RATE, &[Valid]);
+}
+
+#[test]
+fn a_return_must_last() {
+    case(|t, _, _| f64::from(t < 10.0 || t % 5.0 < 3.4)).expect(RATE, &[Missed]);
+    for objective in [SHARE, RATE] {
+        Case { faults: &[4], ..case(|t, _, _| low_if(t > 25.0)) }.expect(objective, &[Missed]);
+        case(|t, _, _| low_if((28.0..29.0).contains(&t))).expect(objective, &[Valid]);
+    }
+}
+
+#[test]
 fn a_service_that_recovers_in_time_passes() {
     for objective in [SHARE, RATE] {
         case(|t, _, _| low_if((10.0..12.5).contains(&t))).expect(objective, &[Valid]);
