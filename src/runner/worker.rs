@@ -401,6 +401,9 @@ pub(crate) async fn load_on(
             None => Some(shared.connect(&session).await),
         };
         let Some(Ok(mut client)) = connected else {
+            if let Some(extra) = surge.as_ref().filter(|_| !shared.client_programs) {
+                extra.lock().refused_at = Some(shared.clock.now());
+            }
             home = turn(home);
             let stopped = rest(&stop).await;
             stint.unserved_ns += shared.clock.now() - began;

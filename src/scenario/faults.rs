@@ -94,9 +94,7 @@ fn validate_surges(s: &Test, plan: &Plan, is_taken: bool) -> Result<(), String> 
             (Some(_), true) => {
                 Some("with a `factor`, `surge` is a built-in fault: rename your own".to_owned())
             }
-            (Some(surge), false) => {
-                surge.mistake().or_else(|| limits::exceeded_in_surge(&s.load, surge.factor))
-            }
+            (Some(surge), false) => surge.mistake().or_else(|| limits::exceeded_in_surge(s, surge.factor)),
         };
         mistake.map_or(Ok(()), Err)?;
     }

@@ -1,7 +1,7 @@
 //! Upper bounds on what a test may ask for, listed in `docs/reference/limits.md`. They are checked before
 //! anything is allocated.
 
-use super::{LoadSection, Test};
+use super::Test;
 use nemesis::{Plan, Planned, Range, Span};
 
 /// Runs or simulated seeds in one command.
@@ -14,6 +14,8 @@ pub(crate) const JOBS: usize = 1_024;
 pub(crate) const CELLS: usize = 10_000;
 const TIME_LIMIT_HOURS: u64 = 168;
 pub(crate) const RATE: std::ops::RangeInclusive<f64> = 0.001..=1_000_000.0;
+/// The client programs that a surge may add, each of which is a process.
+pub(crate) const SURGE_PROGRAMS: usize = 64;
 const FAULTS: u128 = 1_000_000;
 const WEIGHT: u32 = 10_000;
 
@@ -47,9 +49,13 @@ pub(super) fn exceeded(s: &Test) -> Option<String> {
 }
 
 /// The limit that a load exceeds when it is multiplied.
-pub(super) fn exceeded_in_surge(load: &LoadSection, factor: f64) -> Option<String> {
+pub(super) fn exceeded_in_surge(test: &Test, factor: f64) -> Option<String> {
+    let load = &test.load;
     let (what, normal, most) = match load.rate > 0.0 {
         true => ("requests a second", load.rate, *RATE.end()),
+        false if test.profile().client_programs => {
+            ("client programs", load.clients.into(), f64::from(load.clients) + SURGE_PROGRAMS as f64)
+        }
         false => ("clients", load.clients.into(), 10_000.0),
     };
     (normal * factor > most)

@@ -55,11 +55,13 @@ pub(crate) struct Extra {
     pub(super) sent: u64,
     /// How many clients have connected.
     pub(super) clients: usize,
+    /// When the system last refused the connection of another client.
+    pub(super) refused_at: Option<u64>,
 }
 
 impl Extra {
     pub(super) fn new(rate: f64, during: Range<u64>, seed: u64) -> Extra {
-        Extra { rate, left: during, times: stream(seed, "surge"), sent: 0, clients: 0 }
+        Extra { rate, left: during, times: stream(seed, "surge"), sent: 0, clients: 0, refused_at: None }
     }
 
     pub(super) fn taken_until(&self) -> u64 {

@@ -4,7 +4,12 @@
 //! starts another client whenever a request is due and none is free.
 
 use super::{Shared, arrivals::Extra, load_on};
-use crate::{adapter::client_number, runner::record::Stint, scenario::plan::ClientPlan, time::timeout};
+use crate::{
+    adapter::client_number,
+    runner::record::Stint,
+    scenario::{limits::SURGE_PROGRAMS, plan::ClientPlan},
+    time::timeout,
+};
 use async_trait::async_trait;
 use nemesis::{Effect, Step, Surge, SurgeSender};
 use parking_lot::Mutex;
@@ -17,15 +22,16 @@ use tokio_util::sync::CancellationToken;
 
 /// How often a surge checks whether it needs more clients.
 const TICK: Duration = Duration::from_millis(10);
-/// The most clients that a surge adds to an open loop, and the most if each is a process.
+/// The most clients that a surge adds to an open loop.
 const MAX_CLIENTS: usize = 1_000;
-const MAX_PROGRAMS: usize = 64;
 /// More clients do not help while so many have yet to connect.
 const MAX_CONNECTING: usize = 16;
 /// The open files to reserve for those clients and their proxies, beside everything else.
 pub(crate) const DESCRIPTORS: u64 = 16_384;
 /// The share of a surge that must be sent for it to count as tested.
 const DELIVERED: f64 = 0.8;
+/// For this long after a refused connection, the system and not the tester is taken to limit a surge.
+const REFUSING_NS: u64 = 500_000_000;
 
 pub(crate) struct SurgeClients {
     shared: Arc<Shared>,
@@ -76,10 +82,11 @@ impl SurgeSender for SurgeClients {
         let (clock, factor, is_closed) = (self.shared.clock, step.fault.factor, self.rate == 0.0);
         let most = match (is_closed, self.shared.client_programs) {
             (true, _) => (self.seats.len() as f64 * (factor - 1.0)).ceil() as usize,
-            (false, true) => MAX_PROGRAMS,
+            (false, true) => SURGE_PROGRAMS,
             (false, false) => MAX_CLIENTS,
         };
-        let mut checked = clock.now();
+        let (mut checked, mut refusing_ns) = (clock.now(), 0);
+        let began = checked;
         let extra = Arc::new(Mutex::new(Extra::new(self.rate * (factor - 1.0), checked..until, step.choice)));
         let (mut clients, mut peak, mut seats) =
             (Vec::<AbortHandle>::new(), 0, (0..self.seats.len()).cycle());
@@ -95,6 +102,9 @@ impl SurgeSender for SurgeClients {
             };
             let added = seats.by_ref().take(wanted.min(most - clients.len()));
             clients.extend(added.map(|seat| self.start_client(seat, &extra, stop)));
+            if extra.lock().refused_at.is_some_and(|at| now < at + REFUSING_NS) {
+                refusing_ns += now - checked;
+            }
             (checked, peak) = (now, peak.max(clients.len()));
             timeout(TICK.min(Duration::from_nanos(until.saturating_sub(now))), stop.cancelled()).await;
         }
@@ -110,8 +120,12 @@ impl SurgeSender for SurgeClients {
                 format!("additional requests were sent, by up to {peak} more clients"),
             ),
         };
+        let refused = due as f64 * refusing_ns as f64 / (checked - began).max(1) as f64;
         match done > 0 && done as f64 >= DELIVERED * due as f64 {
             true => Effect::seen(format!("{done} of {due} {what}")),
+            false if done > 0 && (done as f64 + refused) >= DELIVERED * due as f64 => {
+                Effect::seen(format!("{done} of {due} {what}; the system refused more connections"))
+            }
             false if due == 0 => Effect::missing("no additional request was due; make the surge longer"),
             false => {
                 Effect::missing(format!("only {done} of {due} {what}; lower `factor` or `load.op-timeout`"))
