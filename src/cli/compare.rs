@@ -18,10 +18,10 @@ use crate::{
     diagnostic::notice,
     exit,
     scenario::{Test, plan::RunPlan},
-    shards::record::word,
     trial::{Options, folder_name, fresh_seed, time_of_day},
 };
 use anyhow::{Context, Result, bail};
+use clap::builder::Resettable;
 use hosts::store::Store;
 use nemesis::Span;
 use serde_json::json;
@@ -43,6 +43,7 @@ use std::{
     mut_arg("store", |arg| {
         arg.help("The directory in which runs and reports are stored [default: store; none for stored results]")
     }),
+    mut_arg("service", |arg| arg.requires(Resettable::Reset)),
     mut_args = only_for_variants,
 )]
 pub(super) struct Args {
@@ -68,7 +69,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "TIME", help_heading = heading::LOAD)]
     warm_up: Option<Span>,
     /// How much worse a figure may be, such as p50=5%, cpu=none, or 25% for all but errors [default: p50=10%, p99=50%,
-    /// errors=1%, throughput=10%, cpu=20%]
+    /// mean=50%, errors=1%, throughput=10%, cpu=20%]
     #[arg(long, value_name = "[FIGURE=]N%,…", value_delimiter = ',', help_heading = heading::CHECKING)]
     margin: Vec<Margin>,
     /// The most time for all runs together
@@ -163,7 +164,7 @@ fn publish(comparison: &Comparison, store: Option<&Store>, output: &OutputFlags)
         notice(format!("{error:#}"));
     }
     if comparison.exit_code != exit::VALID {
-        batch::annotate(&format!("{} comparison", word(comparison.exit_code)), &comparison.reason);
+        batch::annotate(&format!("{} comparison", comparison.word()), &comparison.reason);
     }
     if output.format.json {
         let mut json = serde_json::to_value(comparison)?;

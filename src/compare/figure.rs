@@ -16,6 +16,8 @@ pub(super) enum Kind {
     P50,
     /// In milliseconds.
     P99,
+    /// In milliseconds. It shows a slow path that has become more common, which may move neither percentile.
+    Mean,
     /// The share of the requests that did not succeed.
     Errors,
     /// In successful operations per second.
@@ -80,6 +82,7 @@ impl Kind {
         let words = match self {
             Kind::P50 => "p50, ms",
             Kind::P99 => "p99, ms",
+            Kind::Mean => "mean, ms",
             Kind::Errors => "errors, %",
             Kind::Throughput => "throughput, ops/s",
             Kind::Cpu => "CPU, ms/op",

@@ -22,11 +22,14 @@ impl FromStr for Margin {
             None => None,
             Some("p50" | "median") => Some(Kind::P50),
             Some("p99") => Some(Kind::P99),
+            Some("mean") => Some(Kind::Mean),
             Some("errors") => Some(Kind::Errors),
             Some("throughput") => Some(Kind::Throughput),
             Some("cpu") => Some(Kind::Cpu),
             Some(name) => {
-                return Err(format!("there is no figure `{name}`; use p50, p99, errors, throughput or cpu"));
+                return Err(format!(
+                    "there is no figure `{name}`; use p50, p99, mean, errors, throughput or cpu"
+                ));
             }
         };
         let percent = value.trim().strip_suffix('%').and_then(|number| number.trim().parse::<f64>().ok());
@@ -75,6 +78,11 @@ impl Margins {
         let default = match kind {
             Kind::P50 | Kind::Throughput => general.unwrap_or(self.usual),
             Kind::P99 => general.unwrap_or(0.5),
+            // Whatever is allowed for a percentile is allowed for the mean too.
+            Kind::Mean => self
+                .of(Kind::P50, base)
+                .zip(self.of(Kind::P99, base))
+                .map_or(f64::INFINITY, |(p50, p99)| p50.max(p99)),
             Kind::Cpu => general.unwrap_or(0.2),
             // Where many transactions abort by design, their share varies by more than one point.
             Kind::Errors => (base / 5.0).max(0.01),

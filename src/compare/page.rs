@@ -52,7 +52,7 @@ pub(crate) fn render(comparison: &Comparison) -> String {
             }
         }
     };
-    html::shell(word(comparison.exit_code), &comparison.name, &header, &main).into_string()
+    html::shell(comparison.word(), &comparison.name, &header, &main).into_string()
 }
 
 /// Latency against percentile, on an axis that gives the tail as much room as the body.

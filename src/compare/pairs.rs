@@ -86,7 +86,8 @@ fn figures(pairs: &[Pair]) -> Vec<Figure> {
     for operation in operations(pairs) {
         let pooled = pooled(pairs, operation);
         all.extend(
-            [Kind::P50, Kind::P99, Kind::Errors].map(|kind| of_operation(pairs, operation, &pooled, kind)),
+            [Kind::P50, Kind::P99, Kind::Mean, Kind::Errors]
+                .map(|kind| of_operation(pairs, operation, &pooled, kind)),
         );
     }
     all.extend(of_runs(pairs, "", Kind::Throughput, |sample| Some(sample.throughput)));
@@ -100,6 +101,7 @@ fn of_operation(pairs: &[Pair], operation: &str, all: &[Requests; 2], kind: Kind
     let value = |requests: &Requests| match kind {
         Kind::P50 => requests.quantile(0.5),
         Kind::P99 => requests.quantile(0.99),
+        Kind::Mean => requests.mean(),
         _ => requests.error_share(),
     };
     let both = |[base, new]: &[Requests; 2]| value(base).zip(value(new));

@@ -14,7 +14,6 @@ use crate::{
         markdown::{escaped, list},
         ms,
     },
-    shards::record::word,
 };
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use std::path::Path;
@@ -100,12 +99,8 @@ pub(crate) fn text(comparison: &Comparison, folder: Option<&Path>) -> String {
     }
     blocks.extend(notes(comparison).iter().map(|note| paragraph(note, "  ", "  ")));
     blocks.extend(comparison.warnings.iter().map(|warning| paragraph(warning, "  warning: ", "  ")));
-    let mut end = format!(
-        "{} {}\n{}",
-        word(comparison.exit_code),
-        comparison.name,
-        paragraph(&comparison.reason, "  ", "  ")
-    );
+    let mut end =
+        format!("{} {}\n{}", comparison.word(), comparison.name, paragraph(&comparison.reason, "  ", "  "));
     if let Some(folder) = folder {
         let invalid =
             comparison.runs.iter().filter(|run| run.exit_code == exit::INVALID).flat_map(|run| &run.folder);
@@ -120,7 +115,7 @@ pub(crate) fn markdown(comparison: &Comparison) -> String {
     let Table { header, rows, numbers } = table(comparison);
     let mut out = format!(
         "## {} {}\n\n{}\n\n",
-        word(comparison.exit_code),
+        comparison.word(),
         escaped(&comparison.name),
         escaped(&comparison.reason.replace('`', ""))
     );

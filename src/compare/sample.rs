@@ -57,6 +57,14 @@ impl Requests {
         found.map(|(ns, _)| *ns as f64 / 1e6)
     }
 
+    /// In milliseconds. Latencies count as the p99 at most, so that a few outliers do not decide it.
+    pub(super) fn mean(&self) -> Option<f64> {
+        let most = self.quantile(0.99)?;
+        let sum: f64 =
+            self.latencies.iter().map(|(ns, count)| (*ns as f64 / 1e6).min(most) * *count as f64).sum();
+        Some(sum / self.timed() as f64)
+    }
+
     pub(super) fn error_share(&self) -> Option<f64> {
         (self.due > 0).then(|| self.due.saturating_sub(self.succeeded) as f64 / self.due as f64)
     }

@@ -60,13 +60,15 @@ pub(super) fn conclude(comparison: &mut Comparison, measurements: Measurements, 
             "To decide it, store more runs, or let `compare TEST --base … --new …` alternate the builds.";
         comparison.warnings.push(format!("{reason} {advice}"));
     }
-    if margins.requires(Kind::Cpu) && comparison.figures.iter().all(|row| row.kind != Kind::Cpu) {
-        comparison.warnings.push("These results have no CPU time, so it is not compared.".to_owned());
+    for (kind, words) in [(Kind::Cpu, "CPU time"), (Kind::Mean, "mean latency")] {
+        if margins.requires(kind) && comparison.figures.iter().all(|row| row.kind != kind) {
+            comparison.warnings.push(format!("The {words} of these results cannot be compared."));
+        }
     }
     (comparison.exit_code, comparison.reason) = match code {
         exit::UNKNOWN if much_worse.is_empty() => (
             exit::VALID,
-            "Undecided, and no median or well-sampled p99 is far enough off to fail.".to_owned(),
+            "This exits with 0 only because no median or well-sampled p99 is much worse.".to_owned(),
         ),
         exit::UNKNOWN => (code, format!("Undecided, but over 1.5 times worse: {much_worse}.")),
         _ => (code, reason),

@@ -20,7 +20,7 @@ use checkers::Validity;
 use std::path::{Path, PathBuf};
 
 /// The factor by which the capacities of equal builds may differ if the tester was not held up.
-const CAPACITY_NOISE: f64 = 1.5;
+const CAPACITY_NOISE: f64 = 4.0 / 3.0;
 /// The same for a median at every rate, and for the highest rate that meets a latency objective.
 const LATENCY_NOISE: f64 = 3.0;
 /// Above this share of the capacity, latency mostly reflects small changes in the capacity.
@@ -250,7 +250,7 @@ mod tests {
         for (capacity, ms, limited, code) in [
             (800.0, [2.6, 2.6], &[][..], 0),
             (3e3, [0.2, 0.2], &[], 0),
-            (500.0, [2.0, 2.0], &[], 3),
+            (650.0, [2.0, 2.0], &[], 3),
             (500.0, [2.0, 2.0], &[2], 0),
             (1e3, [4.0, 4.0], &[], 2),
             (1e3, [18.0, 2.0], &[], 2),

@@ -72,6 +72,14 @@ impl Comparison {
         }
     }
 
+    /// The verdict in one word. Stored results may exit with 0 although nothing was excluded.
+    pub(crate) fn word(&self) -> &'static str {
+        match (self.exit_code, super::figure::overall(&self.figures)) {
+            (exit::VALID, Verdict::Inconclusive) => "UNDECIDED",
+            (code, _) => crate::shards::record::word(code),
+        }
+    }
+
     pub(super) fn rows(&self, verdict: Verdict) -> impl Iterator<Item = &Row> {
         self.figures.iter().filter(move |row| row.verdict == verdict)
     }

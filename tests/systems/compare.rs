@@ -60,6 +60,20 @@ fn a_slower_service_is_a_regression_and_a_wrong_one_is_invalid() {
 }
 
 #[test]
+fn bin_comes_before_the_path_that_a_test_sets() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
+    fs::create_dir(root.join("build")).unwrap();
+    std::os::unix::fs::symlink("/usr/bin/touch", root.join("build/false")).unwrap();
+    let test = fs::read_to_string(QUEUE)
+        .unwrap()
+        .replace("[python3, queue_service.py,", r#"["false", "{{ node.data }}/started"] #"#);
+    fs::write(root.join("t.yaml"), test + "  env: {PATH: '/usr/bin:/bin'}\n").unwrap();
+    let (code, result) = compare(root, "t.yaml", "--base bin=build --new bin=build");
+    assert!(code != 0 && root.join("store/latest/runs/latest/data/n1/started").exists(), "{result}");
+}
+
+#[test]
 fn a_budget_that_is_too_small_is_undecided_and_names_a_larger_one() {
     let directory = tempfile::tempdir().unwrap();
     let (code, result) = compare(directory.path(), QUEUE, "--new workers=5 --budget 1s");
@@ -76,7 +90,13 @@ fn a_few_stored_runs_fail_only_if_they_are_much_worse() {
         assert_eq!(command(&format!("run t.yaml {SIMULATED} --seeds 1..3 --store {store}")).0, 0);
     }
     let (code, text, _) = command("compare base base");
-    assert!(code == 0 && text.contains("warning:") && !directory.path().join("store").exists(), "{text}");
+    assert!(
+        code == 0
+            && text.contains("warning:")
+            && text.contains("UNDECIDED")
+            && !directory.path().join("store").exists(),
+        "{text}"
+    );
     let (code, text, _) = command("compare base slow --store out");
     assert!(code == 2 && joined(&text).contains("over 1.5 times worse"), "{text}");
     assert!(
@@ -90,9 +110,20 @@ fn a_few_stored_runs_fail_only_if_they_are_much_worse() {
 fn what_cannot_be_compared_is_refused_before_anything_is_stored() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("matrix.yaml"), "matrix: {nodes: [3, 5]}").unwrap();
-    std::os::unix::fs::symlink("/bin/true", directory.path().join("queue_service.py")).unwrap();
+    fs::create_dir(directory.path().join("old")).unwrap();
+    for (program, copy) in
+        [("/bin/true", "queue_service.py"), ("/bin/false", "old/queue_service.py"), (QUEUE, "old/queue.yaml")]
+    {
+        fs::copy(program, directory.path().join(copy)).unwrap();
+    }
+    let wrapped = fs::read_to_string(QUEUE).unwrap().replace("python3, queue_service.py", "sh, start.sh");
+    fs::write(directory.path().join("wrapped.yaml"), wrapped).unwrap();
+    fs::write(directory.path().join("start.sh"), "# Starts queue_service.py\nexec ./queue_service.py")
+        .unwrap();
     for (test, args, expected) in [
-        (QUEUE, "--new bin=.", "would still run"),
+        (QUEUE, "--new bin=old", "would still run"),
+        ("wrapped.yaml", "--new bin=old", "would still run"),
+        (QUEUE, "--new system=old/queue.yaml", "from the working directory"),
         (QUEUE, "--seed 1", "two variants"),
         (QUEUE, "--new worker=1", "no setting `worker`"),
         (QUEUE, "--new workers=1 --new workers=2", "given twice"),
@@ -100,6 +131,7 @@ fn what_cannot_be_compared_is_refused_before_anything_is_stored() {
         (QUEUE, "--new image=service:2", "image"),
         (QUEUE, "--new workers=1 --warm-up 2s", "leaves nothing"),
         (QUEUE, "--new workers=1 --margin 10", "percentage"),
+        (QUEUE, "--new workers=1 --service db", "compose=FILE"),
         ("matrix.yaml", "--new fsync=none", "one cell"),
         ("base", "new --budget 1m", "cannot be used with"),
         ("base", "new", "does not exist"),

@@ -180,6 +180,23 @@ fn a_rare_operation_passes_only_with_enough_requests() {
         let rows = last(&vec![[sample.clone(), sample.clone()]; pairs], &Margins::default());
         Vec::from_iter(rows.iter().map(|row| row.verdict))
     };
-    assert_eq!(verdicts(30), [Verdict::Ok, Verdict::Inconclusive, Verdict::Inconclusive, Verdict::Ok]);
-    assert_eq!(verdicts(50), [Verdict::Ok; 4]);
+    assert_eq!(
+        verdicts(30),
+        [Verdict::Ok, Verdict::Inconclusive, Verdict::Ok, Verdict::Inconclusive, Verdict::Ok]
+    );
+    assert_eq!(verdicts(50), [Verdict::Ok; 5]);
+}
+
+#[test]
+fn a_slow_path_that_becomes_common_is_shown_although_no_percentile_moves() {
+    let pair = [5, 35].map(|slow| {
+        let requests =
+            Requests { due: 100, succeeded: 100, latencies: [(20_000, 100 - slow), (220_000, slow)].into() };
+        Sample { operations: [("read".to_owned(), requests)].into(), throughput: 5.0, ..Sample::default() }
+    });
+    let rows = last(&vec![pair; 6], &Margins::default());
+    assert_eq!(
+        Vec::from_iter(rows.iter().filter(|row| row.verdict == Verdict::Slower).map(|row| row.kind)),
+        [Kind::Mean]
+    );
 }
