@@ -68,6 +68,12 @@ impl Declared {
     pub(crate) fn program_despite_path(&self) -> Option<PathBuf> {
         let path = self.path.as_ref().filter(|_| self.server().is_none() && self.wrong_path().is_none())?;
         let (program, words) = (self.own_program()?, self.command_words());
+        // An interpreter takes its script from the working directory, and not from the PATH.
+        let is_script = |pair: &&[String]| {
+            program.ends_with(&pair[1]) && !["exec", "env", "-c"].contains(&pair[0].as_str())
+        };
+        let local = words.windows(2).find(is_script).map(|pair| PathBuf::from(&pair[1]));
+        let program = local.filter(|file| file.is_file()).unwrap_or(program);
         let script = std::fs::read_to_string(&program).unwrap_or_default();
         let code = script.lines().filter(|line| !line.trim_start().starts_with('#'));
         let called = Vec::from_iter(
