@@ -54,9 +54,7 @@ def free_address() -> str:
 
 @contextmanager
 def server(command: list[str], address: str) -> Iterator[None]:
-    process = subprocess.Popen(
-        command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
-    )
+    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         host, port = address.split(":")
         while process.poll() is None:
@@ -77,16 +75,10 @@ class Bench:
         self.binary, self.directory, self.rounds = binary, directory, rounds
         self.nginx = shutil.which("nginx") or "/usr/sbin/nginx"
 
-    def tribunal(
-        self, system: Json, rate: int = 0, nemesis: Json | None = None
-    ) -> Figures:
+    def tribunal(self, system: Json, rate: int = 0, nemesis: Json | None = None) -> Figures:
         """Runs reads in a closed loop, or at a rate. Every operation is recorded and checked."""
         test = {
-            "workload": {
-                "name": "register",
-                "mix": {"read": 1, "write": 0, "cas": 0},
-                "ops-per-key": 10_000,
-            },
+            "workload": {"name": "register", "mix": {"read": 1, "write": 0, "cas": 0}, "ops-per-key": 10_000},
             "cluster": {} if "roles" in system else {"nodes": 1},
             "load": {"clients": CLIENTS, "rate": rate, "time-limit": SECONDS},
             "nemesis": nemesis or "none",
@@ -94,9 +86,7 @@ class Bench:
         }
         (self.directory / "test.yaml").write_text(json.dumps(test))
         command = [str(self.binary), "run", "test.yaml", "--json"]
-        ran = subprocess.run(
-            command, cwd=self.directory, capture_output=True, text=True, check=False
-        )
+        ran = subprocess.run(command, cwd=self.directory, capture_output=True, text=True, check=False)
         if ran.returncode not in (0, 2):
             sys.exit(ran.stdout + ran.stderr)
         results = json.loads(ran.stdout)
@@ -113,20 +103,12 @@ class Bench:
     def alternate(self, figure: str, sides: dict[str, Side]) -> None:
         rounds = [[side() for side in sides.values()] for _ in range(self.rounds)]
         for at, name in enumerate(sides):
-            medians = {
-                key: statistics.median(each[at][key] for each in rounds)
-                for key in rounds[0][at]
-            }
-            print(
-                f"{name}: "
-                + "; ".join(f"{key} {value:,.1f}" for key, value in medians.items())
-            )
+            medians = {key: statistics.median(each[at][key] for each in rounds) for key in rounds[0][at]}
+            print(f"{name}: " + "; ".join(f"{key} {value:,.1f}" for key, value in medians.items()))
         for at, peer in list(enumerate(sides))[1:]:
             ratios = [each[0][figure] / each[at][figure] for each in rounds]
             spread = f"{min(ratios):.2f} to {max(ratios):.2f}"
-            print(
-                f"ratio of {figure} to {peer}: {statistics.median(ratios):.2f} ({spread})"
-            )
+            print(f"ratio of {figure} to {peer}: {statistics.median(ratios):.2f} ({spread})")
         print()
 
     def http(self) -> None:
@@ -135,16 +117,12 @@ class Bench:
 
         def peer(*command: str) -> Side:
             def run() -> Figures:
-                output = subprocess.check_output(
-                    [*command, f"http://{address}/kv/1"], text=True
-                )
+                output = subprocess.check_output([*command, f"http://{address}/kv/1"], text=True)
                 return {"ops/s": float(re.findall(r"Requests/sec:\s*(\S+)", output)[0])}
 
             return run
 
-        with server(
-            [self.nginx, "-p", str(self.directory), "-c", str(config)], address
-        ):
+        with server([self.nginx, "-p", str(self.directory), "-c", str(config)], address):
             system = {"name": "nginx", "at": [address], "read": READ}
             sides: dict[str, Side] = {
                 "declared HTTP": lambda: self.tribunal(system),
@@ -155,56 +133,32 @@ class Bench:
 
     def grpc(self) -> None:
         address, peer = free_address(), f"http://{free_address()}"
-        etcd = [
-            "etcd",
-            f"--data-dir={self.directory}/etcd",
-            f"--listen-peer-urls={peer}",
-        ]
-        etcd += [
-            f"--{flag}-client-urls=http://{address}" for flag in ("listen", "advertise")
-        ]
+        etcd = ["etcd", f"--data-dir={self.directory}/etcd", f"--listen-peer-urls={peer}"]
+        etcd += [f"--{flag}-client-urls=http://{address}" for flag in ("listen", "advertise")]
         read = {
             "call": "etcdserverpb.KV/Range",
             "message": {"key": "{{ key|b64 }}"},
             "value": "body.kvs[0].value|unb64|int",
         }
         proto = Path(__file__).resolve().parent.parent / "examples/etcd-grpc/etcd.proto"
-        declared = {
-            "name": "etcd-grpc",
-            "at": [address],
-            "grpc": {"proto": str(proto)},
-            "read": read,
-        }
+        declared = {"name": "etcd-grpc", "at": [address], "grpc": {"proto": str(proto)}, "read": read}
         with server(etcd, address):
             sides: dict[str, Side] = {
                 "declared gRPC": lambda: self.tribunal(declared),
-                "built-in etcd client": lambda: self.tribunal(
-                    {"name": "etcd", "at": [address]}
-                ),
+                "built-in etcd client": lambda: self.tribunal({"name": "etcd", "at": [address]}),
             }
             self.alternate("ops/s", sides)
 
     def program(self) -> None:
-        command = [
-            sys.executable,
-            "-S",
-            "-c",
-            PROGRAM.replace("{", "\\x7b").replace("}", "\\x7d"),
-        ]
+        command = [sys.executable, "-S", "-c", PROGRAM.replace("{", "\\x7b").replace("}", "\\x7d")]
 
         def bare() -> Figures:
             """The same programs, each sent a line as soon as the last round has been answered."""
             pipes = [
-                subprocess.Popen(
-                    command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0
-                )
+                subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
                 for _ in range(CLIENTS)
             ]
-            ends = [
-                (each.stdin, each.stdout)
-                for each in pipes
-                if each.stdin and each.stdout
-            ]
+            ends = [(each.stdin, each.stdout) for each in pipes if each.stdin and each.stdout]
             count, began = 0, 0.0
             while count == 0 or time.monotonic() < began + SECONDS:
                 for requests, _ in ends:
@@ -220,27 +174,13 @@ class Bench:
         # The programs answer by themselves, so the node only has to accept connections.
         with socket.create_server(("127.0.0.1", 0), backlog=1024) as node:
             at = [f"127.0.0.1:{node.getsockname()[1]}"]
-            system = {
-                "name": "program",
-                "at": at,
-                "client": command,
-                "operations": ["read"],
-            }
-            self.alternate(
-                "ops/s",
-                {"client programs": lambda: self.tribunal(system), "bare pipes": bare},
-            )
+            system = {"name": "program", "at": at, "client": command, "operations": ["read"]}
+            self.alternate("ops/s", {"client programs": lambda: self.tribunal(system), "bare pipes": bare})
 
     def nginx_node(self, config: str) -> Json:
         return {
             "files": {"nginx.conf": config.replace("ADDRESS", "{{ node.main }}")},
-            "start": [
-                self.nginx,
-                "-p",
-                "{{ node.data }}",
-                "-c",
-                "{{ node.data }}/nginx.conf",
-            ],
+            "start": [self.nginx, "-p", "{{ node.data }}", "-c", "{{ node.data }}/nginx.conf"],
         }
 
     def proxy(self) -> None:
@@ -256,42 +196,26 @@ class Bench:
 
     def tap(self) -> None:
         """Only messages between nodes are tapped, so one nginx relays each read to another."""
-        roles = {
-            "store": self.nginx_node(NGINX),
-            "relay": {"clients": True, **self.nginx_node(RELAY)},
-        }
+        roles = {"store": self.nginx_node(NGINX), "relay": {"clients": True, **self.nginx_node(RELAY)}}
         system = {"name": "nginx", "roles": roles, "read": READ}
 
         # Either fault puts the proxy between the nodes throughout, and one with `when` adds the tap.
         def ending_with(fault: Json) -> Side:
-            plan = {
-                "steps": [{"at": f"{SECONDS * 1000 - 5}ms", "for": "1ms", "do": fault}]
-            }
+            plan = {"steps": [{"at": f"{SECONDS * 1000 - 5}ms", "for": "1ms", "do": fault}]}
             return lambda: self.tribunal(system, nemesis=plan)
 
         sides = {
-            "proxy with the tap": ending_with(
-                {"fault": "delay-request", "when": {"request": "GET"}}
-            ),
-            "proxy without the tap": ending_with(
-                {"fault": "partition", "shape": "isolate-one"}
-            ),
+            "proxy with the tap": ending_with({"fault": "delay-request", "when": {"request": "GET"}}),
+            "proxy without the tap": ending_with({"fault": "partition", "shape": "isolate-one"}),
         }
         self.alternate("ops/s", sides)
 
 
 def main() -> None:
     cases = ["http", "grpc", "program", "proxy", "tap"]
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawTextHelpFormatter
-    )
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("binary", type=Path)
-    parser.add_argument(
-        "cases",
-        nargs="*",
-        metavar="case",
-        help=f"any of {', '.join(cases)}; default: all",
-    )
+    parser.add_argument("cases", nargs="*", metavar="case", help=f"any of {', '.join(cases)}; default: all")
     parser.add_argument("--rounds", type=int, default=5)
     args = parser.parse_args()
     if not set(args.cases) <= set(cases):
