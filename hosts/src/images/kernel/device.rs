@@ -50,7 +50,7 @@ impl Device {
 
     /// Makes `n1` a new, empty and synced directory. Returns its parent.
     pub(super) fn reset(&self) -> PathBuf {
-        shell("rm -rf live/n1* live/other; mkdir live/n1; : > live/other; sync -f live", self.top.path());
+        shell("rm -rf live/n1* live/other*; mkdir live/n1; : > live/other; sync -f live", self.top.path());
         self.top.path().join("live")
     }
 

@@ -3,6 +3,7 @@
 import contextlib
 import ctypes
 import errno
+import itertools
 import os
 import sys
 from collections.abc import Callable
@@ -38,6 +39,11 @@ def fill(ballast: str) -> None:
             while True:
                 os.write(file, bytes(size))
         libc.syncfs(file)
+    # A file with four extents cannot take the last block, since a fifth needs a block for the extent tree as well.
+    with contextlib.suppress(OSError):
+        for number in itertools.count():
+            os.write(fd(f"{ballast}-{number}", os.O_CREAT), bytes(PAGE))
+    libc.syncfs(file)
 
 
 CALLS: dict[str, Callable[[], object]] = {
