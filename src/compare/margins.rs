@@ -67,6 +67,11 @@ impl Margins {
         self.given.iter().find(|margin| margin.kind == kind).map(|margin| margin.share)
     }
 
+    /// The kinds that the user has asked for by name.
+    pub(super) fn required(&self) -> impl Iterator<Item = Kind> {
+        self.given.iter().filter_map(|margin| margin.kind).filter(|kind| self.requires(*kind))
+    }
+
     /// Whether the user has asked for this kind by name.
     pub(super) fn requires(&self, kind: Kind) -> bool {
         self.given(Some(kind)).is_some_and(f64::is_finite)

@@ -60,12 +60,18 @@ pub(super) fn conclude(comparison: &mut Comparison, measurements: Measurements, 
             "To decide it, store more runs, or let `compare TEST --base … --new …` alternate the builds.";
         comparison.warnings.push(format!("{reason} {advice}"));
     }
-    for (kind, words) in [(Kind::Cpu, "CPU time"), (Kind::Mean, "mean latency")] {
-        if margins.requires(kind) && comparison.figures.iter().all(|row| row.kind != kind) {
-            comparison.warnings.push(format!("The {words} of these results cannot be compared."));
-        }
-    }
+    let is_compared =
+        |kind: &Kind| comparison.figures.iter().any(|row| row.kind == *kind && row.change.is_some());
+    let missing =
+        Vec::from_iter(margins.required().filter(|kind| !is_compared(kind)).map(|kind| kind.label("")));
     (comparison.exit_code, comparison.reason) = match code {
+        exit::VALID | exit::UNKNOWN if !missing.is_empty() => (
+            exit::UNKNOWN,
+            format!(
+                "`--margin` names a figure that these results do not have on both sides: {}.",
+                missing.join("; ")
+            ),
+        ),
         exit::UNKNOWN if much_worse.is_empty() => (
             exit::VALID,
             "This exits with 0 only because no median or well-sampled p99 is much worse.".to_owned(),
@@ -191,6 +197,28 @@ mod tests {
         ] {
             let comparison = compared(kind, [&[1.0; 3], &new], requests);
             assert_eq!((comparison.exit_code, comparison.warnings.len()), (code, 1), "{kind:?} {new:?}");
+        }
+    }
+
+    #[test]
+    fn a_margin_for_a_figure_that_one_side_lacks_prevents_a_pass() {
+        for (margin, new_ms, code) in [
+            ("p50=9%", 1.0, 0),
+            ("9%", 1.0, 0),
+            ("cpu=none", 1.0, 0),
+            ("cpu=9%", 1.0, 2),
+            ("mean=9%", 1.0, 2),
+            ("cpu=9%", 2.0, 3),
+        ] {
+            let (mut all, mut comparison) =
+                (Measurements::default(), Comparison::new("t", Default::default()));
+            for (kind, side, ms) in
+                [(Kind::P50, 0, 1.0), (Kind::P50, 1, new_ms), (Kind::Cpu, 1, 1.0)].repeat(8)
+            {
+                all.add(kind.label(""), kind, side, (ms, 100));
+            }
+            conclude(&mut comparison, all, &Margins::new(&[margin.parse().unwrap()]).unwrap());
+            assert_eq!(comparison.exit_code, code, "{margin}: {}", comparison.reason);
         }
     }
 
