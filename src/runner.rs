@@ -2,6 +2,7 @@
 
 mod client_threads;
 pub mod clock;
+pub(crate) mod cpu_time;
 pub(crate) mod crashes;
 pub(crate) mod doubt;
 mod excuses;

@@ -1,6 +1,7 @@
 //! Reads from Linux how much CPU time and memory the machine has to spare.
 
 use super::concurrency::Headroom;
+use crate::runner::cpu_time::CpuTime;
 use std::{fs, path::Path};
 
 /// The files of a memory cgroup in versions 2 and 1: its mount point, its limit, its use, and the key in `memory.stat`
@@ -10,31 +11,14 @@ const CGROUPS: [[&str; 4]; 2] = [
     ["/sys/fs/cgroup/memory", "memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file"],
 ];
 
-/// The CPU time of all cores so far, in ticks.
-#[derive(Clone, Copy)]
-pub(super) struct CpuTime {
-    idle: u64,
-    total: u64,
-}
-
-impl CpuTime {
-    pub(super) fn now() -> Option<CpuTime> {
-        let stat = fs::read_to_string("/proc/stat").ok()?;
-        // user, nice, system, idle, iowait, irq, softirq and steal. The fields after them are parts of the first two.
-        let ticks: Vec<u64> = stat.split_whitespace().skip(1).take(8).flat_map(str::parse).collect();
-        Some(CpuTime { idle: ticks.get(3)? + ticks.get(4)?, total: ticks.iter().sum() })
-    }
-
-    /// What there was to spare since this reading, which it replaces by a new one.
-    pub(super) fn advance(&mut self) -> Option<Headroom> {
-        let earlier = std::mem::replace(self, CpuTime::now()?);
-        let total = self.total.checked_sub(earlier.total).filter(|total| *total > 0)?;
-        Some(Headroom {
-            cores: std::thread::available_parallelism().ok()?.get() as f64,
-            idle: self.idle.saturating_sub(earlier.idle) as f64 / total as f64,
-            memory: available_memory()?,
-        })
-    }
+/// What there was to spare since a reading, which it replaces by a new one.
+pub(super) fn headroom(reading: &mut CpuTime) -> Option<Headroom> {
+    let earlier = std::mem::replace(reading, CpuTime::now()?);
+    Some(Headroom {
+        cores: std::thread::available_parallelism().ok()?.get() as f64,
+        idle: reading.available_since(earlier, 0)?,
+        memory: available_memory()?,
+    })
 }
 
 /// In bytes: the least that the machine and any cgroup of this process have left.
@@ -69,7 +53,7 @@ mod tests {
     fn the_kernel_reports_the_time_that_this_thread_computes() {
         let (mut reading, began) = (CpuTime::now().unwrap(), hosts::footprint::of_thread());
         while (hosts::footprint::of_thread() - began).as_millis() < 100 {}
-        let headroom = reading.advance().unwrap();
+        let headroom = headroom(&mut reading).unwrap();
         assert!((0.0..1.0).contains(&headroom.idle) && headroom.memory > 1 << 20, "{headroom:?}");
     }
 }

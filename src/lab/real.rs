@@ -1,10 +1,10 @@
 //! The [`Lab`] that runs tests for real, and prints a line for each.
 
-use super::{Claim, Lab, Overtime, Slot, concurrency::next_limit, machine::CpuTime, minutes, slots::Slots};
+use super::{Claim, Lab, Overtime, Slot, concurrency::next_limit, machine, minutes, slots::Slots};
 use crate::{
     campaign::{Outcome, RunSummary, Runner},
     diagnostic::Diagnostic,
-    runner::{options::RunOptions, progress},
+    runner::{cpu_time::CpuTime, options::RunOptions, progress},
     scenario::Test,
     time,
     trial::standby::Standby,
@@ -109,7 +109,9 @@ impl RealLab {
     fn adjust(&self, run: &RunSummary) {
         let Some((adjusted, cost)) = self.adjusted.as_ref().zip(run.cost) else { return };
         let (since, cpu) = &mut *adjusted.lock();
-        let Some(headroom) = (self.elapsed() >= *since + ADJUSTMENT).then(|| cpu.advance()).flatten() else {
+        let Some(headroom) =
+            (self.elapsed() >= *since + ADJUSTMENT).then(|| machine::headroom(cpu)).flatten()
+        else {
             return;
         };
         let (old, running) = (self.slots.limit(), self.running.lock().len());

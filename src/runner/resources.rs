@@ -1,13 +1,16 @@
 //! The CPU and memory use of the nodes and of the tester during the load.
 
-use crate::{runner::clock::Clock, time};
+use crate::{
+    runner::{clock::Clock, cpu_time::CpuTime},
+    time,
+};
 use hosts::{
     TestedCluster,
     footprint::{self, Footprint},
 };
 use parking_lot::Mutex;
 use serde::Serialize;
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{ops::Range, path::PathBuf, sync::Arc, time::Duration};
 
 /// The name of the tester's own process, which includes the link proxies.
 pub(crate) const TESTER: &str = "tester";
@@ -63,6 +66,7 @@ struct Sample {
     /// The time that a worker thread has been busy, on average.
     busy: Duration,
     processes: Vec<Option<Footprint>>,
+    machine: Option<CpuTime>,
 }
 
 /// Collects the samples of one run.
@@ -104,7 +108,7 @@ impl Sampler {
         let workers = metrics.num_workers();
         let busy: Duration = (0..workers).map(|worker| metrics.worker_total_busy_duration(worker)).sum();
         let processes = local.unwrap_or_default().into_iter().chain(nodes).collect();
-        Sample { time: self.clock.now(), busy: busy / workers as u32, processes }
+        Sample { time: self.clock.now(), busy: busy / workers as u32, processes, machine: CpuTime::now() }
     }
 
     /// Returns whether the samples were thinned out.
@@ -123,6 +127,21 @@ impl Sampler {
         let names = [TESTER, CLIENTS].map(str::to_owned).into_iter().chain(nodes);
         rates(&self.samples.lock(), names)
     }
+
+    /// For each interval, the share of the machine's CPU time that other processes left to the run.
+    pub(crate) fn available_cpu(&self) -> Vec<(Range<u64>, f64)> {
+        let of = |pair: &[Sample]| Some((pair[0].time..pair[1].time, available_cpu(&pair[0], &pair[1])?));
+        self.samples.lock().windows(2).filter_map(of).collect()
+    }
+}
+
+fn available_cpu(before: &Sample, after: &Sample) -> Option<f64> {
+    let used = before.processes.iter().zip(&after.processes).filter_map(|(before, after)| {
+        let total = after.as_ref()?.cpu_ns;
+        // A process that has been restarted used all of its time in this interval.
+        Some(before.and_then(|before| total.checked_sub(before.cpu_ns)).unwrap_or(total))
+    });
+    after.machine?.available_since(before.machine?, used.sum())
 }
 
 fn rates(samples: &[Sample], names: impl Iterator<Item = String>) -> Resources {
@@ -162,7 +181,13 @@ mod tests {
         let sample = |(second, cpu_ms): (u64, Option<u64>)| {
             let used = cpu_ms.map(|ms| serde_json::json!({"cpu_ns": ms * 1_000_000, "memory": 7}));
             let used = used.map(|used| serde_json::from_value(used).unwrap());
-            Sample { time: second * 1_000_000_000, busy: Duration::ZERO, processes: vec![used, None] }
+            let machine = Some(CpuTime { idle: 50 * second, total: 200 * second });
+            Sample {
+                time: second * 1_000_000_000,
+                busy: Duration::ZERO,
+                processes: vec![used, None],
+                machine,
+            }
         };
         let samples: Vec<Sample> =
             (0..).zip([Some(0), Some(500), None, Some(900), Some(20), Some(120)]).map(sample).collect();
@@ -171,5 +196,7 @@ mod tests {
         assert_eq!(node.cpu, [Some(0.5), None, None, None, Some(0.1)]);
         assert_eq!(resources.mean(&node.cpu, (0, u64::MAX)), Some(0.3));
         assert_eq!(resources.mean(&node.cpu, (1_000_000_000, 2_000_000_000)), None);
+        let available = samples.windows(2).map(|pair| available_cpu(&pair[0], &pair[1]).unwrap());
+        assert_eq!(Vec::from_iter(available), [0.5, 0.25, 0.7, 0.26, 0.3]);
     }
 }

@@ -38,17 +38,20 @@ pub(crate) struct Traffic {
     pub(crate) stalls: BTreeSet<usize>,
     /// When the injection of each step began. Its receipt only says when that was complete.
     pub(crate) injections: BTreeMap<usize, u64>,
+    /// For spans in nanoseconds, the share of the machine's CPU time that other processes left to the run.
+    pub(crate) available_cpu: Vec<(Range<u64>, f64)>,
 }
 
 impl Traffic {
     pub(crate) fn new(load: Range<u64>) -> Traffic {
-        let (series, stalls, injections) = Default::default();
+        let (series, stalls, injections, available_cpu) = Default::default();
         Traffic {
             start_ns: load.start,
             tick_ns: TICK.max((load.end - load.start) / TICKS),
             series,
             stalls,
             injections,
+            available_cpu,
         }
     }
 

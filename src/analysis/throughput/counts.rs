@@ -167,6 +167,17 @@ impl<'a> Load<'a> {
         self.ns(ticks) as f64 / 1e9
     }
 
+    /// The mean share of the machine's CPU time that other processes left to the run, if it was sampled in a span.
+    pub(super) fn available_cpu(&self, span: &Ticks) -> Option<f64> {
+        let (mut sum, mut ticks) = (0.0, 0);
+        for (during, share) in &self.traffic.available_cpu {
+            let [start, end] = [during.start, during.end].map(|ns| self.traffic.tick(ns));
+            let overlap = end.min(span.end).saturating_sub(start.max(span.start));
+            (sum, ticks) = (sum + share * overlap as f64, ticks + overlap);
+        }
+        (ticks > 0).then(|| sum / ticks as f64)
+    }
+
     /// Whether the tester stalled for over a quarter of a span.
     pub(super) fn has_stalled(&self, span: &Ticks) -> bool {
         4 * self.traffic.stalls.range(span.clone()).count() > span.len()

@@ -19,6 +19,8 @@ const BACK_IN_CLOSED_LOOP: f64 = 0.8;
 const SLOW_START: f64 = 0.6;
 /// One dip of this length does not undo a return.
 const HICCUP_NS: u64 = 1_000_000_000;
+/// Other processes may explain a lower rate if their share of the machine's CPU time has grown by this much.
+const CONTENTION: f64 = 0.1;
 
 /// What one fault did to the rate of successes. `docs/reference/results-json.md` describes the fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -74,6 +76,7 @@ pub(super) fn judge(plan: &RunPlan, load: &Load, findings: &mut Findings) -> Vec
         findings.doubts.extend((*wanted != Default::default()).then(|| why.to_owned()));
         return dips;
     };
+    findings.warnings.extend(rates.lowered_baseline().filter(|_| *wanted != Default::default()));
     let faults = || load.faults.iter().zip(&dips);
     if let Some(limit) = wanted.max_drop {
         faults().for_each(|(fault, dip)| rates.judge_drop(fault, dip, limit, findings));
@@ -226,6 +229,39 @@ impl<'a> Rates<'a> {
         }
     }
 
+    /// By what factor other processes may have lowered the rate of a closed loop in `span`, compared with `other`.
+    fn contention(&self, span: &Ticks, other: &Ticks) -> Option<f64> {
+        let (less, more) = self.load.available_cpu(span).zip(self.load.available_cpu(other))?;
+        (self.load.due(span).is_none() && more - less >= CONTENTION).then(|| less / more)
+    }
+
+    /// Notes that a span is below the `wanted` level. That is a miss unless other processes can explain it.
+    fn miss(
+        &self,
+        (span, wanted): (&Ticks, f64),
+        name: &str,
+        message: String,
+        dip: &Dip,
+        findings: &mut Findings,
+    ) {
+        match self.contention(span, &self.baseline).filter(|factor| self.level(span) > wanted * factor) {
+            Some(factor) => findings.doubts.push(format!(
+                "{message}, but other processes left {:.0} % less CPU time than before the faults; use a quieter machine or a fixed rate",
+                100.0 * (1.0 - factor)
+            )),
+            None => findings.miss(self.load, span, name, message, json!(dip)),
+        }
+    }
+
+    /// A warning if other processes may have lowered the baseline by enough to hide a loss.
+    fn lowered_baseline(&self) -> Option<String> {
+        let factor = self.contention(&self.baseline, &(self.baseline.end..self.load.end))?;
+        (factor < self.back).then(|| format!(
+            "other processes left {:.0} % less CPU time before the first fault than after it, which can hide a loss of throughput",
+            100.0 * (1.0 - factor)
+        ))
+    }
+
     fn judge_drop(&self, fault: &Fault, dip: &Dip, limit: f64, findings: &mut Findings) {
         let Some(drop) = dip.drop.filter(|drop| *drop > limit) else { return };
         let message =
@@ -233,7 +269,7 @@ impl<'a> Rates<'a> {
         let span = self.affected(fault, dip);
         let mut lowest = doubling(self.interval, span.len()).map(|length| self.lowest(&span, length));
         match lowest.find(|part| self.is_below(part, 1.0 - limit, span.len() / part.len())) {
-            Some(part) => findings.miss(self.load, &part, "max-drop", message, json!(dip)),
+            Some(part) => self.miss((&part, 1.0 - limit), "max-drop", message, dip, findings),
             None => {
                 findings.doubts.push(format!("{message}, but there were too few requests to rule out chance"))
             }
@@ -263,7 +299,7 @@ impl<'a> Rates<'a> {
             )
         };
         if let Some(span) = low.iter().rfind(|span| self.is_below(span, 1.0, window.len() / self.interval)) {
-            findings.miss(self.load, span, "throughput-within", message(span), json!(dip));
+            self.miss((span, self.back), "throughput-within", message(span), dip, findings);
         } else if let Some(span) = low.last().filter(|span| span.len() + bound == window.len()) {
             findings
                 .doubts
@@ -289,7 +325,7 @@ impl<'a> Rates<'a> {
         if were_clients_stuck {
             findings.doubts.push(format!("{message}, but clients were still waiting for earlier requests; add clients or lower `op-timeout`"));
         } else if self.is_below(&late, 1.0, window.len() / self.interval) {
-            findings.miss(load, &late, "throughput-within", message, json!(dip));
+            self.miss((&late, self.back), "throughput-within", message, dip, findings);
         } else {
             findings.doubts.push(format!("{message}, but there were too few requests to rule out chance"));
         }

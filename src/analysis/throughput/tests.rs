@@ -20,6 +20,8 @@ type Truth = fn(f64, &str, usize) -> f64;
 #[derive(Clone, Copy)]
 struct Case {
     rate: u32,
+    /// The test then gives no rate, and `rate` is what the clients reach.
+    is_closed: bool,
     faults: &'static [u64],
     truth: Truth,
     failure: Fate,
@@ -27,7 +29,7 @@ struct Case {
 }
 
 fn case(truth: Truth) -> Case {
-    Case { rate: 100, faults: &[9], truth, failure: Fate::Failed, amend: |_| () }
+    Case { rate: 100, is_closed: false, faults: &[9], truth, failure: Fate::Failed, amend: |_| () }
 }
 
 fn ns(seconds: u64) -> u64 {
@@ -71,7 +73,7 @@ impl Case {
     fn expect(self, objectives: &str, allowed: &[Validity]) -> Vec<Dip> {
         let test = format!(
             "{{cluster: {{nodes: 3}}, nemesis: none, load: {{rate: {}}}, objectives: {{{objectives}}}}}",
-            self.rate
+            if self.is_closed { 0 } else { self.rate }
         );
         let (mut plan, mut all) =
             (RunPlan::new(&installed::parse("test", &test).unwrap(), 0).unwrap(), vec![]);
@@ -152,6 +154,24 @@ fn the_tester_is_not_held_against_the_system() {
         Case { amend: refused_backlog, ..case(|_, _, _| 1.0) }.expect(objective, &[Valid]);
         Case { amend: |it| it.note_stall(ns(10)..ns(30)), ..case(|t, _, _| low_if(t > 10.0)) }
             .expect(objective, &[Unknown]);
+    }
+}
+
+#[test]
+fn other_processes_that_can_explain_a_slower_closed_loop_leave_it_unknown() {
+    fn available<const BEFORE: u8, const AFTER: u8>(traffic: &mut Traffic) {
+        let [before, after] = [BEFORE, AFTER].map(|percent| f64::from(percent) / 100.0);
+        traffic.available_cpu = vec![(0..ns(9), before), (ns(9)..ns(30), after)];
+    }
+    let halved = Case { is_closed: true, ..case(|t, _, _| if t > 10.0 { 0.5 } else { 1.0 }) };
+    let contended = Case { amend: available::<100, 45>, ..halved };
+    contended.expect(RATE, &[Unknown]);
+    Case { rate: 400, truth: |_, _, _| 1.0, ..contended }.expect(RATE, &[Valid]);
+    Case { truth: |t, _, _| low_if(t > 10.0), ..contended }.expect(RATE, &[Missed]);
+    Case { is_closed: false, ..contended }.expect(RATE, &[Missed]);
+    contended.expect("recovery: {max-drop: 0.5}", &[Missed]);
+    for amend in [|_: &mut Traffic| (), available::<100, 85>, available::<8, 4>, available::<45, 100>] {
+        Case { amend, ..halved }.expect(RATE, &[Missed]);
     }
 }
 

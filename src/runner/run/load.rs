@@ -133,7 +133,7 @@ pub(super) async fn apply(
     record.capacity = shared.service.lock().capacity();
     record.conflicts = shared.service.lock().conflicts.clone().into_iter().collect();
     let traffic = shared.service.lock().traffic.take();
-    trial.notes.lock().traffic = traffic;
+    trial.notes.lock().traffic = traffic.map(|it| Traffic { available_cpu: resources.available_cpu(), ..it });
     Ok(load)
 }
 
