@@ -89,7 +89,7 @@ impl Question {
                     (classified, _) => return classified.map(|()| response),
                 },
             };
-            self.redirect(request, &mut rendered, &location)?;
+            self.redirect(request, &mut rendered, &location).map_err(after_redirect)?;
         }
         Err(after_redirect(Unclear::Fail(format!("it was redirected more than {MOST_REDIRECTS} times"))))
     }

@@ -56,7 +56,9 @@ async fn by_path(location: String) -> Mock {
 async fn a_write_whose_redirect_leads_nowhere_may_have_happened() {
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    for location in [format!("http://{}/200", closed.local_addr().unwrap()), "/307".to_owned()] {
+    let [plain, secure] =
+        ["http", "https"].map(|scheme| format!("{scheme}://{}/200", closed.local_addr().unwrap()));
+    for location in [plain, secure, "http://[".to_owned(), "/307".to_owned()] {
         let server = by_path(location).await;
         for (request, expected) in [("{put: /307}", "info"), ("[{get: /307}, {put: /200}]", "fail")] {
             assert_eq!(kind(&reserve(server.address, &format!("reserve: {request}")).await), expected);
@@ -130,7 +132,7 @@ async fn credentials_stay_in_the_cluster() {
             "settings: {{token: sesame-street}}, http: {{headers: {{Authorization: a}}}}, reserve: {request}"
         );
         let outcome = reserve(node.address, &keys).await;
-        assert_eq!(kind(&outcome), if followed { "ok" } else { "fail" }, "{request}");
+        assert_eq!(kind(&outcome), if followed { "ok" } else { "info" }, "{request}");
         assert!(!format!("{outcome:?}").contains("sesame"));
         let seen = ["PUT", "if-match", "x-key", "authorization", "x-token"]
             .map(|text| outside.counts(text).contains(&1));
