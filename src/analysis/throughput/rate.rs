@@ -229,7 +229,7 @@ impl<'a> Rates<'a> {
         }
     }
 
-    /// By what factor other processes may have lowered the rate of a closed loop in `span`, compared with `other`.
+    /// By what factor other processes lowered the CPU time available to a closed loop in `span`, compared with `other`.
     fn contention(&self, span: &Ticks, other: &Ticks) -> Option<f64> {
         let (less, more) = self.load.available_cpu(span).zip(self.load.available_cpu(other))?;
         (self.load.due(span).is_none() && more - less >= CONTENTION).then(|| less / more)
@@ -244,7 +244,8 @@ impl<'a> Rates<'a> {
         dip: &Dip,
         findings: &mut Findings,
     ) {
-        match self.contention(span, &self.baseline).filter(|factor| self.level(span) > wanted * factor) {
+        // The rate can fall further than the CPU time, since each wake-up also waits for a core.
+        match self.contention(span, &self.baseline).filter(|factor| self.level(span) > wanted * factor.powi(2)) {
             Some(factor) => findings.doubts.push(format!(
                 "{message}, but other processes left {:.0} % less CPU time than before the faults; use a quieter machine or a fixed rate",
                 100.0 * (1.0 - factor)

@@ -167,10 +167,15 @@ fn other_processes_that_can_explain_a_slower_closed_loop_leave_it_unknown() {
     let contended = Case { amend: available::<100, 45>, ..halved };
     contended.expect(RATE, &[Unknown]);
     Case { rate: 400, truth: |_, _, _| 1.0, ..contended }.expect(RATE, &[Valid]);
-    Case { truth: |t, _, _| low_if(t > 10.0), ..contended }.expect(RATE, &[Missed]);
+    for (truth, verdict) in [
+        ((|t, _, _| if t > 10.0 { 0.25 } else { 1.0 }) as Truth, Unknown),
+        (|t, _, _| if t > 10.0 { 0.05 } else { 1.0 }, Missed),
+    ] {
+        Case { truth, ..contended }.expect(RATE, &[verdict]);
+    }
     Case { is_closed: false, ..contended }.expect(RATE, &[Missed]);
     contended.expect("recovery: {max-drop: 0.5}", &[Missed]);
-    for amend in [|_: &mut Traffic| (), available::<100, 85>, available::<8, 4>, available::<45, 100>] {
+    for amend in [|_: &mut Traffic| (), available::<100, 89>, available::<8, 4>, available::<45, 100>] {
         Case { amend, ..halved }.expect(RATE, &[Missed]);
     }
 }
