@@ -60,8 +60,12 @@ pub(super) fn conclude(comparison: &mut Comparison, measurements: Measurements, 
             "To decide it, store more runs, or let `compare TEST --base … --new …` alternate the builds.";
         comparison.warnings.push(format!("{reason} {advice}"));
     }
-    let is_compared =
-        |kind: &Kind| comparison.figures.iter().any(|row| row.kind == *kind && row.change.is_some());
+    let is_compared = |kind: &Kind| {
+        // The median of a request path is optional, since a build may no longer take that path.
+        let is_needed = |row: &&Row| row.kind == *kind && (*kind != Kind::P50 || row.operation.is_some());
+        let mut rows = comparison.figures.iter().filter(is_needed).peekable();
+        !measurements.lacks_curve && rows.peek().is_some() && rows.all(|row| row.change.is_some())
+    };
     let missing =
         Vec::from_iter(margins.required().filter(|kind| !is_compared(kind)).map(|kind| kind.label("")));
     (comparison.exit_code, comparison.reason) = match code {
@@ -118,6 +122,8 @@ type Latencies = BTreeMap<u64, Vec<f64>>;
 #[derive(Default)]
 pub(super) struct Measurements {
     pub(super) figures: Vec<Figure>,
+    /// Whether a curve of one side was left out because the other side has none of its name.
+    pub(super) lacks_curve: bool,
     latencies: BTreeMap<String, [Latencies; 2]>,
 }
 
@@ -215,7 +221,10 @@ mod tests {
             for (kind, side, ms) in
                 [(Kind::P50, 0, 1.0), (Kind::P50, 1, new_ms), (Kind::Cpu, 1, 1.0)].repeat(8)
             {
-                all.add(kind.label(""), kind, side, (ms, 100));
+                all.add(kind.label("read"), kind, side, (ms, 100)).operation = Some("read".to_owned());
+            }
+            for side in 0..2 {
+                all.add(Kind::Cpu.label("another test"), Kind::Cpu, side, (1.0, 100));
             }
             conclude(&mut comparison, all, &Margins::new(&[margin.parse().unwrap()]).unwrap());
             assert_eq!(comparison.exit_code, code, "{margin}: {}", comparison.reason);

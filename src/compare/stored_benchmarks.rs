@@ -65,6 +65,7 @@ fn measure(sides: &[Vec<Summary>; 2], comparison: &mut Comparison) -> Result<Mea
             .map(|side| side.iter().copied().filter(|curve| is_single || curve.name == *name).collect());
         let (Some(base), Some(_)) = (own[0].first(), own[1].first()) else {
             comparison.warnings.push(format!("Only one side has the curve {name}."));
+            all.lacks_curve = true;
             continue;
         };
         if let Some(other) = own.iter().flatten().find(|curve| curve.conditions != base.conditions) {
