@@ -189,9 +189,13 @@ impl Figure {
         let (Evidence { difference, interval, factor }, pooled, at_least) = match self.design {
             Design::Paired { pooled } => (self.of_pairs(&costs, pooled, limit, risk), pooled, None),
             Design::Independent { at_least } => {
-                let interval =
-                    Estimate::between(&costs[0], &costs[1]).map(|estimate| estimate.interval(risk));
-                (Evidence { interval, ..unpaired }, None, at_least)
+                // Trimming would hide a regression in a few runs, so the interval also covers the mean of all.
+                let means = self.values.each_ref().map(|side| side.iter().sum::<f64>() / side.len() as f64);
+                let interval = Estimate::between(&costs[0], &costs[1]).map(|estimate| {
+                    let (low, high) = estimate.interval(risk);
+                    (low, high.max(kind.cost(means[1]) - kind.cost(means[0])))
+                });
+                (Evidence { interval, ..unpaired }, interval.and(Some(means)), at_least)
             }
             Design::Disturbed => (unpaired, None, None),
         };

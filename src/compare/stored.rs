@@ -232,6 +232,13 @@ mod tests {
     }
 
     #[test]
+    fn one_slow_run_among_many_is_not_trimmed_away() {
+        let words = [1.0, 3.0]
+            .map(|ms| compared(Kind::P50, [&[1.0; 8], &[1.0, 1.0, ms, 1.0, 1.0, 1.0, 1.0, 1.0]], 100).word());
+        assert_eq!(words, ["VALID", "UNDECIDED"]);
+    }
+
+    #[test]
     fn ten_runs_with_stalls_keep_both_risks_and_show_a_quarter_more() {
         let rng = &mut ChaCha8Rng::seed_from_u64(1);
         let mut runs = |ms: f64| {
