@@ -118,6 +118,11 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let margins = Margins::new(&args.margin).map_err(anyhow::Error::msg).or_arguments()?;
     let root = args.output.store.get();
     if let Some((base, new)) = args.common.test.as_ref().zip(args.candidate.as_ref()) {
+        let output = args.output.store.store.as_ref().and_then(|root| fs::canonicalize(root).ok());
+        if output.is_some() && [fs::canonicalize(base).ok(), fs::canonicalize(new).ok()].contains(&output) {
+            let why = "`--store` names one of the two inputs, whose junit.xml would be replaced; choose another directory";
+            return Err(anyhow::Error::msg(why)).or_arguments();
+        }
         let comparison = stored::compare([base.as_ref(), new], &margins).or_arguments()?;
         let store =
             args.output.store.store.as_ref().map(|root| create_store(root, &comparison.name)).transpose()?;
