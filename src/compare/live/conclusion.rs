@@ -93,7 +93,7 @@ pub(super) fn conclude(
             comparison.budget_needed_seconds = minutes.map(|minutes| 60 * minutes);
             let advice = match minutes {
                 Some(minutes) => format!("About `--budget {minutes}m` would decide it."),
-                None => "A change is so close to its margin that even a thousand times the budget might not decide it.".to_owned(),
+                None => "A change is too close to its margin, for this much noise, to estimate a budget. Try a much larger `--budget` or a wider `--margin`.".to_owned(),
             };
             (code, format!("{reason} {advice}"))
         }
