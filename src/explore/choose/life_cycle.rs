@@ -377,7 +377,7 @@ impl Entry {
         self.reached += usize::from(evidence.is_ok());
         // A crash of an aged cluster is worth a try, whatever was seen of its background work.
         if evidence.is_ok() || self.state == State::Background {
-            self.add_aims(aims::list(&self.state, terrain, &events), ledger);
+            self.add_aims(aims::list(&self.state, terrain, &events), terrain, ledger);
         }
         let evidence = match self.state {
             // A new version that refuses to start leaves the run without a verdict.
@@ -413,13 +413,16 @@ impl Entry {
         reached
     }
 
-    fn add_aims(&mut self, aims: Vec<Aim>, ledger: &mut Ledger) {
+    fn add_aims(&mut self, aims: Vec<Aim>, terrain: &Terrain<'_>, ledger: &mut Ledger) {
+        let target = self.state.targets(terrain).pop();
         for aim in aims {
             if self.aims.iter().all(|known| known.aim.name() != aim.name()) {
                 let goal = Requirement::Aim { state: self.state.name().to_owned(), fault: aim.name() };
                 let has_hit =
                     goal.stored_name().is_some_and(|name| ledger.earlier().evidence.contains(&name));
-                ledger.plan(goal, false, Duration::ZERO);
+                let rounds =
+                    target.as_ref().map(|it| aim.rounds(&self.state, terrain, it)).unwrap_or_default();
+                ledger.plan(goal, false, Duration::from_millis(length(terrain, &rounds)));
                 self.aims.push(Tracked { aim, survey: self.surveys - 1, tries: has_hit.into(), has_hit });
             }
         }

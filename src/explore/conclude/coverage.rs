@@ -16,7 +16,7 @@ pub(crate) struct Coverage {
     pub(crate) points_fired: usize,
     pub(crate) message_points_seen: usize,
     pub(crate) message_points_fired: usize,
-    /// An estimate of the further budget for the probes and points that time did not suffice for.
+    /// An estimate of the further budget for the probes, points and aimed faults that were not tried.
     pub(crate) rest_needs: Span,
 }
 
@@ -26,7 +26,7 @@ impl Coverage {
         let ((probes_with_verdict, probes), messages) = (evidence.probes(), &log.message_points);
         let time = |goal: &Goal| match goal.requirement {
             Requirement::Probe(_) => goal.load + overhead,
-            Requirement::CrashPoint(_) | Requirement::Message { .. } => goal.load,
+            Requirement::CrashPoint(_) | Requirement::Message { .. } | Requirement::Aim { .. } => goal.load,
             _ if goal.is_mandatory => goal.load,
             _ => Duration::ZERO,
         };
@@ -68,7 +68,7 @@ impl Coverage {
         let (done, rest_needs) = (self.done()?, self.rest_needs);
         Some(match rest_needs.is_zero() {
             true => format!("{done}."),
-            false => format!("{done}; the rest needs about {rest_needs} more of --budget."),
+            false => format!("{done}; what was not tried needs about {rest_needs} more of --budget."),
         })
     }
 }

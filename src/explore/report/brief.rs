@@ -126,12 +126,11 @@ fn not_tried(s: &Summary) -> String {
             None => names.push(skipped.what.clone()),
         }
     }
-    let apart = if counts.contains_key(&Unit::AimedFault) { ", apart from the aimed faults" } else { "" };
     let all =
         Vec::from_iter(counts.into_iter().map(|(unit, number)| count(number, unit.noun())).chain(names));
     let rest = s.coverage.rest_needs;
     let budget = match s.crash_images.as_ref().and_then(|images| images.needed_budget) {
-        _ if !rest.is_zero() => format!("; needs about {rest} more of --budget{apart}"),
+        _ if !rest.is_zero() => format!("; needs about {rest} more of --budget"),
         Some(budget) => format!("; needs about --budget {budget}"),
         None => String::new(),
     };

@@ -61,6 +61,16 @@ fn a_pass_needs_a_verdict_on_an_aimed_fault() {
 }
 
 #[test]
+fn untried_aimed_faults_ask_for_more_budget() {
+    for (minutes, has_untried) in [(4, true), (30, false)] {
+        let Summary { coverage, states, .. } = campaign(&correct(), REGISTER, &settings(minutes));
+        assert_eq!(coverage.probes_with_verdict, coverage.probes);
+        assert_eq!(states.iter().any(|it| it.aimed_faults_with_verdict < it.aimed_faults), has_untried);
+        assert_eq!(!coverage.rest_needs.is_zero(), has_untried, "{minutes} minutes");
+    }
+}
+
+#[test]
 fn a_pass_needs_a_verdict_on_the_upgrade() {
     let upgrade =
         "nemesis: {steps: [{at: 2s, for: 1s, do: {fault: restart, target: n2, set: {version: 2}}}]}";
