@@ -13,4 +13,4 @@ mod requirement;
 
 pub(super) use ledger::{Ledger, Note};
 pub(super) use observation::{Observation, ObservationId, Purpose, Role, Shortcut};
-pub(super) use requirement::{Goal, OWN_PLAN, Requirement, SNAPSHOT_INSTALL, sweep_name};
+pub(super) use requirement::{Goal, OWN_PLAN, RANDOM_FAULTS, Requirement, SNAPSHOT_INSTALL, sweep_name};

@@ -6,7 +6,7 @@ use super::{
     terrain::{Experiment, LEAD, Rounds, Script, Terrain, fault, length_of},
 };
 use crate::{
-    explore::scope::Subject,
+    explore::{record::RANDOM_FAULTS, scope::Subject},
     scenario::{Test, plan::stream},
     trial::swarm::{MIXES, one_of, retry},
 };
@@ -37,7 +37,7 @@ pub(super) fn draw(mut terrain: Terrain<'_>, turn: usize, rng: &mut ChaCha8Rng) 
         Some((name, pattern)) => (*name, repeated(&mut draw, pattern)?),
         None => {
             let pool = pool(&mut draw);
-            ("random faults", repeated(&mut draw, |draw| Some(random_faults(draw, &pool)))?)
+            (RANDOM_FAULTS, repeated(&mut draw, |draw| Some(random_faults(draw, &pool)))?)
         }
     };
     let plan = json!({"links": {"delay": delay, "jitter": jitter}});

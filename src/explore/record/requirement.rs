@@ -11,6 +11,9 @@ use std::{collections::BTreeSet, time::Duration};
 /// The name of the probe that runs the fault plan of the test file.
 pub(crate) const OWN_PLAN: &str = "the test's own plan";
 
+/// The name of the swarm's runs that follow no pattern.
+pub(crate) const RANDOM_FAULTS: &str = "random faults";
+
 /// The state that a catch-up may reach, which is recognised by a guess.
 pub(crate) const SNAPSHOT_INSTALL: &str = "snapshot install";
 
@@ -94,9 +97,12 @@ impl Requirement {
         // A violation may end a run before its later steps.
         let missed = run.guards.iter().filter(|it| it.kind.is_missing_fault() && !observation.has_failed());
         let mut missed = Vec::from_iter(missed.map(|guard| guard.fault.as_ref()));
-        // A system may decline an action now and then, so its successes are what counts.
+        // A system may decline an action now and then, and random faults get in each other's way, so their successes
+        // are what counts.
+        let is_random = purpose.phase == Phase::Swarm && purpose.what == RANDOM_FAULTS;
         let has_succeeded = |kind: &AnyKind| {
-            run.effects.contains(&(kind.clone(), true)) && test.actions().contains(&kind.to_string())
+            run.effects.contains(&(kind.clone(), true))
+                && (is_random || test.actions().contains(&kind.to_string()))
         };
         missed.retain(|kind| purpose.what == OWN_PLAN || !kind.is_some_and(has_succeeded));
         let hit = run.effects.iter().filter(|(kind, is_seen)| *is_seen && !missed.contains(&Some(kind)));

@@ -76,6 +76,24 @@ fn each_named_workload_meets_each_named_fault() {
 }
 
 #[test]
+fn a_skipped_step_does_not_discount_the_random_faults_that_took_effect() {
+    for (phase, has_effect, valid) in
+        [(Phase::Swarm, true, Valid), (Phase::Swarm, false, Unknown), (Phase::Probe, true, Unknown)]
+    {
+        let skips_a_kill = |_, _: (&Test, &RunOptions), run: &mut RunSummary| {
+            if !run.effects.is_empty() {
+                run.effects.iter_mut().for_each(|(_, is_seen)| *is_seen = has_effect);
+                run.guards
+                    .push(Guard::new(GuardKind::StepMissed, "skipped").of_fault(FaultKind::Kill.into()));
+            }
+        };
+        let lab = Altered(Scripted::new(|_| None), skips_a_kill);
+        let summary = explore(&lab, &single_node(&[], &["kill"], &[phase]), &within(60), &|_| {}).unwrap();
+        assert_eq!(summary.valid, valid, "{phase:?}, {has_effect}: {:?}", summary.gaps);
+    }
+}
+
+#[test]
 fn what_is_named_needs_a_verdict_and_comes_first() {
     let subject = single_node(&[], &["kill", "pause"], &[Phase::Probe, Phase::Swarm]);
     let gaps = |seconds, script| explored(&subject, &within(seconds), script).0.gaps;
