@@ -165,13 +165,6 @@ fn netns_catches_a_bug_that_needs_such_faults() {
     }
 }
 
-#[test]
-fn netns_survives_the_rest() {
-    if can("netns", machine::namespaces().and(machine::fuse())) {
-        the_rest_is_survived("netns", "bit-flip");
-    }
-}
-
 /// `peers` makes one link slow, both ways, and leaves the others as they are.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_link_is_slow_and_the_others_stay_fast() {
@@ -263,32 +256,10 @@ fn docker_survives_everything() {
 }
 
 #[test]
-fn docker_catches_a_bug() {
-    if can("docker", machine::docker().and(machine::fuse())) {
-        bug_is_caught("docker", "quorum-off-by-one");
-    }
-}
-
-#[test]
 fn docker_delays_packets() {
     if can("docker", machine::docker()) {
         delays_are_netems("docker");
     }
-}
-
-#[test]
-fn docker_limits_processors_and_memory() {
-    if !can("docker", machine::docker()) {
-        return;
-    }
-    let faults = [
-        // Heartbeats alone exceed this limit, so it takes effect even while the load is stalled.
-        "fault: cpu-limit, target: leader, limit: {cpus: 0.01}",
-        // Nodes have grown by now, so that each exceeds this limit.
-        "fault: memory-limit, target: leader, limit: {memory-mb: 6}",
-        "fault: memory-limit, target: follower, limit: {memory-mb: 6}",
-    ];
-    survives(&["register", "--on", "docker", "--rate", "400", "--clients", "20"], &faults, 4);
 }
 
 /// Docker 20.10.24 can deadlock when two containers leave a network at once.
@@ -463,6 +434,35 @@ mod nightly {
                 folder.path(),
                 &["register", "--on", on, "--nemesis", plan, "--rate", rate, "--time-limit", "60s"],
             );
+        }
+    }
+
+    #[test]
+    fn netns_survives_the_rest() {
+        if can("netns", machine::namespaces().and(machine::fuse())) {
+            the_rest_is_survived("netns", "bit-flip");
+        }
+    }
+
+    #[test]
+    fn docker_limits_processors_and_memory() {
+        if !can("docker", machine::docker()) {
+            return;
+        }
+        let faults = [
+            // Heartbeats alone exceed this limit, so it takes effect even while the load is stalled.
+            "fault: cpu-limit, target: leader, limit: {cpus: 0.01}",
+            // Nodes have grown by now, so that each exceeds this limit.
+            "fault: memory-limit, target: leader, limit: {memory-mb: 6}",
+            "fault: memory-limit, target: follower, limit: {memory-mb: 6}",
+        ];
+        survives(&["register", "--on", "docker", "--rate", "400", "--clients", "20"], &faults, 4);
+    }
+
+    #[test]
+    fn docker_catches_a_bug() {
+        if can("docker", machine::docker().and(machine::fuse())) {
+            bug_is_caught("docker", "quorum-off-by-one");
         }
     }
 }

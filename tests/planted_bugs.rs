@@ -48,9 +48,22 @@ fn for_each<T: Send>(bugs: Vec<T>, job: impl Fn(&T) -> Result<(), String> + Sync
 /// Only a schedule that is written down shows these: see `reference-impl/src/core/raft/tests.rs`.
 const SCRIPTED: [&str; 2] = ["longest-log-wins", "tail-not-cut"];
 
+/// Finding these takes longer than finding all the others.
+const SLOW: [&str; 5] = [
+    "recovery-takes-any-vote",
+    "undecided-is-shown",
+    "signed-vote-forgotten",
+    "gaps-not-filled",
+    "doubt-is-failure",
+];
+
 #[test]
-fn every_planted_bug_is_found_in_virtual_time() {
-    let hunted = catalogue().iter().filter(|bug| !SCRIPTED.contains(&bug.name));
+fn planted_bugs_are_found_in_virtual_time() {
+    find_in_virtual_time(|name| !SCRIPTED.contains(&name) && !SLOW.contains(&name));
+}
+
+fn find_in_virtual_time(is_wanted: fn(&str) -> bool) {
+    let hunted = catalogue().iter().filter(|bug| is_wanted(bug.name));
     for_each(hunted.collect(), |bug| {
         // What its own plan shows on real processes may need the hardest one here.
         for (plan, patience) in [(bug.plan, 20), ("storm", 300)] {
@@ -91,6 +104,11 @@ fn real_processes_are_found_out_too() {
 
 mod nightly {
     use super::*;
+
+    #[test]
+    fn the_slow_bugs_are_found_in_virtual_time() {
+        find_in_virtual_time(|name| SLOW.contains(&name));
+    }
 
     #[test]
     fn the_correct_cluster_is_left_alone_under_the_same_plans() {

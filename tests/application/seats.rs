@@ -54,15 +54,6 @@ fn finds(bug: &str, example: &TempDir, command: impl Fn() -> Command) {
     assert_eq!(results(example.path())["checkers"]["linearizable"]["valid"], false, "{bug}");
 }
 
-#[test]
-fn as_processes_without_root() {
-    let example = example();
-    is_valid(&mut without_root(&example));
-    for bug in ["check-then-act", "stale-cache", "double-charge"] {
-        finds(bug, &example, || without_root(&example));
-    }
-}
-
 mod nightly {
     use super::*;
     use crate::image::Image;
@@ -103,5 +94,14 @@ mod nightly {
         assert_eq!(code, 0, "{stdout}\n{stderr}");
         assert_eq!(results(example.path())["faults"][0]["on"], "app1 app2");
         assert!(log("db").contains("ready to accept connections") && log("once-1") == "done\n");
+    }
+
+    #[test]
+    fn as_processes_without_root() {
+        let example = example();
+        is_valid(&mut without_root(&example));
+        for bug in ["check-then-act", "stale-cache", "double-charge"] {
+            finds(bug, &example, || without_root(&example));
+        }
     }
 }

@@ -146,14 +146,6 @@ fn the_newest_client_tests_an_edited_source_and_keeps_the_users_tag() {
 }
 
 #[test]
-fn a_slow_shutdown_and_a_worker_that_relies_on_its_restart_policy_are_valid() {
-    let Some(project) = Project::new() else { return };
-    project.with_worker("exit", "environment: {SHUTDOWN: 6}, stop_grace_period: 1m");
-    let report = project.run_with(&["stop, target: store", "partition, groups: [[store], [worker]]"], 0);
-    assert!(report.contains("(exit code 1), and was restarted as its policy says"), "{report}");
-}
-
-#[test]
 fn a_restart_policy_does_not_hide_a_crash() {
     let Some(project) = Project::new() else { return };
     project.with_worker("segfault", "");
@@ -291,5 +283,13 @@ mod nightly {
                 .run_with(&["stop, target: store"], 1)
                 .contains("`stop_grace_period` of 1s, and got SIGKILL")
         );
+    }
+
+    #[test]
+    fn a_slow_shutdown_and_a_worker_that_relies_on_its_restart_policy_are_valid() {
+        let Some(project) = Project::new() else { return };
+        project.with_worker("exit", "environment: {SHUTDOWN: 6}, stop_grace_period: 1m");
+        let report = project.run_with(&["stop, target: store", "partition, groups: [[store], [worker]]"], 0);
+        assert!(report.contains("(exit code 1), and was restarted as its policy says"), "{report}");
     }
 }

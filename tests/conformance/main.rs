@@ -30,12 +30,12 @@ fn conform(system: &'static str, host: Host, selected: fn(&faults::Case) -> bool
 }
 
 macro_rules! matrix {
-    ($($system:ident: $quick:ident),*) => {
+    ($($system:ident $(: $quick:ident)?),*) => {
         mod quick {
-            $(#[test]
+            $($(#[test]
             fn $system() {
                 crate::conform(stringify!($system), crate::Host::$quick, |case| case.quick);
-            })*
+            })?)*
         }
         mod full {
             $(mod $system {
@@ -52,4 +52,4 @@ macro_rules! matrix {
     };
 }
 
-matrix!(etcd: Netns, nats: Netns, postgres: Process, redis: Netns, zookeeper: Process);
+matrix!(etcd: Netns, nats, postgres: Process, redis: Netns, zookeeper);

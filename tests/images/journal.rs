@@ -21,13 +21,6 @@ fn records_behind_one_that_a_full_disk_has_torn_are_lost() {
     assert_eq!(finding["image"]["io_error"], "disk-stays-full", "{finding}");
 }
 
-#[test]
-fn a_recovery_that_takes_a_failed_read_for_the_end_is_found() {
-    let Some(place) = Workplace::new() else { return };
-    let finding = &explore(&place, "ignores-read-error", "--faults read-error,kill", 1)["findings"][0];
-    assert!(finding["faults"].to_string().contains("read-error at read journal"), "{finding}");
-}
-
 mod nightly {
     use super::*;
 
@@ -76,5 +69,12 @@ mod nightly {
     fn a_minute_of_sleep_after_a_full_disk_is_no_hang_and_does_not_use_up_the_budget() {
         let Some(place) = Workplace::new() else { return };
         explore(&place, "sleeps", "--faults disk-stays-full,kill --budget 60s", 0);
+    }
+
+    #[test]
+    fn a_recovery_that_takes_a_failed_read_for_the_end_is_found() {
+        let Some(place) = Workplace::new() else { return };
+        let finding = &explore(&place, "ignores-read-error", "--faults read-error,kill", 1)["findings"][0];
+        assert!(finding["faults"].to_string().contains("read-error at read journal"), "{finding}");
     }
 }

@@ -180,22 +180,6 @@ fn turso_cannot_be_opened_after_a_kill_during_a_checkpoint() {
 }
 
 #[test]
-fn an_effect_may_be_late_under_an_eventual_claim() {
-    let Some(place) = Workplace::new() else { return };
-    let (code, stdout, stderr) =
-        place.tribunal("explore queue.yaml --phases crash-images --budget 40s --json");
-    let campaign: Json = serde_json::from_str(&stdout).expect(&stderr);
-    let mut points = campaign["crash_images"]["points"].as_array().into_iter().flatten();
-    // The budget may end before every point and stage has had its turn.
-    let reason = campaign["reason"].to_string();
-    let lacks_time = ["crash points lack a verdict", "was recorded for crash images"]
-        .iter()
-        .any(|why| reason.contains(why));
-    assert!(code == 0 || code == 2 && lacks_time, "exit {code}: {campaign}");
-    assert!(points.any(|point| point["images"]["kill"]["valid"].as_u64() > Some(0)), "{campaign}");
-}
-
-#[test]
 fn state_outside_the_data_directory_gives_no_verdict() {
     let Some(place) = Workplace::new() else { return };
     // The file belongs to one cluster, or every cluster finds what the last one left in it.
@@ -386,5 +370,21 @@ mod nightly {
             "log"
         );
         place.explore("sqlite.yaml --set journal=delete --set synchronous=extra --file-system strict", 0);
+    }
+
+    #[test]
+    fn an_effect_may_be_late_under_an_eventual_claim() {
+        let Some(place) = Workplace::new() else { return };
+        let (code, stdout, stderr) =
+            place.tribunal("explore queue.yaml --phases crash-images --budget 40s --json");
+        let campaign: Json = serde_json::from_str(&stdout).expect(&stderr);
+        let mut points = campaign["crash_images"]["points"].as_array().into_iter().flatten();
+        // The budget may end before every point and stage has had its turn.
+        let reason = campaign["reason"].to_string();
+        let lacks_time = ["crash points lack a verdict", "was recorded for crash images"]
+            .iter()
+            .any(|why| reason.contains(why));
+        assert!(code == 0 || code == 2 && lacks_time, "exit {code}: {campaign}");
+        assert!(points.any(|point| point["images"]["kill"]["valid"].as_u64() > Some(0)), "{campaign}");
     }
 }

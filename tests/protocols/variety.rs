@@ -78,7 +78,7 @@ fn for_each(seeds: Range<u64>, case: fn(u64)) {
 
 #[test]
 fn http_services() {
-    for_each(0..20, http::case);
+    for_each(0..8, http::case);
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn grpc_services() {
 mod nightly {
     #[test]
     fn many_services() {
-        super::for_each(20..320, super::http::case);
+        super::for_each(8..320, super::http::case);
         super::for_each(6..60, super::grpc::case);
     }
 }

@@ -118,64 +118,6 @@ fn isolation_reaches_the_server_and_the_schema_that_psql_does() {
 }
 
 #[test]
-fn running_mariadb_with_tls_loses_updates_at_repeatable_read() {
-    let Some(mut site) = Site::new("mariadb-install-db") else { return };
-    site.serve(
-        r#"own="--no-defaults --datadir=$PWD/db --tmpdir=$PWD --innodb-log-file-size=16M"
-        mariadb-install-db $own --skip-test-db
-        password=$(printf %s "$PASSWORD" | sed "s/'/''/g")
-        printf '%s\n' 'FLUSH PRIVILEGES;' "CREATE USER alice IDENTIFIED BY '$password' REQUIRE X509;" 'CREATE USER bob;' \
-          'GRANT ALL ON *.* TO alice, bob WITH GRANT OPTION;' 'CREATE DATABASE shop;' | mariadbd $own --user="$(id -un)" --bootstrap
-        exec mariadbd $own --user="$(id -un)" --socket=socket --bind-address=127.0.0.1 --port=$PORT --innodb-flush-log-at-trx-commit=2 \
-          --loose-innodb-snapshot-isolation=OFF --ssl-ca="$PWD/ca.pem" --ssl-cert="$PWD/cert.pem" --ssl-key="$PWD/key.pem""#,
-    );
-    let query =
-        |sql: &str| site.shell(&format!("mariadb --no-defaults -h 127.0.0.1 -P $PORT -u bob -Nse '{sql}'"));
-    let before = query("SHOW DATABASES");
-    check_running(&site, "{name: mysql, at: ['HOST'], settings: {database: shop, SETTINGS}}");
-    site.declare(&format!(
-        "{{name: mysql, at: ['localhost:{}'], settings: {{{LOGIN}, {CERTIFICATES}}}}}",
-        site.ports[0]
-    ));
-    site.expect("try ../t.yaml", 0, "START TRANSACTION");
-    // Both clients prefer the option file to the variable.
-    site.write(".my.cnf", &format!("[client]\nuser = bob # me\nport={}\n", site.ports[0]));
-    let variables = "MYSQL_HOST=127.0.0.1 MYSQL_TCP_PORT=1";
-    assert_eq!(site.shell(&format!("HOME=$PWD {variables} mariadb -Nse 'SELECT current_user()'")), "bob@%");
-    let home = site.shell("pwd");
-    site.expect(
-        &format!(
-            "HOME={home} {variables} isolation mysql:// --budget 16s --levels repeatable-read,serializable"
-        ),
-        1,
-        "with TLS",
-    );
-    assert_eq!(levels(&site), "repeatable read false read-committed\nserializable true strict-serializable");
-    assert_eq!(hermitage(&site), format!("[{OF_READ_COMMITTED}]\n[]"));
-
-    query(
-        r#"INSTALL SONAME "auth_ed25519"; CREATE USER eve IDENTIFIED VIA ed25519 USING PASSWORD("apple");
-        GRANT ALL ON shop.* TO eve; SET GLOBAL innodb_snapshot_isolation = ON"#,
-    );
-    let isolation =
-        format!("isolation mysql://eve:apple@127.0.0.1:{}/shop --budget 3s --levels", site.ports[0]);
-    site.expect(
-        &format!("{isolation} repeatable-read --verbose"),
-        1,
-        "WHERE sk = 3 LOCK IN SHARE MODE; -- T1: 3",
-    );
-    // It has no transactions, and no manual says that it has.
-    site.expect(
-        &format!("{isolation} read-uncommitted --engine MyISAM"),
-        2,
-        "--claims read-uncommitted=MODEL",
-    );
-    assert_eq!(hermitage(&site), format!("[G0 G1a G1b G1c OTV {OF_READ_COMMITTED}]"));
-    site.expect(&format!("{isolation} serializable --engine absent"), 254, "Unknown storage engine");
-    assert_eq!((query("SHOW DATABASES"), query("SHOW TABLES FROM shop")), (before, String::new()));
-}
-
-#[test]
 fn started_mariadb() {
     started("mariadb-install-db", "mysql", &format!("user: alice, database: shop, {CERTIFICATES}"));
 }
@@ -235,5 +177,70 @@ mod nightly {
         site.expect(&format!("isolation {url} --budget 6s --levels read-committed"), 0, "VALID");
         let variant = r#"jq -r '.levels[].schedules.seen[] | select(.anomaly == "G-single-predicate") | .variant' work/store/isolation/2*/isolation.json"#;
         assert_eq!(site.shell(variant), "insert, update, by primary key");
+    }
+
+    #[test]
+    fn running_mariadb_with_tls_loses_updates_at_repeatable_read() {
+        let Some(mut site) = Site::new("mariadb-install-db") else { return };
+        site.serve(
+            r#"own="--no-defaults --datadir=$PWD/db --tmpdir=$PWD --innodb-log-file-size=16M"
+            mariadb-install-db $own --skip-test-db
+            password=$(printf %s "$PASSWORD" | sed "s/'/''/g")
+            printf '%s\n' 'FLUSH PRIVILEGES;' "CREATE USER alice IDENTIFIED BY '$password' REQUIRE X509;" 'CREATE USER bob;' \
+              'GRANT ALL ON *.* TO alice, bob WITH GRANT OPTION;' 'CREATE DATABASE shop;' | mariadbd $own --user="$(id -un)" --bootstrap
+            exec mariadbd $own --user="$(id -un)" --socket=socket --bind-address=127.0.0.1 --port=$PORT --innodb-flush-log-at-trx-commit=2 \
+              --loose-innodb-snapshot-isolation=OFF --ssl-ca="$PWD/ca.pem" --ssl-cert="$PWD/cert.pem" --ssl-key="$PWD/key.pem""#,
+        );
+        let query = |sql: &str| {
+            site.shell(&format!("mariadb --no-defaults -h 127.0.0.1 -P $PORT -u bob -Nse '{sql}'"))
+        };
+        let before = query("SHOW DATABASES");
+        check_running(&site, "{name: mysql, at: ['HOST'], settings: {database: shop, SETTINGS}}");
+        site.declare(&format!(
+            "{{name: mysql, at: ['localhost:{}'], settings: {{{LOGIN}, {CERTIFICATES}}}}}",
+            site.ports[0]
+        ));
+        site.expect("try ../t.yaml", 0, "START TRANSACTION");
+        // Both clients prefer the option file to the variable.
+        site.write(".my.cnf", &format!("[client]\nuser = bob # me\nport={}\n", site.ports[0]));
+        let variables = "MYSQL_HOST=127.0.0.1 MYSQL_TCP_PORT=1";
+        assert_eq!(
+            site.shell(&format!("HOME=$PWD {variables} mariadb -Nse 'SELECT current_user()'")),
+            "bob@%"
+        );
+        let home = site.shell("pwd");
+        site.expect(
+            &format!(
+                "HOME={home} {variables} isolation mysql:// --budget 16s --levels repeatable-read,serializable"
+            ),
+            1,
+            "with TLS",
+        );
+        assert_eq!(
+            levels(&site),
+            "repeatable read false read-committed\nserializable true strict-serializable"
+        );
+        assert_eq!(hermitage(&site), format!("[{OF_READ_COMMITTED}]\n[]"));
+
+        query(
+            r#"INSTALL SONAME "auth_ed25519"; CREATE USER eve IDENTIFIED VIA ed25519 USING PASSWORD("apple");
+            GRANT ALL ON shop.* TO eve; SET GLOBAL innodb_snapshot_isolation = ON"#,
+        );
+        let isolation =
+            format!("isolation mysql://eve:apple@127.0.0.1:{}/shop --budget 3s --levels", site.ports[0]);
+        site.expect(
+            &format!("{isolation} repeatable-read --verbose"),
+            1,
+            "WHERE sk = 3 LOCK IN SHARE MODE; -- T1: 3",
+        );
+        // It has no transactions, and no manual says that it has.
+        site.expect(
+            &format!("{isolation} read-uncommitted --engine MyISAM"),
+            2,
+            "--claims read-uncommitted=MODEL",
+        );
+        assert_eq!(hermitage(&site), format!("[G0 G1a G1b G1c OTV {OF_READ_COMMITTED}]"));
+        site.expect(&format!("{isolation} serializable --engine absent"), 254, "Unknown storage engine");
+        assert_eq!((query("SHOW DATABASES"), query("SHOW TABLES FROM shop")), (before, String::new()));
     }
 }

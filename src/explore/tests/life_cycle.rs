@@ -136,12 +136,16 @@ fn without_kills_a_pass_needs_an_aimed_fault_if_there_is_one() {
     }
 }
 
-#[test]
-fn the_first_aimed_faults_meet_plain_writes_only_if_a_digest_shows_their_replay() {
-    for (system, workload) in [("etcd", "register"), ("redis", "set")] {
-        let subject = subject(&format!("{{system: {{name: {system}}}}}"), &["kill"]).unwrap();
-        let summary = explore(&correct(), &subject, &settings(20), &|_| {}).unwrap();
-        let first = summary.log.runs.iter().find(|run| run.what.starts_with("faults aimed at")).unwrap();
-        assert_eq!(first.workload, workload, "{system}");
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn the_first_aimed_faults_meet_plain_writes_only_if_a_digest_shows_their_replay() {
+        for (system, workload) in [("etcd", "register"), ("redis", "set")] {
+            let subject = subject(&format!("{{system: {{name: {system}}}}}"), &["kill"]).unwrap();
+            let summary = explore(&correct(), &subject, &settings(20), &|_| {}).unwrap();
+            let first = summary.log.runs.iter().find(|run| run.what.starts_with("faults aimed at")).unwrap();
+            assert_eq!(first.workload, workload, "{system}");
+        }
     }
 }
