@@ -5,11 +5,12 @@ use crate::{
     common::{eventually, run},
     docker, output,
 };
+use hosts::ports::{Claim, claim_any};
 use serde_json::{Value as Json, json};
 use std::{
     fs,
     io::{Read, Write},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     os::unix::fs::{PermissionsExt, symlink},
     process::{Command, Stdio},
     sync::mpsc::{self, RecvTimeoutError},
@@ -22,12 +23,14 @@ const STACK: &str = include_str!("stack.yaml");
 struct Stack<'a> {
     project: &'a Project,
     port: u16,
+    _claim: Claim,
 }
 
 impl Stack<'_> {
     fn start(project: &Project) -> Stack<'_> {
         let (name, here) = (&project.name, project.path());
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let claim = claim_any().unwrap();
+        let port = claim.port;
         project.write(".env", &format!("NAME={name}\nPORT={port}\nHERE={}\n", here.display()));
         project.write("compose.yaml", STACK);
         project.write("single", "");
@@ -36,7 +39,7 @@ impl Stack<'_> {
             .for_each(|directory| fs::create_dir(here.join(directory)).unwrap());
         fs::set_permissions(here.join("pg"), fs::Permissions::from_mode(0o777)).unwrap();
         symlink(here.join("linked"), here.join("link")).unwrap();
-        let stack = Stack { project, port };
+        let stack = Stack { project, port, _claim: claim };
         docker(&format!("network create {name}"));
         docker(&format!("volume create {name}"));
         output(&mut stack.compose("up -d"));

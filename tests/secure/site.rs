@@ -1,13 +1,14 @@
 //! A directory with certificates, a server of the test's own, and runs against it.
 
 use crate::common::{eventually, joined, run, tribunal};
+use hosts::ports::{Claim, claim_any};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair};
 use rustix::process::{Pid, Signal, kill_process};
 use std::{
     fs,
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     os::unix::fs::PermissionsExt,
-    process::{Child, Command, Stdio},
+    process::{Child, Command},
     time::Duration,
 };
 use tempfile::TempDir;
@@ -16,20 +17,24 @@ use tempfile::TempDir;
 pub(crate) const PASSWORD: &str = "#hunter2: 'a\" $b";
 /// What would remain of it under any quoting.
 const SECRET: &str = "hunter2";
+/// The output of the server's script, which is printed if the test fails.
+const SERVER_LOG: &str = "server-output.log";
 
 pub(crate) struct Site {
     directory: TempDir,
     /// `$PORT` and `$PORT2` in scripts.
     pub(crate) ports: [u16; 2],
+    /// A server binds its port only after seconds, in which no other test may take it.
+    _claims: [Claim; 2],
     server: Option<Child>,
 }
 
 impl Site {
     /// `None` if `program` is not installed.
     pub(crate) fn new(program: &str) -> Option<Site> {
-        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let ports = listeners.map(|listener| listener.local_addr().unwrap().port());
-        let site = Site { directory: tempfile::tempdir().unwrap(), ports, server: None };
+        let claims = [(); 2].map(|()| claim_any().unwrap());
+        let ports = claims.each_ref().map(|claim| claim.port);
+        let site = Site { directory: tempfile::tempdir().unwrap(), ports, _claims: claims, server: None };
         fs::set_permissions(&site.directory, fs::Permissions::from_mode(0o755)).unwrap();
         fs::create_dir(site.directory.path().join("work")).unwrap();
         let [ca, _] = ["ca.pem", "other-ca.pem"].map(|name| {
@@ -75,9 +80,13 @@ impl Site {
 
     /// Starts a script that ends in the `exec` of a server on `$PORT`.
     pub(crate) fn serve(&mut self, script: &str) {
-        self.server = Some(self.command(script).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+        let log = fs::File::create(self.directory.path().join(SERVER_LOG)).unwrap();
+        let server = self.command(script).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
+        let (server, port) = (self.server.insert(server), self.ports[0]);
         eventually(script, Duration::from_secs(60), || {
-            TcpStream::connect(("127.0.0.1", self.ports[0])).is_ok()
+            let is_listening = TcpStream::connect(("127.0.0.1", port)).is_ok();
+            assert!(is_listening || server.try_wait().unwrap().is_none(), "the server has ended: {script}");
+            is_listening
         });
     }
 
@@ -112,8 +121,14 @@ impl Site {
 impl Drop for Site {
     fn drop(&mut self) {
         if let Some(server) = &mut self.server {
-            let _ = kill_process(Pid::from_child(server), Signal::TERM);
-            let _ = server.wait();
+            if let Ok(None) = server.try_wait() {
+                let _ = kill_process(Pid::from_child(server), Signal::TERM);
+                let _ = server.wait();
+            }
+            if std::thread::panicking() {
+                let log = fs::read(self.directory.path().join(SERVER_LOG)).unwrap_or_default();
+                eprintln!("The server's output:\n{}", String::from_utf8_lossy(&log));
+            }
         }
     }
 }
