@@ -4,7 +4,10 @@ use super::{
     Test,
     system::{Data, RunContext},
 };
-use crate::adapter::life_cycle::{Action, LifeCycle};
+use crate::{
+    adapter::life_cycle::{Action, LifeCycle},
+    fault::Fault,
+};
 use checkers::{Mop, Op};
 use nemesis::{AnyFault, Capability};
 use serde_json::Value as Json;
@@ -25,9 +28,18 @@ impl Test {
 
     /// The names of its faults that are maintenance, whether built in or declared.
     pub(crate) fn actions(&self) -> Vec<String> {
+        self.custom_fault_names(|fault| fault.is_maintenance())
+    }
+
+    /// The names of its faults that another fault can interrupt, since they do not reserve their nodes.
+    pub(crate) fn interruptible_faults(&self) -> Vec<String> {
+        self.custom_fault_names(|fault| !fault.takes_down())
+    }
+
+    fn custom_fault_names(&self, is_wanted: fn(&dyn Fault) -> bool) -> Vec<String> {
         let Ok(known) = self.faults(&RunContext::default()) else { return vec![] };
         let faults = known.own().filter_map(|entry| entry.part.custom());
-        faults.filter(|fault| fault.is_maintenance()).map(|fault| fault.name().to_owned()).collect()
+        faults.filter(|fault| is_wanted(fault.as_ref())).map(|fault| fault.name().to_owned()).collect()
     }
 
     /// The built-in action of this name, unless the user has a fault of that name.

@@ -208,6 +208,17 @@ mod nightly {
     }
 
     #[test]
+    fn a_fault_with_undo_that_is_only_interrupted_has_not_been_tested() {
+        let fault = "{do: [sh, -c, 'sleep 3; exit 1'], undo: ['true'], takes-down: false}";
+        let case = Case::with_bug("none").set("system.faults.compact", fault);
+        let case = case.steps(&[COMPACT, "{at: 3s, for: 100ms, do: {fault: kill, target: n1}}"]);
+        let campaign = case.explore("--faults kill,compact --phases probes --budget 1m", 2);
+        let evidence = campaign["progress"]["evidence"].as_array().unwrap();
+        assert!(evidence.contains(&"fault kill".into()), "{campaign}");
+        assert!(!evidence.contains(&"fault compact".into()), "{campaign}");
+    }
+
+    #[test]
     fn a_node_that_aborts_once_after_a_tolerated_wipe_is_no_pass() {
         let results = Case::with_bug("aborts-if-empty").steps(&[WIPE]).run(2);
         assert!(results["troubles"].to_string().contains("n2 exited"), "{results}");

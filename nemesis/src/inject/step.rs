@@ -100,8 +100,9 @@ impl Nemesis {
         let awaited = self.cluster.is_orchestrated() && method.takes_down(&step.fault) && !pauses;
         let (begun, is_maintenance) = (self.timeline.now(), method.is_maintenance(&step.fault));
         let injected = cue.inject(self, pauses, method.inject(self, &step, &mut run)).await;
-        // An action does its work while it is injected.
-        run.receipt.start_ns = if awaited || is_maintenance { begun } else { self.timeline.now() };
+        // An action does its work while it is injected. An interrupted fault overlaps the one that interrupted it.
+        let counts_from_call = awaited || is_maintenance || self.is_disrupted(&run);
+        run.receipt.start_ns = if counts_from_call { begun } else { self.timeline.now() };
         if let Err(e) = &injected {
             run.receipt.error = Some(e.to_string());
         }

@@ -227,6 +227,10 @@ fn unmet(ledger: &Ledger, open: &[&Requirement]) -> String {
     let doubt = last.filter(|why| !why.is_empty()).map(|why| format!("; the last attempt: {why}"));
     let budget = images::needed_budget(ledger).map(|it| format!("; that needs about `--budget {it}`"));
     let remedy = budget.unwrap_or_else(|| "; see the warnings, or raise --budget".to_owned());
+    let was_overlapped = |name: &str| {
+        let mut kinds = ledger.observations().flat_map(|it| &it.run.never_alone);
+        kinds.any(|kind| kind.built_in().is_none() && kind.name() == name)
+    };
     let what = match open[0] {
         Requirement::AnyRun if log::runs(ledger).any(|it| it.run.outcome != Outcome::CutShort) => {
             return "no run had a verdict".to_owned();
@@ -236,6 +240,9 @@ fn unmet(ledger: &Ledger, open: &[&Requirement]) -> String {
         Requirement::Workload(name) => format!("no run of the workload {name} had a verdict"),
         Requirement::UnderFaults(name) => format!("no run of the workload {name} had a verdict under faults"),
         Requirement::UnderErrors(name) => format!("no I/O error had a verdict under the workload {name}"),
+        Requirement::Fault(kind) if doubt.is_none() && was_overlapped(kind) => {
+            format!("no `{kind}` took effect without another fault on its node")
+        }
         Requirement::Fault(kind) if doubt.is_none() => format!("no `{kind}` took effect"),
         Requirement::Fault(kind) => format!("no run with `{kind}` had a verdict"),
         Requirement::Pair { workload, fault } => format!("{workload} had no verdict under `{fault}`"),

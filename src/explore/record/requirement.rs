@@ -107,9 +107,9 @@ impl Requirement {
         missed.retain(|kind| purpose.what == OWN_PLAN || !kind.is_some_and(has_succeeded));
         let hit = run.effects.iter().filter(|(kind, is_seen)| *is_seen && !missed.contains(&Some(kind)));
         let mut faults = BTreeSet::from_iter(hit.map(|(kind, _)| kind.name()));
-        // An action that another fault interrupts counts as injected, although it may have been about to fail.
+        // A fault that another one interrupts counts as injected, although it may have been about to fail.
         let is_in_doubt = |name: &str| run.never_alone.iter().any(|kind| kind.name() == name);
-        faults.retain(|name| !(is_in_doubt(name) && test.actions().iter().any(|action| action == name)));
+        faults.retain(|name| !(is_in_doubt(name) && test.interruptible_faults().iter().any(|it| it == name)));
         let has_delay = test.plan().is_ok_and(|plan| plan.links != LinkShape::default());
         faults.extend(has_delay.then(|| FaultKind::Slow.name()));
 

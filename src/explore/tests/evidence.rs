@@ -94,6 +94,30 @@ fn a_skipped_step_does_not_discount_the_random_faults_that_took_effect() {
 }
 
 #[test]
+fn a_fault_that_can_be_interrupted_must_take_effect_alone() {
+    for (keys, is_alone, valid) in [
+        ("undo: [resume], takes-down: false", true, Valid),
+        ("undo: [resume], takes-down: false", false, Unknown),
+        ("takes-down: false", false, Unknown),
+        ("undo: [resume]", false, Valid),
+    ] {
+        let system = format!("{SERVICE}, faults: {{backup: {{do: [backup], {keys}}}}}");
+        let test = format!("{{workload: register, cluster: {{nodes: 1}}, system: {{{system}}}}}");
+        let mut subject = subject(&test, &["kill", "backup"]).unwrap();
+        (subject.phases, subject.repertoire.crash_points) = (vec![Phase::Probe], false);
+        let overlaps = |_, _: (&Test, &RunOptions), run: &mut RunSummary| {
+            let kinds = run.effects.iter().map(|(kind, _)| kind.clone());
+            run.never_alone = kinds.filter(|_| !is_alone).collect();
+        };
+        let lab = Altered(Scripted::new(|_| None), overlaps);
+        let summary = explore(&lab, &subject, &within(180), &|_| {}).unwrap();
+        assert_eq!(summary.valid, valid, "{keys}, {is_alone}: {:?}", summary.gaps);
+        let is_explained = summary.gaps.concat().contains("`backup` took effect without another fault");
+        assert_eq!(is_explained, valid == Unknown, "{keys}: {:?}", summary.gaps);
+    }
+}
+
+#[test]
 fn what_is_named_needs_a_verdict_and_comes_first() {
     let subject = single_node(&[], &["kill", "pause"], &[Phase::Probe, Phase::Swarm]);
     let gaps = |seconds, script| explored(&subject, &within(seconds), script).0.gaps;
