@@ -88,12 +88,6 @@ impl LifeCycle {
     pub(super) fn plan(terrain: &Terrain<'_>, (shard, shards): (usize, usize), ledger: &mut Ledger) -> Self {
         let all = states::list(terrain);
         let own = Vec::from_iter(all.iter().skip(shard % all.len()).step_by(shards).cloned());
-        let snapshot = own.iter().any(|it| matches!(it, State::CatchUp(_))).then_some(SNAPSHOT_INSTALL);
-        for name in own.iter().map(State::name).chain(snapshot) {
-            // Otherwise the probe of the test's own plan has the upgrade.
-            let is_mandatory = name == State::MixedVersions.name() && terrain.subject.as_written.is_none();
-            ledger.plan(Requirement::State(name.to_owned()), is_mandatory, Duration::ZERO);
-        }
         let entry = |state| {
             let is_common = matches!(state, State::Election | State::CatchUp(Absence::Crash));
             let spent = if is_common { HEAD_START } else { Duration::ZERO };
@@ -112,7 +106,19 @@ impl LifeCycle {
                 replaces_files,
             }
         };
-        LifeCycle { entries: own.into_iter().map(entry).collect(), ..Default::default() }
+        let entries = Vec::from_iter(own.into_iter().map(entry));
+        for entry in &entries {
+            // Otherwise the probe of the test's own plan has the upgrade.
+            let is_mandatory = entry.state == State::MixedVersions && terrain.subject.as_written.is_none();
+            // The scheduler would reserve the load of a mandatory goal for a run of its own.
+            let survey = entry.survey(terrain, LENGTH).filter(|_| !is_mandatory);
+            let load = survey.map_or(Duration::ZERO, |it| it.load().0);
+            ledger.plan(Requirement::State(entry.state.name().to_owned()), is_mandatory, load);
+        }
+        if entries.iter().any(|it| matches!(it.state, State::CatchUp(_))) {
+            ledger.plan(Requirement::State(SNAPSHOT_INSTALL.to_owned()), false, Duration::ZERO);
+        }
+        LifeCycle { entries, ..Default::default() }
     }
 
     /// Whether some state has a moment to aim at, or has yet to be surveyed.

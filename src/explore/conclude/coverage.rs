@@ -1,6 +1,6 @@
 //! How many probes, crash points and message points a campaign has covered.
 
-use super::{evidence::Evidence, log::Log};
+use super::{evidence::Evidence, log::Log, states};
 use crate::explore::record::{Goal, Requirement};
 use nemesis::Span;
 use serde::Serialize;
@@ -16,7 +16,7 @@ pub(crate) struct Coverage {
     pub(crate) points_fired: usize,
     pub(crate) message_points_seen: usize,
     pub(crate) message_points_fired: usize,
-    /// An estimate of the further budget for the probes, points and aimed faults that were not tried.
+    /// An estimate of the further budget for the probes, points, states and aimed faults that were not tried.
     pub(crate) rest_needs: Span,
 }
 
@@ -24,8 +24,11 @@ impl Coverage {
     /// `overhead` is what a run takes apart from its load.
     pub(super) fn of(evidence: &Evidence<'_>, log: &Log, overhead: Duration) -> Self {
         let ((probes_with_verdict, probes), messages) = (evidence.probes(), &log.message_points);
-        let time = |goal: &Goal| match goal.requirement {
+        let states = states::all(evidence);
+        let is_untried = |name: &str| states.iter().any(|it| it.name == name && it.detail.is_none());
+        let time = |goal: &Goal| match &goal.requirement {
             Requirement::Probe(_) => goal.load + overhead,
+            Requirement::State(name) if is_untried(name) && !goal.load.is_zero() => goal.load + overhead,
             Requirement::CrashPoint(_) | Requirement::Message { .. } | Requirement::Aim { .. } => goal.load,
             _ if goal.is_mandatory => goal.load,
             _ => Duration::ZERO,

@@ -71,6 +71,23 @@ fn untried_aimed_faults_ask_for_more_budget() {
 }
 
 #[test]
+fn untried_states_ask_for_more_budget() {
+    // Without kills or log lines there is nothing to aim at.
+    let mut subject = subject(REGISTER, &["partition"]).unwrap();
+    (subject.phases, subject.repertoire.crash_points) = (vec![Phase::LifeCycle], false);
+    let mut cases = 0;
+    for seconds in (10..=60).step_by(5) {
+        let settings = Settings { budget: Duration::from_secs(seconds), ..settings(0) };
+        let Summary { coverage, states, .. } = explore(&correct(), &subject, &settings, &|_| {}).unwrap();
+        if states.iter().any(|it| it.name != "snapshot install" && it.detail.is_none()) {
+            assert!(!coverage.rest_needs.is_zero(), "{seconds} s: {states:?}");
+            cases += usize::from(states.iter().all(|it| it.aimed_faults == it.aimed_faults_with_verdict));
+        }
+    }
+    assert!(cases > 0, "every campaign with an untried state also had an untried aimed fault");
+}
+
+#[test]
 fn a_pass_needs_a_verdict_on_the_upgrade() {
     let upgrade =
         "nemesis: {steps: [{at: 2s, for: 1s, do: {fault: restart, target: n2, set: {version: 2}}}]}";
