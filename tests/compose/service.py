@@ -21,10 +21,13 @@ unwritten = []
 
 
 def write():
+    # The handler of SIGTERM writes too, and must not find lines that are already in the file.
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
     for directory in DIRECTORIES:
         with (directory / "items").open("a") as file:
             file.writelines(line + "\n" for line in unwritten)
     unwritten.clear()
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
 
 
 class Store(BaseHTTPRequestHandler):
