@@ -262,6 +262,8 @@ mod nightly {
             let steps = Vec::from_iter((2..).step_by(2).zip(actions).map(step)).join(", ");
             let case =
                 Case::of("{workload: {name: register, preload: 300}, load: {rate: 30, time-limit: 10s}}");
+            // NATS 2.9.10 can accept two conditional writes on one version, as `zoo/nats-double-cas` shows.
+            let case = if system == "nats" { case.set("workload.mix", "{cas: 0}") } else { case };
             let results = case.set("system", system).set("bounds.set-up", "2m").steps(&[&steps]).run(0);
             let faults = results["faults"].as_array().unwrap();
             assert_eq!(faults.len(), actions.len(), "{results}");
