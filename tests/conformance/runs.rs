@@ -219,7 +219,7 @@ mod full {
                 let run = Run::of(&format!(
                     "{{system: {{name: {system}, claims: linearizable}}, cluster: {{nodes: 3, on: netns}}, \
                      workload: {{name: register, ops-per-key: 20, mix: {{cas: 0}}}}, \
-                     load: {{rate: 50, time-limit: 20s}}, \
+                     load: {{rate: 50, time-limit: 20s}}, bounds: {{set-up: 2m}}, \
                      nemesis: {{steps: [{{at: 5s, for: 1s, do: {{fault: power-failure, target: all}}}}]}}}}"
                 ));
                 run.assert(code, &["1 of 1 took effect"]);
