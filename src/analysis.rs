@@ -11,6 +11,7 @@ pub mod guards;
 pub(crate) mod integrity;
 pub mod judge;
 pub mod objectives;
+mod partial_reads;
 pub(crate) mod program;
 pub(crate) mod recovery;
 pub(crate) mod restarts;

@@ -263,25 +263,16 @@ impl Declared {
 
     /// An expression that fails when operations run one after another on one key.
     pub(crate) fn failing_expression(&self) -> Option<String> {
-        self.simulate(|_, _| {}).err()
+        self.simulate().err()
     }
 
-    /// Whether an operation can put a key back into its initial state.
-    pub(crate) fn empties_keys(&self) -> bool {
-        let mut empties = false;
-        let _ = self.simulate(|before, after| empties |= *before != self.initial && *after == self.initial);
-        empties
-    }
-
-    /// Runs operations one after another on one key, and shows the states before and after each.
-    fn simulate(&self, mut see: impl FnMut(&Json, &Json)) -> Result<(), String> {
+    fn simulate(&self) -> Result<(), String> {
         let spec = WorkloadSpec { keys: 1, ops_per_key: u32::MAX, ..WorkloadSpec::default() };
         let (mut calls, mut state) = (self.generator(&spec), self.initial.clone());
         let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(0);
         for _ in 0..TRIED {
             let op = calls.next(&Asker { process: 0, node: "", due_ns: 0 }, &mut rng);
             let (result, next) = (self.returns(&state, &op)?, self.next(&state, &op)?);
-            see(&state, &next);
             state = next;
             calls.completed(0, &op, &result.map_or(checkers::Ret::Done, checkers::Ret::Custom));
         }

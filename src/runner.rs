@@ -12,6 +12,7 @@ mod fault_warnings;
 pub(crate) mod hangs;
 pub(crate) mod image;
 pub mod journal;
+pub(crate) mod key_layout;
 pub(crate) mod log_times;
 pub mod logs;
 pub mod node_watch;

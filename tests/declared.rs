@@ -100,9 +100,9 @@ fn ordinary_responses_pass_and_mapping_mistakes_show_the_response() {
 #[test]
 fn later_runs_take_keys_of_their_own_and_check_the_claim() {
     let system = http(&serve(), "plain", "body.v");
-    for (nth, claim) in ["linearizable", "causal", "read-your-writes"].into_iter().enumerate() {
+    for claim in ["linearizable", "causal", "read-your-writes"] {
         let (code, output, dir) = test(&system, &["--claims", claim]);
-        assert_eq!((code, output.contains("held earlier data")), (0, nth > 0), "{output}");
+        assert_eq!(code, 0, "{output}");
         assert_eq!(results(dir.path())["checkers"][claim]["valid"], true);
     }
 }
@@ -117,7 +117,7 @@ fn a_users_key_beyond_the_first_few_is_not_overwritten() {
     };
     ask("PUT /w/12/4711");
     let (code, output, _) = test(&http(&address, "plain", "body.v"), &["--keys", "20"]);
-    assert!(code == 0 && output.contains("held earlier data"), "{output}");
+    assert_eq!(code, 0, "{output}");
     assert!(ask("GET /plain/12").ends_with(r#"{"v":4711.0}"#));
 }
 

@@ -11,6 +11,8 @@ const LONGEST: usize = 400;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Exchange {
     pub(crate) response: Option<String>,
+    /// The kind of its status, if it has one.
+    pub(crate) status: Option<Status>,
     /// The name or address of the node that served the request.
     pub(crate) node: Option<String>,
     /// The expression for the result, if the response has none of its fields. Only during warm-up.
@@ -21,6 +23,16 @@ pub(crate) struct Exchange {
     /// Why the operation failed, if that changes how its client goes on.
     pub(crate) refusal: Option<Refusal>,
     pub(crate) corruption: Option<Corruption>,
+}
+
+/// What the status of an HTTP or gRPC response says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Status {
+    Success,
+    /// The server has refused this request, and would again. With the HTTP status or the gRPC code.
+    Rejection(u16),
+    /// Anything else, such as an overload or a redirect.
+    Other,
 }
 
 /// Damaged data that an operation has met, and that nothing in the test explains.
@@ -71,6 +83,11 @@ pub(crate) async fn capture<T>(operation: impl Future<Output = T>) -> (T, Exchan
 pub(crate) fn response(text: impl FnOnce() -> String) {
     let bounded = |text: String| if text.len() > LONGEST { cut(&text) } else { text };
     let _ = CURRENT.try_with(|current| current.borrow_mut().response = Some(bounded(text())));
+}
+
+/// Notes [`Exchange::status`].
+pub(crate) fn status(status: Status) {
+    let _ = CURRENT.try_with(|current| current.borrow_mut().status = Some(status));
 }
 
 /// Notes where the request went, if that need not be the client's own node.

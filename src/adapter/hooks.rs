@@ -10,6 +10,8 @@ use std::{
     time::Duration,
 };
 
+pub(crate) type PartialReads = std::collections::BTreeMap<checkers::Key, String>;
+
 /// Lives as long as one run.
 #[async_trait]
 pub(crate) trait RunHooks: Send + Sync {
@@ -79,6 +81,11 @@ pub(crate) trait RunHooks: Send + Sync {
         None
     }
 
+    /// The keys whose reads have returned only a part of a list, with what to change in the test.
+    fn partial_reads(&self) -> PartialReads {
+        PartialReads::new()
+    }
+
     /// Removes what the run has created in the system, while the nodes still run. Returns a warning if
     /// something may be left.
     async fn clean_up(&self, _nodes: &[Node]) -> Option<String> {
@@ -136,6 +143,14 @@ pub(crate) trait MappingCheck: Sync {
     }
     /// The response that one of these operations gives for a missing key, if it gives no result.
     fn missing_key(&self, _operations: &[&str]) -> Option<String> {
+        None
+    }
+    /// A response that looks like success, but is neither `ok` nor `fail`.
+    fn unclassified_success(&self) -> Option<String> {
+        None
+    }
+    /// A sign that the system takes different keys for one. It is forgotten, since a single object may do that.
+    fn take_suspicion_of_keys(&self) -> Option<String> {
         None
     }
     /// Stops watching, and returns the suspicion that remains.

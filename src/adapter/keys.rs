@@ -18,15 +18,6 @@ impl Client for Prefixed {
     }
 }
 
-/// The operation with a number added to each of its keys.
-pub(crate) fn shift(op: Op, by: i64) -> Op {
-    with_keys(op, |key| {
-        if let Key::Int(key) = key {
-            *key += by;
-        }
-    })
-}
-
 /// The operation with each of its keys changed.
 pub(crate) fn with_keys(mut op: Op, change: impl Fn(&mut Key)) -> Op {
     match &mut op {

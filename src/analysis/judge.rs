@@ -406,15 +406,16 @@ pub(crate) fn check_stored(
             note_what_still_holds(verdict, &history, Value::Nil);
         }
     }
-    let all = verdicts.into_iter().chain(assessed);
+    let check_program = |command| {
+        Program { command, history: file, limit: bounds.check.0 }.check(&history, &Budget::unlimited())
+    };
+    let mut of_program = plan.scenario.check_command().map(check_program);
+    let of_results = assessed.iter_mut().take(of_test).chain(&mut of_program);
+    let mistake = super::partial_reads::withdraw(of_results, &notes.partial_reads, &operations);
+    let all = verdicts.into_iter().chain(assessed).chain(of_program);
     let mut checkers: Map<String, Verdict> = all.map(|verdict| (verdict.checker.clone(), verdict)).collect();
     if let Some(verdict) = checkers.get_mut(errors::CHECKER) {
         figures.errors.store(verdict);
-    }
-    if let Some(command) = plan.scenario.check_command() {
-        let verdict =
-            Program { command, history: file, limit: bounds.check.0 }.check(&history, &Budget::unlimited());
-        checkers.insert(verdict.checker.clone(), verdict);
     }
     record.troubles.extend(notes.troubles());
     // Results schema 1 lists these among the troubles too.
@@ -462,6 +463,10 @@ pub(crate) fn check_stored(
         if options.explains_allowed {
             finding::note_allowed(verdict, history.paired()?, &run);
         }
+    }
+    // A violation of another kind, such as a crash, stands whatever the test has read.
+    if verdict::validity(checkers.values(), |_| false) != Validity::Invalid {
+        mistake?;
     }
     record.executed = executed::of(plan, &record);
     let missed = checkers.values().filter(|verdict| verdict::is_missed(verdict));

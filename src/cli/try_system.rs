@@ -19,9 +19,9 @@ use super::{
 use crate::{
     diagnostic::Diagnostic,
     exit,
-    scenario::{NemesisSection, Test, compose, system::RunContext},
+    scenario::{NemesisSection, Test, compose, plan::RunPlan, system::RunContext},
     systems::declared::Declared,
-    trial::{Options, ask::ask_once},
+    trial::{Options, ask::ask_once, refuse_anywhere},
 };
 use render::render;
 use serde_json::json;
@@ -30,7 +30,7 @@ use workloads::WorkloadSpec;
 
 #[derive(Debug, clap::Args)]
 #[command(
-    mut_arg("nodes", |arg| arg.help("How many nodes to start [default: as the file says, or 1]")),
+    mut_arg("nodes", |arg| arg.help("How many nodes to start [default: as in `run`, or 1 of a built-in system]")),
     mut_arg("store", |arg| arg.help("The directory in which the nodes' logs are stored [default: store]")),
 )]
 pub(super) struct Args {
@@ -55,16 +55,17 @@ impl Args {
 }
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
-    let scenario = resolve(&args).or_arguments()?;
-    let Some(declared) = scenario.system.get::<Declared>() else {
+    let (scenario, of_run) = resolve(&args).or_arguments()?;
+    if scenario.system.get::<Declared>().is_none() {
         return Err(Failure::Arguments(anyhow::anyhow!(
             "`try` does not apply to {}, since no file declares its requests: use `run`",
             scenario.system.name
         )));
-    };
+    }
     if let Some(why) = compose::mistake(&scenario) {
         return Err(Failure::Arguments(anyhow::anyhow!(why)));
     }
+    refuse_anywhere(&RunPlan::new(&of_run.test, 0).or_arguments()?)?;
     gain_privileges(scenario.cluster.on)?;
     let tried = runtime()?.block_on(async {
         let options = Options { quiet: true, ..Options::new(args.store.get())? };
@@ -79,17 +80,30 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             system += &format!(" --compose {}", quoted(&file.to_string_lossy()));
             system.extend(args.hosts.service.iter().map(|name| format!(" --service {}", quoted(name))));
         }
-        outln!("{}", next_step(&scenario, &declared.speaks(), &system, Path::new(args.system()).is_file()));
+        match of_run.has_own_workload && Path::new(args.system()).is_file() {
+            true => outln!("Next: {} run {system}", super::program()),
+            false => outln!("Next: {} run {} --system {system}", super::program(), scenario.workload.name),
+        }
     }
     Ok(if understood { exit::VALID } else { exit::UNKNOWN })
 }
 
-fn resolve(args: &Args) -> Result<Test, Diagnostic> {
+/// The test as `run` would take it.
+struct OfRun {
+    test: Test,
+    /// Whether the system supports the workload of its file. Otherwise `run` must be given another.
+    has_own_workload: bool,
+}
+
+fn resolve(args: &Args) -> Result<(Test, OfRun), Diagnostic> {
     let system =
         SystemFlags { system: Some(args.system().to_owned()), file_system: None, hosts: args.hosts.clone() };
     let common = CommonFlags { cluster: args.cluster.clone(), ..CommonFlags::default() };
     let mut test =
         TestFlags { purpose: Purpose::Try, system, common, ..TestFlags::default() }.configure(0)?;
+    let other_workload = supported_workload(&test.with_defaults());
+    other_workload.iter().for_each(|name| test.set_workload(name));
+    let of_run = OfRun { test: test.clone().finish()?, has_own_workload: other_workload.is_none() };
     test.scenario.name = "try".to_owned();
     let faults = each_declared_fault(&test.with_defaults());
     test.set("load.time-limit", faults.is_some().then_some(nemesis::Span::ms(60_000)), |s| {
@@ -97,10 +111,11 @@ fn resolve(args: &Args) -> Result<Test, Diagnostic> {
     });
     test.set("nemesis", Some(NemesisSection::Named(faults.unwrap_or("none".to_owned()))), |s| &mut s.nemesis);
     let mut single = test.clone();
-    if !test.sets("cluster.nodes") {
+    // The nodes of a user's system may turn out to share nothing, which a run would refuse.
+    if !test.sets("cluster.nodes") && !of_run.test.profile().names_no_peers {
         single.scenario.cluster.nodes = 1;
     }
-    single.finish().or_else(|_| test.finish())
+    Ok((single.finish().or_else(|_| test.finish())?, of_run))
 }
 
 /// A plan with one short step for each of `system.faults`, aimed as the test's plan aims it, or else
@@ -135,24 +150,18 @@ fn each_declared_fault(test: &Test) -> Option<String> {
     (!declared.is_empty()).then(|| json!({"steps": steps.collect::<Vec<_>>()}).to_string())
 }
 
-/// Names a workload whose operations the system supports: that of its file, if possible.
-fn next_step(scenario: &Test, speaks: &[&str], system: &str, is_file: bool) -> String {
-    if scenario.own_operations().is_some() || scenario.check_command().is_some() {
-        return format!("Next: {} run {system}", super::program());
+/// A workload whose operations the system has, if its file names none and the default needs others.
+fn supported_workload(test: &Test) -> Option<String> {
+    let speaks = test.system.get::<Declared>()?.speaks();
+    let is_supported = |operations: Vec<&str>| operations.iter().all(|op| speaks.contains(op));
+    if test.workload != Default::default() || is_supported(test.operations()) {
+        return None;
     }
-    let others = scenario.registry().workloads.iter().map(|workload| {
+    let other = test.registry().workloads.iter().find(|workload| {
         let spec = WorkloadSpec { name: workload.name.clone(), ..WorkloadSpec::default() };
-        (&workload.name, workload.part.operations(&spec))
+        is_supported(workload.part.operations(&spec))
     });
-    let mut all = [(&scenario.workload.name, scenario.operations())].into_iter().chain(others);
-    match all.find(|(_, operations)| operations.iter().all(|op| speaks.contains(op))) {
-        Some((workload, _)) if is_file && *workload == scenario.workload.name => {
-            format!("Next: {} run {system}", super::program())
-        }
-        Some((workload, _)) => format!("Next: {} run {workload} --system {system}", super::program()),
-        None => "No workload has only these operations; leave one out, as in `workload: {mix: {cas: 0}}`."
-            .to_owned(),
-    }
+    other.map(|workload| workload.name.clone())
 }
 
 #[cfg(test)]
@@ -173,6 +182,8 @@ mod tests {
         );
         let asked = |op: &Op, answer: &str, outcome| Asked {
             has_sql_error: false,
+            is_used: true,
+            status: answer.starts_with('4').then_some(crate::adapter::exchange::Status::Rejection(409)),
             op: op.clone(),
             trace: vec!["request  GET http://127.0.0.1:7001/kv/1".to_owned(), format!("response {answer}")],
             outcome,
@@ -183,6 +194,7 @@ mod tests {
             asked(&write, "200 {}", Outcome::ok(Ret::Done)),
             asked(&read, "200 {\"value\":1}", Outcome::ok(Ret::Value(Value::Nil))),
             asked(&read, "503 busy", Outcome::Info("503 busy".to_owned())),
+            asked(&write, "409 taken", Outcome::Info("409 taken".to_owned())),
         ]);
         assert!(!understood);
         insta::assert_snapshot!(text);

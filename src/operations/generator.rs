@@ -149,6 +149,7 @@ impl Generator for Calls {
         }
         let known = self.known.entry(key).or_insert_with(|| Known::new(&self.declared));
         let op = call((&self.declared, &self.results), rule, key, known, &mut self.last_unique, rng);
+        self.keys.skip_values(self.last_unique);
         if !self.keys.is_in_use(key) {
             self.known.remove(&key);
         }

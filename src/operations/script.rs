@@ -1,11 +1,11 @@
-//! A short sequence of operations on one key that shows each kind of result, for `tribunal try`.
+//! A short sequence of operations on one key that shows each kind of result, for `tribunal try` and the warm-up.
 
 use super::{Declared, Rule, generator::Calls, rehearsal::kind, results::is_usable};
 use checkers::{Key, Op, Ret};
 use rand::SeedableRng;
 use serde_json::Value as Json;
 use std::collections::BTreeSet;
-use workloads::{Asker, Generator, Workload, WorkloadSpec};
+use workloads::{Asker, Generator, WorkloadSpec};
 
 /// How many operations are drawn in one state, in search of a new kind of result.
 const DRAWS: usize = 40;
@@ -36,10 +36,12 @@ impl Declared {
         drawn.find(|op| self.rule(op.f()).is_some_and(is_wanted)).map(|op| with_key(op, key))
     }
 
-    /// The reads come first, and after every change of the state.
-    pub(crate) fn script(&self, key: i64) -> Vec<Op> {
+    /// The reads come first, and after every change of the state. Its values are above `last_value`, which becomes
+    /// its own last one.
+    pub(crate) fn script(&self, key: i64, last_value: &mut i64) -> Vec<Op> {
         let spec = WorkloadSpec { keys: 1, ops_per_key: u32::MAX, ..WorkloadSpec::default() };
-        let (mut calls, mut state) = (self.generator(&spec), self.initial.clone());
+        let (mut calls, mut state) =
+            (Calls::new(self.clone(), &spec).after_unique(*last_value), self.initial.clone());
         let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(0);
         let on_key = |op: Op| with_key(op, key);
         let mut script: Vec<Op> = calls.final_ops().into_iter().map(on_key).collect();
@@ -57,6 +59,7 @@ impl Declared {
             }
             calls.completed(0, &drawn, &result.map_or(Ret::Done, Ret::Custom));
             script.push(op);
+            *last_value = calls.keys().map_or(*last_value, |keys| keys.last_value());
             script.extend(calls.final_ops().into_iter().filter(|_| changes || !self.has_model()).map(on_key));
             (state, idle) = (next, 0);
             match is_new {

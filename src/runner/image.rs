@@ -3,7 +3,7 @@
 mod stored;
 pub(crate) mod tape;
 
-use super::explanations::HarmlessLines;
+use super::{explanations::HarmlessLines, key_layout::KeyLayout};
 use crate::scenario::Test;
 use checkers::Event;
 use hosts::images::{Image, Recorder, Site};
@@ -66,6 +66,8 @@ pub(crate) struct Manifest {
     /// For a workload that no longer follows `generator`.
     pub(crate) final_reads: Vec<serde_json::Map<String, serde_json::Value>>,
     pub(crate) generator: Vec<Step>,
+    #[serde(default, skip_serializing_if = "KeyLayout::is_default")]
+    pub(crate) keys: KeyLayout,
 }
 
 #[derive(Clone, Serialize, Deserialize)]

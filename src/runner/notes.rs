@@ -1,7 +1,12 @@
 //! What a run finds out beyond its [`Record`](super::record::Record), which is a released struct and cannot grow.
 
-use super::{doubt::Doubt, excuses::Returns, explanations::HarmlessLines, responses::Invocation};
-use crate::adapter::{exchange::Corruption, hooks::ManualStart};
+use super::{
+    doubt::Doubt, excuses::Returns, explanations::HarmlessLines, key_layout::KeyLayout, responses::Invocation,
+};
+use crate::adapter::{
+    exchange::Corruption,
+    hooks::{ManualStart, PartialReads},
+};
 use checkers::properties::{Ending, WaitBound, Waited};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -19,8 +24,10 @@ pub(crate) struct Notes {
     pub(crate) healed_at: Option<u64>,
     /// Reads and their results, which the next run on this cluster must still find.
     pub(crate) samples: Vec<(checkers::Op, checkers::Ret)>,
-    /// Where the keys begin on a new cluster.
-    pub(crate) first_key: i64,
+    pub(crate) keys: KeyLayout,
+    /// Whether an operation outside the history has succeeded.
+    pub(crate) has_served: bool,
+    pub(crate) partial_reads: PartialReads,
     /// How to start each node by hand, if the run is not stored.
     pub(crate) starts: Vec<ManualStart>,
     /// The first operations that have met corruption.

@@ -15,19 +15,19 @@ mod exits;
 mod faults;
 mod from_image;
 mod healing;
-mod keys;
+pub(crate) mod keys;
 mod load;
 mod preload;
 mod readiness;
 mod recorded_actions;
 mod recovery;
 mod refusal;
-mod script;
+pub(crate) mod script;
 mod set_up;
 mod settling;
 mod start;
 mod surveyor;
-mod warm_up;
+pub(crate) mod warm_up;
 mod watchers;
 
 use crate::{
@@ -41,6 +41,7 @@ use crate::{
         explanations::HarmlessLines,
         image::ImageRun,
         journal::{Book, Journal},
+        key_layout::KeyLayout,
         notes::Notes,
         options::RunOptions,
         progress::Progress,
@@ -95,8 +96,8 @@ pub(crate) struct Earlier {
     pub(crate) samples: Vec<(checkers::Op, checkers::Ret)>,
     /// How many of those are from the first run.
     pub(crate) oldest_samples: usize,
-    /// Where the keys of the first run began.
-    pub(crate) first_key: i64,
+    /// The keys of the first run.
+    pub(crate) first_keys: KeyLayout,
 }
 
 impl Earlier {
@@ -149,6 +150,8 @@ pub(crate) struct Trial {
     pub(crate) only: Option<Arc<[u64]>>,
     /// Filled during the run.
     pub(crate) notes: Arc<Mutex<Notes>>,
+    /// The keys that other runs must leave alone.
+    pub(crate) claims: Arc<Mutex<Vec<keys::Claim>>>,
 }
 
 impl Trial {
@@ -179,6 +182,7 @@ impl Trial {
             online: false,
             only: None,
             notes: Arc::default(),
+            claims: Arc::default(),
         }
     }
 
@@ -243,6 +247,7 @@ pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
         let cause = if error.is::<NoProgress>() { Cause::System } else { Cause::Tester };
         trial.doubt(Doubt::new(cause, format!("the run ended early: {error:#}")));
     }
+    trial.notes.lock().partial_reads = trial.hooks.partial_reads();
     exits::note_doubts(trial, &classified, &mut record).await;
     record.warnings.extend(trial.defendant.warnings());
     left.into_iter().for_each(|left| trial.doubt(Doubt::new(Cause::Machine, left)));
@@ -262,6 +267,7 @@ async fn phases(
         return Ok(());
     };
     let load = load::apply(&run, connections, record).await?;
+    record.warnings.extend(keys::exhaustion(trial, &run.shared));
     healing::heal(&run, &load, record).await;
     closing::close(run, load, record).await;
     Ok(())
@@ -274,7 +280,7 @@ fn replicas(trial: &Trial) -> Vec<hosts::Node> {
     positions.map(|at| members[at].clone()).collect()
 }
 
-fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
+pub(crate) fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
     let load = &trial.plan.scenario.load;
     let seed = trial.plan.seed;
     let system = trial.plan.scenario.system.definition();

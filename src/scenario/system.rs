@@ -298,6 +298,10 @@ pub struct Profile {
     pub(crate) has_settled_probes: bool,
     /// Whether all its nodes are embedded programs, which do not connect to each other.
     pub(crate) is_library: bool,
+    /// Whether its clients keep to keys or tables of the run's own.
+    pub(crate) has_key_prefix: bool,
+    /// Whether a file declares it, and tells no node of another.
+    pub(crate) names_no_peers: bool,
 }
 
 /// Whether a run may find data from an earlier one.
@@ -306,7 +310,7 @@ pub struct Profile {
 pub enum Data {
     /// No: nodes start empty.
     Fresh,
-    /// Possibly: the first keys are read to find out.
+    /// Possibly: the keys are read to find out.
     Unknown,
     /// Yes: the servers outlive the run.
     Persistent,
@@ -336,6 +340,8 @@ impl Profile {
             users_may_add_roles: false,
             has_settled_probes: false,
             is_library: false,
+            has_key_prefix: false,
+            names_no_peers: false,
         }
     }
 }

@@ -69,6 +69,10 @@ pub(crate) struct Context {
     pub(crate) names_system: bool,
     /// Whether the user chose its `nemesis`.
     pub(crate) names_nemesis: bool,
+    /// Whether the number of its nodes was chosen.
+    pub(crate) names_nodes: bool,
+    /// Whether a run has found that its system takes only small keys. Later runs need not find that out again.
+    pub(crate) has_small_keys: Arc<std::sync::atomic::AtomicBool>,
     /// Whether its seed drew it, so that another seed gives another test.
     pub(crate) drawn: bool,
     /// Its `nemesis`, if that was drawn at random. A plan that replaces it is not.

@@ -35,6 +35,7 @@ mod logins;
 pub(crate) mod mapping;
 mod members;
 mod mentions;
+mod pages;
 mod path;
 mod pipes;
 mod probe;
@@ -47,6 +48,7 @@ mod question;
 mod ready;
 mod reconfigure;
 mod registers;
+mod repeat;
 mod request;
 mod response;
 mod roles;
@@ -431,7 +433,7 @@ impl Declared {
     fn mark_writes(&mut self) {
         let writes = Vec::from_iter(self.requests.keys().map(|name| self.is_write(name)));
         for (steps, writes) in self.requests.values_mut().zip(writes) {
-            if let Some(last) = steps.all.last_mut().filter(|_| writes) {
+            if let Some(last) = steps.all.iter_mut().rfind(|step| writes && step.repeat.is_none()) {
                 last.safe.get_or_insert(false);
             }
         }

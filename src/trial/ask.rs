@@ -1,18 +1,24 @@
 //! `tribunal try`: starts a declared system, and uses each of its operations, its faults and the
 //! checker program once.
 
+mod script;
+
 use super::{Options, Refused, blueprint, defendant, doctor, open_store, trial};
 use crate::{
-    adapter::{Adapter, Node, Session, exchange, hooks::RunHooks, keys::shift, life_cycle::ReplicaState},
+    adapter::{Adapter, Node, Session, exchange, hooks::RunHooks, life_cycle::ReplicaState},
     analysis::{judge::read_history, program::Program},
     runner::{
         clock::Clock,
-        journal::Journal,
+        journal::{Book, Journal},
         progress::Progress,
-        run::{self, Trial},
-        worker::declared::Sender,
+        run::{
+            self, NoProgress, Trial,
+            keys::{Allocator, NeedsSmallKeys, Sent},
+            warm_up::warm_up,
+        },
+        worker::Shared,
     },
-    scenario::{Test, plan::RunPlan, system::Data},
+    scenario::{Test, plan::RunPlan},
     systems::{
         declared::Declared,
         declared::{DeclaredAdapter, Trace},
@@ -22,6 +28,7 @@ use crate::{
 use anyhow::{Context, Result};
 use checkers::{Budget, Checker, Header, Kind, Meta, Op, Process, Verdict};
 use nemesis::{AnyKind, Planned, Receipt, Schedule};
+use script::{Script, Step};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -35,6 +42,10 @@ pub(crate) struct Asked {
     pub trace: Vec<String>,
     /// How that was understood.
     pub outcome: Outcome,
+    /// The kind of the last response's status.
+    pub status: Option<exchange::Status>,
+    /// Whether the test's own workload sends such operations.
+    pub is_used: bool,
     /// The expression for its result, if the response has none of its fields.
     pub lacking: Option<String>,
     pub has_response: bool,
@@ -51,6 +62,8 @@ pub(crate) struct Tried {
     pub init: Vec<String>,
     pub session: Vec<String>,
     pub asked: Vec<Asked>,
+    /// The last requests and responses of the warm-up, if it has refused the test before anything else was sent.
+    pub warm_up: Vec<String>,
     /// Which port the clients use, in words.
     pub port: Option<String>,
     /// Those of the `settled` probes, and whether they held in the end.
@@ -68,39 +81,28 @@ pub(crate) struct Tried {
 /// # Errors
 /// If a node does not serve in time, or no client can be connected.
 pub(crate) async fn ask_once(scenario: &Test, options: &Options) -> Result<Tried> {
+    match attempt(scenario, options).await {
+        Err(error) if error.is::<NeedsSmallKeys>() => {
+            errln!("warning: {error}");
+            attempt(scenario, options).await
+        }
+        tried => tried,
+    }
+}
+
+async fn attempt(scenario: &Test, options: &Options) -> Result<Tried> {
     let plan = RunPlan::new(scenario, 0)?;
     let system = scenario.system.get::<Declared>().context("the system is not declared in a file")?;
     let trace = Trace::default();
     let adapter = DeclaredAdapter::new(system.clone(), plan.run_name(), Some(trace.clone()));
     let adapter = adapter.for_run(0, scenario);
-    // Low keys may hold a user's data, and what this command writes may outlive it.
-    let outlives = scenario.is_deployed() || scenario.profile().data == Data::Persistent;
-    let unused = || rand::random_range(1_000_000..1_000_000_000);
-    let key = if outlives { unused() } else { 0 };
-    let ops: Vec<_> = match scenario.own_operations() {
-        None => adapter
-            .samples(scenario, unused())
-            .into_iter()
-            .map(|(workload, op)| (workload, shift(op, key)))
-            .collect(),
-        Some(declared) => {
-            let workload = scenario.workload().name();
-            adapter.state.mapping.start(workload);
-            declared.script(key).into_iter().map(|op| (workload, op)).collect()
-        }
-    };
     let state = Arc::new(adapter);
     let adapter: Arc<dyn Adapter> = state.clone();
-    if scenario.own_operations().is_some() {
-        run::refuse_unsupported_operations(&plan, &*adapter)?;
-    }
+    run::refuse_unsupported_operations(&plan, &*adapter)?;
     if let Some(why) = doctor::test_refusal(scenario, &plan.faults.needs()) {
         return Err(Refused(why).into());
     }
     super::kubernetes::check(&plan).await?;
-    let sender = scenario
-        .own_operations()
-        .map(|declared| Sender::new(declared.clone(), adapter.clone(), system.speaker().is_none()));
     let (store, started) = open_store(&plan, options)?;
     state.stored_in(&store);
     let _scrubber = store.scrubber();
@@ -108,7 +110,7 @@ pub(crate) async fn ask_once(scenario: &Test, options: &Options) -> Result<Tried
     let around = blueprint(&plan, &adapter, &store, options)?;
     let defendant = defendant(scenario.cluster.on, around, adapter.clone(), &plan).await?;
     state.runs_on(&defendant);
-    let trial = trial(plan, adapter, defendant, &store, started, options);
+    let trial = Trial { hooks: state.clone(), ..trial(plan, adapter, defendant, &store, started, options) };
     let tried = async {
         run::start(scenario, &trial.defendant, &trial.adapter).await?;
         if let Some(warning) = state.check_space(trial.defendant.uncut()).await.map_err(Refused)? {
@@ -126,10 +128,22 @@ pub(crate) async fn ask_once(scenario: &Test, options: &Options) -> Result<Tried
             () = state.log_in(&homes) => tried.session = std::mem::take(&mut trace.lock()),
             why = state.rejected() => return Err(Refused(why).into()),
         }
-        tried.asked = ask(&trial, (ops, key), sender.as_ref(), &trace, &journal).await?;
-        tried.settled = settle(&*state, &trial, &trace).await;
-        tried.states = replica_states(&*state, &trial).await;
-        inject(&trial, &journal, clock, &progress, &mut tried).await;
+        let shared = run::shared(&trial, &journal, clock);
+        let operations = tokio::select! {
+            sent = send_operations(&trial, shared, &state, &trace, &mut tried) => sent,
+            why = state.rejected() => return Err(Refused(why).into()),
+        };
+        match operations {
+            Err(error) if error.is::<Refused>() || error.is::<NoProgress>() => {
+                tried.troubles.push(error.to_string())
+            }
+            other => other?,
+        }
+        if !tried.asked.is_empty() {
+            tried.settled = settle(&*state, &trial, &trace).await;
+            tried.states = replica_states(&*state, &trial).await;
+            inject(&trial, &journal, clock, &progress, &mut tried).await;
+        }
         writer.close()?;
         anyhow::Ok(tried)
     };
@@ -140,8 +154,10 @@ pub(crate) async fn ask_once(scenario: &Test, options: &Options) -> Result<Tried
         errln!("warning: {left}");
     }
     let mut tried = tried?;
-    tried.troubles.extend(state.mistake().await.or_else(|| state.unanswered()));
-    if let Some(command) = scenario.check_command() {
+    let mistake = state.mistake().await.or_else(|| state.unanswered());
+    let is_new = |why: &String| !tried.troubles.iter().any(|told| told.contains(why));
+    tried.troubles.extend(mistake.filter(is_new));
+    if let Some(command) = scenario.check_command().filter(|_| !tried.asked.is_empty()) {
         let file = store.file("history.jsonl");
         let program = Program { command, history: &file, limit: scenario.bounds.check.0 };
         tried.check = Some(program.check(&read_history(&file)?, &Budget::unlimited()));
@@ -149,32 +165,90 @@ pub(crate) async fn ask_once(scenario: &Test, options: &Options) -> Result<Tried
     Ok(tried)
 }
 
+/// Chooses keys and sends the script. Then it makes the warm-up of a run, so that the same rules apply.
+async fn send_operations(
+    trial: &Trial,
+    mut shared: Shared,
+    adapter: &DeclaredAdapter,
+    trace: &Trace,
+    tried: &mut Tried,
+) -> Result<()> {
+    const SHOWN: usize = 8;
+    let test = &trial.plan.scenario;
+    let keys = async { Allocator::begin(trial, &shared, script::KEYS + 1).await?.finish().await }.await;
+    let keys = keys.inspect_err(|_| {
+        let mut seen = std::collections::BTreeSet::new();
+        tried.warm_up = trace.lock().iter().filter(|line| seen.insert(*line)).take(SHOWN).cloned().collect();
+    })?;
+    let mut script = script::script(test, &keys, adapter.samples(test, script::MISSING));
+    tried.asked = script.rest.recorded.iter().filter(|sent| sent.process.is_some()).map(Asked::of).collect();
+    ask(trial, &shared, &mut script, trace, &mut tried.asked).await?;
+    let has_worked = |f: &&str| {
+        let mut outcomes = tried.asked.iter().filter(|it| it.is_used && it.op.f() == *f).peekable();
+        outcomes.peek().is_none() || outcomes.any(|it| matches!(it.outcome, Outcome::Ok(..)))
+    };
+    // What is shown already would only be waited for.
+    let Some(mapping) = trial.hooks.mapping().filter(|_| test.operations().iter().all(has_worked)) else {
+        return Ok(());
+    };
+    if script.is_separate {
+        mapping.start(shared.workload);
+    }
+    // A checker program gets the script alone, which ends with reads.
+    let header = Header::new(test.name.clone(), 0, "", vec![]);
+    let (journal, _writer) = Journal::open(&Book::Memory(Default::default()), &header, shared.clock, None)?;
+    shared.journal = journal;
+    script.rest.install(test, &shared);
+    warm_up(trial, &Arc::new(shared), &script.rest).await
+}
+
+impl Asked {
+    fn of(Sent { op, outcome, exchange, .. }: &Sent) -> Asked {
+        let is_failed = matches!(outcome, Outcome::Fail(_));
+        Asked {
+            op: op.clone(),
+            trace: exchange.response.iter().map(|response| format!("response {response}")).collect(),
+            outcome: outcome.clone(),
+            status: exchange.status,
+            is_used: true,
+            lacking: exchange.lacking.clone(),
+            has_response: exchange.response.is_some(),
+            has_sql_error: is_failed
+                && !exchange.statements.is_empty()
+                && exchange.refusal != Some(exchange::Refusal::Conflict),
+        }
+    }
+}
+
 async fn ask(
     trial: &Trial,
-    (ops, key): (Vec<(&'static str, Op)>, i64),
-    sender: Option<&Arc<Sender>>,
+    shared: &Shared,
+    script: &mut Script,
     trace: &Trace,
-    journal: &Journal,
-) -> Result<Vec<Asked>> {
+    all: &mut Vec<Asked>,
+) -> Result<()> {
+    let (sender, journal) = (shared.sender.as_ref(), &shared.journal);
     let scenario = &trial.plan.scenario;
     let (op_timeout, set_up) = (scenario.load.op_timeout.0, scenario.bounds.set_up);
     let members = trial.defendant.members();
     let taken = || std::mem::take(&mut *trace.lock());
-    let (mut all, mut kept, mut processes) = (Vec::new(), BTreeMap::new(), 0..);
-    let mut ops = ops.into_iter();
-    while let Some((workload, op)) = ops.next().or_else(|| follow_up(scenario, key, &all)) {
+    let (mut kept, mut steps) = (BTreeMap::new(), script.steps.clone().into_iter());
+    while let Some(Step { workload, op, is_used }) =
+        steps.next().or_else(|| follow_up(scenario, script.key, all))
+    {
         // A follower may refuse what its leader serves.
         let mut nodes: Vec<Node> =
             scenario.client_nodes().into_iter().map(|at| members[at].clone()).collect();
         for left in (0..nodes.len()).rev() {
             let session = Session::first(&nodes, workload, op_timeout);
-            let mut client = match kept.remove(&(workload, left)) {
+            let mut client = match kept.remove(&(workload, is_used, left)) {
                 Some(client) => client,
                 None => {
                     let client = timeout(set_up.0, trial.adapter.connect(&session))
                         .await
                         .with_context(|| format!("no client was ready within {set_up}"))?
                         .map_err(anyhow::Error::msg)?;
+                    let client = crate::padding::wrap(client, shared.value_size.filter(|_| is_used));
                     match sender {
                         Some(sender) => sender.wrap(client, &session),
                         None => client,
@@ -182,7 +256,8 @@ async fn ask(
                 }
             };
             drop(taken());
-            let process = Process::Client(processes.next().unwrap_or_default());
+            let number = shared.new_process();
+            let process = Process::Client(number);
             let meta = Meta { node: Some(session.home.name.clone()), ..Meta::default() };
             journal.record(process, Kind::Invoke, op.clone(), None, meta.clone());
             let limit = sender.map_or(op_timeout, |sender| sender.deadline(&op, op_timeout));
@@ -195,7 +270,7 @@ async fn ask(
             };
             journal.record(process, kind, op.clone(), ret, meta);
             if kind != Kind::Info {
-                kept.insert((workload, left), client);
+                kept.insert((workload, is_used, left), client);
             }
             if left == 0 || kind != Kind::Fail {
                 let mut trace = taken();
@@ -205,24 +280,22 @@ async fn ask(
                         (!statement.result.is_empty()).then(|| format!("response {}", statement.result)),
                     );
                 }
-                let has_response = exchange.response.is_some();
-                let has_sql_error = kind == Kind::Fail
-                    && !exchange.statements.is_empty()
-                    && exchange.refusal != Some(exchange::Refusal::Conflict);
-                all.push(Asked {
-                    has_sql_error,
-                    op,
-                    trace,
-                    outcome,
-                    lacking: exchange.lacking,
-                    has_response,
-                });
+                let node = (nodes.len() - 1 - left) % shared.voters;
+                let sent = Sent { op, outcome, exchange, node, process: Some(number) };
+                all.push(Asked { trace, is_used, ..Asked::of(&sent) });
+                if !script.is_separate {
+                    shared
+                        .rehearsal
+                        .iter()
+                        .for_each(|it| it.observe(&sent.op, &sent.outcome, &sent.exchange));
+                    script.rest.recorded.push(sent);
+                }
                 break;
             }
             nodes.rotate_left(1);
         }
     }
-    Ok(all)
+    Ok(())
 }
 
 async fn replica_states(hooks: &dyn RunHooks, trial: &Trial) -> Vec<(String, Result<ReplicaState, String>)> {
@@ -253,12 +326,13 @@ async fn settle(
 }
 
 /// A declared operation that takes the result of an earlier one, or gives such a result.
-fn follow_up(scenario: &Test, key: i64, asked: &[Asked]) -> Option<(&'static str, Op)> {
+fn follow_up(scenario: &Test, key: i64, asked: &[Asked]) -> Option<Step> {
     let sent = asked.iter().map(|asked| match &asked.outcome {
         Outcome::Ok(checkers::Ret::Custom(result), _) => (&asked.op, Some(result)),
         _ => (&asked.op, None),
     });
-    Some((scenario.workload().name(), scenario.own_operations()?.follow_up(key, &sent.collect::<Vec<_>>())?))
+    let op = scenario.own_operations()?.follow_up(key, &sent.collect::<Vec<_>>())?;
+    Some(Step { workload: scenario.workload().name(), op, is_used: true })
 }
 
 /// Injects and heals the faults one after the other. The nodes must be ready again after each.

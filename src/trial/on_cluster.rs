@@ -220,7 +220,7 @@ async fn record(trial: &Trial, cluster: &mut Cluster, store: &Store, progress: &
     let relocated = |message: &str| standby::relocated(message, &cluster.home, store);
     let (record, test) = (record.map_err(|error| reworded(error, relocated))?, &trial.plan.scenario);
     cluster.earlier = {
-        let Notes { doubts, harmless_lines, healed_at, samples, first_key, .. } = &mut *trial.notes.lock();
+        let Notes { doubts, harmless_lines, healed_at, samples, keys, .. } = &mut *trial.notes.lock();
         doubts.iter_mut().for_each(|doubt| doubt.message = relocated(&doubt.message));
         Earlier {
             runs: trial.earlier.runs + 1,
@@ -233,7 +233,7 @@ async fn record(trial: &Trial, cluster: &mut Cluster, store: &Store, progress: &
                 trial.earlier.oldest_samples
             },
             samples: std::mem::take(samples),
-            first_key: trial.earlier.first_key.max(*first_key),
+            first_keys: if trial.earlier.runs == 0 { keys.clone() } else { trial.earlier.first_keys.clone() },
         }
     };
     cluster.adapter.trouble().into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::Tester, why)));

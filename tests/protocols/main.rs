@@ -3,9 +3,12 @@
 #[path = "../common/mod.rs"]
 mod common;
 mod django;
+mod drafts;
+mod keys;
 mod logins;
 mod mistakes;
 mod passwords;
+mod repeats;
 mod responses;
 mod secrets;
 mod variety;

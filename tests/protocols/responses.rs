@@ -41,7 +41,7 @@ const DICT: (&str, &[&str]) = ("print(out, flush=True)", &["not JSON", "stdout: 
 #[test]
 fn a_response_in_the_wrong_form_is_shown_with_its_cause() {
     let misplaced = "say(dict(op, type='ok', result=old) if op['f'] == 'read' else out)";
-    assert_explained("try t.yaml", "bounds: {set-up: 2m}\nload: {op-timeout: 500ms}", &[DICT]);
+    assert_explained("try t.yaml", "bounds: {set-up: 20s}\nload: {op-timeout: 500ms}", &[DICT]);
     assert_explained(
         "run t.yaml",
         "bounds: {set-up: 2m}\nload: {op-timeout: 20s, time-limit: 1s}",

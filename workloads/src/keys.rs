@@ -23,6 +23,9 @@ pub struct Keys {
     weights: Vec<f64>,
     next_key: i64,
     next_value: i64,
+    /// The first key that must not be used.
+    limit: i64,
+    is_exhausted: bool,
 }
 
 impl Keys {
@@ -31,7 +34,17 @@ impl Keys {
         let keys = i64::from(spec.keys);
         let active = (0..keys).map(|key| (key, 0)).collect();
         let (places, weights) = ((0..keys).zip(0..).collect(), Vec::new());
-        Keys { ops_per_key: spec.ops_per_key, active, places, weights, next_key: keys, next_value: 1 }
+        let (next_key, next_value, limit, is_exhausted) = (keys, 1, i64::MAX, false);
+        Keys {
+            ops_per_key: spec.ops_per_key,
+            active,
+            places,
+            weights,
+            next_key,
+            next_value,
+            limit,
+            is_exhausted,
+        }
     }
 
     /// Picks keys by this distribution from now on. A fresh key takes the rank of the one it replaces.
@@ -57,7 +70,7 @@ impl Keys {
         };
         let (key, used) = &mut self.active[at];
         let picked = *key;
-        *used += 1;
+        *used = used.saturating_add(1);
         if *used >= self.ops_per_key {
             self.replace(at);
         }
@@ -65,6 +78,10 @@ impl Keys {
     }
 
     fn replace(&mut self, at: usize) {
+        if self.next_key >= self.limit {
+            self.is_exhausted = true;
+            return;
+        }
         self.places.remove(&self.active[at].0);
         self.places.insert(self.next_key, at);
         self.active[at] = (self.next_key, 0);
@@ -86,6 +103,24 @@ impl Keys {
                 self.replace(at);
             }
         }
+    }
+
+    /// Uses only the keys below `limit`. Once they are used up, those in use are no longer replaced.
+    #[doc(hidden)]
+    pub fn limit(&mut self, limit: i64) {
+        self.limit = limit;
+    }
+
+    /// Whether the limit has kept a key from being replaced.
+    #[doc(hidden)]
+    pub fn is_exhausted(&self) -> bool {
+        self.is_exhausted
+    }
+
+    /// After how many operations a key is replaced.
+    #[doc(hidden)]
+    pub fn ops_per_key(&self) -> u32 {
+        self.ops_per_key
     }
 
     /// Whether a key may be picked again.

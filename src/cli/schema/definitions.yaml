@@ -376,6 +376,15 @@ tls:
 requests:
   anyOf: [{$ref: "#/definitions/request"}, {type: array, minItems: 1, items: {$ref: "#/definitions/request"}}]
 
+repeat:
+  properties:
+    until:
+      description: An expression that is true once the task has ended.
+    next:
+      description: An expression for the URL of the next page, or for the value of `{{ next }}` in its request.
+    items:
+      description: An expression for the entries of one page. `value` then has those of all pages as `items`.
+
 request:
   properties:
     if:
@@ -422,6 +431,9 @@ request:
     keep:
       description: Expressions whose values later requests and operations can use, by name.
       type: [object, "null"]
+    repeat:
+      description: Polls a task with `until`, or follows the pages of a list with `next`.
+      anyOf: [{$ref: "#/definitions/repeat"}, {type: "null"}]
     done:
       description: An expression for whether the operation ends with this request.
     headers:

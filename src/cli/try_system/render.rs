@@ -2,9 +2,10 @@
 
 use super::held::Held;
 use crate::{
-    adapter::hooks::is_read,
+    adapter::{exchange::Status, hooks::is_read},
     analysis::program::NO_VERDICT,
     operations::{Declared, normalized, rehearsal::misreading},
+    runner::run::script::unchecked_refusal,
     trial::ask::{Asked, Tried},
 };
 use checkers::Ret;
@@ -24,7 +25,11 @@ pub(super) fn render(
     if !tried.session.is_empty() {
         out += &block("session", &tried.session, "ok");
     }
-    let mut to_mend = Vec::new();
+    if !tried.warm_up.is_empty() {
+        out += &block("warm-up", &tried.warm_up, "refused");
+    }
+    // The second list is about the operations that this test does not send.
+    let (mut to_mend, mut unused) = (Vec::new(), Vec::new());
     // Unknown after an operation that may or may not have changed it.
     let mut state = declared.map(|declared| declared.initial().clone());
     let (mut held, mut has_written) = (Held::default(), false);
@@ -39,15 +44,15 @@ pub(super) fn render(
             }
             Outcome::Info(why) => (
                 format!("unknown, it may have happened: {why}"),
-                Some(if has_requests && one.has_response {
-                    format!(
-                        "{op}: classify this response with `ok` if it succeeded, or with `fail` if it had no effect"
-                    )
-                } else {
-                    format!("{op}: {}", why.lines().next().unwrap_or_default())
+                Some(match one.status {
+                    Some(Status::Rejection(_)) if has_requests => format!(
+                        "{op}: classify this response with `ok` if it is a result, or with `fail` if it had no effect"
+                    ),
+                    _ => format!("{op}: {}", why.lines().next().unwrap_or_default()),
                 }),
             ),
         };
+        let to_mend = if one.is_used { &mut to_mend } else { &mut unused };
         // In an eventually consistent system, a result after a write may be behind.
         let is_compared = !(is_eventual && has_written);
         has_written |= !declared.map_or(is_read(op), |declared| declared.is_final_read(op.f()));
@@ -61,6 +66,12 @@ pub(super) fn render(
             declared.filter(|_| is_compared).and_then(|declared| against_model(declared, &mut state, one)),
         ));
     }
+    let mut kinds =
+        Vec::from_iter(asked.iter().filter(|it| it.is_used && declared.is_none()).map(|it| it.op.f()));
+    kinds.retain(|f| asked.iter().all(|it| it.op.f() != *f || matches!(it.outcome, Outcome::Fail(_))));
+    to_mend.extend(
+        std::collections::BTreeSet::from_iter(kinds).into_iter().map(|f| format!("no {f} succeeded")),
+    );
     for rule in declared.into_iter().flat_map(Declared::rules) {
         let mut outcomes =
             asked.iter().filter(|asked| asked.op.f() == rule.name).map(|asked| &asked.outcome).peekable();
@@ -112,14 +123,22 @@ pub(super) fn render(
         to_mend.push("no operation succeeded".to_owned());
     }
     let is_answered = |it: &Asked| it.has_response || matches!(it.outcome, Outcome::Ok(..));
-    if let Some(port) = tried.port.as_ref().filter(|_| !asked.is_empty() && !asked.iter().any(is_answered)) {
+    let has_response =
+        asked.iter().any(is_answered) || tried.warm_up.iter().any(|it| it.starts_with("response"));
+    if let Some(port) = tried.port.as_ref().filter(|_| !has_response) {
         to_mend.push(format!("no request got a response: {port}"));
     }
-    if to_mend.is_empty() {
+    if !unused.is_empty() {
+        out += "To fix before another workload uses these operations:\n";
+        unused.iter().for_each(|mend| out += &format!("  {mend}\n"));
+    }
+    if to_mend.is_empty() && !unused.is_empty() {
+        out += "Each operation of this test was understood.\n";
+    } else if to_mend.is_empty() {
         out += "Each operation was understood.\n";
     } else {
         out += "To fix:\n";
-        to_mend.iter().for_each(|mend| out += &format!("  {mend}\n"));
+        to_mend.iter().for_each(|mend| out += &format!("  {}\n", mend.replace('\n', "\n  ")));
     }
     (out, to_mend.is_empty())
 }
@@ -148,13 +167,7 @@ fn against_model(declared: &Declared, state: &mut Option<Json>, asked: &Asked) -
     let expected = declared.returns(&before, op).ok().flatten();
     let ret = match &asked.outcome {
         Outcome::Ok(ret, _) => ret,
-        Outcome::Fail(_) => {
-            let refuses = declared.rule(op.f())?.writes()
-                && declared.next(&before, op).is_ok_and(|next| next == before);
-            return expected.filter(|_| refuses).map(|expected| {
-                format!("{op}: the model expects the result {expected}; a refusal belongs under `ok`, since `fail` is not checked")
-            });
-        }
+        Outcome::Fail(_) => return unchecked_refusal(declared, &before, op),
         Outcome::Info(_) => {
             state.take_if(|_| declared.rule(op.f()).is_some_and(|rule| rule.writes()));
             return None;

@@ -7,6 +7,7 @@
 
 use super::{
     Trial, interrupted,
+    keys::Allocator,
     preload::preload,
     recorded_actions,
     recovery::{Recovery, Setback, classify_exits},
@@ -173,7 +174,8 @@ fn resume(trial: &Trial, image: &CrashImage, shared: &Shared, tape: Tape) -> boo
     });
     shared.next_process.store(processes.max().unwrap_or(0), Relaxed);
     let reads = manifest.final_reads.iter().cloned().flat_map(jsonl::operation).collect();
-    let generator = trial.plan.scenario.generator();
+    let generator = manifest.keys.apply(trial.plan.scenario.generator());
+    trial.notes.lock().keys = manifest.keys.clone();
     let generator = Taped::resume(generator, manifest.seed, (&manifest.generator, history), reads, tape);
     let can_write = generator.can_continue();
     shared.arrivals.use_generator(Box::new(generator));
@@ -302,8 +304,21 @@ async fn load(
     let (trial, image, plan) = (recovery.trial, recovery.image, &recovery.trial.plan);
     recovery.start(|| async { Ok(()) }).await?;
     if !image.manifest.had_served {
-        let preloaded = recovery.watch(preload(trial, shared)).await?;
-        preloaded.map_err(|why| Setback::Doubt(Doubt::new(Cause::System, why.to_string())))?;
+        let prepare = async {
+            let allocator = Allocator::begin(trial, shared, 0).await?;
+            preload(trial, shared, allocator.reads_for_preload()).await?;
+            // The history of an image may have open operations on its keys.
+            if image.history.is_empty() {
+                let generator = allocator.finish().await?.layout.apply(plan.scenario.generator());
+                let taped =
+                    Taped::resume(generator, image.manifest.seed, (&[], &[]), vec![], recording.tape.clone());
+                shared.arrivals.use_generator(Box::new(taped));
+            }
+            anyhow::Ok(())
+        };
+        let prepared = recovery.watch(prepare).await?;
+        trial.hooks.mapping().into_iter().for_each(|mapping| drop(mapping.finish()));
+        prepared.map_err(|why| Setback::Doubt(Doubt::new(Cause::System, why.to_string())))?;
         // As in other runs, a power failure does not undo the set-up.
         recording.recorder.write_back();
     }

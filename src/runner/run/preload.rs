@@ -2,7 +2,10 @@
 //!
 //! Maintenance on an empty store is over too quickly to meet a write or a fault. These writes are not in the history.
 
-use super::{NoProgress, Tenancy, Trial};
+use super::{
+    NoProgress, Tenancy, Trial,
+    keys::{Probe, Reads},
+};
 use crate::{
     adapter::{Session, client_number, keys::with_keys},
     exit::Refused,
@@ -27,15 +30,17 @@ struct Preloader<'a> {
     shared: &'a Shared,
     keys: Mutex<Range<i64>>,
     workload: &'static str,
+    /// What shows that a key is empty, if it may hold a user's record.
+    reads: Option<&'a Reads<'a>>,
     next_write: Mutex<Box<dyn FnMut(i64) -> Option<Op> + Send + 'a>>,
 }
 
-pub(super) async fn preload(trial: &Trial, shared: &Shared) -> Result<()> {
+pub(super) async fn preload(trial: &Trial, shared: &Shared, reads: Option<&Reads<'_>>) -> Result<()> {
     let count = trial.plan.scenario.workload.preload.unwrap_or(0);
     if count == 0 || trial.tenancy == Tenancy::Later {
         return Ok(());
     }
-    let preloader = Preloader::new(trial, shared, count);
+    let preloader = Preloader::new(trial, shared, count, reads);
     let write = async {
         preloader.in_batches().await?;
         try_join_all((0..shared.clients).map(|it| client_number::with(it, preloader.one_by_one(it)))).await
@@ -53,7 +58,7 @@ pub(super) async fn preload(trial: &Trial, shared: &Shared) -> Result<()> {
 }
 
 impl<'a> Preloader<'a> {
-    fn new(trial: &'a Trial, shared: &'a Shared, count: u32) -> Self {
+    fn new(trial: &'a Trial, shared: &'a Shared, count: u32, reads: Option<&'a Reads<'a>>) -> Self {
         let test = &trial.plan.scenario;
         let workload = test.preloading_write(FIRST_PRELOADED).map(|(workload, _)| workload);
         let (mut generator, mut rng) = (test.generator(), stream(trial.plan.seed, "preload"));
@@ -73,6 +78,7 @@ impl<'a> Preloader<'a> {
             shared,
             keys: Mutex::new(FIRST_PRELOADED..FIRST_PRELOADED + i64::from(count)),
             workload: workload.unwrap_or(shared.workload),
+            reads,
             next_write: Mutex::new(Box::new(next_write)),
         }
     }
@@ -100,9 +106,15 @@ impl<'a> Preloader<'a> {
     /// The work of one client, which turns to the next node after a failure.
     async fn one_by_one(&self, mut node: usize) -> Result<(), String> {
         let (mut client, next_key) = (None, || self.keys.lock().next());
+        let mut probe = Probe::new(self.shared, node % self.shared.voters);
         while let Some(key) = next_key() {
             let deadline = time::now() + self.trial.plan.scenario.bounds.set_up.ns();
-            while let Err(why) = self.write(&mut client, node % self.shared.voters, key).await {
+            // A key that holds data serves the purpose as it is.
+            let is_empty = match self.reads {
+                Some(reads) => reads.await_result(&mut probe, key, deadline).await?,
+                None => true,
+            };
+            while is_empty && let Err(why) = self.write(&mut client, node % self.shared.voters, key).await {
                 if time::now() >= deadline {
                     return Err(why);
                 }

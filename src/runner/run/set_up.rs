@@ -6,6 +6,7 @@ use super::{
     all_ready,
     faults::observed_nemesis,
     interrupted,
+    keys::Allocator,
     preload::preload,
     replicas, shared, start,
     surveyor::Surveyor,
@@ -131,7 +132,10 @@ pub(super) async fn prepare<'a>(
         biased;
         warm = warm_clients(trial, &shared) => {
             // Only a node that has served can crash.
-            let has_served = journal.counts().ok.load(Relaxed) > 0 || trial.notes.lock().preloaded > 0;
+            let has_served = journal.counts().ok.load(Relaxed) > 0 || {
+                let notes = trial.notes.lock();
+                notes.has_served || notes.preloaded > 0
+            };
             *exit_watch = (record.reused_cluster || has_served).then(|| exits.clone());
             warm?
         }
@@ -209,9 +213,12 @@ async fn warm_clients(
     let mut warnings =
         Vec::from_iter(trial.hooks.check_space(trial.defendant.uncut()).await.map_err(Refused)?);
     trial.hooks.log_in(&homes).await;
-    // Before the warm-up, which notices if these writes have reached the checked keys.
-    preload(trial, shared).await?;
-    warnings.extend(warm_up::warm_up(trial, shared).await?);
+    let allocator = Allocator::begin(trial, shared, 0).await?;
+    // Before the keys are read, which shows if these writes have reached them.
+    preload(trial, shared, allocator.reads_for_preload()).await?;
+    let keys = allocator.finish().await?;
+    warm_up::warm_up(trial, shared, &keys).await?;
+    warnings.extend(keys.warning);
     let agreement = Agreement::begin(trial, shared, &mut warnings).await?;
     // Client programs take time to start, which must not be taken from the load.
     let early = trial.plan.clients.iter().filter(|_| shared.client_programs);

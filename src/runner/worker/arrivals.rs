@@ -234,6 +234,16 @@ impl Arrivals {
         self.lock().generator.keys().into_iter().for_each(workloads::Keys::retire_half);
     }
 
+    /// See [`workloads::Keys::is_exhausted`].
+    pub(crate) fn has_exhausted_keys(&self) -> bool {
+        self.lock().generator.keys().is_some_and(|keys| keys.is_exhausted())
+    }
+
+    /// See [`workloads::Keys::skip_values`].
+    pub(crate) fn skip_values(&self, last: i64) {
+        self.lock().generator.keys().into_iter().for_each(|keys| keys.skip_values(last));
+    }
+
     /// The load begins now (`start`) and lasts until `end`.
     pub fn open(&self, start: u64, end: u64) {
         let mut source = self.lock();

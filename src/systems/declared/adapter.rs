@@ -56,6 +56,7 @@ pub(crate) struct RunState {
     pub(super) declaration: Option<Arc<str>>,
     pub(super) variables: Variables,
     pub(super) logins: Logins,
+    pub(super) repeats: super::repeat::Repeats,
 }
 
 /// Starts the nodes of a declared system, and connects clients to them.
@@ -127,6 +128,7 @@ impl DeclaredAdapter {
                 .host_ports
                 .get_or_init(|| crate::scenario::compose::review(test).unwrap_or_default().host_ports);
         }
+        self.state.repeats.prepare(test);
         self.with_database(seed, test.load.op_timeout.0, super::sql::extra_tables(test))
     }
 

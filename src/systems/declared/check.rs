@@ -4,6 +4,7 @@ use super::{
     Declared, FIELDS, OPERATIONS, Request,
     grpc::CODES,
     protobuf,
+    repeat::Repeat,
     request::{ARGUMENTS, Steps, TARGETS},
     sample_operation,
     template::{Expression, Template, known},
@@ -132,8 +133,16 @@ impl Declared {
             let is_kept =
                 kind == Kind::Setup || is_operation && step.keep.keys().any(|it| variables.lasts(it));
             let is_name = |kept: &str| Template::expression(kept).is_ok_and(|template| template.wants(kept));
+            let (known, added) =
+                (opaque.len(), Vec::from_iter(step.repeat.iter().flat_map(Repeat::variables)));
+            opaque.extend(&added);
             let mistake = step
                 .conflict()
+                .or_else(|| self.misplaced_repeat(name, step, index, kind))
+                .or_else(|| {
+                    let kept = added.iter().find(|name| variables.is_kept(name))?;
+                    Some(format!("`{kept}` is a variable of `repeat`: keep the other under another name"))
+                })
                 .or_else(|| {
                     unused_field(name, step, index + 1 == steps.len(), steps.len() == 1, kind, is_kept)
                 })
@@ -162,10 +171,33 @@ impl Declared {
             {
                 return Some(format!("{mistake}, in `{name}`"));
             }
+            opaque.drain(known..known + added.len());
         }
         let field = missing_result(name, steps, own).filter(|_| kind != Kind::Setup)?;
         let place = if steps.len() > 1 { " for each request that it can end with" } else { "" };
         Some(format!("`{name}` needs `{field}`{place}: an expression over `status` and `body`"))
+    }
+
+    /// A `repeat` that could apply a write twice, or that nothing would bound or use.
+    fn misplaced_repeat(&self, name: &str, step: &Request, index: usize, kind: Kind) -> Option<String> {
+        let follows_pages = step.repeat.as_ref()?.next.is_some();
+        let writes =
+            kind == Kind::Setup || self.is_write(name) || self.declaration.is_none() && kind == Kind::Own;
+        let why = match kind {
+            Kind::Probe => "`repeat` does not apply to a probe, which is repeated anyway",
+            Kind::Setup if follows_pages => "`next` applies only to operations",
+            _ if writes && !self.is_safe(step) => {
+                "`repeat` could apply this request twice: poll in a further request, or add `safe: true` if it changes \
+                 nothing"
+            }
+            Kind::BuiltIn | Kind::Own
+                if self.is_write(name) && index == 0 && self.requests[name].all.len() == 1 =>
+            {
+                "`repeat` could apply this write twice: poll in a further request"
+            }
+            _ => return None,
+        };
+        Some(why.to_owned())
     }
 
     fn wrong_sending(
@@ -233,7 +265,7 @@ fn unused_field(
         ("keep", !step.keep.is_empty(), !only || is_kept),
         ("if", step.condition.is_some(), !only || kind == Kind::Setup),
         ("done", step.done.is_some(), !last),
-        ("safe", step.safe.is_some(), !only || name == "init"),
+        ("safe", step.safe.is_some(), !only || name == "init" || step.repeat.is_some()),
     ];
     fields
         .into_iter()

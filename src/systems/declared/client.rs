@@ -206,7 +206,7 @@ impl RequestClient {
                     }
                     failed => failed,
                 })?;
-            progress.changed |= !safe;
+            progress.changed |= !safe && step.repeat.is_none();
             if !step.keep.is_empty() && !is_refusal(purpose, step, &response) {
                 state.variables.keep(step, &mut response, &mut kept, Source::Operation).map_err(doubt)?;
                 for name in step.keep.keys().filter(|name| state.variables.lasts(name)) {
@@ -257,6 +257,11 @@ impl RequestClient {
             Some((step, response)) => (self.question.access.redact(response.summary()), response.lacks(step)),
             None => (String::new(), None),
         });
+        if let (Some((step, response)), Ret::Value(checkers::Value::List(_)) | Ret::Custom(_)) = (&step, &ret)
+            && op.f() != "poll"
+        {
+            self.question.state.repeats.observe(op, step, response);
+        }
         self.keep_token(op, &ret);
         Ok(ret)
     }
@@ -290,7 +295,10 @@ impl Client for RequestClient {
             Err(why) if progress.changed => {
                 Outcome::Info(redact(format!("{why}, after a request that may have taken effect")))
             }
-            Err(why) => Outcome::Fail(redact(why.to_string())),
+            Err(why) => {
+                mapping.failed();
+                Outcome::Fail(redact(why.to_string()))
+            }
         }
     }
 }

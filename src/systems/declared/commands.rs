@@ -44,6 +44,14 @@ impl Declared {
         commands.chain(self.embedded.iter().flatten()).chain(self.env.values()).chain(self.files.values())
     }
 
+    /// Whether a node is told of another one, when it starts or by `init`.
+    pub(super) fn names_other_nodes(&self) -> bool {
+        let requests = self.init_requests().into_iter().flat_map(|request| request.before());
+        let mut all =
+            self.start_templates().chain(self.init_commands().into_iter().flatten()).chain(requests);
+        all.any(|template| ["peers", "nodes", "roles"].iter().any(|name| template.wants(name)))
+    }
+
     pub(super) fn init_commands(&self) -> Vec<&[Template]> {
         match &self.init {
             Some(Init::Run(commands)) => commands.all(),

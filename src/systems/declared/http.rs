@@ -4,6 +4,7 @@ use super::{
     Request, credentials,
     path::encode,
     question::{Purpose, Question, Unclear},
+    repeat::NEXT,
     request::ARGUMENTS,
     response::Response,
     template::{Expression, Template, Tree},
@@ -58,6 +59,7 @@ impl Question {
             let (elsewhere, moved) = (answer.elsewhere.clone(), answer.moved.clone());
             let response =
                 Response::new(request, answer, scope.clone()).located(|to| resolve(&rendered.url, to));
+            let response = response.at(request.repeat.as_ref().and_then(|_| Url::parse(&rendered.url).ok()));
             let requested = response.redirect().and_then(|_| Url::parse(&rendered.url).ok());
             let path = requested.as_ref().map(Url::path);
             if matches!(purpose, Purpose::Setup { .. }) {
@@ -132,7 +134,9 @@ impl Question {
         purpose: Purpose,
     ) -> Result<Rendered<'a>, Unclear> {
         let (method, path) = request.line().ok_or_else(|| Unclear::Fail("no path".to_owned()))?;
-        let path = path.render(scope).map_err(Unclear::Fail)?;
+        let next = request.follows_urls().then(|| Some(scope.get_attr(NEXT).ok()?.as_str()?.to_owned()));
+        let path =
+            without_origin(next.flatten().map_or_else(|| path.render(scope), Ok).map_err(Unclear::Fail)?);
         // Anything else would become part of the host.
         if !path.is_empty() && !path.starts_with(['/', '?']) {
             return Err(Unclear::Fail(format!("the path `{path}` does not begin with `/`")));
@@ -253,6 +257,16 @@ impl Question {
             url.set_ip_host(address.ip()).expect("an HTTP URL has a host");
         }
         url
+    }
+}
+
+/// The path and query of a URL that a response has given, for a task or a page. A service often puts its public
+/// address there, which may be that of the user's own deployment, so the request still goes to the node.
+fn without_origin(path: String) -> String {
+    let url = Some(&path).filter(|it| it.starts_with("http")).and_then(|it| Url::parse(it).ok());
+    match url.filter(|url| url.has_host()) {
+        Some(url) => url.query().map_or(url.path().to_owned(), |query| format!("{}?{query}", url.path())),
+        None => path,
     }
 }
 

@@ -86,6 +86,24 @@ impl Mapping {
         }
     }
 
+    /// Its response says that the key is missing, and the test takes that for a failure.
+    pub(super) fn fails_if_missing(&self, response: impl FnOnce() -> String) {
+        self.note_unusable(Part::MissingKey, |f| {
+            format!(
+                "`{f}` fails for a missing key, so a lost key would go unnoticed: name the status in `ok` instead of \
+                 `fail`\n  response   {}",
+                response()
+            )
+        });
+    }
+
+    /// The operation has had no effect.
+    pub(super) fn failed(&self) {
+        if let Some(Seen { current: Some(op), registers, .. }) = &mut *self.seen.lock() {
+            registers.fail(op);
+        }
+    }
+
     /// Its response is `ok`, but gives no result that the operation can have.
     pub(super) fn unreadable(&self, why: &str) {
         let advice = if self.of_program { "" } else { "; make `value` select the value itself" };
@@ -109,6 +127,19 @@ impl Mapping {
     /// The response that one of these operations gives for a missing key, if it gives no result.
     pub(crate) fn missing_key(&self, operations: &[&str]) -> Option<String> {
         self.first_unusable(|f, part| part == Part::MissingKey && operations.contains(&f))
+    }
+
+    /// A response that looks like success, but is neither `ok` nor `fail`.
+    pub(crate) fn unclassified_success(&self) -> Option<String> {
+        self.first_unusable(|_, part| part == Part::Success)
+    }
+
+    /// Whether one key has returned what was written to another.
+    pub(crate) fn take_suspicion_of_keys(&self) -> Option<String> {
+        match self.seen.lock().as_mut()?.results.remove(&("register".to_owned(), "key"))? {
+            State::Suspect(why) => Some(why),
+            _ => None,
+        }
     }
 
     fn first_unusable(&self, wanted: impl Fn(&str, Part) -> bool) -> Option<String> {

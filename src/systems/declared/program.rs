@@ -150,7 +150,10 @@ pub(super) fn outcome(op: &Op, mut said: Json, state: &RunState) -> Outcome {
             })
             .inspect_err(|why| state.mapping.unreadable(&mask(why)))
             .map_or_else(Outcome::Info, Outcome::ok),
-        Some("fail") => Outcome::Fail(why()),
+        Some("fail") => {
+            state.mapping.failed();
+            Outcome::Fail(why())
+        }
         Some("info") => Outcome::Info(why()),
         _ => Outcome::Info(format!("the client printed {said}, whose `type` is not ok, fail or info")),
     }

@@ -104,6 +104,18 @@ impl Purpose {
     }
 }
 
+impl Declared {
+    /// Whether a request changes nothing. See also [`Declared::mark_writes`].
+    pub(super) fn is_safe(&self, request: &Request) -> bool {
+        request.safe.unwrap_or_else(|| match &request.call {
+            Some(call) => self.method(call).is_ok_and(|method| super::grpc::is_safe(&method)),
+            None => request
+                .line()
+                .is_some_and(|(method, _)| ["GET", "HEAD", "OPTIONS", "TRACE"].contains(&method)),
+        })
+    }
+}
+
 impl Question {
     pub(super) fn new(adapter: &DeclaredAdapter, node: &Node) -> Result<Self, String> {
         let (access, spec) = (adapter.access()?.clone(), adapter.spec.clone());
@@ -144,14 +156,8 @@ impl Question {
         }
     }
 
-    /// Whether a request changes nothing. See also [`Declared::mark_writes`].
     pub(super) fn is_safe(&self, request: &Request) -> bool {
-        request.safe.unwrap_or_else(|| match &request.call {
-            Some(call) => self.spec.method(call).is_ok_and(|method| super::grpc::is_safe(&method)),
-            None => request
-                .line()
-                .is_some_and(|(method, _)| ["GET", "HEAD", "OPTIONS", "TRACE"].contains(&method)),
-        })
+        self.spec.is_safe(request)
     }
 
     /// Masks the tokens in a body, before anything quotes it.
@@ -200,6 +206,18 @@ impl Question {
         scope: &Value,
         purpose: Purpose,
     ) -> Result<Response, Unclear> {
+        match &request.repeat {
+            Some(repeat) => Box::pin(self.send_repeatedly((request, repeat), scope, purpose)).await,
+            None => self.send_once(request, scope, purpose).await,
+        }
+    }
+
+    pub(super) async fn send_once(
+        &self,
+        request: &Request,
+        scope: &Value,
+        purpose: Purpose,
+    ) -> Result<Response, Unclear> {
         let response = match &request.call {
             // Boxed, since its state is large and would be copied for every HTTP request too.
             Some(call) => Box::pin(self.call(call, request, scope, purpose)).await,
@@ -216,10 +234,14 @@ impl Question {
         purpose: Purpose,
         path: Option<&str>,
     ) -> Result<(), Unclear> {
+        if request.is_pending(response) {
+            return Ok(());
+        }
         if let Purpose::Setup { .. } = purpose {
             return setup::classify(request, response, path);
         }
         let ok = response.is_ok(request);
+        exchange::status(response.kind());
         exchange::may_be_in_progress(!response.is_completed());
         if ok == Ok(true) {
             if response.is_success() && purpose.is_operation() {
@@ -231,6 +253,9 @@ impl Question {
         let doubtful = ok.is_err() && response.is_success();
         let mut fails = [&request.fail, &self.spec.fail].into_iter().flatten();
         if !doubtful && fails.any(|fail| response.holds(fail) == Ok(true)) {
+            if response.is_not_found() && purpose.is_operation() {
+                self.state.mapping.fails_if_missing(|| self.access.redact(response.summary()));
+            }
             return Err(Unclear::Fail(response.summary()));
         }
         let by_status = request.ok.is_none() && request.result().is_some_and(|result| result.wants("status"));

@@ -45,6 +45,10 @@ impl Registers {
         }
     }
 
+    pub(super) fn fail(&mut self, op: &Op) {
+        self.all.extend(op.key().map(|key| (key.clone(), std::mem::take(&mut self.before))));
+    }
+
     pub(super) fn observe(&mut self, op: &Op, ret: &Ret) -> impl Iterator<Item = Evidence> + use<> {
         [self.of_found(ret), self.advance(op, ret)].into_iter().flatten()
     }

@@ -2,7 +2,8 @@
 
 use super::{
     path::Path,
-    template::{Expression, Template, Tree},
+    repeat::Repeat,
+    template::{Expression, Template, Tree, is_template},
 };
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
@@ -74,6 +75,9 @@ pub(super) struct Request {
     /// Which answers mean that nothing happened.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) fail: Option<Expression>,
+    /// Polls a task, or follows the pages of a list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) repeat: Option<Repeat>,
     /// Variables for later steps and operations.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) keep: BTreeMap<String, Expression>,
@@ -164,7 +168,13 @@ impl Request {
             &self.position,
             &self.digest,
         ];
-        all.into_iter().flatten().chain(self.keep.values()).map(|expression| &expression.0).collect()
+        let repeat = self.repeat.iter().flat_map(Repeat::expressions);
+        all.into_iter()
+            .flatten()
+            .chain(self.keep.values())
+            .chain(repeat)
+            .map(|expression| &expression.0)
+            .collect()
     }
 
     /// The expression for the operation's result.
@@ -198,7 +208,15 @@ impl Request {
         if self.form.is_some() && (self.json.is_some() || self.body.is_some()) {
             return Some("a request with `form` has neither `json` nor `body`".to_owned());
         }
-        let is_nested = |tree: &Tree| matches!(tree, Tree::Map(_));
+        if let Some(why) = self.wrong_repeat() {
+            return Some(why.to_owned());
+        }
+        if let Some(name) = self.form.iter().flat_map(BTreeMap::keys).find(|name| is_template(name)) {
+            return Some(format!(
+                "the name `{name}` of a form's field cannot be a template: write the form as `body`"
+            ));
+        }
+        let is_nested = |tree: &Tree| matches!(tree, Tree::Map(_) | Tree::Computed(_));
         if let Some((name, _)) = self.form.iter().flatten().find(|(_, tree)| is_nested(tree)) {
             return Some(format!("the field `{name}` of a form cannot be a mapping: write `{name}[KEY]`"));
         }

@@ -9,7 +9,10 @@ use super::{
     grpc::CODES,
     template::{Expression, known},
 };
-use crate::systems::support::{grpc::Reply, http::Answer};
+use crate::{
+    adapter::exchange::Status,
+    systems::support::{grpc::Reply, http::Answer},
+};
 use http::HeaderMap;
 use minijinja::{
     Value, context,
@@ -46,6 +49,9 @@ pub(super) struct Response {
     /// The status says that there is no value, whatever the body holds.
     absent: bool,
     redirect: Option<Url>,
+    url: Option<Url>,
+    /// The entries of all pages, if they are the operation's result.
+    pub(super) joined: Option<Json>,
 }
 
 impl Response {
@@ -60,6 +66,8 @@ impl Response {
             parsed: OnceLock::new(),
             absent,
             redirect: None,
+            url: None,
+            joined: None,
         }
     }
 
@@ -79,6 +87,8 @@ impl Response {
             parsed: OnceLock::new(),
             absent,
             redirect: None,
+            url: None,
+            joined: None,
         }
     }
 
@@ -170,6 +180,36 @@ impl Response {
         self.has_status(|status| status / 100 == 2, &[Code::Ok])
     }
 
+    pub(super) fn is_not_found(&self) -> bool {
+        self.has_status(|status| status == 404, &[Code::NotFound])
+    }
+
+    pub(super) fn kind(&self) -> Status {
+        let is_passing = self.is_busy() || self.is_server_error() || self.is_unauthenticated();
+        match &self.raw {
+            _ if self.is_success() => Status::Success,
+            Raw::Http(answer) if answer.status.is_client_error() && !is_passing => {
+                Status::Rejection(answer.status.as_u16())
+            }
+            Raw::Grpc(code, _) if !is_passing => Status::Rejection(*code as u16),
+            _ => Status::Other,
+        }
+    }
+
+    /// The variable `body` or `headers`.
+    pub(super) fn part(&self, name: &str) -> Value {
+        self.parsed().scope.get_attr(name).unwrap_or_default()
+    }
+
+    /// The URL that was requested, if the request is repeated.
+    pub(super) fn url(&self) -> Option<&Url> {
+        self.url.as_ref()
+    }
+
+    pub(super) fn at(self, url: Option<Url>) -> Response {
+        Response { url, ..self }
+    }
+
     /// Whether the server has refused the request because of the state that it found.
     pub(super) fn is_conflict(&self) -> bool {
         self.has_status(
@@ -217,10 +257,12 @@ impl Response {
     pub(super) fn advice(&self) -> Option<&'static str> {
         if self.has_status(|status| status == 202, &[]) {
             Some(
-                "202 does not say that it took effect; if it has, add `ok: status == 202`, and if it will later, also `claims: eventual`",
+                "202 does not say that it took effect. If it names a task, accept it with `ok: status == 202`, and poll the task in a second request with `repeat: {until: …}`. If the effect comes later without one, add that `ok` and `claims: eventual`",
             )
-        } else if self.has_status(|status| status == 404, &[Code::NotFound]) {
-            Some("check the path; if this means a missing key, name the status in `ok`")
+        } else if self.is_not_found() {
+            Some(
+                "check the path; if this means a missing key, name the status in `ok`, as in `ok: status in [200, 404]`",
+            )
         } else {
             self.is_success().then_some("name the status in `ok` if it means success")
         }
@@ -276,7 +318,8 @@ impl Response {
         let json = |value: Value| serde_json::to_value(value).map_err(|e| e.to_string());
         let mut told = Map::new();
         if let Some(value) = &request.value {
-            told.insert("value".to_owned(), json(self.value(value)?)?);
+            let value = self.joined.clone().map_or_else(|| json(self.value(value)?), Ok)?;
+            told.insert("value".to_owned(), value);
         }
         if let Some(swapped) = &request.swapped {
             told.insert("swapped".to_owned(), self.holds(swapped)?.into());

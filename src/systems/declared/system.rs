@@ -213,6 +213,9 @@ impl Definition for Declared {
             users_may_add_roles: self.built_in_speaker().is_none(),
             has_settled_probes: !self.settled.is_empty(),
             is_library: self.is_library(),
+            has_key_prefix: self.speaker().is_some_and(|speaker| !speaker.is_for_learning())
+                && self.sql.replaced_data_statements().is_empty(),
+            names_no_peers: self.speaker().is_none() && self.roles.is_empty() && !self.names_other_nodes(),
             ..Profile::new(&self.name)
         }
     }
@@ -416,7 +419,11 @@ impl RunHooks for DeclaredAdapter {
     }
 
     fn unanswered(&self) -> Option<String> {
-        self.state.unanswered.explanation()
+        self.state.unanswered.explanation().or_else(|| self.state.repeats.unfinished())
+    }
+
+    fn partial_reads(&self) -> crate::adapter::hooks::PartialReads {
+        self.state.repeats.partial_reads()
     }
 
     async fn clean_up(&self, nodes: &[Node]) -> Option<String> {
@@ -459,6 +466,14 @@ impl MappingCheck for Mapping {
 
     fn missing_key(&self, operations: &[&str]) -> Option<String> {
         self.missing_key(operations)
+    }
+
+    fn unclassified_success(&self) -> Option<String> {
+        self.unclassified_success()
+    }
+
+    fn take_suspicion_of_keys(&self) -> Option<String> {
+        self.take_suspicion_of_keys()
     }
 
     fn finish(&self) -> Option<String> {

@@ -283,8 +283,20 @@ pub(crate) enum Tree {
     List(Vec<Tree>),
     /// An object.
     Map(BTreeMap<String, Tree>),
+    /// An object with a template among its keys.
+    #[serde(serialize_with = "as_map")]
+    Computed(Vec<(Template, Tree)>),
     /// Anything else.
     Plain(Json),
+}
+
+fn as_map<S: Serializer>(fields: &[(Template, Tree)], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(fields.iter().map(|(name, tree)| (name.source(), tree)))
+}
+
+/// Whether a text has an expression or a statement in it.
+pub(super) fn is_template(text: &str) -> bool {
+    text.contains("{{") || text.contains("{%")
 }
 
 impl Tree {
@@ -292,6 +304,11 @@ impl Tree {
         Ok(match json {
             Json::String(text) => Tree::Leaf(Template::text(&text)?),
             Json::Array(list) => Tree::List(list.into_iter().map(Tree::new).collect::<Result<_, _>>()?),
+            Json::Object(map) if map.keys().any(|name| is_template(name)) => {
+                let fields =
+                    map.into_iter().map(|(name, json)| Ok((Template::text(&name)?, Tree::new(json)?)));
+                Tree::Computed(fields.collect::<Result<_, String>>()?)
+            }
             Json::Object(map) => {
                 let fields = map.into_iter().map(|(name, json)| Ok((name, Tree::new(json)?)));
                 Tree::Map(fields.collect::<Result<_, String>>()?)
@@ -314,6 +331,10 @@ impl Tree {
                 let fields = map.iter().map(|(name, tree)| Ok((name.clone(), tree.map(leaf)?)));
                 Json::Object(fields.collect::<Result<_, String>>()?)
             }
+            Tree::Computed(all) => {
+                let fields = all.iter().map(|(name, tree)| Ok((plain(&known(leaf(name)?)), tree.map(leaf)?)));
+                Json::Object(fields.collect::<Result<_, String>>()?)
+            }
             Tree::Plain(json) => json.clone(),
         })
     }
@@ -324,6 +345,9 @@ impl Tree {
             Tree::Leaf(template) => vec![template],
             Tree::List(list) => list.iter().flat_map(Tree::templates).collect(),
             Tree::Map(map) => map.values().flat_map(Tree::templates).collect(),
+            Tree::Computed(all) => {
+                all.iter().flat_map(|(name, tree)| [name].into_iter().chain(tree.templates())).collect()
+            }
             Tree::Plain(_) => vec![],
         }
     }
@@ -362,6 +386,14 @@ mod tests {
         }
         let tree = Tree::new(json!({"a": ["{{ key }}", 1, null], "b": {"c": "x{{ key }}"}})).unwrap();
         assert_eq!(tree.json(&scope).unwrap(), json!({"a": [7, 1, null], "b": {"c": "x7"}}));
+    }
+
+    #[test]
+    fn the_keys_of_an_object_are_templates_too() {
+        let written = json!({"data": {"f{{ key }}": "{{ key }}", "{{ key }}": 1, "plain": 2}});
+        let tree = Tree::new(written.clone()).unwrap();
+        assert_eq!(tree.json(&scope(json!({"key": 7}))), Ok(json!({"data": {"f7": 7, "7": 1, "plain": 2}})));
+        assert_eq!(serde_json::to_value(&tree).unwrap(), written);
     }
 
     #[test]

@@ -382,8 +382,8 @@ impl Failure<'_> {
     fn save(&self, directory: &Path) -> Result<CrashImage> {
         let mut image = self.image.clone().sealed();
         let tape = (&image.manifest.generator[..], &image.history[..]);
-        let generator =
-            Taped::resume(self.test.generator(), image.manifest.seed, tape, vec![], Tape::default());
+        let generator = image.manifest.keys.apply(self.test.generator());
+        let generator = Taped::resume(generator, image.manifest.seed, tape, vec![], Tape::default());
         image.manifest.final_reads = generator.final_ops().iter().map(jsonl::words).collect();
         image.save(directory, time_of_day())?;
         let calls = &self.recorded.calls[self.made().saturating_sub(LISTED)..self.made()];

@@ -171,7 +171,7 @@ impl ImageLab for Runner {
             served_from: sampler.served_from,
             injected: sampler.injected.clone(),
             file_system,
-            manifest: Manifest { recorded_ms: now_ms(), ..manifest },
+            manifest: Manifest { recorded_ms: now_ms(), keys: execution.notes.keys.clone(), ..manifest },
             history,
             steps: std::mem::take(&mut sampler.tape.lock()),
             ..Recorded::default()

@@ -1,0 +1,248 @@
+//! Finds out by harmless reads which keys are empty.
+
+use super::probe::{Probe, Sent};
+use crate::{
+    adapter::{client_number, exchange::Status, hooks::is_read},
+    operations::normalized,
+    runner::{
+        key_layout::map_keys,
+        worker::{HOLD_BACK, Shared},
+    },
+    scenario::Test,
+    time::sleep,
+};
+use checkers::{Op, Ret, Value};
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use std::ops::Range;
+use workloads::WorkloadSpec;
+
+/// How often a read without a result is sent before its key is given up.
+const ATTEMPTS: usize = 3;
+/// A search ends when it has passed so many more keys in use than empty ones.
+const MOST_IN_USE: usize = 64;
+/// A further client is connected for so many keys.
+const KEYS_PER_CLIENT: usize = 64;
+
+/// The responses to all reads of one key, up to the first that has no result.
+#[derive(Clone, Default)]
+pub(super) struct Look(pub(super) Vec<Sent>);
+
+impl Look {
+    pub(super) fn is_served(&self) -> bool {
+        self.0.iter().all(|sent| sent.result().is_some())
+    }
+
+    pub(super) fn has_results_of(&self, other: &Look) -> bool {
+        self.0.iter().map(Sent::result).eq(other.0.iter().map(Sent::result))
+    }
+
+    /// Whether the responses are the same apart from numbers, among which are the key and timestamps.
+    pub(super) fn resembles(&self, other: &Look) -> bool {
+        let shape = |sent: &Sent| {
+            let text = sent.exchange.response.as_deref().unwrap_or_default();
+            (sent.exchange.status, text.replace(|c: char| c.is_ascii_digit(), ""))
+        };
+        self.0.iter().map(shape).eq(other.0.iter().map(shape))
+    }
+
+    /// Whether a response has content, but none of the fields that the test reads.
+    pub(super) fn lacks_fields(&self) -> bool {
+        self.0.iter().any(|sent| sent.exchange.lacking.is_some())
+    }
+
+    pub(super) fn quoted(&self) -> String {
+        self.0.last().map(Sent::quoted).unwrap_or_default()
+    }
+
+    /// Its last read and the outcome, in a few words.
+    pub(super) fn brief(&self) -> String {
+        let words = |sent: &Sent| match sent.result() {
+            Some(ret) => format!("{} returned {ret}", sent.op),
+            None => format!("{} gave no result", sent.op),
+        };
+        self.0.last().map(words).unwrap_or_default().chars().take(200).collect()
+    }
+}
+
+/// The harmless reads of a workload, and what they return for an empty key.
+pub(crate) struct Reads<'a> {
+    test: &'a Test,
+    ops: Vec<Op>,
+    /// The responses for a key that nothing has written, once they are known.
+    pub(super) unwritten: Option<Look>,
+}
+
+impl<'a> Reads<'a> {
+    /// `None` if the workload has no read without side effects.
+    pub(super) fn of(test: &'a Test) -> Option<Reads<'a>> {
+        let mut ops =
+            test.workload().generator(&WorkloadSpec { keys: 1, ..test.workload.spec() }).final_ops();
+        match test.own_operations() {
+            Some(own) if ops.iter().any(|op| own.is_read(op.f())) => ops.retain(|op| own.is_read(op.f())),
+            Some(_) => {}
+            None if ops.iter().all(is_read) => {}
+            None => return None,
+        }
+        (!ops.is_empty()).then_some(Reads { test, ops, unwritten: None })
+    }
+
+    /// Whether the test says what they return for an empty key. Otherwise only a comparison can tell.
+    pub(super) fn are_modelled(&self) -> bool {
+        self.test.own_operations().is_none_or(|own| self.ops.iter().all(|op| own.is_read(op.f())))
+    }
+
+    pub(super) fn names(&self) -> Vec<&str> {
+        self.ops.iter().map(Op::f).collect()
+    }
+
+    pub(super) async fn look_once(&self, probe: &mut Probe<'_>, key: i64) -> Look {
+        let mut look = Look::default();
+        for op in &self.ops {
+            if look.is_served() {
+                look.0.push(probe.send(map_keys(op.clone(), |_| key)).await);
+            }
+        }
+        look
+    }
+
+    /// The same, and again at other nodes while there is no result.
+    pub(super) async fn look(&self, probe: &mut Probe<'_>, key: i64) -> Look {
+        let mut look = self.look_once(probe, key).await;
+        for _ in 1..ATTEMPTS {
+            if !look.is_served() {
+                probe.next_node();
+                sleep(HOLD_BACK / 5).await;
+                look = self.look_once(probe, key).await;
+            }
+        }
+        look
+    }
+
+    /// Whether a key is empty, as soon as it is served. `deadline` is by [`crate::time::now`].
+    pub(crate) async fn await_result(
+        &self,
+        probe: &mut Probe<'_>,
+        key: i64,
+        deadline: u64,
+    ) -> Result<bool, String> {
+        loop {
+            let look = self.look(probe, key).await;
+            // A record that the test cannot read is no empty key either.
+            if look.is_served() || look.0.iter().all(|sent| sent.exchange.status == Some(Status::Success)) {
+                return Ok(self.is_empty(&look));
+            }
+            if crate::time::now() >= deadline {
+                return Err(look.brief());
+            }
+            sleep(HOLD_BACK).await;
+        }
+    }
+
+    /// Whether the results are those of an empty key.
+    pub(super) fn has_empty_results(&self, look: &Look) -> bool {
+        match self.are_modelled() {
+            true => look.0.iter().all(|sent| sent.result().is_some_and(|ret| self.is_initial(&sent.op, ret))),
+            false => look.is_served() && self.unwritten.as_ref().is_none_or(|it| look.has_results_of(it)),
+        }
+    }
+
+    /// Whether a key is empty. A record that has other fields than the test reads gives an empty result too, so the
+    /// response must also be of the kind that an unwritten key gives.
+    pub(super) fn is_empty(&self, look: &Look) -> bool {
+        let statuses = |look: &Look| Vec::from_iter(look.0.iter().map(|sent| sent.exchange.status));
+        let is_like = |unwritten: &Look| {
+            statuses(look) == statuses(unwritten) && (!look.lacks_fields() || unwritten.lacks_fields())
+        };
+        self.has_empty_results(look) && self.unwritten.as_ref().is_none_or(is_like)
+    }
+
+    fn is_initial(&self, op: &Op, ret: &Ret) -> bool {
+        let workload = &self.test.workload.name;
+        let is_used = |value: &Value| match value {
+            Value::Nil => false,
+            Value::Int(0) => !workloads::counter::is_counter(workload) && workload != "bank",
+            Value::List(list) => !list.is_empty(),
+            _ => true,
+        };
+        match (ret, self.test.own_operations()) {
+            (Ret::Custom(result), Some(own)) => {
+                own.returns(own.initial(), op).ok().flatten().is_none_or(|it| it == normalized(result))
+            }
+            // The results of a transaction with predicates are lists of rows.
+            (Ret::Custom(results), None) => {
+                results.as_array().is_none_or(|all| all.iter().all(|rows| rows.get(0).is_none()))
+            }
+            (Ret::Value(value), _) => !is_used(value),
+            (Ret::Txn(all), _) => !all.iter().any(is_used),
+            _ => true,
+        }
+    }
+}
+
+/// How many empty keys a run needs.
+#[derive(Clone, Copy)]
+pub(super) struct Demand {
+    /// Those that are in use from the start.
+    pub(super) least: usize,
+    /// With those that replace them.
+    pub(super) wanted: usize,
+    /// For how many nanoseconds the further ones are looked for.
+    pub(super) time: u64,
+}
+
+/// What a search has found.
+#[derive(Default)]
+pub(super) struct Found {
+    /// In ascending order.
+    pub(super) empty: Vec<i64>,
+    /// The lowest key that is not empty.
+    pub(super) in_use: Option<(i64, Look)>,
+    passed: usize,
+}
+
+/// Reads the keys of a range in order, until enough are empty. With `is_strict`, it ends at the first that is not.
+pub(super) async fn search(
+    shared: &Shared,
+    reads: &Reads<'_>,
+    (keys, demand): (Range<i64>, Demand),
+    (is_empty, is_strict): (&(dyn Fn(&Look) -> bool + Sync), bool),
+) -> Found {
+    let (state, until) =
+        (Mutex::new((keys, 0, Found::default())), shared.clock.now().saturating_add(demand.time));
+    let next_key = || {
+        let (keys, pending, found) = &mut *state.lock();
+        let is_enough = |count: usize| found.empty.len() + *pending >= count;
+        let is_late = shared.clock.now() >= until && is_enough(demand.least + KEYS_PER_CLIENT);
+        let is_hopeless = found.passed > if is_strict { 0 } else { MOST_IN_USE + found.empty.len() };
+        let key = keys.next().filter(|_| !is_enough(demand.wanted) && !is_late && !is_hopeless)?;
+        *pending += 1;
+        Some(key)
+    };
+    let home = shared.spare.lock().as_ref().map_or(0, |(node, _)| *node);
+    let work = async || {
+        let mut probe = Probe::new(shared, home);
+        while let Some(key) = next_key() {
+            let look = reads.look(&mut probe, key).await;
+            let (_, pending, found) = &mut *state.lock();
+            *pending -= 1;
+            if is_empty(&look) {
+                found.empty.push(key);
+                continue;
+            }
+            // Each such key has taken several timeouts.
+            let is_silent =
+                look.0.iter().any(|sent| sent.result().is_none() && sent.exchange.response.is_none());
+            found.passed += if is_silent { MOST_IN_USE / 2 + found.empty.len() } else { 1 };
+            if found.in_use.as_ref().is_none_or(|(lowest, _)| key < *lowest) {
+                found.in_use = Some((key, look));
+            }
+        }
+    };
+    let clients = (demand.wanted / KEYS_PER_CLIENT).clamp(1, shared.clients.max(1));
+    // All of them are client 0, as in the rest of the warm-up.
+    join_all((0..clients).map(|_| client_number::with(0, work()))).await;
+    let mut found = state.into_inner().2;
+    found.empty.sort_unstable();
+    found
+}

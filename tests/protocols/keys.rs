@@ -1,0 +1,87 @@
+//! No command changes a user's records, and tests that need small keys still get them.
+
+use crate::drafts::{Draft, PRIVATE, REGISTER, SET, SHARED};
+use std::fs;
+
+#[track_caller]
+fn assert_unharmed(draft: &Draft, command: &str) {
+    let harm = fs::read_to_string(draft.0.path().join("own.db.harm")).unwrap_or_default();
+    assert!(
+        harm.is_empty(),
+        "`{command}` wrote to a user's record, or to a key that it had not read:\n{harm}"
+    );
+}
+
+#[test]
+fn no_command_changes_the_records_in_a_users_database() {
+    let draft = Draft::new(REGISTER, SHARED, "users", &["workload.ops-per-key: 10", "workload.preload: 20"]);
+    for (command, text) in [
+        ("try t.yaml", "Each operation was understood"),
+        ("run t.yaml --seeds 1..2 --jobs 2", "2 runs"),
+        ("run t.yaml --rate 0 --time-limit 1s", "held earlier data"),
+        ("explore t.yaml --phases probes --faults kill --budget 12s", "runs"),
+        ("explore t.yaml --phases crash-images --budget 8s", "image"),
+        ("bench t.yaml --rates 20 --warm-up 1s --step-time 1s", "served"),
+        ("compare t.yaml --base build=1 --new build=2 --budget 10s", "pair"),
+    ] {
+        let (code, output) = draft.execute(command);
+        assert!([0, 2].contains(&code) && output.contains(text), "{command}: exit code {code}\n{output}");
+        assert_unharmed(&draft, command);
+    }
+}
+
+#[test]
+fn records_that_the_test_cannot_see_are_left_alone() {
+    let wrong_field = "system.read: {get: '/docs/{{ key }}', ok: 'status in [200, 404]', value: body.data}";
+    let draft = Draft::new(REGISTER, SHARED, "users", &[wrong_field]);
+    draft.assert_ends("run t.yaml", 254, "`value: body.data` of `read` finds nothing");
+    assert_unharmed(&draft, "a wrong field");
+    let draft = Draft::new(REGISTER, SHARED, "users shapes", &[]);
+    draft.assert_passes();
+    assert_unharmed(&draft, "records of another shape");
+}
+
+#[test]
+fn concurrent_runs_on_an_empty_database_get_separate_keys() {
+    let (code, output) = Draft::new(SET, SHARED, "", &[]).execute("run t.yaml --seeds 1..2 --jobs 2");
+    assert!([0, 2].contains(&code) && output.contains("2 runs") && !output.contains("INVALID"), "{output}");
+}
+
+#[test]
+fn a_service_that_has_only_small_keys_gets_them() {
+    for traits in ["small", "fragile", "prepared"] {
+        Draft::new(REGISTER, PRIVATE, traits, &[]).assert_passes();
+    }
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn try_finds_the_small_keys_too() {
+        for traits in ["small", "fragile", "prepared"] {
+            Draft::new(REGISTER, PRIVATE, traits, &[]).assert_ends(
+                "try t.yaml",
+                0,
+                "Each operation was understood",
+            );
+        }
+    }
+
+    #[test]
+    fn small_keys_that_hold_records_are_skipped() {
+        let draft = Draft::new(REGISTER, SHARED, "users small", &[]);
+        draft.assert_passes();
+        assert_unharmed(&draft, "run");
+    }
+
+    #[test]
+    fn shrinking_changes_no_record() {
+        let kill = "nemesis.steps: [{at: 1s, for: 300ms, do: {fault: kill, target: n1}}]";
+        let draft = Draft::new(SET, SHARED, "users capped", &["system.failover: 1s", kill]);
+        draft.assert_ends("run t.yaml", 1, "lost");
+        let (_, output) = draft.execute("shrink store/latest --budget 40s");
+        assert!(output.contains("lost"), "{output}");
+        assert_unharmed(&draft, "shrink");
+    }
+}

@@ -1,0 +1,116 @@
+"""lists.py HOST:PORT DATABASE [TRAIT...]: lists and registers over HTTP, in an SQLite file that servers may share.
+
+users     the keys 1 to 4, and every key that leaves 3 when divided by 7, hold a user's records
+shapes    those records have other fields than the test's
+small     keys above 99 get 400
+fragile   keys above 99 end the process
+prepared  the keys below 40 exist, and a write to any other succeeds without an effect
+paged     a list has 5 items a page
+newest    with the newest first
+capped    a list keeps its last 5 items
+twice     every tenth item is stored twice
+tasks     an addition returns 202, and takes effect when its task has been polled twice
+lossy     every tenth task ends without an effect
+cached    the first result of a read is returned for ever
+blind     `If-None-Match` is ignored
+
+A write to a user's record, or to a key that no request has read, is noted in DATABASE.harm.
+"""
+
+import json
+import os
+import sqlite3
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import parse_qs, urlsplit
+
+address, database, *traits = sys.argv[1:]
+lock, tasks, cache = threading.Lock(), {}, {}
+db = sqlite3.connect(database, timeout=20, isolation_level=None, check_same_thread=False)
+db.executescript("pragma synchronous = off; create table if not exists data (key primary key, value)")
+
+
+def is_users(key):
+    return "users" in traits and (1 <= key <= 4 or key % 7 == 3)
+
+
+def load(name):
+    row = db.execute("select value from data where key = ?", [name]).fetchone()
+    return row and json.loads(row[0])
+
+
+def save(name, value):
+    db.execute("replace into data values (?, ?)", [name, json.dumps(value)])
+
+
+def add(name, item):
+    items = (load(name) or []) + [item] * (2 if "twice" in traits and item % 10 == 0 else 1)
+    save(name, items[-5:] if "capped" in traits else items)
+
+
+def page(name, start):
+    items = (load(name) or [])[:: -1 if "newest" in traits else 1]
+    end = start + 5 if "paged" in traits else len(items)
+    more = f"http://public.invalid{name}?start={end}" if end < len(items) else None
+    link = {"Link": f'<{more}>; rel="next"'} if more else {}
+    return 200, {"total": len(items), "start": start, "items": items[start:end]}, link
+
+
+def respond(method, name, query, headers, body):
+    kind, key = name.split("/")[1], int(name.split("/")[2])
+    if kind == "tasks":
+        tasks[key][0] += 1
+        if tasks[key][0] == 2 and not ("lossy" in traits and tasks[key][2] % 10 == 0):
+            add(*tasks[key][1:])
+        return 200, {"state": "done" if tasks[key][0] >= 2 else "running"}, {}
+    if key > 99 and "fragile" in traits:
+        os._exit(1)
+    if key > 99 and "small" in traits:
+        return 400, {"error": "no such key"}, {}
+    if method == "GET" and "users" in traits:
+        save(f"read {key}", True)
+    elif "users" in traits and (is_users(key) or not load(f"read {key}")):
+        with open(database + ".harm", "a") as file:
+            print(method, name, file=file)
+    if is_users(key):
+        return 200, {"name": "Ada"} if "shapes" in traits else {"value": 4711, "items": [4711]}, {}
+    if kind == "lists" and method == "GET":
+        return page(name, int(query.get("start", ["0"])[0]))
+    if kind == "lists" and "tasks" in traits:
+        tasks[len(tasks)] = [0, name, body["item"]]
+        return 202, {}, {"Location": f"http://public.invalid/tasks/{len(tasks) - 1}"}
+    if kind == "lists":
+        add(name, body["item"])
+        return 201, {}, {}
+    old, exists = load(name), "prepared" in traits and key < 40
+    if method == "GET":
+        old = cache.setdefault(name, old) if "cached" in traits else old
+        return (200, {"value": old}, {"ETag": str(old)}) if old or exists else (404, {}, {})
+    is_taken = old and headers["If-None-Match"] and "blind" not in traits
+    if is_taken or headers.get("If-Match", str(old)) != str(old):
+        return 412, {}, {}
+    if exists or "prepared" not in traits:
+        save(name, body["value"])
+    return 200, {}, {}
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        url = urlsplit(self.path)
+        body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "{}")
+        with lock, db:
+            db.execute("begin immediate")
+            status, body, headers = respond(self.command, url.path, parse_qs(url.query), self.headers, body)
+        self.send_response_only(status)
+        for header in headers.items():
+            self.send_header(*header)
+        self.end_headers()
+        self.wfile.write(json.dumps(body).encode())
+
+    do_POST = do_PUT = do_GET
+
+
+host, port = address.split(":")
+ThreadingHTTPServer.request_queue_size = 128
+ThreadingHTTPServer((host, int(port)), Handler).serve_forever()
