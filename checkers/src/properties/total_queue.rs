@@ -47,11 +47,32 @@ impl Queue {
     }
 }
 
-/// Whether a dequeue that failed with this error found the queue empty: it says so, or gives no
-/// other reason.
+/// The errors that mean an empty queue, as their letters in lower case.
+const EMPTY: &str = "empty isempty emptyqueue queueempty queueisempty queuewasempty exhausted queueexhausted \
+    queueisexhausted nomessage nomessages nomessageavailable nomessagesavailable nomessagefound nomessagesfound \
+    nomessagereceived nomessagesreceived nomessageinqueue nomessagesinqueue nothing nothingleft nothingavailable \
+    nothingfound nothinginqueue nothingtodequeue nothingtopop nothingtoread nothingtoreceive nothingtotake \
+    popfromemptylist popfromemptyqueue popfromemptydeque dequeuefromemptyqueue";
+/// The words that add nothing to a message: articles, the name of a gRPC status, and the ends of class names.
+const FILLERS: [&str; 6] = ["a", "an", "the", "error", "exception", "not_found"];
+
+/// Whether a dequeue that failed with this error found the queue empty: it says so and nothing else, or gives no
+/// reason. A part of a message proves nothing, as "connection pool exhausted" shows.
 pub(super) fn found_nothing(error: Option<&str>) -> bool {
-    let Some(error) = error.map(str::to_lowercase) else { return true };
-    ["empty", "exhausted", "no message", "nothing"].iter().any(|word| error.contains(word))
+    let Some(error) = error else { return true };
+    // A declared client writes the status before the body.
+    let body = error.find('{').and_then(|at| serde_json::from_str::<serde_json::Value>(&error[at..]).ok());
+    let fields = body.iter().filter_map(|body| body.as_object()).flat_map(|fields| fields.values());
+    fields.filter_map(|field| field.as_str()).chain([error]).any(says_empty)
+}
+
+fn says_empty(message: &str) -> bool {
+    let message = message.to_lowercase();
+    let words =
+        message.split(|c: char| !c.is_alphabetic() && c != '_').filter(|word| !FILLERS.contains(word));
+    let letters = String::from_iter(words).replace('_', "");
+    let letters = letters.trim_end_matches("error").trim_end_matches("exception");
+    EMPTY.split(' ').any(|known| known == letters)
 }
 
 /// Judges `enqueue`, `dequeue` and `drain`. Each dequeue of unknown outcome may have taken one
@@ -177,7 +198,18 @@ mod tests {
             (None, true),
             (Some(":empty"), true),
             (Some("Queue is EMPTY"), true),
+            (Some("exhausted"), true),
+            (Some("The queue 3 is empty."), true),
+            (Some("EmptyQueueException"), true),
+            (Some("NOT_FOUND no messages available"), true),
+            (Some(r#"404 {"code": 7, "detail": "nothing to dequeue"}"#), true),
             (Some("not the leader"), false),
+            (Some("connection pool exhausted"), false),
+            (Some("RESOURCE_EXHAUSTED "), false),
+            (Some("Empty reply from server"), false),
+            (Some("no message from the leader in 5 s"), false),
+            (Some(r#"503 {"error": "nothing listens on port 80"}"#), false),
+            (Some("queue is not empty"), false),
         ] {
             assert_eq!(found_nothing(error), empty, "{error:?}");
         }
