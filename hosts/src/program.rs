@@ -4,7 +4,7 @@
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::{
     ffi::OsString,
-    io::{self, Read},
+    io::{self, Read, Write},
     os::unix::process::{CommandExt, ExitStatusExt},
     path::PathBuf,
     process::{Command, ExitStatus, Output, Stdio},
@@ -13,7 +13,7 @@ use std::{
 };
 
 /// How long a program that only tries or removes something may take.
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// How many bytes a program may print on each of its streams.
 const MOST_OUTPUT: u64 = 64 << 20;
 
@@ -40,8 +40,18 @@ pub fn find(name: &str) -> Option<PathBuf> {
 /// Runs a command to its end, for a limited time and amount of output; after that it is killed, with
 /// what it has started.
 pub fn output(command: &mut Command, limit: Duration) -> Result<Output, String> {
+    output_given(command, None, limit)
+}
+
+/// [`output`] for a command that may get a text on its standard input.
+pub(crate) fn output_given(
+    command: &mut Command,
+    input: Option<&str>,
+    limit: Duration,
+) -> Result<Output, String> {
+    command.stdin(if input.is_some() { Stdio::piped() } else { Stdio::null() });
     // A group of its own: what a shell has started would keep the pipes open.
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
     let mut child = command.env("PATH", path()).spawn().map_err(|e| e.to_string())?;
     let group = Pid::from_raw(child.id() as i32);
     let kill = move || {
@@ -59,6 +69,10 @@ pub fn output(command: &mut Command, limit: Duration) -> Result<Output, String> 
         Err(io::Error::other(format!("it printed more than the limit of {} MiB", MOST_OUTPUT >> 20)))
     };
     let (mut stdout, mut stderr) = child.stdout.take().zip(child.stderr.take()).expect("they are piped");
+    if let Some((mut stdin, input)) = child.stdin.take().zip(input.map(str::to_owned)) {
+        // A program that does not read all of it says why by its exit.
+        std::thread::spawn(move || stdin.write_all(input.as_bytes()));
+    }
     let (done, ended) = mpsc::channel();
     std::thread::spawn(move || {
         let stderr = std::thread::spawn(move || read(&mut stderr));
@@ -122,5 +136,14 @@ mod tests {
         hanging.args(["-c", "sleep 60; true"]);
         let why = output(&mut hanging, Duration::from_millis(50)).unwrap_err();
         assert_eq!(why, "it did not end within 0.05 s");
+    }
+
+    #[test]
+    fn a_long_input_blocks_neither_the_output_nor_the_limit() {
+        let input = "x".repeat(1 << 20);
+        let out = output_given(&mut Command::new("cat"), Some(&input), Duration::from_secs(600)).unwrap();
+        assert_eq!(out.stdout, input.as_bytes());
+        let unread = output_given(Command::new("sleep").arg("60"), Some(&input), Duration::from_millis(50));
+        assert_eq!(unread.unwrap_err(), "it did not end within 0.05 s");
     }
 }

@@ -1,25 +1,15 @@
-//! Runs a program to its end.
+//! Runs a program to its end, for a limited time.
 
 use crate::program;
-use std::{
-    io::Write,
-    process::{Command, Stdio},
-};
+use std::process::Command;
 
 /// Runs it and returns its standard output; an error shows the command, how it ended and what it
 /// said.
 pub(super) fn run(argv: &[String], input: Option<&str>) -> Result<String, String> {
     let shown = argv.join(" ");
     let [program, arguments @ ..] = argv else { return Err("nothing to run".to_owned()) };
-    let mut command = Command::new(program);
-    command.env("PATH", program::path());
-    command.args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
-    command.stdin(if input.is_some() { Stdio::piped() } else { Stdio::null() });
-    let mut child = command.spawn().map_err(|e| format!("cannot run `{shown}`: {e}"))?;
-    if let (Some(input), Some(mut stdin)) = (input, child.stdin.take()) {
-        stdin.write_all(input.as_bytes()).map_err(|e| format!("`{shown}`: {e}"))?;
-    }
-    let out = child.wait_with_output().map_err(|e| format!("`{shown}`: {e}"))?;
+    let out = program::output_given(Command::new(program).args(arguments), input, program::PATIENCE)
+        .map_err(|why| format!("cannot run `{shown}`: {why}"))?;
     if !out.status.success() {
         let said = String::from_utf8_lossy(&out.stderr);
         let input = input.map(|i| format!(" given\n{i}")).unwrap_or_default();
