@@ -9,6 +9,7 @@ mod home;
 
 use super::tls::{NO_TRUST, explain};
 use bytes::Bytes;
+use flate2::bufread::MultiGzDecoder;
 use home::Home;
 use http::{
     HeaderMap, Request, StatusCode,
@@ -18,7 +19,7 @@ use http_body_util::BodyExt;
 use hyper::body::Body;
 use reqwest::{Response, Url, redirect, retry};
 use rustls::ClientConfig;
-use std::{error::Error, pin::pin, sync::Arc};
+use std::{error::Error, io::Read, pin::pin, sync::Arc};
 use tower::BoxError;
 
 /// In bytes. A longer answer is none.
@@ -84,6 +85,7 @@ impl Http {
             .no_proxy()
             .http1_only()
             .http1_max_headers(MOST_HEADERS)
+            .http1_allow_obsolete_multiline_headers_in_responses(true)
             .tcp_keepalive(None)
             .tcp_keepalive_interval(None)
             .tcp_keepalive_retries(None)
@@ -130,10 +132,10 @@ where
     let location = answer.headers().get(LOCATION).and_then(|place| place.to_str().ok());
     let elsewhere = location.filter(|_| same).map(str::to_owned);
     let moved = location.filter(|_| matches!(status.as_u16(), 301 | 302)).map(str::to_owned);
-    let headers = std::mem::take(answer.headers_mut());
+    let mut headers = std::mem::take(answer.headers_mut());
     let encoding =
         headers.get(CONTENT_ENCODING).map(|e| String::from_utf8_lossy(e.as_bytes()).to_lowercase());
-    let encoding = encoding.filter(|encoding| !["", "identity", "utf-8"].contains(&encoding.as_str()));
+    let mut encoding = encoding.filter(|encoding| !["", "identity", "utf-8"].contains(&encoding.as_str()));
     let unframed = status != StatusCode::NO_CONTENT
         && !headers.contains_key(CONTENT_LENGTH)
         && !headers.contains_key(TRANSFER_ENCODING);
@@ -142,11 +144,32 @@ where
         let frame = frame.map_err(|e| Unanswered::Unclear(explain(&*e.into())))?;
         let Some(chunk) = frame.data_ref() else { continue };
         if body.len() + chunk.len() > LONGEST_ANSWER {
-            return Err(Unanswered::Unclear("the response exceeds the length limit of 16 MiB".to_owned()));
+            return Err(too_long());
         }
         body.extend_from_slice(chunk);
     }
+    if encoding.take_if(|encoding| ["gzip", "x-gzip"].contains(&encoding.as_str())).is_some() {
+        body = gunzip(&body)?;
+        headers.remove(CONTENT_ENCODING);
+        headers.remove(CONTENT_LENGTH);
+    }
     Ok(Answer { status, headers, body: body.into(), elsewhere, moved, encoding, unframed })
+}
+
+/// Decodes all members of a gzip body. The decoder of reqwest would stop after the first.
+fn gunzip(body: &[u8]) -> Result<Vec<u8>, Unanswered> {
+    let mut plain = Vec::new();
+    if !body.is_empty() {
+        let mut decoder = MultiGzDecoder::new(body).take(LONGEST_ANSWER as u64 + 1);
+        decoder
+            .read_to_end(&mut plain)
+            .map_err(|error| Unanswered::Unclear(format!("invalid gzip: {error}")))?;
+    }
+    if plain.len() > LONGEST_ANSWER { Err(too_long()) } else { Ok(plain) }
+}
+
+fn too_long() -> Unanswered {
+    Unanswered::Unclear("the response exceeds the length limit of 16 MiB".to_owned())
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Keeps a plain HTTP connection to the node that gets nearly all requests of a client.
 //!
 //! For each request, reqwest copies its configuration several times, parses the URL twice and searches its pool,
-//! which doubles the CPU time of a small request. This uses the same connector, protocol and decoder without
+//! which doubles the CPU time of a small request. This uses the same connector and protocol without
 //! those layers. The tests of the parent module hold both ways to the same behaviour.
 
 use super::{Answer, MOST_HEADERS, Unanswered, read};
@@ -17,8 +17,7 @@ use hyper::{
 use hyper_util::client::legacy::connect::HttpConnector;
 use parking_lot::Mutex;
 use reqwest::{Body, Url};
-use tower::{ServiceExt, service_fn};
-use tower_http::decompression::Decompression;
+use tower::ServiceExt;
 
 /// A connection that was idle for longer is not used again, since a firewall may have forgotten it.
 const LONGEST_IDLE_NS: u64 = 90_000_000_000;
@@ -53,8 +52,7 @@ impl Home {
         (*request.method_mut(), *request.uri_mut()) = (parts.method().clone(), target);
         *request.headers_mut() = std::mem::take(parts.headers_mut());
         request.headers_mut().entry(ACCEPT).or_insert(const { HeaderValue::from_static("*/*") });
-        let decoding = Decompression::new(service_fn(|request| self.exchange(request)));
-        read(decoding.no_br().no_deflate().no_zstd().oneshot(request).await?).await
+        read(self.exchange(request).await?).await
     }
 
     async fn exchange(&self, mut request: Request<Body>) -> Result<Response<Incoming>, Unanswered> {
@@ -93,7 +91,9 @@ impl Home {
         connector.set_nodelay(true);
         let stream = connector.oneshot(self.address.clone()).await;
         let stream = stream.map_err(|error| Unanswered::new(true, &error))?;
-        let opened = Builder::new().max_headers(MOST_HEADERS).handshake(stream).await;
+        let mut builder = Builder::new();
+        builder.max_headers(MOST_HEADERS).allow_obsolete_multiline_headers_in_responses(true);
+        let opened = builder.handshake(stream).await;
         let (connection, driver) = opened.map_err(|error| Unanswered::new(true, &error))?;
         // Its errors also reach the request that they concern.
         tokio::spawn(driver);

@@ -137,7 +137,7 @@ async fn both_ways_read_a_response_alike() {
     };
     let (gzip, chunked) = ("200 X\r\nContent-Encoding: gzip", "200 X\r\nTransfer-Encoding: chunked");
     let with_headers = |count| format!("200 X{}", "\r\nSet-Cookie: a=b".repeat(count));
-    let cases: [(&str, &[u8], &str); 15] = [
+    let cases: [(&str, &[u8], &str); 18] = [
         ("200 X", b"1", "200 b\"1\""),
         ("204 X", b"", "204"),
         ("200 X\r\nContent-Length: 2", b"1", "unclear"),
@@ -146,6 +146,9 @@ async fn both_ways_read_a_response_alike() {
         (gzip, &zip(b"1"), "200 b\"1\""),
         (gzip, &zip(b"1")[..15], "unclear"),
         (gzip, b"", "200"),
+        (gzip, &[zip(b"1"), zip(b"2")].concat(), "200 b\"12\""),
+        (gzip, &zip(&[0; 1 << 20]).repeat(17), "unclear: the response exceeds"),
+        ("200 X\r\nLink: a,\r\n b", b"1", "200 b\"1\" ({\"link\": \"a, b\"}"),
         ("200 X\r\nContent-Encoding: br", b"1", "200"),
         ("100 X", EMPTY.as_bytes(), "200"),
         ("101 X\r\nUpgrade: other", b"1", "101"),
