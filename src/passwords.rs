@@ -1,5 +1,6 @@
 //! Finds passwords in what a user has written, before anything has parsed it and knows them as secrets. Pure.
 
+use hosts::secrets::names::{ENDING, HEADERS};
 use regex::{Captures, Regex};
 use std::sync::LazyLock;
 
@@ -8,26 +9,32 @@ const MASK: &str = "***";
 struct Patterns {
     /// `SCHEME://USER:PASSWORD@`, up to the last `@` of the word.
     login: Regex,
-    /// The beginning of `password=…` or `password: …`.
+    /// The beginning of `password=…` or `token: …`.
     assignment: Regex,
+    /// The same, but not the address of a host with such a name, as in `token:8080`.
+    value: Regex,
+    /// An expression that takes a token from a response.
+    response: Regex,
     /// The beginning of a URL, or of `host=… password=…`.
     connection: Regex,
-    /// Any URL, `USER:PASSWORD@HOST`, `pass=…`, a client's flag, a line of `.pgpass`, or a PEM key.
+    /// Any URL, `USER:PASSWORD@HOST`, a client's flag, a line of `.pgpass`, or a PEM key.
     misplaced: Regex,
 }
 
 static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| {
-    let regex = |pattern| Regex::new(pattern).expect("the pattern is valid");
+    let regex = |pattern: &str| Regex::new(pattern).expect("the pattern is valid");
     Patterns {
         login: regex(r"(://[^ \t:/]*:)[^ \t]*@"),
-        assignment: regex(r#"(?i-u:password|passwd|pwd)["']?[ \t]*[=:][ \t]*"#),
+        assignment: regex(&format!(r#"(?:{ENDING}|{HEADERS})["']?[ \t]*[=:][ \t]*"#)),
+        value: regex(&format!(r#"{ENDING}["']?[ \t]*(?:=|:(?:$|[^0-9]|[0-9]{{1,5}}[^0-9,/]|[0-9]{{6}}))"#)),
+        response: regex(r#"^["']?(?:body|headers|cookies)[.\[|]"#),
         connection: regex(concat!(
             r#"^[ \t"']*(?:(?i-u:(?:[a-z_]*url=)?["']?(?:jdbc:|r2dbc:|(?:postgres|mysql|mariadb)[a-z0-9+]*:/))"#,
             r"|[A-Za-z0-9+:]+://[^:/]*:(?s:.)*@",
             r"|(?i-u:host|hostaddr|server|port|user|uid|user id|username|dbname|database|password|pwd) ?=)",
         )),
         misplaced: regex(concat!(
-            r"://|:(?s:.)*@|(?i-u:\bpass) ?=|(?:^| )(?:-p[^ ]|--password )",
+            r"://|:(?s:.)*@|(?:^| )(?:-p[^ ]|--password )",
             r"|^[^:]+:(?:[0-9]+|\*):[^:]+:[^:]+:|PRIVATE KEY",
         )),
     }
@@ -35,7 +42,7 @@ static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| {
 
 /// Whether a text gives a password a value, as `password=…` and `mysql://user:…@host` do.
 pub(crate) fn occur_in(text: &str) -> bool {
-    PATTERNS.assignment.is_match(text) || PATTERNS.login.is_match(text)
+    PATTERNS.value.is_match(text) || PATTERNS.login.is_match(text)
 }
 
 /// Whether a value that should be a name or a path seems to hold a login or a key instead, even percent-encoded.
@@ -66,7 +73,8 @@ pub(crate) fn masked(line: &str) -> String {
             _ => None,
         };
         let (value, after) = rest.split_at(end.unwrap_or(rest.len()));
-        out += if value.is_empty() || value.contains("{{") { value } else { MASK };
+        let is_reference = value.contains("{{") || PATTERNS.response.is_match(value);
+        out += if value.is_empty() || is_reference { value } else { MASK };
         rest = after;
     }
     out + rest
@@ -82,11 +90,27 @@ mod tests {
             ("{user: a, password: b c, tls: 1}", "{user: a, password: ***, tls: 1}"),
             (r#"{"password": "b, \"c", "tls": 1}"#, r#"{"password": ***, "tls": 1}"#),
             ("  password: b, c", "  password: ***"),
+            (
+                "{token: a, api-key: b, MYSQL_PWD: c, key: d}",
+                "{token: ***, api-key: ***, MYSQL_PWD: ***, key: d}",
+            ),
+            ("  Authorization: Bearer a", "  Authorization: ***"),
         ] {
             assert_eq!(super::masked(line), expected);
         }
-        for line in ["{password: '{{ env.P }}', password-env: P}", "at: [http://db:1/x]", "password:"] {
+        for line in [
+            "{password: '{{ env.P }}', password-env: P}",
+            "at: [http://db:1/x]",
+            "password:",
+            "keep: {token: body.token}",
+        ] {
             assert_eq!(super::masked(line), line);
         }
+    }
+
+    #[test]
+    fn a_host_with_the_name_of_a_secret_is_no_password() {
+        let found = ["auth-token:8080", "token=1", "password: 1", "pwd:hunter2"].map(super::occur_in);
+        assert_eq!(found, [false, true, true, true]);
     }
 }

@@ -5,6 +5,8 @@
 
 mod escapes;
 mod files;
+#[doc(hidden)]
+pub mod names;
 mod own_words;
 mod spellings;
 mod tokens;
@@ -13,7 +15,7 @@ pub(crate) use files::scrub_own_words;
 pub use files::{scrub, scrub_data};
 use parking_lot::{Mutex, RwLock};
 use spellings::Spellings;
-use std::{borrow::Cow, collections::BTreeMap, ops::Range};
+use std::{borrow::Cow, cmp::Reverse, collections::BTreeMap, ops::Range};
 pub use tokens::SHORTEST_TOKEN;
 use tokens::Tokens;
 
@@ -91,30 +93,48 @@ pub fn replace(text: &str, with: impl Fn(&str, usize) -> Option<String>) -> Cow<
         let next = numbers.len();
         *numbers.entry(spelling.to_owned()).or_insert(next)
     };
-    let text = TOKENS.read().replace(text, &with);
-    replace_spellings(text, |text, place, _| with(&text[place.clone()], number(&text[place])))
+    replace_all(text, |place, secret| {
+        let spelled = &text[place];
+        with(spelled, if let Secret::Token(number) = secret { number } else { number(spelled) })
+    })
 }
 
+/// `with` gets the text, the place of a secret in it, and that secret. Tokens are always masked.
 fn mask_with(text: &str, with: impl Fn(&str, Range<usize>, &str) -> Option<String>) -> Cow<'_, str> {
-    // Tokens come first, since one may have another secret in it, such as the user's name.
-    let text = TOKENS.read().replace(text, |_, _| Some(MASK.to_owned()));
-    replace_spellings(text, with)
+    replace_all(text, |place, secret| match secret {
+        Secret::Token(_) => Some(MASK.to_owned()),
+        Secret::Added(secret) => with(text, place, secret),
+    })
 }
 
-/// `with` gets the text, the place of a secret in it, and that secret.
-fn replace_spellings(
-    text: Cow<'_, str>,
-    with: impl Fn(&str, Range<usize>, &str) -> Option<String>,
-) -> Cow<'_, str> {
-    let (spellings, mut out, mut done) = (SECRETS.read(), String::new(), 0);
-    for (place, number) in spellings.find(text.as_bytes()) {
+#[derive(Clone, Copy)]
+enum Secret<'a> {
+    /// With its number.
+    Token(usize),
+    Added(&'a str),
+}
+
+/// All secrets are found before any is replaced, since one may contain or overlap another.
+fn replace_all(text: &str, with: impl Fn(Range<usize>, Secret<'_>) -> Option<String>) -> Cow<'_, str> {
+    let (tokens, spellings) = (TOKENS.read(), SECRETS.read());
+    let issued = tokens.find(text.as_bytes()).into_iter();
+    let issued = issued.map(|(at, token, number)| (at..at + token.len(), Secret::Token(number)));
+    let added = spellings.find(text.as_bytes()).into_iter();
+    let mut all = Vec::from_iter(
+        issued.chain(added.map(|(place, at)| (place, Secret::Added(&spellings.secrets()[at])))),
+    );
+    all.sort_by_key(|(place, _)| (place.start, Reverse(place.end)));
+    let (mut out, mut done) = (String::new(), 0);
+    for (place, secret) in all {
         let place = text.floor_char_boundary(place.start).max(done)..text.ceil_char_boundary(place.end);
-        if let Some(replacement) = with(&text, place.clone(), &spellings.secrets()[number]) {
+        if !place.is_empty()
+            && let Some(replacement) = with(place.clone(), secret)
+        {
             out.extend([&text[done..place.start], &replacement]);
             done = place.end;
         }
     }
-    if done == 0 { text } else { Cow::Owned(out + &text[done..]) }
+    if done == 0 { Cow::Borrowed(text) } else { Cow::Owned(out + &text[done..]) }
 }
 
 #[cfg(test)]
@@ -142,5 +162,12 @@ mod tests {
         for credential in ["x://me:ephemeral@host", "PGPASSWORD=ephemeral", r#"{"password": "ephemeral"}"#] {
             assert_eq!(mask_message(credential), credential.replace("ephemeral", "***"));
         }
+    }
+
+    #[test]
+    fn nothing_is_left_of_secrets_that_contain_or_overlap_each_other() {
+        ["aaaa1111bbbb", "1111bbbb2222cccc", "inner-0001"].into_iter().for_each(add_token);
+        ["x7-inner-0001-y7", "cccc-9z"].map(str::to_owned).into_iter().for_each(add);
+        assert_eq!(mask("<aaaa1111bbbb2222cccc-9z> <x7-inner-0001-y7>"), "<*********> <***>");
     }
 }

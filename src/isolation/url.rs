@@ -76,8 +76,7 @@ fn parameters(query: &str) -> Result<Vec<Parameter>, String> {
             Some(earlier) if !follows_password => earlier.value += &format!(",{value}"),
             _ => all.push(Parameter { name: name.to_owned(), value, follows_password }),
         }
-        follows_password |=
-            ["pass", "pwd"].iter().any(|it| name.to_lowercase().contains(it)) && name != "passfile";
+        follows_password |= hosts::secrets::names::may_be_password(name) && name != "passfile";
     }
     Ok(all)
 }

@@ -67,10 +67,9 @@ pub(super) fn is_env_file(path: &Path) -> bool {
 }
 
 pub(super) fn is_secret(path: &Path) -> bool {
-    const WORDS: &str = "secret secrets credential credentials creds password passwords passwd htpasswd pgpass netrc \
-        npmrc pypirc token tokens key apikey keyfile keytab keystore kubeconfig p12 pfx jks ppk rsa ecdsa ed25519";
     let is_below = |names| path.iter().any(|part| is_among(&part.to_string_lossy(), names));
-    let has_word = name(path).to_lowercase().split(['.', '-', '_']).any(|word| is_among(word, WORDS));
+    let has_word =
+        name(path).to_lowercase().split(['.', '-', '_']).any(hosts::secrets::names::is_of_secret_file);
     let is_in_secrets = path.parent().is_some_and(|it| is_among(name(it), "secrets .secrets"));
     is_env_file(path)
         || is_below(".ssh .aws .kube .gnupg .git")

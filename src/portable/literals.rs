@@ -2,18 +2,14 @@
 
 use super::{kinds, references::regex};
 use crate::sort::CompactSort;
+use hosts::secrets::names::ENDING as NAME;
 use regex::{Captures, Match, Regex};
 use std::{cmp::Reverse, path::Path, sync::LazyLock};
 
 /// Defaults that a server may have built in, and words that are no password.
-const PUBLIC: &str = "postgres mysql root admin guest minioadmin password test true false yes no null none";
+pub(super) const PUBLIC: &str =
+    "postgres mysql root admin guest minioadmin password test true false yes no null none";
 
-/// The end of the name of a credential.
-const NAME: &str = concat!(
-    r"(?i-u:(?:password|passwd|passphrase|(?:_|\b)(?:pass|pwd)|requirepass|masterauth|cli_auth|secret|token|",
-    r"(?:api|access|secret|private|encryption|signing|master|license|hmac|auth)[_-]?key)",
-    r"(?:[_-]?(?:prod|production|staging|dev|test|old|new|base|[0-9]))?)"
-);
 const QUOTED: &str = r#"[br]?(?:"(?<double>[^"\n]+)"|'(?<single>[^'\n]+)')"#;
 const BARE: &str = r#"(?<bare>[^ \t\r\n"',;&\\\]})]+)"#;
 /// What stands between two words of a command, also in a list of YAML, JSON or Python.

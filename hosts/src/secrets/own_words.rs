@@ -1,12 +1,11 @@
 //! Recognises passwords that are also words of Tribunal's own messages, such as `test` and `postgres`.
 
+use super::names;
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, fs::File, io, ops::Range, os::unix::fs::FileExt};
 
 /// How many bytes of the program are searched at a time.
 const BLOCK: usize = 1 << 20;
-/// The names that precede a credential, in lower case.
-const NAMES: [&str; 6] = ["password", "passwd", "pass", "pwd", "secret", "token"];
 
 /// Whether a secret is a plain word that occurs in this program. The program is the only complete list of
 /// the words in its messages.
@@ -35,7 +34,8 @@ pub(super) fn is_credential(text: &str, word: Range<usize>) -> bool {
     let (before, after) = (&text[..word.start], &text[word.end..]);
     let quotes = ['"', '\'', '\\', ' '];
     let name = before.trim_end_matches(quotes).strip_suffix([':', '=']).unwrap_or_default();
-    let name = name.trim_end_matches(quotes).to_ascii_lowercase();
-    let is_value = NAMES.iter().any(|it| name.ends_with(it)) && !after.starts_with(char::is_alphanumeric);
+    let name = name.trim_end_matches(quotes);
+    let is_value =
+        (names::is_secret(name) || name.ends_with("PASS")) && !after.starts_with(char::is_alphanumeric);
     is_value || before.ends_with(':') && after.starts_with('@')
 }

@@ -1,6 +1,6 @@
 //! Finds any of many tokens in one pass over a text. Pure.
 
-use std::{borrow::Cow, collections::BTreeMap, ops::Bound};
+use std::{collections::BTreeMap, ops::Bound};
 
 /// In bytes. A shorter token would match ordinary text.
 pub const SHORTEST_TOKEN: usize = 8;
@@ -58,37 +58,23 @@ impl Tokens {
         None
     }
 
-    /// The offset, the bytes and the number of each token in a text, from the left and without overlaps.
+    /// The offset, the bytes and the number of each token in a text, from the left. Tokens may overlap, but none is
+    /// within another.
     pub(super) fn find(&self, text: &[u8]) -> Vec<(usize, &[u8], usize)> {
-        let (mut found, mut window, mut free) = (Vec::new(), 0_u64, SHORTEST_TOKEN);
+        let (mut found, mut window, mut covered) = (Vec::new(), 0_u64, 0);
         let text = if self.all.is_empty() { &[] } else { text };
         for (end, byte) in (1..).zip(text) {
             window = window << 8 | u64::from(*byte);
-            if end >= free
+            if end >= SHORTEST_TOKEN
                 && self.filter[hash(window)]
                 && let Some((token, number)) = self.at(&text[end - SHORTEST_TOKEN..])
+                && end - SHORTEST_TOKEN + token.len() > covered
             {
                 found.push((end - SHORTEST_TOKEN, token, number));
-                free = end + token.len();
+                covered = end - SHORTEST_TOKEN + token.len();
             }
         }
         found
-    }
-
-    /// See [`super::replace`].
-    pub(super) fn replace<'a>(
-        &self,
-        text: &'a str,
-        with: impl Fn(&str, usize) -> Option<String>,
-    ) -> Cow<'a, str> {
-        let (mut out, mut done) = (String::new(), 0);
-        for (at, token, number) in self.find(text.as_bytes()) {
-            if let Some(replacement) = with(&text[at..at + token.len()], number) {
-                out.extend([&text[done..at], &replacement]);
-                done = at + token.len();
-            }
-        }
-        if done == 0 { Cow::Borrowed(text) } else { Cow::Owned(out + &text[done..]) }
     }
 }
 
@@ -97,12 +83,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_token_is_replaced_among_many_with_one_beginning() {
+    fn the_longest_token_is_found_among_many_with_one_beginning() {
         let mut tokens = Tokens::new();
         (0..1000).for_each(|number| tokens.insert(&format!("eyJhbGciOi.{number}")));
         ["short", "päßwörd"].into_iter().for_each(|token| tokens.insert(token));
         let text = "eyJhbGciOi.12x eyJhbGciOi.9999 eyJhbGciOi. short äpäßwördeyJhbGciOi.0";
-        let masked = tokens.replace(text, |_, number| Some(format!("<{}>", number - FIRST_NUMBER)));
-        assert_eq!(masked, "<12>x <999>9 eyJhbGciOi. short ä<1000><0>");
+        let found =
+            tokens.find(text.as_bytes()).into_iter().map(|(at, _, number)| (at, number - FIRST_NUMBER));
+        assert_eq!(Vec::from_iter(found), [(0, 12), (15, 999), (51, 1000), (61, 0)]);
     }
 }

@@ -1,30 +1,15 @@
 //! Tells the tokens and cookies that a server issues from ordinary values such as ids, and masks them.
 
 use super::{Request, html, path};
-use hosts::secrets;
+use hosts::secrets::{
+    self,
+    names::{self, may_be_credential},
+};
 use minijinja::Value;
 use regex::Regex;
 use reqwest::Url;
 use serde_json::Value as Json;
 use std::sync::LazyLock;
-
-/// Parts of names that mean a credential wherever they occur.
-const CERTAIN: [&str; 12] = [
-    "authorization",
-    "cookie",
-    "csrf",
-    "xsrf",
-    "jwt",
-    "bearer",
-    "accesstoken",
-    "refreshtoken",
-    "authtoken",
-    "authenticitytoken",
-    "verificationtoken",
-    "apikey",
-];
-/// Those that do in a login. In an operation they may name a fencing token, or data.
-const IN_LOGINS: [&str; 6] = ["token", "session", "sessid", "secret", "ticket", "credential"];
 
 /// Which request a value came from.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
@@ -37,15 +22,7 @@ pub(super) enum Source {
 }
 
 fn is_credential(name: &str, source: Source) -> bool {
-    let name = name.to_ascii_lowercase().replace(['-', '_'], "");
-    let in_login = || IN_LOGINS.iter().any(|part| name.contains(part)) || ["sid", "auth"].contains(&&*name);
-    !name.ends_with("type")
-        && (CERTAIN.iter().any(|part| name.contains(part)) || source >= Source::Setup && in_login())
-}
-
-/// Whether a name that often means data, such as `key`, may also mean a credential.
-fn may_be_credential(name: &str) -> bool {
-    ["key", "code", "state"].iter().any(|end| name.to_ascii_lowercase().ends_with(end))
+    names::is_http_credential(name, source >= Source::Setup)
 }
 
 /// Whether a text under this name looks like a random token, and not like an id, an address or a time.
@@ -108,7 +85,10 @@ pub(super) fn hide_in_url(url: &Url) {
 /// Masks the tokens in a response, also those that nothing keeps.
 pub(super) fn hide_in_body(body: &str, source: Source) {
     match serde_json::from_str(body) {
-        Ok(json) => hide_in_json("", &json, source),
+        Ok(json) => {
+            hide_in_json("", &json, source);
+            hide_wholes(&json);
+        }
         Err(_) if body.contains('<') => {
             let forms = html::forms(body);
             let actions =
@@ -135,6 +115,17 @@ fn hide_in_json(name: &str, json: &Json, source: Source) {
         }
         Json::Array(list) => list.iter().for_each(|element| hide_in_json(name, element, source)),
         Json::Object(fields) => fields.iter().for_each(|(name, json)| hide_in_json(name, json, source)),
+        _ => {}
+    }
+}
+
+/// Masks each token of which a part is masked, such as the last digits that a server returns as a hint. Once that part
+/// had been replaced, the rest would no longer be recognised.
+fn hide_wholes(json: &Json) {
+    match json {
+        Json::String(text) if looks_random("key", text) && secrets::mask(text) != *text => hide(text),
+        Json::Array(list) => list.iter().for_each(hide_wholes),
+        Json::Object(fields) => fields.values().for_each(hide_wholes),
         _ => {}
     }
 }
@@ -187,9 +178,7 @@ impl Sent {
 impl Request {
     /// Whether its body has a password, or anything else from the environment.
     pub(super) fn sends_password(&self) -> bool {
-        let is_password =
-            |name: &str| ["pass", "pwd", "secret"].iter().any(|part| name.to_lowercase().contains(part));
-        self.fields().any(|(name, _)| is_password(name))
+        self.fields().any(|(name, _)| names::may_be_password(name))
             || self.before().iter().any(|it| it.wants("env") || it.paths().contains("settings.password"))
     }
 }
@@ -238,5 +227,12 @@ mod tests {
         sent.hide_kept("k", "body.k", &key.as_str().into(), Source::Setup);
         sent.hide_kept("team", "body.team", &team.as_str().into(), Source::Setup);
         assert_eq!(secrets::mask(&format!("{key} {team}")), format!("*** {team}"));
+    }
+
+    #[test]
+    fn a_token_is_masked_whole_beside_its_hint() {
+        let body = r#"{"sha1": "7e57aa00bb11cc22dd33ee44", "token_last_eight": "dd33ee44", "name": "ci"}"#;
+        hide_in_body(body, Source::Setup);
+        assert_eq!(secrets::mask(body), r#"{"sha1": "***", "token_last_eight": "***", "name": "ci"}"#);
     }
 }
