@@ -11,10 +11,11 @@ mod literals;
 mod references;
 #[cfg(test)]
 mod tests;
+mod variables;
 
 use crate::{pods::inputs, scenario::brief};
 use anyhow::{Context, Result};
-use collect::Collection;
+use collect::{Collection, File};
 use credentials::Credentials;
 pub(crate) use kinds::Omission;
 use layout::Layout;
@@ -26,6 +27,7 @@ use std::{
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
 };
+use variables::Values;
 
 /// The name of the copy's test file.
 pub(crate) const TEST_FILE: &str = "reproduce.yaml";
@@ -66,6 +68,7 @@ impl PortableTest {
     pub(crate) fn of(text: &str, project: &Project) -> Result<PortableTest> {
         let mut test: Value = serde_yaml::from_str(text)?;
         test.as_mapping_mut().context("the test is empty")?.shift_remove("working-directory");
+        let has_compose = test["cluster"]["compose"].is_string();
         let mut collection = Collection::of(&mut test, project);
         let layout = Layout::of(&collection, project);
         references::visit_test(&mut test, &mut |_, text| *text = layout.rewrite_template(text));
@@ -92,14 +95,35 @@ impl PortableTest {
                 collection.files.insert(path, file);
             }
         }
+        let texts = collection.files.values().filter_map(File::text).chain([&*test]);
+        let values = Values::new(&credentials, texts);
+        // Compose refuses a project whose env file is missing.
+        let is_needed = |path: &PathBuf, _: &mut Omission| {
+            has_compose && kinds::is_env_file(path) && layout.is_below_test(path)
+        };
+        for (path, _) in Vec::from_iter(collection.omitted.extract_if(.., is_needed)) {
+            let written = fs::read_to_string(&path).unwrap_or_default();
+            let (clean, open) = values.env_file(&written);
+            let is_given =
+                |name: &&str| !open.iter().any(|it| it == name) && std::env::var_os(name).is_none();
+            for name in references::assignments(&written).map(|(name, _)| name).filter(is_given) {
+                collection.variables.remove(name);
+            }
+            collection.variables.extend(open);
+            redacted.insert(layout.name(&path));
+            collection.files.insert(path, File { bytes: clean.into(), is_executable: false });
+        }
         let of_files =
             collection.variables.iter().filter(|name| !test.contains(&format!("{name}: "))).cloned();
         let names = inputs::variables(&test, |_| Some(String::new()))
             .into_keys()
             .filter(|name| name != "PWD")
             .chain(of_files);
-        let variables =
-            names.map(|name| (name.clone(), credentials.placeholder_of_variable(&name))).collect();
+        let value = |name: &str| {
+            let public = || values.public(name, &std::env::var(name).ok()?);
+            credentials.placeholder_of_variable(name).or_else(public)
+        };
+        let variables = names.map(|name| (name.clone(), value(&name))).collect();
         Ok(PortableTest { test, variables, redacted, collection, layout, credentials })
     }
 

@@ -32,7 +32,7 @@ impl Credentials {
     }
 
     /// A long value may be a key that the program decodes, so its placeholder keeps its length and its encoding.
-    fn placeholder(&self, value: &str) -> Option<String> {
+    pub(super) fn placeholder(&self, value: &str) -> Option<String> {
         let (number, length) =
             (self.0.iter().position(|it| it == value)? + 1, value.trim_end_matches('=').len());
         Some(match value.len() {
@@ -40,6 +40,11 @@ impl Credentials {
             _ if value.bytes().all(|it| it.is_ascii_hexdigit()) => format!("{number:0length$}"),
             _ => format!("{:A<length$}{}", format!("redacted{number}"), &value[length..]),
         })
+    }
+
+    /// Whether a word in lower case is a placeholder.
+    pub(super) fn is_placeholder(&self, word: &str) -> bool {
+        self.0.iter().filter_map(|value| self.placeholder(value)).any(|it| it.eq_ignore_ascii_case(word))
     }
 
     pub(super) fn placeholder_of_variable(&self, name: &str) -> Option<String> {

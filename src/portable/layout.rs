@@ -100,6 +100,10 @@ impl Layout {
         self.place(&self.here, root).unwrap_or_else(|| root.to_owned())
     }
 
+    pub(super) fn is_below_test(&self, path: &Path) -> bool {
+        path.starts_with(&self.here)
+    }
+
     /// What a report calls a path.
     pub(super) fn name(&self, path: &Path) -> String {
         let name = self.moved.get(path).cloned().flatten().unwrap_or_else(|| relative(path, &self.here));

@@ -101,15 +101,22 @@ fn a_compose_project_is_copied_without_its_secrets_and_data() {
                 "connect('postgres://shop:shop@db', password=given)\nallow('k3y-0f-mine', 'secret: ', 'x')",
             ),
             ("tls.pem", "-----BEGIN PRIVATE KEY-----"),
-            (".env", "MAIL_KEY=abc"),
+            (
+                ".env",
+                "MAIL_KEY=abc\nexport HOST='db' # ours\nURL=postgres://shop:shop@db:5432\nSALT=unheard\nIP=10.1.2.3",
+            ),
             ("init/schema.sql", ""),
             ("data/orders.json", ""),
             ("notes.py", ""),
         ],
     );
-    assert_eq!(names(&texts), "Dockerfile compose.override.yaml compose.yaml init/schema.sql shop.py");
-    assert_eq!(omitted(&copy), ".env: Secret, data: Data, tls.pem: Secret");
-    assert_eq!(Vec::from_iter(copy.variables.keys()), ["MAIL_KEY", "TENANT"]);
+    assert_eq!(names(&texts), ".env Dockerfile compose.override.yaml compose.yaml init/schema.sql shop.py");
+    assert_eq!(omitted(&copy), "data: Data, tls.pem: Secret");
+    assert_eq!(
+        texts[".env"],
+        "MAIL_KEY=redacted3\nHOST=db\nURL=postgres://shop:redacted2@db:5432\nSALT=${SALT}\nIP=${IP}\n"
+    );
+    assert_eq!(Vec::from_iter(copy.variables.keys()), ["IP", "SALT", "TENANT"]);
     assert_eq!(
         texts["shop.py"],
         "connect('postgres://shop:redacted2@db', password=given)\nallow('redacted1', 'secret: ', 'x')"
@@ -157,4 +164,12 @@ fn only_whole_paths_are_replaced() {
         replace_path(text, "/a/b".as_ref(), "X"),
         "X/c --x=X /a/bc /a/b.py /z/a/b {{ data }}/a/b in X."
     );
+}
+
+#[test]
+fn a_variable_keeps_its_value_only_if_the_copy_has_its_words_anyway() {
+    // Cargo sets both for a test.
+    let script = ("a.py", "# For tribunal.\nos.environ['CARGO_PKG_NAME'], os.environ['CARGO_MANIFEST_DIR']");
+    let (copy, _) = copy("system: {start: [python3, a.py]}", &[script]);
+    assert_eq!(Vec::from_iter(copy.variables.into_values()), [None, Some("tribunal".to_owned())]);
 }
