@@ -20,6 +20,8 @@ pub mod inject;
 mod io_error;
 mod kind;
 mod message;
+#[doc(hidden)]
+pub mod names;
 pub mod plan;
 mod point;
 pub mod receipt;

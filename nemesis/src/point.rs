@@ -78,13 +78,6 @@ pub(crate) struct Point {
     pub(crate) after: After,
 }
 
-impl Point {
-    /// `path` is relative to the data directory.
-    pub(crate) fn new(call: Call, path: &str, after: After) -> Self {
-        Point { file: mask(path), call, after }
-    }
-}
-
 impl fmt::Display for Point {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} after {}", self.call.name(), self.file, <&str>::from(self.after))

@@ -72,16 +72,11 @@ pub struct CallPattern {
 }
 
 impl CallPattern {
-    /// The pattern of one point and no other.
-    pub(crate) fn of(point: &Point, nth: u32, hold: Span) -> Self {
-        CallPattern { call: point.call, file: point.file.clone(), after: Some(point.after), nth, hold }
-    }
-
     /// Whether it selects a call at this point. `path` is the file's name before masking.
     pub(crate) fn selects(&self, point: &Point, path: &str) -> bool {
         self.call == point.call
             && self.after.is_none_or(|after| after == point.after)
-            && (point::matches(&self.file, &point.file) || point::matches(&self.file, path))
+            && (point::matches(&self.file, &point.file) || point::selects_file(&self.file, path))
     }
 }
 

@@ -7,7 +7,8 @@
 //! It has no clock and does no I/O: hosts report the calls, and the steps keep the time.
 
 use crate::{
-    AnyKind, IoError, NodeName, TrappedCall,
+    AnyKind, IoError, NodeName, Span, TrappedCall,
+    names::Learner,
     point::{After, Call, Point},
     trigger::{CallPattern, HOLD},
 };
@@ -36,6 +37,8 @@ impl TrappedCall for HeldCall {}
 #[derive(Clone, Debug, Default)]
 pub struct FiredPoints {
     counts: Arc<Mutex<BTreeMap<Point, u64>>>,
+    /// Shared too, so that a point has one name in all runs.
+    names: Arc<Mutex<Learner>>,
     pub(crate) messages: Arc<Mutex<BTreeMap<AnyKind, crate::tap::Firings>>>,
     patience: Option<Duration>,
 }
@@ -83,6 +86,8 @@ struct State {
     /// The files that each node has read since it started.
     read: BTreeMap<NodeName, BTreeSet<String>>,
     points: BTreeMap<Point, Counts>,
+    /// The [`Learner::version`] by which those are named.
+    named_by: usize,
     /// By step.
     armed: BTreeMap<usize, Armed>,
     /// The crashes of a node that was serving, as opposed to recovering.
@@ -97,6 +102,8 @@ struct Counts {
     fired: u64,
     /// `seen` since the last crash, if it is a write.
     recent_writes: u64,
+    /// One of the files, before masking.
+    path: Option<String>,
 }
 
 struct Armed {
@@ -168,19 +175,27 @@ impl Tripwire {
         let mut state = self.state.lock();
         let after = state.advance(node, call, path, source);
         let is_crash_point = call != Call::Read;
+        let point = {
+            let mut names = self.overall.names.lock();
+            if is_crash_point {
+                names.see(path);
+            }
+            state.rename_points(&mut names);
+            Point { file: names.name(path), call, after }
+        };
         if let Some(recent) =
             state.recent.as_mut().filter(|recent| is_crash_point && recent.len() < MOST_POINTS)
         {
-            let reached = (node.clone(), Point::new(call, path, after));
+            let reached = (node.clone(), point.clone());
             recent.extend((!recent.contains(&reached)).then_some(reached));
         }
         if !state.counting {
             return;
         }
-        let point = Point::new(call, path, after);
         let State { points, armed, interruptions, .. } = &mut *state;
         if is_crash_point && (points.len() < MOST_POINTS || points.contains_key(&point)) {
             let counts = points.entry(point.clone()).or_default();
+            counts.path.get_or_insert_with(|| path.to_owned());
             counts.seen += 1;
             counts.recent_writes += u64::from(call == Call::Write);
         }
@@ -241,14 +256,23 @@ impl Tripwire {
             seen: counts.seen,
             fired: counts.fired,
         };
-        self.state.lock().points.iter().map(count).collect()
+        let (mut state, mut names) = (self.state.lock(), self.overall.names.lock());
+        names.learn();
+        state.rename_points(&mut names);
+        state.points.iter().map(count).collect()
+    }
+
+    /// The pattern of one point, for a trigger in another run.
+    pub(crate) fn pattern_of(&self, point: &Point, nth: u32, hold: Span) -> CallPattern {
+        let file = self.overall.names.lock().pattern(&point.file);
+        CallPattern { call: point.call, file, after: Some(point.after), nth, hold }
     }
 
     /// The points that each node has reached since the last call of this method, in order.
     #[doc(hidden)]
     pub fn take_recent(&self) -> Vec<(NodeName, CallPattern)> {
         let recent = self.state.lock().recent.replace(Vec::new()).unwrap_or_default();
-        recent.into_iter().map(|(node, point)| (node, CallPattern::of(&point, 1, HOLD))).collect()
+        recent.into_iter().map(|(node, point)| (node, self.pattern_of(&point, 1, HOLD))).collect()
     }
 
     pub(crate) fn set_counting(&self, counting: bool) {
@@ -309,6 +333,21 @@ fn busiest(points: &BTreeMap<Point, Counts>) -> Option<&Point> {
 }
 
 impl State {
+    /// Merges the points whose files have turned out to have generated names.
+    fn rename_points(&mut self, names: &mut Learner) {
+        if std::mem::replace(&mut self.named_by, names.version()) == names.version() {
+            return;
+        }
+        for (point, counts) in std::mem::take(&mut self.points) {
+            let file = counts.path.as_ref().map_or(point.file, |path| names.name(path));
+            let merged = self.points.entry(Point { file, ..point }).or_default();
+            merged.seen += counts.seen;
+            merged.fired += counts.fired;
+            merged.recent_writes += counts.recent_writes;
+            merged.path = counts.path.or(merged.path.take());
+        }
+    }
+
     /// Records a call, and returns the previous one on its file. A file keeps that when it is renamed.
     fn advance(&mut self, node: &NodeName, call: Call, path: &str, source: Option<&str>) -> After {
         // Reads are followed separately, so that trapping them renames no crash point.
@@ -435,5 +474,44 @@ mod tests {
         assert_eq!(held, [false, false, false, false, true]);
         let Caught { point, nth, .. } = caught.try_recv().unwrap();
         assert_eq!((point.to_string().as_str(), nth), ("write log.# after write", 2));
+    }
+
+    #[test]
+    fn random_names_are_one_point_whose_pattern_fires_in_another_run() {
+        use rand::{SeedableRng, seq::IndexedRandom};
+        let (python, mkstemp) = (
+            "abcdefghijklmnopqrstuvwxyz0123456789_",
+            "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789",
+        );
+        for (form, alphabet, length, expected) in [
+            (".upload-?", python, 8, ".upload-#"),
+            ("tmp?", python, 8, "tmp#"),
+            ("?", python, 8, "#"),
+            ("v2/state?.json", python, 8, "v#/state#.json"),
+            ("users/.Radicale.tmp-?/item.ics", python, 8, "users/.Radicale.tmp-#/item.ics"),
+            ("db.?", mkstemp, 6, "db.#"),
+            ("sed?", mkstemp, 6, "sed#"),
+            ("?.part", mkstemp, 21, "#.part"),
+        ] {
+            for seed in 0..5 {
+                let rng = &mut rand_chacha::ChaCha8Rng::seed_from_u64(seed);
+                let mut create = |tripwire: &Tripwire| {
+                    let random = (0..length).map(|_| char::from(*alphabet.as_bytes().choose(rng).unwrap()));
+                    let path = form.replace('?', &String::from_iter(random));
+                    tripwire.call(&"n1".into(), Call::Create, &path, None, Box::new(()));
+                };
+                let first = counting(&FiredPoints::default());
+                (0..300).for_each(|_| create(&first));
+                let points = Vec::from_iter(first.points().into_iter().map(|point| (point.name, point.seen)));
+                assert_eq!(points, [(format!("create {expected} after start"), 300)], "{seed}");
+                let mut caught = first.arm(0, vec!["n1".into()], None, None);
+                create(&first);
+                let pattern = first.pattern_of(&caught.try_recv().unwrap().point, 1, HOLD);
+                let second = counting(&FiredPoints::default());
+                let mut caught = second.arm(0, vec!["n1".into()], Some(pattern), None);
+                create(&second);
+                assert!(caught.try_recv().is_ok(), "{form}");
+            }
+        }
     }
 }

@@ -1,6 +1,9 @@
 //! One recorded run: its calls, its history, and the snapshots from which images are derived.
 
-use super::{Observation, names::Names};
+use super::{
+    Observation,
+    names::{Names, file_name},
+};
 use crate::{
     campaign::Outcome,
     explore::scope::{ErrorTarget, Model, PointKey, Stage},
@@ -213,7 +216,8 @@ impl Recorded {
         let hit = self.injected.iter().map(|it| (self.calls[it.call].path.clone(), it.hit.file.clone()));
         let mut files = BTreeMap::from_iter(hit);
         for call in &mut self.calls {
-            call.file = files.entry(call.path.clone()).or_insert_with(|| names.mask(&call.path)).clone();
+            call.file =
+                files.entry(call.path.clone()).or_insert_with(|| file_name(names, &call.path)).clone();
         }
         for at in 0..self.shots.len() {
             self.shots[at].point = self.key(self.shots[at].call).1;

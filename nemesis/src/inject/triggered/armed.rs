@@ -6,7 +6,7 @@ use crate::{
     inject::{Nemesis, healing::LIMIT, role},
     point::Point,
     tap::{self, Aim, Search, TappedFault},
-    trigger::{CallPattern, HOLD},
+    trigger::HOLD,
     tripwire::Caught,
 };
 use std::sync::Arc;
@@ -165,7 +165,7 @@ impl Nemesis {
                     () = self.lose_patience(step, &tripwire, &nodes), if *when == Trigger::CrashPoint => return None,
                 };
                 let hold = if let Trigger::Call(pattern) = when { pattern.hold } else { HOLD };
-                let exact = Trigger::Call(CallPattern::of(&point, nth, hold));
+                let exact = Trigger::Call(tripwire.pattern_of(&point, nth, hold));
                 let hits_caller = any_one || step.fault.io_error().is_some();
                 let event = event(&node, exact, if hits_caller { vec![node.clone()] } else { nodes });
                 self.timeline.sleep_until(event.firing.at_ns + hold.ns()).await;

@@ -9,7 +9,7 @@ use crate::{
     explore::{
         choose::injection::Aim,
         record::{
-            names::Names,
+            names::{Names, file_name},
             recording::{Clients, ErrorEnd, HOLD, Injected, Occasion, Shot, point_of},
         },
         scope::{PointKey, Stage},
@@ -261,7 +261,7 @@ impl Observer for SharedSampler {
         sampler.free_disk_if_due();
         sampler.calls += 1;
         sampler.served_from += usize::from(sampler.served_ns.is_none());
-        let key = (sampler.stage, point_of(call, &sampler.names.mask(&call.path)));
+        let key = (sampler.stage, point_of(call, &file_name(&sampler.names, &call.path)));
         let file = (call.node.clone(), call.path.clone());
         let (is_after_truncation, is_in_action) =
             (sampler.truncated.remove(&file), sampler.is_acting.load(Relaxed));
@@ -314,7 +314,7 @@ impl Observer for SharedSampler {
             return;
         };
         let occurrence = sampler.seen[key];
-        let file = sampler.names.mask(&call.path);
+        let file = file_name(&sampler.names, &call.path);
         let hit = aim.hits(key.0, call, &file, occurrence).find(|hit| fail(hit.target.1));
         sampler.injected = hit.map(|hit| Injected {
             occurrence: if hit.target.1 == IoError::DiskFull {
