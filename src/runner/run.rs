@@ -315,7 +315,7 @@ pub(crate) fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
         retries: load.retries,
         // Must differ between runs against a cluster that lives on; a plan's seed would not.
         run: u64::from(rand::rng().random::<u32>()),
-        workload: trial.plan.scenario.workload().name(),
+        workload: trial.plan.scenario.workload_for_clients(),
         next_process: AtomicU64::new(0),
         arrivals,
         clients: trial.plan.clients.len(),

@@ -221,6 +221,7 @@ impl RunPlan {
         }
         all.extend(self.left_out());
         all.extend(s.own_operations().and_then(|declared| declared.caveat()));
+        all.extend(s.workload_caveat());
         let vain = self.schedule.steps.iter().filter(|step| {
             step.fault.kind() == FaultKind::Partition && step.cut(self.voters(), None).is_empty()
         });

@@ -186,6 +186,38 @@ impl Test {
         all
     }
 
+    /// The workload's name for clients. The built-in ones know only the built-in workloads, and get the name of the
+    /// one with the same data.
+    pub(crate) fn workload_for_clients(&self) -> &'static str {
+        let workload = self.workload();
+        let assumed = || self.workload_caveat().map(|_| &workloads::set::Set as &dyn workloads::Workload);
+        self.resembled_workload().or_else(assumed).map_or(workload.name(), |it| it.name())
+    }
+
+    /// A warning if the built-in clients must guess what the `add` of the user's own workload means.
+    pub(crate) fn workload_caveat(&self) -> Option<String> {
+        let is_open = self.has_foreign_workload()
+            && self.operations().contains(&"add")
+            && self.resembled_workload().is_none();
+        is_open.then(|| {
+            format!(
+                "the workload `{}` does not say what it adds to, so the clients use a set. For a number, return the \
+                 workload `counter` from `Workload::resembles`",
+                self.workload.name
+            )
+        })
+    }
+
+    /// Whether built-in clients run a workload that the user's program has registered.
+    fn has_foreign_workload(&self) -> bool {
+        self.profile().any_workload && self.own_operations().is_none() && !self.has_built_in_workload()
+    }
+
+    fn resembled_workload(&self) -> Option<&'static dyn workloads::Workload> {
+        let workload = self.has_foreign_workload().then(|| self.workload())?;
+        workload.resembles().or_else(|| workloads::resembling(&[], self.workload.model.as_deref()))
+    }
+
     fn model_name(&self) -> Option<String> {
         let of_workload = |model: &str| match model {
             "cas-register" if self.operations().contains(&"delete") => "kv".to_owned(),

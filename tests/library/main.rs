@@ -7,7 +7,7 @@ mod concurrent;
 mod init;
 mod parts;
 
-use parts::{Broken, Nullable, Store, Swap};
+use parts::{Broken, Nullable, Store, Swap, Tally};
 use tempfile::TempDir;
 use tribunal::{
     Error, Results, Scenario, Tribunal,
@@ -37,6 +37,15 @@ async fn a_model_sees_responses_as_the_client_returned_them() {
             assert_eq!(results.record.stopped_early, expected == Invalid && test.starts_with("fail-fast"));
         }
     }
+}
+
+#[tokio::test]
+async fn a_built_in_client_knows_a_counter_by_its_checker() {
+    let test = "{cluster: {on: sim}, nemesis: none, seed: 1}";
+    let (results, _store) = run(Tribunal::new().workload(Tally(&["counter"])), test).await;
+    assert_eq!(results.checkers["counter"].validity, Valid, "{results}");
+    let (results, _store) = run(Tribunal::new().workload(Tally(&["stats"])), test).await;
+    assert!(results.record.warnings.iter().any(|it| it.contains("Workload::resembles")), "{results}");
 }
 
 #[tokio::test]

@@ -138,3 +138,24 @@ impl Client for Connection {
         }
     }
 }
+
+/// A counter under another name, with these checkers.
+pub(crate) struct Tally(pub(crate) &'static [&'static str]);
+
+impl Workload for Tally {
+    fn name(&self) -> &'static str {
+        "tally"
+    }
+    fn doc(&self) -> &'static str {
+        ""
+    }
+    fn checkers(&self) -> &'static [&'static str] {
+        self.0
+    }
+    fn operations(&self, spec: &WorkloadSpec) -> Vec<&'static str> {
+        workloads::counter::COUNTER.operations(spec)
+    }
+    fn generator(&self, spec: &WorkloadSpec) -> Box<dyn Generator> {
+        workloads::counter::COUNTER.generator(spec)
+    }
+}

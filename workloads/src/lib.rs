@@ -48,7 +48,7 @@ pub use register::Register;
 pub use section::{Extras, Section};
 pub use shape::{Distribution, ValueSize};
 
-use checkers::{ReadMode, Settings};
+use checkers::{ModelName, ReadMode, Settings};
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 
@@ -96,6 +96,21 @@ pub trait Workload: Sync {
     fn is_relocatable(&self) -> bool {
         false
     }
+    /// The built-in workload whose data it has. From that, the built-in clients know whether `add` and `read` are on
+    /// a number or a set. By default it follows from the checkers and the model.
+    fn resembles(&self) -> Option<&'static dyn Workload> {
+        resembling(self.checkers(), self.model())
+    }
+}
+
+/// The first built-in workload whose data these checkers, or this model, can check.
+#[doc(hidden)]
+pub fn resembling(checkers: &[&str], model: Option<&str>) -> Option<&'static dyn Workload> {
+    let others = WORKLOADS.iter().copied().filter(|it| !it.checkers().contains(&"linearizable"));
+    let by_model: [(ModelName, &'static dyn Workload); 2] =
+        [(ModelName::Counter, &counter::COUNTER), (ModelName::Set, &set::Set)];
+    let of_model = by_model.into_iter().filter(|(name, _)| Some(name.name()) == model).map(|(_, it)| it);
+    others.filter(|it| it.checkers().iter().any(|name| checkers.contains(name))).chain(of_model).next()
 }
 
 /// A workload that threads can share.
