@@ -61,6 +61,8 @@ pub struct Blueprint {
     pub(crate) tap: Option<Arc<Tap>>,
     pub(crate) proxies_peers: bool,
     pub(crate) compose: compose::Options,
+    /// The keys in `spec.ports` whose numbers come from a Compose file or an image.
+    pub(crate) guessed_ports: Vec<String>,
     pub(crate) site: Option<Arc<Site>>,
     recorder: Option<Arc<Recorder>>,
     pub(crate) interrupt: Interrupt,
@@ -99,6 +101,7 @@ impl Blueprint {
             tripwire,
             tap: None,
             compose: compose::Options::default(),
+            guessed_ports: vec![],
             proxies_peers: false,
             site: None,
             recorder: None,

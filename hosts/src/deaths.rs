@@ -116,9 +116,15 @@ pub(crate) struct Deaths {
     exits: Mutex<Vec<Exit>>,
     /// The size of each log at the last exit of its node.
     log_sizes: Mutex<BTreeMap<NodeName, u64>>,
+    /// Added to the description of an exit with code 0 that no restart follows.
+    advice_after_success: &'static str,
 }
 
 impl Deaths {
+    pub(crate) fn with_advice_after_success(self, advice_after_success: &'static str) -> Self {
+        Deaths { advice_after_success, ..self }
+    }
+
     /// Records an exit that an agent or an engine has reported.
     pub(crate) fn exited(&self, node: &NodeName, how: &str, log: &Path, is_excused: bool) {
         self.container_exited(node, how, log, is_excused, false);
@@ -167,7 +173,9 @@ impl Deaths {
         let output = crate::end_of(log, new, kept).unwrap_or_default();
         let excerpt = crate::excerpt(log, new);
         if !is_excused && self.of(node).is_none() {
-            self.push(node, describe(node, how, log, &excerpt));
+            let advice =
+                if ending == Ending::Code(0) && !is_restarted { self.advice_after_success } else { "" };
+            self.push(node, describe(node, how, log, &excerpt) + advice);
         }
         exits.push(Exit {
             node: node.clone(),

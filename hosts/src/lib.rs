@@ -80,7 +80,7 @@ pub use excerpt::excerpt;
 pub use file_system::FileSystem;
 use nemesis::{Capability, Cluster};
 pub use node_traps::IO_URING_REFUSED;
-pub use roles::Role;
+pub use roles::{Listening, Role};
 pub use sharing::SharedDirectory;
 use sorted::Map;
 use std::{

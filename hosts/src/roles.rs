@@ -25,6 +25,22 @@ pub struct Role {
     pub quorum: bool,
     /// The image of its containers, in place of the cluster's.
     pub image: Option<String>,
+    /// What the test says about its listening.
+    #[doc(hidden)]
+    pub listening: Listening,
+}
+
+/// What a test says about the ports of a role. Under Compose, their numbers may be guessed.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Listening {
+    /// It names the ports, or a probe.
+    Stated,
+    /// It says nothing, so the nodes are taken for servers with one port.
+    Assumed,
+    /// They have no port, as with `ports: []`.
+    Never,
 }
 
 impl Role {
@@ -37,6 +53,7 @@ impl Role {
             clients: false,
             quorum: false,
             image: None,
+            listening: Listening::Stated,
         }
     }
 

@@ -8,8 +8,11 @@
 //! reads messages, or whose nodes restart by themselves, cannot afford that moment, and uses holders instead.
 
 mod command;
+mod guessed_ports;
 mod holders;
 mod host;
+mod inherited;
+mod inputs;
 mod join;
 mod mentions;
 mod open_files;
@@ -27,10 +30,12 @@ use super::{Scaffold, containers::save_log, engine::docker, health, inspect, ser
 use crate::{Blueprint, assembly::Assembly, deaths};
 use anyhow::{Context, Result, bail};
 use command::Listed;
+use guessed_ports::Guess;
+use inherited::Stack;
 pub(super) use project::{Project, read};
 pub use project::{applied_files, default_file, review};
 use resolved::{Port, items};
-pub use review::{Obstacle, Refusal, Remedy, Review};
+pub use review::{Obstacle, Published, Refusal, Remedy, Review};
 use serde_json::Value;
 pub use source::{USUAL_NAMES, files};
 use start::Started;
@@ -39,6 +44,10 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 /// Why no fault of the disk is injected.
 pub const DATA_IS_ITS_OWN: &str =
     "a compose project manages its own data; test the image with `cluster: {image: …}` instead";
+
+/// Follows the message about a node that has exited with code 0, and has no restart policy.
+pub(super) const NOT_A_NODE: &str = "\n  If it is meant to exit, remove it from `roles` and from the faults. If the test \
+    must wait for it, also list it in `cluster.set-up`.";
 
 /// What a test says about its Compose project, beyond [`crate::HostSpec`].
 #[doc(hidden)]
@@ -78,12 +87,14 @@ pub(super) async fn build(
     ground: &Arc<Scaffold>,
     side: &str,
 ) -> Result<Assembly> {
-    let Started { services: node_services, holders, lifecycles } =
+    let (resolved, roles) = (&project.resolved.clone(), &around.roles().to_vec());
+    let Started { services: node_services, holders, mut lifecycles, warnings } =
         start::project(&around, project, ground, side).await?;
     let containers = command::containers(&around.run).await?;
-    let of_service =
-        |service| containers.iter().filter(move |it| it.service == service).map(|it| it.id.clone());
-    let ids = Vec::from_iter(node_services.into_iter().flat_map(of_service));
+    let stack = Stack { resolved, containers: &containers, roles };
+    let of_service = |service| containers.iter().filter(move |it| it.service == service);
+    let nodes = Vec::from_iter(node_services.into_iter().flat_map(of_service));
+    let ids = Vec::from_iter(nodes.iter().map(|it| it.id.clone()));
     require_count(&around, ids.len())?;
     let others = Vec::from_iter(
         containers
@@ -97,16 +108,22 @@ pub(super) async fn build(
     for container in others {
         if around.compose.set_up.contains(&container.service) {
             await_completion(container, &around).await?;
-        } else {
+        } else if !stack.has_foreign_check(container) {
             await_health(container).await;
         }
     }
-    for role in around.roles().to_vec() {
+    let mut guesses = Vec::new();
+    for role in roles {
         let first =
-            (0..ids.len()).find(|i| around.role_of(*i) == Some(&role)).context("a role has no node")?;
-        let container =
-            containers.iter().find(|it| it.id == ids[first]).context("a node has no container")?;
-        services::number_ports(&mut around, &role, &container.exposed_ports);
+            (0..ids.len()).find(|i| around.role_of(*i) == Some(role)).context("a role has no node")?;
+        let exposed =
+            guessed_ports::debuggers_last(nodes[first].exposed_ports.clone(), stack.service(nodes[first]));
+        services::number_ports(&mut around, role, &exposed);
+        guesses.extend(Guess::of(&around, stack, role, &nodes));
+        // The further replicas of a role may be services of their own.
+        for lifecycle in lifecycles.iter_mut().skip(first).take(role.nodes as usize) {
+            lifecycle.ignores_health = stack.has_foreign_check(nodes[first]);
+        }
         for id in
             ids[first..].iter().take(role.nodes as usize).filter(|_| role.nodes > 1 && holders.is_empty())
         {
@@ -114,23 +131,20 @@ pub(super) async fn build(
         }
     }
     services::require_client_ports(&around)?;
-    let around = &Arc::new(around);
-    let joined = join::assemble(around, ground, side, &ids, holders, lifecycles).await;
+    let logs = Vec::from_iter(around.names.iter().map(|name| (name.clone(), around.store.node_log(name))));
+    let running = join::Running { ids: &ids, holders, lifecycles, guesses, warnings };
+    let joined = join::assemble(around, ground, side, running).await;
     if joined.is_err() {
         // A service that exits can make any step fail, and is the better explanation.
-        for (id, name) in ids.iter().zip(&around.names) {
+        for (id, (name, log)) in ids.iter().zip(logs) {
             // A restart policy may just have started it once more.
             let _ = tokio::time::timeout(Duration::from_secs(2), docker(&["wait", id])).await;
             let inspect::State { status, code, .. } = inspect::container(id).await.unwrap_or_default().state;
             if matches!(&*status, "exited" | "restarting") {
-                let log = around.store.node_log(name);
                 save_log(id, &log).await;
-                bail!(deaths::describe(
-                    name,
-                    &format!("exit code {code}"),
-                    &log,
-                    &crate::excerpt(&log, u64::MAX)
-                ));
+                let (how, excerpt) = (format!("exit code {code}"), crate::excerpt(&log, u64::MAX));
+                let advice = if code == 0 && status == "exited" { NOT_A_NODE } else { "" };
+                bail!(deaths::describe(&name, &how, &log, &excerpt) + advice);
             }
         }
     }
@@ -215,14 +229,12 @@ pub(super) fn ports(
     wanted.iter().map(|port| (*port).to_owned()).zip(numbers).collect()
 }
 
-/// The ports that the file lists for a service, in order.
+/// The ports that the file lists for a service, in order, but with those of a debugger last.
 pub(super) fn listed_ports(project: &Value, service: Option<&String>) -> Vec<u16> {
     let service = service.map_or(&Value::Null, |name| &project["services"][name]);
     let (listed, mut seen) = (items(&service["expose"]).chain(items(&service["ports"])), BTreeSet::new());
-    listed
-        .filter_map(|port| Port::of(port).target.parse().ok())
-        .filter(|number| seen.insert(*number))
-        .collect()
+    let numbers = listed.filter_map(|port| Port::of(port).target.parse().ok());
+    guessed_ports::debuggers_last(numbers.filter(|number| seen.insert(*number)).collect(), service)
 }
 
 #[cfg(test)]

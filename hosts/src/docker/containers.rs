@@ -64,6 +64,8 @@ pub struct Containers {
     /// That of each node under Compose, and otherwise none.
     lifecycles: Vec<Lifecycle>,
     warnings: Mutex<Vec<String>>,
+    /// Those that apply to every run on these containers.
+    lasting_warnings: Vec<String>,
 }
 
 /// What we know of a container.
@@ -95,7 +97,14 @@ impl Containers {
     /// None of them is started yet.
     pub fn new(all: Vec<Container>) -> Self {
         let states = all.iter().map(|_| Seen::default()).collect();
-        Containers { all, states, deaths: Deaths::default(), lifecycles: vec![], warnings: Mutex::default() }
+        Containers {
+            all,
+            states,
+            deaths: Deaths::default(),
+            lifecycles: vec![],
+            warnings: Mutex::default(),
+            lasting_warnings: vec![],
+        }
     }
 
     /// Containers that run already.
@@ -297,7 +306,7 @@ impl Processes for Containers {
             let killed = docker(&["kill", "--signal", "KILL", &self.all[i].container]).await;
             // It may have ended in this moment.
             if let Err(why) = killed
-                && !why.contains("is not running")
+                && self.inspect(i).await?.state.is_running
             {
                 return Err(why);
             }
@@ -335,12 +344,12 @@ impl Processes for Containers {
     }
 
     async fn unhealthy(&self, i: usize) -> Option<crate::Unready> {
-        self.lifecycles.get(i)?;
+        self.lifecycles.get(i).filter(|it| !it.ignores_health)?;
         health::failure(&self.inspect(i).await.ok()?).await
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.warnings.lock().clone()
+        [&self.lasting_warnings[..], &self.warnings.lock()].concat()
     }
 
     async fn pause(&self, i: usize) -> Result<(), String> {

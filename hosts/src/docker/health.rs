@@ -1,6 +1,9 @@
 //! Tells whether a container passes its healthcheck.
 
-use super::{engine::docker_output, inspect::Container};
+use super::{
+    engine::docker_output,
+    inspect::{self, Container},
+};
 use crate::{Unready, secrets};
 use std::time::Duration;
 
@@ -18,13 +21,13 @@ pub(super) async fn failure(container: &Container) -> Option<Unready> {
         return None;
     }
     let (form, words) = check.test.split_first()?;
-    let mut command = vec!["exec", &container.id];
-    match form.as_str() {
-        "CMD" => {}
-        "CMD-SHELL" => command.extend(["/bin/sh", "-c"]),
+    let shell = match form.as_str() {
+        "CMD" => vec![],
+        "CMD-SHELL" => shell(container).await,
         _ => return None,
-    }
-    command.extend(words.iter().map(String::as_str));
+    };
+    let mut command = vec!["exec", &container.id];
+    command.extend(shell.iter().chain(words).map(String::as_str));
     let time = |ns| if ns == 0 { DEFAULT_TIME } else { Duration::from_nanos(ns) };
     // The command may contain a password, so no message quotes it.
     let why = match docker_output(&command, Some(time(check.timeout) + Duration::from_secs(1))).await {
@@ -41,4 +44,14 @@ pub(super) async fn failure(container: &Container) -> Option<Unready> {
     let attempts = (time(check.interval) + time(check.timeout)).saturating_mul(retries);
     let allowance = Duration::from_nanos(check.start_period).saturating_add(attempts);
     Some(Unready { why, allowance: if health == "starting" { allowance } else { Duration::ZERO } })
+}
+
+/// The `SHELL` of a container's image, which not every engine copies to the container.
+async fn shell(container: &Container) -> Vec<String> {
+    let image: inspect::Object = inspect::one("image", &container.image).await.unwrap_or_default();
+    if image.config.shell.is_empty() {
+        ["/bin/sh", "-c"].map(str::to_owned).into()
+    } else {
+        image.config.shell
+    }
 }

@@ -27,6 +27,7 @@ reported! {
     Container {
         "Id" id: String,
         "Name" name: String,
+        "Image" image: String,
         "RestartCount" restarts: usize,
         "State" state: State,
         "Config" config: Config,
@@ -50,6 +51,9 @@ reported! {
         "Labels" labels: BTreeMap<String, String>,
         "ExposedPorts" exposed_ports: BTreeMap<String, serde_json::Value>,
         "Healthcheck" healthcheck: Healthcheck,
+        "Shell" shell: Vec<String>,
+        "Entrypoint" entrypoint: Vec<String>,
+        "Cmd" command: Vec<String>,
     }
     /// Its times are in nanoseconds, and 0 stands for the default.
     Healthcheck {

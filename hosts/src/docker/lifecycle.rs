@@ -35,6 +35,8 @@ pub(super) struct Lifecycle {
     pub(super) grace: Duration,
     /// For each hook: the options of `docker exec`, and the command.
     pub(super) pre_stop: Vec<(Vec<String>, Vec<String>)>,
+    /// Whether its healthcheck is meant for another service.
+    pub(super) ignores_health: bool,
 }
 
 impl Lifecycle {
@@ -46,6 +48,7 @@ impl Lifecycle {
             grace: humantime::parse_duration(grace)
                 .with_context(|| format!("`stop_grace_period: {grace}`"))?,
             pre_stop: service["pre_stop"].as_array().into_iter().flatten().map(hook).collect(),
+            ignores_health: false,
         })
     }
 }

@@ -120,7 +120,9 @@ pub(super) fn number_ports(around: &mut Blueprint, role: &Role, numbers: &[u16])
         if numbers.len() < role.ports.len() { &role.ports[role.ports.len() - 1..] } else { &role.ports };
     for (port, number) in ports.iter().zip(numbers) {
         if around.given_port(Some(role), port).is_none() {
-            around.spec.ports.insert(format!("{}.{port}", role.name), *number);
+            let key = format!("{}.{port}", role.name);
+            around.spec.ports.insert(key.clone(), *number);
+            around.guessed_ports.push(key);
         }
     }
 }

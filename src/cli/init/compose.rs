@@ -27,7 +27,7 @@ pub(super) fn test_file(file: Option<&Path>, clients: &[String], output: &Path) 
     };
     let file = &*file.context("there is no compose.yaml here; give the path of a Compose file")?;
     let resolved = services::list(file).map_err(anyhow::Error::msg)?;
-    let project =
+    let mut project =
         Project(resolved.iter().filter(|it| it.is_started).map(|it| (&*it.name, &it.definition)).collect());
     for name in clients {
         compose::node(&resolved, name, file).map_err(anyhow::Error::msg)?;
@@ -38,7 +38,7 @@ pub(super) fn test_file(file: Option<&Path>, clients: &[String], output: &Path) 
     {
         notes += &format!("{} is applied too\n", relative(other, Path::new("here"))?.display());
     }
-    let (mut nodes, mut set_up) = (Vec::new(), Vec::new());
+    let (mut nodes, mut set_up, mut transient) = (Vec::new(), Vec::new(), Vec::new());
     for service @ Service { name, definition, .. } in &resolved {
         if service.is_started
             && !clients.contains(name)
@@ -50,10 +50,15 @@ pub(super) fn test_file(file: Option<&Path>, clients: &[String], output: &Path) 
             set_up.push(name.as_str());
         } else if let Some(why) = obstacle(service) {
             notes += &format!("the service {name} is not a node: {why}\n");
+        } else if let Some(why) = project.why_transient(name, definition).filter(|_| !clients.contains(name))
+        {
+            notes += &format!("the service {name} is not a node: {why}\n");
+            transient.push(name.as_str());
         } else {
             nodes.push((name.as_str(), definition));
         }
     }
+    project.0.retain(|(name, _)| !transient.contains(name));
     let names = Vec::from_iter(nodes.iter().map(|(name, _)| *name));
     let is_guess = clients.is_empty();
     let clients = match clients {
@@ -102,8 +107,12 @@ pub(super) fn test_file(file: Option<&Path>, clients: &[String], output: &Path) 
     }
     let (mut workers, mut servers) = (Vec::new(), Vec::new());
     for (name, service) in nodes.iter().filter(|(name, _)| !clients.contains(name)) {
-        if project.purpose(name, service) == Purpose::Worker { &mut workers } else { &mut servers }
-            .push(*name);
+        if matches!(project.purpose(name, service), Purpose::Worker | Purpose::Helper) {
+            &mut workers
+        } else {
+            &mut servers
+        }
+        .push(*name);
     }
     let chosen = if is_tie { format!("undecided: {}", clients.join(" or ")) } else { clients.join(", ") };
     let choices = [
@@ -180,7 +189,7 @@ fn roles(project: &Project<'_>, nodes: &[(&str, &Value)], clients: &[&str], is_t
             _ if clients.contains(name) && is_tie => "",
             _ if clients.contains(name) => "clients: true",
             // It may share the application's image, and with that a port on which it never listens.
-            Purpose::Worker => "ports: []",
+            Purpose::Worker | Purpose::Helper => "ports: []",
             _ => "",
         };
         format!("    {}: {{{keys}}}\n", json!(name))

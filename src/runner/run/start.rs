@@ -9,7 +9,7 @@ use crate::{
     time,
 };
 use anyhow::{Result, anyhow};
-use hosts::TestedCluster;
+use hosts::{Ending, STABLE_AFTER, TestedCluster};
 use std::{sync::Arc, time::Duration};
 
 const POLL: Duration = Duration::from_millis(20);
@@ -37,7 +37,12 @@ pub(crate) async fn start(
     };
     healthy().await.map_err(with_advice)?;
     let why = match readiness::wait_for_all(cluster, adapter, test.bounds.set_up.0).await {
-        Ok(()) => return Ok(()),
+        Ok(()) => {
+            if test.cluster.compose.is_some() {
+                await_restarted(&**cluster).await;
+            }
+            return Ok(());
+        }
         Err((_, answer)) if answer.is_side_effect() => return Err(Refused(answer.message).into()),
         Err((why, _)) => with_advice(why),
     };
@@ -49,6 +54,23 @@ pub(crate) async fn start(
     match test.roles_advice().filter(|_| listening.contains(&true) && listening.contains(&false)) {
         Some(advice) => Err(why.reworded(|why| format!("{why}\n{advice}")).into()),
         None => Err(why.into()),
+    }
+}
+
+/// Waits for the nodes that their policies have restarted while others were starting. Such a node may have failed once
+/// more just before the last one became ready, and that exit must still belong to the set-up.
+async fn await_restarted(cluster: &dyn TestedCluster) {
+    // Asking for the deaths makes the cluster look for new exits.
+    let restarts = async |skip| {
+        cluster.deaths().await;
+        cluster.exits(skip).into_iter().filter(|exit| exit.is_restarted && exit.ending != Ending::Code(0))
+    };
+    let (mut waiting, known) = (Vec::from_iter(restarts(0).await.map(|it| it.node)), cluster.exits(0).len());
+    let deadline = time::now() + STABLE_AFTER.as_nanos() as u64;
+    while !waiting.is_empty() && time::now() < deadline {
+        time::sleep(10 * POLL).await;
+        // Its next life begins with all nodes ready.
+        restarts(known).await.for_each(|exit| waiting.retain(|node| *node != exit.node));
     }
 }
 

@@ -8,7 +8,7 @@
 //! Each role is also a [`Declared`] of its own, a *view*, which starts and probes its nodes.
 
 use super::{Commands, Declared, Template, kept, probe::Probe};
-use hosts::Role;
+use hosts::{Listening, Role};
 use nemesis::{NodeName, Target, grudge::CLIENTS};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::{
@@ -163,6 +163,11 @@ impl Declared {
             let mut role = Role::new(name, spec.count(), &kept(&ports.unwrap_or(Declared::default().ports)));
             (role.clients, role.quorum, role.image) =
                 (self.has_clients(spec), spec.quorum, spec.image.clone());
+            role.listening = match self.ports_of(spec).len() {
+                0 => Listening::Never,
+                1 if role.clients || spec.ports.is_none() && spec.ready.is_none() => Listening::Assumed,
+                _ => Listening::Stated,
+            };
             role
         };
         self.roles.0.iter().map(role).collect()

@@ -12,6 +12,13 @@ use tokio::process::Command;
 /// The label with a container's service.
 pub(super) const SERVICE: &str = "com.docker.compose.service";
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ProjectName {
+    OfRun,
+    /// The one that `docker compose up` would choose.
+    OfUser,
+}
+
 /// The compose command with its project's name.
 pub(super) struct Compose {
     run: String,
@@ -25,21 +32,31 @@ impl Compose {
         Compose { run: run.to_owned(), directory: directory.to_owned(), variables: vec![] }
     }
 
-    /// Resolves the user's files. No other command is ever run on them.
-    pub(super) async fn config(&self, files: &[PathBuf]) -> Result<String> {
+    /// Resolves the user's files, under the name of the run or that of the user's project. No other command is ever
+    /// run on them.
+    pub(super) async fn config(&self, files: &[PathBuf], name: ProjectName) -> Result<String> {
         let options = Vec::from_iter(files.iter().flat_map(|file| [Path::new("--file"), file]));
-        self.run(&options, None, &["config"]).await
+        self.run(name, &options, None, &["config"]).await
     }
 
     /// Runs a command on a resolved project. That has the values of secrets, so it is never written to a file.
     pub(super) async fn given(&self, project: &Value, arguments: &[&str]) -> Result<String> {
         let options = [Path::new("--file=-"), Path::new("--project-directory"), &self.directory];
-        self.run(&options, Some(&project.to_string()), arguments).await
+        self.run(ProjectName::OfRun, &options, Some(&project.to_string()), arguments).await
     }
 
-    async fn run(&self, options: &[&Path], input: Option<&str>, arguments: &[&str]) -> Result<String> {
+    async fn run(
+        &self,
+        project: ProjectName,
+        options: &[&Path],
+        input: Option<&str>,
+        arguments: &[&str],
+    ) -> Result<String> {
         let (mut command, name) = program().await?;
-        command.args(["--project-name", &format!("tribunal-{}", self.run)]).args(options).args(arguments);
+        if project == ProjectName::OfRun {
+            command.args(["--project-name", &format!("tribunal-{}", self.run)]);
+        }
+        command.args(options).args(arguments);
         // The variable lets `clean` find a Compose that has outlived its run.
         command.env("TRIBUNAL_RUN", &self.run).envs(self.variables.iter().cloned());
         command.current_dir(&self.directory).env("PWD", &self.directory);
@@ -69,15 +86,28 @@ fn without_progress(output: &str) -> String {
 }
 
 /// A container of the project.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Listed {
     pub(super) service: String,
     number: u32,
     pub(super) id: String,
     pub(super) exposed_ports: Vec<u16>,
+    /// The id of its image.
+    pub(super) image: String,
+    pub(super) config: inspect::Config,
 }
 
 impl Listed {
+    pub(super) fn of(container: inspect::Container) -> Listed {
+        Listed {
+            service: container.label(SERVICE).to_owned(),
+            number: container.label("com.docker.compose.container-number").parse().unwrap_or(0),
+            exposed_ports: container.exposed_ports(),
+            id: container.id,
+            image: container.image,
+            config: container.config,
+        }
+    }
+
     pub(super) fn name(&self) -> String {
         format!("{}-{}", self.service, self.number)
     }
@@ -86,15 +116,9 @@ impl Listed {
 /// The containers of a run's project, by service and number.
 pub(super) async fn containers(run: &str) -> Result<Vec<Listed>> {
     let project = format!("com.docker.compose.project=tribunal-{run}");
-    let listed = |container: inspect::Container| Listed {
-        service: container.label(SERVICE).to_owned(),
-        number: container.label("com.docker.compose.container-number").parse().unwrap_or(0),
-        exposed_ports: container.exposed_ports(),
-        id: container.id,
-    };
     let found = inspect::all("container", Some(&project)).await.map_err(anyhow::Error::msg)?;
-    let mut all = Vec::from_iter(found.into_iter().map(listed));
-    all.sort();
+    let mut all = Vec::from_iter(found.into_iter().map(Listed::of));
+    all.sort_by(|a, b| (&a.service, a.number).cmp(&(&b.service, b.number)));
     Ok(all)
 }
 

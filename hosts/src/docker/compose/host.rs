@@ -91,7 +91,7 @@ impl Host {
                 .map(locate)
                 .collect(),
             dockerfiles: services().filter_map(dockerfile).collect(),
-            project_names: project_names(source),
+            project_names: project_names(project, source),
             mentions: Mentions::of(&options.commands, &working_directory),
             addresses: addresses.map(str::to_owned).collect(),
             busy_ports: ports(project).filter(|port| !options.drops_host_ports && is_bound(port)).collect(),
@@ -154,7 +154,7 @@ pub(super) fn dockerfile(build: &Value) -> Option<PathBuf> {
     build.get("dockerfile_inline").is_none().then(|| Path::new(&text(&build["context"])).join(name))
 }
 
-fn project_names(source: &Source) -> Vec<String> {
+fn project_names(project: &Value, source: &Source) -> Vec<String> {
     let declared = |file: &PathBuf| {
         let project: serde_yaml::Value = serde_yaml::from_slice(&fs::read(file).ok()?).ok()?;
         project["name"].as_str().map(str::to_owned)
@@ -168,6 +168,7 @@ fn project_names(source: &Source) -> Vec<String> {
         .iter()
         .filter_map(declared)
         .chain(env::var("COMPOSE_PROJECT_NAME"))
+        .chain(project.get("name").map(text))
         .chain(of_directory)
         .collect()
 }

@@ -1,6 +1,10 @@
 //! Makes a cluster of a project's running containers.
 
-use super::{DATA_IS_ITS_OWN, proxies};
+use super::{
+    DATA_IS_ITS_OWN,
+    guessed_ports::{self, Guess},
+    proxies,
+};
 use crate::{
     Blueprint,
     agents::Agent,
@@ -29,18 +33,24 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// Puts a side container into the network of each of the running containers, unless they have `holders`.
+/// The nodes of a project that Compose has started.
+pub(super) struct Running<'a> {
+    /// Their containers.
+    pub(super) ids: &'a [String],
+    /// The holder of each with its agent, or none at all.
+    pub(super) holders: Vec<(String, Arc<Agent>)>,
+    pub(super) lifecycles: Vec<Lifecycle>,
+    pub(super) guesses: Vec<Guess>,
+    pub(super) warnings: Vec<String>,
+}
+
+/// Puts a side container into the network of each of the running containers, unless they have holders.
 pub(super) async fn assemble(
-    around: &Arc<Blueprint>,
+    mut around: Blueprint,
     ground: &Arc<Scaffold>,
     side: &str,
-    ids: &[String],
-    holders: Vec<(String, Arc<Agent>)>,
-    lifecycles: Vec<Lifecycle>,
+    Running { ids, holders, lifecycles, guesses, mut warnings }: Running<'_>,
 ) -> Result<Assembly> {
-    // The engine would hide the exits of the nodes that it restarts, so `Containers` applies their policies from here on.
-    let update = ["update", "--restart=no"].into_iter().chain(ids.iter().map(String::as_str));
-    docker(&update.collect::<Vec<_>>()).await.map_err(anyhow::Error::msg)?;
     let (mut addresses, mut further) = (Vec::new(), BTreeMap::new());
     let (holders, mut agents): (Vec<String>, Vec<Arc<Agent>>) = holders.into_iter().unzip();
     let network_owners = if holders.is_empty() { ids } else { &holders };
@@ -49,19 +59,16 @@ pub(super) async fn assemble(
         addresses.push(all.remove(0));
         further.extend((!all.is_empty()).then(|| (name.clone(), all)));
     }
-    let doors = Side {
-        around: around.clone(),
-        ground: ground.clone(),
-        image: side.to_owned(),
-        ids: ids.to_vec(),
-        seen: Mutex::default(),
-    };
+    let doors =
+        Side { ground: ground.clone(), image: side.to_owned(), ids: ids.to_vec(), seen: Mutex::default() };
     if holders.is_empty() {
         // Each is awaited, so that none is created after the project has been removed.
-        for opened in join_all((0..ids.len()).map(|i| doors.open(i))).await {
+        for opened in join_all((0..ids.len()).map(|i| doors.open(&around, i))).await {
             agents.push(opened.map_err(anyhow::Error::msg)?.context("a service does not run")?);
         }
     }
+    warnings.extend(guessed_ports::correct(&mut around, &guesses, &agents).await);
+    let around = &Arc::new(around);
     let spot =
         |i: usize| LinkEnd { name: around.names[i].clone(), address: addresses[i], agent: agents[i].clone() };
     let spots = Vec::from_iter((0..ids.len()).map(spot));
@@ -83,7 +90,7 @@ pub(super) async fn assemble(
         .await
         .map_err(anyhow::Error::msg)?;
     if holders.is_empty() {
-        firewall = firewall.with_doors(Box::new(doors));
+        firewall = firewall.with_doors(Box::new((around.clone(), doors)));
     } else if around.tap.is_some() {
         try_join_all(agents.iter().map(|agent| proxies::exempt_last_hop(agent)))
             .await
@@ -95,13 +102,12 @@ pub(super) async fn assemble(
         route.as_mut().map(|route| route.forward(&members, fixed)).transpose().map_err(anyhow::Error::msg)?;
     *ground.route.lock() = route;
     let folder = |_: &NodeName| Folder { backing: PathBuf::new(), mount: None, agent: None };
+    let processes = Containers::running(containers).with_lifecycles(lifecycles, warnings);
     Ok(Assembly::new(Parts {
         adapter: around.adapter.clone(),
         members,
         logs: around.names.iter().map(|n| around.store.node_log(n)).collect(),
-        processes: Box::new(
-            Containers::running(containers).with_lifecycles(lifecycles).await.map_err(anyhow::Error::msg)?,
-        ),
+        processes: Box::new(processes.await.map_err(anyhow::Error::msg)?),
         network: Box::new(firewall.with_tap(around.tap.clone())),
         disks: Disks::new(around.names.iter().map(folder).collect(), Some(DATA_IS_ITS_OWN.to_owned())),
         clocks: clocks(around, ground, side).await?,
@@ -155,7 +161,6 @@ pub(super) async fn addresses_of(id: &str, node: &str) -> Result<Vec<Ipv4Addr>> 
 
 /// Makes side containers.
 struct Side {
-    around: Arc<Blueprint>,
     ground: Arc<Scaffold>,
     image: String,
     ids: Vec<String>,
@@ -164,9 +169,15 @@ struct Side {
 }
 
 #[async_trait]
-impl AgentOpener for Side {
+impl AgentOpener for (Arc<Blueprint>, Side) {
     async fn open(&self, i: usize) -> Result<Option<Arc<Agent>>, String> {
-        let (id, name) = (&self.ids[i], &self.around.names[i]);
+        self.1.open(&self.0, i).await
+    }
+}
+
+impl Side {
+    async fn open(&self, around: &Blueprint, i: usize) -> Result<Option<Arc<Agent>>, String> {
+        let (id, name) = (&self.ids[i], &around.names[i]);
         let pid = inspect::container(id).await?.state.pid;
         let words = |e: anyhow::Error| format!("{e:#}");
         let before = self.seen.lock().get(&i).cloned();
@@ -180,14 +191,12 @@ impl AgentOpener for Side {
                  (`ipv4_address` in the compose file)"
             ));
         }
-        let side = format!("tribunal-{}-{name}-net", self.around.run);
+        let side = format!("tribunal-{}-{name}-net", around.run);
         if before.is_some() {
             docker(&["rm", "--force", &side]).await?;
         }
-        hold(&self.around, &self.image, &side, &["--network", &format!("container:{id}")])
-            .await
-            .map_err(words)?;
-        let agent = enter(&self.around, name, &side).await.map_err(words)?;
+        hold(around, &self.image, &side, &["--network", &format!("container:{id}")]).await.map_err(words)?;
+        let agent = enter(around, name, &side).await.map_err(words)?;
         self.seen.lock().insert(i, (pid, address));
         Ok(Some(self.ground.keep(agent)))
     }

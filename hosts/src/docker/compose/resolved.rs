@@ -33,6 +33,11 @@ pub(crate) fn parse(config: &str, profiles: &[String]) -> Result<Value> {
             }
         }
     }
+    // Compose leaves out a service of an inactive profile, but not the optional dependencies on it.
+    let names = Vec::from_iter(services.keys().cloned());
+    for needed in services.values_mut().filter_map(|service| service.get_mut("depends_on")?.as_object_mut()) {
+        needed.retain(|name, dependency| names.contains(name) || dependency["required"] != false);
+    }
     Ok(project)
 }
 
@@ -243,5 +248,14 @@ mod tests {
         let project = parse(config, &["used".to_owned()]).unwrap();
         assert_eq!(project["services"], json!({"a": a, "b": {"profiles": ["used"]}}));
         assert_eq!(parse("networks: {}", &[]).unwrap_err().to_string(), "it has no services");
+    }
+
+    #[test]
+    fn an_optional_dependency_goes_with_its_service() {
+        let config = "services: {a: {depends_on: {b: {required: false}, c: {required: false}}}, b: {}}";
+        assert_eq!(
+            parse(config, &[]).unwrap()["services"]["a"]["depends_on"],
+            json!({"b": {"required": false}})
+        );
     }
 }

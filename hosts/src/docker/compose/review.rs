@@ -9,14 +9,38 @@ use std::fmt;
 pub struct Review {
     /// A sentence for each thing that is copied, replaced or shared.
     pub notes: Vec<String>,
+    /// Those of them that a run repeats as warnings, since they may change what it tests.
+    pub(super) warnings: Vec<String>,
     /// The run is refused if there is any.
     pub obstacles: Vec<Obstacle>,
     /// The service, the target and the name of each bind mount that is copied.
     pub copied: Vec<[String; 3]>,
     /// The ports of this machine that lead to the run, or that the test shares.
     pub host_ports: Vec<u16>,
+    /// The TCP ports that the file publishes, whether or not the run does.
+    pub published: Vec<Published>,
     /// Whether two runs at once would use the same port, name, subnet or storage.
     pub is_exclusive: bool,
+}
+
+/// A port at which the user's browser reaches a service.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Published {
+    /// The service.
+    pub service: String,
+    /// The port in its containers.
+    pub target: u16,
+    /// The port of `localhost`, or `target` if the engine chooses one.
+    pub port: u16,
+}
+
+impl Published {
+    /// See the fields.
+    pub fn new(service: &str, target: u16, port: u16) -> Self {
+        Published { service: service.to_owned(), target, port }
+    }
 }
 
 /// Something that a run would have in common with the user's own systems.
@@ -51,6 +75,11 @@ impl Review {
         if !self.notes.contains(&note) {
             self.notes.push(note);
         }
+    }
+
+    pub(super) fn warn(&mut self, warning: String) {
+        self.warnings.push(warning.clone());
+        self.note(warning);
     }
 
     pub(super) fn refuse(&mut self, name: &str, remedy: Remedy, why: impl Into<String>) {

@@ -1,6 +1,9 @@
 //! Finds the files and profiles that `docker compose up` would use.
 
-use super::{command::Compose, resolved};
+use super::{
+    command::{Compose, ProjectName},
+    inputs, resolved,
+};
 use anyhow::{Context, Result};
 use std::{
     env, fs,
@@ -80,11 +83,21 @@ impl Source {
 
     /// The project with `include`, `extends`, merge keys, variables and profiles applied.
     pub(super) async fn resolve(&self, run: &str) -> Result<serde_json::Value> {
-        let config = match &self.named_in {
-            Some(directory) => Compose::new(run, directory).config(&[]).await,
-            None => Compose::new(run, &env::current_dir()?).config(&self.files).await,
+        let (compose, files) = match &self.named_in {
+            Some(directory) => (Compose::new(run, directory), &[][..]),
+            None => (Compose::new(run, &env::current_dir()?), &self.files[..]),
         };
-        let project = config.and_then(|config| resolved::parse(&config, &self.profiles));
+        let read = async |name| resolved::parse(&compose.config(files, name).await?, &self.profiles);
+        let project = match read(ProjectName::OfRun).await {
+            // Compose 1 prints no name, and does not set `COMPOSE_PROJECT_NAME` either.
+            Ok(own) if own["name"].is_null() => Ok(own),
+            Ok(own) => Ok(match read(ProjectName::OfUser).await {
+                Ok(users) => inputs::adopted(own, &users),
+                Err(_) => own,
+            }),
+            // The name may be part of the path of an env file.
+            Err(why) => read(ProjectName::OfUser).await.map_err(|_| why),
+        };
         let project = project.with_context(|| self.files[0].display().to_string())?;
         let written = String::from_iter(self.files.iter().flat_map(fs::read_to_string));
         credentials(&project, &written).for_each(crate::secrets::add);
@@ -95,11 +108,12 @@ impl Source {
 /// The passwords and keys that services get from outside the Compose files, whose text is `written`. A service may log
 /// them. A plain word such as `postgres` is left out, since it also stands for other things.
 fn credentials(project: &serde_json::Value, written: &str) -> impl Iterator<Item = String> {
-    const ENDINGS: [&str; 7] = ["KEY", "KEY_BASE", "PASS", "PASSWD", "PASSWORD", "SECRET", "TOKEN"];
     let credential = |(name, value): (&String, &serde_json::Value)| {
         let value = resolved::text(value);
         let in_url = || Some(value.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1.to_owned());
-        in_url().or(ENDINGS.iter().any(|end| name.to_uppercase().ends_with(end)).then_some(value))
+        // `HOST_PWD` is a directory.
+        let is_directory = value.starts_with('/') && Path::new(&value).is_dir();
+        in_url().or((crate::secrets::names::is_secret_variable(name) && !is_directory).then_some(value))
     };
     let is_plain = |it: &str| {
         it.len() < 16
@@ -117,9 +131,12 @@ mod tests {
     #[test]
     fn credentials_from_outside_the_file_are_secrets() {
         let environment = serde_json::json!({"API_TOKEN": "a$$b-1234", "DB": "pg://me:Quartz^99@db/x", "NAME": "Shop-2000",
-            "PASSWORD": "postgres", "SECRET": "Written-1"});
+            "MYSQL_PWD": "Opal-1234", "PASSWORD": "postgres", "SECRET": "Written-1"});
         let project = serde_json::json!({"services": {"a": {"environment": environment}}});
-        assert_eq!(Vec::from_iter(credentials(&project, "SECRET: Written-1")), ["a$b-1234", "Quartz^99"]);
+        assert_eq!(
+            Vec::from_iter(credentials(&project, "SECRET: Written-1")),
+            ["a$b-1234", "Quartz^99", "Opal-1234"]
+        );
     }
 
     #[test]

@@ -37,6 +37,7 @@ pub(super) struct Started {
     pub(super) holders: Vec<(String, Arc<Agent>)>,
     /// That of each node.
     pub(super) lifecycles: Vec<Lifecycle>,
+    pub(super) warnings: Vec<String>,
 }
 
 /// `image` is that of the holders.
@@ -82,12 +83,13 @@ pub(super) async fn project(
             Err(why) => return Err(why),
         }
     };
+    let warnings = needs.review.warnings;
     if !has_holders {
-        return Ok(Started { services: around.spec.services.clone(), holders: vec![], lifecycles });
+        return Ok(Started { services: around.spec.services.clone(), holders: vec![], lifecycles, warnings });
     }
     let holders = enter_holders(around, ground, &first).await?;
     compose.given(&private, &["up", "-d", "--no-recreate"]).await?;
-    Ok(Started { services: replicas.iter().map(Replica::service).collect(), holders, lifecycles })
+    Ok(Started { services: replicas.iter().map(Replica::service).collect(), holders, lifecycles, warnings })
 }
 
 /// Adds the test's `env` as references, since it may have secrets. Returns the variables that they refer to.

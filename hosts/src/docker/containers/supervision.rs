@@ -4,6 +4,7 @@ use super::{Containers, KILLED, how};
 use crate::{
     STABLE_AFTER,
     docker::{
+        compose::NOT_A_NODE,
         engine::{PATIENCE, docker, docker_output, printed},
         inspect::{State, events, exit_codes},
         lifecycle::{Lifecycle, RestartPolicy, backoff},
@@ -13,6 +14,8 @@ use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 /// The grace period of a container that Compose has not made.
 const GRACE: Duration = Duration::from_secs(5);
+/// The attempts at removing a container's restart policy.
+const UPDATES: u32 = 5;
 const POLL: Duration = Duration::from_millis(200);
 
 /// What the restart policy has done since the tester last started or stopped a container.
@@ -46,12 +49,16 @@ impl Restarts {
 }
 
 impl Containers {
-    /// Takes over from the engine, and records the exits after which that has restarted a node.
-    pub(in crate::docker) async fn with_lifecycles(self, lifecycles: Vec<Lifecycle>) -> Result<Self, String> {
+    /// Takes over from the engine, which would hide the exits of the nodes that it restarts, and records those so far.
+    pub(in crate::docker) async fn with_lifecycles(
+        self,
+        lifecycles: Vec<Lifecycle>,
+        warnings: Vec<String>,
+    ) -> Result<Self, String> {
         for (i, node) in
             self.all.iter().enumerate().filter(|(i, _)| lifecycles[*i].restart != RestartPolicy::Never)
         {
-            let restarts = self.inspect(i).await?.restarts;
+            let restarts = self.end_engines_restarts(i).await?;
             if restarts == 0 {
                 continue;
             }
@@ -68,7 +75,24 @@ impl Containers {
                 ));
             }
         }
-        Ok(Containers { lifecycles, ..self })
+        let deaths = self.deaths.with_advice_after_success(NOT_A_NODE);
+        Ok(Containers { lifecycles, deaths, lasting_warnings: warnings, ..self })
+    }
+
+    /// Removes a container's restart policy, and returns how often that has applied.
+    async fn end_engines_restarts(&self, i: usize) -> Result<usize, String> {
+        let mut attempts = 1..UPDATES;
+        // The engine refuses an update if the container exits during it.
+        while let Err(why) = docker(&["update", "--restart=no", &self.all[i].container]).await {
+            attempts.next().ok_or(why)?;
+            tokio::time::sleep(POLL).await;
+        }
+        let container = self.inspect(i).await?;
+        if container.state.status == "restarting" {
+            // The engine's pause may last for a minute, in which the node would miss the load and its faults.
+            docker(&["restart", "-t", "0", &self.all[i].container]).await?;
+        }
+        Ok(container.restarts)
     }
 
     fn policy(&self, i: usize) -> RestartPolicy {

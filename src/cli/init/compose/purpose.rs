@@ -18,6 +18,16 @@ const PROXIES: &str = "caddy envoy gateway haproxy httpd kong lb nginx proxy tra
 /// Programs that end by themselves.
 const CLIENTS: &str = "aws chmod chown cp cqlsh createdb curl echo etcdctl exit kafka-topics kafka-topics.sh mc mkdir mongo \
                        mongoimport mongorestore mongosh mysql openssl pg_restore psql rabbitmqadmin redis-cli touch true wget";
+/// They are there for `docker compose run`, and exit unless they are told to serve or to watch.
+const COMMAND_LINES: &str = "artisan bun bundle bundler cargo cli composer console deno drush gradle lint make manage mix mvn \
+                             npm npx phpunit pip pnpm poetry pytest rake shell symfony test tests tool toolbox tools wp \
+                             wpcli yarn";
+/// Without a command, these images exit at once.
+const RUNTIMES: &str = "alpine bash busybox debian golang node openjdk python ruby rust ubuntu";
+/// With one of these, such a program keeps running.
+const LASTING: &str = "cron daemon dev horizon jobs listen phx queue reverb schedule scheduler serve server sleep start tail \
+                       vite watch";
+const BUILDS: &str = "assets build codegen compile generate precompile";
 const WORKERS: &str =
     "arq celery celeryworker consume consumer dramatiq huey rqworker sidekiq work worker workers";
 const ONE_SHOTS: &str = "alembic bootstrap collectstatic configurator create createbucket createbuckets dbmate fixtures flyway \
@@ -33,6 +43,8 @@ pub(super) enum Purpose {
     Tool,
     /// It takes no requests.
     Worker,
+    /// It takes neither requests nor jobs, as a program does that rebuilds the application's style sheets.
+    Helper,
     Server,
 }
 
@@ -47,10 +59,6 @@ impl Project<'_> {
             .0
             .iter()
             .any(|(_, other)| other["depends_on"][name]["condition"] == "service_completed_successfully");
-        // A one-shot service may have inherited `expose` from the application, but not its host ports.
-        let may_exit = service["ports"].is_null()
-            && (service["healthcheck"]["test"].is_null() || service["healthcheck"]["disable"] == true)
-            && !matches!(service["restart"].as_str(), Some("always" | "unless-stopped"));
         // An option such as `--bootstrap-server` says nothing about what a program does.
         let subcommands = command.split(" --").next().unwrap_or_default();
         let is_client = CLIENTS.split(' ').any(|client| client == executable(&command));
@@ -64,13 +72,65 @@ impl Project<'_> {
             || service["build"].is_null() && mentions(name, TOOLS);
         let named = |list: &str| list.split(' ').any(|word| word == name);
         match () {
-            () if is_awaited || may_exit && is_one_shot => Purpose::SetUp,
+            () if is_awaited || may_exit(service) && is_one_shot => Purpose::SetUp,
             () if is_tool => Purpose::Tool,
             () if mentions(name, WORKERS) => Purpose::Worker,
             () if mentions(&being, BROKERS) || named(BROKERS) || named("broker mq") => Purpose::Broker,
             () if mentions(&being, STORES) || named(STORES) || named("database db") => Purpose::Store,
             () if !is_published(service) && !self.is_needed(name) => Purpose::Worker,
+            () if self.is_helper(name, service) => Purpose::Helper,
             () => Purpose::Server,
+        }
+    }
+
+    /// Whether it runs another command in the image of a server, and no service has its address.
+    fn is_helper(&self, name: &str, service: &Value) -> bool {
+        let is_origin = |other: &Value| {
+            is_published(other)
+                && (&other["image"], &other["build"]) == (&service["image"], &service["build"])
+                && !other["depends_on"][name].is_null()
+                && last_command(other) != last_command(service)
+        };
+        !is_published(service)
+            && !last_command(service).is_empty()
+            && self.0.iter().any(|(_, other)| is_origin(other))
+            && self.0.iter().all(|(own, other)| *own == name || !has_address(other, name))
+    }
+
+    /// Why a service is likely to exit by itself, although the application does not wait for that. It is then no node.
+    pub(super) fn why_transient(&self, name: &str, service: &Value) -> Option<&'static str> {
+        let (command, purpose) = (last_command(service), self.purpose(name, service));
+        let doing = format!("{name} {command}");
+        if !matches!(purpose, Purpose::Worker | Purpose::Helper | Purpose::Server)
+            || !may_exit(service)
+            || is_published(service)
+            || mentions(&doing, WORKERS)
+            || mentions(&doing, LASTING)
+            || self.0.iter().any(|(own, other)| *own != name && has_address(other, name))
+            || !self.0.iter().any(|(name, other)| self.is_front(name, other))
+        {
+            return None;
+        }
+        let is_bare = command.split_whitespace().count() <= 1;
+        let image = service["image"].as_str().and_then(|it| it.rsplit('/').next()?.split(':').next());
+        let is_runtime = service["build"].is_null()
+            && image.is_some_and(|image| RUNTIMES.split(' ').any(|known| known == image));
+        let is_connected = ["depends_on", "links"].iter().any(|key| !service[key].is_null())
+            || self.0.iter().any(|(other, _)| *other != name && has_address(service, other));
+        match () {
+            () if COMMAND_LINES.split(' ').any(|tool| tool == name)
+                || is_bare && mentions(&program(service), COMMAND_LINES)
+                || is_runtime && command.is_empty() =>
+            {
+                Some("it is taken for a tool that exits")
+            }
+            () if purpose != Purpose::Server
+                && !command.is_empty()
+                && (mentions(&doing, BUILDS) || !is_connected && service["restart"].is_null()) =>
+            {
+                Some("nothing shows that it keeps running; if it does, add it to `roles`")
+            }
+            () => None,
         }
     }
 
@@ -143,6 +203,23 @@ impl Project<'_> {
 
 pub(super) fn is_published(service: &Value) -> bool {
     !(service["ports"].is_null() && service["expose"].is_null())
+}
+
+/// A one-shot service may have inherited `expose` from the application, but not its host ports.
+fn may_exit(service: &Value) -> bool {
+    service["ports"].is_null()
+        && (service["healthcheck"]["test"].is_null() || service["healthcheck"]["disable"] == true)
+        && !matches!(service["restart"].as_str(), Some("always" | "unless-stopped"))
+}
+
+/// Whether the environment or the command of a service names another service.
+fn has_address(service: &Value, other: &str) -> bool {
+    let variables = service["environment"].as_mapping().into_iter().flat_map(|all| all.values());
+    let command = last_command(service);
+    let mut texts = variables.filter_map(Value::as_str).chain([&*command]);
+    texts.any(|text| {
+        text.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c)).any(|word| word == other)
+    })
 }
 
 fn takes_jobs(name: &str, service: &Value) -> bool {
@@ -223,6 +300,11 @@ mod tests {
                 "app: {expose: [1], command: dumb-init gunicorn -k uvicorn.workers.W}, db: {}",
                 "[Server, Store] app false",
             ),
+            (
+                "web: {build: a, ports: [1], depends_on: {css: {}, rpc: {}}, environment: {RPC: 'rpc:1'}}, \
+                 css: {build: a, command: watch}, rpc: {build: a, command: rpc}, cache: {image: redis}",
+                "[Server, Helper, Server, Broker] web false",
+            ),
             ("app: {}, cache: {image: redis}", "[Worker, Broker] app false"),
             ("api: {expose: [80]}, seed: {restart: always}", "[Server, Worker] api false"),
             (
@@ -244,6 +326,34 @@ mod tests {
             ),
         ] {
             assert_eq!(guess(services), expected);
+        }
+    }
+
+    #[test]
+    fn a_tool_is_no_node_and_a_worker_is() {
+        for (service, is_transient) in [
+            ("npm: {image: node, entrypoint: [npm]}", true),
+            (
+                "composer: {build: a, entrypoint: [composer, --ignore-platform-reqs], depends_on: {web: {}}}",
+                true,
+            ),
+            ("artisan: {build: a, entrypoint: [php, /var/www/artisan], depends_on: {web: {}}}", true),
+            ("js: {image: 'node:22'}", true),
+            ("ui: {image: node, command: npm run build, depends_on: {web: {}}}", true),
+            ("stamp: {build: a, command: python3 stamp.py}", true),
+            ("npm: {image: node, command: npm run watch}", false),
+            ("artisan: {build: a, command: 'php artisan queue:work'}", false),
+            ("mailer: {build: a, command: python3 mail.py, depends_on: {web: {}}}", false),
+            ("mailer: {build: a, command: python3 mail.py, environment: {API: 'http://web'}}", false),
+            ("mailer: {build: a, command: python3 mail.py, restart: on-failure}", false),
+            ("mailer: {build: b}", false),
+        ] {
+            let all: serde_yaml::Mapping =
+                serde_yaml::from_str(&format!("{{{service}, web: {{ports: [1]}}}}")).unwrap();
+            let project =
+                Project(all.iter().map(|(name, service)| (name.as_str().unwrap(), service)).collect());
+            let (name, definition) = project.0[0];
+            assert_eq!(project.why_transient(name, definition).is_some(), is_transient, "{service}");
         }
     }
 }

@@ -108,10 +108,22 @@ pub(super) fn rewrite(project: &mut Value, rewrite: &mut Rewrite<'_>) {
     let (mut tags, mut builds) = (Tags { run: rewrite.request.run, builders: BTreeMap::new() }, Vec::new());
     for (name, service) in entries_mut(project, "services") {
         // Any other policy may pull a newer image under a tag that the user's stack uses too.
-        if service["pull_policy"] != "never" {
+        let policy = text(&service["pull_policy"]);
+        if policy != "never" {
             remove(service, "pull_policy");
         }
         let (mut definition, image) = (remove(service, "build"), text(&service["image"]));
+        let pulls = !matches!(&*policy, "" | "build" | "if_not_present" | "missing" | "never");
+        if pulls && !definition.is_object() {
+            rewrite.out.review.warn(format!(
+                "{name} may run an old {image}: `pull_policy: {policy}` is not applied, since it would move your tag. \
+                 Run `docker compose pull {name}` first"
+            ));
+        } else if rewrite.resolved["services"][name]["build"]["pull"] == true {
+            rewrite.out.review.warn(format!(
+                "{name} may be built on old images: `pull: true` is not applied, since it would move your tags"
+            ));
+        }
         if !definition.is_object() {
             continue;
         } else if !image.is_empty() && rewrite.says(Choice::Shared, &format!("{name}.image")) {

@@ -4,7 +4,7 @@ use super::{Choice, Rewrite};
 use crate::docker::compose::{
     command::SERVICE,
     resolved::{Port, add, add_alias, entries, entries_mut, items, remove, text},
-    review::Remedy,
+    review::{Published, Remedy},
 };
 use crate::docker::{RUN, inspect::Container};
 use serde_json::{Value, json};
@@ -12,6 +12,10 @@ use serde_json::{Value, json};
 pub(super) fn rewrite(project: &mut Value, rewrite: &mut Rewrite<'_>) {
     for (name, service) in entries_mut(project, "services") {
         container_name(service, rewrite);
+        for port in items(&service["ports"]).map(Port::of).filter(|port| port.protocol == "tcp") {
+            let published = |target| Published::new(name, target, port.published.unwrap_or(target));
+            rewrite.out.review.published.extend(port.target.parse().map(published));
+        }
         if rewrite.request.options.drops_host_ports {
             drop_ports(name, service, rewrite);
         } else {

@@ -16,12 +16,15 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 /// What containers call the machine that they run on.
 const HOST_NAMES: [&str; 4] =
-    ["host.docker.internal", "gateway.docker.internal", "host.containers.internal", "172.17.0.1"];
+    [DOCKER_HOST, "gateway.docker.internal", "host.containers.internal", "172.17.0.1"];
+const DOCKER_HOST: &str = "host.docker.internal";
+/// Parts of the names of variables for a debugger that connects to the developer's editor.
+const DEBUGGERS: [&str; 4] = ["XDEBUG", "PHP_IDE", "PYDEVD", "DEBUGGER"];
 /// The options of a bridge that name no interface or address of the host.
 const PRIVATE_OPTIONS: [&str; 3] = ["driver.mtu", "bridge.enable_icc", "bridge.enable_ip_masquerade"];
 
 pub(super) fn rewrite(project: &mut Value, rewrite: &mut Rewrite<'_>) {
-    outside_hosts(rewrite);
+    outside_hosts(project, rewrite);
     let mut used =
         BTreeSet::from_iter(entries(&project["services"]).flat_map(|(_, service)| networks(service)));
     let mut all = remove(project, "networks");
@@ -143,13 +146,39 @@ fn overlaps(subnet: &IpNet, others: &[IpNet]) -> bool {
     others.iter().any(|other| other.contains(subnet) || subnet.contains(other))
 }
 
+fn is_of_debugger(setting: &str) -> bool {
+    setting.split_once('=').is_some_and(|(name, _)| DEBUGGERS.iter().any(|it| name.contains(it)))
+}
+
+/// If a service names this machine only for its debugger, makes that name lead to the service itself. A use that is
+/// hidden in a configuration file then reaches nothing of the user's either.
+fn cut_off_debugger(name: &str, service: &mut Value, rewrite: &mut Rewrite<'_>) -> bool {
+    let (of_debugger, others): (Vec<_>, Vec<_>) =
+        settings(service).into_iter().partition(|it| is_of_debugger(it));
+    let (mut hosts, names_host) = (extra_hosts(service), |setting: &String| setting.contains(DOCKER_HOST));
+    let is_named = of_debugger.iter().any(names_host) || hosts.iter().any(|(host, _)| host == DOCKER_HOST);
+    // With `network_mode`, a container cannot have `extra_hosts`.
+    let is_possible = service.get("network_mode").is_none() && !others.iter().any(names_host);
+    if of_debugger.is_empty() || !is_named || !is_possible || rewrite.says(Choice::Shared, DOCKER_HOST) {
+        return false;
+    }
+    hosts.retain(|(host, _)| host != DOCKER_HOST);
+    hosts.push((DOCKER_HOST.to_owned(), "127.0.0.1".to_owned()));
+    service["extra_hosts"] = hosts.iter().map(|(host, to)| format!("{host}:{to}")).collect();
+    rewrite.out.review.note(format!(
+        "{name} cannot reach {DOCKER_HOST}, which only its debugger seems to need; `shared: [{DOCKER_HOST}]` allows that"
+    ));
+    true
+}
+
 /// Through the host, a service reaches the user's own servers and published ports.
-fn outside_hosts(rewrite: &mut Rewrite<'_>) {
+fn outside_hosts(project: &mut Value, rewrite: &mut Rewrite<'_>) {
     let own =
         Vec::from_iter(entries(&rewrite.resolved["networks"]).flat_map(|(_, network)| subnets(network)));
     let is_inside =
         |to: IpAddr| to.is_loopback() || to.is_unspecified() || own.iter().any(|it| it.contains(&to));
-    for (name, service) in entries(&rewrite.resolved["services"]) {
+    for (name, service) in entries_mut(project, "services") {
+        let is_cut_off = cut_off_debugger(name, service, rewrite);
         for (host, to) in extra_hosts(service) {
             if !to.trim_matches(['[', ']']).parse().is_ok_and(is_inside) {
                 rewrite.require_consent(
@@ -165,6 +194,9 @@ fn outside_hosts(rewrite: &mut Rewrite<'_>) {
         };
         let mut settings = settings(service);
         settings.retain(|it| !it.split_once('=').is_some_and(|(name, _)| is_list(name)));
+        for setting in settings.iter_mut().filter(|it| is_cut_off && is_of_debugger(it)) {
+            *setting = setting.replace(DOCKER_HOST, "");
+        }
         for host in Vec::from_iter(settings.iter().flat_map(|it| words(it)).filter(is_host)) {
             rewrite.require_consent(host, format!("{name} uses it to reach servers on your machine"));
         }

@@ -218,9 +218,36 @@ fn built_images_have_the_runs_tags_wherever_they_are_used() {
     let images = ["a", "worker", "db"].map(|name| text(&project["services"][name]["image"]));
     assert_eq!(images, ["tribunal-t1:a", "tribunal-t1:base", "postgres"]);
     assert!(project["services"]["db"]["pull_policy"].is_null());
+    let warnings = case.private().review.warnings;
+    assert!(
+        matches!(&warnings[..], [a, db] if a.contains("`pull: true`") && db.contains("`pull_policy: always`"))
+    );
     assert_eq!((&*builds[0].service, &builds[1].definition), ("base", &json!({"labels": {"run": "t1"}})));
     assert_eq!(
         builds[1].dockerfile.as_ref().unwrap(),
         "ARG B=shop\nFROM tribunal-t1:base AS shop\nCOPY --from=shop a b\nRUN shop\n"
     );
+}
+
+#[test]
+fn a_debugger_is_cut_off_from_the_host_and_any_other_use_needs_consent() {
+    let gateway = "extra_hosts: ['host.docker.internal=host-gateway']";
+    let config = "XDEBUG_CONFIG: client_host=host.docker.internal";
+    for keys in
+        [format!("environment: {{XDEBUG_MODE: 'off'}}, {gateway}"), format!("environment: {{{config}}}")]
+    {
+        let mut case = Case::new(&format!("a: {{{keys}}}"), "");
+        assert_eq!(
+            case.accepted()["services"]["a"]["extra_hosts"],
+            json!(["host.docker.internal:127.0.0.1"])
+        );
+        case.options.shared = vec!["host.docker.internal".into()];
+        assert_eq!(
+            case.accepted()["services"]["a"]["extra_hosts"],
+            case.resolved["services"]["a"]["extra_hosts"]
+        );
+    }
+    for keys in [gateway.to_owned(), format!("environment: {{{config}, DB: host.docker.internal}}")] {
+        assert_eq!(Case::new(&format!("a: {{{keys}}}"), "").obstacles(), "host.docker.internal");
+    }
 }
