@@ -14,7 +14,7 @@ from django.conf import settings
 
 settings.configure(
     SECRET_KEY="for this example only",
-    ALLOWED_HOSTS=["*"],
+    ALLOWED_HOSTS=["localhost", "127.0.0.1"],
     ROOT_URLCONF=__name__,
     LOGIN_URL="/login/",
     LOGIN_REDIRECT_URL="/",

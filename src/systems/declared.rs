@@ -44,6 +44,7 @@ mod program;
 mod proto_files;
 mod protobuf;
 mod protocols;
+mod published;
 mod question;
 mod ready;
 mod reconfigure;

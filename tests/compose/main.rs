@@ -3,6 +3,7 @@
 mod beside;
 #[path = "../common/mod.rs"]
 mod common;
+mod shapes;
 
 use common::{can, joined, results, run, tribunal};
 use std::{fs, path::Path, process::Command};
@@ -122,14 +123,18 @@ fn docker(arguments: &str) -> String {
     output(Command::new("docker").args(arguments.split_whitespace()))
 }
 
-#[test]
-fn the_newest_client_tests_an_edited_source_and_keeps_the_users_tag() {
+/// A `PATH` with the newest Docker client and Compose, and a project.
+fn with_newest_client() -> Option<(String, Project)> {
     let newest = format!("{ROOT}/target/docker/bin");
     let installed =
         fs::metadata(format!("{newest}/docker")).map(drop).map_err(|_| "run .ci/setup --hosts".to_owned());
-    let Some(project) = can("the newest Docker client", installed).then(Project::new).flatten() else {
-        return;
-    };
+    let project = can("the newest Docker client", installed).then(Project::new)??;
+    Some((format!("{newest}:{}", std::env::var("PATH").unwrap()), project))
+}
+
+#[test]
+fn the_newest_client_tests_an_edited_source_and_keeps_the_users_tag() {
+    let Some((path, project)) = with_newest_client() else { return };
     let name = &project.name;
     project.with_services("base: {build: ., image: '${NAME}-app', command: [sh, -c, exit]}", "");
     project.write("more.yaml", "services: {store: {build: {dockerfile: Derived}, command: python3 /service.py store, expose: [8000]}}");
@@ -137,10 +142,7 @@ fn the_newest_client_tests_an_edited_source_and_keeps_the_users_tag() {
     project.write(".env", &format!("NAME={name}\nCOMPOSE_FILE=compose.yaml:more.yaml\n"));
     let id = docker(&format!("build --quiet --tag {name}-app {}", project.path().display()));
     project.write("service.py", &SERVICE.replace("KEEPS_EVERY = 1", "KEEPS_EVERY = 2"));
-    expect(
-        project.command("run test.yaml").env("PATH", format!("{newest}:{}", std::env::var("PATH").unwrap())),
-        1,
-    );
+    expect(project.command("run test.yaml").env("PATH", path), 1);
     assert_eq!(results(project.path())["checkers"]["set-full"]["valid"], false);
     assert_eq!(docker(&format!("image ls --quiet --no-trunc {name}-app")), id);
 }

@@ -17,6 +17,8 @@ DIRECTORIES = [Path(name) for name in os.environ.get("DIRECTORIES", "/tmp").spli
 SHUTDOWN = float(os.environ.get("SHUTDOWN", "0"))
 # After a request for this key, it answers every request with an error.
 FATAL_KEY = os.environ.get("FATAL_KEY")
+# If it is set, no other `Host` is served, and each request is first redirected to an absolute URL with that host.
+ONLY_HOST = os.environ.get("ONLY_HOST")
 unwritten = []
 
 
@@ -43,6 +45,12 @@ class Store(BaseHTTPRequestHandler):
         return json.dumps([int(line.split("/")[2]) for line in lines if line.startswith(self.path + "/")]).encode()
 
     def do_GET(self):
+        if ONLY_HOST and not (self.headers["Host"] == ONLY_HOST and self.path.endswith("?again")):
+            self.send_response(307 if self.headers["Host"] == ONLY_HOST else 400)
+            self.send_header("Location", f"http://{ONLY_HOST}{self.path}?again")
+            self.end_headers()
+            return
+        self.path = self.path.removesuffix("?again")
         Store.has_failed |= self.path == f"/{FATAL_KEY}"
         if Store.has_failed:
             self.send_error(503)

@@ -124,9 +124,9 @@ impl DeclaredAdapter {
     /// Gives the SQL client, if there is one, the run's seed, its timeout for operations and its tables.
     pub(crate) fn for_run(self, seed: u64, test: &Test) -> Self {
         if let (Ok(access), Some(_)) = (&self.access, &test.cluster.compose) {
-            access
-                .host_ports
-                .get_or_init(|| crate::scenario::compose::review(test).unwrap_or_default().host_ports);
+            let review = crate::scenario::compose::review(test).unwrap_or_default();
+            access.host_ports.get_or_init(|| review.host_ports);
+            access.published.get_or_init(|| review.published);
         }
         self.state.repeats.prepare(test);
         self.with_database(seed, test.load.op_timeout.0, super::sql::extra_tables(test))

@@ -3,6 +3,7 @@
 use super::{
     Request, credentials,
     path::encode,
+    published::is_local,
     question::{Purpose, Question, Unclear},
     repeat::NEXT,
     request::ARGUMENTS,
@@ -58,7 +59,7 @@ impl Question {
             });
             let (elsewhere, moved) = (answer.elsewhere.clone(), answer.moved.clone());
             let response =
-                Response::new(request, answer, scope.clone()).located(|to| resolve(&rendered.url, to));
+                Response::new(request, answer, scope.clone()).located(|to| self.locate(&rendered.url, to));
             let response = response.at(request.repeat.as_ref().and_then(|_| Url::parse(&rendered.url).ok()));
             let requested = response.redirect().and_then(|_| Url::parse(&rendered.url).ok());
             let path = requested.as_ref().map(Url::path);
@@ -111,7 +112,7 @@ impl Question {
         self.hide_tokens(&request, Purpose::Step, answer.status.is_success(), &answer.body);
         self.note_response(|| [answer.status.as_str(), " ", &String::from_utf8_lossy(&answer.body)].concat());
         let response = Response::new(&request, answer, self.nodes.clone());
-        Some(response.located(|to| resolve(&rendered.url, to)))
+        Some(response.located(|to| self.locate(&rendered.url, to)))
     }
 
     /// Follows the redirects after a login, since one of them may set the session's cookie. It stops at a
@@ -174,8 +175,10 @@ impl Question {
         let wrong = |error: &dyn std::fmt::Display| Unclear::Fail(format!("{url}: {error}"));
         let target = parse(url, self.origin.as_ref()).map_err(|error| wrong(&error))?;
         let jar = self.jar.as_ref().filter(|_| !is_outside).map(|jar| (jar, target.path().to_owned()));
+        let mut sent = headers.clone();
+        self.published.add_host(&target, &mut sent);
         let mut made = reqwest::Request::new(method.parse().map_err(|error| wrong(&error))?, target);
-        (*made.headers_mut(), *made.body_mut()) = (headers.clone(), Some(body.clone().into()));
+        (*made.headers_mut(), *made.body_mut()) = (sent, Some(body.clone().into()));
         if let Some(mut cookies) = jar.as_ref().and_then(|(jar, path)| jar.header(path, SystemTime::now())) {
             if let Some(own) = headers.get(COOKIE) {
                 cookies = format!("{}; {cookies}", String::from_utf8_lossy(own.as_bytes()));
@@ -246,9 +249,15 @@ impl Question {
         started.chain(self.access.running.iter().cloned()).any(|address| is_at(url, &address))
     }
 
+    /// The target of a `Location`, with the node in place of the `Host` that it was sent.
+    fn locate(&self, from: &str, location: &str) -> Option<Url> {
+        resolve(from, location).map(|url| self.published.to_node(url))
+    }
+
     /// An address that a node has given, as clients reach it: nodes may know each other by the
-    /// names of their hosts.
-    fn reachable(&self, mut url: Url) -> Url {
+    /// names of their hosts, and themselves by their published ports.
+    fn reachable(&self, url: Url) -> Url {
+        let mut url = self.published.to_node(url);
         let own = (&self.node.host, &self.node.ports);
         let peers = self.node.peers.iter().map(|peer| (&peer.host, &peer.ports));
         let named = |name: &String| name.eq_ignore_ascii_case(url.host_str().unwrap_or_default());
@@ -272,10 +281,7 @@ fn without_origin(path: String) -> String {
 
 /// Whether a URL leads to this machine, at none of these ports.
 fn is_other_local_port(url: &Url, ports: &[u16]) -> bool {
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']', '.']);
-    let is_local = |address: IpAddr| address.to_canonical().is_loopback() || address.is_unspecified();
-    (host.rsplit('.').next() == Some("localhost") || host.parse().is_ok_and(is_local))
-        && !url.port_or_known_default().is_some_and(|port| ports.contains(&port))
+    is_local(url) && !url.port_or_known_default().is_some_and(|port| ports.contains(&port))
 }
 
 /// Whether a redirect changes only the node or a trailing slash.

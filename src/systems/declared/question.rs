@@ -9,6 +9,7 @@ use super::{
     cookies::Jar,
     credentials::{self, Source},
     path::encode_if,
+    published::PublishedPorts,
     response::Response,
     setup,
     template::known,
@@ -41,6 +42,7 @@ pub(super) struct Question {
     pub(super) http_address: String,
     /// The root URL of `http_address`.
     pub(super) origin: Option<reqwest::Url>,
+    pub(super) published: PublishedPorts,
     pub(super) grpc_address: String,
     /// The variable `client`. Work outside the load is done as the first client.
     pub(super) client: usize,
@@ -136,6 +138,11 @@ impl Question {
             basic: login.and_then(|login| format!("Basic {}", STANDARD.encode(login)).parse().ok()),
             origin: format!("{}://{http_address}/", access.scheme()).parse().ok(),
             http_address,
+            published: PublishedPorts::of(
+                node,
+                access.published.get().map_or(&[], Vec::as_slice),
+                access.scheme(),
+            ),
             grpc_address: address(spec.grpc.as_ref().and_then(|grpc| grpc.port.as_ref())),
             node: node.clone(),
             nodes: spec.scope(node, &adapter.run, json!({"client": client})),

@@ -42,6 +42,8 @@ pub(crate) struct Access {
     pub(crate) avoids_side_effects: bool,
     /// Under Compose, the only ports of this machine to which clients follow a redirect.
     pub(crate) host_ports: std::sync::OnceLock<Vec<u16>>,
+    /// The ports that the Compose file publishes.
+    pub(crate) published: std::sync::OnceLock<Vec<hosts::docker::compose::Published>>,
     pub(crate) user: Option<String>,
     pub(crate) password: Option<String>,
     pub(crate) database: Option<String>,
