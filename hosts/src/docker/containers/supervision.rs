@@ -15,7 +15,7 @@ use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 /// The grace period of a container that Compose has not made.
 const GRACE: Duration = Duration::from_secs(5);
 /// The attempts at removing a container's restart policy.
-const UPDATES: u32 = 5;
+const UPDATES: u32 = 30;
 const POLL: Duration = Duration::from_millis(200);
 
 /// What the restart policy has done since the tester last started or stopped a container.
@@ -82,7 +82,7 @@ impl Containers {
     /// Removes a container's restart policy, and returns how often that has applied.
     async fn end_engines_restarts(&self, i: usize) -> Result<usize, String> {
         let mut attempts = 1..UPDATES;
-        // The engine refuses an update if the container exits during it.
+        // The engine refuses an update if the container is just exiting. Its pauses grow, so a later one succeeds.
         while let Err(why) = docker(&["update", "--restart=no", &self.all[i].container]).await {
             attempts.next().ok_or(why)?;
             tokio::time::sleep(POLL).await;

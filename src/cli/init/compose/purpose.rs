@@ -27,7 +27,7 @@ const RUNTIMES: &str = "alpine bash busybox debian golang node openjdk python ru
 /// With one of these, such a program keeps running.
 const LASTING: &str = "cron daemon dev horizon jobs listen phx queue reverb schedule scheduler serve server sleep start tail \
                        vite watch";
-const BUILDS: &str = "assets build codegen compile generate precompile";
+const BUILDS: &str = "assets build ci codegen compile generate precompile";
 const WORKERS: &str =
     "arq celery celeryworker consume consumer dramatiq huey rqworker sidekiq work worker workers";
 const ONE_SHOTS: &str = "alembic bootstrap collectstatic configurator create createbucket createbuckets dbmate fixtures flyway \
@@ -120,6 +120,7 @@ impl Project<'_> {
         match () {
             () if COMMAND_LINES.split(' ').any(|tool| tool == name)
                 || is_bare && mentions(&program(service), COMMAND_LINES)
+                || mentions(&program(service), COMMAND_LINES) && mentions(&command, BUILDS)
                 || is_runtime && command.is_empty() =>
             {
                 Some("it is taken for a tool that exits")
@@ -340,6 +341,7 @@ mod tests {
             ("artisan: {build: a, entrypoint: [php, /var/www/artisan], depends_on: {web: {}}}", true),
             ("js: {image: 'node:22'}", true),
             ("ui: {image: node, command: npm run build, depends_on: {web: {}}}", true),
+            ("ui: {image: node, command: yarn build}, api: {ports: [2], depends_on: {ui: {}}}", true),
             ("stamp: {build: a, command: python3 stamp.py}", true),
             ("npm: {image: node, command: npm run watch}", false),
             ("artisan: {build: a, command: 'php artisan queue:work'}", false),
