@@ -13,7 +13,7 @@ use crate::{
 };
 use serde_json::Value;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep};
+use tokio::time::{sleep, timeout};
 
 /// The usual ports of Delve, JDWP, debugpy, Node.js, Xdebug, rdbg and LiveReload. Some servers have them too.
 const DEBUGGERS: [u16; 10] = [2345, 5005, 5678, 5858, 9003, 9229, 9230, 12345, 35729, 40000];
@@ -113,33 +113,36 @@ impl Guess {
     }
 
     async fn settle(&self, agents: &[Arc<Agent>], limit: Duration) -> Choice {
-        let (mut deadline, mut seen) = (Instant::now() + limit, Seen::default());
-        loop {
-            // Any trouble is reported by the wait for the nodes that follows.
-            let Some(open) = open_ports(&agents[self.node]).await else { return Choice::Keep };
-            if open.contains(&self.port) {
-                return Choice::Keep;
+        let mut seen = Seen::default();
+        let stays_closed = async {
+            let mut waited = Duration::ZERO;
+            while waited < GRACE {
+                self.look(agents, &mut seen).await?;
+                if self.is_doubtful(&seen) && self.choice(&seen) != Choice::Keep {
+                    waited += POLL;
+                }
+                sleep(POLL).await;
             }
-            let Ok(container) = inspect::container(&self.id).await else { return Choice::Keep };
-            if container.state.status == "exited" {
-                return Choice::Keep;
-            }
-            seen.open = open;
-            seen.is_healthy = seen.is_healthy
-                || self.has_check
-                    && container.state.status == "running"
-                    && health::failure(&container).await.is_none();
-            for other in self.other_users.iter().filter(|_| self.is_of_other_command) {
-                seen.is_open_elsewhere |=
-                    open_ports(&agents[*other]).await.is_some_and(|it| it.contains(&self.port));
-            }
-            if Instant::now() >= deadline {
-                return self.choice(&seen);
-            } else if self.is_doubtful(&seen) && self.choice(&seen) != Choice::Keep {
-                deadline = deadline.min(Instant::now() + GRACE);
-            }
-            sleep(POLL).await;
+            Some(())
+        };
+        match timeout(limit, stays_closed).await {
+            Ok(None) => Choice::Keep,
+            Ok(Some(())) | Err(_) => self.choice(&seen),
         }
+    }
+
+    /// `None` if the port is open, or if there is trouble, which the wait for the nodes will report.
+    async fn look(&self, agents: &[Arc<Agent>], seen: &mut Seen) -> Option<()> {
+        seen.open = open_ports(&agents[self.node]).await.filter(|open| !open.contains(&self.port))?;
+        let container = inspect::container(&self.id).await.ok().filter(|it| it.state.status != "exited")?;
+        if self.has_check && !seen.is_healthy && container.state.status == "running" {
+            seen.is_healthy = health::failure(&container).await.is_none();
+        }
+        for other in self.other_users.iter().filter(|_| self.is_of_other_command) {
+            seen.is_open_elsewhere |=
+                open_ports(&agents[*other]).await.is_some_and(|it| it.contains(&self.port));
+        }
+        Some(())
     }
 }
 
