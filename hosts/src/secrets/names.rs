@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 /// A regular expression for the end of the name of a password, a token or a key.
 pub const ENDING: &str = concat!(
-    r"(?i-u:(?:password|passwd|passphrase|(?:_|\b)pass|pwd|requirepass|masterauth|cli_auth|secret|token|",
+    r"(?i-u:(?:password|passwd|passphrase|(?:_|\b)pass|_?pwd|requirepass|masterauth|cli_auth|secret|token|",
     r"(?:api|access|secret|private|encryption|signing|master|license|hmac|auth)[_-]?key)",
     r"(?:[_-]?(?:prod|production|staging|dev|test|old|new|base|[0-9]))?)"
 );
