@@ -44,8 +44,9 @@ async fn a_built_in_client_knows_a_counter_by_its_checker() {
     let test = "{cluster: {on: sim}, nemesis: none, seed: 1}";
     let (results, _store) = run(Tribunal::new().workload(Tally(&["counter"])), test).await;
     assert_eq!(results.checkers["counter"].validity, Valid, "{results}");
-    let (results, _store) = run(Tribunal::new().workload(Tally(&["stats"])), test).await;
-    assert!(results.record.warnings.iter().any(|it| it.contains("Workload::resembles")), "{results}");
+    let open = Tribunal::new().workload(Tally(&["stats"])).parse(test).unwrap();
+    let warnings = tribunal::plan::TestPlan::new(&open, 1).unwrap().warnings();
+    assert!(warnings.iter().any(|it| it.contains("Workload::resembles")), "{warnings:?}");
 }
 
 #[tokio::test]
