@@ -67,14 +67,17 @@ impl Cluster {
         cluster
     }
 
-    /// Sends until the answer is not `NOT_LEADER`.
+    /// Sends until the outcome is known, as a client does. A command may be lost with the leader that it was forwarded
+    /// to, and its sequence number makes it safe to repeat.
     async fn run(&self, node: usize, command: v1::Command) -> v1::Reply {
+        use v1::error::Code::{NotLeader, Overloaded, Unknown};
         let until = Instant::now() + PATIENCE;
         loop {
             let reply = self.clients[node].clone().execute(command.clone()).await;
             match reply.map(|reply| reply.into_inner()) {
                 Ok(v1::Reply { result: Some(Outcome::Error(error)), .. })
-                    if error.code() == v1::error::Code::NotLeader && Instant::now() < until => {}
+                    if matches!(error.code(), NotLeader | Overloaded | Unknown) && Instant::now() < until => {
+                }
                 Ok(reply) => return reply,
                 Err(status) => assert!(Instant::now() < until, "{status}"),
             }
@@ -294,12 +297,11 @@ async fn http_speaks_the_same_language() {
     members.as_object_mut().unwrap().remove(&(leader + 1).to_string());
     let change = json!({"config": 0, "members": members}).to_string();
     let until = Instant::now() + PATIENCE;
-    // Refused while the other two do not answer as voters.
-    loop {
+    // Refused while the other two do not answer as voters. The outcome may be unknown, since the leader leaves.
+    while http(there, "GET", "/v1/members", "").await.1["config"] != json!(1) {
         let (status, body) = http(there, "POST", "/v1/members", &change).await;
         if status == 200 {
             assert_eq!(body["result"], json!({"done": true}), "{body}");
-            break;
         }
         assert!(Instant::now() < until, "{body}");
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -351,8 +353,11 @@ async fn basic_paxos_lets_every_node_propose() {
         };
         for reply in [a, b, c] {
             assert!(matches!(reply.result, Some(Outcome::Done(_))), "{reply:?}");
-            assert_eq!(path(&reply), "2-rtt");
-            assert!(reply.served.unwrap().rounds >= 1);
+            // The first attempt may have lost duels until its deadline.
+            if path(&reply) != "retry" {
+                assert_eq!(path(&reply), "2-rtt");
+                assert!(reply.served.unwrap().rounds >= 1);
+            }
         }
     }
     let reply = cluster.run(2, command(0, get("list", v1::ReadMode::Lease))).await;
