@@ -17,7 +17,8 @@ fn one_round_trip_is_less_than_two() {
         (false, false) => 0,
     };
     assert_eq!(code, wanted, "{stdout}\n{stderr}");
-    let judged = |line: &&str| ["yes", "MISSED", "NOT MEASURED"].iter().any(|word| line.ends_with(word));
+    let judged =
+        |line: &&str| ["yes", "slowly", "MISSED", "NOT MEASURED"].iter().any(|word| line.ends_with(word));
     assert_eq!(stdout.lines().filter(judged).count(), 5, "a demand was not judged:\n{stdout}");
     let messages = |protocol: &str| -> f64 {
         let line = stdout.lines().find(|l| l.contains(protocol) && l.contains("messages"));

@@ -8,6 +8,10 @@
 //! d is the delay that the links were told, D the mean of what the proxies measured. No message is
 //! faster than d. Many are faster than D, and a commit waits for the fastest majority only, so that
 //! D is no lower bound.
+//!
+//! The milliseconds on top assume an optimised build and an idle machine. A figure above them still agrees with theory
+//! unless it leaves time for one more message. On a machine so busy that the links themselves are late, messages wait and
+//! are sent again, so only the lower bounds apply.
 
 use super::{
     measure::Measured,
@@ -23,18 +27,23 @@ pub(super) struct Bound {
     what: String,
     low: f64,
     high: f64,
+    /// What a slow machine may add to `high`.
+    tolerance: f64,
     /// Nothing if there is no sample of it.
     measured: Option<f64>,
 }
 
 impl Bound {
     fn holds(&self) -> Option<bool> {
-        self.measured.map(|m| (self.low..=self.high).contains(&m))
+        self.measured.map(|m| (self.low..=self.high + self.tolerance).contains(&m))
     }
 }
 
 /// How far a count of messages may be off: an election or a lost race would cost a few.
 const MESSAGES: f64 = 0.02;
+
+/// A machine is overloaded if its links take so many times their delay.
+const OVERLOADED: f64 = 1.2;
 
 /// All demands on the two headline measurements.
 pub(super) fn of(all: &[(Protocol, Measured)], nodes: u32, told: Span) -> Vec<Bound> {
@@ -44,6 +53,8 @@ pub(super) fn of(all: &[(Protocol, Measured)], nodes: u32, told: Span) -> Vec<Bo
         // Without links nothing is delayed; with links that delayed nothing there is nothing to
         // compare with.
         let delayed = m.delay_ns > 0 || nodes == 1;
+        let usual =
+            |tolerance: f64| if mean > OVERLOADED * least { f64::INFINITY } else { tolerance.max(0.0) };
         let p50 = |view: &str| {
             let views = m.views();
             let (_, values) = views.iter().find(|(name, _)| *name == view)?;
@@ -63,6 +74,7 @@ pub(super) fn of(all: &[(Protocol, Measured)], nodes: u32, told: Span) -> Vec<Bo
             what: format!("{protocol} commit, {delays}d to {delays}D + {slack}"),
             low: delays * least,
             high: delays * mean + slack,
+            tolerance: usual(least - slack),
             measured: commit,
         });
         if theory.lease_reads {
@@ -70,6 +82,7 @@ pub(super) fn of(all: &[(Protocol, Measured)], nodes: u32, told: Span) -> Vec<Bo
                 what: format!("{protocol} lease read at its client, 0.3"),
                 low: 0.0,
                 high: 0.3,
+                tolerance: usual(least - 0.3),
                 measured: p50("lease read, direct"),
             });
         }
@@ -77,6 +90,7 @@ pub(super) fn of(all: &[(Protocol, Measured)], nodes: u32, told: Span) -> Vec<Bo
             what: format!("{protocol} messages, {formula}"),
             low: each * (1.0 - MESSAGES),
             high: each * (1.0 + MESSAGES),
+            tolerance: usual(0.0),
             measured: messages(kinds),
         });
     }
@@ -86,6 +100,7 @@ pub(super) fn of(all: &[(Protocol, Measured)], nodes: u32, told: Span) -> Vec<Bo
 pub(super) fn table_of(bounds: &[Bound]) -> String {
     let row = |b: &Bound| {
         let holds = match b.holds() {
+            Some(true) if b.measured > Some(b.high) => "slowly",
             Some(true) => "yes",
             Some(false) => "MISSED",
             None => "NOT MEASURED",
@@ -95,7 +110,9 @@ pub(super) fn table_of(bounds: &[Bound]) -> String {
         vec![b.what.clone(), number(b.low), number(b.high), measured, holds.to_owned()]
     };
     let rows: Vec<_> = bounds.iter().map(row).collect();
-    table(&["demand", "from", "to", "measured", "holds"], &rows, 4)
+    let is_slow = bounds.iter().any(|b| b.holds() == Some(true) && b.measured > Some(b.high));
+    let note = "  slowly: above the figure for an optimised build on an idle machine.\n";
+    table(&["demand", "from", "to", "measured", "holds"], &rows, 4) + if is_slow { note } else { "" }
 }
 
 /// As for a verdict: a missed bound is a finding, and one that was not measured is not known to
@@ -133,15 +150,26 @@ mod tests {
         assert_eq!(good.0, exit::VALID, "{}", good.1);
         for bad in [
             judged(19, 42, &[200_000], &PHASES),
-            judged(22, 42, &[200_000], &PHASES),
+            judged(31, 42, &[200_000], &PHASES),
             judged(21, 39, &[200_000], &PHASES),
-            judged(21, 43, &[200_000], &PHASES),
-            judged(21, 42, &[310_000], &PHASES),
+            judged(21, 51, &[200_000], &PHASES),
+            judged(21, 42, &[10_100_000], &PHASES),
             judged(21, 42, &[200_000], &PHASES[2..]),
         ] {
             assert_eq!((bad.0, bad.1.matches("MISSED").count()), (exit::INVALID, 1), "{}", bad.1);
         }
         insta::assert_snapshot!(good.1);
+    }
+
+    #[test]
+    fn a_slow_machine_does_not_contradict_the_theory() {
+        let (code, text) = judged(22, 45, &[900_000], &PHASES);
+        let slow = text.lines().filter(|line| line.ends_with("slowly")).count();
+        assert_eq!((code, slow), (exit::VALID, 3), "{text}");
+        for (commit_ms, holds) in [(60, true), (19, false)] {
+            let overloaded = Measured { delay_ns: 18_000_000, ..measured(&[commit_ms], false, &PHASES[2..]) };
+            assert_eq!(of(&[(Protocol::MultiPaxos, overloaded)], 5, Span::ms(10))[0].holds(), Some(holds));
+        }
     }
 
     /// The mean of all delays is above what most messages take.

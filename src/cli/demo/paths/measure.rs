@@ -185,7 +185,8 @@ async fn drive(
         }
     }
     m.seconds = begun.elapsed().as_secs_f64();
-    if m.samples.is_empty() {
+    // Proposers that contend may livelock, which is a result.
+    if m.samples.is_empty() && setting.clients == 1 {
         bail!("no command was committed; see {}", folder.display());
     }
     let (more_chunks, more_ns) = delays(cluster).await;

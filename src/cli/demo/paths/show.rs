@@ -176,6 +176,9 @@ pub(super) fn summary(
     table(&header, &all.iter().map(row).collect::<Vec<_>>(), 8)
 }
 
+/// Stands for the rounds of a commit where nothing was committed.
+const LIVELOCK: &str = "livelock";
+
 pub(super) fn contention_row(
     protocol: Protocol,
     backoff: Backoff,
@@ -193,7 +196,10 @@ pub(super) fn contention_row(
         ms(at(&commits, 0.5)),
         times(at(&commits, 0.5), rtt),
         ms(at(&commits, 0.99)),
-        format!("{:.2}", rounds as f64 / m.samples.len() as f64),
+        match m.samples.len() {
+            0 => LIVELOCK.to_owned(),
+            commits => format!("{:.2}", rounds as f64 / commits as f64),
+        },
         ms(at(&client, 0.5)),
         format!("{:.0}", m.samples.len() as f64 / m.seconds),
         format!("{}..{}", m.each.iter().min().unwrap_or(&0), m.each.iter().max().unwrap_or(&0)),
@@ -214,7 +220,8 @@ pub(super) fn contention(rows: &[Vec<String>]) -> String {
         "per client",
         "no response",
     ];
-    table(&header, rows, 9)
+    let note = "  livelock: nothing was committed. Each proposer's prepare made the accept of the one before it fail.\n";
+    table(&header, rows, 9) + if rows.iter().flatten().any(|cell| cell == LIVELOCK) { note } else { "" }
 }
 
 pub(super) fn fsync_row(protocol: Protocol, fsync: Fsync, m: &Measured, rtt: f64) -> Vec<String> {
@@ -251,6 +258,16 @@ pub(super) mod tests {
             sent: vec![Sent { forwarded, commits, kinds }],
             lease_reads: vec![],
         }
+    }
+
+    #[test]
+    fn proposers_that_commit_nothing_are_shown_as_a_livelock() {
+        let stuck = Measured { seconds: 10.0, errors: 8, each: vec![0; 8], ..Measured::default() };
+        let table =
+            |m: &Measured| contention(&[contention_row(Protocol::BasicPaxos, Backoff::None, 8, m, 20e6)]);
+        let shown = table(&stuck).split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(shown.contains("no back-off 8 - - - livelock - 0 0..0 8 livelock: nothing"), "{shown}");
+        assert!(!table(&measured(&[41], false, &[])).contains("livelock"));
     }
 
     #[test]
