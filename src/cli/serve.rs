@@ -132,7 +132,11 @@ fn page(title: &str, refresh: bool, main: &Markup) -> Response<Body> {
 struct Run {
     valid: serde_json::Value,
     missed_objectives: Vec<String>,
-    seed: u64,
+    /// Of a comparison, in place of `valid`.
+    exit_code: Option<u8>,
+    /// Of a benchmark.
+    curves: Vec<Curve>,
+    seed: Option<u64>,
     system: String,
     load_start_ns: u64,
     load_end_ns: u64,
@@ -143,18 +147,38 @@ struct Run {
     goes_on: bool,
 }
 
+#[derive(Deserialize)]
+struct Curve {
+    missed: bool,
+}
+
 impl Run {
+    fn seed(&self) -> String {
+        self.seed.map(|seed| seed.to_string()).unwrap_or_default()
+    }
+
     fn word(&self) -> &'static str {
+        let is_missed = !self.missed_objectives.is_empty() || self.curves.iter().any(|curve| curve.missed);
         match &self.valid {
+            serde_json::Value::Null if self.exit_code.is_some() => match self.exit_code {
+                Some(exit::VALID) => "valid",
+                Some(exit::INVALID) => "invalid",
+                Some(exit::MISSED) => "missed",
+                _ => "unknown",
+            },
             serde_json::Value::Null if self.goes_on => "running",
             serde_json::Value::Null => "ended without results",
-            serde_json::Value::Bool(true) if !self.missed_objectives.is_empty() => "missed",
+            serde_json::Value::Bool(true) if is_missed => "missed",
             serde_json::Value::Bool(true) => "valid",
             serde_json::Value::Bool(false) => "invalid",
             _ => "unknown",
         }
     }
 }
+
+/// The results of the commands that make several runs.
+const CAMPAIGNS: [&str; 4] =
+    ["explore.json", crate::isolation::table::FILE, compare::summary::FILE, crate::bench::summary::FILE];
 
 /// All runs, the newest first.
 fn runs(store: &Path) -> Vec<Run> {
@@ -166,11 +190,11 @@ fn runs(store: &Path) -> Vec<Run> {
     for test in folders(store) {
         for run in folders(&test.path()) {
             let read = |name: &str| std::fs::read(run.path().join(name));
-            let campaign = read("explore.json").or_else(|_| read(crate::isolation::table::FILE));
-            if campaign.is_err() && !run.path().join("test.yaml").is_file() {
+            let campaign = CAMPAIGNS.into_iter().find_map(|file| read(file).ok());
+            if campaign.is_none() && !run.path().join("test.yaml").is_file() {
                 continue;
             }
-            let text = campaign.or_else(|_| read("results.json")).unwrap_or_default();
+            let text = campaign.or_else(|| read("results.json").ok()).unwrap_or_default();
             let mut known: Run = serde_json::from_slice(&text).unwrap_or_default();
             let [test, time] = [&test, &run].map(|entry| entry.file_name().to_string_lossy().into_owned());
             known.path = format!("{test}/{time}");
@@ -189,7 +213,7 @@ async fn list(State(store): Store, Query(asked): Parameters) -> Response<Body> {
     // `valid` is a part of `invalid`.
     let verdicts = ["valid", "invalid", "unknown", "missed", "running"];
     let found = |run: &&Run| {
-        let text = format!("{} {} {}", run.path, run.seed, run.system);
+        let text = format!("{} {} {}", run.path, run.seed(), run.system);
         let has = |word| if verdicts.contains(&word) { run.word() == word } else { text.contains(word) };
         filter.split_whitespace().all(has)
     };
@@ -209,7 +233,7 @@ async fn list(State(store): Store, Query(asked): Parameters) -> Response<Body> {
                                 td data-title="verdict" { span class=(run.word()) { (run.word()) } }
                                 td data-title="run" { a href=(format!("/run/{}/", run.path)) { (run.path) } }
                                 td data-title="system" { (run.system) }
-                                td data-title="seed" { (run.seed) }
+                                td data-title="seed" { (run.seed()) }
                                 td data-title="seconds" { (run.load_end_ns.saturating_sub(run.load_start_ns) / 1_000_000_000) }
                                 @for side in ["base", "new"] {
                                     td data-title=(side) { input type="radio" name=(side) value=(run.path) aria-label=(format!("{side}: {}", run.path)); }
@@ -352,6 +376,22 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn comparisons_and_benchmarks_are_listed_with_their_verdicts() {
+        let store = tempfile::tempdir().unwrap();
+        for (run, file, text) in [
+            ("a-compare/3", "compare.json", r#"{"exit_code": 3, "runs": []}"#),
+            ("a-compare/2", "compare.json", r#"{"exit_code": 0, "runs": []}"#),
+            ("a-bench/1", "bench.json", r#"{"valid": true, "seed": 1, "curves": [{"missed": true}]}"#),
+        ] {
+            std::fs::create_dir_all(store.path().join(run)).unwrap();
+            std::fs::write(store.path().join(run).join(file), text).unwrap();
+        }
+        let listed =
+            Vec::from_iter(runs(store.path()).iter().map(|run| format!("{} {}", run.word(), run.path)));
+        assert_eq!(listed, ["missed a-compare/3", "valid a-compare/2", "missed a-bench/1"]);
     }
 
     #[test]
