@@ -230,7 +230,7 @@ pub(crate) struct Declared {
     /// Files in the node's data folder, written while that is empty.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     files: BTreeMap<String, Template>,
-    /// Commands that run once, in the empty data folder.
+    /// Commands that run once, in the working directory, while the data folder is empty.
     #[serde(skip_serializing_if = "Commands::is_empty")]
     before: Commands,
     /// Addresses of nodes that run already.

@@ -241,7 +241,7 @@ declared:
       type: [object, "null"]
       additionalProperties: {$ref: "#/definitions/scalar"}
     before:
-      description: Commands that run once in a node's empty data directory.
+      description: "Commands that run once, while a node's data directory is empty. They run in the working directory, like `start`; `{{ node.data }}` is the data directory."
       anyOf: [{$ref: "#/definitions/command"}, {type: array, items: {$ref: "#/definitions/command"}}]
     at:
       description: The addresses of nodes that are already running.

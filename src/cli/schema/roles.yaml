@@ -16,7 +16,7 @@ role:
     shared-directory: {description: Whether its nodes use the directory that all roles with this key share., type: boolean}
     env: {description: Variables to add to the environment of its nodes., $ref: "#/definitions/texts"}
     files: {description: "Files to create in a node's empty data directory, by name.", $ref: "#/definitions/texts"}
-    before: {description: Commands that run once in a node's empty data directory., $ref: "#/definitions/commands"}
+    before: {description: "Commands that run once, while a node's data directory is empty. They run in the working directory, like `start`; `{{ node.data }}` is the data directory.", $ref: "#/definitions/commands"}
     user: {description: The user that its nodes run as if the tester is root., type: string}
     image: {description: The image of its containers., type: string}
     at: {description: The addresses of nodes that are already running., type: array, items: {type: string}}
