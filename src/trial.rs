@@ -266,6 +266,7 @@ async fn attempt(
     standby: Option<&standby::Standby>,
 ) -> Result<Results> {
     let plan = RunPlan::new(scenario, scenario.seed.unwrap_or_else(fresh_seed))?;
+    scenario.unreachable_throughput().map_or(Ok(()), |why| Err(Refused(why)))?;
     let on = plan.scenario.cluster.on;
     if on == Environment::Sim {
         return simulate(plan, options).await;

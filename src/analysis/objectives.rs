@@ -25,19 +25,20 @@ pub const NAME: &str = "objectives";
 /// All objectives of a test as one verdict; `None` if there are none, or other verdicts explain why they
 /// were missed.
 pub(crate) fn of_test(test: &Test, verdicts: &Map<String, Verdict>, record: &Record) -> Option<Verdict> {
-    together_with(ok_fraction(test, record), &test.objectives, verdicts, record)
+    together_with(ok_fraction(test, record), (&test.objectives, test.load.rate), verdicts, record)
 }
 
+/// `rate` is that of the load, or 0 if it has none.
 pub(crate) fn together_with(
     other: Option<Verdict>,
-    wanted: &ObjectivesSection,
+    (wanted, rate): (&ObjectivesSection, f64),
     verdicts: &Map<String, Verdict>,
     record: &Record,
 ) -> Option<Verdict> {
     let all = [
         other,
         converge_within(wanted, verdicts),
-        answers_per_second(wanted, record),
+        answers_per_second(wanted, rate, record),
         messages_per_operation(wanted, record),
     ];
     let all: Vec<Verdict> = all.into_iter().flatten().collect();
@@ -89,15 +90,27 @@ fn ok_fraction(scenario: &Test, record: &Record) -> Option<Verdict> {
     Some(bounded(FIELD, json!({"limit": limit, "reached": reached}), missed))
 }
 
-fn answers_per_second(wanted: &ObjectivesSection, record: &Record) -> Option<Verdict> {
+fn answers_per_second(wanted: &ObjectivesSection, offered: f64, record: &Record) -> Option<Verdict> {
     const FIELD: &str = "answers-per-second";
     let limit = wanted.answers_per_second?;
     let answers: u64 = record.clients.iter().map(|client| client.ok).sum();
     let seconds = record.load_end_ns.saturating_sub(record.load_start_ns) as f64 / 1e9;
     let rate = if seconds > 0.0 { answers as f64 / seconds } else { 0.0 };
-    let missed = (rate < limit)
+    let missed = (rate.max(without_chance(offered, answers, record)) < limit)
         .then(|| format!("throughput was {rate:.1} operations per second; `{FIELD}` is {limit}"));
     Some(bounded(FIELD, json!({"limit": limit, "reached": rate}), missed))
+}
+
+/// The throughput if exactly `offered` operations had arrived each second. Random arrivals fall short of that as often as
+/// not, and the last responses come after the time limit.
+fn without_chance(offered: f64, answers: u64, record: &Record) -> f64 {
+    let planned: u64 = record.planned.values().sum();
+    let Some(deadline) = record.deadline_ns.filter(|_| planned > 0) else { return 0.0 };
+    // A system that could not keep up has used the time after the limit for its backlog.
+    let has_backlog = record.capacity.is_some_and(|capacity| capacity.prompt < 0.5);
+    let end = if has_backlog { record.load_end_ns.max(deadline) } else { deadline };
+    let in_time = (deadline - record.load_start_ns) as f64 / (end - record.load_start_ns).max(1) as f64;
+    offered * (answers as f64 / planned as f64).min(1.0) * in_time
 }
 
 fn messages_per_operation(wanted: &ObjectivesSection, record: &Record) -> Option<Verdict> {
@@ -148,7 +161,7 @@ mod tests {
         let wanted =
             ObjectivesSection { converge_within: limit_ms.map(Span::ms), ..ObjectivesSection::default() };
         let verdicts = Map::from([("convergence".to_owned(), convergence)]);
-        together_with(None, &wanted, &verdicts, &Record::default()).map(|v| {
+        together_with(None, (&wanted, 0.0), &verdicts, &Record::default()).map(|v| {
             assert_eq!(v.checker, NAME);
             assert_eq!(v.validity == Validity::Invalid, !v.anomalies.is_empty());
             (v.validity, v.reason.unwrap_or_default())
@@ -169,7 +182,7 @@ mod tests {
         let wanted = ObjectivesSection { messages_per_operation: Some(2.5), ..ObjectivesSection::default() };
         let judge = |messages| {
             let record = Record { messages, load_operations: 10, ..Record::default() };
-            together_with(None, &wanted, &Map::new(), &record).map(|verdict| verdict.validity)
+            together_with(None, (&wanted, 0.0), &Map::new(), &record).map(|verdict| verdict.validity)
         };
         let [few, many, none] = [Some(25), Some(26), None].map(judge);
         assert_eq!(
@@ -184,9 +197,29 @@ mod tests {
         let judge = |ok| {
             let clients = vec![crate::runner::record::Stint { ok, ..Default::default() }; 2];
             let record = Record { clients, load_end_ns: 2_000_000_000, ..Record::default() };
-            together_with(None, &wanted, &Map::new(), &record).map(|verdict| verdict.validity)
+            together_with(None, (&wanted, 0.0), &Map::new(), &record).map(|verdict| verdict.validity)
         };
         assert_eq!((judge(100), judge(99)), (Some(Validity::Valid), Some(Validity::Invalid)));
+    }
+
+    #[test]
+    fn too_few_random_arrivals_are_no_miss_of_the_system() {
+        use crate::runner::{record::Stint, service::Capacity};
+        let wanted = ObjectivesSection { answers_per_second: Some(50.0), ..ObjectivesSection::default() };
+        let judge = |ok, prompt, load_end_ns| {
+            let record = Record {
+                clients: vec![Stint { ok, ..Default::default() }],
+                planned: Map::from([("read".to_owned(), 470)]),
+                capacity: Some(Capacity { prompt, ..Default::default() }),
+                deadline_ns: Some(10_000_000_000),
+                load_end_ns,
+                ..Record::default()
+            };
+            together_with(None, (&wanted, 50.0), &Map::new(), &record).unwrap().validity
+        };
+        assert_eq!(judge(470, 1.0, 10_020_000_000), Validity::Valid);
+        assert_eq!(judge(460, 1.0, 10_020_000_000), Validity::Invalid);
+        assert_eq!(judge(470, 0.1, 11_000_000_000), Validity::Invalid);
     }
 
     #[test]

@@ -58,6 +58,7 @@ impl Args {
     fn test_in(&self, flags: &TestFlags, seed: u64) -> Result<Test, Diagnostic> {
         let test = flags.configure(seed)?;
         let scenario = test.finish()?;
+        scenario.unreachable_throughput().map_or(Ok(()), |why| Err(Diagnostic::plain(why)))?;
         if self.stand_ins {
             notice(format!("`--stand-ins`: {STAND_INS}"));
         }

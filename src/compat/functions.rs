@@ -104,7 +104,7 @@ pub fn judge(history: &Path, plan: &TestPlan, record: Record, folder: &Path) -> 
 
 /// All objectives as one verdict; `None` if there are none, or other verdicts explain why they were missed.
 pub fn objectives(wanted: &Objectives, verdicts: &Map<String, Verdict>, record: &Record) -> Option<Verdict> {
-    analysis::objectives::together_with(None, &wanted.section(), verdicts, record)
+    analysis::objectives::together_with(None, (&wanted.section(), 0.0), verdicts, record)
 }
 
 /// Writes all reports but the text into the run's directory. Returns what could not be written.

@@ -10,7 +10,7 @@
 //! [`crate::analysis::objectives`].
 
 use checkers::properties::{AvailabilityOptions, LatencyObjective, LatencyObjectives};
-use nemesis::{Span, Surge};
+use nemesis::{AnyFault, Plan, Planned, Span, Surge};
 use serde::{Deserialize, Serialize};
 
 /// What is demanded; nothing by default.
@@ -110,9 +110,35 @@ impl ObjectivesSection {
     }
 }
 
+impl super::Test {
+    /// Why a run of it would miss its throughput whatever the system does, if so. `bench` chooses the rates itself, so
+    /// this is no mistake in the file.
+    pub(crate) fn unreachable_throughput(&self) -> Option<String> {
+        let (wanted, rate) = (self.objectives.answers_per_second?, self.load.rate);
+        let factors = |plan: Plan<AnyFault>| {
+            plan.faults().filter_map(Planned::surge).map(|surge| surge.factor).fold(1.0, f64::max)
+        };
+        (rate > 0.0 && wanted > rate * self.plan().map_or(1.0, factors)).then(|| {
+            format!(
+                "the objective `throughput` is {wanted}, but the load sends only {rate} operations per second: raise \
+                 `load.rate`, or set it to 0 for a closed loop"
+            )
+        })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use crate::installed;
+
+    #[test]
+    fn a_throughput_above_the_rate_cannot_be_reached() {
+        let is_refused = |rate: u32| {
+            let text = format!("{{load: {{rate: {rate}}}, objectives: {{throughput: 50}}}}");
+            installed::parse("test.yaml", &text).unwrap().unreachable_throughput().is_some()
+        };
+        assert_eq!([49, 50, 0].map(is_refused), [true, false, false]);
+    }
 
     #[test]
     fn either_spelling_is_read_and_mistakes_are_shown_where_they_stand() {
