@@ -18,7 +18,7 @@ pub mod logs;
 pub mod node_watch;
 pub(crate) mod notes;
 pub(crate) mod options;
-mod pacer;
+pub(crate) mod pacer;
 pub mod progress;
 pub(crate) mod record;
 pub(crate) mod resources;

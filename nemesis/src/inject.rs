@@ -267,12 +267,7 @@ impl Nemesis {
         origin: u64,
         stop: CancellationToken,
     ) -> Vec<Receipt<AnyKind>> {
-        // What slowed links down must be seen to be gone: that needs something to compare with.
-        if schedule.steps.iter().any(|step| step.fault.kind() == FaultKind::Slow) {
-            let links = all_links(self.cluster.nodes());
-            let calm = self.probe_all(links.iter().collect()).await;
-            *self.calm.lock() = calm;
-        }
+        self.probe_calm_links(&schedule.steps).await;
         let _listening = self.listen(&schedule.steps, &stop);
         let supervises = |fault: &AnyFault| matches!(fault, AnyFault::Message(_) | AnyFault::Call(_));
         if !schedule.steps.iter().any(|step| supervises(step.fault.untriggered())) {
@@ -284,6 +279,28 @@ impl Nemesis {
             self.all_steps(schedule, origin, stop.clone()).await
         };
         join(steps, self.restart_supervised(&done, &stop)).await.0
+    }
+
+    /// Measures the links before any of these steps slows them down. Healing is compared with that.
+    #[doc(hidden)]
+    pub async fn probe_calm_links(&self, steps: &[Step<AnyFault>]) {
+        if steps.iter().any(|step| step.fault.kind() == FaultKind::Slow) {
+            let links = all_links(self.cluster.nodes());
+            let calm = self.probe_all(links.iter().collect()).await;
+            *self.calm.lock() = calm;
+        }
+    }
+
+    /// Carries out one step without a trigger, for a caller that decides the times during the run. It has no receipt
+    /// if the run was stopped first. Call [`Nemesis::probe_calm_links`] before the first.
+    #[doc(hidden)]
+    pub async fn run_step(
+        &self,
+        step: Step<AnyFault>,
+        origin: u64,
+        stop: CancellationToken,
+    ) -> Option<Receipt<AnyKind>> {
+        self.steps(vec![step], origin, stop).await.pop()
     }
 
     async fn all_steps(

@@ -8,6 +8,7 @@
 //! anything else. Pure: judged from the operations, the receipts of the faults and the plan.
 
 mod guard;
+mod slow_starts;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -20,6 +21,7 @@ use crate::{
 use checkers::{Op, OpOutcome, Operation, Verdict};
 pub(crate) use guard::{Guard, GuardKind, NAME};
 use nemesis::{AnyKind, FaultKind, Planned, Schedule};
+pub(super) use slow_starts::blame_slow_starts;
 use sorted::Set;
 use std::collections::BTreeMap;
 pub(super) use steps::missed_steps;

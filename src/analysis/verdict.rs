@@ -54,10 +54,11 @@ pub(crate) fn assess(
         .chain(triggers::unfired(plan, record, &notes.misses))
         .chain(guards::missed_steps(plan, record, &notes.misses))
         .collect();
-    let guards = guards::tripped(
+    let mut guards = guards::tripped(
         &Evidence::of(plan, &plan.schedule.built_in(), operations, record, coverage),
         of_test,
     );
+    guards::blame_slow_starts(&mut guards, record, notes);
     Ok(Assessment { verdicts, guards })
 }
 

@@ -119,6 +119,7 @@ fn finish(mut file: TestFile) -> Result<Test> {
         file.set("load.time-limit", Some(TIME_LIMIT), |test| &mut test.load.time_limit);
     }
     let mut test = Test { matrix: MatrixSection::default(), ..file.finish()? };
+    test.context.keeps_times = true;
     if !is_given(&file, "system.sql.forms") {
         // Pauses between statements would count as latency, and dilute a regression.
         test = Some(test.with_forms(&[]).unwrap_or(test.clone())).filter(Test::is_runnable).unwrap_or(test);

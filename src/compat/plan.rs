@@ -47,7 +47,18 @@ impl From<&TestPlan> for RunPlan {
             ..
         } = plan.clone();
         let (scenario, faults, schedule) = ((&scenario).into(), full_plan, full_schedule);
-        RunPlan { scenario, seed, nodes, voters, faults, schedule, clients, stretched, caveats }
+        RunPlan {
+            scenario,
+            seed,
+            nodes,
+            voters,
+            faults,
+            schedule,
+            clients,
+            stretched,
+            caveats,
+            adaptation: None,
+        }
     }
 }
 

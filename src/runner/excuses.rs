@@ -1,7 +1,7 @@
 //! Which faults excuse a node that exits, cannot start or no longer serves. Pure.
 
 use crate::scenario::{Test, life_cycle::is_upgrade};
-use nemesis::{AnyFault, AnyKind, FaultKind, Notice, Planned, Receipt, Schedule};
+use nemesis::{AnyFault, AnyKind, FaultKind, Notice, Planned, Receipt, Step};
 use std::collections::BTreeMap;
 
 /// When a node first served an operation after a step, by the step and the node.
@@ -31,13 +31,13 @@ pub(super) enum Leeway {
 pub(super) struct Excuses(Vec<Leeway>, Returns);
 
 impl Excuses {
-    pub(super) fn new(test: &Test, schedule: &Schedule<AnyFault>) -> Self {
+    pub(super) fn new(test: &Test, steps: &[Step<AnyFault>]) -> Self {
         let (listed, actions) = (test.listed_faults(), test.actions());
         let of = |fault: &AnyFault| match fault.kind().to_string() {
             name if actions.contains(&name) => Leeway::None,
             name => leeway(fault, !test.has_drawn_plan(), listed.contains(&name)),
         };
-        Excuses(schedule.steps.iter().map(|step| of(&step.fault)).collect(), Returns::new())
+        Excuses(steps.iter().map(|step| of(&step.fault)).collect(), Returns::new())
     }
 
     pub(super) fn with_returns(self, returns: &Returns) -> Self {
@@ -167,7 +167,7 @@ fn leeway(fault: &AnyFault, is_asked: bool, is_listed: bool) -> Leeway {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use nemesis::{Effect, Span, Step};
+    use nemesis::{Effect, Schedule, Span};
 
     pub(in crate::runner) const SECOND: u64 = 1_000_000_000;
 

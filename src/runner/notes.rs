@@ -20,6 +20,8 @@ pub(crate) struct Notes {
     pub(crate) settling: Settling,
     /// The steps that other faults kept from their targets.
     pub(crate) misses: Vec<nemesis::Miss>,
+    /// What became of the schedule of a built-in plan.
+    pub(crate) adapted: Option<crate::scenario::plan::adaptation::Adapted>,
     /// When the last fault was healed, by [`crate::time::now`].
     pub(crate) healed_at: Option<u64>,
     /// Reads and their results, which the next run on this cluster must still find.

@@ -5,7 +5,9 @@
 //! ```
 //! The rest keeps enough of the load served for the guards to give a verdict.
 
+mod built_in;
 mod rounds;
+pub(crate) mod timetable;
 
 use super::{crashes::ExitWatch, record::Leader, service::Duty, worker::Shared};
 use crate::{

@@ -157,7 +157,7 @@ impl Progress {
                 let text = format!(
                     "{}s/{}s  {rate:.0} ops/s  ok {ok}  fail {fail}  info {info}{faults}",
                     seconds(now - start),
-                    seconds(end - start)
+                    seconds(end.max(now) - start)
                 );
                 match &bar {
                     Some(bar) => bar.set_message(plain(&text).into_owned()),

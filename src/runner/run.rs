@@ -191,7 +191,9 @@ impl Trial {
     }
 
     pub(super) fn excuses(&self) -> Excuses {
-        Excuses::new(&self.plan.scenario, &self.plan.schedule).with_returns(&self.notes.lock().returns)
+        let notes = self.notes.lock();
+        let steps = notes.adapted.as_ref().map_or(&self.plan.schedule.steps, |adapted| &adapted.steps);
+        Excuses::new(&self.plan.scenario, steps).with_returns(&notes.returns)
     }
 
     /// The notes so far, without secrets.

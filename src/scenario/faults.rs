@@ -1,5 +1,6 @@
 //! From the `nemesis` of a test to its fault plan, adapted to the system under test.
 
+pub(crate) mod applicable;
 mod single;
 
 use super::{
@@ -20,7 +21,8 @@ use crate::{
     },
 };
 use nemesis::{
-    AnyFault, FaultKind, LinkShape, MessageKind, NodeName, Planned, Range, Shape, Span, Surge, Target,
+    AnyFault, AnyKind, FaultKind, LinkShape, MessageKind, NodeName, Planned, Range, Shape, Span, Surge,
+    Target,
 };
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -38,10 +40,11 @@ fn needs_no_pods(name: &str) -> Result<(), String> {
     }
 }
 
-/// The plan without the faults that the system does not claim to survive, and a warning for each
+/// The plan without the faults that cannot apply or that the system does not claim to survive, and a warning for each
 /// kind that was removed.
 pub(crate) fn resolve(s: &Test) -> Result<(Plan, Vec<String>), String> {
-    let (mut plan, known) = (written(s)?, s.faults(&RunContext::default())?);
+    let mut removed = Vec::new();
+    let (mut plan, known) = (written(s, &mut removed)?, s.faults(&RunContext::default())?);
     s.name_nodes(&mut plan)?;
     let names: Vec<NodeName> = s.node_names().into_iter().map(NodeName::from).collect();
     let mut plan = plan.unrolled(&names).map_err(|e| e.to_string())?;
@@ -65,7 +68,6 @@ pub(crate) fn resolve(s: &Test) -> Result<(Plan, Vec<String>), String> {
     hold_last_image(s, &mut plan);
     validate_restarts(s, &plan, &names)?;
     let system = s.system.definition();
-    let mut removed = Vec::new();
     for kind in plan.built_in().kinds() {
         let Err(why) = system.tolerates(kind, s) else { continue };
         if plan.faults().filter(|fault| fault.kind() == kind).any(is_upgrade) {
@@ -75,7 +77,7 @@ pub(crate) fn resolve(s: &Test) -> Result<(Plan, Vec<String>), String> {
         if plan.kinds().is_empty() {
             return Err(format!("`{kind}` does not apply to this cluster: {why}"));
         }
-        removed.push(format!("the fault `{kind}` was removed from the plan for this cluster: {why}"));
+        removed.push(removal(&kind.into(), &why.to_string()));
     }
     s.nemesis.rounds().and_then(|rounds| rounds.mistake(s, &plan)).map_or(Ok(()), Err)?;
     let mut nodes = s.node_names();
@@ -83,6 +85,10 @@ pub(crate) fn resolve(s: &Test) -> Result<(Plan, Vec<String>), String> {
     nodes.extend(plan.names().iter().filter(|name| s.is_alias(name)).map(ToString::to_string));
     plan.validate_structure(&nodes).map_err(|e| e.to_string())?;
     limits::exceeded_by(&plan, s.load.time_limit).map_or(Ok((plan, removed)), Err)
+}
+
+pub(super) fn removal(kind: &AnyKind, why: &str) -> String {
+    format!("the fault `{kind}` was removed from the plan for this cluster: {why}")
 }
 
 /// Refuses a surge that is incomplete or too large. `is_taken` says that the user has a fault of that name.
@@ -115,11 +121,11 @@ fn hold_last_image(s: &Test, plan: &mut Plan) {
     }
 }
 
-/// The plan as the test states it.
-fn written(s: &Test) -> Result<Plan, String> {
+/// The plan as the test states it. `removed` gets a warning for each kind that a built-in plan has lost.
+fn written(s: &Test, removed: &mut Vec<String>) -> Result<Plan, String> {
     match &s.nemesis {
         NemesisSection::Inline(plan) | NemesisSection::InRounds(plan, _) => Ok(Plan::clone(plan)),
-        NemesisSection::Named(names) => literal(names).unwrap_or_else(|| named(names, s)),
+        NemesisSection::Named(names) => literal(names).unwrap_or_else(|| named(names, s, removed)),
     }
 }
 
@@ -169,7 +175,7 @@ impl Test {
 
     /// The nodes, roles and services that its plan names.
     pub(crate) fn planned_names(&self) -> Vec<NodeName> {
-        written(self).map(|plan| plan.names().into_iter().collect()).unwrap_or_default()
+        written(self, &mut vec![]).map(|plan| plan.names().into_iter().collect()).unwrap_or_default()
     }
 }
 
@@ -195,36 +201,42 @@ pub(super) fn literal(text: &str) -> Option<Result<Plan, String>> {
 }
 
 /// The plan of a name, a file, or a comma-separated list of them.
-fn named(names: &str, s: &Test) -> Result<Plan, String> {
+fn named(names: &str, s: &Test, removed: &mut Vec<String>) -> Result<Plan, String> {
     match names.rsplit_once(',').filter(|_| !Path::new(names).exists()) {
-        Some((others, last)) => others.rsplit(',').try_fold(one(last.trim(), s)?, |plan, name| {
-            combine(one(name.trim(), s)?, plan).map_err(|key| {
+        Some((others, last)) => others.rsplit(',').try_fold(one(last.trim(), s, removed)?, |plan, name| {
+            combine(one(name.trim(), s, removed)?, plan).map_err(|key| {
                 format!(
                     "the plans `{names}` cannot be combined, since they differ in `{key}`; write one plan"
                 )
             })
         }),
-        None => one(names, s),
+        None => one(names, s, removed),
     }
 }
 
-fn one(name: &str, s: &Test) -> Result<Plan, String> {
+/// The plan that Tribunal has for a name, if any.
+fn built_in(name: &str, s: &Test) -> Result<Option<Plan>, String> {
     if let Some((_, text)) = nemesis::all_plans().find(|plan| plan.0 == name) {
-        return serde_yaml::from_str(text).map(|plan| turns::aim(s, plan)).map_err(|e| e.to_string());
+        return serde_yaml::from_str(text).map(|plan| Some(turns::aim(s, plan))).map_err(|e| e.to_string());
+    }
+    let plan = match (s.faults(&RunContext::default())?.get(name), MessageKind::named(name)) {
+        (Some(fault), _) if name == ROLLOUT && s.is_fault_of_pods(name) => single::rollout(s, &fault.doc)?,
+        (Some(fault), _) => turns::aim(s, single::plan(name, &fault.doc, s.load.time_limit)?),
+        (None, Some(kind)) => single::at_messages(kind)?,
+        (None, None) if name == Surge::NAME => single::surge(s.load.time_limit)?,
+        (None, None) => return Ok(None),
+    };
+    Ok(Some(plan))
+}
+
+fn one(name: &str, s: &Test, removed: &mut Vec<String>) -> Result<Plan, String> {
+    if let Some(plan) = built_in(name, s)? {
+        let (plan, mut warnings) = applicable::reduce(s, name, plan)?;
+        warnings.retain(|warning| !removed.contains(warning));
+        removed.append(&mut warnings);
+        return Ok(plan);
     }
     let known = s.faults(&RunContext::default())?;
-    if let Some(fault) = known.get(name) {
-        if name == ROLLOUT && s.is_fault_of_pods(name) {
-            return single::rollout(s, &fault.doc);
-        }
-        return Ok(turns::aim(s, single::plan(name, &fault.doc, s.load.time_limit)?));
-    }
-    if let Some(kind) = MessageKind::named(name) {
-        return single::at_messages(kind);
-    }
-    if name == Surge::NAME {
-        return single::surge(s.load.time_limit);
-    }
     needs_no_pods(name)?;
     if !yaml::is_path(name) {
         let mut names: Vec<&str> = nemesis::all_plans().map(|p| p.0).collect();
@@ -292,7 +304,7 @@ pub(crate) fn long_fault(s: &Test) -> Option<Duration> {
 /// The time limit of a test that gives none: the usual one, plus room for a long leader fault or a rollout.
 pub(super) fn default_time_limit(s: &Test) -> Span {
     let has_rollout = |plan: Plan| plan.custom().any(|fault| fault.fault == ROLLOUT);
-    let rolls_out = s.is_fault_of_pods(ROLLOUT) && written(s).is_ok_and(has_rollout);
+    let rolls_out = s.is_fault_of_pods(ROLLOUT) && written(s, &mut vec![]).is_ok_and(has_rollout);
     let rollout = if rolls_out { Duration::from_secs(60) } else { Duration::ZERO };
     Span(unpaced_time_limit(s).0 + super::plan::pace::extra_time(s) + rollout)
 }
@@ -300,7 +312,14 @@ pub(super) fn default_time_limit(s: &Test) -> Span {
 /// The plan of a test that names only built-in plans. A plan that the user wrote keeps its times.
 pub(super) fn built_in_plan(s: &Test) -> Option<Plan> {
     let NemesisSection::Named(names) = &s.nemesis else { return None };
-    (!yaml::is_path(names) && literal(names).is_none()).then(|| named(names, s).ok())?
+    (!yaml::is_path(names) && literal(names).is_none()).then(|| named(names, s, &mut vec![]).ok())?
+}
+
+/// The kinds that the plans of a test are for, if it names only built-in plans.
+pub(super) fn purposes(s: &Test) -> Option<Vec<AnyKind>> {
+    let (NemesisSection::Named(names), _) = (&s.nemesis, built_in_plan(s)?) else { return None };
+    let plans = names.split(',').filter_map(|name| built_in(name.trim(), s).ok()?);
+    Some(plans.flat_map(|plan| applicable::purpose(&plan)).collect())
 }
 
 fn unpaced_time_limit(s: &Test) -> Span {

@@ -6,6 +6,7 @@
 //! A black-box run is not deterministic: when operations meet and what they return depends on the
 //! machine. The plan is: same seed, same faults at the same times, same stream of requests.
 
+pub(crate) mod adaptation;
 pub(super) mod pace;
 mod stretch;
 pub(super) mod turns;
@@ -13,6 +14,7 @@ pub(super) mod turns;
 #[doc(hidden)]
 pub use crate::compat::plan::TestPlan;
 use crate::scenario::{Environment, NemesisSection, Test, claims, faults, rounds::aliases, triggers};
+use adaptation::Adaptation;
 use anyhow::Result;
 use nemesis::{AnyFault, FaultKind, NodeName, Plan, Planned, Schedule, Span, Step};
 use rand::SeedableRng;
@@ -41,6 +43,8 @@ pub(crate) struct RunPlan {
     pub(crate) stretched: Option<Span>,
     /// Where the run differs from what was asked. Shown before the run and next to its verdict.
     pub(crate) caveats: Vec<String>,
+    /// How the run may deviate from `schedule`.
+    pub(crate) adaptation: Option<Adaptation>,
 }
 
 /// One client.
@@ -99,6 +103,7 @@ impl RunPlan {
     pub(crate) fn new(scenario: &Test, seed: u64) -> Result<RunPlan> {
         scenario.try_workload().map_err(anyhow::Error::msg)?;
         let (faults, mut caveats) = faults::resolve(scenario).map_err(anyhow::Error::msg)?;
+        caveats.extend(scenario.context.unused_file.clone());
         if scenario.system.has_own_claim() {
             caveats.extend(claims::unverified(scenario));
         }
@@ -118,7 +123,8 @@ impl RunPlan {
         caveats.extend(scenario.system.definition().warnings(scenario));
         caveats.extend(faults::not_injected(scenario));
         caveats.extend(scenario.lasting_changes(&faults));
-        let mut plan = RunPlan { caveats, ..RunPlan::with_any(scenario, faults, seed) };
+        let adaptation = Adaptation::of(scenario, &faults);
+        let mut plan = RunPlan { caveats, adaptation, ..RunPlan::with_any(scenario, faults, seed) };
         let failover = std::time::Duration::from_nanos(scenario.system.failover_ns());
         let stretch =
             |wanted| stretch::schedule(&plan.faults, scenario.load.time_limit, failover, wanted, seed);
@@ -159,7 +165,18 @@ impl RunPlan {
         clients.iter_mut().for_each(|client| client.fails_over |= scenario.load.all_fail_over);
         let mut scenario = Test { seed: Some(seed), ..scenario.clone() };
         scenario.restate_plan(NemesisSection::with_rounds(&faults, rounds.cloned()));
-        RunPlan { scenario, seed, nodes, voters, faults, schedule, clients, stretched: None, caveats: vec![] }
+        RunPlan {
+            scenario,
+            seed,
+            nodes,
+            voters,
+            faults,
+            schedule,
+            clients,
+            stretched: None,
+            caveats: vec![],
+            adaptation: None,
+        }
     }
 
     /// A name that tells this run from others on the same machine.

@@ -10,17 +10,18 @@
 #[doc(hidden)]
 pub use crate::compat::functions::machine_refusal as refusal;
 use crate::{
-    scenario::{ClusterSection, Environment, Test, triggers, untrapped::DirectLinks},
+    scenario::{
+        ClusterSection, Environment, Test,
+        faults::applicable::{NO_LIMITS, NO_PACKETS, lacking},
+        triggers,
+        untrapped::DirectLinks,
+    },
     sim,
 };
 use hosts::{docker::compose::DATA_IS_ITS_OWN, kubernetes, machine, processes::NO_TWINS, trap};
 use nemesis::{Capability, Trigger};
 use sorted::Set;
 use std::{cell::RefCell, collections::BTreeMap, fmt::Write};
-
-const NO_LIMITS: &str = "CPU and memory limits need the Docker engine: use docker";
-const NO_PACKETS: &str = "the links of `process` are TCP proxies, which lose, duplicate, reorder and corrupt no packets: \
-    use netns, docker or ssh";
 
 /// Whether something can be done.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -109,15 +110,11 @@ pub(crate) fn cluster_refusal(cluster: &ClusterSection, needs: &Set<Capability>)
 
 /// Why no machine can carry out a test, if so.
 pub(crate) fn refusal_anywhere(on: Environment, needs: &Set<Capability>) -> Option<String> {
-    use {Capability::*, Environment::*};
     needs.iter().find_map(|need| {
-        let why = match (on, need) {
-            (Sim, _) => sim::supports(*need).err()?,
-            (Process, Loss | Scramble) => NO_PACKETS.to_owned(),
-            (Process | Netns | Ssh, Cpu | Memory) => NO_LIMITS.to_owned(),
-            (Netns | Docker | Ssh, Twin) => NO_TWINS.to_owned(),
+        let why = match on {
+            Environment::Sim => sim::supports(*need).err()?,
             // Kubernetes has a check of its own, which a dry run makes too.
-            _ => return None,
+            _ => lacking(on, *need)?.to_owned(),
         };
         Some(cannot(*need, on, &why))
     })

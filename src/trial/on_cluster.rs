@@ -109,9 +109,11 @@ impl Run<'_> {
             if let Some(paced) = &record.paced {
                 plan.restate(paced);
             }
+            let is_adapted = trial.notes.lock().adapted.as_ref().is_some_and(|adapted| plan.adapt(adapted));
+            let is_restated = of_run.pacing.is_some() || is_adapted;
             // A test with rounds repeats its run better than the resulting times would.
-            let repeatable = if of_run.pacing.is_some() { &plan.scenario } else { &trial.plan.scenario };
-            if of_run.pacing.is_some() {
+            let repeatable = if is_restated { &plan.scenario } else { &trial.plan.scenario };
+            if is_restated {
                 store.write("test.yaml", serde_yaml::to_string(&repeatable.to_stored()?)?)?;
             }
             if let Some(hang) = &mut record.hang {

@@ -194,7 +194,10 @@ fn start_faults(
     let (nemesis, plan, stop) =
         (run.nemesis.clone().with_surges(surges), run.trial.plan.clone(), stop.clone());
     let (pacing, rounds) = (run.trial.options.pacing.clone(), plan.scenario.nemesis.rounds().cloned());
-    if pacing.is_none() && rounds.is_none() {
+    // A run that lists calls or messages needs the nemesis to count them.
+    let is_counted = run.trial.tripwire.is_some() || run.trial.options.needs_tap(&plan);
+    let adaptation = plan.adaptation.clone().filter(|_| pacing.is_none() && !is_counted);
+    if pacing.is_none() && rounds.is_none() && adaptation.is_none() {
         return task::spawn(async move { (nemesis.run_any(&plan.schedule, start, stop).await, None) });
     }
     let (shared, leaders, exits) = (run.shared.clone(), observers.leaders.clone(), run.exits.clone());
@@ -208,6 +211,14 @@ fn start_faults(
         set_up_ns,
         is_hurried: run.trial.options.is_hurried,
     };
+    if let Some(adaptation) = adaptation {
+        let (cluster, notes) = (run.trial.defendant.clone(), run.trial.notes.clone());
+        return task::spawn(async move {
+            let (receipts, adapted) = pacer.run_built_in(&adaptation, &*cluster).await;
+            notes.lock().adapted = Some(adapted);
+            (receipts, None)
+        });
+    }
     task::spawn(async move {
         let (receipts, paced) = match pacing {
             Some(pacing) => pacer.run(&pacing).await,

@@ -250,6 +250,14 @@ impl Arrivals {
         (source.start, source.due, source.end) = (start, start, end);
     }
 
+    /// Ends the load later than planned, unless a client has been told that it is over.
+    pub(crate) fn extend(&self, end: u64) {
+        let mut source = self.lock();
+        if source.due < source.end {
+            source.end = source.end.max(end);
+        }
+    }
+
     /// Ends the load earlier than planned.
     pub(crate) fn close(&self, end: u64) {
         let mut source = self.lock();

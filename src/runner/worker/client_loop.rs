@@ -57,7 +57,7 @@ pub(crate) async fn load_on(
             Some((_, client)) => Some(Ok(client)),
             // A program that is slow to start must not hold up the end of the load.
             None if shared.client_programs => {
-                let left = Duration::from_nanos(end.saturating_sub(began));
+                let left = Duration::from_nanos(shared.arrivals.window().1.saturating_sub(began));
                 stop.run_until_cancelled(timeout(left, shared.connect(&session))).await.flatten()
             }
             None => Some(shared.connect(&session).await),
