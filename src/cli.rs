@@ -33,6 +33,7 @@ mod settings;
 mod shrink;
 mod sim;
 mod spellings;
+mod store;
 mod try_system;
 mod words;
 

@@ -19,6 +19,7 @@ use std::{
     io,
     os::unix::fs::{FileTypeExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
+    sync::Once,
     time::Duration,
 };
 
@@ -32,6 +33,17 @@ pub struct Store {
 pub(crate) fn is_run_directory(path: &Path) -> bool {
     let time = path.file_name().and_then(|name| name.to_str()?.split_once('Z')?.0.split_once('T'));
     time.is_some_and(|(day, _)| day.len() == 8 && day.parse::<u32>().is_ok()) && path.join("nodes").is_dir()
+}
+
+/// Whether a path is a link that [`Store::create`] has made. Its run may have been deleted since.
+fn is_link_to_run(link: &Path) -> bool {
+    const TIME: &str = "00000000T000000.000Z";
+    let Ok(target) = fs::read_link(link) else { return false };
+    let name = target.file_name().unwrap_or_default().to_string_lossy();
+    let is_time = name.replace(|c: char| c.is_ascii_digit(), "0").starts_with(TIME);
+    // A caller may name a folder as it likes. Such a one is known by what `create` puts into it.
+    let is_below_base = target.is_relative() && target.components().count() == 2;
+    is_below_base && (is_time || link.join("nodes").is_dir()) || is_time && link.join("test.yaml").exists()
 }
 
 impl Store {
@@ -64,14 +76,21 @@ impl Store {
     }
 
     /// `latest` is a convenience: that it cannot be made (another run is making it too) ends no
-    /// run.
+    /// run. The base may be a directory of the user's, with a `latest` of its own, which stays.
     fn point_latest(&self, base: &Path) {
+        let latest = base.join("latest");
+        if latest.symlink_metadata().is_ok() && !is_link_to_run(&latest) {
+            static WARNED: Once = Once::new();
+            let place = latest.display();
+            return WARNED
+                .call_once(|| errln!("warning: {place} is not Tribunal's, so it will not lead to this run"));
+        }
         let temporary = base.join(format!(".latest-{}", std::process::id()));
         let _ = fs::remove_file(&temporary);
         let target =
             self.folder.strip_prefix(base.canonicalize().unwrap_or_default()).unwrap_or(&self.folder);
         if std::os::unix::fs::symlink(target, &temporary).is_ok() {
-            let _ = fs::rename(&temporary, base.join("latest"));
+            let _ = fs::rename(&temporary, latest);
         }
     }
 
@@ -84,7 +103,9 @@ impl Store {
         }
         if remove_empty(&self.folder) {
             let _ = self.folder.parent().map(fs::remove_dir);
-            let _ = Some(base.join("latest")).filter(|link| !link.exists()).map(fs::remove_file);
+            let _ = Some(base.join("latest"))
+                .filter(|link| !link.exists() && is_link_to_run(link))
+                .map(fs::remove_file);
         }
     }
 
@@ -212,6 +233,26 @@ mod tests {
         assert_ne!(one.folder(), two.folder());
         two.write("results.json", "{}").unwrap();
         assert_eq!(fs::read_to_string(base.path().join("latest/results.json")).unwrap(), "{}");
+    }
+
+    #[test]
+    fn only_a_link_to_a_run_is_replaced_as_latest() {
+        let base = tempfile::tempdir().unwrap();
+        let latest = base.path().join("latest");
+        let create = || Store::create(base.path(), "register", "20260101T000000.000Z").unwrap();
+        fs::write(&latest, "1.2").unwrap();
+        create();
+        assert_eq!(fs::read_to_string(&latest).unwrap(), "1.2");
+        for (target, stays) in
+            [("releases/v2", true), ("20260101", true), ("old/20250101T000000.000Z-2", false)]
+        {
+            fs::remove_file(&latest).unwrap();
+            std::os::unix::fs::symlink(target, &latest).unwrap();
+            let store = create();
+            assert_eq!(fs::read_link(&latest).unwrap() == Path::new(target), stays, "{target}");
+            store.discard_if_unused(base.path());
+            assert_eq!(latest.is_symlink(), stays, "{target}");
+        }
     }
 
     #[test]

@@ -140,6 +140,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         subjects.iter().try_for_each(|subject| describe(subject, seed, &args))?;
         return Ok(exit::VALID);
     }
+    super::store::admit(args.output.store.get())?;
     subjects.iter().try_for_each(|subject| gain_privileges(subject.test.cluster.on))?;
     let root = args.output.store.get();
     let slug = Test { name: format!("{name}-bench"), ..Test::default() }.slug();
@@ -217,5 +218,5 @@ fn write(summary: &Summary, store: &Store, root: &Path) -> Result<()> {
     store.write("report.html", report::page(summary))?;
     let junit = report::junit(summary);
     store.write("junit.xml", &junit)?;
-    Ok(fs::write(root.join("junit.xml"), junit)?)
+    super::store::write_junit(root, &junit)
 }

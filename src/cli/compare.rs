@@ -158,6 +158,7 @@ fn describe(variants: &Variants, side: usize, args: &Args) -> Result<(), Failure
 }
 
 fn create_store(root: &Path, name: &str) -> Result<Store> {
+    super::store::admit(root)?;
     let slug = Test { name: format!("{name}-compare"), ..Test::default() }.slug();
     let store = Store::create(root, &slug, &folder_name(&time_of_day()))?;
     fs::remove_dir(store.file("nodes"))?;
@@ -192,5 +193,5 @@ fn write(comparison: &Comparison, store: &Store, root: &Path) -> Result<()> {
     store.write("report.html", page::render(comparison))?;
     let junit = report::junit(comparison);
     store.write("junit.xml", &junit)?;
-    Ok(fs::write(root.join("junit.xml"), junit)?)
+    super::store::write_junit(root, &junit)
 }

@@ -85,12 +85,10 @@ fn write(path: &Path, history: &History, format: Format) -> anyhow::Result<()> {
         return fill(File::create(path).with_context(context)?, history, format).with_context(context);
     }
     let mut name = path.as_os_str().to_owned();
-    name.push(".part");
+    name.push(format!(".{}.part", std::process::id()));
     let part = PathBuf::from(name);
-    let written = File::create(&part)
-        .map_err(anyhow::Error::from)
-        .and_then(|file| fill(file, history, format))
-        .and_then(|()| Ok(std::fs::rename(&part, path)?));
+    let file = File::create_new(&part).with_context(context)?;
+    let written = fill(file, history, format).and_then(|()| Ok(std::fs::rename(&part, path)?));
     if written.is_err() {
         // What was written so far is of no use; that it cannot be removed is the smaller trouble.
         let _ = std::fs::remove_file(&part);

@@ -176,6 +176,7 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         pods.inspect(|pods| pods.describe());
         return describe(&subject, &settings, &args.output).map(|()| exit::VALID);
     }
+    super::store::admit(root)?;
     if let Some(pods) = pods {
         return pods.run();
     }
@@ -330,5 +331,5 @@ fn write(summary: &Summary, files: &FindingFiles<'_>, store: &Store, root: &Path
     store.write("report.html", report::page(summary))?;
     let junit = report::junit(summary);
     store.write("junit.xml", &junit)?;
-    Ok(fs::write(root.join("junit.xml"), junit)?)
+    super::store::write_junit(root, &junit)
 }

@@ -159,6 +159,7 @@ fn test(args: Args, server: Server) -> Result<u8, Failure> {
     levels.retain(|level| !not_offered.contains_key(level.name()));
 
     let root = output.store.get();
+    super::store::admit(root)?;
     let store = Store::create(root, "isolation", &folder_name(&time_of_day()))?;
     fs::remove_dir(store.file("nodes"))?;
     let runner = runner(&runtime, Options { quiet: true, ..Options::new(store.file("runs"))? });
@@ -292,5 +293,5 @@ fn write(table: &Table, runs: &[Run], store: &Store, root: &Path) -> Result<()> 
     let verdicts = Vec::from_iter(table.levels.iter().map(Level::verdict));
     let junit = junit::render_after("isolation", &verdicts, &Vec::from_iter(results.map(Ok)));
     store.write("junit.xml", &junit)?;
-    Ok(fs::write(root.join("junit.xml"), junit)?)
+    super::store::write_junit(root, &junit)
 }

@@ -58,6 +58,7 @@ struct Listed<'a> {
 
 pub(super) fn main(args: Args) -> Result<u8, Failure> {
     let (campaign, sources) = gather::read(&args.stores).or_arguments()?;
+    super::store::admit(&args.store)?;
     let store = open(&args.store)?;
     let records = copy_runs(&sources, &store)?;
     records.iter().try_for_each(|record| gather::keep(record, &store))?;
@@ -171,10 +172,8 @@ impl Merged {
     pub(super) fn publish(&self, store: &Path) -> u8 {
         let stored =
             |outcome: &RunSummary| fs::read_to_string(outcome.folder.as_ref()?.join("junit.xml")).ok();
-        let file = store.join("junit.xml");
-        let written = junit::render(&self.campaign, &self.outcomes, stored).and_then(|xml| {
-            fs::write(&file, xml).with_context(|| format!("cannot write {}", file.display()))
-        });
+        let written = junit::render(&self.campaign, &self.outcomes, stored)
+            .and_then(|xml| super::store::write_junit(store, &xml));
         if let Err(error) = written.and_then(|()| batch::tell_github(&self.outcomes)) {
             errln!("warning: {error:#}");
         }

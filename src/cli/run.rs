@@ -174,6 +174,7 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         }
         return Ok(exit::VALID);
     }
+    super::store::admit(args.output.store.get())?;
     if let Some(pods) = pods {
         return pods.run();
     }

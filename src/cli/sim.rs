@@ -150,6 +150,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             seeds.start()
         )));
     }
+    args.out.iter().try_for_each(|folder| admit(folder, &seeds))?;
     let only = args.operations.as_ref().map(|Numbers(only)| only.clone());
     if let Some(file) = &args.history {
         write(file, &sim::bytes(&sim::execute(&plan, only.clone()).history)?)?;
@@ -251,6 +252,25 @@ pub(super) fn simulable(test: Test) -> anyhow::Result<Test> {
 
 fn write(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
     std::fs::write(path, bytes).with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// Refuses a directory in which [`save`] could replace a file of the user's. Its own come in pairs.
+fn admit(folder: &Path, seeds: &RangeInclusive<u64>) -> Result<(), Refused> {
+    let is_users = |file: &PathBuf| {
+        let seed = file.file_stem().and_then(|stem| stem.to_str()?.strip_prefix("seed-")?.parse().ok());
+        let history = file.with_extension("jsonl");
+        seed.is_some_and(|seed| seeds.contains(&seed))
+            && file.extension().is_some_and(|extension| extension == "yaml" || extension == "jsonl")
+            && (!history.exists() || super::store::is_foreign(&history, r#""format":"tribunal-history""#))
+    };
+    let mut files = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    files.find(is_users).map_or(Ok(()), |file| {
+        let advice = "move it, or choose another directory with --out";
+        Err(Refused(format!(
+            "{} was not written by Tribunal, and could be replaced: {advice}",
+            file.display()
+        )))
+    })
 }
 
 /// Writes the plan and the history of a failure into a directory. Returns the plan's path.

@@ -25,7 +25,7 @@ use std::{
 };
 
 /// The directory of the clusters, next to those of the runs.
-const HOMES: &str = ".clusters";
+const HOMES: &str = ".tribunal-clusters";
 /// A cluster is ended once its logs, which every run copies, have so many bytes.
 const MOST_LOGGED: u64 = 32 << 20;
 
