@@ -12,10 +12,11 @@ use crate::{
     analysis::judge::Results,
     campaign::RunSummary,
     exit,
-    report::{columns::paragraph, junit},
+    report::{columns::paragraph, junit, markdown::list},
     shards::record::word,
 };
-use anyhow::{Context, Result};
+use anyhow::Result;
+use quick_junit::TestSuite;
 use std::{fmt::Write as _, fs::OpenOptions, io::Write as _, path::Path};
 
 /// The commands that repeat a run or its findings.
@@ -39,16 +40,23 @@ pub(super) fn shown(path: &(impl AsRef<Path> + ?Sized)) -> &Path {
 
 /// Writes `junit.xml` into the store: all runs, whatever came of them. Where all were refused there
 /// is nothing to keep, and no store is made.
-pub(super) fn write_junit(all: &[RunSummary], results: &[Option<Results>], store: &Path) -> Result<()> {
+pub(super) fn write_junit(all: &[RunSummary], suites: Vec<TestSuite>, store: &Path) -> Result<()> {
     if all.iter().all(|run| run.exit_code == exit::BAD_ARGUMENTS) {
         return Ok(());
     }
-    let runs: Vec<junit::Run<'_>> = (all.iter().zip(results))
-        .map(|(run, results)| results.as_ref().ok_or_else(|| (run.title(), &*run.reason)))
-        .collect();
-    std::fs::create_dir_all(store)?;
-    let file = store.join("junit.xml");
-    std::fs::write(&file, junit::render(&runs)).with_context(|| format!("cannot write {}", file.display()))
+    super::store::write_junit(store, &junit::document(suites))
+}
+
+/// What [`write_junit`] needs of a run.
+pub(super) fn suite(run: &RunSummary, results: Option<&Results>) -> TestSuite {
+    junit::suite_of(&results.ok_or_else(|| (run.title(), &*run.reason)))
+}
+
+/// The warnings that every run with results has.
+fn shared_warnings(all: &[RunSummary]) -> impl Iterator<Item = &String> {
+    let made = || all.iter().filter(|run| run.folder.is_some());
+    let first = made().take(1).flat_map(|run| &run.warnings);
+    first.filter(move |warning| made().all(|run| run.warnings.contains(warning)))
 }
 
 /// All runs in a few lines; those that are not valid with the command that runs them again.
@@ -60,6 +68,7 @@ pub(super) fn summarise(all: &[RunSummary], unit: &str) -> String {
         codes.into_iter().map(|code| (count(code), word(code).to_lowercase())).filter(|(n, _)| *n > 0);
     out += &counted.map(|(n, word)| format!("{n} {word}")).collect::<Vec<_>>().join(", ");
     out.push('\n');
+    out.extend(shared_warnings(all).map(|warning| format!("warning: {warning}\n")));
     for row in all.iter().filter(|row| row.exit_code != exit::VALID) {
         let said = format!("{}: {}", row.title(), row.reason);
         out += &format!("\n{}", paragraph(&said, &format!("  {:8} ", word(row.exit_code)), "           "));
@@ -80,7 +89,8 @@ fn markdown(all: &[RunSummary]) -> String {
         let (word, test, reason) = (word(row.exit_code), &row.name, cell(&row.reason));
         let _ = writeln!(out, "| {word} | {test} | {seed} | {reason} | {} |", again.join(" "));
     }
-    out
+    let warnings = list(shared_warnings(all).map(|warning| format!("Warning: {warning}.")));
+    if warnings.is_empty() { out } else { format!("{out}\n{warnings}") }
 }
 
 /// Tells GitHub's job: a table in its summary, and an annotation for each run that is not valid.
@@ -122,7 +132,8 @@ mod tests {
         let failed = RunSummary { again: Some(again), ..RunSummary::failed("other", 7, &refused) };
         let all = [RunSummary::of(&results), failed];
         insta::assert_snapshot!(format!("{}\n{}", summarise(&all, "runs"), markdown(&all)));
-        write_junit(&all, &[Some(results), None], &folder.path().join("new")).unwrap();
+        let suites = vec![suite(&all[0], Some(&results)), suite(&all[1], None)];
+        write_junit(&all, suites, &folder.path().join("new")).unwrap();
         assert_eq!(exit::worst(all.iter().map(|run| run.exit_code)), exit::INVALID);
     }
 }

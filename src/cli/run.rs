@@ -23,7 +23,7 @@ use crate::{
 };
 use anyhow::Result;
 use nemesis::Span;
-use std::{io::IsTerminal, ops::RangeInclusive, path::Path};
+use std::{cell::Cell as Slot, io::IsTerminal, ops::RangeInclusive, path::Path};
 
 /// Without a terminal, only a longer run prints its progress, so that a CI job is not silent for long.
 const SHORT_RUN: Span = Span::ms(60_000);
@@ -237,10 +237,12 @@ fn run_all(
         let summary =
             RunSummary { cell, again: results.is_err().then(|| runs.again((cell, seed))), ..summary };
         recorder.iter().for_each(|recorder| recorder.add(&summary));
-        (summary, results.ok())
+        let suite = batch::suite(&summary, results.as_ref().ok());
+        ((summary, suite), Slot::new(results.ok().map(Box::new)))
     };
-    let go_on = |(summary, results): &(RunSummary, Option<Results>)| {
-        match results {
+    // The results are dropped once they are printed: those of many seeds would not fit into memory.
+    let go_on = |((summary, _), results): &((RunSummary, _), Slot<Option<Box<Results>>>)| {
+        match &results.take() {
             Some(results) => {
                 let test = runs.test((summary.cell, results.seed)).ok();
                 tell(results, test.and_then(|test| next::command(&test, results)), several, &output.format);
@@ -250,12 +252,13 @@ fn run_all(
         !fail_fast || summary.exit_code == exit::VALID
     };
     let waiting = runs.all().take_while(|_| !runner.is_interrupted());
-    let (all, results): (Vec<_>, Vec<_>) = run_jobs(waiting, jobs, work, go_on).into_iter().unzip();
+    let (all, suites): (Vec<_>, Vec<_>) =
+        run_jobs(waiting, jobs, work, go_on).into_iter().map(|(kept, _)| kept).unzip();
     if several && !json {
         outln!("\n{}", batch::summarise(&all, "runs"));
     }
     // The verdict stands, whatever becomes of these.
-    if let Err(error) = batch::write_junit(&all, &results, store).and_then(|()| batch::tell_github(&all)) {
+    if let Err(error) = batch::write_junit(&all, suites, store).and_then(|()| batch::tell_github(&all)) {
         errln!("warning: {error:#}");
     }
     let mut codes: Vec<u8> = all.iter().map(|run| run.exit_code).collect();

@@ -25,7 +25,7 @@ use crate::{
 };
 use checkers::Validity;
 use maud::html;
-use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use std::{path::Path, time::Duration};
 
 const OUTAGES: &str = "Nodes that exited or stayed down";
@@ -365,7 +365,6 @@ pub(crate) fn junit(s: &Summary) -> String {
         );
     }
     s.not_tried.iter().for_each(|row| add(row.what.clone(), TestCaseStatus::skipped(), &row.why, ""));
-    let mut report = Report::new("tribunal");
-    report.add_test_suite(suite);
-    report.to_string().expect("writing to memory does not fail")
+    crate::report::junit::add_warnings(&mut suite, &s.log.warnings);
+    crate::report::junit::document([suite])
 }

@@ -11,7 +11,7 @@ pub type Run<'a> = Result<&'a Results, (String, &'a str)>;
 
 /// The document: a suite for each run.
 pub fn render(runs: &[Run<'_>]) -> String {
-    with_runs(Report::new("tribunal"), runs)
+    document(runs.iter().map(suite_of))
 }
 
 /// The same after a suite of further verdicts.
@@ -19,18 +19,29 @@ pub(crate) fn render_after(name: &str, verdicts: &[Verdict], runs: &[Run<'_>]) -
     let case = |it: &Verdict| {
         TestCase::new(format!("{name}: {}", it.checker), outcome(it, &it.validity.to_string()))
     };
-    let (mut report, mut suite) = (Report::new("tribunal"), TestSuite::new(name));
+    let mut suite = TestSuite::new(name);
     suite.add_test_cases(verdicts.iter().map(case));
-    report.add_test_suite(suite);
-    with_runs(report, runs)
+    document([suite].into_iter().chain(runs.iter().map(suite_of)))
 }
 
-fn with_runs(mut report: Report, runs: &[Run<'_>]) -> String {
-    report.add_test_suites(runs.iter().map(|run| match run {
+/// The part of a run in the document. It is much smaller than the run's results.
+pub(crate) fn suite_of(run: &Run<'_>) -> TestSuite {
+    match run {
         Ok(results) => suite(results),
         Err((name, why)) => without_results(&text(name), why),
-    }));
-    report.to_string().expect("writing to memory does not fail")
+    }
+}
+
+pub(crate) fn document(suites: impl IntoIterator<Item = TestSuite>) -> String {
+    Report::new("tribunal").add_test_suites(suites).to_string().expect("writing to memory does not fail")
+}
+
+/// Makes warnings the output of a suite's first case. GitLab does not show that of a suite.
+pub(crate) fn add_warnings<'a>(suite: &mut TestSuite, warnings: impl IntoIterator<Item = &'a String>) {
+    let lines = Vec::from_iter(warnings.into_iter().map(|warning| format!("Warning: {warning}.")));
+    if let Some(case) = suite.test_cases.first_mut().filter(|_| !lines.is_empty()) {
+        case.set_system_out(text(&lines.join("\n")));
+    }
 }
 
 fn without_results(name: &str, why: &str) -> TestSuite {
@@ -56,6 +67,7 @@ fn suite(results: &Results) -> TestSuite {
         case.set_classname(text(&results.test));
         suite.add_test_case(case);
     }
+    add_warnings(&mut suite, &record.warnings);
     suite
 }
 
