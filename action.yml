@@ -8,7 +8,9 @@ inputs:
     description: One of `run`, `explore` and `compare`
     default: run
   args:
-    description: Arguments of that command; quotes group words, as in a shell
+    description: >-
+      Arguments of that command, beginning with your test file, such as `tribunal.yaml`; quotes group words, as in a shell.
+      Without a test, the bundled cluster is tested, and the summary warns of a `tribunal.yaml` that was not used
     default: ""
   artifact:
     description: The name under which the directory `store` is kept; each job of a matrix needs its own

@@ -4,6 +4,8 @@
     VERSION: 0.2.0
     # One of `run`, `explore` and `compare`.
     TRIBUNAL_COMMAND: run
+    # Begin with your test file, such as `tribunal.yaml`. Without a test, the bundled cluster is tested, and the log and
+    # the test report warn of a `tribunal.yaml` that was not used.
     ARGS: ""
     # The URL under which you host the files from .ci/release.
     RELEASES: ""

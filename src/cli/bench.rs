@@ -148,7 +148,9 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     fs::remove_dir(store.file("nodes"))?;
     // The verdict stands, whatever becomes of the files.
     let publish = |curves: Vec<Curve>| {
-        let summary = Summary::new(&name, seed, curves, subjects.len());
+        let mut summary = Summary::new(&name, seed, curves, subjects.len());
+        let unused = subjects.iter().find_map(|subject| subject.test.context.unused_file.as_ref());
+        summary.warnings.extend(unused.map(|warning| format!("Warning: {warning}.")));
         if let Err(error) = write(&summary, &store, root) {
             notice(format!("{error:#}"));
         }

@@ -3,6 +3,7 @@
 mod applications;
 #[path = "../common/mod.rs"]
 mod common;
+mod defaults;
 mod exits;
 mod starting;
 

@@ -139,8 +139,23 @@ impl TestFlags {
         if self.purpose != Purpose::Search {
             note_unused_file_system(&test);
         }
+        if common.test.is_none() && self.system.system.is_none() && test.scenario.system.is_bundled() {
+            test.scenario.context.unused_file = unused_file();
+        }
         Ok(test)
     }
+}
+
+/// A warning if the working directory has the file that `init` writes. No command reads it unless it is named.
+fn unused_file() -> Option<String> {
+    let file = ["tribunal.yaml", "tribunal.yml"].into_iter().find(|file| Path::new(file).is_file())?;
+    let command = std::env::args_os().nth(1).unwrap_or_default();
+    let command = ["explore", "bench", "compare"].into_iter().find(|it| command == *it).unwrap_or("run");
+    Some(format!(
+        "{file} was not used, so this tests the bundled cluster and not your system; name the file, as in `{} {command} \
+         {file}`",
+        crate::cli::program()
+    ))
 }
 
 /// The bundled nodes are this program, and unoptimised they cannot serve the usual rate on a small machine.
