@@ -10,12 +10,14 @@
 //! | `<!-- skip: REASON -->` | why the commands cannot run here |
 //! | `<!-- in: compose-project -->` | the commands run beside a Compose file, which stands for the reader's |
 //!
-//! `cargo run --example NAME --` runs the example as it was last built.
+//! `cargo run --example NAME --` runs the example as it was last built. The nightly test also runs the README's other commands.
 
 #[path = "manual/findings.rs"]
 mod findings;
 #[path = "application/image.rs"]
 mod image;
+#[path = "manual/nightly.rs"]
+mod nightly;
 #[path = "manual/pages.rs"]
 mod pages;
 
