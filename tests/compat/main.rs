@@ -5,6 +5,8 @@
 mod additions;
 #[path = "922b8b3d/additions.rs"]
 mod additions_922b8b3d;
+#[path = "9ded6939/additions.rs"]
+mod additions_9ded6939;
 #[path = "../common/mod.rs"]
 mod common;
 #[cfg(target_os = "linux")]
@@ -22,7 +24,7 @@ use std::{
 use tempfile::TempDir;
 use tribunal::Scenario;
 
-const RELEASES: [&str; 5] = ["9abe0e2", "3ca2652", "1d1d7ef", "a20c754", "922b8b3d"];
+const RELEASES: [&str; 6] = ["9abe0e2", "3ca2652", "1d1d7ef", "a20c754", "922b8b3d", "9ded6939"];
 
 fn copy_of(release: &str) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
@@ -248,15 +250,49 @@ fn a_released_campaign_is_continued_as_it_was_stored() {
     if !has_python() {
         return;
     }
-    let copy = copy_of("922b8b3d/campaign");
-    let args =
-        "explore test.yaml --phases crash-images --faults power-failure --fail-fast --json --continue stored";
-    let (code, stdout, stderr) = run(tribunal(copy.path()).args(args.split(' ')));
-    assert_eq!(code, 1, "{stdout}{stderr}");
-    let (old, new): (_, Json) =
-        (read(&copy.path().join("stored/explore.json")), serde_json::from_str(&stdout).unwrap());
-    assert_eq!(new["progress"]["campaigns"], 2);
-    assert_eq!(new["findings"][0]["test"], old["findings"][0]["test"]);
+    for copy in ["922b8b3d/campaign", "9ded6939/campaign"].map(copy_of) {
+        let args = "explore test.yaml --phases crash-images --faults power-failure --fail-fast --json --continue stored";
+        let (code, stdout, stderr) = run(tribunal(copy.path()).args(args.split(' ')));
+        assert_eq!(code, 1, "{stdout}{stderr}");
+        let (old, new): (_, Json) =
+            (read(&copy.path().join("stored/explore.json")), serde_json::from_str(&stdout).unwrap());
+        assert_eq!(new["progress"]["campaigns"], 2);
+        assert_eq!(new["findings"][0]["test"], old["findings"][0]["test"]);
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_test_with_a_life_cycle_runs_as_it_was_written_and_as_it_was_stored() {
+    if !has_python() {
+        return;
+    }
+    let copy = copy_of("9ded6939/life-cycle");
+    let dir = copy.path();
+    let (code, stdout, stderr) = run(tribunal(dir).args(["run", "stored.yaml"]));
+    common::assert_passed_unless_starved(dir, code, &[], &(stdout + &stderr));
+    assert_kept(&read(&dir.join("stored.yaml")), &read(&dir.join("store/latest/test.yaml")), "test");
+    let (code, stdout, stderr) =
+        run(tribunal(dir).args("run test.yaml --set compaction=forgets --seed 1".split(' ')));
+    assert!(code == 1 && results(dir)["checkers"]["linearizable"]["valid"] == false, "{stdout}{stderr}");
+}
+
+#[test]
+fn a_comparison_of_two_variants_keeps_its_fields_and_replaces_the_released_report() {
+    let copy = copy_of("9ded6939/comparison");
+    let old_report = fs::read(copy.path().join("junit.xml")).unwrap();
+    let args = "compare register --on sim --nodes 3 --rate 50 --time-limit 1s --warm-up 100ms --seed 1 --budget 5s \
+        --base protocol=multi-paxos --new protocol=basic-paxos --store . --json";
+    let (_, stdout, stderr) = run(tribunal(copy.path()).args(args.split(' ')));
+    let (old, new) =
+        (read(&copy.path().join("compare.json")), serde_json::from_str::<Json>(&stdout).expect(&stderr));
+    // How many runs fit into the budget depends on the machine, and so do the figures.
+    for at in ["", "/sides/0", "/runs/0"] {
+        for key in old.pointer(at).unwrap().as_object().unwrap().keys() {
+            assert!(new.pointer(&format!("{at}/{key}")).is_some(), "{at}/{key}");
+        }
+    }
+    assert_ne!(fs::read(copy.path().join("junit.xml")).unwrap(), old_report);
 }
 
 #[test]
