@@ -65,7 +65,7 @@ fn every_summary_says_that_the_test_file_was_not_used() {
         ("run", format!("{QUICK} --seed 1"), true),
         ("run", format!("{QUICK} --seeds 1..2 --workload register"), true),
         ("explore", "--on sim --nodes 3 --rate 20 --seed 1 --budget 5s".to_owned(), true),
-        ("bench", "--on sim --nodes 3 --rates 50 --step-time 1s".to_owned(), true),
+        ("bench", "--nodes 1 --rates 50 --step-time 1s".to_owned(), true),
         ("run", format!("tribunal.yaml {QUICK} --seed 1"), false),
     ] {
         let page = dir.path().join("page.md");
@@ -88,7 +88,7 @@ fn the_files_of_the_user_stay_in_a_directory_that_is_used_for_output() {
     for args in [
         &*format!("run {QUICK} --store ."),
         "explore --on sim --store .",
-        "bench --on sim --store .",
+        "bench --store .",
         "compare --on sim --base protocol=raft --new protocol=multi-paxos --store .",
         "sim --seeds 1..3 --out .",
     ] {
