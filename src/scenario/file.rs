@@ -333,8 +333,7 @@ impl TestFile {
         if !self.sets("load.time-limit") && s.load.time_limit == self.scenario.load.time_limit {
             s.load.time_limit = faults::default_time_limit(&s);
         }
-        let is_given = self.flag_sets("load.time-limit") || self.from_user && self.sets("load.time-limit");
-        s.context.default_time_limit = (!is_given).then_some(s.load.time_limit);
+        s.context.default_time_limit = (!self.sets("load.time-limit")).then_some(s.load.time_limit);
         s
     }
 

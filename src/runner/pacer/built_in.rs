@@ -22,7 +22,7 @@ impl Pacer {
         cluster: &dyn TestedCluster,
     ) -> (Vec<Receipt<AnyKind>>, Adapted) {
         let (start, _) = self.shared.arrivals.window();
-        let mut table = Timetable::new(&self.plan, adaptation.may_extend);
+        let mut table = Timetable::new(&self.plan, adaptation.may_extend, self.set_up_ns);
         let (mut open, mut receipts, mut duties) = (FuturesUnordered::new(), Vec::new(), None);
         let links = all_links(&self.plan.nodes);
         let has_no_links = || {

@@ -34,6 +34,8 @@ pub(super) struct Timetable<'a> {
     /// Whether faults wait for nodes that start. The plans are timed for the bundled cluster, so its faults do not.
     awaits_starts: bool,
     may_extend: bool,
+    /// What a restart is expected to take in a load of fixed length, until one has been seen.
+    first_start: u64,
     pending: VecDeque<Step<AnyFault>>,
     open: Vec<Open>,
     /// The kind of each fault that has ended, and whether it had an effect.
@@ -58,12 +60,15 @@ struct Open {
 }
 
 impl<'a> Timetable<'a> {
-    pub(super) fn new(plan: &'a RunPlan, may_extend: bool) -> Self {
+    pub(super) fn new(plan: &'a RunPlan, may_extend: bool, set_up_ns: u64) -> Self {
         let (steps, length) = (plan.schedule.steps.clone(), plan.scenario.load.time_limit);
+        let awaits_starts = !plan.scenario.profile().embedded;
         Timetable {
             plan,
-            awaits_starts: !plan.scenario.profile().embedded,
+            awaits_starts,
             may_extend,
+            // A set-up may do much more than a restart.
+            first_start: if awaits_starts && !may_extend { set_up_ns.min(length.ns() / 4) } else { 0 },
             pending: steps.iter().cloned().collect(),
             open: vec![],
             ended: vec![],
@@ -105,7 +110,9 @@ impl<'a> Timetable<'a> {
         loop {
             let step = self.pending.front()?.clone();
             if self.is_blocked(&step, now) {
-                self.not_before = self.not_before.max(now);
+                let earlier = self.open_steps().filter(|(open, _)| open.planned_until <= step.at.ns());
+                let free = earlier.map(|(_, earlier)| earlier.until.ns()).fold(now, u64::max);
+                self.not_before = self.not_before.max(free);
                 return None;
             }
             let at = Some(self.due(&step)).filter(|at| *at <= now)?;
@@ -142,7 +149,7 @@ impl<'a> Timetable<'a> {
         if self.awaits(&step) {
             let start = now.saturating_sub(step.until.ns());
             self.adapted.slowest_start_ns = self.adapted.slowest_start_ns.max(start);
-            self.not_before = self.not_before.max(if start >= SLOW_START { now + GAP } else { 0 });
+            self.not_before = self.not_before.max(if start >= SLOW_START { now + GAP } else { now });
             (self.restarts, self.restarts_stop_service) = (self.restarts + 1, !receipt.majority);
         }
         if !serves {
@@ -159,6 +166,7 @@ impl<'a> Timetable<'a> {
         let is_last = self.pending.iter().all(|later| later.fault.kind() != receipt.kind);
         if is_last && self.is_untested(&step) && receipt.error.is_none() && receipt.kind.built_in().is_some()
         {
+            self.not_before = self.not_before.max(now);
             self.retry(step);
         }
     }
@@ -214,9 +222,14 @@ impl<'a> Timetable<'a> {
         self.plan.scenario.load.time_limit.ns()
     }
 
+    /// How long a restart is expected to take.
+    fn start(&self) -> u64 {
+        self.adapted.slowest_start_ns.max(if self.restarts == 0 { self.first_start } else { 0 })
+    }
+
     fn is_behind(&self) -> bool {
         self.shift > 0
-            || self.adapted.slowest_start_ns >= SLOW_START
+            || self.start() >= SLOW_START
             || self.adapted.steps.len() > self.plan.schedule.steps.len()
     }
 
@@ -248,9 +261,10 @@ impl<'a> Timetable<'a> {
         }
     }
 
-    /// From its injection until its nodes serve again.
+    /// From its injection until the next fault may begin.
     fn cost(&self, step: &Step<AnyFault>) -> u64 {
-        step.until.ns() - step.at.ns() + if self.awaits(step) { self.adapted.slowest_start_ns } else { 0 }
+        let start = if self.awaits(step) { self.start() } else { 0 };
+        step.until.ns() - step.at.ns() + start + if start >= SLOW_START { GAP } else { 0 }
     }
 
     /// The time that the untested kinds need, other than that of `step`.
@@ -270,7 +284,9 @@ impl<'a> Timetable<'a> {
             false => self.end.saturating_sub(self.cost(step) + room),
         };
         let is_urgent = self.is_untested(step) && !self.extends();
-        (if is_urgent { wanted.min(latest()) } else { wanted }).max(self.not_before)
+        let due =
+            if is_urgent { wanted.min(latest().max(self.plan.faults.start_after.ns())) } else { wanted };
+        due.max(self.not_before)
     }
 
     /// How long a step lasts if it begins at this time. `None` if there is no room for it.
@@ -314,7 +330,7 @@ mod tests {
         start: u64,
         has_effect: impl Fn(&Step<AnyFault>) -> bool,
     ) -> (Vec<(Step<AnyFault>, u64)>, u64) {
-        let (mut table, mut made, mut now) = (Timetable::new(plan, may_extend), Vec::new(), 0);
+        let (mut table, mut made, mut now) = (Timetable::new(plan, may_extend, start), Vec::new(), 0);
         while now < table.end() {
             now += 20 * MS;
             while let Some(step) = table.next(now, |_| false) {

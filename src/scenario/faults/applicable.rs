@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn the_default_plan_does_not_partition_what_has_no_links() {
-        let library = "system: {name: kv, embedded: [cat]}, cluster: {nodes: 2}";
+        let library = "system: {name: kv, embedded: [cat], shared-directory: true}, cluster: {nodes: 2}, nemesis: chaos";
         for test in ["cluster: {nodes: 1}", &format!("{SERVER}, cluster: {{nodes: 1}}"), library] {
             let (kinds, warnings) = kinds(test).unwrap();
             assert_eq!((kinds.as_str(), warnings.len()), ("kill pause", 1), "{test}");

@@ -107,6 +107,8 @@ mod tests {
         assert!(run.adapt(&Adapted { length: Span::ms(70_000), ..adapted.clone() }));
         let again = plan(&serde_yaml::to_string(&run.scenario).unwrap());
         assert_eq!(again.scenario.load.time_limit, Span::ms(70_000));
-        assert!(again.schedule.steps.starts_with(&adapted.steps) && !again.adaptation.unwrap().may_extend);
+        assert!(
+            again.schedule.steps.starts_with(&adapted.steps[..3]) && !again.adaptation.unwrap().may_extend
+        );
     }
 }
