@@ -530,7 +530,8 @@ fn demand(test: &Test, spare: usize) -> Demand {
         plan.faults().filter_map(nemesis::Planned::surge).map(|it| it.factor - 1.0).sum()
     };
     // A load may be lengthened, and faults may retire keys.
-    let seconds = 2.0 * load.time_limit.0.as_secs_f64() * (1.0 + test.plan().map_or(0.0, surges));
+    let margin = if test.context.default_time_limit.is_some() { 4.0 } else { 2.0 };
+    let seconds = margin * load.time_limit.0.as_secs_f64() * (1.0 + test.plan().map_or(0.0, surges));
     let rate = if load.rate > 0.0 { load.rate } else { FASTEST };
     let further = (rate * seconds * per_operation) as usize;
     let retired = if further > 0 || retires_at_faults(test) { 4 * least.min(16) } else { 0 };
