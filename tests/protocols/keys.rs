@@ -18,7 +18,7 @@ fn no_command_changes_the_records_in_a_users_database() {
     for (command, text) in [
         ("try t.yaml", "Each operation was understood"),
         ("run t.yaml --seeds 1..2 --jobs 2", "2 runs"),
-        ("run t.yaml --rate 0 --time-limit 1s", "held earlier data"),
+        ("run t.yaml --rate 0 --time-limit 1s", "closed loop"),
         ("explore t.yaml --phases probes --faults kill --budget 12s", "runs"),
         ("explore t.yaml --phases crash-images --budget 8s", "image"),
         ("bench t.yaml --rates 20 --warm-up 1s --step-time 1s", "served"),
