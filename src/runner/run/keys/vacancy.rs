@@ -69,6 +69,8 @@ impl Look {
 pub(crate) struct Reads<'a> {
     test: &'a Test,
     ops: Vec<Op>,
+    /// Whether an empty key may read as 0, as a counter or an account does.
+    holds_numbers: bool,
     /// The responses for a key that nothing has written, once they are known.
     pub(super) unwritten: Option<Look>,
 }
@@ -84,7 +86,9 @@ impl<'a> Reads<'a> {
             None if ops.iter().all(is_read) => {}
             None => return None,
         }
-        (!ops.is_empty()).then_some(Reads { test, ops, unwritten: None })
+        let is_numeric = |name: &str| workloads::counter::is_counter(name) || name == "bank";
+        let holds_numbers = test.workload().resembles().is_some_and(|it| is_numeric(it.name()));
+        (!ops.is_empty()).then_some(Reads { test, ops, holds_numbers, unwritten: None })
     }
 
     /// Whether the test says what they return for an empty key. Otherwise only a comparison can tell.
@@ -158,10 +162,9 @@ impl<'a> Reads<'a> {
     }
 
     fn is_initial(&self, op: &Op, ret: &Ret) -> bool {
-        let workload = &self.test.workload.name;
         let is_used = |value: &Value| match value {
             Value::Nil => false,
-            Value::Int(0) => !workloads::counter::is_counter(workload) && workload != "bank",
+            Value::Int(0) => !self.holds_numbers,
             Value::List(list) => !list.is_empty(),
             _ => true,
         };
