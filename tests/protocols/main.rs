@@ -4,6 +4,7 @@
 mod common;
 mod django;
 mod drafts;
+mod first_drafts;
 mod keys;
 mod logins;
 mod mistakes;

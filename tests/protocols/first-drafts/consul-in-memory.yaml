@@ -1,0 +1,10 @@
+workload: {name: register, mix: {cas: 0}}
+cluster: {nodes: 1}
+system:
+  name: consul
+  ports: [raft, serf, main]
+  start: [consul, agent, -dev, -grpc-port=-1, -bind, "{{ node.main|host }}", -client, "{{ node.main|host }}",
+          -http-port, "{{ node.main|port }}", -server-port, "{{ node.raft|port }}", -serf-lan-port, "{{ node.serf|port }}",
+          -serf-wan-port=-1, -dns-port=-1, -hcl, "disable_update_check = true"]
+  write: {put: "/v1/kv/{{ key }}", body: "{{ value }}"}
+  read: {get: "/v1/kv/{{ key }}?raw", ok: "status in [200, 404]", value: body|int}
