@@ -47,8 +47,7 @@ impl<'a> Stack<'a> {
             |other: &Listed| self.lists_ports(other) || self.role(other).is_some_and(|it| it.clients);
         let is_of_server =
             self.others(container).any(|other| other.config.healthcheck.test == *check && is_server(other));
-        let is_of_image = self.service(container)["healthcheck"]["test"].is_null();
-        is_worker && is_of_image || is_of_server && (is_worker || !self.lists_ports(container))
+        is_of_server && (is_worker || !self.lists_ports(container))
     }
 
     /// The services with another program that expose the same port. One of them may be its only user.
@@ -73,11 +72,11 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_check_is_foreign_if_a_worker_has_it_from_its_image_or_from_a_server() {
+    fn a_check_is_foreign_if_a_worker_has_it_from_a_server() {
         // The keys of the service, its check, whether its role has `ports: []`, and the result.
         for (keys, check, is_worker, expected) in [
             ("", "curl", true, true),
-            ("", "other", true, true),
+            ("", "other", true, false),
             ("healthcheck: {test: [curl]}", "curl", true, true),
             ("healthcheck: {test: [ping]}", "ping", true, false),
             ("", "curl", false, true),
