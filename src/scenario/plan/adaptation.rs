@@ -29,7 +29,9 @@ impl Adaptation {
         Some(Adaptation {
             named: test.nemesis.clone(),
             may_extend: test.context.default_time_limit == Some(test.load.time_limit),
-            may_omit_partitions: !purposes.into_iter().any(is_partition)
+            // Nodes that know of each other may talk over a port or a socket that the test does not declare.
+            may_omit_partitions: test.profile().names_no_peers
+                && !purposes.into_iter().any(is_partition)
                 && !partitions.is_empty()
                 && partitions.into_iter().all(faults::applicable::is_between_nodes)
                 && !others.is_empty()
@@ -90,7 +92,9 @@ mod tests {
     #[test]
     fn only_random_built_in_plans_on_real_nodes_adapt() {
         let of = |test: &str| plan(test).adaptation.map(|it| (it.may_extend, it.may_omit_partitions));
-        assert_eq!(of("{}"), Some((true, hosts::trap::possible().is_ok())));
+        let system = |word: &str| format!("{{system: {{name: s, start: [cat, '{word}'], client: [cat]}}}}");
+        assert_eq!(of(&system("{{ node.main }}")), Some((true, hosts::trap::possible().is_ok())));
+        assert_eq!(of(&system("{{ nodes[0].main }}")), Some((true, false)));
         assert_eq!(of("{nemesis: [kill, partition], load: {time-limit: 30s}}"), Some((false, false)));
         let written = "{nemesis: {lanes: [{every: 1s, for: 1s, faults: [{fault: kill}]}]}}";
         for test in [written, "{cluster: {on: sim}}", "{nemesis: crash-points}", "{nemesis: promise-churn}"] {
