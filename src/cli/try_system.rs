@@ -105,6 +105,8 @@ fn resolve(args: &Args) -> Result<(Test, OfRun), Diagnostic> {
     other_workload.iter().for_each(|name| test.set_workload(name));
     let of_run = OfRun { test: test.clone().finish()?, has_own_workload: other_workload.is_none() };
     test.scenario.name = "try".to_owned();
+    // One key shows whether the system takes such keys.
+    test.scenario.workload.preload = test.scenario.workload.preload.map(|count| count.min(1));
     let faults = each_declared_fault(&test.with_defaults());
     test.set("load.time-limit", faults.is_some().then_some(nemesis::Span::ms(60_000)), |s| {
         &mut s.load.time_limit

@@ -17,7 +17,7 @@ mod from_image;
 mod healing;
 pub(crate) mod keys;
 mod load;
-mod preload;
+pub(crate) mod preload;
 mod readiness;
 mod recorded_actions;
 mod recovery;

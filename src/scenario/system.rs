@@ -302,6 +302,8 @@ pub struct Profile {
     pub(crate) has_key_prefix: bool,
     /// Whether a file declares it, and tells no node of another.
     pub(crate) names_no_peers: bool,
+    /// The operations whose requests change nothing, to judge by their methods.
+    pub(crate) safe_operations: Vec<String>,
 }
 
 /// Whether a run may find data from an earlier one.
@@ -342,6 +344,7 @@ impl Profile {
             is_library: false,
             has_key_prefix: false,
             names_no_peers: false,
+            safe_operations: Vec::new(),
         }
     }
 }

@@ -132,6 +132,7 @@ impl Definition for Bundled {
             data: Data::Fresh,
             embedded: true,
             any_workload: true,
+            has_key_prefix: true,
             ..Profile::new(BUNDLED)
         }
     }

@@ -175,7 +175,12 @@ async fn send_operations(
 ) -> Result<()> {
     const SHOWN: usize = 8;
     let test = &trial.plan.scenario;
-    let keys = async { Allocator::begin(trial, &shared, script::KEYS + 1).await?.finish().await }.await;
+    let keys = async {
+        let allocator = Allocator::begin(trial, &shared, script::KEYS + 1).await?;
+        run::preload::preload(trial, &shared, allocator.reads_for_preload()).await?;
+        allocator.finish().await
+    };
+    let keys = keys.await;
     let keys = keys.inspect_err(|_| {
         let mut seen = std::collections::BTreeSet::new();
         tried.warm_up = trace.lock().iter().filter(|line| seen.insert(*line)).take(SHOWN).cloned().collect();

@@ -76,6 +76,37 @@ mod nightly {
     }
 
     #[test]
+    fn small_keys_with_records_of_another_shape_are_skipped() {
+        let draft = Draft::new(REGISTER, SHARED, "users small shapes", &[]);
+        draft.execute("try t.yaml");
+        draft.assert_passes();
+        assert_unharmed(&draft, "try or run");
+    }
+
+    #[test]
+    fn an_operation_that_only_looks_like_a_read_gets_no_small_key() {
+        let operations = "workload.operations: {write: {value: unique}, clear: {}, read: {holds: 'true'}}";
+        let clear = "system.clear: {put: '/docs/{{ key }}', json: {value: null}}";
+        let draft = Draft::new(
+            REGISTER,
+            SHARED,
+            "users",
+            &["workload.name: null", "workload.mix: null", operations, clear],
+        );
+        let (code, output) = draft.execute("run t.yaml");
+        assert!([0, 2].contains(&code), "{output}");
+        let harm = fs::read_to_string(draft.0.path().join("own.db.harm")).unwrap_or_default();
+        assert!(harm.lines().all(|line| line.len() > "PUT /docs/1000".len()), "{harm}");
+    }
+
+    #[test]
+    fn templates_may_map_the_keys_to_a_few_names() {
+        let named = REGISTER.replace("{{ key }}", "{{ [7, 8, 9][key]|default(6) }}");
+        Draft::new(&named, PRIVATE, "", &["workload.keys: 3", "workload.ops-per-key: 100000"])
+            .assert_passes();
+    }
+
+    #[test]
     fn shrinking_changes_no_record() {
         let kill = "nemesis.steps: [{at: 1s, for: 300ms, do: {fault: kill, target: n1}}]";
         let draft = Draft::new(SET, SHARED, "users capped", &["system.failover: 1s", kill]);

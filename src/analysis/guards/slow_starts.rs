@@ -22,7 +22,9 @@ pub(in crate::analysis) fn blame_slow_starts(guards: &mut [Guard], record: &Reco
     let is_slow = start >= SLOW_START && PARTS * restarts * start >= load;
     let Some(guard) = guards.iter_mut().find(is_explained).filter(|_| is_slow) else { return };
     let advice = match notes.adapted {
-        Some(_) => "raise `time-limit`, or leave it out",
+        Some(_) => {
+            "leave out `time-limit` if you have set one; if requests are slow too, raise `load.op-timeout`"
+        }
         None => "leave more time between the faults of the plan",
     };
     guard.message += &format!(

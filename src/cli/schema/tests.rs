@@ -133,6 +133,7 @@ fn each_section_has_the_keys_that_the_parser_lists() {
             "bundled" | "registered" => "system: {zzz: 1}".to_owned(),
             "declared" => "system: {name: etcd, zzz: 1}".to_owned(),
             "request" => "system: {name: etcd, read: {zzz: 1}}".to_owned(),
+            "repeat" => "system: {name: etcd, read: {repeat: {zzz: 1}}}".to_owned(),
             "http" | "grpc" | "sql" => format!("system: {{name: x, {name}: {{zzz: 1}}}}"),
             "tls" => "system: {name: x, start: [x], http: {tls: {zzz: 1}}}".to_owned(),
             "role" => "system: {name: x, roles: {a: {zzz: 1}}}".to_owned(),

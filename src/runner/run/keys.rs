@@ -112,7 +112,6 @@ impl<'a> Allocator<'a> {
         let test = &trial.plan.scenario;
         let profile = test.profile();
         let is_fresh = profile.data == Data::Fresh && !test.is_deployed();
-        let has_prefix = test.system.is_bundled() || profile.has_key_prefix;
         let mut this = Allocator {
             trial,
             shared,
@@ -120,7 +119,7 @@ impl<'a> Allocator<'a> {
             mapping: warm_up::mapping(trial, shared),
             reads: Reads::of(test),
             demand: demand(test, spare),
-            keyspace: if is_fresh || has_prefix { Keyspace::Private } else { Keyspace::Open },
+            keyspace: if is_fresh || profile.has_key_prefix { Keyspace::Private } else { Keyspace::Open },
             random: 0..0,
             sent: Vec::new(),
             is_written: false,
@@ -162,8 +161,15 @@ impl<'a> Allocator<'a> {
     }
 
     /// The reads that show whether a key for `preload` is empty, unless there is no need or no way to know.
-    pub(super) fn reads_for_preload(&self) -> Option<&Reads<'a>> {
+    pub(crate) fn reads_for_preload(&self) -> Option<&Reads<'a>> {
         self.reads.as_ref().filter(|reads| self.keyspace != Keyspace::Private && reads.are_modelled())
+    }
+
+    /// Whether `init` may have prepared the small keys of a system that cannot show whether they are empty.
+    fn may_have_prepared_keys(&self) -> bool {
+        self.trial.adapter.initializes()
+            && !self.test.has_existing_nodes()
+            && self.reads.as_ref().is_none_or(|reads| !reads.are_modelled())
     }
 
     fn reserve_range(&mut self) {
@@ -175,7 +181,8 @@ impl<'a> Allocator<'a> {
     /// Finds out whether the system takes random keys, and whether the test's reads show its writes.
     async fn try_random_key(&mut self) -> Result<()> {
         self.reserve_range();
-        if self.test.context.has_small_keys.load(Relaxed) || !self.read_random_key().await? {
+        let is_known = self.test.context.has_small_keys.load(Relaxed) || self.may_have_prepared_keys();
+        if is_known || !self.read_random_key().await? {
             self.keyspace = Keyspace::Small;
         }
         let is_needless = self.has_workload(&["unique-ids"]) && !unrelated::is_possible(self.test);
@@ -202,8 +209,9 @@ impl<'a> Allocator<'a> {
             if let Some(why) = self.mapping.and_then(MappingCheck::unclassified_success) {
                 bail!(warm_up::refusal(why));
             }
-            // Nothing could show that the small keys of a deployment are free.
-            if reads.is_some() || !test.has_existing_nodes() {
+            // A system that is only not ready yet must not get the small keys unread.
+            let is_outage = first.sent.last().is_some_and(|sent| sent.exchange.status == Some(Status::Other));
+            if reads.is_some_and(Reads::are_modelled) || !is_outage {
                 self.keyspace = Keyspace::Small;
             }
         }
@@ -236,7 +244,7 @@ impl<'a> Allocator<'a> {
             {
                 return Ok(false);
             }
-            for key in [0, 1] {
+            for key in [0, 1].into_iter().filter(|_| reads.are_harmless()) {
                 if reads.look_once(&mut probe, key).await.is_served()
                     && !reads.look(&mut probe, self.random.start).await.is_served()
                 {
@@ -251,11 +259,14 @@ impl<'a> Allocator<'a> {
                 (_, PATIENCE..) if mapping.is_none() => self.reads = None,
                 (_, waited) if waited >= self.test.bounds.set_up.ns() => {
                     let read = look.0.last().map_or("read", |sent| sent.op.f());
-                    let hint =
-                        "\n  keys are read before they are written, so a read of a missing key must succeed";
+                    let hint = format!(
+                        "\n  keys are read before they are written, so a read of a missing key must succeed: name its \
+                         status in `ok`, or correct the request{}",
+                        script::NUMBERS
+                    );
                     let has_response = look.0.iter().any(|sent| sent.exchange.response.is_some());
                     let why = warm_up::no_progress(self.trial, shared, &[read]);
-                    bail!(NoProgress(why + if has_response { hint } else { "" }));
+                    bail!(NoProgress(why + if has_response { &hint } else { "" }));
                 }
                 _ => sleep(HOLD_BACK).await,
             }
@@ -273,8 +284,7 @@ impl<'a> Allocator<'a> {
     ) -> Result<Proof> {
         let (test, unwritten) = (self.test, reads.unwritten.clone().unwrap_or_default());
         let is_late = test.is_eventual() || test.allows_late_effects();
-        let mistake = || self.mapping.and_then(|it| it.unusable().or_else(|| it.suspicion()));
-        if look.resembles(&unwritten) {
+        if look.resembles(&unwritten) && reads.are_harmless() {
             for key in [0, 1] {
                 let small = reads.look(&mut first.probe, key).await;
                 let is_prepared = match reads.are_modelled() {
@@ -297,13 +307,22 @@ impl<'a> Allocator<'a> {
             // `init` may create the only keys whose writes take effect. The read has found the field, at least.
             let is_found =
                 look.0.iter().all(|sent| sent.exchange.status.is_none_or(|it| it == Status::Success));
-            if self.trial.adapter.initializes() && is_found && !look.lacks_fields() && !is_late {
+            let is_prepared = self.trial.adapter.initializes() && !test.has_existing_nodes();
+            if is_prepared && is_found && !look.lacks_fields() && !is_late {
                 return Ok(Proof::Rejected);
             }
         }
         if self.mapping.is_none() || !reads.are_modelled() {
             return Ok(Proof::Unseen(look));
         }
+        self.refuse_unless_seen(first, reads).await
+    }
+
+    /// Waits for a write that lags. It may stay unseen only if effects are allowed to be late.
+    async fn refuse_unless_seen(&self, first: &mut FirstWrite<'_>, reads: &Reads<'_>) -> Result<Proof> {
+        let (test, unwritten) = (self.test, reads.unwritten.clone().unwrap_or_default());
+        let is_late = test.is_eventual() || test.allows_late_effects();
+        let mistake = || self.mapping.and_then(|it| it.unusable().or_else(|| it.suspicion()));
         let limit = if mistake().is_some() { 0 } else { test.bounds.set_up.ns() };
         let Err(look) = first.await_effect(reads, limit, self.mapping).await else {
             return Ok(Proof::ReadBack);
@@ -339,7 +358,10 @@ impl<'a> Allocator<'a> {
             }
             Keyspace::Private => Allocation::default(),
             _ if self.has_workload(&["unique-ids"]) => Allocation::default(),
-            Keyspace::Open => self.choose_among_all().await?,
+            Keyspace::Open => match self.choose_among_all().await {
+                Some(allocation) => allocation,
+                None => self.choose_among_small().await?,
+            },
             Keyspace::Small => self.choose_among_small().await?,
         };
         allocation.last_value = allocation.last_value.max(self.last_value);
@@ -374,25 +396,36 @@ impl<'a> Allocator<'a> {
         search(self.shared, reads, (keys, self.demand), (is_empty, strict)).await
     }
 
-    /// The keys of a system that takes any.
-    async fn choose_among_all(&self) -> Result<Allocation> {
+    /// The keys of a system that takes any. `None` if it turns out to have too few, as when a template maps them to
+    /// a few names.
+    async fn choose_among_all(&self) -> Option<Allocation> {
         let first = self.random.start;
         let Some(reads) = &self.reads else {
-            return Ok(Allocation { layout: KeyLayout::from(first), ..Allocation::default() });
+            return Some(Allocation { layout: KeyLayout::from(first), ..Allocation::default() });
         };
         let mut in_use = None;
-        if (self.is_proven || self.is_trusted())
-            && !self.test.has_existing_nodes()
-            && !self.is_shared(reads).await
-        {
-            // Any doubt about a small key is a reason to take the random ones.
-            let is_unwritten =
-                |look: &Look| reads.is_empty(look) && reads.unwritten.iter().all(|it| look.resembles(it));
+        let has_init = self.trial.adapter.initializes();
+        let may_be_small = (has_init || !self.test.has_existing_nodes()) && reads.are_harmless();
+        if may_be_small && (self.is_proven || self.is_trusted()) && !self.is_shared(reads).await {
+            // Any doubt about a small key is a reason to take the random ones. But `init` may have made the first keys
+            // what is to be tested, and those then respond alike.
+            let zero =
+                reads.look(&mut Probe::new(self.shared, self.sent.last().map_or(0, |it| it.node)), 0).await;
+            let is_prepared = |look: &Look| {
+                has_init
+                    && reads.has_empty_results(look)
+                    && !look.lacks_fields()
+                    && look.without_key() == zero.without_key()
+            };
+            let is_unwritten = |look: &Look| {
+                reads.is_empty(look) && reads.unwritten.iter().all(|it| look.resembles(it))
+                    || is_prepared(look)
+            };
             let found = self.search(0..first, &is_unwritten, true).await;
             match found.in_use {
                 None => {
                     let layout = KeyLayout { checked: found.empty, rest: first + 1 };
-                    return Ok(Allocation { layout, ..Allocation::default() });
+                    return Some(Allocation { layout, ..Allocation::default() });
                 }
                 Some((_, look)) => {
                     in_use = Some(look).filter(|look| look.is_served() && !reads.is_empty(look))
@@ -414,11 +447,16 @@ impl<'a> Allocator<'a> {
             checked.clear();
             // Without a model, results may differ for any reason.
             if reads.are_modelled() {
-                warning = Some(self.too_few_keys(found.in_use)?);
+                return None;
             }
         }
+        if has_init && warning.is_none() && checked.len() > 1 {
+            warning = Some(format!(
+                "this run's keys start at {first}, so any keys that `init` prepares are not tested"
+            ));
+        }
         let rest = checked.last().map_or(first, |last| last + 1);
-        Ok(Allocation { layout: KeyLayout { checked, rest }, warning, ..Allocation::default() })
+        Some(Allocation { layout: KeyLayout { checked, rest }, warning, ..Allocation::default() })
     }
 
     /// Whether the first write of another run of this machine can be seen here.
@@ -443,6 +481,16 @@ impl<'a> Allocator<'a> {
             self.trial.claims.lock().push(claim);
         }
         let Some(reads) = self.reads.as_mut().filter(|reads| reads.are_modelled()) else {
+            // Nothing could show that the small keys of a deployment are free.
+            if test.has_existing_nodes() {
+                return Ok(Allocation {
+                    layout: KeyLayout::from(self.random.start + 1),
+                    ..Allocation::default()
+                });
+            }
+            if self.reads.is_none() {
+                self.try_small_key(0).await?;
+            }
             test.context.has_small_keys.store(true, Relaxed);
             return Ok(Allocation::default());
         };
@@ -456,14 +504,28 @@ impl<'a> Allocator<'a> {
         {
             sleep(HOLD_BACK).await;
         }
-        // No write has been read back, so a response without the test's fields may be a record. It is not if an
-        // unwritten key gives the same, or the last key that the run would begin with.
-        let usual = match unwritten {
-            Some(look) => look,
-            None => reads.look(&mut probe, self.demand.least as i64 - 1).await,
-        };
+        // No write has been read back, so an empty result may come from a record with other fields. Records differ
+        // from each other, while empty keys respond alike.
+        let mut first = Vec::new();
+        for key in 0..self.demand.least.min(8) as i64 + 2 {
+            first.push(reads.look_once(&mut probe, key).await);
+        }
         drop(probe);
-        let is_empty = |look: &Look| reads.is_empty(look) && (!look.lacks_fields() || look.resembles(&usual));
+        let statuses = Vec::from_iter(
+            first.iter().take(self.demand.least).filter(|it| reads.has_empty_results(it)).map(Look::statuses),
+        );
+        first.retain(|look| reads.has_empty_results(look));
+        let alike = |look: &Look| {
+            first.iter().chain(&unwritten).filter(|it| it.without_key() == look.without_key()).count()
+        };
+        let most_common =
+            statuses.iter().rev().max_by_key(|one| statuses.iter().filter(|it| it == one).count());
+        let has_other_status = |look: &Look| most_common.is_some_and(|it| *it != look.statuses());
+        let is_empty = |look: &Look| {
+            reads.is_empty(look)
+                && !has_other_status(look)
+                && (!look.lacks_fields() || alike(look) > 1 || first.len() == 1)
+        };
         let found = self.search(0..self.random.start, &is_empty, false).await;
         if found.empty.len() < self.demand.least {
             let warning = Some(self.too_few_keys(found.in_use)?);
@@ -473,17 +535,44 @@ impl<'a> Allocator<'a> {
                 ..Allocation::default()
             });
         }
+        self.try_small_key(found.empty[0]).await?;
         test.context.has_small_keys.store(true, Relaxed);
-        if unrelated::is_possible(test) && !self.is_trusted() {
-            let mut first = FirstWrite::new(test, self.shared, found.empty[0], self.last_value);
-            if let Proof::ReadBack = first.prove(Some(reads), self.mapping).await {
-                unrelated::refuse(test, &mut first, Some(reads)).await?;
-            }
-            (self.last_value, self.is_written) = (first.last_value(), true);
-            self.sent = std::mem::take(&mut first.sent);
+        // The keys after those may be in use.
+        let layout = KeyLayout { checked: found.empty, rest: self.random.start + 1 };
+        Ok(Allocation { layout, ..Allocation::default() })
+    }
+
+    /// Makes the first write again, before any other small key is touched.
+    async fn try_small_key(&mut self, key: i64) -> Result<()> {
+        let (test, reads) = (self.test, self.reads.as_ref());
+        if self.is_trusted() || self.mapping.is_none() {
+            return Ok(());
         }
-        let rest = found.empty.last().map_or(0, |last| last + 1);
-        Ok(Allocation { layout: KeyLayout { checked: found.empty, rest }, ..Allocation::default() })
+        self.mapping.inspect(|mapping| mapping.start(self.shared.workload));
+        let mut first = FirstWrite::new(test, self.shared, key, self.last_value);
+        let proof = first.prove(reads, self.mapping).await;
+        let is_rejected = |sent: &&Sent| matches!(sent.exchange.status, Some(Status::Rejection(_)));
+        match (&proof, first.sent.last().filter(is_rejected), reads) {
+            (Proof::Rejected, Some(last), _) if first.acknowledged().is_none() => {
+                bail!(warm_up::refusal(format!(
+                    "every `{}` is rejected: check its path, its headers and its body{}{}",
+                    last.op.f(),
+                    script::NUMBERS,
+                    last.quoted()
+                )))
+            }
+            (Proof::Unseen(_), _, Some(reads)) => {
+                self.refuse_unless_seen(&mut first, reads).await.map(drop)?
+            }
+            (Proof::ReadBack | Proof::Accepted, ..) if unrelated::is_possible(test) => {
+                unrelated::refuse(test, &mut first, reads).await?;
+            }
+            _ => {}
+        }
+        first.release(first.acknowledged().and_then(|sent| sent.process)).await;
+        (self.last_value, self.is_written) = (first.last_value(), true);
+        self.sent = std::mem::take(&mut first.sent);
+        Ok(())
     }
 
     /// Refuses the run, or returns a warning.

@@ -35,7 +35,7 @@ struct Preloader<'a> {
     next_write: Mutex<Box<dyn FnMut(i64) -> Option<Op> + Send + 'a>>,
 }
 
-pub(super) async fn preload(trial: &Trial, shared: &Shared, reads: Option<&Reads<'_>>) -> Result<()> {
+pub(crate) async fn preload(trial: &Trial, shared: &Shared, reads: Option<&Reads<'_>>) -> Result<()> {
     let count = trial.plan.scenario.workload.preload.unwrap_or(0);
     if count == 0 || trial.tenancy == Tenancy::Later {
         return Ok(());

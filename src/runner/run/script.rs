@@ -13,6 +13,9 @@ use serde_json::Value as Json;
 use std::collections::BTreeMap;
 use workloads::Outcome;
 
+/// A common reason for a rejected request.
+pub(super) const NUMBERS: &str =
+    " (in `json`, \"{{ key }}\" and \"{{ value }}\" are numbers; for text, write \"{{ value|string }}\")";
 /// How many operations are drawn in search of unused values.
 const DRAWS: usize = 200;
 

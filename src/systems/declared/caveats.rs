@@ -5,17 +5,20 @@ use nemesis::{AnyFault, Plan, Planned};
 
 impl Declared {
     /// Warnings for a run under this fault plan.
-    pub(crate) fn caveats(&self, faults: &Plan<AnyFault>) -> Vec<String> {
+    pub(crate) fn caveats(&self, faults: &Plan<AnyFault>, nodes: usize) -> Vec<String> {
         let disclaimer = self.speaker().and_then(|speaker| speaker.disclaimer(&self.settings));
         let has_probe =
             self.has_leader_probe() || self.built_in_speaker().is_some() && self.name != MAELSTROM.name;
-        let random = (!has_probe && self.embedded.is_none() && faults.faults().any(Planned::needs_leader))
-            .then(|| {
-                format!(
-                    "{} has no `leader` probe: faults aimed at the leader or a follower hit a random node",
-                    self.name
-                )
-            });
+        let random = (!has_probe
+            && nodes > 1
+            && self.embedded.is_none()
+            && faults.faults().any(Planned::needs_leader))
+        .then(|| {
+            format!(
+                "{} has no `leader` probe: faults aimed at the leader or a follower hit a random node",
+                self.name
+            )
+        });
         let unasked = self.lacks_leader_program().then(|| {
             "`leader: client` has no effect, since there is no `client` program: leadership is not recorded".to_owned()
         });

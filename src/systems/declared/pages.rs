@@ -65,23 +65,9 @@ pub(super) struct More {
     pub(super) fix: String,
 }
 
-/// The usual names of fields and headers, in lower case and without separators.
-const CURSORS: [&str; 14] = [
-    "next",
-    "nexturl",
-    "nextlink",
-    "odatanextlink",
-    "nextpage",
-    "nextpageurl",
-    "nextcursor",
-    "nextpagetoken",
-    "nexttoken",
-    "nextoffset",
-    "nextpageoffset",
-    "continuationtoken",
-    "lastevaluatedkey",
-    "xnextpage",
-];
+/// The usual names of fields and headers, in lower case and without separators. A cursor's name contains one of these.
+const CURSORS: [&str; 9] =
+    ["next", "cursor", "bookmark", "continu", "pagetoken", "marker", "scrollid", "after", "lastevaluatedkey"];
 const FLAGS: [&str; 7] =
     ["more", "hasmore", "hasnext", "hasnextpage", "truncated", "istruncated", "xhasmore"];
 const TOTALS: [&str; 15] = [
@@ -103,8 +89,8 @@ const TOTALS: [&str; 15] = [
 ];
 const PAGE_COUNTS: [&str; 6] = ["pages", "totalpages", "pagecount", "numpages", "lastpage", "xtotalpages"];
 
-/// `None` also if the body has no list.
-pub(super) fn announced(headers: &Value, body: &Value, trusts_total: bool) -> Option<More> {
+/// `None` also if the body has no list. `next` is the source of the test's expression, if it has one.
+pub(super) fn announced(headers: &Value, body: &Value, next: &str, trusts_total: bool) -> Option<More> {
     let (mut all, mut longest) = (Vec::new(), None);
     collect(body, "body".to_owned(), &mut all, &mut longest);
     let length = longest? as u64;
@@ -117,7 +103,14 @@ pub(super) fn announced(headers: &Value, body: &Value, trusts_total: bool) -> Op
     }
     collect(headers, "headers".to_owned(), &mut all, &mut None);
     let named = |names: &'static [&str]| all.iter().filter(move |(name, ..)| names.contains(&name.as_str()));
-    if let Some((_, path, value)) = named(&CURSORS).find(|(.., value)| value.is_true()) {
+    let is_cursor = |name: &str| CURSORS.iter().any(|it| name.contains(it)) && !name.contains("prev");
+    let is_last = named(&FLAGS).any(|(.., value)| *value == Value::from(false));
+    let leads_on =
+        |value: &Value| value.is_true() && !matches!(value.kind(), ValueKind::Bool | ValueKind::Map);
+    // A cursor that `next` has looked at and dismissed marks the end of the list.
+    let cursor =
+        all.iter().find(|(name, path, value)| is_cursor(name) && leads_on(value) && !next.contains(path));
+    if let Some((_, path, value)) = cursor.filter(|_| !is_last) {
         let is_url = value.as_str().is_some_and(|text| text.contains('?') || text.starts_with("http"));
         let rest = if is_url { "" } else { ", and send `{{ next }}` as the request's cursor or page" };
         return Some(More { sign: format!("`{path}`"), fix: format!("`repeat: {{next: {path}}}`{rest}") });
@@ -228,13 +221,16 @@ mod tests {
 
     #[test]
     fn a_response_announces_more_by_a_link_a_cursor_or_a_total() {
-        let sign = |headers, body, trusts| announced(&known(headers), &known(body), trusts).map(|it| it.sign);
+        let sign =
+            |headers, body, trusts| announced(&known(headers), &known(body), "", trusts).map(|it| it.sign);
         for (headers, body, expected) in [
             (json!({"link": "</a?p=2>; rel=next"}), json!([1]), Some("its `Link` header")),
             (json!({"x-total-count": "2"}), json!([1]), Some("`headers['x-total-count']`")),
             (json!({"content-range": "0-0/9"}), json!([1]), Some("`headers['content-range']`")),
             (json!({}), json!({"data": [1], "meta": {"nextCursor": "a"}}), Some("`body.meta.nextCursor`")),
             (json!({}), json!({"data": [1], "has_more": true}), Some("`body.has_more`")),
+            (json!({}), json!({"docs": [1], "bookmark": "g1A"}), Some("`body.bookmark`")),
+            (json!({}), json!({"data": [1], "end_cursor": "a", "has_more": false}), None),
             (
                 json!({}),
                 json!({"hits": {"hits": [1], "total": {"value": 3}}}),

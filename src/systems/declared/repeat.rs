@@ -131,7 +131,9 @@ impl Repeats {
         let next = request.repeat.as_ref().and_then(|it| it.next.as_ref());
         // If `next` is there and says that this is the last page, a larger total shows a loss.
         let trusts_total = next.is_none_or(|next| response.value(next).is_ok_and(|it| it.is_undefined()));
-        if let Some(more) = pages::announced(&response.part("headers"), &response.part("body"), trusts_total)
+        let source = next.map_or("", |next| next.0.source());
+        if let Some(more) =
+            pages::announced(&response.part("headers"), &response.part("body"), source, trusts_total)
         {
             self.partial.lock().entry(key.clone()).or_insert_with(|| {
                 let verb =

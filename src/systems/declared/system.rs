@@ -171,7 +171,8 @@ impl Definition for Declared {
     }
 
     fn warnings(&self, test: &Test) -> Vec<String> {
-        let mut all = test.plan().map(|plan| self.caveats(&plan)).unwrap_or_default();
+        let mut all =
+            test.plan().map(|plan| self.caveats(&plan, test.node_names().len())).unwrap_or_default();
         let starts = |part: &Declared| {
             !(part.start.is_empty() && part.before.is_empty() && part.files.is_empty() && part.env.is_empty())
                 || part.user.is_some()
@@ -216,6 +217,10 @@ impl Definition for Declared {
             has_key_prefix: self.speaker().is_some_and(|speaker| !speaker.is_for_learning())
                 && self.sql.replaced_data_statements().is_empty(),
             names_no_peers: self.speaker().is_none() && self.roles.is_empty() && !self.names_other_nodes(),
+            safe_operations: (self.requests.iter())
+                .filter(|(_, steps)| steps.all.iter().all(|step| self.is_safe(step)))
+                .map(|(name, _)| name.clone())
+                .collect(),
             ..Profile::new(&self.name)
         }
     }

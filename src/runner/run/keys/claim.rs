@@ -49,7 +49,13 @@ impl Claim {
 
     /// The small keys of the servers at these addresses. `None` if another run is using them.
     pub(super) fn small_keys(addresses: &[String]) -> Option<Claim> {
-        Claim::named(&directory(), &format!("small-{:08x}", crc32fast::hash(addresses.join(" ").as_bytes())))
+        Claim::named(
+            &directory(),
+            &format!(
+                "small-{:08x}",
+                crc32fast::hash(addresses.join(" ").replace("localhost", "127.0.0.1").as_bytes())
+            ),
+        )
     }
 
     /// `None` if it is taken.

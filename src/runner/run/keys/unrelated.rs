@@ -33,6 +33,10 @@ pub(super) async fn refuse(
     // Without a read: an operation, and its result on a node that has not seen the write.
     let witness = match (&write.op, write.result()) {
         (Op::Enqueue { key, .. }, _) => Some((Op::Dequeue { key: key.clone() }, Ret::Value(Value::Nil))),
+        (Op::Custom { f, key, .. }, _) if test.own_operations().is_none() && &**f == "send" => {
+            let poll = Op::Custom { f: "poll".into(), key: key.clone(), value: 0.into() };
+            Some((poll, Ret::Custom(serde_json::json!([]))))
+        }
         (Op::Generate { .. }, Some(id)) => Some((write.op.clone(), id.clone())),
         _ => None,
     };

@@ -5,7 +5,7 @@ use crate::{
     adapter::{client_number, exchange::Status, hooks::is_read},
     operations::normalized,
     runner::{
-        key_layout::map_keys,
+        key_layout::{keys_of, map_keys},
         worker::{HOLD_BACK, Shared},
     },
     scenario::Test,
@@ -44,6 +44,30 @@ impl Look {
             (sent.exchange.status, text.replace(|c: char| c.is_ascii_digit(), ""))
         };
         self.0.iter().map(shape).eq(other.0.iter().map(shape))
+    }
+
+    /// The statuses and the responses, without the key.
+    pub(super) fn without_key(&self) -> Vec<(Option<Status>, String)> {
+        let plain = |sent: &Sent| {
+            let key = keys_of(&sent.op).first().map(i64::to_string).unwrap_or_default();
+            let numbers = sent
+                .exchange
+                .response
+                .as_deref()
+                .unwrap_or_default()
+                .split_inclusive(|c: char| !c.is_ascii_digit());
+            let kept = numbers.map(|part| {
+                part.strip_prefix(&key)
+                    .filter(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()))
+                    .unwrap_or(part)
+            });
+            (sent.exchange.status, kept.collect())
+        };
+        self.0.iter().map(plain).collect()
+    }
+
+    pub(super) fn statuses(&self) -> Vec<Option<Status>> {
+        self.0.iter().map(|sent| sent.exchange.status).collect()
     }
 
     /// Whether a response has content, but none of the fields that the test reads.
@@ -94,6 +118,13 @@ impl<'a> Reads<'a> {
     /// Whether the test says what they return for an empty key. Otherwise only a comparison can tell.
     pub(super) fn are_modelled(&self) -> bool {
         self.test.own_operations().is_none_or(|own| self.ops.iter().all(|op| own.is_read(op.f())))
+    }
+
+    /// Whether they may be sent for a user's key. Without a model, an operation that only takes no argument counts
+    /// as a read, although it may be a `clear` or a `pop`.
+    pub(super) fn are_harmless(&self) -> bool {
+        let safe = self.test.profile().safe_operations;
+        self.are_modelled() || self.ops.iter().all(|op| safe.iter().any(|name| name == op.f()))
     }
 
     pub(super) fn names(&self) -> Vec<&str> {
@@ -147,18 +178,27 @@ impl<'a> Reads<'a> {
     pub(super) fn has_empty_results(&self, look: &Look) -> bool {
         match self.are_modelled() {
             true => look.0.iter().all(|sent| sent.result().is_some_and(|ret| self.is_initial(&sent.op, ret))),
-            false => look.is_served() && self.unwritten.as_ref().is_none_or(|it| look.has_results_of(it)),
+            false => match &self.unwritten {
+                Some(unwritten) => look.is_served() && look.has_results_of(unwritten),
+                None => look.is_served() && !look.0.iter().any(|sent| self.breaks_invariant(sent)),
+            },
         }
     }
 
     /// Whether a key is empty. A record that has other fields than the test reads gives an empty result too, so the
     /// response must also be of the kind that an unwritten key gives.
     pub(super) fn is_empty(&self, look: &Look) -> bool {
-        let statuses = |look: &Look| Vec::from_iter(look.0.iter().map(|sent| sent.exchange.status));
         let is_like = |unwritten: &Look| {
-            statuses(look) == statuses(unwritten) && (!look.lacks_fields() || unwritten.lacks_fields())
+            look.statuses() == unwritten.statuses() && (!look.lacks_fields() || unwritten.lacks_fields())
         };
         self.has_empty_results(look) && self.unwritten.as_ref().is_none_or(is_like)
+    }
+
+    fn breaks_invariant(&self, sent: &Sent) -> bool {
+        let (Some(own), Some(Ret::Custom(result))) = (self.test.own_operations(), sent.result()) else {
+            return false;
+        };
+        own.broken_invariant(&sent.op, result).is_some()
     }
 
     fn is_initial(&self, op: &Op, ret: &Ret) -> bool {
