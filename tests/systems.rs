@@ -221,7 +221,8 @@ fn try_names_the_port_that_only_resets() {
     let folder = tempfile::tempdir().unwrap();
     let server = "import socket, sys\nhost, port = sys.argv[1].split(':')\n\
         listener = socket.create_server((host, int(port)))\nwhile True: listener.accept()[0].close()";
-    let test = "system: {name: kv, ports: [main, bus], start: [python3, bus.py, '{{ node.bus }}'], ready: {run: [sleep, '1']}, \
+    let test = "workload: {mix: {cas: 0}}\nbounds: {set-up: 10s}\n\
+        system: {name: kv, ports: [main, bus], start: [python3, bus.py, '{{ node.bus }}'], ready: {run: [sleep, '1']}, \
         read: {get: '/{{ key }}', value: body}, write: {put: '/{{ key }}', json: '{{ value }}'}}";
     std::fs::write(folder.path().join("bus.py"), server).unwrap();
     std::fs::write(folder.path().join("kv.yaml"), test).unwrap();
