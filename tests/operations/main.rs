@@ -64,7 +64,8 @@ fn a_correct_system_passes_twice_and_is_read_at_the_end() {
     assert!(history(dir.path()).iter().any(|event| event["phase"] == "final" && event["f"] == "read"));
     // The first keys may all be free again.
     fs::write(dir.path().join("shop.json"), r#"{"seat 6": 7}"#).unwrap();
-    assert!(assert_passes(dir.path()).contains("keys start at"));
+    assert_passes(dir.path());
+    assert!(history(dir.path()).iter().filter_map(|event| event["key"].as_i64()).all(|key| key >= 1_000_000));
     for flags in ["", " --online"] {
         let (code, output) = command(dir.path(), &format!("check store/latest/history.jsonl{flags}"));
         assert_eq!(code, 0, "{output}");

@@ -117,7 +117,7 @@ impl<'a> Allocator<'a> {
             shared,
             test,
             mapping: warm_up::mapping(trial, shared),
-            reads: Reads::of(test),
+            reads: Reads::of(trial),
             demand: demand(test, spare),
             keyspace: if is_fresh || profile.has_key_prefix { Keyspace::Private } else { Keyspace::Open },
             random: 0..0,

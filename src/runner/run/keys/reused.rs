@@ -30,7 +30,7 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared, is_private: bool) -> 
     let first = (earlier.first_keys.key(0) + last_value) % (FIRST_PRELOADED - PER_RUN);
     let mut layout = KeyLayout::from(first);
     // The warm-up checks the model of declared operations that have no plain read.
-    if let Some(mut reads) = Reads::of(test).filter(Reads::are_modelled) {
+    if let Some(mut reads) = Reads::of(trial).filter(Reads::are_modelled) {
         // A limit on keys must show at the first reuse, since it would later be taken for damage.
         let last = (earlier.runs == 1).then_some(i64::from(Earlier::MOST_RUNS) * PER_RUN);
         for key in last.into_iter().chain([first]) {

@@ -6,6 +6,7 @@ use crate::{
     operations::normalized,
     runner::{
         key_layout::{keys_of, map_keys},
+        run::Trial,
         worker::{HOLD_BACK, Shared},
     },
     scenario::Test,
@@ -100,8 +101,9 @@ pub(crate) struct Reads<'a> {
 }
 
 impl<'a> Reads<'a> {
-    /// `None` if the workload has no read without side effects.
-    pub(super) fn of(test: &'a Test) -> Option<Reads<'a>> {
+    /// `None` if the workload has no read without side effects, or the system does not support it.
+    pub(super) fn of(trial: &'a Trial) -> Option<Reads<'a>> {
+        let test = &trial.plan.scenario;
         let mut ops =
             test.workload().generator(&WorkloadSpec { keys: 1, ..test.workload.spec() }).final_ops();
         match test.own_operations() {
@@ -110,6 +112,7 @@ impl<'a> Reads<'a> {
             None if ops.iter().all(is_read) => {}
             None => return None,
         }
+        ops.retain(|op| trial.adapter.operations().contains(&op.f()));
         let is_numeric = |name: &str| workloads::counter::is_counter(name) || name == "bank";
         let holds_numbers = test.workload().resembles().is_some_and(|it| is_numeric(it.name()));
         (!ops.is_empty()).then_some(Reads { test, ops, holds_numbers, unwritten: None })
