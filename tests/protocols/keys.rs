@@ -85,7 +85,8 @@ mod nightly {
 
     #[test]
     fn an_operation_that_only_looks_like_a_read_gets_no_small_key() {
-        let operations = "workload.operations: {write: {value: unique}, clear: {}, read: {holds: 'true'}}";
+        let operations =
+            "workload.operations: {write: {value: unique}, clear: {}, read: {holds: result != 0}}";
         let clear = "system.clear: {put: '/docs/{{ key }}', json: {value: null}}";
         let draft = Draft::new(
             REGISTER,

@@ -147,10 +147,13 @@ impl Allocator<'_> {
             first.push(reads.look_once(&mut probe, key).await);
         }
         drop(probe);
+        // If some empty key does not lack the fields, those that do are records.
+        let may_lack = first.iter().all(|it| it.lacks_fields() || !reads.has_empty_results(it));
+        let may_be_empty = |look: &Look| reads.has_empty_results(look) && (may_lack || !look.lacks_fields());
         let statuses = Vec::from_iter(
-            first.iter().take(self.demand.least).filter(|it| reads.has_empty_results(it)).map(Look::statuses),
+            first.iter().take(self.demand.least).filter(|it| may_be_empty(it)).map(Look::statuses),
         );
-        first.retain(|look| reads.has_empty_results(look));
+        first.retain(|look| may_be_empty(look));
         let alike = |look: &Look| {
             first.iter().chain(&unwritten).filter(|it| it.without_key() == look.without_key()).count()
         };
@@ -159,6 +162,7 @@ impl Allocator<'_> {
         let has_other_status = |look: &Look| most_common.is_some_and(|it| *it != look.statuses());
         let is_empty = |look: &Look| {
             reads.is_empty(look)
+                && may_be_empty(look)
                 && !has_other_status(look)
                 && (!look.lacks_fields() || alike(look) > 1 || first.len() == 1)
         };
