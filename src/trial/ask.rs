@@ -73,6 +73,8 @@ pub(crate) struct Tried {
     pub faults: Vec<Receipt<AnyKind>>,
     /// What went wrong beside the operations and the faults.
     pub troubles: Vec<String>,
+    /// What only a longer run could show to be a mistake.
+    pub warning: Option<String>,
     pub check: Option<Verdict>,
 }
 
@@ -154,6 +156,7 @@ async fn attempt(scenario: &Test, options: &Options) -> Result<Tried> {
         errln!("warning: {left}");
     }
     let mut tried = tried?;
+    tried.warning = state.likely_pages();
     let mistake = state.mistake().await.or_else(|| state.unanswered());
     let is_new = |why: &String| !tried.troubles.iter().any(|told| told.contains(why));
     tried.troubles.extend(mistake.filter(is_new));

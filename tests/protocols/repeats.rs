@@ -17,6 +17,13 @@ fn pages_that_the_test_does_not_follow_are_its_mistake_and_a_capped_list_is_a_lo
 }
 
 #[test]
+fn try_warns_of_pages_that_it_cannot_fill() {
+    Draft::new(SET, PRIVATE, "paged", &[]).assert_ends("try t.yaml", 0, "probably come in pages");
+    let (code, output) = Draft::new(SET, PRIVATE, "paged", &[BY_LINK]).execute("try t.yaml");
+    assert!(code == 0 && !output.contains("Warning"), "{output}");
+}
+
+#[test]
 fn entries_that_shift_between_pages_are_neither_lost_nor_duplicated() {
     Draft::new(SET, PRIVATE, "paged newest", &[BY_LINK, "system.claims: linearizable"]).assert_passes();
 }

@@ -128,6 +128,7 @@ pub(super) fn render(
     if let Some(port) = tried.port.as_ref().filter(|_| !has_response) {
         to_mend.push(format!("no request got a response: {port}"));
     }
+    out.extend(tried.warning.iter().map(|warning| format!("Warning: {warning}.\n")));
     if !unused.is_empty() {
         out += "To fix before another workload uses these operations:\n";
         unused.iter().for_each(|mend| out += &format!("  {mend}\n"));

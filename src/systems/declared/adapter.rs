@@ -132,6 +132,11 @@ impl DeclaredAdapter {
         self.with_database(seed, test.load.op_timeout.0, super::sql::extra_tables(test))
     }
 
+    /// A warning for `tribunal try`, if a list seems to have pages that the test does not follow.
+    pub(crate) fn likely_pages(&self) -> Option<String> {
+        self.state.repeats.likely_pages()
+    }
+
     fn with_database(mut self, seed: u64, op_timeout: Duration, extra: Extra) -> Self {
         let parts = self.spec.sql_setup(seed, op_timeout, extra).zip(self.access.clone().ok());
         self.database = parts.map(|(setup, access)| Arc::new(Database::new(setup, access, &self.run)));

@@ -261,6 +261,9 @@ impl RequestClient {
             && op.f() != "poll"
         {
             self.question.state.repeats.observe(op, step, response);
+            if self.question.is_traced() {
+                self.question.state.repeats.look_for_pages(op, step, response);
+            }
         }
         self.keep_token(op, &ret);
         Ok(ret)

@@ -88,6 +88,7 @@ const TOTALS: [&str; 15] = [
     "xwptotal",
 ];
 const PAGE_COUNTS: [&str; 6] = ["pages", "totalpages", "pagecount", "numpages", "lastpage", "xtotalpages"];
+const PAGE_SIZES: [&str; 5] = ["limit", "pagesize", "perpage", "xperpage", "contentrange"];
 
 /// `None` also if the body has no list. `next` is the source of the test's expression, if it has one.
 pub(super) fn announced(headers: &Value, body: &Value, next: &str, trusts_total: bool) -> Option<More> {
@@ -103,7 +104,6 @@ pub(super) fn announced(headers: &Value, body: &Value, next: &str, trusts_total:
     }
     collect(headers, "headers".to_owned(), &mut all, &mut None);
     let named = |names: &'static [&str]| all.iter().filter(move |(name, ..)| names.contains(&name.as_str()));
-    let is_cursor = |name: &str| CURSORS.iter().any(|it| name.contains(it)) && !name.contains("prev");
     let is_last = named(&FLAGS).any(|(.., value)| *value == Value::from(false));
     let leads_on =
         |value: &Value| value.is_true() && !matches!(value.kind(), ValueKind::Bool | ValueKind::Map);
@@ -126,6 +126,25 @@ pub(super) fn announced(headers: &Value, body: &Value, next: &str, trusts_total:
          `?offset={{{{ next or 0 }}}}` (this page has {length} entries)"
     );
     Some(More { sign: format!("`{path}`"), fix })
+}
+
+/// The field or header by which a response with a list would announce further pages, although it may have none yet.
+pub(super) fn sign_of_paging(headers: &Value, body: &Value) -> Option<String> {
+    let (mut all, mut longest) = (Vec::new(), None);
+    collect(body, "body".to_owned(), &mut all, &mut longest);
+    longest?;
+    collect(headers, "headers".to_owned(), &mut all, &mut None);
+    let is_sign = |name: &str| {
+        let is_total = TOTALS.contains(&name) && name != "count";
+        is_total
+            || is_cursor(name)
+            || [&FLAGS[..], &PAGE_COUNTS, &PAGE_SIZES].iter().any(|it| it.contains(&name))
+    };
+    all.into_iter().find(|(name, ..)| is_sign(name)).map(|(_, path, _)| path)
+}
+
+fn is_cursor(name: &str) -> bool {
+    CURSORS.iter().any(|it| name.contains(it)) && !name.contains("prev")
 }
 
 /// The fields outside of lists, each with its plain name and its path, and the length of the longest list.
@@ -200,6 +219,19 @@ mod tests {
                 prop_assert_eq!(distinct.len(), joined.len());
                 prop_assert!((0..length).all(|entry| distinct.contains(&Json::from(entry))));
             }
+        }
+    }
+
+    #[test]
+    fn a_short_list_may_show_that_longer_ones_have_pages() {
+        for (headers, body, expected) in [
+            (json!({}), json!({"results": [1], "count": 1, "next": null}), Some("body.next")),
+            (json!({}), json!({"hits": [], "limit": 20}), Some("body.limit")),
+            (json!({"x-total-count": "1"}), json!([1]), Some("headers['x-total-count']")),
+            (json!({}), json!({"items": [1], "count": 1}), None),
+            (json!({}), json!({"value": 1, "next": null}), None),
+        ] {
+            assert_eq!(sign_of_paging(&known(headers), &known(body)).as_deref(), expected);
         }
     }
 

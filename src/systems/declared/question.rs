@@ -182,6 +182,11 @@ impl Question {
         credentials::hide_in_body(&String::from_utf8_lossy(body), source);
     }
 
+    /// Whether this is `tribunal try`.
+    pub(super) fn is_traced(&self) -> bool {
+        self.trace.is_some()
+    }
+
     /// Tells `tribunal try` what is sent.
     pub(super) fn note_request(&self, line: impl FnOnce() -> String) {
         if let Some(trace) = &self.trace {

@@ -103,6 +103,8 @@ pub(super) struct Repeats {
     unfinished: Mutex<Option<String>>,
     has_finished: AtomicBool,
     partial: Mutex<PartialReads>,
+    /// Only `try` looks for this, since it writes too little to fill a page.
+    likely_pages: Mutex<Option<String>>,
 }
 
 impl Repeats {
@@ -145,6 +147,22 @@ impl Repeats {
                     more.fix
                 )
             });
+        }
+    }
+
+    pub(super) fn likely_pages(&self) -> Option<String> {
+        self.likely_pages.lock().clone()
+    }
+
+    /// Notes if a list looks like one that has pages when it is longer, which its request would not follow.
+    pub(super) fn look_for_pages(&self, op: &Op, request: &Request, response: &Response) {
+        let sign = pages::sign_of_paging(&response.part("headers"), &response.part("body"));
+        if let Some(sign) = sign.filter(|_| request.repeat.is_none()) {
+            self.likely_pages.lock().get_or_insert(format!(
+                "the response to `{}` has `{sign}`, so longer lists probably come in pages. A run that outgrows the \
+                 first page is refused unless the request follows them, as with `repeat: {{next: body.next}}`",
+                op.f()
+            ));
         }
     }
 
