@@ -31,6 +31,8 @@ pub(crate) enum Status {
     Success,
     /// The server has refused this request, and would again. With the HTTP status or the gRPC code.
     Rejection(u16),
+    /// The server has failed at this request, and does not say that it is unavailable.
+    InternalError,
     /// Anything else, such as an overload or a redirect.
     Other,
 }

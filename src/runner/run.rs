@@ -23,6 +23,7 @@ mod recorded_actions;
 mod recovery;
 mod refusal;
 pub(crate) mod script;
+mod server_error;
 mod set_up;
 mod settling;
 mod start;

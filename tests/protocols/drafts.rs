@@ -94,6 +94,14 @@ fn a_mapping_that_could_hide_a_bug_is_refused_by_try_and_by_run() {
 }
 
 #[test]
+fn a_case_that_always_gets_an_internal_error_is_refused_by_try_and_by_run() {
+    let cas = "system.cas: {put: '/docs/{{ key }}', json: {value: '{{ new }}'}, swapped: true, fail: status == 412, \
+               headers: {If-Match: \"{{ expected or 'None' }}\"}}";
+    Draft::new(REGISTER, PRIVATE, "raises", &["workload.mix: {cas: 1}", cas])
+        .assert_refused("always gets an internal error");
+}
+
+#[test]
 fn servers_that_share_nothing_need_a_number_of_nodes() {
     Draft::new(REGISTER, PRIVATE, "", &["cluster.nodes: null"]).assert_refused("`cluster: {nodes: 1}`");
     Draft::new(REGISTER, SHARED, "", &["cluster.nodes: null"]).assert_ends("try t.yaml", 0, "understood");

@@ -89,7 +89,7 @@ def respond(method, name, query, headers, body):
         return (200, {"value": old}, {"ETag": str(old)}) if old or exists else (404, {}, {})
     is_taken = old and headers["If-None-Match"] and "blind" not in traits
     if is_taken or headers.get("If-Match", str(old)) != str(old):
-        return 412, {}, {}
+        return 500 if "raises" in traits else 412, {}, {}
     if exists or "prepared" not in traits:
         save(name, body["value"])
     return 200, {}, {}

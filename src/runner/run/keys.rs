@@ -53,6 +53,8 @@ pub(crate) struct Allocation {
     pub(crate) recorded: Vec<Sent>,
     /// A key after which there are a few that nothing uses. They have not been read.
     pub(crate) unused: i64,
+    /// The node that has taken the allocator's write.
+    pub(crate) writer: Option<usize>,
     pub(crate) warning: Option<String>,
 }
 
@@ -194,6 +196,7 @@ impl<'a> Allocator<'a> {
         };
         allocation.last_value = allocation.last_value.max(self.last_value);
         allocation.unused = if self.random.is_empty() { 1_000 } else { self.random.end - 100 };
+        allocation.writer = self.sent.last().map(|sent| sent.node).filter(|_| self.is_written);
         allocation.install(test, self.shared);
         // A program or an invariant may look at all data.
         let sees_all =

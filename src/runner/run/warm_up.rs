@@ -3,7 +3,7 @@
 use super::{
     NoProgress, Trial,
     keys::{self, Allocation, Sent},
-    script,
+    script, server_error,
 };
 use crate::{
     adapter::{
@@ -73,6 +73,9 @@ pub(crate) async fn warm_up(trial: &Trial, shared: &Arc<Shared>, keys: &Allocati
         }
         sent.extend(send(shared, first_operations(trial, shared, keys)).await);
         if let Some(why) = script::unchecked_case(scenario, &sent) {
+            return Err(refusal(why).into());
+        }
+        if let Some(why) = server_error::lasting(scenario, shared, &sent, keys.writer).await {
             return Err(refusal(why).into());
         }
     }

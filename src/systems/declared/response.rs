@@ -192,6 +192,9 @@ impl Response {
                 Status::Rejection(answer.status.as_u16())
             }
             Raw::Grpc(code, _) if !is_passing => Status::Rejection(*code as u16),
+            _ if self.has_status(|status| matches!(status, 500 | 501), &[Code::Internal, Code::Unknown]) => {
+                Status::InternalError
+            }
             _ => Status::Other,
         }
     }

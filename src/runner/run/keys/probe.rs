@@ -37,7 +37,7 @@ impl Sent {
     }
 
     /// Adds it to the history. Nothing else may have been sent since, so that the order stays true.
-    pub(super) async fn record(&self, shared: &Shared) {
+    pub(in crate::runner::run) async fn record(&self, shared: &Shared) {
         let Some(process) = self.process else { return };
         let node = Some(shared.members[self.node].name.clone());
         let meta = Meta { node, phase: Some(WARM_UP.into()), ..Meta::default() };

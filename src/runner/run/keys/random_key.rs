@@ -58,7 +58,9 @@ impl Allocator<'_> {
                 bail!(warm_up::refusal(why));
             }
             // A system that is only not ready yet must not get the small keys unread.
-            let is_outage = first.sent.last().is_some_and(|sent| sent.exchange.status == Some(Status::Other));
+            let is_outage = (first.sent.last()).is_some_and(|sent| {
+                matches!(sent.exchange.status, Some(Status::InternalError | Status::Other))
+            });
             if reads.is_some_and(Reads::are_modelled) || !is_outage {
                 self.keyspace = Keyspace::Small;
             }
