@@ -302,6 +302,9 @@ pub struct Profile {
     pub(crate) has_key_prefix: bool,
     /// Whether a file declares it, and tells no node of another.
     pub(crate) names_no_peers: bool,
+    /// Whether its nodes have no data directory and its `init` names no key, as with a web service that only migrates
+    /// the user's database.
+    pub(crate) may_front_users_data: bool,
     /// The operations whose requests change nothing, to judge by their methods.
     pub(crate) safe_operations: Vec<String>,
 }
@@ -344,6 +347,7 @@ impl Profile {
             is_library: false,
             has_key_prefix: false,
             names_no_peers: false,
+            may_front_users_data: false,
             safe_operations: Vec::new(),
         }
     }

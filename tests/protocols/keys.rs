@@ -3,6 +3,14 @@
 use crate::drafts::{Draft, PRIVATE, REGISTER, SET, SHARED};
 use std::fs;
 
+const QUEUE: &str = r#"
+workload: queue
+system:
+  init: [sh, -c, "echo migrated"]
+  enqueue: {post: "/queues/{{ key }}", json: {item: "{{ value }}"}}
+  dequeue: {delete: "/queues/{{ key }}", value: body.item}
+"#;
+
 #[track_caller]
 fn assert_unharmed(draft: &Draft, command: &str) {
     let harm = fs::read_to_string(draft.0.path().join("own.db.harm")).unwrap_or_default();
@@ -39,6 +47,13 @@ fn records_that_the_test_cannot_see_are_left_alone() {
     let draft = Draft::new(REGISTER, SHARED, "users shapes", &[]);
     draft.assert_passes();
     assert_unharmed(&draft, "records of another shape");
+}
+
+#[test]
+fn a_service_that_only_migrates_its_database_keeps_away_from_the_users_queues() {
+    let draft = Draft::new(QUEUE, SHARED, "users", &[]);
+    draft.assert_passes();
+    assert_unharmed(&draft, "run");
 }
 
 #[test]
@@ -105,6 +120,14 @@ mod nightly {
         let named = REGISTER.replace("{{ key }}", "{{ [7, 8, 9][key]|default(6) }}");
         Draft::new(&named, PRIVATE, "", &["workload.keys: 3", "workload.ops-per-key: 100000"])
             .assert_passes();
+    }
+
+    #[test]
+    fn queues_that_must_be_declared_get_the_small_keys_until_one_has_a_message() {
+        Draft::new(QUEUE, SHARED, "declared", &[]).assert_passes();
+        let draft = Draft::new(QUEUE, SHARED, "declared users", &[]);
+        draft.assert_ends("run t.yaml", 254, r#"response 200 {"item": 4711}"#);
+        assert_eq!(fs::read_to_string(draft.0.path().join("own.db.harm")).unwrap(), "DELETE /queues/1\n");
     }
 
     #[test]

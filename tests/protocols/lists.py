@@ -1,4 +1,4 @@
-"""lists.py HOST:PORT DATABASE [TRAIT...]: lists and registers over HTTP, in an SQLite file that servers may share.
+"""lists.py HOST:PORT DATABASE [TRAIT...]: lists, registers and queues over HTTP, in an SQLite file that servers may share.
 
 users     the keys 1 to 4, and every key that leaves 3 when divided by 7, hold a user's records
 shapes    those records have other fields than the test's
@@ -13,8 +13,10 @@ tasks     an addition returns 202, and takes effect when its task has been polle
 lossy     every tenth task ends without an effect
 cached    the first result of a read is returned for ever
 blind     `If-None-Match` is ignored
+raises    a failed precondition gets 500
+declared  a message for a queue above 99 is accepted, and dropped
 
-A write to a user's record, or to a key that no request has read, is noted in DATABASE.harm.
+A write to a user's record, or to a list or register that no request has read, is noted in DATABASE.harm.
 """
 
 import json
@@ -57,6 +59,19 @@ def page(name, start):
     return 200, {"total": len(items), "start": start, "items": items[start:end]}, link
 
 
+def queue(method, name, key, body):
+    if is_users(key) and key < 100:
+        with open(database + ".harm", "a") as file:
+            print(method, name, file=file)
+        return 200, {"item": 4711}, {}
+    items = load(name) or []
+    if method == "POST":
+        save(name, [] if key > 99 and "declared" in traits else [*items, body["item"]])
+        return 201, {}, {}
+    save(name, items[1:])
+    return 200, {"item": next(iter(items), None)}, {}
+
+
 def respond(method, name, query, headers, body):
     kind, key = name.split("/")[1], int(name.split("/")[2])
     if kind == "tasks":
@@ -64,6 +79,8 @@ def respond(method, name, query, headers, body):
         if tasks[key][0] == 2 and not ("lossy" in traits and tasks[key][2] % 10 == 0):
             add(*tasks[key][1:])
         return 200, {"state": "done" if tasks[key][0] >= 2 else "running"}, {}
+    if kind == "queues":
+        return queue(method, name, key, body)
     if key > 99 and "fragile" in traits:
         os._exit(1)
     if key > 99 and "small" in traits:
@@ -108,7 +125,7 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(json.dumps(body).encode())
 
-    do_POST = do_PUT = do_GET
+    do_POST = do_PUT = do_DELETE = do_GET
 
 
 host, port = address.split(":")

@@ -14,6 +14,7 @@ mod choice;
 mod claim;
 mod demand;
 mod first_write;
+mod messages;
 mod probe;
 mod random_key;
 mod reused;
@@ -167,6 +168,13 @@ impl<'a> Allocator<'a> {
         self.trial.adapter.initializes()
             && !self.test.has_existing_nodes()
             && self.reads.as_ref().is_none_or(|reads| !reads.are_modelled())
+    }
+
+    /// Whether a random key is tried in spite of that, because the small keys may be the user's. It must be possible to
+    /// see that the write has had an effect.
+    fn prefers_random_keys(&self) -> bool {
+        self.test.profile().may_front_users_data
+            && self.reads.as_ref().map_or(self.test.own_operations().is_none(), Reads::are_harmless)
     }
 
     /// The second step.

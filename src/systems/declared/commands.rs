@@ -52,6 +52,21 @@ impl Declared {
         all.any(|template| ["peers", "nodes", "roles"].iter().any(|name| template.wants(name)))
     }
 
+    /// Whether it has a command that starts a node, and tells that node of no data directory.
+    pub(super) fn starts_without_data(&self) -> bool {
+        !self.start.is_empty() && self.start_templates().all(|template| !template.source().contains(".data"))
+    }
+
+    /// Whether the text of `init` has the number 0 by itself, as in `/queues/q0` or `seq 0 4`, or counts with `range`.
+    pub(super) fn init_names_first_key(&self) -> bool {
+        let requests = self.init_requests().into_iter().flat_map(|request| request.before());
+        self.init_commands().into_iter().flatten().chain(requests).any(|template| {
+            let mut numbers = template.source().split(|c: char| !c.is_ascii_digit() && !".[".contains(c));
+            numbers.any(|number| number == "0" || number.starts_with("0.."))
+                || template.source().contains("range(")
+        })
+    }
+
     pub(super) fn init_commands(&self) -> Vec<&[Template]> {
         match &self.init {
             Some(Init::Run(commands)) => commands.all(),

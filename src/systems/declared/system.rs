@@ -217,6 +217,11 @@ impl Definition for Declared {
             has_key_prefix: self.speaker().is_some_and(|speaker| !speaker.is_for_learning())
                 && self.sql.replaced_data_statements().is_empty(),
             names_no_peers: self.speaker().is_none() && self.roles.is_empty() && !self.names_other_nodes(),
+            may_front_users_data: test.cluster.compose.is_none()
+                && self.speaker().is_none()
+                && self.roles.is_empty()
+                && self.starts_without_data()
+                && !self.init_names_first_key(),
             safe_operations: (self.requests.iter())
                 .filter(|(_, steps)| steps.all.iter().all(|step| self.is_safe(step)))
                 .map(|(name, _)| name.clone())

@@ -36,11 +36,14 @@ impl Allocator<'_> {
     /// a few names.
     pub(super) async fn choose_among_all(&self) -> Option<Allocation> {
         let first = self.random.start;
+        let has_init = self.trial.adapter.initializes();
+        let untested =
+            format!("this run's keys start at {first}, so any keys that `init` prepares are not tested");
         let Some(reads) = &self.reads else {
-            return Some(Allocation { layout: KeyLayout::from(first), ..Allocation::default() });
+            let warning = has_init.then_some(untested);
+            return Some(Allocation { layout: KeyLayout::from(first), warning, ..Allocation::default() });
         };
         let mut in_use = None;
-        let has_init = self.trial.adapter.initializes();
         let may_be_small = (has_init || !self.test.has_existing_nodes()) && reads.are_harmless();
         if may_be_small && (self.is_proven || self.is_trusted()) && !self.is_shared(reads).await {
             // Any doubt about a small key is a reason to take the random ones. But `init` may have made the first keys
@@ -87,9 +90,7 @@ impl Allocator<'_> {
             }
         }
         if has_init && warning.is_none() && checked.len() > 1 {
-            warning = Some(format!(
-                "this run's keys start at {first}, so any keys that `init` prepares are not tested"
-            ));
+            warning = Some(untested);
         }
         let rest = checked.last().map_or(first, |last| last + 1);
         Some(Allocation { layout: KeyLayout { checked, rest }, warning, ..Allocation::default() })
@@ -125,6 +126,7 @@ impl Allocator<'_> {
                 });
             }
             if self.reads.is_none() {
+                self.refuse_other_messages().await?;
                 self.try_small_key(0).await?;
             }
             test.context.has_small_keys.store(true, Relaxed);

@@ -4,6 +4,7 @@
 use super::{
     Allocator, Claim, Keyspace,
     first_write::{FirstWrite, PATIENCE, Proof},
+    messages,
     probe::{Probe, Sent},
     unrelated,
     vacancy::{Look, Reads},
@@ -29,7 +30,9 @@ impl Allocator<'_> {
     /// Finds out whether the system takes random keys, and whether the test's reads show its writes.
     pub(super) async fn try_random_key(&mut self) -> Result<()> {
         self.reserve_range();
-        let is_known = self.test.context.has_small_keys.load(Relaxed) || self.may_have_prepared_keys();
+        let may_be_prepared = self.may_have_prepared_keys();
+        let is_known =
+            self.test.context.has_small_keys.load(Relaxed) || may_be_prepared && !self.prefers_random_keys();
         if is_known || !self.read_random_key().await? {
             self.keyspace = Keyspace::Small;
         }
@@ -48,6 +51,16 @@ impl Allocator<'_> {
         if let Some(why) = script::unchecked_case(test, &first.sent).filter(|_| self.mapping.is_some()) {
             bail!(warm_up::refusal(why));
         }
+        if may_be_prepared {
+            proof = match proof {
+                Proof::Accepted if test.own_operations().is_none() => {
+                    messages::prove_delivery(test, &mut first, self.mapping).await
+                }
+                Proof::Accepted | Proof::Unseen(_) => Proof::Rejected,
+                other => other,
+            };
+            last_value = last_value.max(first.last_value());
+        }
         if matches!(proof, Proof::ReadBack | Proof::Accepted) && unrelated::is_possible(test) {
             unrelated::refuse(test, &mut first, reads).await?;
         }
@@ -61,7 +74,7 @@ impl Allocator<'_> {
             let is_outage = (first.sent.last()).is_some_and(|sent| {
                 matches!(sent.exchange.status, Some(Status::InternalError | Status::Other))
             });
-            if reads.is_some_and(Reads::are_modelled) || !is_outage {
+            if reads.is_some_and(Reads::are_modelled) || !is_outage || may_be_prepared {
                 self.keyspace = Keyspace::Small;
             }
         }

@@ -5,11 +5,12 @@
 
 use super::{
     first_write::{FirstWrite, PATIENCE},
+    messages,
     probe::Probe,
     vacancy::Reads,
 };
 use crate::{exit::Refused, runner::worker::HOLD_BACK, scenario::Test, time::sleep};
-use checkers::{Op, Ret, Value};
+use checkers::{Op, Ret};
 
 /// Whether nothing in the test says that its nodes form a cluster.
 pub(super) fn is_possible(test: &Test) -> bool {
@@ -32,13 +33,8 @@ pub(super) async fn refuse(
     let until = shared.clock.now() + if is_late { test.bounds.set_up.ns() } else { PATIENCE };
     // Without a read: an operation, and its result on a node that has not seen the write.
     let witness = match (&write.op, write.result()) {
-        (Op::Enqueue { key, .. }, _) => Some((Op::Dequeue { key: key.clone() }, Ret::Value(Value::Nil))),
-        (Op::Custom { f, key, .. }, _) if test.own_operations().is_none() && &**f == "send" => {
-            let poll = Op::Custom { f: "poll".into(), key: key.clone(), value: 0.into() };
-            Some((poll, Ret::Custom(serde_json::json!([]))))
-        }
         (Op::Generate { .. }, Some(id)) => Some((write.op.clone(), id.clone())),
-        _ => None,
+        _ => messages::fetch(test, first.key),
     };
     let mut unaware = std::collections::BTreeSet::new();
     for node in (0..nodes).filter(|node| *node != write.node).cycle() {

@@ -1,0 +1,76 @@
+//! The keys of the workloads `queue` and `log`. They have no read of a whole key, but they can fetch a message.
+
+use super::{
+    Allocator,
+    first_write::{FirstWrite, PATIENCE, Proof},
+    probe::Probe,
+};
+use crate::{
+    adapter::{exchange::Status, hooks::MappingCheck},
+    exit::Refused,
+    runner::worker::HOLD_BACK,
+    scenario::Test,
+    time::sleep,
+};
+use checkers::{Op, Ret, Value};
+use workloads::Outcome;
+
+/// The operation that fetches a message from a key, and its result if there is none.
+pub(super) fn fetch(test: &Test, key: i64) -> Option<(Op, Ret)> {
+    let (key, kinds) = (key.into(), test.operations());
+    match test.own_operations() {
+        None if kinds.contains(&"dequeue") => Some((Op::Dequeue { key }, Ret::Value(Value::Nil))),
+        None if kinds.contains(&"poll") => {
+            let poll = Op::Custom { f: "poll".into(), key: Some(key), value: 0.into() };
+            Some((poll, Ret::Custom(serde_json::json!([]))))
+        }
+        _ => None,
+    }
+}
+
+/// Fetches the first write, if it is a message. A broker may accept one for a queue that nothing has declared, and drop
+/// it. A new message replaces it, so that the key is as the caller has left it.
+pub(super) async fn prove_delivery(
+    test: &Test,
+    first: &mut FirstWrite<'_>,
+    mapping: Option<&dyn MappingCheck>,
+) -> Proof {
+    let Some((op, nothing)) = fetch(test, first.key) else { return Proof::Accepted };
+    let until = first.shared.clock.now() + PATIENCE;
+    while first.shared.clock.now() < until {
+        if first.send(op.clone()).await.result().is_some_and(|ret| *ret != nothing) {
+            return first.prove(None, mapping).await;
+        }
+        sleep(HOLD_BACK).await;
+    }
+    Proof::Rejected
+}
+
+impl Allocator<'_> {
+    /// Refuses the run at the first small key that has a message, since the load would consume all of them.
+    pub(super) async fn refuse_other_messages(&self) -> Result<(), Refused> {
+        let (mut probe, until) = (Probe::new(self.shared, 0), self.shared.clock.now() + PATIENCE);
+        // The fetch of an empty queue may wait for a message, so the keys that the load takes later get a time limit.
+        let has_time = |key: &usize| *key < self.demand.least || self.shared.clock.now() < until;
+        for key in (0..self.demand.wanted).take_while(has_time).filter(|_| self.trial.image.is_none()) {
+            let Some((op, nothing)) = fetch(self.test, key as i64) else { break };
+            let sent = probe.send(op).await;
+            let has_message = match &sent.outcome {
+                Outcome::Ok(ret, _) => *ret != nothing,
+                // The test cannot read a message of another shape.
+                Outcome::Info(_) => sent.exchange.status == Some(Status::Success),
+                Outcome::Fail(_) => false,
+            };
+            if has_message {
+                let taken = matches!(sent.op, Op::Dequeue { .. });
+                return Err(Refused(format!(
+                    "the key {key} has a message that this test has not sent{}: give the test keys of its own, as with \
+                     `test-{{{{ key }}}}`, or start the system without data{}",
+                    if taken { ", and which it has now taken" } else { "" },
+                    sent.quoted()
+                )));
+            }
+        }
+        Ok(())
+    }
+}
