@@ -144,7 +144,7 @@ impl Question {
         }
         let body = match (&request.json, &request.body, &request.form) {
             (Some(json), ..) => json.json(scope).map_err(Unclear::Fail)?.to_string(),
-            (_, Some(text), _) => text.render(scope).map_err(Unclear::Fail)?,
+            (_, Some(text), _) => text.render_file(scope).map_err(Unclear::Fail)?,
             (.., Some(fields)) => form(fields, scope).map_err(Unclear::Fail)?,
             (None, None, None) => String::new(),
         };

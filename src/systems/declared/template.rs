@@ -134,7 +134,7 @@ impl Template {
         Ok(plain(&self.value(scope)?))
     }
 
-    /// Its value as the content of a file. Some programs refuse a file without its final newline.
+    /// Its value as the content of a file or a request. Some programs refuse one without its final newline.
     pub(crate) fn render_file(&self, scope: &Value) -> Result<String, String> {
         let text = self.render(scope)?;
         Ok(if self.source.ends_with('\n') && !text.ends_with('\n') { text + "\n" } else { text })
