@@ -58,7 +58,8 @@ pub(crate) fn assess(
         &Evidence::of(plan, &plan.schedule.built_in(), operations, record, coverage),
         of_test,
     );
-    guards::blame_slow_starts(&mut guards, record, notes);
+    let may_extend = plan.adaptation.as_ref().is_some_and(|it| it.may_extend);
+    guards::blame_slow_starts(&mut guards, record, notes, may_extend);
     Ok(Assessment { verdicts, guards })
 }
 

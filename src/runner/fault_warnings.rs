@@ -3,7 +3,7 @@
 use nemesis::{AnyKind, Deviation, Nemesis, Receipt};
 
 /// The warnings to show next to the verdict.
-pub(crate) fn of(nemesis: &Nemesis) -> impl Iterator<Item = String> + use<> {
+pub(crate) fn of(nemesis: &Nemesis, nodes: usize) -> impl Iterator<Item = String> + use<> {
     let warning = |kind: Deviation, text: &str| {
         let count = nemesis.deviations(kind);
         (count > 0).then(|| format!("{count} fault{} {text}", if count == 1 { "" } else { "s" }))
@@ -17,7 +17,7 @@ pub(crate) fn of(nemesis: &Nemesis) -> impl Iterator<Item = String> + use<> {
         "affected only TCP: the nodes also listen for UDP, which `--on process` cannot cut \
          (`--on netns` and `--on docker` can)",
     );
-    random.into_iter().chain(udp)
+    random.filter(|_| nodes > 1).into_iter().chain(udp)
 }
 
 /// A warning for each action of which only some attempts succeeded. One that never did trips a guard instead.

@@ -8,7 +8,15 @@ use nemesis::FaultKind;
 const PARTS: u64 = 5;
 
 /// Adds the cause, and what to do about it, to the first guard that slow starts explain.
-pub(in crate::analysis) fn blame_slow_starts(guards: &mut [Guard], record: &Record, notes: &Notes) {
+pub(in crate::analysis) fn blame_slow_starts(
+    guards: &mut [Guard],
+    record: &Record,
+    notes: &Notes,
+    may_extend: bool,
+) {
+    if notes.adapted.as_ref().is_some_and(|adapted| adapted.has_given_up) {
+        return;
+    }
     let measured = notes.adapted.as_ref().map_or(0, |adapted| adapted.slowest_start_ns);
     // A plan that does not wait may never let a start end, so the first start stands in for the others.
     let start = if measured > 0 { measured } else { record.set_up_ns };
@@ -22,9 +30,10 @@ pub(in crate::analysis) fn blame_slow_starts(guards: &mut [Guard], record: &Reco
     let is_slow = start >= SLOW_START && PARTS * restarts * start >= load;
     let Some(guard) = guards.iter_mut().find(is_explained).filter(|_| is_slow) else { return };
     let advice = match notes.adapted {
-        Some(_) => {
-            "leave out `time-limit` if you have set one; if requests are slow too, raise `load.op-timeout`"
+        Some(_) if may_extend => {
+            "if requests are slow too, raise `load.op-timeout`; otherwise write a plan with more time between its faults"
         }
+        Some(_) => "leave out `time-limit`; if requests are slow too, raise `load.op-timeout`",
         None => "leave more time between the faults of the plan",
     };
     guard.message += &format!(

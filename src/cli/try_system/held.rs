@@ -8,6 +8,8 @@ enum Content {
     Register(Value),
     /// The key may be a set or a counter.
     Added(Value),
+    /// An addition has had no result.
+    MaybeAdded,
     Unknown,
 }
 
@@ -27,6 +29,7 @@ impl Held {
             (Op::Read { .. }, _) => return None,
             (Op::Write { value, .. }, Outcome::Ok(..)) => (Content::Register(value.clone()), None),
             (Op::Add { value, .. }, Outcome::Ok(..)) => (Content::Added(value.clone()), None),
+            (Op::Add { .. }, _) => (Content::MaybeAdded, None),
             (Op::Cas { expected, new, .. }, Outcome::Ok(Ret::Swapped { swapped, found }, _)) => {
                 let held = match before {
                     Some(Content::Register(held)) => held.clone(),
@@ -62,11 +65,12 @@ impl Held {
             Some(Content::Added(value)) => {
                 let seen = matches!(read, Value::List(all) if all.contains(value))
                     || matches!(read, Value::Int(1..));
-                (!seen).then(|| format!("{value} was added and {read} was read: is `value` right?"))
+                (!seen).then(|| format!("{value} was added and {read} was read: is `value` right? If so, the system has lost it"))
             }
             // Only after a write is the key of a read one that was chosen to be missing.
             None if !self.0.is_empty() => {
-                let collects = self.0.values().any(|content| matches!(content, Content::Added(_)));
+                let collects =
+                    self.0.values().any(|content| matches!(content, Content::Added(_) | Content::MaybeAdded));
                 let is_empty = *read == Value::Int(0) || matches!(read, Value::List(all) if all.is_empty());
                 (*read != Value::Nil && !(collects && is_empty)).then(|| {
                     format!("a missing key reads as {read}, not nil: is `value` right, and does the request pass the key?")

@@ -78,7 +78,7 @@ impl<'a> Timetable<'a> {
             restarts_stop_service: false,
             restarts: 0,
             end: length.ns(),
-            adapted: Adapted { steps, length, slowest_start_ns: 0, has_no_links: false },
+            adapted: Adapted { steps, length, slowest_start_ns: 0, has_given_up: false, has_no_links: false },
         }
     }
 
@@ -155,6 +155,7 @@ impl<'a> Timetable<'a> {
         if !serves {
             // Healing decides what that means. The rest of the plan does not wait again.
             (self.awaits_starts, self.may_extend, self.outage) = (false, false, 0);
+            self.adapted.has_given_up = receipt.healed.seen;
         }
         // The guards ask less of a run with a stretched fault.
         let is_stretched = Some(Span(step.until.0 - step.at.0)) == self.plan.stretched;

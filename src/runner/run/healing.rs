@@ -28,7 +28,7 @@ pub(super) async fn heal(run: &ActiveRun<'_>, load: &Load, record: &mut Record) 
     let ActiveRun { trial, progress, shared, .. } = run;
     progress.phase("healing");
     run.note_returns();
-    record.warnings.extend(fault_warnings::of(&run.nemesis));
+    record.warnings.extend(fault_warnings::of(&run.nemesis, trial.plan.nodes.len()));
     record.warnings.extend(fault_warnings::of_actions(&trial.plan.scenario.actions(), &record.custom_faults));
     run.restart_logs.learn(trial, shared, &run.exits, record);
     let (errors, faults) = (run.nemesis.heal_everything().await, record.all_faults());

@@ -51,6 +51,8 @@ pub(crate) struct Adapted {
     pub(crate) length: Span,
     /// The longest time from a restart until the node served, in nanoseconds.
     pub(crate) slowest_start_ns: u64,
+    /// Whether a restarted node was ready, and still did not come to serve.
+    pub(crate) has_given_up: bool,
     /// Whether the partitions were left out, because no node ever connected to another.
     pub(crate) has_no_links: bool,
 }
@@ -106,7 +108,8 @@ mod tests {
     fn the_stored_test_of_an_adapted_run_adapts_again_within_the_same_time() {
         let mut run = plan("{}");
         let (steps, length) = (run.schedule.steps.clone(), run.scenario.load.time_limit);
-        let adapted = Adapted { steps, length, slowest_start_ns: 0, has_no_links: false };
+        let adapted =
+            Adapted { steps, length, slowest_start_ns: 0, has_given_up: false, has_no_links: false };
         assert!(!run.adapt(&adapted));
         assert!(run.adapt(&Adapted { length: Span::ms(70_000), ..adapted.clone() }));
         let again = plan(&serde_yaml::to_string(&run.scenario).unwrap());
