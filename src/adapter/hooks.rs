@@ -10,7 +10,18 @@ use std::{
     time::Duration,
 };
 
-pub(crate) type PartialReads = std::collections::BTreeMap<checkers::Key, String>;
+pub(crate) type PartialReads = std::collections::BTreeMap<checkers::Key, PartialRead>;
+
+/// A response that has announced further pages.
+#[derive(Clone, Debug)]
+pub(crate) struct PartialRead {
+    /// What to change in the test.
+    pub(crate) advice: String,
+    /// The field or header.
+    pub(crate) sign: String,
+    /// Whether the shortest lists have that too, so that it may mean something else, such as a price.
+    pub(crate) is_doubtful: bool,
+}
 
 /// Lives as long as one run.
 #[async_trait]
@@ -78,6 +89,11 @@ pub(crate) trait RunHooks: Send + Sync {
 
     /// A mistake in the test that makes the history worthless, once all clients have ended.
     async fn mistake(&self) -> Option<String> {
+        None
+    }
+
+    /// What the clients have seen of the system, and the history does not show, that speaks against a pass.
+    fn doubt(&self) -> Option<String> {
         None
     }
 

@@ -251,6 +251,7 @@ pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
         trial.doubt(Doubt::new(cause, format!("the run ended early: {error:#}")));
     }
     trial.notes.lock().partial_reads = trial.hooks.partial_reads();
+    trial.hooks.doubt().into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::System, why)));
     exits::note_doubts(trial, &classified, &mut record).await;
     record.warnings.extend(trial.defendant.warnings());
     left.into_iter().for_each(|left| trial.doubt(Doubt::new(Cause::Machine, left)));

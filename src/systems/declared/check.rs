@@ -186,6 +186,10 @@ impl Declared {
         let why = match kind {
             Kind::Probe => "`repeat` does not apply to a probe, which is repeated anyway",
             Kind::Setup if follows_pages => "`next` applies only to operations",
+            Kind::Own if follows_pages && step.orders_each_page() => {
+                "`value` would order each page by itself: name the entries of a page in `items`, as in `repeat: {next: \
+                 body.next, items: body.results}, value: items|sort`"
+            }
             _ if writes && !self.is_safe(step) => {
                 "`repeat` could apply this request twice: poll in a further request, or add `safe: true` if it changes \
                  nothing"

@@ -17,6 +17,12 @@ pub(super) fn overlap(pages: &[Page]) -> bool {
     })
 }
 
+/// Whether the second of two passes over a list that only grows overlaps for another reason than an insertion.
+pub(super) fn is_reordered(first: &[Page], second: &[Page]) -> bool {
+    let length = |pages: &[Page]| pages.iter().map(Vec::len).sum::<usize>();
+    first != second && length(first) == length(second) && overlap(second)
+}
+
 /// The entries without those that insertions have pushed onto a later page. `None` if the repeated entries are not the
 /// last ones of the earlier pages, so that the order itself may have changed.
 pub(super) fn join_shifted(pages: &[Page]) -> Option<Vec<Json>> {
@@ -63,13 +69,30 @@ pub(super) struct More {
     pub(super) sign: String,
     /// What to write in the test.
     pub(super) fix: String,
+    /// Whether the sign may mean something else, as `total` and `next_id` may, and the list is too short to fill a page.
+    pub(super) is_doubtful: bool,
 }
 
 /// The usual names of fields and headers, in lower case and without separators. A cursor's name contains one of these.
 const CURSORS: [&str; 9] =
     ["next", "cursor", "bookmark", "continu", "pagetoken", "marker", "scrollid", "after", "lastevaluatedkey"];
+/// With one of these, a cursor's name can hardly mean anything else.
+const OF_PAGES: [&str; 11] = [
+    "batch",
+    "bookmark",
+    "continu",
+    "cursor",
+    "evaluated",
+    "link",
+    "marker",
+    "page",
+    "scroll",
+    "token",
+    "url",
+];
 const FLAGS: [&str; 7] =
     ["more", "hasmore", "hasnext", "hasnextpage", "truncated", "istruncated", "xhasmore"];
+const LAST_FLAGS: [&str; 4] = ["last", "islast", "islastpage", "lastpage"];
 const TOTALS: [&str; 15] = [
     "total",
     "count",
@@ -100,32 +123,64 @@ pub(super) fn announced(headers: &Value, body: &Value, next: &str, trusts_total:
         return Some(More {
             sign: "its `Link` header".to_owned(),
             fix: "`repeat: {next: headers.link}`".to_owned(),
+            is_doubtful: false,
         });
+    }
+    if let Some(field) = ["links", "link", "_links"].into_iter().find(|it| has_next_link(body, it)) {
+        let fix = format!(
+            "`repeat: {{next: \"body.{field}|selectattr('rel', 'eq', 'next')|map(attribute='href')|first\"}}`"
+        );
+        return Some(More { sign: format!("`body.{field}`"), fix, is_doubtful: false })
+            .filter(|_| !next.contains(field));
     }
     collect(headers, "headers".to_owned(), &mut all, &mut None);
     let named = |names: &'static [&str]| all.iter().filter(move |(name, ..)| names.contains(&name.as_str()));
-    let is_last = named(&FLAGS).any(|(.., value)| *value == Value::from(false));
-    let leads_on =
-        |value: &Value| value.is_true() && !matches!(value.kind(), ValueKind::Bool | ValueKind::Map);
+    let is_last = named(&FLAGS).any(|(.., value)| *value == Value::from(false))
+        || named(&LAST_FLAGS).any(|(.., value)| *value == Value::from(true));
+    let leads_on = |value: &Value| {
+        value.is_true()
+            && value.as_str() != Some("0")
+            && !matches!(value.kind(), ValueKind::Bool | ValueKind::Map)
+    };
     // A cursor that `next` has looked at and dismissed marks the end of the list.
-    let cursor =
-        all.iter().find(|(name, path, value)| is_cursor(name) && leads_on(value) && !next.contains(path));
-    if let Some((_, path, value)) = cursor.filter(|_| !is_last) {
+    let cursor = all.iter().find(|(name, path, value)| {
+        // As a number, `offset` is where this page begins.
+        let is_token = name == "offset" && value.as_str().is_some();
+        (is_cursor(name) || is_token) && leads_on(value) && !next.contains(path)
+    });
+    if let Some((name, path, value)) = cursor.filter(|_| !is_last) {
+        let is_plain =
+            ["next", "after", "offset"].contains(&&**name) || OF_PAGES.iter().any(|it| name.contains(it));
+        let is_doubtful = !is_plain && length <= 1;
         let is_url = value.as_str().is_some_and(|text| text.contains('?') || text.starts_with("http"));
         let rest = if is_url { "" } else { ", and send `{{ next }}` as the request's cursor or page" };
-        return Some(More { sign: format!("`{path}`"), fix: format!("`repeat: {{next: {path}}}`{rest}") });
+        return Some(More {
+            sign: format!("`{path}`"),
+            fix: format!("`repeat: {{next: {path}}}`{rest}"),
+            is_doubtful,
+        });
     }
     let number = |value: &Value| value.to_string().rsplit('/').next()?.parse::<u64>().ok();
     let exceeds = |value: &Value, limit: u64| trusts_total && number(value).is_some_and(|it| it > limit);
-    let (_, path, _) = named(&FLAGS)
+    let (name, path, _) = named(&FLAGS)
         .find(|(.., value)| value.to_string().eq_ignore_ascii_case("true"))
+        .or_else(|| named(&LAST_FLAGS).find(|(.., value)| *value == Value::from(false)))
         .or_else(|| named(&TOTALS).chain(named(&["contentrange"])).find(|(.., value)| exceeds(value, length)))
         .or_else(|| named(&PAGE_COUNTS).find(|(.., value)| exceeds(value, 1)))?;
     let fix = format!(
         "`repeat: {{next: …}}`, which gives the next page, offset or cursor while there is one, and send that as in \
          `?offset={{{{ next or 0 }}}}` (this page has {length} entries)"
     );
-    Some(More { sign: format!("`{path}`"), fix })
+    Some(More { sign: format!("`{path}`"), fix, is_doubtful: TOTALS.contains(&&**name) && length <= 1 })
+}
+
+/// Whether a field lists links, of which one has the relation `next`.
+fn has_next_link(body: &Value, field: &str) -> bool {
+    let is_next = |link: Value| {
+        ["rel", "relation"].iter().any(|it| link.get_attr(it).is_ok_and(|rel| rel.as_str() == Some("next")))
+    };
+    let links = body.get_attr(field).ok().filter(|links| links.kind() == ValueKind::Seq);
+    links.and_then(|links| links.try_iter().ok()).is_some_and(|mut links| links.any(is_next))
 }
 
 /// The field or header by which a response with a list would announce further pages, although it may have none yet.
@@ -138,7 +193,7 @@ pub(super) fn sign_of_paging(headers: &Value, body: &Value) -> Option<String> {
         let is_total = TOTALS.contains(&name) && name != "count";
         is_total
             || is_cursor(name)
-            || [&FLAGS[..], &PAGE_COUNTS, &PAGE_SIZES].iter().any(|it| it.contains(&name))
+            || [&FLAGS[..], &LAST_FLAGS, &PAGE_COUNTS, &PAGE_SIZES].iter().any(|it| it.contains(&name))
     };
     all.into_iter().find(|(name, ..)| is_sign(name)).map(|(_, path, _)| path)
 }
@@ -217,6 +272,7 @@ mod tests {
             if let Some(joined) = if overlap(&read) { join_shifted(&read) } else { Some(read.concat()) } {
                 let distinct = HashSet::<&Json>::from_iter(&joined);
                 prop_assert_eq!(distinct.len(), joined.len());
+                prop_assert!(!is_reordered(&read, &Vec::from_iter(list.chunks(size).map(<[Json]>::to_vec))));
                 prop_assert!((0..length).all(|entry| distinct.contains(&Json::from(entry))));
             }
         }
@@ -271,6 +327,11 @@ mod tests {
             (json!({}), json!({"results": [1, 2], "count": 2, "next": null, "has_more": false}), None),
             (json!({"link": "</a>; rel=first"}), json!([{"next": 1, "total": 9}]), None),
             (json!({}), json!({"value": 1, "count": 9}), None),
+            (json!({}), json!({"items": [1], "links": [{"rel": "next", "href": "/"}]}), Some("`body.links`")),
+            (json!({}), json!({"items": [1], "links": [{"rel": "self", "href": "/"}]}), None),
+            (json!({}), json!({"content": [1], "last": false}), Some("`body.last`")),
+            (json!({}), json!({"records": [1], "offset": "itr1"}), Some("`body.offset`")),
+            (json!({}), json!({"records": [1], "offset": 20, "cursor": "0"}), None),
         ] {
             assert_eq!(sign(headers, body.clone(), true).as_deref(), expected, "{body}");
         }

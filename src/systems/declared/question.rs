@@ -252,7 +252,7 @@ impl Question {
         if let Purpose::Setup { .. } = purpose {
             return setup::classify(request, response, path);
         }
-        let ok = response.is_ok(request);
+        let ok = request.ends_task(response).map_or_else(|| response.is_ok(request), Ok);
         exchange::status(response.kind());
         exchange::may_be_in_progress(!response.is_completed());
         if ok == Ok(true) {

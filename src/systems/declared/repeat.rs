@@ -7,14 +7,19 @@ use super::{
     response::Response,
     template::{Expression, known},
 };
-use crate::{adapter::hooks::PartialReads, scenario::Test, time};
+use crate::{
+    adapter::hooks::{PartialRead, PartialReads},
+    scenario::Test,
+    time,
+};
 use checkers::Op;
 use minijinja::{Value, context, value::merge_maps};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use std::{
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    collections::BTreeSet,
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
     time::Duration,
 };
 
@@ -76,10 +81,28 @@ impl Request {
         })
     }
 
+    /// Whether its `value` applies a filter to each page that is meant for the whole list.
+    pub(super) fn orders_each_page(&self) -> bool {
+        let source = self.value.as_ref().map_or("", |value| value.0.source());
+        let orders =
+            |filter: &str| ["sort", "reverse", "unique"].iter().any(|it| filter.trim_start().starts_with(it));
+        self.repeat.as_ref().is_some_and(|it| it.items.is_none()) && source.split('|').skip(1).any(orders)
+    }
+
     /// Whether `next` is a URL, as opposed to a value that the request's own templates send.
     pub(super) fn follows_urls(&self) -> bool {
         self.repeat.as_ref().is_some_and(|it| it.next.is_some())
             && !self.before().iter().any(|it| it.wants(NEXT))
+    }
+
+    /// Whether a task has succeeded, if the last response of its poll says so in another way than by `ok`. A task that
+    /// has failed is often `done` too, with status 200.
+    pub(super) fn ends_task(&self, response: &Response) -> Option<bool> {
+        let until = self.repeat.as_ref()?.until.as_ref()?;
+        if self.fail.iter().any(|fail| response.holds(fail) == Ok(true)) {
+            return Some(false);
+        }
+        (self.ok.is_none() && response.is_see_other() && response.holds(until) == Ok(true)).then_some(true)
     }
 
     /// Whether a response says only that a task goes on, so that `ok` does not apply to it yet.
@@ -103,6 +126,10 @@ pub(super) struct Repeats {
     unfinished: Mutex<Option<String>>,
     has_finished: AtomicBool,
     partial: Mutex<PartialReads>,
+    /// How often the pages of a list have overlapped although it had not grown.
+    reorderings: AtomicUsize,
+    /// The fields and headers that have announced more for a list too short to fill a page.
+    constant_signs: Mutex<BTreeSet<String>>,
     /// Only `try` looks for this, since it writes too little to fill a page.
     likely_pages: Mutex<Option<String>>,
 }
@@ -124,7 +151,20 @@ impl Repeats {
     }
 
     pub(super) fn partial_reads(&self) -> PartialReads {
-        self.partial.lock().clone()
+        let (mut all, constant) = (self.partial.lock().clone(), self.constant_signs.lock());
+        all.values_mut().for_each(|read| read.is_doubtful = constant.contains(&read.sign));
+        all
+    }
+
+    /// What reading a list again has hidden from the checker.
+    pub(super) fn doubt(&self) -> Option<String> {
+        let count = self.reorderings.load(Relaxed);
+        (count > 1).then(|| {
+            format!(
+                "the pages of a list overlapped {count} times although it had not grown, so its order is not stable, \
+                 and a client that reads it once misses entries: sort it by a unique field"
+            )
+        })
     }
 
     /// Notes if the response to an operation says that its list goes on.
@@ -137,15 +177,17 @@ impl Repeats {
         if let Some(more) =
             pages::announced(&response.part("headers"), &response.part("body"), source, trusts_total)
         {
+            self.constant_signs.lock().extend(more.is_doubtful.then(|| more.sign.clone()));
             self.partial.lock().entry(key.clone()).or_insert_with(|| {
                 let verb =
                     if next.is_some() { "`next` found no further page; write" } else { "follow them with" };
-                format!(
+                let advice = format!(
                     "the response to `{}` announces more pages by {}: {verb} {}",
                     op.f(),
                     more.sign,
                     more.fix
-                )
+                );
+                PartialRead { advice, sign: more.sign, is_doubtful: false }
             });
         }
     }
@@ -223,6 +265,9 @@ impl Question {
                     let joined = pages::join_shifted(&pass.pages).filter(|_| only_adds);
                     let expected = joined.is_some().then_some(&pass.pages[..]);
                     let again = self.read_pages((request, repeat), scope, purpose, expected).await?;
+                    if only_adds && joined.is_none() && pages::is_reordered(&pass.pages, &again.pages) {
+                        self.state.repeats.reorderings.fetch_add(1, Relaxed);
+                    }
                     match joined {
                         _ if again.pages == pass.pages => pass.pages.concat(),
                         Some(joined) => pages::with_new_entries(joined, &again.pages),

@@ -180,6 +180,10 @@ impl Response {
         self.has_status(|status| status / 100 == 2, &[Code::Ok])
     }
 
+    pub(super) fn is_see_other(&self) -> bool {
+        self.has_status(|status| status == 303, &[])
+    }
+
     pub(super) fn is_not_found(&self) -> bool {
         self.has_status(|status| status == 404, &[Code::NotFound])
     }

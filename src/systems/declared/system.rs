@@ -432,6 +432,10 @@ impl RunHooks for DeclaredAdapter {
         self.state.unanswered.explanation().or_else(|| self.state.repeats.unfinished())
     }
 
+    fn doubt(&self) -> Option<String> {
+        self.state.repeats.doubt()
+    }
+
     fn partial_reads(&self) -> crate::adapter::hooks::PartialReads {
         self.state.repeats.partial_reads()
     }
