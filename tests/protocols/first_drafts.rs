@@ -22,6 +22,30 @@ mod nightly {
     }
 
     #[test]
+    fn chroma_and_influxdb_pass() {
+        assert_ends("chroma", &[(0, "VALID")]);
+        assert_ends("influxdb", &[(0, "VALID")]);
+    }
+
+    /// By default it saves its metrics every five minutes. Its format needs the newline at the end of a body.
+    #[test]
+    fn pushgateway_loses_writes_at_a_kill() {
+        assert_ends("pushgateway", &[(1, "INVALID")]);
+    }
+
+    /// Its second write after a start can take 19 s, which leaves too little of the load.
+    #[test]
+    fn seaweedfs_is_not_accused() {
+        assert_ends("seaweedfs", &[(0, "VALID"), (2, "a pass needs")]);
+    }
+
+    #[test]
+    fn vault_passes_unless_it_keeps_its_data_in_memory() {
+        assert_ends("vault", &[(0, "VALID")]);
+        assert_ends("vault-in-memory", &[(1, "INVALID")]);
+    }
+
+    #[test]
     fn consul_passes_unless_it_keeps_its_data_in_memory() {
         assert_ends("consul", &[(0, "VALID")]);
         assert_ends("consul-in-memory", &[(1, "INVALID")]);
