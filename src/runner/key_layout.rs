@@ -13,12 +13,19 @@ pub(crate) struct KeyLayout {
     pub(crate) checked: Vec<i64>,
     /// The keys after those count from here, which is above all of them.
     pub(crate) rest: i64,
+    /// Unique values begin above this. It is 0 unless the system takes them for ids.
+    #[serde(default)]
+    pub(crate) values_above: i64,
 }
 
 impl KeyLayout {
     /// Consecutive keys that were not read.
     pub(crate) fn from(first: i64) -> KeyLayout {
-        KeyLayout { checked: Vec::new(), rest: first }
+        KeyLayout::new(Vec::new(), first)
+    }
+
+    pub(crate) fn new(checked: Vec<i64>, rest: i64) -> KeyLayout {
+        KeyLayout { checked, rest, values_above: 0 }
     }
 
     pub(crate) fn is_default(&self) -> bool {
@@ -39,7 +46,7 @@ impl KeyLayout {
     /// The same without its first keys.
     pub(crate) fn skip(&self, count: usize) -> KeyLayout {
         let checked = self.checked.get(count..).unwrap_or_default().to_vec();
-        KeyLayout { checked, rest: self.rest + count.saturating_sub(self.checked.len()) as i64 }
+        KeyLayout { checked, rest: self.rest + count.saturating_sub(self.checked.len()) as i64, ..*self }
     }
 
     /// An operation of a generator, with the run's keys.
@@ -55,6 +62,9 @@ impl KeyLayout {
     pub(crate) fn apply(&self, mut inner: Box<dyn Generator>) -> Box<dyn Generator> {
         if let Some(keys) = inner.keys().filter(|_| !self.checked.is_empty()) {
             keys.limit(self.checked.len() as i64);
+        }
+        if let Some(keys) = inner.keys().filter(|keys| keys.last_value() < self.values_above) {
+            keys.skip_values(self.values_above);
         }
         if self.is_default() { inner } else { Box::new(Placed { inner, layout: self.clone() }) }
     }
@@ -128,7 +138,7 @@ mod tests {
 
     #[test]
     fn a_load_uses_only_the_keys_that_were_seen_to_be_empty() {
-        let layout = KeyLayout { checked: vec![0, 2, 3, 7, 8, 9, 40], rest: 50_000 };
+        let layout = KeyLayout::new(vec![0, 2, 3, 7, 8, 9, 40], 50_000);
         for name in ["register", "set", "counter", "append", "wr", "bank"] {
             let spec = WorkloadSpec { name: name.to_owned(), ops_per_key: 3, ..WorkloadSpec::default() };
             let mut generator = layout.apply(spec.workload().generator(&spec));
@@ -143,7 +153,7 @@ mod tests {
 
     #[test]
     fn keys_are_translated_back_for_the_generator() {
-        let layout = KeyLayout { checked: vec![4, 9], rest: 100 };
+        let layout = KeyLayout::new(vec![4, 9], 100);
         assert_eq!([0, 1, 2, 3].map(|index| layout.key(index)), [4, 9, 100, 101]);
         assert_eq!([4, 9, 100, 101].map(|key| layout.index(key)), [0, 1, 2, 3]);
         assert_eq!([1, 3].map(|count| layout.skip(count).key(0)), [9, 101]);

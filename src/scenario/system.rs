@@ -305,6 +305,12 @@ pub struct Profile {
     /// Whether its nodes have no data directory and its `init` names no key, as with a web service that only migrates
     /// the user's database.
     pub(crate) may_front_users_data: bool,
+    /// Whether the text of its `init` names the first keys.
+    pub(crate) prepares_small_keys: bool,
+    /// Whether its requests use a value as the id of a record.
+    pub(crate) uses_values_as_ids: bool,
+    /// Whether the test may change records that were there before it.
+    pub(crate) allows_side_effects: bool,
     /// The operations whose requests change nothing, to judge by their methods.
     pub(crate) safe_operations: Vec<String>,
 }
@@ -348,6 +354,9 @@ impl Profile {
             has_key_prefix: false,
             names_no_peers: false,
             may_front_users_data: false,
+            prepares_small_keys: false,
+            uses_values_as_ids: false,
+            allows_side_effects: false,
             safe_operations: Vec::new(),
         }
     }

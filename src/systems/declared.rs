@@ -27,6 +27,7 @@ mod faults;
 mod grpc;
 mod html;
 mod http;
+mod ids;
 mod init;
 mod life_cycle;
 mod log_probe;
@@ -236,7 +237,7 @@ pub(crate) struct Declared {
     /// Addresses of nodes that run already.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     at: Vec<String>,
-    /// Whether the built-in client may write to the user's servers even if that affects their other data.
+    /// Whether clients may write to the user's servers even if that affects their other data.
     #[serde(rename = "allow-side-effects", skip_serializing_if = "std::ops::Not::not")]
     allows_side_effects: bool,
     #[serde(skip_serializing_if = "Option::is_none")]

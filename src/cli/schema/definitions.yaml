@@ -196,7 +196,7 @@ declared:
       type: [array, "null"]
       items: {enum: [403, 429, 500, 502, 503, 504]}
     allow-side-effects:
-      description: Whether a built-in client may write to your servers even if that could affect their other data.
+      description: Whether the test may write to your servers even if that could affect their other data.
       type: boolean
     max-damaged-nodes:
       description: How many nodes may lose or corrupt their data in one run.

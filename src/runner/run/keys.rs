@@ -17,13 +17,14 @@ mod first_write;
 mod messages;
 mod probe;
 mod random_key;
+mod records;
 mod reused;
 mod unrelated;
 mod vacancy;
 
 use super::{Tenancy, Trial, warm_up};
 use crate::{
-    adapter::hooks::MappingCheck,
+    adapter::hooks::{MappingCheck, is_read},
     runner::{
         key_layout::{KeyLayout, keys_of},
         worker::Shared,
@@ -101,7 +102,11 @@ pub(crate) struct Allocator<'a> {
     /// Whether that key has been written, and whether that has been read back.
     is_written: bool,
     is_proven: bool,
+    /// Whether the system has said that it has no record for the random key, and has created none.
+    needs_existing_keys: bool,
     last_value: i64,
+    /// The start of the random range of values, or 0.
+    values_above: i64,
 }
 
 impl<'a> Allocator<'a> {
@@ -122,11 +127,18 @@ impl<'a> Allocator<'a> {
             sent: Vec::new(),
             is_written: false,
             is_proven: false,
+            needs_existing_keys: false,
             last_value: 0,
+            values_above: 0,
         };
         // It also tells which responses lack the fields that the test reads.
         this.mapping.inspect(|mapping| mapping.start(shared.workload));
         let has_keys = test.workload().is_relocatable() && !this.has_workload(&["echo"]);
+        if has_keys && this.keyspace == Keyspace::Open && this.may_take_values_for_ids() {
+            let (claim, range) = Claim::random_range(this.demand.values as i64);
+            trial.claims.lock().push(claim);
+            (this.values_above, this.last_value) = (range.start, range.start);
+        }
         if has_keys && this.keyspace == Keyspace::Open && trial.tenancy != Tenancy::Later {
             let tried = this.try_random_key().await;
             if (tried.is_err() || this.keyspace == Keyspace::Small) && this.has_upset_node().await {
@@ -136,6 +148,17 @@ impl<'a> Allocator<'a> {
             tried?;
         }
         Ok(this)
+    }
+
+    /// Whether a small value could name a user's record, or one of another run.
+    fn may_take_values_for_ids(&self) -> bool {
+        let test = self.test;
+        let has_elements = match test.own_operations() {
+            Some(own) => own.rules().iter().any(|rule| rule.has_unique_value()),
+            None if workloads::counter::is_counter(self.shared.workload) => false,
+            None => test.operations().iter().any(|f| ["add", "enqueue", "send"].contains(f)),
+        };
+        has_elements && test.profile().uses_values_as_ids && !test.context.has_small_values.load(Relaxed)
     }
 
     /// Whether a node has exited or panicked since it got a random key, as one with an array of a few keys does.
@@ -173,8 +196,14 @@ impl<'a> Allocator<'a> {
     /// Whether a random key is tried in spite of that, because the small keys may be the user's. It must be possible to
     /// see that the write has had an effect.
     fn prefers_random_keys(&self) -> bool {
-        self.test.profile().may_front_users_data
-            && self.reads.as_ref().map_or(self.test.own_operations().is_none(), Reads::are_harmless)
+        let (test, profile) = (self.test, self.test.profile());
+        match &self.reads {
+            Some(reads) => reads.are_harmless() && !profile.prepares_small_keys,
+            None => {
+                profile.may_front_users_data
+                    && (test.own_operations().is_none() || messages::fetch(test, 0).is_some())
+            }
+        }
     }
 
     /// The second step.
@@ -196,12 +225,19 @@ impl<'a> Allocator<'a> {
             }
             Keyspace::Private => Allocation::default(),
             _ if self.has_workload(&["unique-ids"]) => Allocation::default(),
+            Keyspace::Open if self.has_prepared_records().await => self.choose_among_small().await?,
             Keyspace::Open => match self.choose_among_all().await {
                 Some(allocation) => allocation,
                 None => self.choose_among_small().await?,
             },
             Keyspace::Small => self.choose_among_small().await?,
         };
+        if self.last_value < self.values_above {
+            // The system has rejected the large value of the first write.
+            test.context.has_small_values.store(true, Relaxed);
+        } else if self.values_above > 0 {
+            (allocation.layout.values_above, allocation.last_value) = (self.values_above, self.last_value);
+        }
         allocation.last_value = allocation.last_value.max(self.last_value);
         allocation.unused = if self.random.is_empty() { 1_000 } else { self.random.end - 100 };
         allocation.writer = self.sent.last().map(|sent| sent.node).filter(|_| self.is_written);
@@ -212,6 +248,10 @@ impl<'a> Allocator<'a> {
         let is_used = |sent: &Sent| keys_of(&sent.op).contains(&allocation.layout.key(0));
         let is_keyless = self.reads.is_none() || sees_all;
         if self.is_written && (is_keyless || self.sent.iter().any(is_used)) {
+            // A checker that expects each read to have all accounts must not get those of a single one.
+            if test.generator().final_ops().iter().any(|op| keys_of(op).len() > 1) {
+                self.sent.retain(|sent| !is_read(&sent.op));
+            }
             for sent in &self.sent {
                 sent.record(self.shared).await;
             }

@@ -46,9 +46,9 @@ impl Declared {
 
     /// A consent to side effects in a test that is not checked for any.
     pub(super) fn unused_consent(&self, test: &Test) -> Option<String> {
-        (self.allows_side_effects && !(test.shares_servers() && self.speaker().is_some())).then(|| {
-            "`allow-side-effects` would have no effect: it applies to the SQL client and the other built-in clients, \
-             on servers that hold your own data"
+        (self.allows_side_effects && !test.shares_servers() && self.speaker().is_some()).then(|| {
+            "`allow-side-effects` would have no effect: for the SQL client and the other built-in clients, it applies \
+             to servers that hold your own data"
                 .to_owned()
         })
     }

@@ -222,6 +222,9 @@ impl Definition for Declared {
                 && self.roles.is_empty()
                 && self.starts_without_data()
                 && !self.init_names_first_key(),
+            prepares_small_keys: self.init_names_first_key(),
+            uses_values_as_ids: self.uses_values_as_ids(),
+            allows_side_effects: self.allows_side_effects,
             safe_operations: (self.requests.iter())
                 .filter(|(_, steps)| steps.all.iter().all(|step| self.is_safe(step)))
                 .map(|(name, _)| name.clone())

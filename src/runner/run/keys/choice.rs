@@ -44,17 +44,20 @@ impl Allocator<'_> {
             return Some(Allocation { layout: KeyLayout::from(first), warning, ..Allocation::default() });
         };
         let mut in_use = None;
-        let may_be_small = (has_init || !self.test.has_existing_nodes()) && reads.are_harmless();
+        let may_be_small =
+            (has_init || !self.test.has_existing_nodes()) && reads.are_harmless() && !self.may_hide_records();
         if may_be_small && (self.is_proven || self.is_trusted()) && !self.is_shared(reads).await {
             // Any doubt about a small key is a reason to take the random ones. But `init` may have made the first keys
             // what is to be tested, and those then respond alike.
             let zero =
                 reads.look(&mut Probe::new(self.shared, self.sent.last().map_or(0, |it| it.node)), 0).await;
+            let names_keys = self.test.profile().prepares_small_keys;
             let is_prepared = |look: &Look| {
                 has_init
                     && reads.has_empty_results(look)
                     && !look.lacks_fields()
-                    && look.without_key() == zero.without_key()
+                    && look.is_alike(&zero)
+                    && (names_keys || self.has_no_other_content(look))
             };
             let is_unwritten = |look: &Look| {
                 reads.is_empty(look) && reads.unwritten.iter().all(|it| look.resembles(it))
@@ -63,7 +66,7 @@ impl Allocator<'_> {
             let found = self.search(0..first, &is_unwritten, true).await;
             match found.in_use {
                 None => {
-                    let layout = KeyLayout { checked: found.empty, rest: first + 1 };
+                    let layout = KeyLayout::new(found.empty, first + 1);
                     return Some(Allocation { layout, ..Allocation::default() });
                 }
                 Some((_, look)) => {
@@ -93,7 +96,15 @@ impl Allocator<'_> {
             warning = Some(untested);
         }
         let rest = checked.last().map_or(first, |last| last + 1);
-        Some(Allocation { layout: KeyLayout { checked, rest }, warning, ..Allocation::default() })
+        Some(Allocation { layout: KeyLayout::new(checked, rest), warning, ..Allocation::default() })
+    }
+
+    /// Whether a client program may read a user's record as empty, with nothing in the test to need the small keys.
+    /// It shows only its result, so a record with other fields cannot be recognised.
+    fn may_hide_records(&self) -> bool {
+        let (test, profile) = (self.test, self.test.profile());
+        let may_name_keys = self.trial.adapter.initializes() || test.check_command().is_some();
+        profile.client_programs && profile.may_front_users_data && !may_name_keys
     }
 
     /// Whether the first write of another run of this machine can be seen here.
@@ -125,9 +136,14 @@ impl Allocator<'_> {
                     ..Allocation::default()
                 });
             }
-            if self.reads.is_none() {
-                self.refuse_other_messages().await?;
-                self.try_small_key(0).await?;
+            match &self.reads {
+                None => {
+                    self.refuse_other_messages().await?;
+                    self.try_small_key(0).await?;
+                }
+                // An earlier run has looked, and may have changed them since.
+                Some(_) if test.context.has_small_keys.load(Relaxed) => {}
+                Some(reads) => self.refuse_unequal_records(reads).await?,
             }
             test.context.has_small_keys.store(true, Relaxed);
             return Ok(Allocation::default());
@@ -156,9 +172,7 @@ impl Allocator<'_> {
             first.iter().take(self.demand.least).filter(|it| may_be_empty(it)).map(Look::statuses),
         );
         first.retain(|look| may_be_empty(look));
-        let alike = |look: &Look| {
-            first.iter().chain(&unwritten).filter(|it| it.without_key() == look.without_key()).count()
-        };
+        let alike = |look: &Look| first.iter().chain(&unwritten).filter(|it| it.is_alike(look)).count();
         let most_common =
             statuses.iter().rev().max_by_key(|one| statuses.iter().filter(|it| it == one).count());
         let has_other_status = |look: &Look| most_common.is_some_and(|it| *it != look.statuses());
@@ -177,10 +191,13 @@ impl Allocator<'_> {
                 ..Allocation::default()
             });
         }
+        if let Some(empty) = first.iter().find(|look| is_empty(look)) {
+            self.refuse_empty_records(empty, found.in_use.as_ref().map(|(_, look)| look))?;
+        }
         self.try_small_key(found.empty[0]).await?;
         test.context.has_small_keys.store(true, Relaxed);
         // The keys after those may be in use.
-        let layout = KeyLayout { checked: found.empty, rest: self.random.start + 1 };
+        let layout = KeyLayout::new(found.empty, self.random.start + 1);
         Ok(Allocation { layout, ..Allocation::default() })
     }
 

@@ -11,7 +11,7 @@ use std::{
 
 /// Random ranges begin at multiples of this. They end below the preloaded keys, and so fit a 32-bit column.
 const STRIDE: i64 = 10_000;
-const LOWEST: i64 = 1_000_000;
+pub(super) const LOWEST: i64 = 1_000_000;
 /// The most keys of one range.
 const LONGEST: i64 = 100_000_000;
 

@@ -37,7 +37,7 @@ pub(super) fn demand(test: &Test, spare: usize) -> Demand {
     let retired = if further > 0 || retires_at_faults(test) { 4 * least.min(16) } else { 0 };
     // With as many clients, reading a key takes no longer than an operation of a closed loop.
     let time = if load.rate > 0.0 { u64::MAX } else { (seconds * per_operation * 1e9) as u64 };
-    Demand { least, wanted: least + further + retired + spare, time }
+    Demand { least, wanted: least + further + retired + spare, time, values: (4.0 * rate * seconds) as usize }
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //! wrong place.
 
 use super::{
+    claim::LOWEST,
     probe::{Probe, Sent},
     vacancy::{Look, Reads},
 };
@@ -92,6 +93,34 @@ impl<'a> FirstWrite<'a> {
 
     /// Writes until a read shows it. After [`PATIENCE`], the caller may go on with [`FirstWrite::await_effect`].
     pub(super) async fn prove(
+        &mut self,
+        reads: Option<&Reads<'_>>,
+        mapping: Option<&dyn MappingCheck>,
+    ) -> Proof {
+        let proof = self.write_until_seen(reads, mapping).await;
+        let is_refused = |sent: &Sent| {
+            sent.result().is_none()
+                && matches!(sent.exchange.status, Some(Status::Rejection(_) | Status::InternalError))
+        };
+        let last_value = self.last_value();
+        if !matches!(proof, Proof::Rejected)
+            || last_value < LOWEST
+            || !self.sent.last().is_some_and(is_refused)
+        {
+            return proof;
+        }
+        // The value may be too large for its column. If the key is the reason, a small value is refused too.
+        let mut small = FirstWrite::new(self.test, self.shared, self.key, 0);
+        let second = small.write_until_seen(reads, mapping).await;
+        if matches!(second, Proof::Rejected) {
+            return proof;
+        }
+        small.sent.splice(0..0, self.sent.drain(..).filter(|sent| sent.result().is_some()));
+        *self = small;
+        second
+    }
+
+    async fn write_until_seen(
         &mut self,
         reads: Option<&Reads<'_>>,
         mapping: Option<&dyn MappingCheck>,
@@ -220,7 +249,7 @@ impl<'a> FirstWrite<'a> {
     }
 
     /// Applies a write to the model. Returns whether its result is the expected one.
-    fn advance(&mut self, op: &Op, ret: &Ret) -> bool {
+    pub(super) fn advance(&mut self, op: &Op, ret: &Ret) -> bool {
         let is_certain = self.sent.iter().all(|sent| !matches!(sent.outcome, Outcome::Info(_)));
         let (Some(own), Some(state)) = (self.test.own_operations(), &mut self.state) else { return true };
         let expected = own.returns(state, op).ok().flatten().filter(|_| is_certain);

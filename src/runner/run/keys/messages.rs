@@ -1,4 +1,4 @@
-//! The keys of the workloads `queue` and `log`. They have no read of a whole key, but they can fetch a message.
+//! The keys of queues and logs. They have no read of a whole key, but they can fetch a message.
 
 use super::{
     Allocator,
@@ -8,6 +8,7 @@ use super::{
 use crate::{
     adapter::{exchange::Status, hooks::MappingCheck},
     exit::Refused,
+    operations::normalized,
     runner::worker::HOLD_BACK,
     scenario::Test,
     time::sleep,
@@ -17,14 +18,29 @@ use workloads::Outcome;
 
 /// The operation that fetches a message from a key, and its result if there is none.
 pub(super) fn fetch(test: &Test, key: i64) -> Option<(Op, Ret)> {
-    let (key, kinds) = (key.into(), test.operations());
+    let (number, key, kinds) = (key, key.into(), test.operations());
     match test.own_operations() {
+        // As a `pop` does, it takes no argument, has a known result, and leaves an empty key as it is.
+        Some(own) if own.has_model() => own.script(number, &mut 0).into_iter().find_map(|op| {
+            let takes_nothing = matches!(&op, Op::Custom { value: serde_json::Value::Null, .. });
+            let is_idle = own.next(own.initial(), &op).is_ok_and(|next| next == *own.initial());
+            let nothing = own.returns(own.initial(), &op).ok()?.filter(|_| takes_nothing && is_idle)?;
+            Some((op, Ret::Custom(nothing)))
+        }),
         None if kinds.contains(&"dequeue") => Some((Op::Dequeue { key }, Ret::Value(Value::Nil))),
         None if kinds.contains(&"poll") => {
             let poll = Op::Custom { f: "poll".into(), key: Some(key), value: 0.into() };
             Some((poll, Ret::Custom(serde_json::json!([]))))
         }
         _ => None,
+    }
+}
+
+/// Whether a result is another than the expected one.
+pub(super) fn differ(result: &Ret, expected: &Ret) -> bool {
+    match (result, expected) {
+        (Ret::Custom(result), Ret::Custom(expected)) => normalized(result) != *expected,
+        _ => result != expected,
     }
 }
 
@@ -38,7 +54,8 @@ pub(super) async fn prove_delivery(
     let Some((op, nothing)) = fetch(test, first.key) else { return Proof::Accepted };
     let until = first.shared.clock.now() + PATIENCE;
     while first.shared.clock.now() < until {
-        if first.send(op.clone()).await.result().is_some_and(|ret| *ret != nothing) {
+        if let Some(ret) = first.send(op.clone()).await.result().filter(|ret| differ(ret, &nothing)) {
+            first.advance(&op, ret);
             return first.prove(None, mapping).await;
         }
         sleep(HOLD_BACK).await;
@@ -56,13 +73,13 @@ impl Allocator<'_> {
             let Some((op, nothing)) = fetch(self.test, key as i64) else { break };
             let sent = probe.send(op).await;
             let has_message = match &sent.outcome {
-                Outcome::Ok(ret, _) => *ret != nothing,
+                Outcome::Ok(ret, _) => differ(ret, &nothing),
                 // The test cannot read a message of another shape.
                 Outcome::Info(_) => sent.exchange.status == Some(Status::Success),
                 Outcome::Fail(_) => false,
             };
             if has_message {
-                let taken = matches!(sent.op, Op::Dequeue { .. });
+                let taken = self.test.own_operations().is_some() || matches!(sent.op, Op::Dequeue { .. });
                 return Err(Refused(format!(
                     "the key {key} has a message that this test has not sent{}: give the test keys of its own, as with \
                      `test-{{{{ key }}}}`, or start the system without data{}",

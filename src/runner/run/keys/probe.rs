@@ -26,6 +26,11 @@ impl Sent {
         if let Outcome::Ok(ret, _) = &self.outcome { Some(ret) } else { None }
     }
 
+    pub(super) fn is_not_found(&self) -> bool {
+        const NOT_FOUND: [u16; 2] = [404, tonic::Code::NotFound as u16];
+        matches!(self.exchange.status, Some(exchange::Status::Rejection(code)) if NOT_FOUND.contains(&code))
+    }
+
     /// The operation and its response, for a message.
     pub(crate) fn quoted(&self) -> String {
         let response = match (&self.exchange.response, &self.outcome) {

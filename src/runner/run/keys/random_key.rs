@@ -41,7 +41,7 @@ impl Allocator<'_> {
             return Ok(());
         }
         let (test, reads) = (self.test, self.reads.as_ref());
-        let mut first = FirstWrite::new(test, self.shared, self.random.start, 0);
+        let mut first = FirstWrite::new(test, self.shared, self.random.start, self.last_value);
         first.sent.extend(reads.and_then(|it| it.unwritten.clone()).unwrap_or_default().0);
         let mut proof = first.prove(reads, self.mapping).await;
         let mut last_value = first.last_value();
@@ -53,7 +53,7 @@ impl Allocator<'_> {
         }
         if may_be_prepared {
             proof = match proof {
-                Proof::Accepted if test.own_operations().is_none() => {
+                Proof::Accepted if reads.is_none() => {
                     messages::prove_delivery(test, &mut first, self.mapping).await
                 }
                 Proof::Accepted | Proof::Unseen(_) => Proof::Rejected,
@@ -74,6 +74,7 @@ impl Allocator<'_> {
             let is_outage = (first.sent.last()).is_some_and(|sent| {
                 matches!(sent.exchange.status, Some(Status::InternalError | Status::Other))
             });
+            self.needs_existing_keys = first.sent.last().is_some_and(Sent::is_not_found);
             if reads.is_some_and(Reads::are_modelled) || !is_outage || may_be_prepared {
                 self.keyspace = Keyspace::Small;
             }
@@ -91,7 +92,8 @@ impl Allocator<'_> {
         while let Some(reads) = &mut self.reads {
             let look = reads.look(&mut probe, self.random.start).await;
             if reads.has_empty_results(&look) {
-                reads.unwritten = Some(look);
+                let (key, look) = reads.emptiest(&mut probe, self.random.start, look).await;
+                (self.random.start, reads.unwritten) = (key, Some(look));
                 break;
             }
             if look.is_served() {
@@ -111,6 +113,7 @@ impl Allocator<'_> {
                 if reads.look_once(&mut probe, key).await.is_served()
                     && !reads.look(&mut probe, self.random.start).await.is_served()
                 {
+                    self.needs_existing_keys = look.0.last().is_some_and(Sent::is_not_found);
                     return Ok(false);
                 }
             }

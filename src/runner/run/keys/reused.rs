@@ -52,7 +52,7 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared, is_private: bool) -> 
                 bail!(Refused(format!("the keys from {key} on are not served")))
             }
             _ if is_private => {}
-            _ => layout = KeyLayout { rest: first + PER_RUN / 2, checked: found.empty },
+            _ => layout = KeyLayout::new(found.empty, first + PER_RUN / 2),
         }
     }
     // An application may take a value for the id of an order, whatever its key.

@@ -36,6 +36,15 @@ pub(super) async fn refuse(
         (Op::Generate { .. }, Some(id)) => Some((write.op.clone(), id.clone())),
         _ => messages::fetch(test, first.key),
     };
+    // A declared operation such as `ticket` shows by its own result whether it is the first.
+    let repeated = test.own_operations().filter(|_| witness.is_none() && !is_late).and_then(|own| {
+        let fresh = own.returns(own.initial(), &write.op).ok()??;
+        let again = own.returns(&own.next(own.initial(), &write.op).ok()?, &write.op).ok()??;
+        (fresh != again).then(|| (write.op.clone(), Ret::Custom(fresh)))
+    });
+    // An identifier or a lock would be taken by the second attempt.
+    let is_final = repeated.is_some() || matches!(write.op, Op::Generate { .. } | Op::Acquire { .. });
+    let witness = witness.or(repeated);
     let mut unaware = std::collections::BTreeSet::new();
     for node in (0..nodes).filter(|node| *node != write.node).cycle() {
         let is_aware = match (reads, &witness, &write.op) {
@@ -45,7 +54,7 @@ pub(super) async fn refuse(
             }
             (None, Some((op, fresh)), _) => {
                 first.probe = Probe::new(shared, node);
-                first.send(op.clone()).await.result().map(|ret| ret != fresh)
+                first.send(op.clone()).await.result().map(|ret| messages::differ(ret, fresh))
             }
             (None, None, Op::Acquire { .. }) => {
                 let mut probe = Probe::new(shared, node);
@@ -61,8 +70,6 @@ pub(super) async fn refuse(
             Some(false) => drop(unaware.insert(node)),
             None => {}
         }
-        // An identifier or a lock would be taken by the second attempt.
-        let is_final = matches!(write.op, Op::Generate { .. } | Op::Acquire { .. });
         if unaware.len() == nodes - 1 && is_final || shared.clock.now() >= until {
             break;
         }

@@ -22,6 +22,8 @@ use workloads::WorkloadSpec;
 const ATTEMPTS: usize = 3;
 /// A search ends when it has passed so many more keys in use than empty ones.
 const MOST_IN_USE: usize = 64;
+/// With how many others the first random key is compared.
+const NEIGHBOURS: i64 = 2;
 /// A further client is connected for so many keys.
 const KEYS_PER_CLIENT: usize = 64;
 
@@ -47,24 +49,32 @@ impl Look {
         self.0.iter().map(shape).eq(other.0.iter().map(shape))
     }
 
-    /// The statuses and the responses, without the key.
-    pub(super) fn without_key(&self) -> Vec<(Option<Status>, String)> {
-        let plain = |sent: &Sent| {
-            let key = keys_of(&sent.op).first().map(i64::to_string).unwrap_or_default();
-            let numbers = sent
-                .exchange
-                .response
-                .as_deref()
-                .unwrap_or_default()
-                .split_inclusive(|c: char| !c.is_ascii_digit());
-            let kept = numbers.map(|part| {
-                part.strip_prefix(&key)
-                    .filter(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()))
-                    .unwrap_or(part)
-            });
-            (sent.exchange.status, kept.collect())
+    /// Whether the statuses and the responses are the same, apart from the key.
+    pub(super) fn is_alike(&self, other: &Look) -> bool {
+        self.statuses() == other.statuses()
+            && self.agrees(other, |sent| sent.exchange.response.clone().unwrap_or_default())
+    }
+
+    /// The same for the results.
+    pub(super) fn has_alike_results(&self, other: &Look) -> bool {
+        self.agrees(other, |sent| sent.result().map(Ret::to_string).unwrap_or_default())
+    }
+
+    /// Whether two texts of each read differ only where each has its own key.
+    fn agrees(&self, other: &Look, text: impl Fn(&Sent) -> String) -> bool {
+        let parts = |sent: &Sent| {
+            let text = text(sent);
+            let chunks = text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
+            Vec::from_iter(chunks.map(<[u8]>::to_vec))
         };
-        self.0.iter().map(plain).collect()
+        let key =
+            |sent: &Sent| keys_of(&sent.op).first().map(i64::to_string).unwrap_or_default().into_bytes();
+        let agree = |(a, b): (&Sent, &Sent)| {
+            let (left, right, keys) = (parts(a), parts(b), (key(a), key(b)));
+            left.len() == right.len()
+                && left.into_iter().zip(right).all(|pair| pair.0 == pair.1 || pair == keys)
+        };
+        self.0.len() == other.0.len() && self.0.iter().zip(&other.0).all(agree)
     }
 
     pub(super) fn statuses(&self) -> Vec<Option<Status>> {
@@ -157,6 +167,27 @@ impl<'a> Reads<'a> {
         look
     }
 
+    /// Of a key with empty results and its neighbours, the one with the least content. Even a random key may hold a
+    /// record whose fields the test does not read, and nothing is known yet to compare it with.
+    pub(super) async fn emptiest(&self, probe: &mut Probe<'_>, key: i64, look: Look) -> (i64, Look) {
+        let content = |look: &Look| {
+            let found = look.0.iter().filter(|sent| sent.exchange.status == Some(Status::Success));
+            let fields =
+                found.clone().flat_map(|sent| &sent.exchange.response).map(|it| it.matches(':').count());
+            (found.count(), look.lacks_fields(), fields.sum::<usize>())
+        };
+        let mut best = (key, look);
+        for neighbour in key + 1..=key + NEIGHBOURS {
+            if content(&best.1).0 > 0 {
+                let look = self.look_once(probe, neighbour).await;
+                if self.has_empty_results(&look) && content(&look) < content(&best.1) {
+                    best = (neighbour, look);
+                }
+            }
+        }
+        best
+    }
+
     /// Whether a key is empty, as soon as it is served. `deadline` is by [`crate::time::now`].
     pub(crate) async fn await_result(
         &self,
@@ -235,6 +266,8 @@ pub(super) struct Demand {
     pub(super) wanted: usize,
     /// For how many nanoseconds the further ones are looked for.
     pub(super) time: u64,
+    /// How many unique values the load may use.
+    pub(super) values: usize,
 }
 
 /// What a search has found.
