@@ -132,6 +132,20 @@ mod nightly {
     }
 
     #[test]
+    fn servers_that_share_nothing_are_recognised_without_a_read() {
+        let test = "{workload: {initial: 0, operations: {ticket: {returns: state + 1, next: state + 1}}}, \
+                    system: {ticket: {post: '/tickets/{{ key }}', value: body.value}}}";
+        Draft::new(test, PRIVATE, "", &["cluster.nodes: null"]).assert_refused("`cluster: {nodes: 1}`");
+        Draft::new(test, SHARED, "", &["cluster.nodes: null"]).assert_passes();
+    }
+
+    #[test]
+    fn a_body_keeps_its_final_newline() {
+        let write = r#"system.write: {put: '/docs/{{ key }}', body: "{\"value\": {{ value }} }\n"}"#;
+        Draft::new(REGISTER, PRIVATE, "lines", &[write]).assert_ends("try t.yaml", 0, "understood");
+    }
+
+    #[test]
     fn a_cache_that_keeps_an_empty_result_is_a_violation() {
         Draft::new(REGISTER, PRIVATE, "cached", &[]).assert_ends("run t.yaml", 1, "INVALID");
     }

@@ -11,6 +11,10 @@ system:
   dequeue: {delete: "/queues/{{ key }}", value: body.item}
 "#;
 
+const BY_ID: &str = "system.add: {put: '/items/{{ value }}', json: {list: '{{ key }}'}}";
+const MIGRATES: &str = "system.init: [sh, -c, 'echo migrated']";
+const UNNAMED: [&str; 2] = ["workload.name: null", "workload.mix: null"];
+
 #[track_caller]
 fn assert_unharmed(draft: &Draft, command: &str) {
     let harm = fs::read_to_string(draft.0.path().join("own.db.harm")).unwrap_or_default();
@@ -44,7 +48,7 @@ fn records_that_the_test_cannot_see_are_left_alone() {
     let draft = Draft::new(REGISTER, SHARED, "users", &[wrong_field]);
     draft.assert_ends("run t.yaml", 254, "`value: body.data` of `read` finds nothing");
     assert_unharmed(&draft, "a wrong field");
-    let draft = Draft::new(REGISTER, SHARED, "users shapes", &[]);
+    let draft = Draft::new(REGISTER, SHARED, "users shapes round", &[]);
     draft.assert_passes();
     assert_unharmed(&draft, "records of another shape");
 }
@@ -54,6 +58,14 @@ fn a_service_that_only_migrates_its_database_keeps_away_from_the_users_queues() 
     let draft = Draft::new(QUEUE, SHARED, "users", &[]);
     draft.assert_passes();
     assert_unharmed(&draft, "run");
+}
+
+#[test]
+fn values_that_are_ids_name_neither_a_users_records_nor_those_of_an_earlier_run() {
+    let draft = Draft::new(SET, SHARED, "users", &[BY_ID]);
+    draft.assert_ends("try t.yaml", 0, "Each operation was understood");
+    draft.assert_passes();
+    assert_unharmed(&draft, "try or run");
 }
 
 #[test]
@@ -128,6 +140,95 @@ mod nightly {
         let draft = Draft::new(QUEUE, SHARED, "declared users", &[]);
         draft.assert_ends("run t.yaml", 254, r#"response 200 {"item": 4711}"#);
         assert_eq!(fs::read_to_string(draft.0.path().join("own.db.harm")).unwrap(), "DELETE /queues/1\n");
+    }
+
+    #[test]
+    fn ids_stay_random_in_crash_images_and_become_small_if_they_must() {
+        let draft = Draft::new(SET, SHARED, "users", &[BY_ID]);
+        let (code, output) = draft.execute("explore t.yaml --phases crash-images --budget 15s");
+        assert!([0, 2].contains(&code), "{output}");
+        assert_unharmed(&draft, "explore");
+        Draft::new(SET, PRIVATE, "narrow", &[BY_ID]).assert_passes();
+    }
+
+    #[test]
+    fn a_bank_on_random_keys_is_not_accused() {
+        let test =
+            "{workload: bank, system: {client: [python3, client.py], operations: [cas, txn, transfer]}}";
+        let draft = Draft::new(test, SHARED, "", &[]);
+        fs::write(draft.0.path().join("client.py"), include_str!("lists_client.py")).unwrap();
+        draft.assert_passes();
+        let history = fs::read_to_string(draft.0.path().join("store/latest/history.jsonl")).unwrap();
+        assert!(!history.contains(r#""key":0"#), "{history}");
+    }
+
+    #[test]
+    fn records_that_init_has_filled_alike_are_tested() {
+        let operations = "workload.operations: {write: {value: 1..5}, read: {holds: result.value != 0}}";
+        let read = "system.read: {get: '/docs/{{ key }}', ok: 'status in [200, 404]', value: body}";
+        let draft =
+            Draft::new(REGISTER, SHARED, "nulls", &[UNNAMED[0], UNNAMED[1], operations, read, MIGRATES]);
+        let (code, output) = draft.execute("run t.yaml");
+        assert!([0, 2].contains(&code), "{output}");
+        assert!(fs::read_to_string(draft.0.path().join("own.db.harm")).unwrap().contains("PUT /docs/0\n"));
+    }
+
+    #[test]
+    fn accounts_that_exist_already_need_consent() {
+        let holds = [
+            UNNAMED[0],
+            UNNAMED[1],
+            "workload.operations: {write: {value: 1..5}, read: {holds: result >= 0}}",
+        ];
+        let read = "system.read: {get: '/docs/{{ key }}', value: body.value}";
+        let counter = [
+            "workload.name: g-counter",
+            "workload.mix: null",
+            "system.write: null",
+            "system.add: {put: '/docs/{{ key }}', json: {value: '{{ value }}'}}",
+        ];
+        for changes in [&holds[..], &counter] {
+            let draft = Draft::new(REGISTER, SHARED, "accounts", &[changes, &[read]].concat());
+            draft.assert_refused("`allow-side-effects: true`");
+            assert_unharmed(&draft, "try or run");
+        }
+        let allowed = [&holds[..], &[read, "system.allow-side-effects: true"]].concat();
+        let (code, output) = Draft::new(REGISTER, SHARED, "accounts", &allowed).execute("run t.yaml");
+        assert!([0, 2].contains(&code), "{output}");
+    }
+
+    #[test]
+    fn records_that_read_as_empty_are_not_taken_for_prepared_keys() {
+        let draft = Draft::new(REGISTER, SHARED, "nulls", &[MIGRATES]);
+        draft.assert_passes();
+        assert_unharmed(&draft, "run");
+    }
+
+    #[test]
+    fn a_client_program_that_reads_a_record_as_empty_does_not_get_its_key() {
+        let client = [
+            "system.read: null",
+            "system.write: null",
+            "system.operations: [read, write]",
+            "system.client: [python3, client.py]",
+        ];
+        let draft = Draft::new(REGISTER, SHARED, "nulls", &client);
+        fs::write(draft.0.path().join("client.py"), include_str!("lists_client.py")).unwrap();
+        draft.assert_passes();
+        assert_unharmed(&draft, "run");
+    }
+
+    #[test]
+    fn a_declared_queue_leaves_the_users_messages_too() {
+        let changes = [
+            "workload.initial: []",
+            "workload.operations: {enqueue: {value: unique, next: 'state + [value]'}, \
+             dequeue: {returns: 'state[0] if state else none', next: 'state[1:]'}}",
+        ];
+        let draft = Draft::new(QUEUE, SHARED, "users", &changes);
+        draft.assert_passes();
+        assert_unharmed(&draft, "run");
+        Draft::new(QUEUE, PRIVATE, "users", &changes).assert_ends("run t.yaml", 254, "has not sent");
     }
 
     #[test]

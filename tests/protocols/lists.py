@@ -1,6 +1,7 @@
 """lists.py HOST:PORT DATABASE [TRAIT...]: lists, registers and queues over HTTP, in an SQLite file that servers may share.
 
 users     the keys 1 to 4, and every key that leaves 3 when divided by 7, hold a user's records
+round     so do the multiples of 1,000
 shapes    those records have other fields than the test's
 small     keys above 99 get 400
 fragile   keys above 99 end the process
@@ -14,6 +15,14 @@ lossy     every tenth task ends without an effect
 cached    the first result of a read is returned for ever
 blind     `If-None-Match` is ignored
 raises    a failed precondition gets 500
+failing   every tenth task is done, with an error and without an effect
+priced    a list's `total` is a price
+leaky     every tenth item is not stored
+unstable  the order of a list changes between requests
+narrow    an id above 32767 gets 400
+accounts  only the keys below 10 exist, and the odd ones have the value 0
+nulls     the keys below 100 hold a user's records, with the value null
+lines     a body must end with a newline
 declared  a message for a queue above 99 is accepted, and dropped
 
 A write to a user's record, or to a list or register that no request has read, is noted in DATABASE.harm.
@@ -21,6 +30,7 @@ A write to a user's record, or to a list or register that no request has read, i
 
 import json
 import os
+import random
 import sqlite3
 import sys
 import threading
@@ -34,7 +44,7 @@ db.executescript("pragma synchronous = off; create table if not exists data (key
 
 
 def is_users(key):
-    return "users" in traits and (1 <= key <= 4 or key % 7 == 3)
+    return "users" in traits and (1 <= key <= 4 or key % 7 == 3 or "round" in traits and key % 1000 == 0)
 
 
 def load(name):
@@ -47,22 +57,59 @@ def save(name, value):
 
 
 def add(name, item):
-    items = (load(name) or []) + [item] * (2 if "twice" in traits and item % 10 == 0 else 1)
+    copies = 1 if item % 10 else 2 if "twice" in traits else 0 if "leaky" in traits else 1
+    items = (load(name) or []) + [item] * copies
     save(name, items[-5:] if "capped" in traits else items)
 
 
 def page(name, start):
     items = (load(name) or [])[:: -1 if "newest" in traits else 1]
+    if "unstable" in traits and random.random() < 0.3:
+        random.shuffle(items)
     end = start + 5 if "paged" in traits else len(items)
     more = f"http://public.invalid{name}?start={end}" if end < len(items) else None
     link = {"Link": f'<{more}>; rel="next"'} if more else {}
-    return 200, {"total": len(items), "start": start, "items": items[start:end]}, link
+    return 200, {"total": len(items) * (250 if "priced" in traits else 1), "start": start, "items": items[start:end]}, link
+
+
+def harm(method, name):
+    with open(database + ".harm", "a") as file:
+        print(method, name, file=file)
+
+
+def item(name, number, body):
+    """Items have ids of their own, and those below 100 are the user's."""
+    if number > 32767 and "narrow" in traits:
+        return 400, {}, {}
+    if load(name):
+        return 409, {}, {}
+    if number < 100 and "users" in traits:
+        harm("PUT", name)
+    save(name, True)
+    add(f"/lists/{body['list']}", number)
+    return 201, {}, {}
+
+
+def bank(op):
+    """Applies an operation in the form that a client program gets."""
+    if op["f"] == "txn":
+        return [[f, key, load(f"/bank/{key}")] for f, key, _ in op["value"]]
+    if op["f"] == "cas":
+        is_new = load(f"/bank/{op['key']}") is None
+        if is_new:
+            save(f"/bank/{op['key']}", op["value"][1])
+        return is_new
+    source, target, amount = f"/bank/{op['value']['from']}", f"/bank/{op['value']['to']}", op["value"]["amount"]
+    is_covered = (load(source) or 0) >= amount
+    if is_covered:
+        save(source, load(source) - amount)
+        save(target, (load(target) or 0) + amount)
+    return is_covered
 
 
 def queue(method, name, key, body):
     if is_users(key) and key < 100:
-        with open(database + ".harm", "a") as file:
-            print(method, name, file=file)
+        harm(method, name)
         return 200, {"item": 4711}, {}
     items = load(name) or []
     if method == "POST":
@@ -76,9 +123,24 @@ def respond(method, name, query, headers, body):
     kind, key = name.split("/")[1], int(name.split("/")[2])
     if kind == "tasks":
         tasks[key][0] += 1
-        if tasks[key][0] == 2 and not ("lossy" in traits and tasks[key][2] % 10 == 0):
+        is_dropped = tasks[key][2] % 10 == 0 and bool({"lossy", "failing"} & set(traits))
+        if tasks[key][0] == 2 and not is_dropped:
             add(*tasks[key][1:])
-        return 200, {"state": "done" if tasks[key][0] >= 2 else "running"}, {}
+        state = "done" if tasks[key][0] >= 2 else "running"
+        return 200, {"state": state, "error": is_dropped and "failing" in traits}, {}
+    if kind == "items":
+        return item(name, key, body)
+    if kind == "bank":
+        return 200, {"value": bank(body)}, {}
+    if kind == "tickets":
+        save(name, (load(name) or 0) + 1)
+        return 200, {"value": load(name)}, {}
+    if "accounts" in traits and key >= 10:
+        return 404, {}, {}
+    if "accounts" in traits or "nulls" in traits and key < 100:
+        if method != "GET":
+            harm(method, name)
+        return 200, {"owner": "Ada", "value": None if "nulls" in traits else 50 - key % 2 * 50}, {}
     if kind == "queues":
         return queue(method, name, key, body)
     if key > 99 and "fragile" in traits:
@@ -88,8 +150,7 @@ def respond(method, name, query, headers, body):
     if method == "GET" and "users" in traits:
         save(f"read {key}", True)
     elif "users" in traits and (is_users(key) or not load(f"read {key}")):
-        with open(database + ".harm", "a") as file:
-            print(method, name, file=file)
+        harm(method, name)
     if is_users(key):
         return 200, {"name": "Ada"} if "shapes" in traits else {"value": 4711, "items": [4711]}, {}
     if kind == "lists" and method == "GET":
@@ -115,7 +176,10 @@ def respond(method, name, query, headers, body):
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         url = urlsplit(self.path)
-        body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "{}")
+        text = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if "lines" in traits and text and not text.endswith(b"\n"):
+            return self.send_error(400)
+        body = json.loads(text or "{}")
         with lock, db:
             db.execute("begin immediate")
             status, body, headers = respond(self.command, url.path, parse_qs(url.query), self.headers, body)

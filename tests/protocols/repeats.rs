@@ -76,6 +76,28 @@ mod nightly {
     }
 
     #[test]
+    fn a_filter_for_the_whole_list_is_not_applied_to_each_page() {
+        let operations = "workload.operations: {add: {value: unique, next: 'state + [value]'}, read: {returns: state|sort}}";
+        let read = BY_LINK.replace("body['items']", "body['items']|sort");
+        Draft::new(SET, PRIVATE, "", &["workload.name: null", "workload.initial: []", operations, &read])
+            .assert_ends("run t.yaml --dry-run", 254, "`items`");
+    }
+
+    #[test]
+    fn a_price_is_not_taken_for_pages_and_an_unstable_order_does_not_pass() {
+        Draft::new(SET, PRIVATE, "priced leaky", &[]).assert_ends("run t.yaml", 1, "lost");
+        Draft::new(SET, PRIVATE, "priced paged", &[]).assert_ends("run t.yaml", 254, "more pages");
+        let (code, output) = Draft::new(SET, PRIVATE, "paged unstable", &[BY_LINK]).execute("run t.yaml");
+        assert!(code != 0 && output.contains("its order is not stable"), "{output}");
+    }
+
+    #[test]
+    fn a_task_that_is_done_with_an_error_is_not_acknowledged() {
+        let polled = POLLED.replace("'done'}", "'done'}, fail: body.error and body.state == 'done'");
+        Draft::new(SET, PRIVATE, "tasks failing", &[&polled]).assert_passes();
+    }
+
+    #[test]
     fn an_unpolled_task_and_an_endless_one_are_named() {
         Draft::new(SET, PRIVATE, "tasks", &[]).assert_refused("repeat: {until");
         let endless = POLLED.replace("'done'", "'finished'");
