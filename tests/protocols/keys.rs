@@ -174,6 +174,15 @@ mod nightly {
     }
 
     #[test]
+    fn records_in_a_nodes_own_data_are_tested_whatever_else_init_has_put_into_them() {
+        let operations = "workload.operations: {write: {value: 1..5}, read: {holds: result != 0}}";
+        let draft = Draft::new(REGISTER, PRIVATE, "nulls", &[UNNAMED[0], UNNAMED[1], operations, MIGRATES]);
+        draft.assert_passes();
+        let history = fs::read_to_string(draft.0.path().join("store/latest/history.jsonl")).unwrap();
+        assert!(history.contains(r#""key":0"#), "{history}");
+    }
+
+    #[test]
     fn accounts_that_exist_already_need_consent() {
         let holds = [
             UNNAMED[0],

@@ -51,13 +51,15 @@ impl Allocator<'_> {
             // what is to be tested, and those then respond alike.
             let zero =
                 reads.look(&mut Probe::new(self.shared, self.sent.last().map_or(0, |it| it.node)), 0).await;
-            let names_keys = self.test.profile().prepares_small_keys;
+            let profile = self.test.profile();
+            let is_own_data = profile.prepares_small_keys
+                || !profile.may_front_users_data && !self.test.has_existing_nodes();
             let is_prepared = |look: &Look| {
                 has_init
                     && reads.has_empty_results(look)
                     && !look.lacks_fields()
                     && look.is_alike(&zero)
-                    && (names_keys || self.has_no_other_content(look))
+                    && (is_own_data || self.has_no_other_content(look))
             };
             let is_unwritten = |look: &Look| {
                 reads.is_empty(look) && reads.unwritten.iter().all(|it| look.resembles(it))
