@@ -151,7 +151,7 @@ const TABLE: &str = "
 --claims eventual         | system.claims            | eventual          |
                           | system.path              | empty             |
                           | system.failover          | 3s                | emhpa
-                          | system.allow-side-effects | true             |
+                          | system.allow-side-effects | true             | hpa
                           | system.user              | nobody            | emhp
                           | system.files.a           | text              | emhp
                           | system.before            | [cat]             | emhp
