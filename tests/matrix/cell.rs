@@ -8,6 +8,8 @@ pub(crate) enum Cell {
     Invalid,
     /// The run must not pass. The text says why it need not be invalid.
     NoPass(&'static str),
+    /// The test must be refused. The text says why the defect looks like a mistake in the test.
+    Refused(&'static str),
     /// The store keeps its claim, for this reason, and must pass.
     Valid(&'static str),
     /// It keeps its claim, but may have left too little evidence for a pass.
@@ -24,6 +26,7 @@ impl Cell {
         let accepted: &[i32] = match self {
             Cell::Invalid => &[1],
             Cell::NoPass(_) => &[1, 2, 255],
+            Cell::Refused(_) => &[254],
             Cell::Valid(_) => &[0],
             Cell::NoViolation(_) => &[0, 2],
             Cell::MayPass(_) => &[0, 1, 2],

@@ -28,6 +28,7 @@ fn expected(column: Column, flaw: Flaw) -> Cell {
     match (column, flaw) {
         (Bench | Explore("baseline"), (_, AfterRecovery)) => Cell::Valid("no node is restarted"),
         (Run(WEAK), (Stale, _)) => Cell::Valid("the claim allows old reads, and the final reads catch up"),
+        (_, (Loses, Always)) => Cell::Refused("a test that reads the wrong object looks the same"),
         (_, (Loses | Duplicates | Reorders | Resurrects | Stale | Invents, _)) => Cell::Invalid,
         (_, (Panics, Always | OnOneNode)) => {
             Cell::NoPass("a node that has never served may be misconfigured")
@@ -76,7 +77,7 @@ fn execute(column: Column, folder: &Path) -> (i32, String) {
             let (code, out, err) = run_until_served(tribunal(folder).args(words), folder);
             let (again, checked) = command("check store/latest");
             assert!(
-                again == code || (code, again) == (255, 2),
+                again == code || matches!((code, again), (254 | 255, 2)),
                 "run: {code}\n{out}{err}\ncheck: {again}\n{checked}"
             );
             (code, out + &err)
@@ -152,6 +153,11 @@ fn steps_that_follow_each_other_at_once_all_get_their_node() {
 #[test]
 fn a_benchmark_checks_its_history() {
     assert_cells(Bench, [Some((Duplicates, Rarely))]);
+}
+
+#[test]
+fn a_node_that_exits_while_keys_are_read_is_no_mistake_of_the_test() {
+    assert_cells(Bench, [Some((Panics, Rarely)), Some((Panics, Always))]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The allocator's second step: chooses between the small keys and the random range, and finds the empty ones there.
 
 use super::{
-    Allocation, Allocator, Claim, claim,
+    Allocation, Allocator, Claim, Keyspace, claim,
     first_write::{FirstWrite, Proof},
     probe::{Probe, Sent},
     unrelated,
@@ -12,13 +12,13 @@ use crate::{
     exit::Refused,
     runner::{
         key_layout::KeyLayout,
-        run::{script, warm_up},
+        run::{NoProgress, script, warm_up},
         worker::HOLD_BACK,
     },
     scenario::system::Data,
     time::sleep,
 };
-use anyhow::{Result, bail};
+use anyhow::{Result, anyhow, bail};
 use std::{ops::Range, sync::atomic::Ordering::Relaxed};
 
 impl Allocator<'_> {
@@ -121,8 +121,24 @@ impl Allocator<'_> {
         false
     }
 
-    /// The keys of a system that has only small ones.
+    /// The keys of a system that has only small ones. If a node has exited meanwhile, that is reported instead of
+    /// the refusal that its failed reads have caused.
     pub(super) async fn choose_among_small(&mut self) -> Result<Allocation> {
+        let chosen = self.find_small_keys().await;
+        if chosen.is_ok() || !self.test.has_own_nodes() || self.test.is_deployed() {
+            return chosen;
+        }
+        let deaths = self.trial.defendant.deaths().await;
+        if deaths.is_empty() {
+            return chosen;
+        }
+        let why =
+            format!("a node has exited while the keys were read before the load\n{}", deaths.join("\n"));
+        // A system with only a few keys may have been asked for one that the load would not use, so its exit is no finding.
+        Err(if self.keyspace == Keyspace::Open { NoProgress(why).into() } else { anyhow!(why) })
+    }
+
+    async fn find_small_keys(&mut self) -> Result<Allocation> {
         let test = self.test;
         if test.has_existing_nodes() {
             let why =
