@@ -124,7 +124,7 @@ ROLES = """roles:
     app: {clients: true, start: [python3, seats_in_redis.py, "{{ node.main }}", "{{ roles.db[0].main }}"]}"""
 WITH_REDIS = [
     Edit(TEST, "cluster: {nodes: 1}\n", ""),
-    Edit(TEST, "target: n1", "target: db"),
+    Edit(TEST, "for: 500ms, do: {fault: kill, target: n1}", "for: 1s, do: {fault: kill, target: db}"),
     Edit(TEST, 'start: [python3, starter_service.py, "{{ node.main }}", "{{ node.data }}"]', ROLES),
 ]
 KILL_DB = Edit(TEST, '{fault: partition, groups: [["app"], ["db"]]}', "{fault: kill, target: db}")
@@ -252,13 +252,12 @@ class Part:
 UNTUNED = [name for name in SUBJECTS if name != "raft-plans"]
 
 # CI demands that `run` finds each of these bugs with every seed, and accuses none of the correct cases.
+GATE_STARTERS = ["init-http", "init-embedded"]
 GATE = [
+    *(f"{name}/{case}" for name in GATE_STARTERS for case in ("correct", "forgets")),
+    "init-http/overwrites",
     "raft-store/correct",
     "raft-store/fail-after-propose",
-    "init-http/correct",
-    "init-http/overwrites",
-    "init-embedded/correct",
-    "init-embedded/forgets",
     "crash-window",
 ]
 

@@ -36,6 +36,7 @@ jobs:
           - images
           - protocols
           - servers
+          - detection
           - manual
           - kubernetes
           - leftovers

@@ -52,3 +52,9 @@ jobs:
             target/zoo
             !target/zoo/latest
             !target/zoo/*/*/data
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with:
+          name: ${{ inputs.stage }}-results
+          if-no-files-found: ignore
+          path: target/scorecard
