@@ -7,6 +7,7 @@
 
 mod cost;
 mod facts;
+mod lack;
 pub mod seeds;
 mod summary;
 
@@ -19,6 +20,7 @@ use crate::{
 };
 use anyhow::Result;
 pub(crate) use cost::Cost;
+pub(crate) use lack::Lack;
 use parking_lot::Mutex;
 use std::sync::Arc;
 pub(crate) use summary::{Moment, Outcome, RunSummary, Sighting, Symptom};

@@ -31,7 +31,7 @@ use self::{
     words::Findings,
 };
 use crate::{
-    Budget, Checker, History, Operations, Validity, Verdict,
+    Budget, Checker, History, Operations, Undecided, Validity, Verdict,
     registry::{Entry, Setting},
 };
 
@@ -187,7 +187,7 @@ fn judge(options: Options, history: &History, operations: Operations<'_>, budget
 }
 
 fn cancelled() -> Verdict {
-    Verdict::unknown(NAME, "cancelled")
+    Undecided::OverBudget.verdict(NAME, "cancelled")
 }
 
 /// Why a pass would mean nothing.

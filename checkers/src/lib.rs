@@ -40,6 +40,8 @@ pub use model::{Effect, Model, ModelName, RegisterLike, Special, models};
 pub use properties as bench;
 pub use registry::{CHECKERS, Entry, Setting, Settings};
 pub use sequential::{SequentialOptions, StillHolds, sequential, still_holds};
+#[doc(hidden)]
+pub use verdict::Undecided;
 pub use verdict::{Anomaly, Validity, Verdict};
 
 /// A judge: decides one property of a history.

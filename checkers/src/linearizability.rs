@@ -48,7 +48,7 @@ use self::{
     record::Keys,
 };
 use crate::{
-    Budget, Checker, History, Operations, Validity, Value, Verdict,
+    Budget, Checker, History, Operations, Undecided, Validity, Value, Verdict,
     model::{AnyModel, Model, ModelName},
     registry::{Entry, Setting},
 };
@@ -274,6 +274,11 @@ impl Linearizable {
             (true, false) => Validity::Unknown,
             (true, true) => Validity::Valid,
         };
+        match (verdict.validity, unknown.is_empty()) {
+            (Validity::Unknown, true) => Undecided::TooLittle.mark(&mut verdict),
+            (Validity::Unknown, false) if budget.is_cancelled() => Undecided::OverBudget.mark(&mut verdict),
+            _ => {}
+        }
         verdict.reason = (!reasons.is_empty()).then(|| reasons.join("; "));
         verdict
     }

@@ -77,7 +77,7 @@ pub use self::{
     unique_ids::unique_ids,
 };
 use crate::{
-    Anomaly, Budget, Checker, History, Key, Operation, Operations, Validity, Verdict, timeline,
+    Anomaly, Budget, Checker, History, Key, Operation, Operations, Undecided, Validity, Verdict, timeline,
     verdict::short,
 };
 
@@ -109,7 +109,7 @@ where
             Ok(operations) => {
                 let mut findings = Findings::default();
                 if (self.judge)(history, operations, budget, &mut findings).is_none() {
-                    findings.doubt("the check was cancelled");
+                    findings.undecided(Undecided::OverBudget, "the check was cancelled");
                 }
                 findings.draw(operations);
                 findings.verdict(self.name)
@@ -180,6 +180,8 @@ struct Findings {
     /// The first operation of every `lost` anomaly, including those that are only counted.
     lost: Vec<usize>,
     doubts: Vec<String>,
+    /// The gravest reason among them.
+    undecided: Option<Undecided>,
     /// How long the tester waited, if a loss was found.
     wait: Option<String>,
     stats: Map<String, Json>,
@@ -206,8 +208,18 @@ impl Findings {
         }
     }
 
-    /// Why a pass would mean nothing.
+    /// Something that may be a violation, or that the checker cannot interpret.
     fn doubt(&mut self, why: impl Into<String>) {
+        self.undecided(Undecided::Suspicious, why);
+    }
+
+    /// What the history has too little of.
+    fn too_little(&mut self, why: impl Into<String>) {
+        self.undecided(Undecided::TooLittle, why);
+    }
+
+    fn undecided(&mut self, reason: Undecided, why: impl Into<String>) {
+        self.undecided = self.undecided.max(Some(reason));
         let why = why.into();
         if self.doubts.last() != Some(&why) {
             self.doubts.push(why);
@@ -261,6 +273,7 @@ impl Findings {
         verdict.anomalies = self.told;
         verdict.stats = self.stats;
         verdict.stats.insert("anomaly_counts".into(), Json::Object(self.counts));
+        self.undecided.inspect(|reason| reason.mark(&mut verdict));
         verdict
     }
 }

@@ -20,7 +20,7 @@ use serde_json::json;
 use self::acts::Acts;
 pub use self::still_holds::{StillHolds, still_holds};
 use crate::{
-    Anomaly, Budget, Checker, History, Operation, Operations, Validity, Value, Verdict,
+    Anomaly, Budget, Checker, History, Operation, Operations, Undecided, Validity, Value, Verdict,
     registry::{Entry, Setting},
     timeline,
 };
@@ -102,9 +102,9 @@ impl Checker for Sequential {
                 verdict.anomalies.push(explain(&acts, operations, evidence, words));
                 verdict.reason = Some("no total order agrees with all processes and all responses".into());
             }
-            Answer::Unknown(why) => verdict = Verdict::unknown(NAME, why),
+            Answer::Unknown(why) => verdict = Undecided::OverBudget.verdict(NAME, why),
             Answer::Valid if acts.reads() == 0 => {
-                verdict = Verdict::unknown(NAME, "nothing was read: there is nothing to check");
+                verdict = Undecided::TooLittle.verdict(NAME, "nothing was read: there is nothing to check");
             }
             Answer::Valid => {}
         }

@@ -43,7 +43,7 @@ pub use self::{
     rw_register::KeyAssumptions,
 };
 use crate::{
-    Budget, Checker, History, Value, Verdict,
+    Budget, Checker, History, Undecided, Value, Verdict,
     registry::{Entry, Setting, Settings},
 };
 
@@ -168,7 +168,8 @@ impl TransactionChecker {
         }
         let needed = txns.len() as u64 * BYTES.0 + txns.mops.len() as u64 * BYTES.1;
         if needed > budget.bytes() {
-            return Verdict::unknown(name, format!("it needs about {} MB of memory", needed >> 20));
+            return Undecided::OverBudget
+                .verdict(name, format!("it needs about {} MB of memory", needed >> 20));
         }
         let index = keys::KeyIndex::new(txns);
         let found = judge::judge(txns, &index, &self.options, budget);

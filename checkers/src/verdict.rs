@@ -73,6 +73,45 @@ impl<'de> Deserialize<'de> for Validity {
     }
 }
 
+/// Why a checker has not decided, from the most harmless reason.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Undecided {
+    /// The history has too little to check.
+    TooLittle,
+    /// The search ran out of time or memory.
+    OverBudget,
+    /// The checker failed, or saw what may be a violation. This also stands for a reason that was not given.
+    Suspicious,
+}
+
+impl Undecided {
+    const STAT: &str = "undecided_because";
+
+    /// The reason of a verdict that is unknown, or that has doubts beside its anomalies.
+    pub fn of(verdict: &Verdict) -> Undecided {
+        let stored = verdict.stats.get(Self::STAT).and_then(|json| Undecided::deserialize(json).ok());
+        stored.unwrap_or(Undecided::Suspicious)
+    }
+
+    /// Stores the reason in a verdict, unless that is valid.
+    pub fn mark(self, verdict: &mut Verdict) {
+        if verdict.validity == Validity::Valid || self == Undecided::Suspicious {
+            verdict.stats.remove(Self::STAT);
+        } else {
+            verdict.stats.insert(Self::STAT.to_owned(), serde_json::json!(self));
+        }
+    }
+
+    /// An unknown verdict for this reason.
+    pub fn verdict(self, checker: &str, words: impl Into<String>) -> Verdict {
+        let mut verdict = Verdict::unknown(checker, words);
+        self.mark(&mut verdict);
+        verdict
+    }
+}
+
 /// One thing that should not have been.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Anomaly {

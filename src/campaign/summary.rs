@@ -1,6 +1,6 @@
 //! The summary of a run: what a campaign keeps of it, prints, and bases its next steps on.
 
-use super::{Cost, facts::Facts};
+use super::{Cost, Lack, facts::Facts};
 use crate::{
     analysis::{
         finding::{Finding, Row, ranked},
@@ -179,6 +179,9 @@ pub(crate) struct RunSummary {
     /// The guards that it has tripped.
     #[serde(skip)]
     pub(crate) guards: Vec<Guard>,
+    /// What keeps it from a verdict, apart from `guards` and `outages`.
+    #[serde(skip)]
+    pub(crate) lack: Option<Lack>,
     /// The checkers that passed it, if nothing went wrong around the cluster.
     #[serde(skip)]
     pub(crate) passed: Vec<String>,
@@ -260,8 +263,8 @@ impl RunSummary {
         let unserved = error
             .is::<NoProgress>()
             .then(|| Guard { outage: true, ..Guard::new(GuardKind::NoSuccess, &reason) });
-        let outages = error.downcast_ref::<Doubt>().map(Guard::of_doubt).or(unserved);
-        let outages = outages.into_iter().filter(|guard| guard.outage).collect();
+        let doubt = error.downcast_ref::<Doubt>().map(Guard::of_doubt).or(unserved);
+        let (outages, others): (Vec<_>, Vec<_>) = doubt.into_iter().partition(|guard| guard.outage);
         RunSummary {
             name,
             seed,
@@ -271,6 +274,7 @@ impl RunSummary {
             outcome,
             objection,
             outages,
+            lack: others.first().map(Lack::of_guard),
             reused_cluster: error.is::<OnReusedCluster>(),
             ..Default::default()
         }
@@ -318,10 +322,16 @@ impl RunSummary {
         let mut settling = settling.and_then(|json| Settling::deserialize(json).ok()).unwrap_or_default();
         settling.replicas_stayed_apart |=
             run.checkers.values().any(|it| it.stats.contains_key("doubtful_differences"));
+        let is_undecided = |it: &&Verdict| match it.validity {
+            Validity::Valid => false,
+            Validity::Unknown => it.checker != guards::NAME,
+            Validity::Invalid => it.stats.contains_key(DOUBTS),
+        };
         let untroubled = run.troubles.is_empty() && outcome != Outcome::CutShort;
         let answered = run.coverage.map_or(0, |coverage| coverage.all.ok + coverage.all.refused);
         RunSummary {
             outcome,
+            lack: run.checkers.values().filter(is_undecided).map(Lack::of_checker).max(),
             never_alone: never_alone(&run.faults),
             exit_code: exit::of(verdict::validity(run.checkers.values(), |_| false)),
             may_have_lost: guards.iter().all(|it| it.kind.is_missing_fault() || it.kind.is_underserved())
@@ -367,7 +377,8 @@ impl RunSummary {
     }
 
     /// Makes it unknown, unless it has an anomaly or was cut short.
-    pub(crate) fn withhold_pass(&mut self, why: String) {
+    pub(crate) fn withhold_pass(&mut self, lack: Lack, why: String) {
+        self.lack = self.lack.max(Some(lack));
         self.set_otherwise(
             if self.outcome == Outcome::CutShort { self.outcome } else { Outcome::Unknown },
             why,

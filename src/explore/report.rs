@@ -192,7 +192,7 @@ fn caveats(s: &Summary) -> Vec<String> {
         .iter()
         .map(|(name, runs)| format!("Ignored: {name}, in {}.", count(*runs as usize, "run")));
     let late = s.log.latest_arrival().and_then(|settling| settling.arrival_in_words());
-    let late = late.filter(|late| !s.log.warnings.contains(late));
+    let late = late.filter(|late| !s.log.warnings.iter().any(|warning| warning.ends_with(late)));
     let skipped = s.log.runs.iter().filter(|it| it.run.settling.skipped_duplicates).count();
     let skipped = (skipped > 0).then(|| {
         format!(
@@ -307,7 +307,7 @@ pub(crate) fn page(s: &Summary) -> String {
             table.rows {
                 thead { tr { @for title in ["what", "workload", "outcome", "reason"] { th { (title) } } } }
                 tbody {
-                    @for Logged { phase, what, workload, run } in &s.log.runs {
+                    @for Logged { phase, what, workload, run, .. } in &s.log.runs {
                         tr {
                             td { a href=[link(run.folder.as_deref())] { (phase.name()) ": " (what) } }
                             td data-title="workload" { (workload) }

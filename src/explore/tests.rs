@@ -2,6 +2,8 @@
 
 #[cfg(feature = "slow-tests")]
 mod evidence;
+#[cfg(feature = "slow-tests")]
+mod excuses;
 mod image_order;
 #[cfg(feature = "slow-tests")]
 mod life_cycle;
@@ -386,7 +388,7 @@ fn a_run_with_other_faults_does_not_clear_a_change_of_earlier_data() {
             run.seed = test.seed.unwrap();
             match earlier {
                 4 => (run.outcome, run.settling.changed_earlier_data) = (Outcome::Unknown, true),
-                5 => run.outcome = repetition,
+                5 | 6 => run.outcome = repetition,
                 _ => {}
             }
         };
@@ -464,14 +466,18 @@ fn runs_at_message_points_count_as_probes() {
 }
 
 #[test]
-fn a_node_that_stays_down_is_shown_and_prevents_a_pass_if_that_recurs() {
+fn an_exit_prevents_a_pass_and_the_machine_may_keep_a_node_down_only_once() {
     use crate::{
         analysis::guards::Guard,
         runner::doubt::{Cause, Doubt, Outage},
     };
     let message = format!("n1 exited unexpectedly{}", hosts::quote_log("the <lock> is held"));
-    let guard = Guard::of_doubt(&Doubt::of_outage(Cause::Machine, Outage::Exit("n1".into()), message));
-    for (times, valid) in [(1, Validity::Valid), (2, Validity::Unknown)] {
+    for (outage, times, valid) in [
+        (Outage::Down, 1, Validity::Valid),
+        (Outage::Down, 2, Validity::Unknown),
+        (Outage::Exit("n1".into()), 1, Validity::Unknown),
+    ] {
+        let guard = Guard::of_doubt(&Doubt::of_outage(Cause::Machine, outage, &message));
         let exits = |earlier: usize, _: (&Test, &RunOptions), run: &mut RunSummary| {
             if (1..=times).contains(&earlier) {
                 (run.outcome, run.outages) = (Outcome::Unknown, vec![guard.clone()]);

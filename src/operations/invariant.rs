@@ -2,7 +2,7 @@
 
 use super::{Declared, formula::Formula, last_reads::LastReads, normalized, search::result};
 use crate::expression::excerpt;
-use checkers::{Anomaly, Budget, Checker, History, Op, Operation, Verdict, properties::Ending};
+use checkers::{Anomaly, Budget, Checker, History, Op, Operation, Undecided, Verdict, properties::Ending};
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
 
@@ -124,8 +124,9 @@ impl Checker for Invariants {
             .map(|rule| format!("no result of `{}` was checked by its `holds`", rule.name));
         let cancelled = budget.is_cancelled().then(|| "not all results were checked".to_owned());
         let evaluated: u64 = evaluated.values().sum();
+        let reason = if doubt.is_some() { Undecided::Suspicious } else { Undecided::TooLittle };
         let mut verdict = match cancelled.or(doubt).or(unevaluated) {
-            Some(why) if violated == 0 => Verdict::unknown(NAME, why),
+            Some(why) if violated == 0 => reason.verdict(NAME, why),
             _ => Verdict::from_anomalies(NAME, anomalies),
         };
         if violated > 0 {

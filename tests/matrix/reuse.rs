@@ -69,7 +69,7 @@ mod nightly {
         // After a restart, the transactions fail that only read the first key of a run.
         let filter = r#"/"value":\[\["r",(0|[0-9]+000000),(null|\[[0-9,]*\])\]\]/s/"ok"/"fail"/"#;
         let script = format!(r#"[ -f "$4" ] || exec {STORE}; {STORE} | sed -uE '{filter}'"#);
-        assert_campaign(&wrapped(&script), 2, "stayed down 2 times");
+        assert_campaign(&wrapped(&script), 2, "stayed down");
     }
 
     #[test]

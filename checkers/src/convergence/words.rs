@@ -13,7 +13,7 @@ use super::{
     evidence::{Evidence, Read, Register, Write},
     versions::Foreign,
 };
-use crate::{Anomaly, Operation, Operations, Validity, Value, Verdict, timeline};
+use crate::{Anomaly, Operation, Operations, Undecided, Validity, Value, Verdict, timeline};
 
 /// The most anomalies that are told; all are counted.
 const MAX_TOLD: usize = 20;
@@ -218,7 +218,9 @@ impl<'a> Findings<'a> {
         if !(self.open.is_empty() && doubts.is_empty()) {
             verdict.validity = Validity::Unknown;
         }
-        if !self.open.is_empty() {
+        if self.open.is_empty() {
+            Undecided::TooLittle.mark(&mut verdict);
+        } else {
             let more = match self.open.len().saturating_sub(MAX_NAMED) {
                 0 => String::new(),
                 n => format!("; and {n} other keys"),

@@ -217,7 +217,7 @@ fn gaps(mut timeline: Timeline, max_gap: Option<Span>, findings: &mut Findings) 
     let Timeline { names, mut watches, end, .. } = timeline;
     watches.iter_mut().for_each(|watch| watch.close(end, None));
     if watches[0].ok == 0 {
-        findings.doubt("nothing succeeded");
+        findings.too_little("nothing succeeded");
     }
     findings.stat("all", watches[0].told());
     let [kinds, nodes] = names.map(|names| names.into_iter().collect::<BTreeMap<_, _>>());
@@ -355,7 +355,7 @@ fn recoveries(healing: Healing, options: &AvailabilityOptions, findings: &mut Fi
     findings.stat("heals_with_other_faults_in_force", covered);
     for demanded in unseen {
         let heal = demanded.map_or("no heal".to_owned(), |kind| format!("no heal of the fault `{kind}`"));
-        findings.doubt(format!("{heal} was followed by enough time and operations to measure recovery"));
+        findings.too_little(format!("{heal} was followed by enough time and operations to measure recovery"));
     }
 }
 

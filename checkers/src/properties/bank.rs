@@ -147,7 +147,7 @@ fn checker(options: BankOptions, allows_old_reads: bool) -> impl Checker {
                 findings.stat("wrong_before", wrong);
             }
             if reads == 0 || reads == 1 && options.total.or(put).is_none() {
-                findings.doubt("the accounts were not read often enough to compare anything");
+                findings.too_little("the accounts were not read often enough to compare anything");
             }
         },
     )

@@ -131,7 +131,7 @@ pub fn causal_reverse() -> impl Checker {
         }
         findings.stat("reads_that_could_show_it", chances);
         if chances == 0 {
-            findings.doubt("no read saw a write that was invoked after another had completed");
+            findings.too_little("no read saw a write that was invoked after another had completed");
         }
     })
 }

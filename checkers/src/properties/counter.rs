@@ -117,7 +117,7 @@ pub fn counter() -> impl Checker {
         }
         findings.stat("reads", reads);
         if reads == 0 {
-            findings.doubt("no counter was read");
+            findings.too_little("no counter was read");
         }
     })
 }

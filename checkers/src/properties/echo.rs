@@ -42,7 +42,7 @@ pub fn echo() -> impl Checker {
             }
         }
         if answered == 0 {
-            findings.doubt("no request got a response");
+            findings.too_little("no request got a response");
         }
         findings.stat("answered", answered);
     })

@@ -78,7 +78,7 @@ pub fn unhandled_errors() -> impl Checker {
         });
         findings.stat("by_class", told.collect::<Vec<_>>());
         if operations.is_empty() {
-            findings.doubt("no operation was invoked");
+            findings.too_little("no operation was invoked");
         }
     })
 }

@@ -110,7 +110,7 @@ pub fn final_counter() -> impl Checker {
         findings.effect_times(times);
         findings.stat("reads", reads);
         if reads == 0 {
-            findings.doubt("no counter has a final read");
+            findings.too_little("no counter has a final read");
         }
     })
 }

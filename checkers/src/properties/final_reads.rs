@@ -240,7 +240,7 @@ impl FinalReads {
     pub(super) fn doubt_missing(&self, findings: &mut Findings) {
         for (key, readers) in &self.reads {
             for reader in unseen(readers) {
-                findings.doubt(format!("the final read of key {key} by {reader} did not succeed"));
+                findings.too_little(format!("the final read of key {key} by {reader} did not succeed"));
             }
         }
     }

@@ -58,7 +58,7 @@ pub fn set() -> impl Checker {
             let final_sets = finals.sets(key);
             let Some(last) = last else {
                 if !adds.is_empty() {
-                    findings.doubt(format!("key {key} was added to and never read"));
+                    findings.too_little(format!("key {key} was added to and never read"));
                 }
                 continue;
             };
@@ -112,7 +112,7 @@ pub fn set() -> impl Checker {
         }
         finals.doubt_missing(findings);
         if added == 0 {
-            findings.doubt("nothing was added");
+            findings.too_little("nothing was added");
         }
         findings.stat("attempts", added);
         findings.stat("acknowledged", acknowledged);

@@ -91,7 +91,7 @@ impl LatencyObjective {
     fn check_stable(&self, history: &History, findings: &mut Findings) {
         let stats = set_full(false).check(history, &Budget::unlimited()).stats;
         let Some(measured) = stats.get("stable_latency_ns") else {
-            return findings.doubt("no element of a set became stable");
+            return findings.too_little("no element of a set became stable");
         };
         let bounds =
             [("p50", self.p50), ("p90", self.p90), ("p99", self.p99), ("p999", self.p999), ("max", self.max)];
@@ -191,7 +191,7 @@ pub fn latency(objectives: LatencyObjectives) -> impl Checker {
                 .stat(&name, json!({"response": told(&series.response), "service": told(&series.service)}));
         }
         if all.total.ok == 0 {
-            findings.doubt("nothing succeeded");
+            findings.too_little("nothing succeeded");
         }
         let in_force = notices::in_force(history);
         for objective in &objectives.0 {
@@ -207,7 +207,7 @@ pub fn latency(objectives: LatencyObjectives) -> impl Checker {
             });
             let measured = objective.series(part.as_ref().unwrap_or(&all));
             let Some(series) = measured.filter(|series| series.ok > 0) else {
-                findings.doubt(format!("of {whose} nothing succeeded"));
+                findings.too_little(format!("of {whose} nothing succeeded"));
                 continue;
             };
             let latency = if objective.from == From::Call { &series.service } else { &series.response };

@@ -153,13 +153,13 @@ fn checker(options: LockOptions, tests_fencing: bool) -> impl Checker {
         if tests_fencing {
             findings.stat("stale_uses", stale_uses);
             if stale_uses == 0 {
-                findings.doubt(
+                findings.too_little(
                     "no `use` had a stale token, so fencing was not tested; use fewer keys, or more load",
                 );
             }
         }
         if contended == 0 && used < 2 {
-            findings.doubt("no lock was acquired by two processes");
+            findings.too_little("no lock was acquired by two processes");
         }
     })
 }

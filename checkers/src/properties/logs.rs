@@ -71,7 +71,7 @@ pub fn log_patterns() -> impl Checker {
             findings.stat(name, count);
         }
         if lines == 0 && !(quiet && logs > 0) {
-            findings.doubt(match logs {
+            findings.too_little(match logs {
                 0 => "the nodes' logs were not scanned",
                 _ => "the nodes' logs are empty",
             });

@@ -130,7 +130,7 @@ pub fn long_fork() -> impl Checker {
             ));
         }
         if !comparable {
-            findings.doubt("no two reads of the same keys saw only some of their writes");
+            findings.too_little("no two reads of the same keys saw only some of their writes");
         }
     })
 }

@@ -84,7 +84,7 @@ pub fn monotonic() -> impl Checker {
                 left_out.iter().map(|(why, count)| format!("{count} keys {why}")).collect();
             reasons.sort();
             reasons.insert(0, "no monotonic key was observed twice in sequence".to_owned());
-            findings.doubt(reasons.join(", "));
+            findings.too_little(reasons.join(", "));
         }
     })
 }

@@ -207,17 +207,17 @@ impl Judge {
         findings.stat("nodes", json!(self.answers));
         self.prefixes.conclude(findings);
         if self.answers.is_empty() {
-            return findings.doubt("no node was ever seen");
+            return findings.too_little("no node was ever seen");
         }
         let all = self.nodes.iter().chain(&self.learners);
         for unseen in all.filter(|node| !self.answers.contains_key(*node)) {
-            findings.doubt(format!("{unseen} was never seen"));
+            findings.too_little(format!("{unseen} was never seen"));
         }
         let seen = self.answers.keys().filter(|node| !self.learners.contains(*node)).count();
         let voters = self.nodes.len().max(seen);
         let several = voters + self.learners.len() > 1;
         if several && compared == 0 {
-            findings.doubt("no two nodes were ever seen at the same slot");
+            findings.too_little("no two nodes were ever seen at the same slot");
         }
         self.end.conclude(voters, &self.slots, findings);
     }

@@ -105,7 +105,7 @@ pub fn log() -> impl Checker {
         findings.stat("sent", sent);
         findings.stat("shown", shown);
         if shown == 0 {
-            findings.doubt("no poll returned a message");
+            findings.too_little("no poll returned a message");
         }
     })
 }

@@ -67,7 +67,7 @@ pub fn queue() -> impl Checker {
             }
         }
         if out == 0 {
-            findings.doubt("nothing was dequeued");
+            findings.too_little("nothing was dequeued");
         }
         findings.stat("taken", out);
     })

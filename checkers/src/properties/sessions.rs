@@ -23,7 +23,7 @@ use self::{
 };
 use super::{MAX_TOLD, checker_for};
 use crate::{
-    Checker, Operations, Validity,
+    Checker, Operations, Undecided, Validity,
     registry::{Entry, Setting, Settings},
     timeline,
     transactions::KeyAssumptions,
@@ -158,7 +158,10 @@ pub fn session(guarantee: Guarantee, options: SessionOptions) -> impl Checker {
         findings.stat("reads_that_say_nothing", accesses.vague);
         findings.stat("operations_left_out", accesses.foreign);
         if steps_left == 0 {
-            findings.doubt("there are too many sessions and elements to compare all of them");
+            findings.undecided(
+                Undecided::OverBudget,
+                "there are too many sessions and elements to compare all of them",
+            );
         }
         if chances == 0 {
             let mut causal = Judge::new(&accesses, operations, options.linearizable_writes);
@@ -169,7 +172,7 @@ pub fn session(guarantee: Guarantee, options: SessionOptions) -> impl Checker {
             let needs_sets = matches!(guarantee, Guarantee::MonotonicWrites | Guarantee::WritesFollowReads);
             let is_implied = causal.faults.is_empty() && causal.chances > 0 && causal.steps_left > 0;
             if !(is_own_run && needs_sets && is_implied) {
-                findings.doubt(nothing_to_see(guarantee));
+                findings.too_little(nothing_to_see(guarantee));
             }
             if let Some(fault) = causal.faults.first() {
                 findings.doubt(format!("causal consistency is violated: {}", fault.message));

@@ -285,7 +285,7 @@ fn checker(claim: Claim) -> impl Checker {
         findings.effect_times(times);
         finals.doubt_missing(findings);
         if stable + lost == 0 {
-            findings.doubt("no element was read after it was added");
+            findings.too_little("no element was read after it was added");
         }
     })
 }

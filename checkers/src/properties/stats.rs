@@ -50,7 +50,7 @@ pub fn stats() -> impl Checker {
             }
         }
         if kinds.is_empty() {
-            findings.doubt("no operation was invoked");
+            findings.too_little("no operation was invoked");
         }
         for (f, kind) in &kinds {
             let mut errors: Vec<(&String, &u64)> = kind.errors.iter().collect();
@@ -61,9 +61,9 @@ pub fn stats() -> impl Checker {
             });
             findings.stat(f, told);
             if kind.ok == 0 {
-                findings.doubt(format!("no {f} succeeded ({} invoked)", kind.asked));
+                findings.too_little(format!("no {f} succeeded ({} invoked)", kind.asked));
             } else if f == "txn" && has_written == Some(false) {
-                findings.doubt(format!("no {} succeeded", Op::WRITING_TXN));
+                findings.too_little(format!("no {} succeeded", Op::WRITING_TXN));
             }
         }
     })

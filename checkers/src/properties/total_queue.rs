@@ -179,7 +179,7 @@ pub fn total_queue() -> impl Checker {
             findings.stat(name, count);
         }
         if taken == 0 {
-            findings.doubt("nothing was taken");
+            findings.too_little("nothing was taken");
         } else if missing > taken {
             findings.doubt("more is missing than was taken");
         }

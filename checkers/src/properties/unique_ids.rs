@@ -43,7 +43,7 @@ pub fn unique_ids() -> impl Checker {
         findings.stat("asked", asked);
         findings.stat("given", given.len());
         if given.is_empty() {
-            findings.doubt("no id was given");
+            findings.too_little("no id was given");
         }
     })
 }

@@ -27,7 +27,7 @@ use super::{
     words::Namer,
 };
 use crate::{
-    Anomaly, Budget, Checker, History, Validity, Verdict,
+    Anomaly, Budget, Checker, History, Undecided, Validity, Verdict,
     registry::{Entry, Setting},
 };
 use serde_json::json;
@@ -118,7 +118,11 @@ fn check(loaded: &Loaded, model: ConsistencyModel, budget: &Budget) -> Result<Ve
     } else {
         return Ok(verdict);
     };
-    Ok(Verdict { validity, reason: Some(reason), ..verdict })
+    let mut verdict = Verdict { validity, reason: Some(reason), ..verdict };
+    if validity == Validity::Unknown {
+        Undecided::OverBudget.mark(&mut verdict);
+    }
+    Ok(verdict)
 }
 
 /// The cycles with an anti-dependency that no returned row shows, the shortest first.

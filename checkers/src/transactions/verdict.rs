@@ -21,7 +21,7 @@ use super::{
     orders::Answer,
     reasons::Reasons,
 };
-use crate::{Anomaly, Validity, Verdict};
+use crate::{Anomaly, Undecided, Validity, Verdict};
 
 /// How many cycles that the model forbids are explained, how many others, and how many anomalies of
 /// other kinds.
@@ -78,12 +78,15 @@ pub(super) fn verdict(
     let doubts = if guilty.is_empty() { doubts(txns, model, &found) } else { Vec::new() };
     (verdict.validity, verdict.reason) = match (guilty.is_empty(), doubts.is_empty()) {
         (false, _) => (Validity::Invalid, Some(summary(model, &counts, &boundary, &found))),
-        (true, false) => (Validity::Unknown, Some(doubts.join("; "))),
+        (true, false) => {
+            (Validity::Unknown, Some(Vec::from_iter(doubts.iter().map(|doubt| &*doubt.1)).join("; ")))
+        }
         (true, true) => (Validity::Valid, None),
     };
     let Found { stats, cycles, undecided, .. } = found;
     verdict.anomalies = anomalies;
     verdict.stats = stats;
+    doubts.iter().map(|doubt| doubt.0).max().inspect(|reason| reason.mark(&mut verdict));
     describe(&mut verdict.stats, model, &counts, &boundary);
     let findings: Vec<Json> = findings.into_iter().map(|found| json!(found.1)).collect();
     verdict.stats.insert("findings".into(), findings.into());
@@ -208,10 +211,13 @@ fn cut_short(found: &Found) -> Option<String> {
 }
 
 /// Why the absence of anomalies proves nothing.
-fn doubts(txns: &Transactions, model: ConsistencyModel, found: &Found) -> Vec<String> {
+fn doubts(txns: &Transactions, model: ConsistencyModel, found: &Found) -> Vec<(Undecided, String)> {
     let mut doubts = Vec::new();
     if !model.is_judged() {
-        doubts.push(format!("no anomaly that {model} forbids can be seen in such histories"));
+        doubts.push((
+            Undecided::Suspicious,
+            format!("no anomaly that {model} forbids can be seen in such histories"),
+        ));
     }
     let reads = (0..txns.len() as u32).any(|txn| {
         let read = |mop: &super::input::Mop| mop.kind == MopKind::Read && !txns.mixed[mop.key as usize];
@@ -219,49 +225,62 @@ fn doubts(txns: &Transactions, model: ConsistencyModel, found: &Found) -> Vec<St
     });
     if !reads {
         let ok = txns.outcome.contains(&TxnOutcome::Ok);
-        doubts.push(match (txns.is_empty(), ok) {
-            (true, _) => "there is no transaction".into(),
-            (_, false) => "no transaction is known to have succeeded".into(),
-            _ => "no transaction that succeeded has read anything".into(),
-        });
+        doubts.push((
+            Undecided::TooLittle,
+            match (txns.is_empty(), ok) {
+                (true, _) => "there is no transaction".into(),
+                (_, false) => "no transaction is known to have succeeded".into(),
+                _ => "no transaction that succeeded has read anything".into(),
+            },
+        ));
     }
     if let Some(reason) = &txns.mixed_reason {
         let keys = txns.mixed.iter().filter(|mixed| **mixed).count();
-        doubts.push(format!("{keys} keys were skipped: {reason}"));
+        doubts.push((Undecided::Suspicious, format!("{keys} keys were skipped: {reason}")));
     }
     if let Some((key, value)) = found.learned.ambiguous.first() {
         let (key, value) = (&txns.keys[*key as usize], &txns.values[*value as usize]);
         let what = if txns.datatype == Datatype::ListAppend { "appended to" } else { "written to" };
-        doubts.push(format!(
-            "{value} was {what} key {key} by more than one transaction, or is its initial value, so its \
+        doubts.push((
+            Undecided::Suspicious,
+            format!(
+                "{value} was {what} key {key} by more than one transaction, or is its initial value, so its \
              reads are ambiguous; this affects {} keys",
-            found.learned.ambiguous.len()
+                found.learned.ambiguous.len()
+            ),
         ));
     }
     if let Some(key) = found.learned.cut_keys.first() {
-        doubts.push(format!(
-            "the versions of {} keys have too many successors to follow them all, first of key {}",
-            found.learned.cut_keys.len(),
-            txns.keys[*key as usize]
+        doubts.push((
+            Undecided::OverBudget,
+            format!(
+                "the versions of {} keys have too many successors to follow them all, first of key {}",
+                found.learned.cut_keys.len(),
+                txns.keys[*key as usize]
+            ),
         ));
     }
     let by_claim = found.by_claim.iter().flat_map(|found| &found.undecided);
     let undecided = found.undecided.iter().chain(by_claim).filter(|kind| model.forbids(**kind));
     let undecided: Vec<_> = undecided.map(|kind| kind.name()).collect();
     if !undecided.is_empty() {
-        doubts.push(format!("a component is too large to exclude {}", undecided.join(", ")));
+        doubts.push((
+            Undecided::OverBudget,
+            format!("a component is too large to exclude {}", undecided.join(", ")),
+        ));
     }
     if [Some(found), found.by_claim.as_deref()]
         .into_iter()
         .flatten()
         .any(|found| found.order == Answer::Unknown)
     {
-        doubts.push(format!(
-            "the order of versions is not known, and none that satisfies {model} was found in time"
+        doubts.push((
+            Undecided::OverBudget,
+            format!("the order of versions is not known, and none that satisfies {model} was found in time"),
         ));
     }
     if found.cancelled {
-        doubts.push("the search was cancelled".into());
+        doubts.push((Undecided::OverBudget, "the search was cancelled".into()));
     }
     doubts
 }

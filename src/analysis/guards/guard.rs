@@ -1,6 +1,6 @@
 //! A tripped guard as a value. Decisions use its kind and fault; the message is only for people.
 
-use crate::runner::doubt::{Cause, Doubt};
+use crate::runner::doubt::{Cause, Doubt, Outage};
 use checkers::{Validity, Verdict};
 use nemesis::AnyKind;
 use serde::{Deserialize, Serialize};
@@ -80,6 +80,9 @@ pub(crate) struct Guard {
     /// Whether a node exited or stayed down, and that is not reported as a violation.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) outage: bool,
+    /// Whether that outage is the exit of a node that nothing had asked to end.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(crate) exited: bool,
     /// The kind of fault that it is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) fault: Option<AnyKind>,
@@ -95,6 +98,7 @@ impl Guard {
             kind,
             cause: kind.cause(),
             outage: false,
+            exited: false,
             fault: None,
             operation: None,
             message: message.into(),
@@ -103,7 +107,8 @@ impl Guard {
 
     pub(crate) fn of_doubt(doubt: &Doubt) -> Guard {
         let plain = Guard::new(GuardKind::Trouble, &doubt.message);
-        Guard { cause: Some(doubt.cause), outage: doubt.outage.is_some(), ..plain }
+        let exited = matches!(doubt.outage, Some(Outage::Exit(_)));
+        Guard { cause: Some(doubt.cause), outage: doubt.outage.is_some(), exited, ..plain }
     }
 
     pub(crate) fn of_fault(self, fault: AnyKind) -> Guard {

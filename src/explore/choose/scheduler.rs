@@ -17,6 +17,7 @@ use crate::{
     explore::{
         conclude::{
             evidence::Evidence,
+            excuses,
             log::{self, Log},
             outages,
         },
@@ -31,7 +32,7 @@ use crate::{
 use nemesis::{FaultKind, FiredPoints, Span};
 use rand::{RngExt, seq::SliceRandom};
 use requirements::Attempts;
-use std::time::Duration;
+use std::{collections::VecDeque, time::Duration};
 
 /// How often a turn of the swarm is drawn before it is given up.
 const DRAWS: u32 = 8;
@@ -111,8 +112,8 @@ pub(crate) struct Scheduler<'a> {
     points: Points,
     /// Shared by all runs, so that each goes after the points that have fired least.
     fired_points: FiredPoints,
-    /// A run with the first outage, which nothing else would repeat.
-    to_repeat: Option<(Phase, Experiment)>,
+    /// The runs without a verdict that are made again before any other.
+    to_repeat: VecDeque<(Phase, Experiment)>,
     messages: Messages,
     life_cycle: LifeCycle,
     /// The load of the runs that were chosen so far: of all, and of the life cycle's.
@@ -139,7 +140,7 @@ impl<'a> Scheduler<'a> {
             probes: Probes::default(),
             points: Points::default(),
             fired_points: FiredPoints::default(),
-            to_repeat: None,
+            to_repeat: VecDeque::new(),
             messages: Messages::default(),
             life_cycle: LifeCycle::default(),
             loads: Default::default(),
@@ -366,9 +367,12 @@ impl<'a> Scheduler<'a> {
             let is_first_outage = !run.outages.is_empty() && outages::all(ledger).len() == 1;
             let may_have_lost = run.settling.changed_earlier_data && !observation.has_failed();
             let is_once = matches!(origin, None | Some(Origin::LifeCycle(_)));
-            if may_have_lost || is_once && aim.is_none() && is_first_outage {
-                let (_, repeated) = self.to_repeat.insert((*phase, experiment.clone()));
-                repeated.options.shares_cluster &= !may_have_lost;
+            // The repetition of an outage or of a loss may turn it into a finding.
+            if excuses::wants_repetition(ledger, observation)
+                || may_have_lost
+                || is_once && aim.is_none() && is_first_outage
+            {
+                self.to_repeat.push_back((*phase, experiment.clone()));
             }
         }
     }
@@ -395,22 +399,38 @@ impl<'a> Scheduler<'a> {
 
     /// The next experiment that fits into the budget. What a pass needs comes first.
     pub(crate) fn next(&mut self, left: TimeLeft, ledger: &mut Ledger) -> Option<Turn> {
-        let mut turn = self.choose(left, ledger)?;
+        self.usable().first()?;
+        let repetition = self.repetition(left);
+        let is_repetition = repetition.is_some();
+        let mut turn = repetition.or_else(|| self.choose(left, ledger))?;
         let load = turn.experiment.load().0;
         self.loads.0 += load;
         self.loads.1 += if turn.phase == Phase::LifeCycle { load } else { Duration::ZERO };
         // Only a pass needs long rests, and it does not need these runs.
         turn.experiment.options.is_hurried |= turn.phase == Phase::Swarm;
         turn.experiment.options.is_hurried &=
-            turn.aim.is_none() && Evidence::of(ledger).is_met(&Requirement::AnyFault);
+            !is_repetition && turn.aim.is_none() && Evidence::of(ledger).is_met(&Requirement::AnyFault);
         Some(turn)
     }
 
+    /// The next run that is to be made again and fits, at the rate that its workload has now.
+    fn repetition(&mut self, left: TimeLeft) -> Option<Turn> {
+        self.to_repeat.retain(|(_, experiment)| left.fits(experiment.load()));
+        let (phase, mut experiment) = self.to_repeat.pop_front()?;
+        // A listed probe is made anew, with the pace that has been learned.
+        let is_its = |_: &Self, probe: &Probe| phase == Phase::Probe && probe.name == experiment.name;
+        self.probe(left, &is_its).or_else(|| {
+            let test = &mut experiment.test;
+            let known = self.workloads.iter().find(|(known, _)| known.workload.name == test.workload.name);
+            if let Some(rate) = known.map(|(known, _)| known.load.rate).filter(|rate| *rate > 0.0) {
+                self.subject.vary(test, &["load.rate"], |test| test.load.rate = test.load.rate.min(rate));
+            }
+            experiment.options.shares_cluster = false;
+            Some(Turn::new(phase, experiment))
+        })
+    }
+
     fn choose(&mut self, left: TimeLeft, ledger: &mut Ledger) -> Option<Turn> {
-        self.usable().first()?;
-        if let Some((phase, experiment)) = self.to_repeat.take().filter(|(_, it)| left.fits(it.load())) {
-            return Some(Turn::new(phase, experiment));
-        }
         let evidence = Evidence::of(ledger);
         let is_tight = self.is_tight(&evidence, left);
         // In an application, these find more than any other phase. A continued campaign has had them, and a system

@@ -1,7 +1,7 @@
 //! What the first runs have shown about a system, and the faults that suit its nodes. Pure.
 
 use crate::{
-    campaign::{Outcome, RunSummary},
+    campaign::{Lack, Outcome, RunSummary},
     explore::scope::Subject,
     runner::options::{RunOptions, Waits},
     scenario::{
@@ -88,7 +88,10 @@ impl Pace {
     pub(crate) fn demand_failover(&mut self, run: &mut RunSummary) {
         if run.otherwise.0 == Outcome::Valid && run.election().is_none() && !self.outlasts_failover(run) {
             self.needs_longer_faults = true;
-            run.withhold_pass("no other node took over before the leader was back".to_owned());
+            run.withhold_pass(
+                Lack::MissedFault,
+                "no other node took over before the leader was back".to_owned(),
+            );
         }
     }
 

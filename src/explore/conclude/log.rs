@@ -1,6 +1,10 @@
 //! The runs of the search, and their totals.
 
-use super::evidence::Counts;
+use super::{
+    evidence::Counts,
+    excuses::{Excuse, excuse},
+    warnings,
+};
 use crate::{
     campaign::RunSummary,
     explore::{
@@ -25,7 +29,6 @@ pub(crate) struct Log {
     pub(crate) message_points: BTreeMap<String, BTreeMap<String, u64>>,
     /// In how many runs each name of `--ignore` hid an anomaly.
     pub(crate) ignored: BTreeMap<String, u32>,
-    /// Those of the runs without faults.
     pub(crate) warnings: BTreeSet<String>,
     pub(crate) runs: Vec<Logged>,
 }
@@ -44,6 +47,9 @@ pub(crate) struct Logged {
     pub(crate) workload: String,
     #[serde(flatten, serialize_with = "stored")]
     pub(crate) run: Arc<RunSummary>,
+    /// Why it does not prevent a pass although it has no verdict.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) excuse: Option<Excuse>,
 }
 
 /// The fields of a run that `explore.json` has.
@@ -80,11 +86,8 @@ pub(crate) fn probes_miss_work(ledger: &Ledger) -> bool {
 
 impl Log {
     pub(crate) fn of(ledger: &Ledger) -> Log {
-        let mut log = Log::default();
-        runs(ledger).for_each(|it| log.add(it));
-        // Only traced nodes are refused io_uring, so a baseline may not show that.
-        let mut warnings = ledger.observations().flat_map(|it| &it.run.warnings);
-        log.warnings.extend(warnings.find(|it| *it == hosts::IO_URING_REFUSED).cloned());
+        let mut log = Log { warnings: warnings::all(ledger), ..Log::default() };
+        runs(ledger).for_each(|it| log.add(it, excuse(ledger, it)));
         for name in ledger.ignored_names() {
             let runs = ledger.observations().filter(|it| it.run.ignored.iter().any(|it| it.is_called(name)));
             log.ignored.insert(name.clone(), runs.count() as u32);
@@ -92,14 +95,13 @@ impl Log {
         log
     }
 
-    fn add(&mut self, observation: &Observation) {
+    fn add(&mut self, observation: &Observation, excuse: Option<Excuse>) {
         let Observation { purpose, workload, run, .. } = observation;
         for (kind, took_effect) in &run.effects {
             let count = self.faults.entry(kind.to_string()).or_default();
             count.injected += 1;
             count.took_effect += u32::from(*took_effect);
         }
-        self.warnings.extend(run.warnings.iter().filter(|_| purpose.phase == Phase::Baseline).cloned());
         for (point, fired) in observation.crash_points() {
             *self.crash_points.entry(point.clone()).or_default() += fired;
         }
@@ -110,7 +112,7 @@ impl Log {
             }
         }
         let (what, workload) = (purpose.what.clone(), workload.clone());
-        self.runs.push(Logged { phase: purpose.phase, what, workload, run: run.clone() });
+        self.runs.push(Logged { phase: purpose.phase, what, workload, run: run.clone(), excuse });
     }
 
     /// The wait of the run whose last effect came latest.

@@ -2,6 +2,7 @@
 //!
 //! What excuses such a run is a guess, so it cannot count as merely untested.
 
+use super::excuses;
 use crate::{
     analysis::guards::{Guard, GuardKind},
     explore::{
@@ -54,10 +55,12 @@ impl Outage {
     }
 }
 
-/// Those of whole runs come first. Executions whose test or image was changed on purpose have none.
+/// Those of whole runs come first. Executions whose test or image differs from the real one have none.
 pub(crate) fn all(ledger: &Ledger) -> Vec<Outage> {
     let is_changed = |it: &Observation| {
-        matches!(it.purpose.role, Role::Reduction(_)) || it.took_shortcut(Shortcut::AlteredImage)
+        matches!(it.purpose.role, Role::Reduction(_))
+            || it.took_shortcut(Shortcut::AlteredImage)
+            || excuses::is_unfaithful_image(ledger, it)
     };
     let counted = ledger.observations().filter(|it| !it.purpose.is_lesser && !is_changed(it));
     let mut all = Vec::from_iter(counted.filter_map(|it| Outage::of(it)));
@@ -68,4 +71,9 @@ pub(crate) fn all(ledger: &Ledger) -> Vec<Outage> {
 /// Whether this execution has the campaign's only outage so far.
 pub(crate) fn is_the_only(ledger: &Ledger, observation: &Observation) -> bool {
     !observation.purpose.is_lesser && Outage::of(observation).is_some_and(|it| all(ledger) == [it])
+}
+
+/// Whether an execution has one.
+pub(super) fn is_in(observation: &Observation) -> bool {
+    Outage::of(observation).is_some()
 }

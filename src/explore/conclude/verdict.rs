@@ -2,13 +2,14 @@
 
 use super::{
     evidence::Evidence,
+    excuses,
     images::{self, some},
     log, outages,
     role_traffic::RoleTraffic,
     standing::{Standing, failures},
 };
 use crate::{
-    campaign::Outcome,
+    campaign::{Lack, Outcome},
     explore::{
         record::{Ledger, Note, Observation, Requirement, Role, Shortcut},
         scope::{Phase, Stage},
@@ -24,7 +25,7 @@ pub(crate) enum Gap<'a> {
     /// Recovery needs files whose changes were not seen.
     Uncovered(Stage, BTreeSet<String>),
     Unconfirmed(&'a Observation),
-    /// So many outages, with those of earlier campaigns. A single one may be an accident of the machine.
+    /// So many outages, with those of earlier campaigns. Only one that seems to be the machine's can be excused.
     Outages(usize),
     /// A cluster passed a run, and failed before the load of the next. Repeating that one on a new cluster proves nothing.
     FailedBetweenRuns(&'a Observation),
@@ -36,6 +37,8 @@ pub(crate) enum Gap<'a> {
     PossibleLoss(&'a Observation),
     /// Replicas never reached one position, or had different digests that a wrong probe could explain.
     ReplicasApart(&'a Observation),
+    /// An execution without a verdict, which has no excuse and none of the gaps above.
+    Unexcused(&'a Observation, Lack),
     Inherited(&'a str),
     ImageObstacle(&'a str),
     NoLoadPoints,
@@ -78,33 +81,37 @@ fn suspicions(ledger: &Ledger) -> impl Iterator<Item = Gap<'_>> {
                 && it.run.outcome == Outcome::Unknown
                 && !it.took_shortcut(Shortcut::ShortWait)
     };
+    let failed_between_runs = |it: &Observation| it.run.reused_cluster && it.run.outcome == Outcome::Failed;
+    let (down, mut unexcused): (Vec<_>, Vec<_>) =
+        excuses::unexcused(ledger).partition(|(it, _)| outages::is_in(it));
+    unexcused.retain(|(it, _)| {
+        let settling = it.run.settling;
+        !(may_have_lost(it)
+            || failed_between_runs(it)
+            || settling.probes_timed_out
+            || settling.replicas_stayed_apart)
+            || log::runs(ledger).all(|run| run.id != it.id)
+    });
     let all = [
         images::uncovered(ledger).pop_first().map(|(stage, files)| Gap::Uncovered(stage, files)),
         failures(ledger)
             .find(|it| it.standing == Standing::Unconfirmed)
             .map(|it| Gap::Unconfirmed(it.observation)),
-        (outages > 1).then_some(Gap::Outages(outages)),
-        log::runs(ledger)
-            .find(|it| it.run.reused_cluster && it.run.outcome == Outcome::Failed)
-            .map(Gap::FailedBetweenRuns),
+        (outages > 1 || !down.is_empty()).then_some(Gap::Outages(outages)),
+        log::runs(ledger).find(|it| failed_between_runs(it)).map(Gap::FailedBetweenRuns),
         overdue.map(|ns| Gap::AwaitedLoss(ns / 1_000_000_000)),
         log::runs(ledger).find(|it| it.run.settling.probes_timed_out).map(Gap::PendingWork),
         ledger.observations().find(|it| may_have_lost(it)).map(|it| Gap::PossibleLoss(it)),
         log::runs(ledger).find(|it| it.run.settling.replicas_stayed_apart).map(Gap::ReplicasApart),
+        unexcused.into_iter().rev().max_by_key(|(_, lack)| *lack).map(|(it, lack)| Gap::Unexcused(it, lack)),
         ledger.earlier().suspicion.as_deref().map(Gap::Inherited),
     ];
     all.into_iter().flatten()
 }
 
 fn has_passed_on_new_cluster(ledger: &Ledger, run: &Observation) -> bool {
-    // Runs of the swarm share their titles, and only the same seed has the same faults.
-    let has_same_faults = |it: &&Observation| it.purpose.phase != Phase::Swarm || it.run.seed == run.run.seed;
-    let is_repetition =
-        |it: &&Observation| it.id > run.id && it.title() == run.title() && it.workload == run.workload;
-    log::runs(ledger)
-        .filter(is_repetition)
-        .filter(has_same_faults)
-        .any(|it| !it.run.reused_cluster && it.run.outcome == Outcome::Valid)
+    excuses::attempts(ledger, run)
+        .any(|it| it.id > run.id && !it.run.reused_cluster && it.run.outcome == Outcome::Valid)
 }
 
 /// What a pass needs and was not tested.
@@ -137,16 +144,15 @@ fn missing_evidence<'a>(evidence: &Evidence<'a>) -> Vec<Gap<'a>> {
 impl Gap<'_> {
     /// Whether a campaign that continues this one inherits it: it looks like a failure, and has no file to replay.
     pub(super) fn is_lasting(&self) -> bool {
-        matches!(
-            self,
-            Gap::Uncovered(..)
-                | Gap::Outages(_)
-                | Gap::FailedBetweenRuns(_)
-                | Gap::AwaitedLoss(_)
-                | Gap::PendingWork(_)
-                | Gap::PossibleLoss(_)
-                | Gap::ReplicasApart(_)
-        )
+        use Gap::*;
+        match self {
+            Uncovered(..) | Outages(_) | FailedBetweenRuns(_) | AwaitedLoss(_) | PendingWork(_) => true,
+            PossibleLoss(_) | ReplicasApart(_) | Unexcused(..) => true,
+            Interrupted | Unfinished | Unconfirmed(_) | Inherited(_) | ImageObstacle(_) | NoLoadPoints => {
+                false
+            }
+            MostlyUnknown(_) | Unmet(_) | Bypass(_) | FewProbes => false,
+        }
     }
 
     pub(super) fn in_words(&self, ledger: &Ledger) -> String {
@@ -163,7 +169,8 @@ impl Gap<'_> {
             Gap::Outages(count) => {
                 let earlier = Some(ledger.earlier().outages).filter(|earlier| *earlier > 0);
                 let scope = earlier.map(|it| format!(" ({it} in earlier campaigns)")).unwrap_or_default();
-                format!("a node exited or stayed down {count} times{scope}, without a certain explanation")
+                let times = if *count == 1 { "once".to_owned() } else { format!("{count} times") };
+                format!("a node exited or stayed down {times}{scope}, without a certain explanation")
             }
             Gap::FailedBetweenRuns(it) => {
                 let why = it.run.objection.lines().next().unwrap_or_default();
@@ -178,6 +185,12 @@ impl Gap<'_> {
             }
             Gap::PossibleLoss(it) => format!("a write may have been lost ({}): {}", it.title(), it.run.objection),
             Gap::ReplicasApart(it) => format!("replicas may have diverged ({}): {}", it.title(), it.run.objection),
+            Gap::Unexcused(it, Lack::Suspicion) => {
+                format!("`{}` had no verdict, and that may hide a violation: {}", it.title(), it.run.objection)
+            }
+            Gap::Unexcused(it, _) => {
+                format!("`{}` had no verdict, even when it was repeated: {}", it.title(), it.run.objection)
+            }
             Gap::Inherited(why) => format!("in an earlier campaign, {why}. Only one without --continue can pass"),
             Gap::ImageObstacle(why) => (*why).to_owned(),
             Gap::NoLoadPoints => {

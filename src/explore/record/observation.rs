@@ -31,6 +31,8 @@ pub(crate) struct Purpose {
     pub(crate) shortcuts: Vec<Shortcut>,
     /// Whether it is about a crash during the first start, which the verdict leaves out.
     pub(crate) is_lesser: bool,
+    /// Whether it is a recording in which the traced nodes never came to serve.
+    pub(crate) has_not_served: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,7 +94,14 @@ impl Role {
 
 impl Purpose {
     pub(crate) fn new(phase: Phase, what: impl Into<String>, role: Role) -> Purpose {
-        Purpose { phase, what: what.into(), role, shortcuts: Vec::new(), is_lesser: false }
+        Purpose {
+            phase,
+            what: what.into(),
+            role,
+            shortcuts: Vec::new(),
+            is_lesser: false,
+            has_not_served: false,
+        }
     }
 
     pub(crate) fn with(self, shortcut: Shortcut) -> Purpose {
@@ -114,7 +123,7 @@ impl Observation {
 
     /// The purpose of an execution that examines this one's failure.
     pub(crate) fn follow_up(&self, role: fn(ObservationId) -> Role) -> Purpose {
-        Purpose { role: role(self.id), shortcuts: Vec::new(), ..self.purpose.clone() }
+        Purpose { role: role(self.id), shortcuts: Vec::new(), has_not_served: false, ..self.purpose.clone() }
     }
 
     pub(crate) fn has_failed(&self) -> bool {

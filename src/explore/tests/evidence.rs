@@ -206,7 +206,8 @@ fn neither_a_possible_loss_nor_a_rare_panic_is_outweighed_by_passes() {
 
 #[test]
 fn an_image_after_which_the_system_stays_down_is_checked_again() {
-    let outage = [Guard { outage: true, ..Guard::new(GuardKind::NoSuccess, "down") }];
+    use crate::runner::doubt::{Cause, Doubt, Outage};
+    let outage = [Guard::of_doubt(&Doubt::of_outage(Cause::Machine, Outage::Down, "down"))];
     let stays_down = |it: &Asked<'_>| Vec::from_iter((it.number == 4).then(|| Guard::verdict(&outage)));
     let (summary, ledger) =
         explored(&single_node(&[], &["kill"], &[Phase::CrashImages]), &within(40), &stays_down);

@@ -43,7 +43,7 @@ fn correct() -> Scripted {
 
 fn withhold_if(applies: bool, run: &mut RunSummary) {
     if applies {
-        run.withhold_pass("no verdict".to_owned());
+        run.withhold_pass(crate::campaign::Lack::TooLittle, "no verdict".to_owned());
     }
 }
 

@@ -106,7 +106,7 @@ fn outages_add_up_over_continued_campaigns() {
         analysis::guards::Guard,
         runner::doubt::{Cause, Doubt, Outage},
     };
-    let doubt = Doubt::of_outage(Cause::Machine, Outage::Exit("n1".into()), "n1 exited".to_owned());
+    let doubt = Doubt::of_outage(Cause::Machine, Outage::Down, "a port is in use".to_owned());
     let with_one_outage = |settings: &Settings| {
         let exits = |earlier: usize, _: (&Test, &RunOptions), run: &mut RunSummary| {
             if earlier == 1 {

@@ -120,7 +120,7 @@ impl Lab for System<'_> {
             return self.recover(Kind::Image, test, &manifest);
         }
         let run = self.live.run(test, options, label);
-        let RunSummary { outcome, objection, otherwise, sightings, guards, .. } =
+        let RunSummary { outcome, objection, otherwise, sightings, guards, outages, lack, .. } =
             self.ask(Kind::Run, test, run.effects.iter().map(|(kind, _)| kind.to_string()).collect());
         RunSummary {
             outcome,
@@ -128,6 +128,8 @@ impl Lab for System<'_> {
             otherwise,
             sightings,
             guards,
+            outages,
+            lack,
             start_up: Some(Duration::from_secs(1)),
             ..run
         }

@@ -217,10 +217,10 @@ async fn check(
     match recovery.watch(write(shared, &is_write, wanted, until)).await? {
         Written::Some => {}
         Written::Refused => {
-            let doubt = Doubt::new(Cause::System, format!("after the recovery {}", error()));
-            return Err(Setback::Doubt(Doubt {
-                outage: (!may_refuse_writes(test)).then_some(Outage::Down),
-                ..doubt
+            let why = format!("after the recovery {}", error());
+            return Err(Setback::Doubt(match may_refuse_writes(test) {
+                true => Doubt::new(Cause::Tester, why),
+                false => Doubt::of_outage(Cause::System, Outage::Down, why),
             }));
         }
         Written::Unanswered => return Err(recovery.failed(0, Failure::DoesNotServe, error())),

@@ -291,10 +291,10 @@ fn note_faults(run: &ActiveRun<'_>, (faults, paced): Injected, is_whole: bool, r
     let trial = run.trial;
     let due = paced.as_ref().map_or(&trial.plan.schedule.steps, |paced| &paced.steps);
     if is_whole && paced.is_some() && due.is_empty() {
-        trial.doubt(Doubt::new(Cause::System, "the load ended before the system was ready for a fault"));
+        trial.doubt(Doubt::new(Cause::Tester, "the load ended before the system was ready for a fault"));
     }
     if let Some(why) = paced.as_ref().and_then(|paced| paced.shortfall.as_ref()).filter(|_| is_whole) {
-        trial.doubt(Doubt::new(Cause::System, why));
+        trial.doubt(Doubt::new(Cause::Tester, why));
     }
     // Unlike a random fault, each of these was asked for.
     for step in due.iter().filter(|step| is_whole && step.fault.restart().is_some()) {

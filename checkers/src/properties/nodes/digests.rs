@@ -100,8 +100,10 @@ impl Digests {
         }
         for (index, group) in self.groups.iter().enumerate() {
             if !self.finals.iter().any(|((of, _), nodes)| *of == index && nodes.len() == group.len()) {
-                findings
-                    .doubt(format!("{} were not compared at one position after the load", group.join(", ")));
+                findings.too_little(format!(
+                    "{} were not compared at one position after the load",
+                    group.join(", ")
+                ));
             }
         }
     }

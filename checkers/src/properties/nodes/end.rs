@@ -75,7 +75,7 @@ impl End {
             return findings.stat("end", "not checked: the set of nodes has changed");
         }
         if self.last_looks.is_empty() {
-            return findings.doubt("the nodes were not sampled at the end of the run");
+            return findings.too_little("the nodes were not sampled at the end of the run");
         }
         let majority = voters / 2 + 1;
         let mut durable: Vec<u64> = self.last_looks.values().map(|holds| holds.durable).collect();
@@ -133,7 +133,7 @@ impl End {
                 json!({"slot": first, "nodes": holders, "slots": all.len(), "values": slots.chosen(*first), "majority": majority}),
             );
         } else if open > 0 {
-            findings.doubt(format!(
+            findings.too_little(format!(
                 "not all nodes could be sampled at the end for the chosen values ({open} slots are open)"
             ));
         }

@@ -110,6 +110,7 @@ impl<'a, 'c> Cluster<'a, 'c> {
         if recorded.as_ref().is_none_or(|it| it.key(it.calls.len()).0 == Stage::FirstStart) {
             // A program that cannot run while it is traced has not gone down.
             execution.run.outages.clear();
+            purpose.has_not_served = true;
         }
         let actions = std::mem::take(&mut execution.notes.actions);
         let observation = self.enter(purpose, &order.test, execution, began);

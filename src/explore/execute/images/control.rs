@@ -44,11 +44,7 @@ impl Job<'_, '_> {
             self.try_control(workload, &empty, self.cluster.purpose(&empty)).run.outcome == Outcome::Valid
         } else {
             // Only an image of the very files that have recovered can show that images are at fault.
-            let replays = if first.has_failed() && in_place.run.outcome == Outcome::Valid {
-                UNFAITHFUL_REPLAYS
-            } else {
-                0
-            };
+            let replays = if in_place.run.outcome == Outcome::Valid { UNFAITHFUL_REPLAYS } else { 0 };
             (0..replays).any(|_| {
                 self.try_control(workload, &again, first.follow_up(Role::Replay)).run.outcome
                     == Outcome::Valid

@@ -350,7 +350,7 @@ impl<'a, 'c> Job<'a, 'c> {
                 let recover =
                     || self.cluster.check(test, &image, self.cluster.purpose(&image), Patience::Short);
                 let mut observation = recover();
-                // A pass allows for one outage as an accident. It is none if the same image causes another.
+                // An outage is no accident of the machine if the same image causes another.
                 if outages::is_the_only(&shared.campaign.ledger.lock(), &observation)
                     && !observation.has_failed()
                 {

@@ -2,7 +2,7 @@
 
 use super::sampler::{Sampler, SharedSampler, Trial};
 use crate::{
-    campaign::{Outcome, RunSummary, Runner},
+    campaign::{Lack, Outcome, RunSummary, Runner},
     explore::record::{names::Names, recording::Recorded},
     runner::{
         image::{CrashImage, ImageRun, Manifest, Recording, Task},
@@ -152,7 +152,7 @@ impl ImageLab for Runner {
         let trace = match trace {
             Ok(trace) => trace,
             Err(error) => {
-                execution.run.withhold_pass(format!("{error:#}"));
+                execution.run.withhold_pass(Lack::Accident, format!("{error:#}"));
                 return (execution, None);
             }
         };
