@@ -254,8 +254,9 @@ impl Tap {
     /// The ending that a fault should have next at a point, and a rank that is lowest for the most urgent. `None` if
     /// the fault is impossible there.
     ///
-    /// What was tried least comes first. Of that, a short run should get one ending of each sort. Most application
-    /// bugs follow a write, so writes stay one ending ahead of reads, and replies come before requests.
+    /// Every point is reached once before any is repeated, and then what was tried least comes first. Of that, a short
+    /// run should get one ending of each sort. Most application bugs follow a write, so writes stay one ending ahead of
+    /// reads, and replies come before requests.
     fn next_ending(
         &self,
         fault: &TappedFault,
@@ -273,11 +274,15 @@ impl Tap {
         let overall = self.overall.lock();
         let overall = overall.messages.lock();
         let (firings, reads) = (overall.get(&fault.kind), !point.request.writes);
+        let is_reached = firings.is_some_and(|all| all.values().any(|fired| fired.contains_key(point)));
         let ranked = endings.into_iter().zip(usize::from(reads)..).map(|(ending, turn)| {
             let fired = firings.and_then(|all| all.get(&ending)?.get(point)).copied().unwrap_or(0);
             let mut tried = firings.into_iter().flat_map(|all| all.keys().flatten());
             let is_tried = ending.is_some_and(|ending| tried.any(|other| other.is_like(ending)));
-            ((fired, is_tried, turn, reads, point.side == Side::Request), ending)
+            (
+                (is_reached, !is_reached && reads, fired, is_tried, turn, reads, point.side == Side::Request),
+                ending,
+            )
         });
         ranked.min()
     }
@@ -398,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn each_point_gets_each_ending_that_is_possible_there_before_any_gets_one_again() {
+    fn each_point_is_reached_before_any_gets_another_ending_and_gets_each_before_any_again() {
         let (tap, kind) = (counting(&FiredPoints::default()), AnyKind::from("drop-reply".to_owned()));
         let traffic = || {
             for name in ["COMMIT", "PUT", "SELECT"] {
@@ -421,7 +426,7 @@ mod tests {
         });
         assert_eq!(
             fired.join(", "),
-            "COMMIT reset, COMMIT close, PUT 502, PUT reset, SELECT reset, PUT close, SELECT close, PUT 500, PUT 504, COMMIT reset"
+            "COMMIT reset, PUT 502, SELECT close, PUT reset, COMMIT close, SELECT reset, PUT close, PUT 500, PUT 504, COMMIT reset"
         );
         let stored = serde_json::to_string(&tap.points()).unwrap();
         assert_eq!(serde_json::from_str::<Vec<MessageCount>>(&stored).unwrap(), tap.points());
