@@ -168,6 +168,9 @@ where
     Bench { name, judge }
 }
 
+#[doc(hidden)]
+pub use latency::{Timeouts, latency_with};
+
 /// The field of `stats` with how many doubts stand beside what was found wrong.
 pub const DOUBTS: &str = "doubts";
 

@@ -430,7 +430,7 @@ pub(crate) fn check_stored(
     }
     let wanted = &plan.scenario.objectives;
     if !wanted.latency.0.is_empty() {
-        let verdict = check_within(&properties::latency(wanted.latency.clone()), &history, bounds);
+        let verdict = check_within(&objectives::latency(plan), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);
     }
     record.warnings.extend(notes.settling.arrival_in_words());

@@ -12,9 +12,12 @@
 pub use crate::compat::functions::objectives;
 use crate::{
     runner::record::Record,
-    scenario::{ObjectivesSection, Test},
+    scenario::{ObjectivesSection, Test, plan::RunPlan},
 };
-use checkers::{Anomaly, Validity, Verdict, properties::DOUBTS};
+use checkers::{
+    Anomaly, Checker, Validity, Verdict,
+    properties::{DOUBTS, Timeouts, latency_with},
+};
 use nemesis::Span;
 use serde_json::{Value as Json, json};
 use sorted::Map;
@@ -26,6 +29,14 @@ pub const NAME: &str = "objectives";
 /// were missed.
 pub(crate) fn of_test(test: &Test, verdicts: &Map<String, Verdict>, record: &Record) -> Option<Verdict> {
     together_with(ok_fraction(test, record), (&test.objectives, test.load.rate), verdicts, record)
+}
+
+/// The checker of a run's latency objectives.
+pub(super) fn latency(plan: &RunPlan) -> impl Checker + use<> {
+    let (test, after_ns) = (&plan.scenario, plan.scenario.load.op_timeout.ns());
+    // A node that comes back can cause another election.
+    let failover = if plan.nodes.len() > 1 { test.system.failover_ns() } else { 0 };
+    latency_with(test.objectives.latency.clone(), Timeouts { after_ns, recovery_ns: failover.max(after_ns) })
 }
 
 /// `rate` is that of the load, or 0 if it has none.

@@ -6,7 +6,9 @@
 //!
 //! On top of [`performance`](crate::performance), which measures; here it is only compared.
 //! Response time from the intended start by default, so that a system which stalls cannot hide it.
-//! About the load alone: warm-up and final reads are left out.
+//! About the load alone: warm-up and final reads are left out. Requests that time out count as too slow.
+
+mod unanswered;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -17,6 +19,9 @@ use crate::{
     performance::{self, Latency, Performance, Series},
     registry::Entry,
 };
+#[doc(hidden)]
+pub use unanswered::Timeouts;
+use unanswered::Unanswered;
 
 const NAME: &str = "latency";
 
@@ -129,8 +134,11 @@ impl LatencyObjective {
             let next = in_force.partition_point(|(_, until)| *until < due);
             in_force.get(next).is_some_and(|(since, _)| *since <= end)
         };
-        self.faults.is_none_or(|wanted| met() == (wanted == Faults::InForce))
-            && self.operation.as_ref().is_none_or(|f| f == operation.op.f())
+        self.faults.is_none_or(|wanted| met() == (wanted == Faults::InForce)) && self.is_about(operation)
+    }
+
+    fn is_about(&self, operation: &Operation) -> bool {
+        self.operation.as_ref().is_none_or(|f| f == operation.op.f())
             && self.path.as_ref().is_none_or(|path| Some(&**path) == operation.meta.path.as_deref())
     }
 
@@ -144,15 +152,22 @@ impl LatencyObjective {
         list.iter().find(|series| series.f == self.operation && series.path == self.path)
     }
 
-    fn bounds(&self, latency: &Latency) -> Vec<(&'static str, Span, u64)> {
+    /// Each with its name, its quantile in thousandths, and the latency of the successes there.
+    fn bounds(&self, latency: Option<&Latency>) -> Vec<(&'static str, usize, Span, Option<u64>)> {
         let all = [
-            ("p50", self.p50, latency.p50_ns),
-            ("p90", self.p90, latency.p90_ns),
-            ("p99", self.p99, latency.p99_ns),
-            ("p99.9", self.p999, latency.p999_ns),
-            ("max", self.max, latency.max_ns),
+            ("p50", 500, self.p50, latency.map(|it| it.p50_ns)),
+            ("p90", 900, self.p90, latency.map(|it| it.p90_ns)),
+            ("p99", 990, self.p99, latency.map(|it| it.p99_ns)),
+            ("p99.9", 999, self.p999, latency.map(|it| it.p999_ns)),
+            ("max", 1000, self.max, latency.map(|it| it.max_ns)),
         ];
-        all.into_iter().filter_map(|(name, limit, was)| Some((name, limit?, was))).collect()
+        all.into_iter().filter_map(|(name, rank, limit, was)| Some((name, rank, limit?, was))).collect()
+    }
+
+    /// Whether a request without a success counts against it. During faults and their recovery even a correct system
+    /// times out, so an objective must ask for those.
+    fn counts(&self, request: &Unanswered<'_>) -> bool {
+        self.is_about(request.operation) && request.is_disturbed == (self.faults == Some(Faults::InForce))
     }
 
     /// How long an operation took, if it succeeded.
@@ -172,6 +187,12 @@ const SLOWEST: usize = 3;
 /// Compares. Unknown if nothing succeeded of what something is demanded of. Percentiles are those
 /// of a histogram with three digits; one that exceeds a bound by less than that is let pass.
 pub fn latency(objectives: LatencyObjectives) -> impl Checker {
+    latency_with(objectives, Timeouts::default())
+}
+
+/// [`latency`] for a run whose clients have a timeout.
+#[doc(hidden)]
+pub fn latency_with(objectives: LatencyObjectives, timeouts: Timeouts) -> impl Checker {
     checker_of_history(NAME, move |history, operations, findings| {
         let load: Vec<Operation> =
             operations.iter().filter(|operation| operation.meta.phase.is_none()).collect();
@@ -194,6 +215,7 @@ pub fn latency(objectives: LatencyObjectives) -> impl Checker {
             findings.too_little("nothing succeeded");
         }
         let in_force = notices::in_force(history);
+        let unanswered = unanswered::all(history, &load, &in_force, timeouts);
         for objective in &objectives.0 {
             if objective.operation.as_deref() == Some(LatencyObjective::STABLE) {
                 objective.check_stable(history, findings);
@@ -206,30 +228,52 @@ pub fn latency(objectives: LatencyObjectives) -> impl Checker {
                 performance::analyse(&part)
             });
             let measured = objective.series(part.as_ref().unwrap_or(&all));
-            let Some(series) = measured.filter(|series| series.ok > 0) else {
-                findings.too_little(format!("of {whose} nothing succeeded"));
-                continue;
-            };
-            let latency = if objective.from == From::Call { &series.service } else { &series.response };
-            for (name, limit, was) in objective.bounds(latency) {
+            let series = measured.filter(|series| series.ok > 0);
+            let latency =
+                series.map(|it| if objective.from == From::Call { &it.service } else { &it.response });
+            let successes =
+                || load.iter().filter(covered).filter_map(|it| Some((objective.took(it)?, it.id)));
+            let (count, found) = (latency.map_or(0, |it| it.count), findings.found);
+            for (name, thousandths, limit, was) in objective.bounds(latency) {
+                let mut details =
+                    json!({"of": whose, "quantile": name, "ns": was, "limit_ns": limit.0, "count": count});
                 // What the histogram may add.
-                let least = if name == "max" { was } else { was - was / 1000 };
-                if least <= limit.0 {
+                if let Some(was) =
+                    was.filter(|was| was - if name == "max" { 0 } else { was / 1000 } > limit.0)
+                {
+                    let mut slowest = Vec::from_iter(successes());
+                    slowest.sort_unstable_by(|a, b| b.cmp(a));
+                    findings.guilty(
+                        "too-slow",
+                        slowest.into_iter().take(SLOWEST).map(|(_, id)| id).collect(),
+                        format!(
+                            "{name} of {whose} was {}, over {count} of them; the objective is {limit}",
+                            Span(was)
+                        ),
+                        details,
+                    );
                     continue;
                 }
-                let mut slowest: Vec<(u64, usize)> = load
-                    .iter()
-                    .filter(covered)
-                    .filter_map(|operation| Some((objective.took(operation)?, operation.id)))
-                    .collect();
-                slowest.sort_unstable_by(|a, b| b.cmp(a));
-                slowest.truncate(SLOWEST);
-                findings.guilty(
-                    "too-slow",
-                    slowest.into_iter().map(|(_, id)| id).collect(),
-                    format!("{name} of {whose} was {}, over {} of them; the objective is {limit}", Span(was), latency.count),
-                    json!({"of": whose, "quantile": name, "ns": was, "limit_ns": limit.0, "count": latency.count}),
-                );
+                let late =
+                    Vec::from_iter(unanswered.iter().filter(|it| objective.counts(it) && it.exceeds(limit)));
+                let (in_time, all) =
+                    (successes().filter(|it| it.0 <= limit.0).count(), count as usize + late.len());
+                if !late.is_empty() && in_time < (all * thousandths).div_ceil(1000) {
+                    details["ns"] = late.iter().map(|it| it.took_ns).min().into();
+                    details["timeouts"] = late.len().into();
+                    findings.guilty(
+                        "too-slow",
+                        late.iter().take(SLOWEST).map(|it| it.operation.id).collect(),
+                        format!(
+                            "{name} of {whose} is not within {limit}: {} of {all} timed out or failed only later",
+                            late.len()
+                        ),
+                        details,
+                    );
+                }
+            }
+            if series.is_none() && findings.found == found {
+                findings.too_little(format!("of {whose} nothing succeeded"));
             }
         }
     })
@@ -304,6 +348,47 @@ mod tests {
             (r#"[{"faults": "none", "operation": "write", "max": "1ms"}]"#, Unknown),
         ] {
             assert_eq!(check(&latency(demand(text)), &history).0, validity, "{text}");
+        }
+    }
+
+    #[test]
+    fn timeouts_count_outside_faults_and_their_recovery_unless_the_objective_is_about_those() {
+        const MS: u64 = 1_000_000;
+        // A fault lasts from 5 s to 6 s, and the node serves again at 7 s.
+        let verdict = |at: u64, took: u64, objective: &str| {
+            let mut lines = vec![(
+                5_000,
+                r#""process":"nemesis","type":"info","f":"kill","value":{"step":0,"phase":"start"}"#
+                    .to_owned(),
+            )];
+            lines.push((6_000, lines[0].1.replace("start", "stop")));
+            let successes = [0, 100, 5_500, 7_000, 20_000].map(|at| (at, 1, "ok"));
+            for (process, (at, took, end)) in successes.into_iter().chain([(at, took, "info")]).enumerate() {
+                let line =
+                    |kind| format!(r#""process":{process},"type":"{kind}","f":"write","key":1,"value":1"#);
+                lines.extend([(at, line("invoke")), (at + took, line(end))]);
+            }
+            lines.sort();
+            let mut text = r#"{"format":"tribunal-history","version":1}"#.to_owned();
+            for (index, (ms, line)) in lines.iter().enumerate() {
+                text += &format!("\n{{\"index\":{index},\"time\":{},{line}}}", ms * MS);
+            }
+            let history = crate::jsonl::read((text + "\n").as_bytes()).unwrap();
+            let timeouts = Timeouts { after_ns: 1_000 * MS, recovery_ns: 2_000 * MS };
+            check(&latency_with(demand(&format!("[{{{objective}}}]")), timeouts), &history).0
+        };
+        let (any, in_force) = (r#""p99": "500ms""#, r#""p99": "500ms", "faults": "in-force""#);
+        for (at, outside) in [(1_000, true), (4_500, false), (6_500, false), (8_500, false), (9_500, true)] {
+            let expected = if outside { [Invalid, Valid] } else { [Valid, Invalid] };
+            assert_eq!([any, in_force].map(|it| verdict(at, 1_000, it)), expected, "at {at} ms");
+        }
+        for (took, objective, expected) in [
+            (1_000, r#""p50": "500ms""#, Valid),
+            (1_000, r#""max": "5s""#, Invalid),
+            (600, any, Invalid),
+            (400, any, Valid),
+        ] {
+            assert_eq!(verdict(1_000, took, objective), expected, "{took} ms, {objective}");
         }
     }
 
