@@ -1,7 +1,7 @@
 //! Compares two directories of stored runs or benchmarks.
 //!
 //! Released pipelines call this with few runs, and expect equal builds to pass. So an undecided comparison fails only
-//! if a latency is much worse.
+//! if a latency is much worse, or errors have clearly risen.
 
 use super::{
     Margins,
@@ -22,6 +22,8 @@ use std::{
 const RISK: Risk = Risk { alarm: 0.005, miss: 0.025 };
 /// The rise of a latency beyond which an undecided comparison does not pass.
 const MUCH_WORSE: f64 = 0.5;
+/// By about so much the share of errors differs between runs under faults.
+const USUAL_SPREAD: f64 = 0.03;
 const RESULTS: &str = "results.json";
 
 pub(crate) fn compare(paths: [&Path; 2], margins: &Margins) -> Result<Comparison> {
@@ -54,6 +56,7 @@ pub(super) fn conclude(comparison: &mut Comparison, measurements: Measurements, 
     comparison.distributions = measurements.distributions();
     comparison.figures = figure::judge(measurements.figures, margins, RISK);
     let (code, reason) = comparison.verdict_of_figures();
+    let more_errors = listed(comparison.rows(Verdict::Inconclusive).filter(|row| has_more_errors(row)));
     let much_worse = listed(comparison.rows(Verdict::Inconclusive).filter(|row| is_much_worse(row)));
     if code == exit::UNKNOWN {
         let advice =
@@ -68,7 +71,14 @@ pub(super) fn conclude(comparison: &mut Comparison, measurements: Measurements, 
     };
     let missing =
         Vec::from_iter(margins.required().filter(|kind| !is_compared(kind)).map(|kind| kind.label("")));
+    let obstacle = measurements.obstacles.into_iter().rev().max_by_key(|(code, _)| *code == exit::INVALID);
     (comparison.exit_code, comparison.reason) = match code {
+        _ if let Some(obstacle) = obstacle.filter(|it| it.0 == exit::INVALID || code != exit::MISSED) => {
+            obstacle
+        }
+        exit::UNKNOWN if !more_errors.is_empty() => {
+            (code, format!("Undecided, but errors have clearly risen: {more_errors}."))
+        }
         exit::VALID | exit::UNKNOWN if !missing.is_empty() => (
             exit::UNKNOWN,
             format!(
@@ -92,6 +102,19 @@ fn is_much_worse(row: &Row) -> bool {
         _ => false,
     };
     is_reliable && row.operation.is_some() && row.change > Some(MUCH_WORSE) && row.change > row.margin
+}
+
+/// Whether the share of errors has risen by three standard errors more than its margin.
+fn has_more_errors(row: &Row) -> bool {
+    let Some(margin) = row.margin.filter(|_| row.kind == Kind::Errors) else { return false };
+    let runs = row.values.each_ref().map(|side| side.len() as f64);
+    let [base, new] = [0, 1].map(|side| row.values[side].iter().sum::<f64>() / runs[side]);
+    let squares: f64 = row.values[0].iter().map(|share| (share - base).powi(2)).sum();
+    // A few runs can agree by chance, although the errors that faults cause vary with the seed.
+    let of_runs = (squares / (runs[0] - 1.0).max(1.0)).max((base / 2.0).min(USUAL_SPREAD).powi(2));
+    let of_requests = |share: f64, side: usize| share * (1.0 - share) / row.requests[side].max(1) as f64;
+    let variance = of_runs * (1.0 / runs[0] + 1.0 / runs[1]) + of_requests(base, 0) + of_requests(new, 1);
+    new - base > margin + 3.0 * variance.sqrt()
 }
 
 /// The files of this name in or below a directory. Links are not followed.
@@ -124,6 +147,8 @@ pub(super) struct Measurements {
     pub(super) figures: Vec<Figure>,
     /// Whether a curve of one side was left out because the other side has none of its name.
     pub(super) lacks_curve: bool,
+    /// What prevents a pass whatever the figures are, each with its exit code.
+    pub(super) obstacles: Vec<(u8, String)>,
     latencies: BTreeMap<String, [Latencies; 2]>,
 }
 
@@ -203,6 +228,22 @@ mod tests {
         ] {
             let comparison = compared(kind, [&[1.0; 3], &new], requests);
             assert_eq!((comparison.exit_code, comparison.warnings.len()), (code, 1), "{kind:?} {new:?}");
+        }
+    }
+
+    #[test]
+    fn errors_that_have_clearly_risen_prevent_a_pass_with_few_runs() {
+        let cases: [(&[f64], &[f64], u8); 7] = [
+            (&[0.0; 3], &[0.32; 3], 2),
+            (&[0.0; 3], &[0.05; 3], 2),
+            (&[0.0; 3], &[0.0, 0.0, 0.3], 2),
+            (&[0.1, 0.12, 0.14], &[0.3, 0.32, 0.34], 2),
+            (&[0.0; 3], &[0.0, 0.01, 0.02], 0),
+            (&[0.02, 0.1, 0.05], &[0.12, 0.08, 0.11], 0),
+            (&[0.02], &[0.06], 0),
+        ];
+        for (base, new, code) in cases {
+            assert_eq!(compared(Kind::Errors, [base, new], 300).exit_code, code, "{base:?} to {new:?}");
         }
     }
 

@@ -15,6 +15,7 @@ use crate::bench::{
     step::Step,
     summary::{Curve, FILE, SCHEMA, Summary},
 };
+use crate::exit;
 use anyhow::{Result, bail};
 use checkers::Validity;
 use std::path::{Path, PathBuf};
@@ -64,7 +65,10 @@ fn measure(sides: &[Vec<Summary>; 2], comparison: &mut Comparison) -> Result<Mea
             .each_ref()
             .map(|side| side.iter().copied().filter(|curve| is_single || curve.name == *name).collect());
         let (Some(base), Some(_)) = (own[0].first(), own[1].first()) else {
-            comparison.warnings.push(format!("Only one side has the curve {name}."));
+            match own[1].is_empty() {
+                true => all.obstacles.push((exit::UNKNOWN, format!("The new side lacks the curve {name}."))),
+                false => comparison.warnings.push(format!("The base lacks the curve {name}.")),
+            }
             all.lacks_curve = true;
             continue;
         };

@@ -7,36 +7,49 @@ use super::{
     stored::{Measurements, read_json},
     summary::Comparison,
 };
+use crate::{analysis::guards::GuardKind, campaign::RunSummary, exit};
 use anyhow::{Result, bail};
 use serde_json::Value as Json;
-use std::{collections::BTreeSet, path::PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
 pub(super) fn read(files: &[Vec<PathBuf>; 2], comparison: &mut Comparison) -> Result<Measurements> {
-    let mut runs = [Vec::new(), Vec::new()];
+    let (mut runs, mut all) = ([Vec::new(), Vec::new()], Measurements::default());
     for (side, files) in files.iter().enumerate() {
         for file in files {
-            runs[side].extend(
-                Some(read_json::<Json>(file, "the results of a run")?).filter(|run| run["valid"] == true),
-            );
+            let run: Json = read_json(file, "the results of a run")?;
+            match run["valid"] == true {
+                true => runs[side].push(run),
+                // The new build may be the fix for a base that fails.
+                false => all.obstacles.extend(obstacle(&run, file).filter(|_| side == 1)),
+            }
         }
-        let (all, valid) = (files.len(), runs[side].len());
-        if valid == 0 {
-            bail!("{} holds no valid run (of {all} that were checked)", comparison.sides[side].label);
-        }
-        if valid < all {
+        let (stored, valid) = (files.len(), runs[side].len());
+        if (1..stored).contains(&valid) {
             comparison.warnings.push(format!(
-                "{} of the {all} {} runs are left out as invalid or unknown.",
-                all - valid,
+                "{} of the {stored} {} runs are left out as invalid or unknown.",
+                stored - valid,
                 SIDES[side]
             ));
         }
+    }
+    if let Some(side) = runs.iter().position(Vec::is_empty) {
+        if all.obstacles.iter().any(|(code, _)| *code == exit::INVALID) {
+            return Ok(all);
+        }
+        let (label, stored) = (&comparison.sides[side].label, files[side].len());
+        bail!("{label} holds no valid run (of {stored} that were checked)");
     }
     let [base, new] = runs.each_ref().map(|side| BTreeSet::from_iter(side.iter().map(test_of)));
     if base.is_disjoint(&new) {
         bail!("these are runs of different tests: nothing can be compared");
     }
     let tests = Vec::from_iter(base.union(&new).copied());
-    let mut all = Measurements::default();
+    let lacking =
+        base.difference(&new).map(|test| format!("The new side has no valid run of the test {test}."));
+    all.obstacles.extend(lacking.map(|why| (exit::UNKNOWN, why)));
     for test in &tests {
         let prefix = if tests.len() > 1 { format!("{test}: ") } else { String::new() };
         let (first, mut counts) = (all.figures.len(), [0; 2]);
@@ -58,6 +71,22 @@ pub(super) fn read(files: &[Vec<PathBuf>; 2], comparison: &mut Comparison) -> Re
     }
     comparison.conditions = format!("{} against {} valid stored runs", runs[0].len(), runs[1].len());
     Ok(all)
+}
+
+/// The exit code and the reason for a new run that is not valid. A stall of the tester says nothing about the build.
+fn obstacle(run: &Json, file: &Path) -> Option<(u8, String)> {
+    let directory = file.parent().unwrap_or(file);
+    let has_only_stalled = |run: RunSummary| {
+        run.lack.is_none()
+            && !run.guards.is_empty()
+            && run.guards.iter().all(|it| it.kind == GuardKind::TesterStalled)
+    };
+    let (code, word) = match run["valid"] == false {
+        true => (exit::INVALID, "invalid"),
+        false if RunSummary::read(run, directory.to_owned()).is_ok_and(has_only_stalled) => return None,
+        false => (exit::UNKNOWN, "unknown"),
+    };
+    Some((code, format!("The new run in {} is {word}.", directory.display())))
 }
 
 fn test_of(run: &Json) -> &str {
@@ -125,4 +154,37 @@ fn cores_of_nodes(run: &Json) -> f64 {
         samples().sum::<f64>() / samples().count().max(1) as f64
     };
     nodes.map(mean).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::compare::{Margins, stored};
+    use serde_json::{Value as Json, json};
+
+    /// Each run is the name of its test and its verdict.
+    fn exit_code(sides: [&[(&str, Json)]; 2]) -> u8 {
+        let directories = sides.map(|runs| {
+            let store = tempfile::tempdir().unwrap();
+            for (at, (test, valid)) in runs.iter().enumerate() {
+                let series = json!({"f": "read", "ok": 100, "response": {"p50_ns": 1_000}});
+                let run = json!({"test": test, "valid": valid, "performance": {"by_f": [series]}});
+                let directory = store.path().join(at.to_string());
+                std::fs::create_dir(&directory).unwrap();
+                std::fs::write(directory.join("results.json"), run.to_string()).unwrap();
+            }
+            store
+        });
+        stored::compare(directories.each_ref().map(|it| it.path()), &Margins::default()).unwrap().exit_code
+    }
+
+    #[test]
+    fn a_new_run_that_failed_or_is_missing_prevents_a_pass() {
+        let [valid, invalid, unknown] = [json!(true), json!(false), json!("unknown")].map(|it| ("a", it));
+        let (base, other) = ([valid.clone()], ("b", json!(true)));
+        assert_eq!(exit_code([&base, &[valid.clone(), unknown.clone(), invalid.clone()]]), 1);
+        assert_eq!(exit_code([&base, std::slice::from_ref(&invalid)]), 1);
+        assert_eq!(exit_code([&base, &[valid.clone(), unknown.clone()]]), 2);
+        assert_eq!(exit_code([&[valid.clone(), other.clone()], &base]), 2);
+        assert_eq!(exit_code([&[valid.clone(), invalid, unknown], &[valid, other]]), 0);
+    }
 }
