@@ -44,7 +44,10 @@ pub fn label(operation: &Operation) -> String {
     match &operation.outcome {
         OpOutcome::Ok(Ret::Done | Ret::Txn(_)) => asked,
         OpOutcome::Ok(Ret::Value(value)) => format!("{asked} -> {}", brief(value)),
-        OpOutcome::Ok(Ret::Swapped { swapped: true, .. }) => format!("{asked} ok"),
+        OpOutcome::Ok(Ret::Swapped { swapped: true, .. }) => match found_instead(operation) {
+            Some(found) => format!("{asked} ok (found {found})"),
+            None => format!("{asked} ok"),
+        },
         OpOutcome::Ok(Ret::Swapped { swapped: false, found: None }) => format!("{asked} no"),
         OpOutcome::Ok(Ret::Swapped { swapped: false, found: Some(found) }) => format!("{asked} no ({found})"),
         OpOutcome::Ok(Ret::Custom(value)) => format!("{asked} -> {value}"),
@@ -172,4 +175,14 @@ fn layout<'a>(operations: &[&'a Operation]) -> Vec<Bar<'a>> {
         bar.end = edge;
     }
     bars
+}
+
+/// What a compare-and-set says it found, if it swapped although that is not what it expected.
+pub(crate) fn found_instead(operation: &Operation) -> Option<&Value> {
+    match (&operation.op, &operation.outcome) {
+        (Op::Cas { expected, .. }, OpOutcome::Ok(Ret::Swapped { swapped: true, found })) => {
+            found.as_ref().filter(|found| *found != expected)
+        }
+        _ => None,
+    }
 }

@@ -252,7 +252,10 @@ pub(super) fn answer(operation: &Operation) -> String {
     match &operation.outcome {
         OpOutcome::Ok(Ret::Done | Ret::Txn(_)) => "succeeded".into(),
         OpOutcome::Ok(Ret::Value(value)) => format!("returned {}", timeline::brief(value)),
-        OpOutcome::Ok(Ret::Swapped { swapped: true, .. }) => "did swap".into(),
+        OpOutcome::Ok(Ret::Swapped { swapped: true, .. }) => match timeline::found_instead(operation) {
+            Some(found) => format!("did swap although it found {found}"),
+            None => "did swap".into(),
+        },
         OpOutcome::Ok(Ret::Swapped { swapped: false, found: None }) => "did not swap".into(),
         OpOutcome::Ok(Ret::Swapped { swapped: false, found: Some(found) }) => {
             format!("did not swap and found {found}")
@@ -285,6 +288,7 @@ fn contradiction(guilty: usize, orders: &Json) -> String {
 fn looked_at<'a, M: Model>(model: &M, operation: &'a Operation) -> Option<&'a Value> {
     let OpOutcome::Ok(ret) = &operation.outcome else { return None };
     match model.effect(&operation.op, Some(ret)) {
+        _ if let Some(found) = timeline::found_instead(operation) => Some(found),
         Effect::Observe(Some(value)) | Effect::Swap { from: value, .. } => Some(value),
         _ => None,
     }
@@ -351,10 +355,11 @@ fn origin<M: Model>(
             ),
             Some(writer.id),
         )),
+        // A key starts empty, so a failed delete need not be the source.
+        (None, _) if *value == Value::Nil => None,
         (None, Some(writer)) => {
             Some((format!("{value} was written by {} only, which failed.", says(writer)), Some(writer.id)))
         }
-        (None, None) if *value == Value::Nil => None,
         (None, None) => Some((format!("No operation ever wrote {value}."), None)),
     }
 }

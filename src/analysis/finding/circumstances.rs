@@ -208,6 +208,22 @@ fn preceding(faults: &[Interval], (from, to): Span) -> String {
     }
 }
 
+/// A clause about the last fault on the replica that differs, or on either of two, if that has ended by this time.
+fn after_fault_on(faults: &[Interval], details: &serde_json::Value, time: u64) -> Option<String> {
+    let is_suspect = |node: &str| match details["node"].as_str() {
+        Some(odd) => node == odd,
+        None => details["nodes"].as_array().is_some_and(|nodes| nodes.iter().any(|it| it == node)),
+    };
+    let on_it =
+        faults.iter().filter(|it| it.happened() && it.start_ns <= time && it.on.split(' ').any(is_suspect));
+    let last = on_it.filter(|it| it.kind != FaultKind::Partition).max_by_key(|it| it.end_ns)?;
+    let (since, nodes) = (time.checked_sub(last.end_ns)? as f64 / 1e9, list(last.on.split(' ')));
+    Some(match ends_process(&last.kind) {
+        true => format!(", {since:.2} s after {nodes} had restarted ({})", last.kind),
+        false => format!(", {since:.2} s after the fault {} on {nodes}", last.kind),
+    })
+}
+
 /// A clause about the faults that can have lost a write, if any follow it.
 fn following(faults: &[Interval], (call, ret): Span) -> Option<String> {
     let suspects = Vec::from_iter(faults.iter().filter(|it| it.happened() && it.start_ns > call));
@@ -289,6 +305,11 @@ pub(super) fn of_one(
         let faults = match (active(faults, &[span]), active(faults, &others)) {
             // A read only shows a duplicate, which can have arisen at any time since the write.
             _ if anomaly.name == "duplicated" => preceding(faults, (first, span.1)),
+            _ if anomaly.name == "states-differ"
+                && let Some(clause) = after_fault_on(faults, &anomaly.details, span.1) =>
+            {
+                clause
+            }
             (Some(active), _) => format!(", {active}"),
             (None, Some(active)) => format!("; a conflicting operation ran {active}"),
             _ if may_be_lost => following(faults, span).unwrap_or_default(),
@@ -320,6 +341,17 @@ mod tests {
     use super::*;
 
     const MS: u64 = 1_000_000;
+
+    #[test]
+    fn a_divergence_names_the_last_fault_on_the_replica_that_differs() {
+        let kill = Interval { kind: FaultKind::Kill.into(), on: "n3".into(), ..pause(500, 860) };
+        let mut anomaly = Anomaly::new("states-differ", "", []);
+        anomaly.details = serde_json::json!({"node": "n3", "times_ns": [900 * MS, 1_000 * MS]});
+        assert_eq!(
+            of_one("Diverged replicas", &anomaly, &[], Some(&[pause(100, 200), kill, pause(870, 880)])).0,
+            "Diverged replicas at n3, 1.0 s into the run, 0.14 s after n3 had restarted (kill)"
+        );
+    }
 
     fn pause(from: u64, to: u64) -> Interval {
         Interval {

@@ -111,7 +111,9 @@ fn of_cycle(edges: &Json, shown: &[Operation]) -> Option<&'static str> {
 fn observed(o: &Operation) -> Option<&Value> {
     match (&o.op, &o.outcome) {
         (Op::Read { .. }, OpOutcome::Ok(Ret::Value(value))) => Some(value),
-        (Op::Cas { expected, .. }, OpOutcome::Ok(Ret::Swapped { swapped: true, .. })) => Some(expected),
+        (Op::Cas { expected, .. }, OpOutcome::Ok(Ret::Swapped { swapped: true, found: None })) => {
+            Some(expected)
+        }
         (_, OpOutcome::Ok(Ret::Swapped { found, .. })) => found.as_ref(),
         _ => None,
     }
@@ -128,7 +130,7 @@ fn written(o: &Operation) -> Option<&Value> {
 }
 
 /// The operations outside the counterexamples that decide their names: writes of the values that
-/// were observed, appends, final reads, and what was observed after an empty key. One pass, since a history may be huge.
+/// were observed, appends, final reads, and what was observed of a key that was found empty. One pass, since a history may be huge.
 pub(super) fn related(verdict: &Verdict, all: Operations<'_>) -> Vec<Operation> {
     let ids = verdict.anomalies.iter().filter(|anomaly| anomaly.name == "not-linearizable");
     let ids = ids
@@ -142,7 +144,7 @@ pub(super) fn related(verdict: &Verdict, all: Operations<'_>) -> Vec<Operation> 
         offenders.iter().filter(|offender| offender.op.key() == o.op.key()).any(|offender| {
             written(o) == observed(offender)
                 || matches!(o.op, Op::Append { .. })
-                || observed(offender) == Some(&Value::Nil) && observed(o).is_some() && o.call > offender.call
+                || observed(offender) == Some(&Value::Nil) && observed(o).is_some()
                 || o.meta.phase.as_deref() == Some("final")
         })
     };
@@ -195,9 +197,8 @@ fn of_register(
     let permanent = finals.peek().is_some() && finals.all(|value| value == seen) && !rewritten;
     // A crash emptied the key, and its value never came back. Later writes may hide that from the final reads.
     let value = written(newer).or(observed(newer));
-    let is_wiped = *seen == Value::Nil
-        && crashes.iter().any(|crash| (newer.call..end).contains(crash))
-        && !of_key.iter().any(|o| o.call > offender.call && observed(o) == value);
+    let last_seen = of_key.iter().filter(|o| observed(o) == value).map(|o| o.call).fold(newer.call, u64::max);
+    let is_wiped = *seen == Value::Nil && crashes.iter().any(|crash| (last_seen..end).contains(crash));
     Some(match written(newer) {
         Some(_) if replaces(offender) => LOST_UPDATE,
         Some(_) if permanent => LOST_WRITE,

@@ -66,6 +66,20 @@ impl Digests {
         Some(())
     }
 
+    /// The one of two nodes whose digest no other had at a position, and the several that agree against it.
+    fn outvoted<'a>(&'a self, position: &Json, pair: [&'a Sample; 2]) -> Option<(&'a str, Vec<&'a str>)> {
+        let group = self.groups.iter().position(|group| group.contains(&pair[0].node))?;
+        let all = self.samples.get(&(group, position.to_string()))?;
+        let [a, b] = pair.map(|one| {
+            BTreeSet::from_iter(all.iter().filter(|it| it.digest == one.digest).map(|it| &*it.node))
+        });
+        match (a.len(), b.len()) {
+            (2.., 1) => Some((&pair[1].node, Vec::from_iter(a))),
+            (1, 2..) => Some((&pair[0].node, Vec::from_iter(b))),
+            _ => None,
+        }
+    }
+
     pub(super) fn conclude(self, findings: &mut Findings) {
         findings.stat("digests", self.count);
         findings.stat("positions_compared", self.compared);
@@ -84,16 +98,16 @@ impl Digests {
         for (position, [a, b]) in differences {
             let [first, second] =
                 [a, b].map(|it| format!("{} had the digest {} at {}", it.node, it.digest, at(it.time)));
-            let details = json!({
+            let mut details = json!({
                 "position": position, "nodes": [a.node, b.node], "values": [a.digest, b.digest],
                 "times_ns": [a.time, b.time],
             });
-            findings.guilty(
-                "states-differ",
-                vec![],
-                format!("at position {position}, {first}, but {second}"),
-                details,
-            );
+            let mut message = format!("at position {position}, {first}, but {second}");
+            if let Some((odd, others)) = self.outvoted(position, [a, b]) {
+                message += &format!("; {} agree", others.join(" and "));
+                details["node"] = odd.into();
+            }
+            findings.guilty("states-differ", vec![], message, details);
         }
         if self.groups.is_empty() {
             findings.doubt("no replicas were named");
@@ -128,6 +142,22 @@ mod tests {
             () if unsteady < 2 && any(&differ) => Validity::Invalid,
             () if unsteady < 2 && have_met(0) && have_met(2) => Validity::Valid,
             () => Validity::Unknown,
+        }
+    }
+
+    #[test]
+    fn the_node_that_differs_from_the_others_is_named() {
+        let (mut digests, mut findings) = (Digests::of(&json!([["n1", "n2", "n3"]])), Findings::default());
+        for (node, digest) in [("n1", 5), ("n3", 6), ("n2", 5)] {
+            digests.see(&json!({"node": node, "position": 1, "digest": digest}), 0).unwrap();
+        }
+        digests.conclude(&mut findings);
+        assert_eq!(findings.told.len(), 2);
+        for anomaly in findings.told {
+            assert!(
+                anomaly.details["node"] == "n3" && anomaly.message.ends_with("n1 and n2 agree"),
+                "{anomaly:?}"
+            );
         }
     }
 
