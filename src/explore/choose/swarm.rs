@@ -57,6 +57,9 @@ fn is_impossible(terrain: &Terrain<'_>, turn: usize, rng: &mut ChaCha8Rng) -> bo
         && PATTERNS.get(turn).is_some_and(|(_, pattern)| (0..8).all(|_| pattern(&mut draw).is_none()))
 }
 
+/// The most to which `op-timeout` is raised.
+const LONGEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
+
 fn draw_load(Terrain { subject, test, .. }: &mut Terrain<'_>, rng: &mut ChaCha8Rng) {
     if test.roles().is_empty() && rng.random_ratio(1, 4) {
         subject.vary(test, &["cluster.nodes"], |test| *test = test.with_nodes(&[5]).unwrap_or(test.clone()));
@@ -89,6 +92,12 @@ fn draw_load(Terrain { subject, test, .. }: &mut Terrain<'_>, rng: &mut ChaCha8R
         subject.vary(test, &["load.retries", "load.op-timeout", "load.attempt-timeout"], |test| {
             retry(&mut test.load)
         });
+    }
+    // A request that outlasts an election can be answered by a node that no longer leads.
+    if stream(rng.clone().random(), "timeout").random_ratio(1, 3) && test.has_replicas() {
+        let longer = Span((3 * test.load.op_timeout.0).min(LONGEST_TIMEOUT));
+        subject
+            .vary(test, &["load.op-timeout"], |test| test.load.op_timeout = test.load.op_timeout.max(longer));
     }
     // With a generator of its own, so that a life cycle changes none of the other draws.
     let rng = &mut stream(rng.clone().random(), "age");

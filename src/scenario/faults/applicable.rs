@@ -2,7 +2,7 @@
 //! can trap connections.
 
 use super::{Plan, Test};
-use crate::scenario::{Environment, untrapped::DirectLinks};
+use crate::scenario::{Environment, plan::stream, untrapped::DirectLinks};
 use hosts::{docker::compose::DATA_IS_ITS_OWN, kubernetes, processes::NO_TWINS};
 use nemesis::{AnyFault, AnyKind, Capability, FaultKind, LinkShape, Planned, Shape, Target, grudge::CLIENTS};
 use sorted::Set;
@@ -92,7 +92,17 @@ fn in_cluster(test: &Test, fault: &AnyFault) -> Option<String> {
     without_links(test)
         .filter(|_| is_between_nodes(fault))
         .or_else(|| (needs_second && nodes.len() == 1).then(|| "there is only one node".to_owned()))
+        .or_else(|| cuts_nothing(test, built_in.shape?))
         .or_else(|| built_in.named_ends().find(is_missing).map(|node| format!("there is no node {node}")))
+}
+
+/// Why a shape needs more nodes, if it does. A simulation keeps it, so that its seeds keep their faults.
+fn cuts_nothing(test: &Test, shape: Shape) -> Option<String> {
+    let mut voters = Vec::from_iter(test.node_names().into_iter().map(nemesis::NodeName::from));
+    voters.truncate(voters.len().saturating_sub(test.system.learners() as usize));
+    let is_vain = || nemesis::grudge(shape, &voters, None, &mut stream(0, "shape")).is_empty();
+    (test.cluster.on != Environment::Sim && !shape.of_clients() && is_vain())
+        .then(|| format!("`{shape}` cuts no link between {} nodes", voters.len()))
 }
 
 /// Why the environment cannot inject a fault, if that is known before anything is started.
@@ -135,6 +145,16 @@ mod tests {
             let (kinds, warnings) = kinds(test).unwrap();
             assert_eq!((kinds.as_str(), warnings.len()), ("kill pause", 1), "{test}");
             assert!(warnings[0].starts_with("the fault `partition` was removed"), "{warnings:?}");
+        }
+    }
+
+    #[test]
+    fn the_default_plan_has_no_shape_that_needs_more_nodes() {
+        for (nodes, has_ring) in [(3, false), (5, true)] {
+            let test = installed::parse("test", &format!("cluster: {{nodes: {nodes}}}")).unwrap();
+            let plans = (0..5).map(|seed| RunPlan::new(&test, seed).unwrap());
+            assert!(plans.clone().all(|plan| plan.warnings().is_empty()));
+            assert_eq!(plans.into_iter().any(|plan| plan.describe().contains("majorities-ring")), has_ring);
         }
     }
 
