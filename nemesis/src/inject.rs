@@ -35,6 +35,8 @@ mod triggered;
 pub(crate) mod twin;
 
 pub use holds::Miss;
+#[doc(hidden)]
+pub use role::aims_at_leader;
 pub(crate) use running::Running;
 pub use triggered::{Firing, LogFollower, Logs};
 

@@ -24,7 +24,7 @@ use nemesis::{AnyKind, FaultKind, Planned, Schedule};
 pub(super) use slow_starts::blame_slow_starts;
 use sorted::Set;
 use std::collections::BTreeMap;
-pub(super) use steps::missed_steps;
+pub(super) use steps::{missed_leader, missed_steps};
 
 /// What is left of all faults that lasted longer must add up to this, in nanoseconds, before
 /// something must have succeeded meanwhile.

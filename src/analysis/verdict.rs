@@ -53,6 +53,7 @@ pub(crate) fn assess(
         .chain(declared.into_iter().flatten())
         .chain(triggers::unfired(plan, record, &notes.misses))
         .chain(guards::missed_steps(plan, record, &notes.misses))
+        .chain(guards::missed_leader(plan, record, &notes.stand_ins))
         .collect();
     let mut guards = guards::tripped(
         &Evidence::of(plan, &plan.schedule.built_in(), operations, record, coverage),

@@ -58,6 +58,7 @@ impl From<&TestPlan> for RunPlan {
             stretched,
             caveats,
             adaptation: None,
+            for_leader: Default::default(),
         }
     }
 }

@@ -20,6 +20,8 @@ pub(crate) struct Notes {
     pub(crate) settling: Settling,
     /// The steps that other faults kept from their targets.
     pub(crate) misses: Vec<nemesis::Miss>,
+    /// The nodes that faults of each kind have hit in place of an unknown leader.
+    pub(crate) stand_ins: Vec<(nemesis::AnyKind, nemesis::NodeName)>,
     /// What became of the schedule of a built-in plan.
     pub(crate) adapted: Option<crate::scenario::plan::adaptation::Adapted>,
     /// When the last fault was healed, by [`crate::time::now`].

@@ -7,7 +7,7 @@ use super::{
     Environment, LoadSection, NemesisSection, Test,
     life_cycle::is_upgrade,
     limits,
-    plan::turns,
+    plan::{leader_turns, turns},
     registry::{FaultImpl, Parts},
     system::RunContext,
     triggers,
@@ -79,6 +79,7 @@ pub(crate) fn resolve(s: &Test) -> Result<(Plan, Vec<String>), String> {
         }
         removed.push(removal(&kind.into(), &why.to_string()));
     }
+    leader_turns::repeat_script(s, &mut plan);
     s.nemesis.rounds().and_then(|rounds| rounds.mistake(s, &plan)).map_or(Ok(()), Err)?;
     let mut nodes = s.node_names();
     plan.validate_damage(nodes.len(), system.max_damaged_nodes(s)).map_err(|e| e.to_string())?;

@@ -7,6 +7,7 @@
 //! machine. The plan is: same seed, same faults at the same times, same stream of requests.
 
 pub(crate) mod adaptation;
+pub(crate) mod leader_turns;
 pub(super) mod pace;
 mod stretch;
 pub(super) mod turns;
@@ -45,6 +46,8 @@ pub(crate) struct RunPlan {
     pub(crate) caveats: Vec<String>,
     /// How the run may deviate from `schedule`.
     pub(crate) adaptation: Option<Adaptation>,
+    /// The kinds of fault that must hit the leader.
+    pub(crate) for_leader: BTreeSet<nemesis::AnyKind>,
 }
 
 /// One client.
@@ -141,6 +144,10 @@ impl RunPlan {
             turns::take(scenario, &plan.faults, &mut plan.schedule);
             plan.scenario.restate_plan(scenario.nemesis.clone());
         }
+        plan.for_leader = leader_turns::demanded(scenario, &plan.faults);
+        if leader_turns::complete(scenario, &mut plan) {
+            plan.scenario.restate_plan(scenario.nemesis.clone());
+        }
         turns::spread(scenario, &plan.faults, &plan.nodes[..plan.voters], &mut plan.schedule);
         Ok(plan)
     }
@@ -176,6 +183,7 @@ impl RunPlan {
             stretched: None,
             caveats: vec![],
             adaptation: None,
+            for_leader: BTreeSet::new(),
         }
     }
 

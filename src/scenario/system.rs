@@ -293,6 +293,8 @@ pub struct Profile {
     pub(crate) configures_nodes_by_env: bool,
     /// Whether a file declares it, and names no way to find its leader.
     pub(crate) declared_without_leader: bool,
+    /// Whether Tribunal has no probe of its own for that either.
+    pub(crate) lacks_leader_probe: bool,
     /// Whether the user's own file declares it.
     pub(crate) users_may_add_roles: bool,
     pub(crate) has_settled_probes: bool,
@@ -348,6 +350,7 @@ impl Profile {
             availability: None,
             configures_nodes_by_env: false,
             declared_without_leader: false,
+            lacks_leader_probe: false,
             users_may_add_roles: false,
             has_settled_probes: false,
             is_library: false,

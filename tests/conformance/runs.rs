@@ -83,13 +83,13 @@ fn faults_on_links_that_only_probes_use_have_no_effect() {
 }
 
 #[test]
-fn a_leader_fault_without_a_leader_probe_is_reported_as_random() {
+fn a_leader_fault_without_a_leader_probe_takes_the_nodes_in_turn() {
     if !available("python3") {
         return;
     }
     let run =
         Run::of(&kv("process", ":", "{at: 1s, for: 1s, do: {fault: partition, shape: isolate-leader}}"));
-    // The random target may have no traffic during that second.
+    // A node may have no traffic during its second.
     crate::common::assert_passed_unless_starved(
         run.directory.path(),
         run.code,
@@ -100,7 +100,8 @@ fn a_leader_fault_without_a_leader_probe_is_reported_as_random() {
     assert_eq!(run.fault(0)["fault"], name);
     assert!(run.file("history.jsonl").contains(name) && run.file("report.html").contains(name));
     assert!(run.output.contains("warning: kv has no `leader` probe"), "{}", run.output);
-    assert!(run.output.contains("Warning: 1 fault hit a random target"), "{}", run.output);
+    let sides = [0, 1, 2].map(|at| run.fault(at)["on"].to_string());
+    assert_eq!(std::collections::BTreeSet::from(sides).len(), 3, "{}", run.output);
 }
 
 #[test]

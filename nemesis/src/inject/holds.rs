@@ -44,6 +44,7 @@ pub(super) struct Overlaps {
     /// How often each node has been taken down.
     pub(super) takedowns: BTreeMap<NodeName, u64>,
     pub(super) misses: Vec<Miss>,
+    pub(super) stand_ins: Vec<(crate::AnyKind, NodeName)>,
     /// The planned end and the nodes of each step that has had to wait for them, until it is healed.
     pub(super) delayed: BTreeMap<usize, (u64, Vec<NodeName>)>,
 }

@@ -185,6 +185,8 @@ impl Nemesis {
             run.receipt.fault = role::describe_as_random(&step.fault, role);
             run.has_random_target = true;
         }
+        let stand_in = run.has_random_target.then(|| self.next_stand_in(step)).flatten();
+        let leader = leader.or(stand_in.clone());
         let wanted = step.fault.target().resolve(
             &self.candidates(step.fault.target(), nodes),
             leader.as_ref(),
@@ -192,6 +194,7 @@ impl Nemesis {
         );
         let wanted = self.whole_machines(&step.fault, wanted, &mut run).await?;
         method.choose(self, step, leader.as_ref(), wanted, &mut run)?;
+        self.overlaps.lock().stand_ins.extend(stand_in.map(|node| (run.receipt.kind.clone(), node)));
         run.receipt.targets = run.targets.iter().map(|x| x.to_string()).collect();
         run.receipt.links = run.links.iter().map(Link::to_string).collect();
         Ok(run)

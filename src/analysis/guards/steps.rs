@@ -3,9 +3,12 @@
 use super::{Guard, GuardKind};
 use crate::{
     runner::record::Record,
-    scenario::{NemesisSection, plan::RunPlan},
+    scenario::{
+        NemesisSection,
+        plan::{RunPlan, leader_turns},
+    },
 };
-use nemesis::{AnyFault, FaultKind, Miss, Planned, Step, Target, plan::Explicit};
+use nemesis::{AnyFault, AnyKind, FaultKind, Miss, NodeName, Planned, Step, Target, plan::Explicit};
 
 /// A fault that the plan asks for, and the scheduled steps of which `count` must carry it out in full.
 struct Demand<'a> {
@@ -60,6 +63,31 @@ pub(in crate::analysis) fn missed_steps(plan: &RunPlan, record: &Record, misses:
         }
     }
     all
+}
+
+/// A guard for each kind of fault that is there for the leader, if none was ever known and some node was not hit in its place.
+pub(in crate::analysis) fn missed_leader(
+    plan: &RunPlan,
+    record: &Record,
+    stand_ins: &[(AnyKind, NodeName)],
+) -> Vec<Guard> {
+    if !record.leaders.is_empty() || !leader_turns::may_have_leader(&plan.scenario) {
+        return vec![];
+    }
+    let faults = record.all_faults();
+    let guard = |kind: AnyKind| {
+        // A kind that never had an effect has a guard of its own.
+        faults.iter().find(|it| it.kind == kind && it.effect.seen)?;
+        let was_spared = |node: &&NodeName| !stand_ins.contains(&(kind.clone(), (*node).clone()));
+        let spared = Vec::from_iter(plan.voters().iter().filter(was_spared).map(|node| &**node));
+        let message = format!(
+            "`{kind}` may have missed the leader: none was ever known, and it did not reach {} in its place; add a \
+             `leader` probe, name the node, or raise `time-limit` so that each node gets a turn",
+            spared.join(" ")
+        );
+        (!spared.is_empty()).then(|| Guard::new(GuardKind::StepMissed, message).of_fault(kind))
+    };
+    plan.for_leader.iter().cloned().filter_map(guard).collect()
 }
 
 /// Whether a fault that works always has a visible effect. One of the network or the disk may meet no traffic.
@@ -176,6 +204,32 @@ mod tests {
                 |it: &mut Record| (it.faults[0].effect.seen, it.faults[1].effect.seen) = (true, false);
             assert_eq!(missed_if(&format!("{{steps: [{a}, {b}]}}"), 1, only_first).len(), guards, "{fault}");
         }
+    }
+
+    #[test]
+    fn without_a_known_leader_a_fault_that_is_for_it_must_reach_every_node() {
+        let guards = |nemesis: &str, hit: &[&str], is_known: bool| {
+            let test = format!(
+                "{{system: {{name: kv, client: [cat], start: [cat]}}, cluster: {{nodes: 3}}, nemesis: {nemesis}}}"
+            );
+            let (plan, mut record) =
+                (RunPlan::new(&installed::parse("test", &test).unwrap(), 1).unwrap(), Record::default());
+            let receipt = serde_json::json!({
+                "step": 0, "kind": "pause", "fault": "", "on": "", "targets": [], "links": [], "start_ns": 0, "end_ns": 1,
+                "effect": {"seen": true, "what": ""}, "healed": {"seen": true, "what": ""}, "majority": true, "unhealed": false,
+            });
+            record.add_fault(serde_json::from_value(receipt).unwrap());
+            let leader = || serde_json::from_value(serde_json::json!({"since_ns": 0, "node": "n1"})).unwrap();
+            record.leaders.extend(is_known.then(leader));
+            let stand_ins =
+                Vec::from_iter(hit.iter().map(|node| (FaultKind::Pause.into(), NodeName::from(*node))));
+            missed_leader(&plan, &record, &stand_ins).len()
+        };
+        for nemesis in ["{steps: [{at: 1s, for: 1s, do: {fault: pause, target: leader}}]}", "leader-pause"] {
+            assert_eq!(guards(nemesis, &["n1", "n3", "n1"], false), 1, "{nemesis}");
+            assert_eq!([guards(nemesis, &["n1", "n3", "n2"], false), guards(nemesis, &[], true)], [0, 0]);
+        }
+        assert_eq!(guards("chaos", &["n1"], false), 0);
     }
 
     #[test]

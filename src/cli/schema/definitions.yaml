@@ -983,7 +983,7 @@ limit:
 target:
   anyOf:
     - {const: one, description: "One random node."}
-    - {const: leader, description: "The current leader, or a random node if none is known."}
+    - {const: leader, description: "The current leader, or each node in turn if none is known."}
     - {const: follower, description: "One random node other than the leader."}
     - {const: bridge, description: "The middle node of an active bridge partition, or a random node."}
     - {const: minority, description: "A random minority of at least one node."}

@@ -10,7 +10,7 @@ use crate::scenario::{
     faults::removes_leader,
     plan::{RunPlan, adaptation::Adapted},
 };
-use nemesis::{AnyFault, AnyKind, FaultKind, Planned, Receipt, Span, Step};
+use nemesis::{AnyFault, AnyKind, FaultKind, Planned, Receipt, Span, Step, inject::aims_at_leader};
 use std::{collections::VecDeque, time::Duration};
 
 const MS: u64 = 1_000_000;
@@ -211,12 +211,20 @@ impl<'a> Timetable<'a> {
             && self.open_steps().all(|(_, open)| open.fault.kind() != kind)
     }
 
-    /// Whether the load is extended for it: for each kind, for the turn of each role, and for a few restarts.
+    /// Whether the load is extended for it: for each kind, for the turn of each role or node, and for a few restarts.
     fn is_needed(&self, step: &Step<AnyFault>, now: u64) -> bool {
         let made = self.ended.iter().filter(|it| it.0 == step.fault.kind()).count();
         self.is_untested(step)
+            || self.is_turn_of_node(step)
             || made < self.plan.scenario.roles().len()
             || self.awaits(step) && self.restarts < RESTARTS && now < 2 * self.limit()
+    }
+
+    /// Whether it is among the first steps that take the nodes in turn, in place of an unknown leader.
+    fn is_turn_of_node(&self, step: &Step<AnyFault>) -> bool {
+        let kind = self.plan.adaptation.as_ref().and_then(|it| it.for_each_node.as_ref());
+        let is_turn = |it: &&Step<AnyFault>| Some(&it.fault.kind()) == kind && aims_at_leader(&it.fault);
+        self.plan.schedule.steps.iter().filter(is_turn).take(self.plan.voters).any(|it| it.id == step.id)
     }
 
     fn limit(&self) -> u64 {
@@ -298,7 +306,7 @@ impl<'a> Timetable<'a> {
         }
         let left = self.limit().saturating_sub(at + TAIL);
         let room = left.saturating_sub(self.reserve(step));
-        if self.is_untested(step) {
+        if self.is_untested(step) || self.is_turn_of_node(step) && room >= SHORTEST + self.start() {
             return Some(planned.min(room.max(SHORTEST)).min(left)).filter(|it| *it >= SHORTEST.min(planned));
         }
         let stops_service = self.awaits(step) && self.restarts_stop_service;

@@ -307,6 +307,7 @@ fn note_faults(run: &ActiveRun<'_>, (faults, paced): Injected, is_whole: bool, r
     if trial.plan.scenario.nemesis.rounds().is_none() {
         trial.notes.lock().misses = run.nemesis.misses();
     }
+    trial.notes.lock().stand_ins = run.nemesis.stand_ins();
     record.paced = paced;
     record.triggers = Triggers::of(trial, &run.nemesis);
     faults.into_iter().for_each(|fault| record.add_fault(fault));

@@ -13,6 +13,8 @@ pub(crate) struct Adaptation {
     pub(crate) may_extend: bool,
     /// Whether the plan is worth running without its partitions.
     pub(crate) may_omit_partitions: bool,
+    /// The kind of fault that is to reach every node, since the leader is unknown.
+    pub(crate) for_each_node: Option<nemesis::AnyKind>,
 }
 
 impl Adaptation {
@@ -28,6 +30,7 @@ impl Adaptation {
         let (partitions, others): (Vec<_>, Vec<_>) = plan.faults().partition(|it| is_partition(it.kind()));
         Some(Adaptation {
             named: test.nemesis.clone(),
+            for_each_node: super::leader_turns::main_fault(test, plan).map(Planned::kind),
             may_extend: test.context.default_time_limit == Some(test.load.time_limit),
             // Nodes that know of each other may talk over a port or a socket that the test does not declare.
             may_omit_partitions: test.profile().names_no_peers

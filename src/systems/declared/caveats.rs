@@ -7,15 +7,14 @@ impl Declared {
     /// Warnings for a run under this fault plan.
     pub(crate) fn caveats(&self, faults: &Plan<AnyFault>, nodes: usize) -> Vec<String> {
         let disclaimer = self.speaker().and_then(|speaker| speaker.disclaimer(&self.settings));
-        let has_probe =
-            self.has_leader_probe() || self.built_in_speaker().is_some() && self.name != MAELSTROM.name;
-        let random = (!has_probe
+        let random = (self.lacks_leader_probe()
             && nodes > 1
             && self.embedded.is_none()
             && faults.faults().any(Planned::needs_leader))
         .then(|| {
             format!(
-                "{} has no `leader` probe: faults aimed at the leader or a follower hit a random node",
+                "{} has no `leader` probe: faults aimed at the leader take the nodes in turn and may miss it, and those \
+                 aimed at a follower hit a random node",
                 self.name
             )
         });
@@ -30,6 +29,11 @@ impl Declared {
         let unconfirmed = unconfirmed
             .map(|(name, _)| format!("the fault `{name}` has no `seen`, so its effect is not confirmed"));
         disclaimer.map(str::to_owned).into_iter().chain(random).chain(unasked).chain(unconfirmed).collect()
+    }
+
+    /// Whether neither the test nor Tribunal has a way to ask who leads.
+    pub(crate) fn lacks_leader_probe(&self) -> bool {
+        !self.has_leader_probe() && (self.built_in_speaker().is_none() || self.name == MAELSTROM.name)
     }
 
     pub(crate) fn has_leader_probe(&self) -> bool {

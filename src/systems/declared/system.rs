@@ -211,6 +211,7 @@ impl Definition for Declared {
             availability: maelstrom::settings(test).and_then(|settings| settings.required_availability()),
             configures_nodes_by_env: self.configures_nodes_by_env(),
             declared_without_leader: !self.has_leader_probe(),
+            lacks_leader_probe: self.lacks_leader_probe(),
             users_may_add_roles: self.built_in_speaker().is_none(),
             has_settled_probes: !self.settled.is_empty(),
             is_library: self.is_library(),
