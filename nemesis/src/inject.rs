@@ -25,6 +25,7 @@ pub(crate) mod network;
 pub(crate) mod process;
 pub(crate) mod promote;
 mod restart;
+mod retries;
 mod role;
 mod running;
 mod step;
@@ -125,6 +126,7 @@ pub struct Nemesis {
     /// With the step that deviated.
     deviations: Arc<Mutex<BTreeSet<(crate::Deviation, usize)>>>,
     triggers: Triggers,
+    retries: Option<Arc<retries::Retries>>,
     base: LinkShape,
     /// Probes of links that nothing was done to yet.
     calm: Arc<Mutex<BTreeMap<Link, Probe>>>,
@@ -180,6 +182,7 @@ impl Nemesis {
             supervised: Arc::default(),
             deviations: Arc::default(),
             triggers: Triggers::default(),
+            retries: None,
             base,
             calm,
             held,
@@ -319,7 +322,16 @@ impl Nemesis {
             let (me, stop) = (self.clone(), stop.clone());
             tasks.spawn(async move { me.steps(queue, origin, stop).await });
         }
-        let mut receipts: Vec<_> = tasks.join_all().await.into_iter().flatten().collect();
+        let mut receipts = Vec::new();
+        while let Some(ended) = tasks.join_next().await {
+            let ended = ended.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+            let is_news = !ended.is_empty();
+            receipts.extend(ended);
+            if let Some(step) = is_news.then(|| self.plan_retry(&schedule.steps, &receipts)).flatten() {
+                let (me, steps, stop) = (self.clone(), schedule.steps.clone(), stop.clone());
+                tasks.spawn(async move { me.retry(step, &steps, origin, stop).await.unwrap_or_default() });
+            }
+        }
         receipts.sort_by_key(|r| r.step);
         receipts
     }

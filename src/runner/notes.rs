@@ -22,6 +22,8 @@ pub(crate) struct Notes {
     pub(crate) misses: Vec<nemesis::Miss>,
     /// The nodes that faults of each kind have hit in place of an unknown leader.
     pub(crate) stand_ins: Vec<(nemesis::AnyKind, nemesis::NodeName)>,
+    /// The steps that have tried a fault of the schedule again.
+    pub(crate) retries: Vec<nemesis::Step<nemesis::AnyFault>>,
     /// What became of the schedule of a built-in plan.
     pub(crate) adapted: Option<crate::scenario::plan::adaptation::Adapted>,
     /// When the last fault was healed, by [`crate::time::now`].

@@ -109,6 +109,7 @@ impl Run<'_> {
             if let Some(paced) = &record.paced {
                 plan.restate(paced);
             }
+            plan.schedule.steps.append(&mut trial.notes.lock().retries);
             let is_adapted = trial.notes.lock().adapted.as_ref().is_some_and(|adapted| plan.adapt(adapted));
             let is_restated = of_run.pacing.is_some() || is_adapted;
             // A test with rounds repeats its run better than the resulting times would.

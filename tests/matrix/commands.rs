@@ -151,6 +151,16 @@ fn steps_that_follow_each_other_at_once_all_get_their_node() {
 }
 
 #[test]
+fn the_only_fault_of_a_lane_is_tried_again_if_its_node_was_down() {
+    let (code, output) = run_changed(None, |test| {
+        test["nemesis"]["steps"][0]["at"] = "1400ms".into();
+        let lane = json!({"every": "1500ms", "for": "600ms", "faults": [{"fault": "pause"}]});
+        (test["nemesis"]["start-after"], test["nemesis"]["lanes"]) = ("0s".into(), json!([lane]));
+    });
+    assert_eq!(code, 0, "{output}");
+}
+
+#[test]
 fn a_benchmark_checks_its_history() {
     assert_cells(Bench, [Some((Duplicates, Rarely))]);
 }

@@ -198,7 +198,16 @@ fn start_faults(
     let is_counted = run.trial.tripwire.is_some() || run.trial.options.needs_tap(&plan);
     let adaptation = plan.adaptation.clone().filter(|_| pacing.is_none() && !is_counted);
     if pacing.is_none() && rounds.is_none() && adaptation.is_none() {
-        return task::spawn(async move { (nemesis.run_any(&plan.schedule, start, stop).await, None) });
+        let notes = run.trial.notes.clone();
+        let nemesis = match plan.scenario.context.keeps_times || plan.scenario.has_drawn_plan() {
+            true => nemesis,
+            false => nemesis.with_retries(plan.faults.clone(), plan.scenario.load.time_limit),
+        };
+        return task::spawn(async move {
+            let receipts = nemesis.run_any(&plan.schedule, start, stop).await;
+            notes.lock().retries = nemesis.retries();
+            (receipts, None)
+        });
     }
     let (shared, leaders, exits) = (run.shared.clone(), observers.leaders.clone(), run.exits.clone());
     let pacer = Pacer {
