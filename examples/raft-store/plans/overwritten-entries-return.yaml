@@ -1,5 +1,6 @@
-# An isolated leader appends entries that the next leader overwrites. Then it restarts.
+# An isolated leader has entries that the next leader overwrites. Then it restarts.
+links: {delay: 20ms}
 steps:
-  - {at: 1s, for: 2s, do: {fault: partition, shape: isolate-leader}}
-  - {at: 4s, for: 200ms, do: {fault: kill, target: all}}
-repeat-every: 6s
+  - {at: 500ms, for: 1500ms, do: {fault: partition, shape: isolate-leader}}
+  - {at: 2600ms, for: 100ms, do: {fault: kill, target: all}}
+repeat-every: 5s

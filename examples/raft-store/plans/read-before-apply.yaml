@@ -1,4 +1,7 @@
 # Messages to a node are held briefly. It then gets new entries and the read index that covers them at once.
+# With further clients, some still start a read while the others wait.
+steps:
+  - {at: 500ms, for: 12s, do: {fault: surge, factor: 4}}
 lanes:
   - every: 200ms..400ms
     for: 150ms..250ms

@@ -40,6 +40,8 @@ struct Session {
 #[derive(Default, Deserialize, Serialize)]
 pub struct Machine {
     values: BTreeMap<String, i64>,
+    /// How many changes there have been.
+    revision: u64,
     sessions: BTreeMap<u64, Session>,
 }
 
@@ -64,6 +66,7 @@ impl Machine {
             Change::Put(new) | Change::Swap { new, .. } => self.values.insert(command.key.clone(), new),
             Change::Delete => self.values.remove(&command.key),
         };
+        self.revision += u64::from(changed);
         let outcome = Outcome { found, changed };
         session.outcomes.insert(command.number, outcome);
         Some(outcome)
@@ -71,6 +74,7 @@ impl Machine {
 
     pub fn digest(&self) -> u32 {
         let mut hasher = crc32fast::Hasher::new();
+        hasher.update(&self.revision.to_le_bytes());
         for (key, value) in &self.values {
             hasher.update(&key.len().to_le_bytes());
             hasher.update(key.as_bytes());
@@ -89,7 +93,7 @@ impl Machine {
             self.values.clear();
         }
         self.values.extend(new.values);
-        self.sessions = new.sessions;
+        (self.revision, self.sessions) = (new.revision, new.sessions);
         Ok(())
     }
 }
