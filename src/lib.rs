@@ -67,6 +67,7 @@ mod task;
 mod time;
 mod user_system;
 mod version;
+mod warning;
 
 pub use adapter::{Adapter, Claim, Looker, Node, Session, Wanted};
 pub use analysis::judge::Results;

@@ -34,6 +34,7 @@ pub(crate) mod pacing;
 pub mod plan;
 pub(crate) mod recovery;
 pub(crate) mod registry;
+pub(crate) mod retention;
 mod roles;
 pub(crate) mod rounds;
 pub(crate) mod system;

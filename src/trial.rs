@@ -6,6 +6,7 @@
 
 pub(crate) mod ask;
 pub mod doctor;
+mod expiry;
 pub(crate) mod helper;
 pub(crate) mod images;
 pub(crate) mod kubernetes;

@@ -258,8 +258,8 @@ impl Definition for UserSystem {
         self.0.deduplicates()
     }
 
-    fn warnings(&self, test: &Test) -> Vec<String> {
-        self.0.warnings(&test.into())
+    fn warnings(&self, test: &Test) -> Vec<crate::warning::Warning> {
+        self.0.warnings(&test.into()).into_iter().map(crate::warning::Warning::less_coverage).collect()
     }
 
     fn adapter(&self, run: &RunContext) -> Arc<dyn Adapter> {

@@ -156,6 +156,13 @@ const BANS: &[Ban] = &[
         allowed: &[],
     },
     Ban {
+        rule: "every warning of a run has a kind",
+        within: &["src/runner", "src/trial", "src/analysis"],
+        except: &["src/analysis/judge.rs"],
+        banned: &["record.warnings"],
+        allowed: &[],
+    },
+    Ban {
         rule: "only the journal makes numbered events",
         within: &["src"],
         except: &["src/runner/journal.rs"],

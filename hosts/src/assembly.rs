@@ -63,6 +63,7 @@ pub struct Assembly {
     away: members::Away,
     /// Whether a power failure undid writes that a call unknown to the disk may have synced.
     may_miss_syncs: AtomicBool,
+    shutdown_crashes: parking_lot::Mutex<std::collections::BTreeSet<(NodeName, &'static str)>>,
     /// The node of each process group that has been started.
     process_groups: parking_lot::Mutex<Map<i32, usize>>,
     /// The tasks that apply the nodes' restart policies.
@@ -79,6 +80,7 @@ impl Assembly {
             behind: None,
             away: Default::default(),
             may_miss_syncs: AtomicBool::new(false),
+            shutdown_crashes: Default::default(),
             process_groups: Default::default(),
             supervisors: Default::default(),
             p: parts,
@@ -224,7 +226,14 @@ impl Cluster for Assembly {
     }
 
     async fn stop(&self, node: &NodeName) -> Result<(), ClusterError> {
-        on("stop", node, self.p.processes.stop(self.index("stop", node)?).await)
+        let i = self.index("stop", node)?;
+        let was_dead = matches!(self.p.processes.state(i).await, NodeState::Dead(_));
+        on("stop", node, self.p.processes.stop(i).await)?;
+        if !was_dead && let NodeState::Dead(how) = self.p.processes.state(i).await {
+            let crash = crate::Ending::parse(&how).fatal_signal().map(|signal| (node.clone(), signal));
+            self.shutdown_crashes.lock().extend(crash);
+        }
+        Ok(())
     }
 
     async fn pause(&self, node: &NodeName) -> Result<(), ClusterError> {
@@ -474,6 +483,10 @@ impl TestedCluster for Assembly {
 
     fn refused_io_uring(&self) -> bool {
         self.p.processes.refused_io_uring()
+    }
+
+    fn take_shutdown_crashes(&self) -> Vec<(NodeName, &'static str)> {
+        std::mem::take(&mut *self.shutdown_crashes.lock()).into_iter().collect()
     }
 
     fn warnings(&self) -> Vec<String> {

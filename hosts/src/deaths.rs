@@ -76,7 +76,7 @@ impl Ending {
     }
 
     /// Reads the form in which agents and engines report it; see [`crate::program::ended`].
-    fn parse(how: &str) -> Ending {
+    pub(crate) fn parse(how: &str) -> Ending {
         let after = |prefix| how.strip_prefix(prefix)?.split([',', ':', ';']).next()?.parse().ok();
         let signal = after("killed by signal ").map(Ending::Signal);
         signal.or(after("exit code ").map(Ending::Code)).unwrap_or(Ending::Other)

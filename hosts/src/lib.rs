@@ -164,6 +164,11 @@ pub trait TestedCluster: Cluster {
     fn refused_io_uring(&self) -> bool {
         false
     }
+    /// The nodes that have died of a fatal signal while they were being stopped, since the last call, with that signal.
+    #[doc(hidden)]
+    fn take_shutdown_crashes(&self) -> Vec<(nemesis::NodeName, &'static str)> {
+        vec![]
+    }
     /// What happened differently from the plan without making the run inconclusive.
     fn warnings(&self) -> Vec<String> {
         vec![]

@@ -23,6 +23,12 @@ pub(crate) struct Exchange {
     /// Why the operation failed, if that changes how its client goes on.
     pub(crate) refusal: Option<Refusal>,
     pub(crate) corruption: Option<Corruption>,
+    /// Why a response that reported success gave no result.
+    pub(crate) uninterpretable: Option<String>,
+    /// Whether the response ended with its connection and named no length, so that it may be incomplete.
+    pub(crate) is_unframed: bool,
+    /// Whether the response reports a timeout or a rate limit.
+    pub(crate) reports_overload: bool,
 }
 
 /// What the status of an HTTP or gRPC response says.
@@ -131,6 +137,24 @@ pub(crate) fn refused(kind: Refusal) {
 /// Notes [`Exchange::corruption`].
 pub(crate) fn met(corruption: Corruption) {
     let _ = CURRENT.try_with(|current| current.borrow_mut().corruption = Some(corruption));
+}
+
+/// Notes [`Exchange::uninterpretable`], and returns the reason.
+pub(crate) fn uninterpretable(why: String) -> String {
+    let _ = CURRENT.try_with(|current| current.borrow_mut().uninterpretable = Some(cut(&why)));
+    why
+}
+
+/// Notes [`Exchange::is_unframed`] and [`Exchange::reports_overload`].
+pub(crate) fn describe(is_unframed: bool, reports_overload: bool) {
+    let _ = CURRENT.try_with(|current| {
+        let mut current = current.borrow_mut();
+        // It stays that of an uninterpretable response, whatever a retry gets.
+        if current.uninterpretable.is_none() {
+            current.is_unframed = is_unframed;
+        }
+        current.reports_overload = reports_overload;
+    });
 }
 
 /// Notes what an inner [`capture`] has returned.

@@ -1,6 +1,7 @@
 //! What a system may observe of its run, and contribute to it, apart from operations.
 
 use super::life_cycle::{Action, AgreementProbe};
+use crate::warning::Warning;
 use async_trait::async_trait;
 use checkers::{Mop, Op, transactions::predicate};
 use hosts::{Node, TestedCluster};
@@ -29,9 +30,9 @@ pub(crate) trait RunHooks: Send + Sync {
     /// A fault of this kind has reached a phase: `start`, `started`, `stop` or `stopped`.
     fn on_fault(&self, _kind: &str, _phase: &'static str) {}
 
-    /// A warning for the report, once the load has ended.
-    fn warning(&self) -> Option<String> {
-        None
+    /// Warnings for the report, once the load has ended.
+    fn warnings(&self) -> Vec<Warning> {
+        Vec::new()
     }
 
     /// Why a kind of operation has only ever timed out, if the client knows more than that.
@@ -93,8 +94,8 @@ pub(crate) trait RunHooks: Send + Sync {
     }
 
     /// What the clients have seen of the system, and the history does not show, that speaks against a pass.
-    fn doubt(&self) -> Option<String> {
-        None
+    fn doubts(&self) -> Vec<String> {
+        Vec::new()
     }
 
     /// The keys whose reads have returned only a part of a list, with what to change in the test.

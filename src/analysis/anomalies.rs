@@ -29,7 +29,12 @@ pub(crate) fn names(test: &Test) -> Option<Vec<&str>> {
             .chain(durability::CHECKERS)
             .chain(BUILT_IN.split(' ')),
     );
-    all.extend([recovery::NAME, recovery::CRASHED, recovery::DOES_NOT_RECOVER]);
+    all.extend([
+        recovery::NAME,
+        recovery::CRASHED,
+        recovery::DOES_NOT_RECOVER,
+        recovery::LOST_PRELOADED_DATA,
+    ]);
     all.extend([super::integrity::NAME, Corruption::REPORTED, Corruption::UNDECODABLE]);
     predicate::anomalies().for_each(|name| all.push(name));
     Some(all)

@@ -21,6 +21,7 @@ use crate::{
         eventual::{self, Eventual},
         invariant::Invariants,
     },
+    runner::doubt::{Cause, Doubt},
     runner::{
         executed,
         journal::Book,
@@ -36,6 +37,7 @@ use crate::{
         plan::RunPlan,
     },
     sort::CompactSort,
+    warning::Warning,
 };
 use anyhow::{Context, Result};
 use checkers::{
@@ -412,6 +414,9 @@ pub(crate) fn check_stored(
     let mut of_program = plan.scenario.check_command().map(check_program);
     let of_results = assessed.iter_mut().take(of_test).chain(&mut of_program);
     let mistake = super::partial_reads::withdraw(of_results, &notes.partial_reads, &operations);
+    for verdict in assessed.iter_mut().take(of_test).chain(&mut of_program) {
+        super::expiry::withdraw(verdict, notes, &operations);
+    }
     let all = verdicts.into_iter().chain(assessed).chain(of_program);
     let mut checkers: Map<String, Verdict> = all.map(|verdict| (verdict.checker.clone(), verdict)).collect();
     if let Some(verdict) = checkers.get_mut(errors::CHECKER) {
@@ -433,17 +438,27 @@ pub(crate) fn check_stored(
         let verdict = check_within(&objectives::latency(plan), &history, bounds);
         checkers.insert(verdict.checker.clone(), verdict);
     }
-    record.warnings.extend(notes.settling.arrival_in_words());
-    record.warnings.extend(plan.caveats.iter().cloned().chain(leader_never_replaced(plan, &record)));
+    let mut warnings = notes.warnings.clone();
+    warnings.extend(notes.settling.arrival_in_words().map(Warning::information));
+    warnings.extend(plan.caveats.iter().cloned());
+    warnings.extend(leader_never_replaced(plan, &record).map(Warning::less_coverage));
     let objectives = objectives::of_test(&plan.scenario, &checkers, &record);
     checkers.extend(objectives.map(|verdict| (verdict.checker.clone(), verdict)));
-    let has_not_recovered = throughput::judge(plan, &mut record, notes, &mut checkers);
+    let has_not_recovered = throughput::judge(plan, &record, notes, &mut checkers, &mut warnings);
     if has_not_recovered || plan.has_surge() && checkers.values().any(verdict::is_missed) {
         let restated = guards.extract_if(.., |guard| throughput::restates_miss(guard, plan, &record, notes));
-        let restated = Vec::from_iter(restated.map(|guard| guard.message));
-        record.warnings.extend(restated);
+        warnings.extend(restated.map(|guard| Warning::information(guard.message)));
+    }
+    match &notes.raised_errors {
+        Some(what) if checkers.values().any(verdict::is_missed) => warnings.push(Warning::information(what)),
+        Some(what) => guards.push(Guard::of_doubt(&Doubt::new(Cause::System, what))),
+        None => {}
     }
     let mut of_guards = Guard::verdict(&guards);
+    if !warnings.is_empty() {
+        of_guards.stats.insert(Warning::STAT.to_owned(), serde_json::to_value(&warnings)?);
+    }
+    record.warnings.extend(warnings.into_iter().map(|warning| warning.message));
     if notes.settling != Settling::default() {
         of_guards.stats.insert(Settling::STAT.to_owned(), serde_json::to_value(notes.settling)?);
     }

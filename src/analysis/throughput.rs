@@ -19,6 +19,7 @@ use crate::{
         record::Record,
     },
     scenario::plan::RunPlan,
+    warning::Warning,
 };
 use checkers::{Anomaly, Validity, Verdict, properties::DOUBTS};
 use counts::{Load, Ticks};
@@ -44,7 +45,7 @@ struct Fault {
 struct Findings {
     misses: Vec<Anomaly>,
     doubts: Vec<String>,
-    warnings: Vec<String>,
+    warnings: Vec<Warning>,
 }
 
 impl Findings {
@@ -65,9 +66,10 @@ pub(crate) fn stored(verdicts: &Map<String, Verdict>) -> Vec<Dip> {
 /// Adds the figures and the missed objectives to the verdicts. Returns whether it has found any such miss.
 pub(super) fn judge(
     plan: &RunPlan,
-    record: &mut Record,
+    record: &Record,
     notes: &Notes,
     verdicts: &mut Map<String, Verdict>,
+    all_warnings: &mut Vec<Warning>,
 ) -> bool {
     let Some(verdict) = verdicts.get_mut(CHECKER) else { return false };
     let mut findings = Findings::default();
@@ -83,7 +85,7 @@ pub(super) fn judge(
     }
     let Findings { misses, doubts, warnings } = findings;
     let is_missed = !misses.is_empty();
-    record.warnings.extend(warnings);
+    all_warnings.extend(warnings);
     let Some(reason) = misses.first().map(|miss| &miss.message).or(doubts.first()) else { return false };
     verdict.reason = Some(verdict.reason.take().map_or(reason.clone(), |other| format!("{other}; {reason}")));
     if is_missed {

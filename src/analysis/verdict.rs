@@ -8,8 +8,15 @@ use super::{
     judge, objectives, recovery, restarts, triggers,
 };
 use crate::{
-    runner::{notes::Notes, record::Record},
-    scenario::{claims::LINEARIZABLE, plan::RunPlan},
+    runner::{
+        doubt::{Cause, Doubt},
+        notes::Notes,
+        record::Record,
+    },
+    scenario::{
+        claims::{self, LINEARIZABLE},
+        plan::RunPlan,
+    },
 };
 use anyhow::Result;
 use checkers::{Checker, Operation, Validity, Verdict, properties::DOUBTS};
@@ -41,9 +48,10 @@ pub(crate) fn assess(
         .extend(plan.scenario.isolation_claim().into_iter().flat_map(|it| durability::objections(it, check)));
     verdicts.extend(record.inside.clone());
     verdicts.extend(restarts::verdict(&record.failed_restarts));
-    verdicts.extend(recovery::verdict(record));
+    verdicts.extend(recovery::verdict(record, notes));
     verdicts.extend(super::integrity::verdict(&notes.corruption, operations));
-    let doubts = notes.doubts.iter().map(Guard::of_doubt);
+    let unchecked = claims::unchecked(&plan.scenario).map(|why| Doubt::new(Cause::Tester, why));
+    let doubts = notes.doubts.iter().chain(&unchecked).map(Guard::of_doubt);
     if plan.scenario.recover_from.is_some() {
         // Such a run has no load of its own, and makes it a trouble if it cannot read or write.
         return Ok(Assessment { verdicts, guards: guards::of_record(record, doubts.collect()) });

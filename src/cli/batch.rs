@@ -14,6 +14,7 @@ use crate::{
     exit,
     report::{columns::paragraph, junit, markdown::list},
     shards::record::word,
+    sort::CompactSort,
 };
 use anyhow::Result;
 use quick_junit::TestSuite;
@@ -52,11 +53,24 @@ pub(super) fn suite(run: &RunSummary, results: Option<&Results>) -> TestSuite {
     junit::suite_of(&results.ok_or_else(|| (run.title(), &*run.reason)))
 }
 
-/// The warnings that every run with results has.
-fn shared_warnings(all: &[RunSummary]) -> impl Iterator<Item = &String> {
-    let made = || all.iter().filter(|run| run.folder.is_some());
-    let first = made().take(1).flat_map(|run| &run.warnings);
-    first.filter(move |warning| made().all(|run| run.warnings.contains(warning)))
+/// The warnings of all runs, the most frequent first. One that only some runs have says how many.
+fn warnings(all: &[RunSummary]) -> Vec<String> {
+    const MOST: usize = 10;
+    let (made, mut counts) = (Vec::from_iter(all.iter().filter(|run| run.folder.is_some())), Vec::new());
+    for warning in made.iter().flat_map(|run| &run.warnings) {
+        if counts.iter().all(|(known, _)| *known != warning) {
+            counts.push((warning, made.iter().filter(|run| run.warnings.contains(warning)).count()));
+        }
+    }
+    counts.compact_sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    let shown = MOST.max(counts.partition_point(|(_, count)| *count == made.len()));
+    let words = |(warning, count): &(&String, usize)| match *count == made.len() {
+        true => (*warning).clone(),
+        false => format!("{warning} (in {count} of {} runs)", made.len()),
+    };
+    let more = (counts.len() > shown)
+        .then(|| format!("{} more are in the results of the runs", counts.len() - shown));
+    counts.iter().take(shown).map(words).chain(more).collect()
 }
 
 /// All runs in a few lines; those that are not valid with the command that runs them again.
@@ -68,7 +82,7 @@ pub(super) fn summarise(all: &[RunSummary], unit: &str) -> String {
         codes.into_iter().map(|code| (count(code), word(code).to_lowercase())).filter(|(n, _)| *n > 0);
     out += &counted.map(|(n, word)| format!("{n} {word}")).collect::<Vec<_>>().join(", ");
     out.push('\n');
-    out.extend(shared_warnings(all).map(|warning| format!("warning: {warning}\n")));
+    out.extend(warnings(all).into_iter().map(|warning| format!("warning: {warning}\n")));
     for row in all.iter().filter(|row| row.exit_code != exit::VALID) {
         let said = format!("{}: {}", row.title(), row.reason);
         out += &format!("\n{}", paragraph(&said, &format!("  {:8} ", word(row.exit_code)), "           "));
@@ -89,7 +103,7 @@ fn markdown(all: &[RunSummary]) -> String {
         let (word, test, reason) = (word(row.exit_code), &row.name, cell(&row.reason));
         let _ = writeln!(out, "| {word} | {test} | {seed} | {reason} | {} |", again.join(" "));
     }
-    let warnings = list(shared_warnings(all).map(|warning| format!("Warning: {warning}.")));
+    let warnings = list(warnings(all).into_iter().map(|warning| format!("Warning: {warning}.")));
     if warnings.is_empty() { out } else { format!("{out}\n{warnings}") }
 }
 

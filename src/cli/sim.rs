@@ -188,7 +188,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
             "valid": summary.validity(), "schema": 1, "test": scenario.name, "first_seed": seeds.start(),
             "last_seed": seeds.end(), "seeds": summary.seeds, "simulated_ns": summary.simulated_ns,
             "operations": summary.operations, "faults": summary.faults, "guards": guards,
-            "warnings": plan.caveats, "failure": failure,
+            "warnings": Vec::from_iter(plan.caveats.iter().map(ToString::to_string)), "failure": failure,
         });
         outln!("{document}");
     } else {
@@ -246,7 +246,7 @@ pub(super) fn simulable(test: Test) -> anyhow::Result<Test> {
         return Err(Refused(mistake).into());
     }
     let plan = RunPlan::new(&test, 1)?;
-    plan.caveats.iter().cloned().for_each(notice);
+    plan.caveats.iter().map(ToString::to_string).for_each(notice);
     sim::unsupported(&plan).map_or(Ok(test), |why| Err(Refused(why).into()))
 }
 

@@ -56,7 +56,7 @@ impl From<&TestPlan> for RunPlan {
             schedule,
             clients,
             stretched,
-            caveats,
+            caveats: caveats.into_iter().map(crate::warning::Warning::less_coverage).collect(),
             adaptation: None,
             for_leader: Default::default(),
         }
@@ -79,7 +79,7 @@ impl TestPlan {
             full_schedule: schedule,
             clients,
             stretched,
-            caveats,
+            caveats: caveats.into_iter().map(|warning| warning.message).collect(),
         })
     }
 

@@ -60,5 +60,7 @@ pub async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
         ..plain
     };
     let record = runner::run::run(&trial, progress).await?;
-    Ok(Record { troubles: trial.take_notes().troubles().collect(), ..record })
+    let notes = trial.take_notes();
+    let troubles = notes.troubles().chain(notes.raised_errors.clone()).collect();
+    Ok(Record { troubles, warnings: notes.warnings.into_iter().map(|it| it.message).collect(), ..record })
 }

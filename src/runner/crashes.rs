@@ -24,6 +24,9 @@ use std::{
     time::Duration,
 };
 
+/// How many nanoseconds may pass until an exit is noticed.
+const NOTICED_WITHIN: u64 = 2_500_000_000;
+
 /// A node that died of an error of its own.
 #[derive(Clone, Debug)]
 pub struct Crash {
@@ -93,17 +96,20 @@ impl ExitWatch {
         let mut faults = self.faults.lock();
         match (notice.phase, faults.iter_mut().rfind(|(step, _)| *step == notice.step)) {
             ("start", _) => faults.push((notice.step, self.clock.now()..u64::MAX)),
-            ("stopped", Some((_, time))) => time.end = self.clock.now() + AFTERMATH,
+            ("stopped", Some((_, time))) => time.end = self.clock.now(),
             _ => {}
         }
     }
 
-    /// Whether a node that relies on its restart policy had a reason for an exit that is no crash: it has finished, or
-    /// another node may have been away. That is so around a fault, and before `unsettled_ns`.
-    pub(super) fn is_routine(&self, at_ns: u64, exit: &Exit, unsettled_ns: u64) -> bool {
-        let is_disturbed =
-            at_ns < unsettled_ns || self.faults.lock().iter().any(|(_, time)| time.contains(&at_ns));
-        exit.is_restarted && (exit.ending == Ending::Code(0) || exit.ending.is_own_code() && is_disturbed)
+    /// Whether a fault was in force, or a node exited, during an operation.
+    pub(super) fn was_disturbed(&self, during: &Range<u64>) -> bool {
+        self.faults.lock().iter().any(|(_, time)| time.start <= during.end && during.start <= time.end)
+            || self.all().iter().any(|(at_ns, _)| (during.start..during.end + NOTICED_WITHIN).contains(at_ns))
+    }
+
+    /// When each fault began, and when it had been healed.
+    pub(super) fn fault_times(&self) -> Vec<Range<u64>> {
+        self.faults.lock().iter().map(|(_, time)| time.clone()).collect()
     }
 
     /// When the run's clock started, by [`time::now`].
@@ -138,6 +144,23 @@ fn probation(failures: &[u64]) -> u64 {
     // The exits during set-up have no time.
     let life = if let [.., before @ 1..=u64::MAX, last] = failures { last - before } else { 0 };
     (life + life / 4).clamp(hosts::STABLE_AFTER.as_nanos() as u64, LONGEST)
+}
+
+/// Whether a node that relies on its restart policy may have exited at `at_ns` because another node was away during
+/// some time. Afterwards that explains only the end of a process that has lived through it, and has not been serving
+/// since. `previous` is the node's last exit, and `served` its first success after a time.
+pub(super) fn explains_exit(
+    away: &Range<u64>,
+    at_ns: u64,
+    previous: u64,
+    served: impl Fn(u64) -> Option<u64>,
+) -> bool {
+    let since_return = at_ns.saturating_sub(away.end);
+    let has_served_long =
+        || served(away.end).is_some_and(|first| first + NOTICED_WITHIN + 500_000_000 < at_ns);
+    away.start <= at_ns
+        && (since_return <= NOTICED_WITHIN
+            || since_return <= AFTERMATH && previous <= away.end && !has_served_long())
 }
 
 /// What an exit means.
@@ -314,6 +337,24 @@ mod tests {
             ("my-own", Signal(6), "", "unclear"),
         ] {
             assert_eq!(meaning(fault, ending, log), expected, "{fault}, {ending:?}: {log}");
+        }
+    }
+
+    #[test]
+    fn a_fault_explains_only_the_exits_of_processes_that_it_has_met() {
+        for (at, previous, served, expected) in [
+            (2, 0, None, false),
+            (4, 3, None, true),
+            (6, 5, Some(5), true),
+            (12, 0, None, true),
+            (12, 0, Some(11), true),
+            (12, 0, Some(5), false),
+            (12, 7, None, false),
+            (16, 0, None, false),
+        ] {
+            let served = |_| served.map(|seconds: u64| seconds * SECOND);
+            let explains = explains_exit(&(3 * SECOND..5 * SECOND), at * SECOND, previous * SECOND, served);
+            assert_eq!(explains, expected, "at {at} s, after {previous} s");
         }
     }
 

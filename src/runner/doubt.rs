@@ -22,6 +22,8 @@ pub(crate) enum Outage {
     Exit(NodeName),
     /// It did not come up, or did not serve again after healing.
     Down,
+    /// A node crashed while it was shutting down.
+    Shutdown,
 }
 
 /// Something that went wrong in a run and makes a pass meaningless.

@@ -7,6 +7,7 @@
 //! A hang is a finding only if it recurs on a new cluster, which is the caller's job.
 
 mod strain;
+pub(super) mod unreadable;
 
 use super::{
     doubt::{Cause, Doubt, Outage},
@@ -45,6 +46,8 @@ const LOGS: usize = 3;
 pub struct Hang {
     /// What fails, with the nodes at which it does. Without nodes, it fails at all.
     pub(crate) failing: Vec<(Access, Vec<NodeName>)>,
+    /// The keys whose reads fail, if those of other keys succeed.
+    pub(crate) keys: Vec<i64>,
     /// Since when it fails, and when the last fault was healed.
     pub(crate) since_ns: u64,
     pub(crate) healed_ns: u64,
@@ -63,6 +66,9 @@ impl Hang {
         let at =
             |nodes: &[NodeName]| if nodes.is_empty() { "every node".to_owned() } else { nodes.join(", ") };
         match &self.failing[..] {
+            [(_, nodes)] if !self.keys.is_empty() => {
+                format!("reads of acknowledged data fail at {}", at(nodes))
+            }
             [(_, reading), (_, writing)] if reading == writing => {
                 format!("reads and writes fail at {}", at(reading))
             }
@@ -95,7 +101,7 @@ pub(super) async fn busy_machine(trial: &Trial, record: &Record) -> Option<Strin
 }
 
 /// How long a healed system may take to serve again.
-fn patience(trial: &Trial, record: &Record) -> Duration {
+pub(super) fn patience(trial: &Trial, record: &Record) -> Duration {
     let was_full = |fault: &Receipt<AnyKind>| {
         fault.effect.seen && IoError::named(fault.kind.name()).is_some_and(IoError::is_lack_of_space)
     };
@@ -109,14 +115,18 @@ pub(crate) fn patience_of(test: &crate::scenario::Test, set_up_ns: u64) -> Durat
     Duration::from_millis(ns / 1_000_000)
 }
 
+/// Whether the system must serve again after the faults of this run.
+fn applies(trial: &Trial, shared: &Shared, record: &Record) -> bool {
+    trial.plan.scenario.checks_hangs()
+        && !trial.defendant.is_simulated()
+        && shared.adapter.refuses_by_design().is_none()
+        && trial.excuses().are_tolerated(&record.all_faults())
+}
+
 /// Waits until the system serves what it served before the faults. Call it when they are all healed.
 /// Returns `None` also if nothing can be demanded, or a node has exited.
 pub(super) async fn examine(trial: &Trial, shared: &Shared, record: &Record) -> Option<Hang> {
-    let (test, faults) = (&trial.plan.scenario, record.all_faults());
-    let applies = test.checks_hangs()
-        && !trial.defendant.is_simulated()
-        && shared.adapter.refuses_by_design().is_none()
-        && trial.excuses().are_tolerated(&faults);
+    let faults = record.all_faults();
     let first = faults.iter().map(|fault| fault.start_ns).min().unwrap_or(u64::MAX);
     let duties = shared.service.lock().duties(shared.voters, first);
     let healed_ns = faults.iter().map(|fault| fault.end_ns).max().unwrap_or(record.load_end_ns);
@@ -124,7 +134,7 @@ pub(super) async fn examine(trial: &Trial, shared: &Shared, record: &Record) -> 
     let since = record.load_end_ns.saturating_sub(SECOND);
     let since = if faults.is_empty() { since } else { since.max(healed_ns) };
     let unmet = || shared.service.lock().unmet(&duties, since);
-    if !applies || unmet().is_empty() {
+    if !applies(trial, shared, record) || unmet().is_empty() {
         return None;
     }
     let (patience, mut strain) = (patience(trial, record), Strain::default());
@@ -186,6 +196,7 @@ pub(super) async fn examine(trial: &Trial, shared: &Shared, record: &Record) -> 
     let logs = logs(trial, &failing).await;
     Some(Hang {
         failing,
+        keys: Vec::new(),
         since_ns,
         healed_ns,
         waited: Span(patience),

@@ -38,7 +38,8 @@ impl KeyLayout {
         checked.copied().unwrap_or(self.rest + index - self.checked.len() as i64)
     }
 
-    fn index(&self, key: i64) -> i64 {
+    /// The generator's key for this key of the run.
+    pub(crate) fn index(&self, key: i64) -> i64 {
         let beyond = key - self.rest + self.checked.len() as i64;
         self.checked.binary_search(&key).map_or(beyond, |index| index as i64)
     }

@@ -1,20 +1,25 @@
 //! What a run finds out beyond its [`Record`](super::record::Record), which is a released struct and cannot grow.
 
 use super::{
-    doubt::Doubt, excuses::Returns, explanations::HarmlessLines, key_layout::KeyLayout, responses::Invocation,
+    doubt::Doubt, excuses::Returns, explanations::HarmlessLines, key_layout::KeyLayout,
+    responses::Invocation, run::preload::sample,
 };
-use crate::adapter::{
-    exchange::Corruption,
-    hooks::{ManualStart, PartialReads},
+use crate::{
+    adapter::{
+        exchange::Corruption,
+        hooks::{ManualStart, PartialReads},
+    },
+    warning::Warning,
 };
 use checkers::properties::{Ending, WaitBound, Waited};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Notes {
     /// In the order in which they arose.
     pub(crate) doubts: Vec<Doubt>,
+    pub(crate) warnings: Vec<Warning>,
     /// From the starts of this run that succeeded.
     pub(crate) harmless_lines: HarmlessLines,
     pub(crate) settling: Settling,
@@ -40,6 +45,16 @@ pub(crate) struct Notes {
     pub(crate) corruption: Vec<(Invocation, Corruption)>,
     /// How many keys have been preloaded.
     pub(crate) preloaded: i64,
+    /// What some of them held before the load, and what they lack after it.
+    pub(crate) preload_sample: Option<Arc<sample::Sample>>,
+    pub(crate) preload_loss: Option<sample::Loss>,
+    /// See [`Witnesses::vanished`](super::witnesses::Witnesses::vanished).
+    pub(crate) vanished: BTreeMap<i64, u64>,
+    /// Why those keys prove no loss.
+    pub(crate) expiry: Option<String>,
+    pub(crate) uninterpretable: super::uninterpretable::Uninterpretable,
+    /// What kept failing after healing. It is a doubt unless the run has missed an objective.
+    pub(crate) raised_errors: Option<String>,
     pub(crate) returns: Returns,
     /// The outcomes of the load over time, if it had faults.
     pub(crate) traffic: Option<super::traffic::Traffic>,

@@ -4,7 +4,7 @@
 //! does, and a finding is confirmed with it.
 
 use super::survey::Survey;
-use crate::scenario::{Test, pacing::Pacing, plan::RunPlan};
+use crate::scenario::{Test, pacing::Pacing, plan::RunPlan, retention::OldData};
 use hosts::images::Site;
 use nemesis::{FiredPoints, Span};
 use parking_lot::Mutex;
@@ -32,6 +32,14 @@ pub(crate) struct RunOptions {
     /// Whether a hang counts without a replay, because the caller repeats the run.
     pub(crate) skips_replay: bool,
     pub(crate) waits: Waits,
+    pub(crate) expiry_check: Option<Arc<ExpiryCheck>>,
+}
+
+/// Makes a run without faults show whether old data vanishes by itself.
+pub(crate) struct ExpiryCheck {
+    /// For how many nanoseconds its witnesses rest.
+    pub(crate) rest: u64,
+    pub(crate) vanished: Mutex<Vec<OldData>>,
 }
 
 /// How long a run waits for late effects.

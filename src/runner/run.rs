@@ -51,6 +51,7 @@ use crate::{
         worker::{self, Arrivals, Shared, declared::Sender},
     },
     scenario::plan::{RunPlan, stream},
+    warning::Warning,
 };
 use anyhow::{Result, anyhow};
 pub(crate) use faults::nemesis;
@@ -97,6 +98,7 @@ pub(crate) struct Earlier {
     pub(crate) samples: Vec<(checkers::Op, checkers::Ret)>,
     /// How many of those are from the first run.
     pub(crate) oldest_samples: usize,
+    pub(crate) preload_sample: Option<Arc<preload::sample::Sample>>,
     /// The keys of the first run.
     pub(crate) first_keys: KeyLayout,
 }
@@ -191,6 +193,10 @@ impl Trial {
         self.notes.lock().doubts.push(doubt);
     }
 
+    pub(crate) fn warn(&self, warning: Warning) {
+        self.notes.lock().warnings.push(warning);
+    }
+
     pub(super) fn excuses(&self) -> Excuses {
         let notes = self.notes.lock();
         let steps = notes.adapted.as_ref().map_or(&self.plan.schedule.steps, |adapted| &adapted.steps);
@@ -201,6 +207,10 @@ impl Trial {
     pub(crate) fn take_notes(&self) -> Notes {
         let mut notes = std::mem::take(&mut *self.notes.lock());
         notes.doubts = notes.doubts.into_iter().map(Doubt::without_secrets).collect();
+        notes.raised_errors = notes.raised_errors.map(|why| hosts::secrets::mask_message(&why).into_owned());
+        for Warning { message, .. } in &mut notes.warnings {
+            *message = hosts::secrets::mask_message(message).into_owned();
+        }
         notes
     }
 }
@@ -221,12 +231,13 @@ pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     let broken = if trial.tenancy == Tenancy::Sole { vec![] } else { trial.defendant.collect().await };
     // Before the teardown, which may end a node that others depend on.
     trial.defendant.deaths().await;
-    let classified = exit_watch.map(|watch| exits::classify(trial, &watch, &mut record)).unwrap_or_default();
+    let classified =
+        exit_watch.as_ref().map(|watch| exits::classify(trial, watch, &mut record)).unwrap_or_default();
     // The images of a recording must not show the clean-up.
     if trial.tenancy == Tenancy::Sole && trial.image.is_none() {
         let left = trial.hooks.clean_up(trial.defendant.members()).await;
         left.iter().filter(|_| !matches!(ended, Ok(Ok(())))).for_each(|left| errln!("warning: {left}"));
-        record.warnings.extend(left);
+        left.into_iter().for_each(|left| trial.warn(Warning::information(left)));
     }
     let left = if trial.tenancy == Tenancy::Sole { trial.defendant.tear_down().await } else { broken };
     if let Some(why) = trial.hooks.mistake().await {
@@ -251,9 +262,12 @@ pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
         trial.doubt(Doubt::new(cause, format!("the run ended early: {error:#}")));
     }
     trial.notes.lock().partial_reads = trial.hooks.partial_reads();
-    trial.hooks.doubt().into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::System, why)));
+    trial.hooks.doubts().into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::System, why)));
+    let may_be_cut = |during: &_| exit_watch.as_ref().is_none_or(|watch| watch.was_disturbed(during));
+    let uninterpretable = trial.notes.lock().uninterpretable.doubt(may_be_cut);
+    uninterpretable.into_iter().for_each(|doubt| trial.doubt(doubt));
     exits::note_doubts(trial, &classified, &mut record).await;
-    record.warnings.extend(trial.defendant.warnings());
+    trial.defendant.warnings().into_iter().for_each(|it| trial.warn(Warning::less_coverage(it)));
     left.into_iter().for_each(|left| trial.doubt(Doubt::new(Cause::Machine, left)));
     if trial.tenancy != Tenancy::Sole {
         trial.defendant.forget_run(classified.count);
@@ -271,7 +285,7 @@ async fn phases(
         return Ok(());
     };
     let load = load::apply(&run, connections, record).await?;
-    record.warnings.extend(keys::exhaustion(trial, &run.shared));
+    keys::exhaustion(trial, &run.shared).into_iter().for_each(|it| trial.warn(Warning::information(it)));
     healing::heal(&run, &load, record).await;
     closing::close(run, load, record).await;
     Ok(())
@@ -330,6 +344,10 @@ pub(crate) fn shared(trial: &Trial, journal: &Journal, clock: Clock) -> Shared {
             }
             Book::Memory(_) => None,
         },
+        // The rows of `predicate` are numbered within the lifetime of a key, so that cannot be used again.
+        watches_keys: !trial.plan.schedule.steps.is_empty()
+            && (declared.is_some() || trial.plan.scenario.has_built_in_workload())
+            && !trial.plan.scenario.workload().checkers().contains(&checkers::transactions::predicate::NAME),
         deduplicates: system.deduplicates(),
         value_size: trial.plan.scenario.workload.value_size,
         connect_timeout: start_up.max(load.op_timeout).0,

@@ -1,6 +1,6 @@
 //! What the nodes have served so far: who answers reads and writes, since when, and how fast. Pure.
 
-use super::{record::Stint, traffic::Traffic};
+use super::{record::Stint, shares::Shares, traffic::Traffic};
 use std::collections::BTreeMap;
 use workloads::Outcome;
 
@@ -45,6 +45,8 @@ pub(crate) struct Service {
     pub(super) writes: u64,
     /// Kept during a load that has faults.
     pub(super) traffic: Option<Traffic>,
+    pub(super) shares: Shares,
+    pub(super) stuck_keys: super::stuck_keys::StuckKeys,
     /// How many operations of each kind have failed in a conflict.
     pub(super) conflicts: BTreeMap<String, u64>,
     /// Whether the last operation of the load was answered, and had not waited for a client.

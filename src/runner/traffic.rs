@@ -13,7 +13,7 @@ const TICKS: u64 = 100_000;
 /// The tester has stalled if it wakes up later than this, in nanoseconds.
 pub(super) const STALL: u64 = 50_000_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fate {
     Succeeded,
     /// A conflict, or a refusal by design.
@@ -70,6 +70,16 @@ impl Traffic {
             counts.resize(counts.len().max(tick + 1), [0; 3]);
             counts[tick][fate as usize] += 1;
         }
+    }
+
+    /// When a node first served an operation that was sent at `since` or later.
+    pub(super) fn first_success(&self, node: usize, since: u64) -> Option<u64> {
+        let first = |series: &Series| {
+            (self.tick(since)..series.sent.len())
+                .find(|tick| series.sent[*tick][Fate::Succeeded as usize] > 0)
+        };
+        let tick = self.series.values().filter_map(|nodes| first(nodes.get(&node)?)).min()?;
+        Some(self.start_ns + tick as u64 * self.tick_ns)
     }
 
     pub(crate) fn note_stall(&mut self, during: Range<u64>) {

@@ -13,6 +13,7 @@ mod arrivals;
 mod client_loop;
 pub(crate) mod declared;
 mod final_reads;
+pub(crate) mod raised_errors;
 pub(crate) mod surge;
 
 use crate::{
@@ -27,9 +28,10 @@ use crate::{
     runner::{
         clock::Clock,
         journal::Journal,
+        key_layout::keys_of,
         responses::Responses,
         service::{Access, Service},
-        traffic::STALL,
+        traffic::{Fate, STALL},
     },
     time::{sleep, timeout},
 };
@@ -90,7 +92,9 @@ fn bounded(outcome: Outcome) -> Outcome {
     match outcome {
         Outcome::Ok(ret, _) if size_of_answer(&ret) > LARGEST_ANSWER => {
             let (size, most) = (size_of_answer(&ret) >> 20, LARGEST_ANSWER >> 20);
-            Outcome::Info(format!("the response has {size} MB; at most {most} MB are taken"))
+            Outcome::Info(exchange::uninterpretable(format!(
+                "the response has {size} MB; at most {most} MB are taken"
+            )))
         }
         Outcome::Ok(..) => outcome,
         Outcome::Fail(why) => Outcome::Fail(cut(why)),
@@ -157,6 +161,8 @@ pub struct Shared {
     pub(crate) clients: usize,
     /// Whether connecting a client starts a process.
     pub(crate) client_programs: bool,
+    /// Whether it is noted which keys no longer take writes.
+    pub(crate) watches_keys: bool,
     /// Whether clients retry by themselves.
     pub(crate) deduplicates: bool,
     /// Why a correct system refuses operations, if it does.
@@ -244,6 +250,15 @@ impl Shared {
         if is_read(op) || self.declared_reads.contains(&op.f()) { Access::Read } else { Access::Write }
     }
 
+    fn fate(&self, outcome: &Outcome, refusal: Option<Refusal>) -> Fate {
+        let is_by_design = refusal == Some(Refusal::Conflict) || self.refuses_by_design.is_some();
+        match outcome {
+            Outcome::Ok(..) => Fate::Succeeded,
+            Outcome::Fail(_) if is_by_design => Fate::Declined,
+            _ => Fate::Failed,
+        }
+    }
+
     /// [`Shared::ask`] with another timeout.
     pub(crate) async fn ask_within(
         &self,
@@ -269,8 +284,24 @@ impl Shared {
         let (node, phase) = (invoke.node.clone(), invoke.phase.clone());
         let call = self.journal.record(who, Kind::Invoke, op.clone(), None, invoke);
         let limit = self.sender.as_ref().map_or(limit, |sender| sender.deadline(&op, limit));
-        let (answer, mut exchange) = exchange::capture(timeout(limit, client.invoke(&op))).await;
-        let outcome = bounded(answer.unwrap_or_else(|| Outcome::Info(format!("timed out after {limit:?}"))));
+        self.arrivals.witnesses().into_iter().for_each(|mut witnesses| witnesses.sending(&op));
+        let invoked = async { timeout(limit, client.invoke(&op)).await.map(bounded) };
+        let (answer, mut exchange) = exchange::capture(invoked).await;
+        let outcome = answer.unwrap_or_else(|| Outcome::Info(format!("timed out after {limit:?}")));
+        if let Some(mut witnesses) = self.arrivals.witnesses() {
+            witnesses.ended(&op, &outcome, call..self.clock.now());
+        }
+        if self.watches_keys && self.access(&op) == Access::Write {
+            match outcome {
+                Outcome::Info(_) => self.service.lock().stuck_keys.failed(keys_of(&op)),
+                Outcome::Ok(..) => self.service.lock().stuck_keys.served(|| keys_of(&op)),
+                Outcome::Fail(_) => {}
+            }
+        }
+        if let Some(why) = exchange.uninterpretable.take() {
+            let (during, is_complete) = (call..self.clock.now(), !exchange.is_unframed);
+            self.notes.lock().uninterpretable.note(&op, why, during, is_complete);
+        }
         if let Some(rehearsal) = self.rehearsal.as_ref().filter(|_| phase.as_deref() == Some(WARM_UP)) {
             rehearsal.observe(&op, &outcome, &exchange);
         }

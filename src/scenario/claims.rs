@@ -94,6 +94,21 @@ pub(crate) fn unverified(s: &Test) -> Option<String> {
     })
 }
 
+/// The same, if a system can break the claim with the workload's own operations and pass: it is about their order, and
+/// the checkers only look for losses and duplicates. The claim of a built-in server covers all of its workloads.
+pub(crate) fn unchecked(s: &Test) -> Option<String> {
+    let claim = s.system.claims().filter(|_| s.system.has_own_claim() && !s.profile().any_workload)?;
+    let implies_order =
+        |model: ConsistencyModel| SEQUENTIAL.parse().is_ok_and(|weaker| model.implies(weaker));
+    let is_about_order = [SEQUENTIAL, REGULAR].iter().chain(&SESSION_GUARANTEES).any(|it| *it == claim)
+        || claim.parse().is_ok_and(implies_order);
+    let ignores_order = |checker: &&str| ["set-full", "total-queue", "final-counter"].contains(checker);
+    let checkers = s.workload().checkers();
+    let is_unchecked =
+        !checkers.is_empty() && checkers.iter().all(ignores_order) && s.extra_checkers().is_empty();
+    unverified(s).filter(|_| is_about_order && is_unchecked && s.check_command().is_none())
+}
+
 /// Refuses a claim in a test file if the workload would hold the system to more than it claims. One
 /// file serves several workloads, so an isolation level is accepted from a system with transactions.
 pub(super) fn mistake(s: &Test) -> Option<String> {

@@ -15,6 +15,7 @@ pub(super) mod turns;
 #[doc(hidden)]
 pub use crate::compat::plan::TestPlan;
 use crate::scenario::{Environment, NemesisSection, Test, claims, faults, rounds::aliases, triggers};
+use crate::warning::Warning;
 use adaptation::Adaptation;
 use anyhow::Result;
 use nemesis::{AnyFault, FaultKind, NodeName, Plan, Planned, Schedule, Span, Step};
@@ -43,7 +44,7 @@ pub(crate) struct RunPlan {
     /// The length of the leader faults that were stretched to outlast a failover, if any were.
     pub(crate) stretched: Option<Span>,
     /// Where the run differs from what was asked. Shown before the run and next to its verdict.
-    pub(crate) caveats: Vec<String>,
+    pub(crate) caveats: Vec<Warning>,
     /// How the run may deviate from `schedule`.
     pub(crate) adaptation: Option<Adaptation>,
     /// The kinds of fault that must hit the leader.
@@ -105,27 +106,27 @@ impl RunPlan {
     /// Decides a run.
     pub(crate) fn new(scenario: &Test, seed: u64) -> Result<RunPlan> {
         scenario.try_workload().map_err(anyhow::Error::msg)?;
-        let (faults, mut caveats) = faults::resolve(scenario).map_err(anyhow::Error::msg)?;
-        caveats.extend(scenario.context.unused_file.clone());
-        if scenario.system.has_own_claim() {
-            caveats.extend(claims::unverified(scenario));
+        let (faults, removed) = faults::resolve(scenario).map_err(anyhow::Error::msg)?;
+        let mut caveats = Vec::from_iter(removed.into_iter().map(Warning::less_coverage));
+        caveats.extend(scenario.context.unused_file.clone().map(Warning::information));
+        if scenario.system.has_own_claim() && claims::unchecked(scenario).is_none() {
+            caveats.extend(claims::unverified(scenario).map(Warning::less_coverage));
         }
         if scenario.is_attached() && scenario.system.has_changed_settings() {
-            caveats.push(
-                "the pods exist already, so the system's settings apply to its clients only".to_owned(),
-            );
+            caveats.push(Warning::information(
+                "the pods exist already, so the system's settings apply to its clients only",
+            ));
         } else if scenario.cluster.compose.is_some()
             && scenario.system.has_changed_settings()
             && !scenario.profile().configures_nodes_by_env
         {
-            caveats.push(
-                "the compose file starts the nodes, so the system's settings apply to its clients only"
-                    .to_owned(),
-            );
+            caveats.push(Warning::information(
+                "the compose file starts the nodes, so the system's settings apply to its clients only",
+            ));
         }
         caveats.extend(scenario.system.definition().warnings(scenario));
-        caveats.extend(faults::not_injected(scenario));
-        caveats.extend(scenario.lasting_changes(&faults));
+        caveats.extend(faults::not_injected(scenario).map(Warning::less_coverage));
+        caveats.extend(scenario.lasting_changes(&faults).into_iter().map(Warning::information));
         let adaptation = Adaptation::of(scenario, &faults);
         let mut plan = RunPlan { caveats, adaptation, ..RunPlan::with_any(scenario, faults, seed) };
         let failover = std::time::Duration::from_nanos(scenario.system.failover_ns());
@@ -235,7 +236,8 @@ impl RunPlan {
     /// What is known to stand in the way of a pass, or to be in vain, before anything is started.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let s = &self.scenario;
-        let mut all = self.caveats.clone();
+        let mut all = Vec::from_iter(self.caveats.iter().map(Warning::to_string));
+        all.extend(claims::unchecked(s).map(|why| why + ": this run cannot pass"));
         for kind in self.faults.kinds() {
             if !self.schedule.steps.iter().any(|step| step.fault.kind() == kind) {
                 all.push(format!(

@@ -86,7 +86,7 @@ pub(crate) trait Definition: Any + Send + Sync {
         false
     }
 
-    fn warnings(&self, _test: &Test) -> Vec<String> {
+    fn warnings(&self, _test: &Test) -> Vec<crate::warning::Warning> {
         Vec::new()
     }
 

@@ -75,6 +75,8 @@ pub(crate) struct Context {
     pub(crate) has_small_keys: Arc<std::sync::atomic::AtomicBool>,
     /// The same for the values that it takes for ids.
     pub(crate) has_small_values: Arc<std::sync::atomic::AtomicBool>,
+    /// What its runs have found out about the expiry of data.
+    pub(crate) retention: Arc<parking_lot::Mutex<super::retention::Retention>>,
     /// Its time limit, if the user has not given one. A built-in plan may then extend the load.
     pub(crate) default_time_limit: Option<nemesis::Span>,
     /// Whether a built-in plan keeps its times too, so that two runs can be compared.

@@ -50,6 +50,9 @@ pub(crate) struct WorkloadSection {
     /// How many keys outside the checked ones are written before the load.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) preload: Option<u32>,
+    /// How long the system keeps data that is not written again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) expires_after: Option<nemesis::Span>,
 }
 
 /// Read modes by their names.
@@ -84,6 +87,7 @@ impl Default for WorkloadSection {
             distribution: Distribution::default(),
             value_size: None,
             preload: None,
+            expires_after: None,
         }
     }
 }

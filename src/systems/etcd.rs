@@ -227,7 +227,8 @@ impl Member {
             self.access.tokens.lock().remove(&self.address);
         }
         match answer.status.as_u16() {
-            200 => serde_json::from_slice(&answer.body).map_err(|_| Outcome::Info(said())),
+            200 => serde_json::from_slice(&answer.body)
+                .map_err(|_| Outcome::Info(crate::adapter::exchange::uninterpretable(said()))),
             // What it refuses before it proposes anything. "request timed out" (503) is unknown.
             400 | 401 => Err(Outcome::Fail(said())),
             // As well "database space exceeded", which may come after the write.
@@ -261,7 +262,9 @@ impl Store for Member {
             let found = &answer["responses"][at]["response_range"]["kvs"][0];
             let Some(value) = found["value"].as_str() else { return Ok(Held::default()) };
             let text = STANDARD.decode(value).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-            let text = text.ok_or_else(|| Outcome::Info(format!("{value} was never written")))?;
+            let text = text.ok_or_else(|| {
+                Outcome::Info(crate::adapter::exchange::uninterpretable(format!("{value} was never written")))
+            })?;
             Ok(Held { text: Some(text), version: number(&found["mod_revision"]) })
         };
         (0..keys.len()).map(held).collect()

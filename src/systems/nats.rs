@@ -369,7 +369,9 @@ fn of_the_leader(message: &Json) -> Result<Held, Outcome> {
         (Some(bytes), Some(version)) => {
             Ok(Held { text: Some(String::from_utf8_lossy(&bytes).into_owned()), version })
         }
-        _ => Err(Outcome::Info(format!("{message} is not a message"))),
+        _ => Err(Outcome::Info(crate::adapter::exchange::uninterpretable(format!(
+            "{message} is not a message"
+        )))),
     }
 }
 
@@ -413,7 +415,11 @@ mod tests {
             let test = format!("system: {{name: nats, settings: {{reads: {reads}}}}}");
             let scenario = installed::parse("test.yaml", &test).unwrap();
             let caveats = crate::scenario::plan::RunPlan::new(&scenario, 1).unwrap().caveats;
-            assert_eq!(caveats.iter().any(|caveat| caveat.contains("is this test's")), warns, "{caveats:?}");
+            assert_eq!(
+                caveats.iter().any(|caveat| caveat.message.contains("is this test's")),
+                warns,
+                "{caveats:?}"
+            );
         }
     }
 }

@@ -270,7 +270,9 @@ impl Client for RedisClient {
                 Err(why) => return Outcome::Info(format!("WAIT failed: {why}")),
             }
         }
-        understood(op, reply).map_or_else(Outcome::Info, Outcome::ok)
+        understood(op, reply)
+            .map_err(crate::adapter::exchange::uninterpretable)
+            .map_or_else(Outcome::Info, Outcome::ok)
     }
 }
 

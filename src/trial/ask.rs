@@ -289,7 +289,8 @@ async fn ask(
                     );
                 }
                 let node = (nodes.len() - 1 - left) % shared.voters;
-                let sent = Sent { op, outcome, exchange, node, process: Some(number) };
+                let sent =
+                    Sent { op, outcome, exchange, node, process: Some(number), took: Default::default() };
                 all.push(Asked { trace, is_used, ..Asked::of(&sent) });
                 if !script.is_separate {
                     shared

@@ -1,7 +1,7 @@
 //! A run on real nodes: gets a cluster, runs the plan on it, and completes the record.
 
 use super::{
-    Options, Refused, blueprint, conclude, defendant, images, program, replay, reworded,
+    Options, Refused, blueprint, conclude, defendant, expiry, images, program, replay, reworded,
     standby::{self, Cluster, Standby},
     trial, warn,
 };
@@ -22,6 +22,7 @@ use crate::{
         run::{self, Earlier, Tenancy, Trial},
     },
     scenario::{existing, plan::RunPlan, system::Prepared},
+    warning::Warning,
 };
 use anyhow::{Context, Result, anyhow};
 use checkers::Header;
@@ -104,7 +105,7 @@ impl Run<'_> {
         let results = async {
             let mut record = record(&trial, &mut cluster, &store, &progress).await?;
             record.program = program;
-            record.warnings.extend(wrong_version);
+            wrong_version.into_iter().for_each(|it| trial.warn(Warning::information(it)));
             let mut plan = trial.plan.clone();
             if let Some(paced) = &record.paced {
                 plan.restate(paced);
@@ -123,10 +124,8 @@ impl Run<'_> {
                 }
                 hang.unconfirmed().into_iter().for_each(|doubt| trial.doubt(doubt));
             }
+            expiry::examine(&trial, &record, &store, options, &progress).await;
             tokio::task::spawn_blocking(|| drop(scrubber)).await?;
-            for text in &mut record.warnings {
-                *text = hosts::secrets::mask_message(text).into_owned();
-            }
             conclude(plan, store.clone(), record, trial.take_notes(), of_run.clone(), &progress).await
         };
         let results = results.await;
@@ -223,7 +222,8 @@ async fn record(trial: &Trial, cluster: &mut Cluster, store: &Store, progress: &
     let relocated = |message: &str| standby::relocated(message, &cluster.home, store);
     let (record, test) = (record.map_err(|error| reworded(error, relocated))?, &trial.plan.scenario);
     cluster.earlier = {
-        let Notes { doubts, harmless_lines, healed_at, samples, keys, .. } = &mut *trial.notes.lock();
+        let Notes { doubts, harmless_lines, healed_at, samples, keys, preload_sample, .. } =
+            &mut *trial.notes.lock();
         doubts.iter_mut().for_each(|doubt| doubt.message = relocated(&doubt.message));
         Earlier {
             runs: trial.earlier.runs + 1,
@@ -236,6 +236,7 @@ async fn record(trial: &Trial, cluster: &mut Cluster, store: &Store, progress: &
                 trial.earlier.oldest_samples
             },
             samples: std::mem::take(samples),
+            preload_sample: preload_sample.take().or(trial.earlier.preload_sample.clone()),
             first_keys: if trial.earlier.runs == 0 { keys.clone() } else { trial.earlier.first_keys.clone() },
         }
     };

@@ -4,6 +4,7 @@ mod applications;
 #[path = "../common/mod.rs"]
 mod common;
 mod defaults;
+mod evidence;
 mod exits;
 mod starting;
 

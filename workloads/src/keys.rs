@@ -26,6 +26,8 @@ pub struct Keys {
     /// The first key that must not be used.
     limit: i64,
     is_exhausted: bool,
+    /// The keys in use that are not picked for now.
+    resting: Vec<i64>,
 }
 
 impl Keys {
@@ -44,6 +46,7 @@ impl Keys {
             next_value,
             limit,
             is_exhausted,
+            resting: Vec::new(),
         }
     }
 
@@ -59,15 +62,30 @@ impl Keys {
         }
     }
 
-    /// A key for one more operation.
-    pub fn pick(&mut self, rng: &mut dyn Rng) -> i64 {
-        let at = match self.weights.last() {
+    fn draw_place(&self, rng: &mut dyn Rng) -> usize {
+        match self.weights.last() {
             None => rng.random_range(0..self.active.len()),
             Some(sum) => {
                 let drawn = rng.random::<f64>() * sum;
                 self.weights.partition_point(|weight| *weight < drawn)
             }
-        };
+        }
+    }
+
+    /// Leaves these keys out of [`Keys::pick`] while there are others, in place of those named before.
+    #[doc(hidden)]
+    pub fn rest(&mut self, keys: impl Iterator<Item = i64>) {
+        self.resting.clear();
+        self.resting.extend(keys);
+    }
+
+    /// A key for one more operation.
+    pub fn pick(&mut self, rng: &mut dyn Rng) -> i64 {
+        // A skewed distribution may hardly ever draw another key.
+        const DRAWS: usize = 16;
+        let draws = std::iter::repeat_with(|| self.draw_place(rng)).take(DRAWS);
+        let mut places = draws.chain(0..self.active.len());
+        let at = places.find(|at| !self.resting.contains(&self.active[*at].0)).unwrap_or(0);
         let (key, used) = &mut self.active[at];
         let picked = *key;
         *used = used.saturating_add(1);
@@ -103,6 +121,14 @@ impl Keys {
                 self.replace(at);
             }
         }
+    }
+
+    /// Uses only these keys from now on, also if they had been replaced. There must be at least one.
+    #[doc(hidden)]
+    pub fn confine(&mut self, keys: &[i64]) {
+        self.active = keys.iter().map(|key| (*key, 0)).collect();
+        self.places = keys.iter().copied().zip(0..).collect();
+        (self.weights, self.limit) = (Vec::new(), self.next_key);
     }
 
     /// Uses only the keys below `limit`. Once they are used up, those in use are no longer replaced.

@@ -1,4 +1,4 @@
-//! The outcomes of a load in any span of time, and the statistics that compare two spans.
+//! The outcomes of a load in any span of time.
 
 use super::Fault;
 use crate::{
@@ -8,22 +8,11 @@ use crate::{
     },
     scenario::plan::{RunPlan, stream},
 };
-use std::{collections::BTreeMap, iter::Sum, ops::Range};
+use std::{collections::BTreeMap, ops::Range};
+
+pub(super) use crate::runner::tally::{Tally, significant, surprise};
 
 pub(super) type Ticks = Range<usize>;
-
-/// The accepted probability that chance alone makes a run miss an objective.
-const FALSE_ALARMS: f64 = 0.001;
-
-/// The log-likelihood ratio that one of so many comparisons must reach, by the bounds of Chernoff and Bonferroni.
-pub(super) fn significant(comparisons: usize) -> f64 {
-    (comparisons.max(1) as f64 / FALSE_ALARMS).ln()
-}
-
-/// The log-likelihood ratio of a Poisson count against its expectation. Sums of it give the G-test.
-pub(super) fn surprise(seen: f64, expected: f64) -> f64 {
-    if seen > 0.0 { seen * (seen / expected).ln() - seen + expected } else { expected }
-}
 
 /// Divides a span into equal parts.
 pub(super) fn parts(span: &Ticks, count: usize) -> impl Iterator<Item = Ticks> + use<> {
@@ -34,49 +23,6 @@ pub(super) fn parts(span: &Ticks, count: usize) -> impl Iterator<Item = Ticks> +
 /// `first`, twice that, and so on, and finally `last`.
 pub(super) fn doubling(first: usize, last: usize) -> impl Iterator<Item = usize> {
     std::iter::successors(Some(first.max(1).min(last)), move |it| (*it < last).then(|| last.min(2 * it)))
-}
-
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Tally {
-    pub(super) ok: f64,
-    pub(super) declined: f64,
-    pub(super) failed: f64,
-}
-
-impl Tally {
-    pub(super) fn all(self) -> f64 {
-        self.served() + self.failed
-    }
-
-    pub(super) fn served(self) -> f64 {
-        self.ok + self.declined
-    }
-
-    /// The share that was served, which is 0 if there were no operations.
-    pub(super) fn share(self) -> f64 {
-        self.served() / self.all().max(f64::MIN_POSITIVE)
-    }
-
-    /// The evidence that its true share is not this one.
-    pub(super) fn against(self, share: f64) -> f64 {
-        surprise(self.served(), self.all() * share) + surprise(self.failed, self.all() * (1.0 - share))
-    }
-
-    /// The evidence that its true share is lower than that of `other`.
-    pub(super) fn below(self, other: Tally) -> f64 {
-        let pooled = [self, other].into_iter().sum::<Tally>().share();
-        if self.share() < other.share() { self.against(pooled) + other.against(pooled) } else { 0.0 }
-    }
-}
-
-impl Sum for Tally {
-    fn sum<I: Iterator<Item = Tally>>(all: I) -> Tally {
-        all.fold(Tally::default(), |a, b| Tally {
-            ok: a.ok + b.ok,
-            declined: a.declined + b.declined,
-            failed: a.failed + b.failed,
-        })
-    }
 }
 
 /// Running totals, from which the tally of any span follows in constant time.

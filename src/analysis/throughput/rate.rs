@@ -5,6 +5,7 @@ use super::{
     counts::{Load, Ticks, doubling, significant, surprise},
 };
 use crate::scenario::plan::RunPlan;
+use crate::warning::Warning;
 use nemesis::Span;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -76,7 +77,7 @@ pub(super) fn judge(plan: &RunPlan, load: &Load, findings: &mut Findings) -> Vec
         findings.doubts.extend((*wanted != Default::default()).then(|| why.to_owned()));
         return dips;
     };
-    findings.warnings.extend(rates.lowered_baseline().filter(|_| *wanted != Default::default()));
+    findings.doubts.extend(rates.lowered_baseline().filter(|_| *wanted != Default::default()));
     let faults = || load.faults.iter().zip(&dips);
     if let Some(limit) = wanted.max_drop {
         faults().for_each(|(fault, dip)| rates.judge_drop(fault, dip, limit, findings));
@@ -93,12 +94,17 @@ pub(super) fn judge(plan: &RunPlan, load: &Load, findings: &mut Findings) -> Vec
         if let Some((_, first)) = short.first() {
             // Random faults are bound to follow each other closely at times.
             let is_expected = !measured.is_empty() && !plan.faults.lanes.is_empty();
-            if is_expected { &mut findings.warnings } else { &mut findings.doubts }.push(format!(
+            let why = format!(
                 "too little fault-free load followed {} of {} heals to measure `throughput-within`, first when {}",
                 short.len(),
                 short.len() + measured.len(),
                 first.ended(),
-            ));
+            );
+            if is_expected {
+                findings.warnings.push(Warning::less_coverage(why))
+            } else {
+                findings.doubts.push(why)
+            }
         }
     }
     dips

@@ -4,7 +4,7 @@ use super::{
     Fault, Findings,
     counts::{Counts, Load, Tally, Ticks, doubling, parts, significant},
 };
-use crate::scenario::plan::RunPlan;
+use crate::{runner::tally::clearly_below, scenario::plan::RunPlan};
 use nemesis::FaultKind;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,12 +88,6 @@ pub(super) fn judge(plan: &RunPlan, load: &Load, findings: &mut Findings) {
             findings.miss(load, &late, "partial-recovery", message, details);
         }
     }
-}
-
-/// The level under which a share is clearly below `earlier`. An operation that fails by itself tends to drift, so
-/// its failures may also double.
-fn clearly_below(earlier: f64) -> f64 {
-    (0.9 * earlier - (1.0 - earlier)).max(earlier / 2.0)
 }
 
 impl Window<'_> {

@@ -64,7 +64,13 @@ impl Case {
         }
         (self.amend)(&mut traffic);
         let mut verdicts = Map::from([(CHECKER.to_owned(), Verdict::valid(CHECKER))]);
-        judge(plan, &mut record, &Notes { traffic: Some(traffic), ..Notes::default() }, &mut verdicts);
+        judge(
+            plan,
+            &record,
+            &Notes { traffic: Some(traffic), ..Notes::default() },
+            &mut verdicts,
+            &mut Vec::new(),
+        );
         (verdicts.get(CHECKER).unwrap().validity, stored(&verdicts))
     }
 

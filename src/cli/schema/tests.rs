@@ -40,7 +40,13 @@ fn all_known_tests_plans_and_systems_are_accepted() {
             && !path.ends_with("compose.yaml")
         {
             let text = std::fs::read_to_string(&path).unwrap();
-            let as_plan = || json!({"nemesis": serde_yaml::from_str::<Json>(&text).unwrap()}).to_string();
+            // A plan may name the faults that the test beside its directory declares.
+            let as_plan = || {
+                let test = std::fs::read_to_string(path.parent().unwrap().with_file_name("test.yaml"));
+                let mut test = test.map_or(json!({}), |test| serde_yaml::from_str::<Json>(&test).unwrap());
+                test["nemesis"] = serde_yaml::from_str(&text).unwrap();
+                test.to_string()
+            };
             assert_accepted(&if path.parent().unwrap().ends_with("plans") {
                 as_plan()
             } else {

@@ -27,6 +27,9 @@ workload:
       type: [integer, "null"]
       minimum: 0
       maximum: 10000000
+    expires-after:
+      description: How long the system keeps data that is not written again.
+      anyOf: [{$ref: "#/definitions/duration"}, {type: "null"}]
     value-size:
       description: Written values are strings of this many bytes, such as 256, 1kB or 4KiB.
       type: [integer, string, "null"]

@@ -33,6 +33,11 @@ impl Strain {
         }
     }
 
+    /// Returns after `more` time.
+    pub(super) async fn watch_for(&mut self, more: Duration) {
+        self.watch(self.waited + more).await;
+    }
+
     /// Why the machine may be the cause. `directory` is on the disk of the run.
     pub(super) async fn doubt(&self, record: &Record, directory: Option<&Path>) -> Option<String> {
         let load = record.load_end_ns.saturating_sub(record.load_start_ns);

@@ -15,6 +15,7 @@ use crate::{
         worker::Shared,
     },
     time,
+    warning::Warning,
 };
 use checkers::{
     Kind, Meta, Op, Process,
@@ -64,11 +65,7 @@ struct Round {
 
 impl Agreement {
     /// `None` if there are no replicas to compare. A declared probe that does not work is refused.
-    pub(super) async fn begin(
-        trial: &Trial,
-        shared: &Arc<Shared>,
-        warnings: &mut Vec<String>,
-    ) -> Result<Option<Arc<Self>>, Refused> {
+    pub(super) async fn begin(trial: &Trial, shared: &Arc<Shared>) -> Result<Option<Arc<Self>>, Refused> {
         let Some(probe) = trial.hooks.agreement() else { return Ok(None) };
         let covered = || trial.defendant.uncut().iter().filter(|node| probe.covers(node));
         let of_role =
@@ -77,11 +74,11 @@ impl Agreement {
             trial.plan.scenario.node_groups().into_iter().map(of_role).filter(|it| it.len() > 1),
         );
         if groups.is_empty() {
-            warnings.extend(
-                probe
-                    .is_declared()
-                    .then(|| "`agreement` is not checked, since there is only one replica".to_owned()),
-            );
+            if probe.is_declared() {
+                trial.warn(Warning::less_coverage(
+                    "`agreement` is not checked, since there is only one replica",
+                ));
+            }
             return Ok(None);
         }
         let names =

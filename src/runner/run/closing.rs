@@ -5,10 +5,13 @@ use super::{
     load::{Load, Observers},
     set_up::ActiveRun,
 };
-use crate::runner::{
-    doubt::{Cause, Doubt},
-    record::{LinkDelay, Record},
-    responses::Responses,
+use crate::{
+    runner::{
+        doubt::{Cause, Doubt},
+        record::{LinkDelay, Record},
+        responses::Responses,
+    },
+    warning::Warning,
 };
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -29,6 +32,16 @@ pub(super) async fn close(run: ActiveRun<'_>, load: Load, record: &mut Record) {
     }
     tasks.shutdown().await;
     record.leaders = std::mem::take(&mut *leaders.lock());
+    if let Some((vanished, has_missed)) =
+        shared.arrivals.witnesses().map(|it| (it.vanished(), it.has_missed_all_outages()))
+    {
+        trial.notes.lock().vanished = vanished;
+        if has_missed {
+            trial.warn(Warning::less_coverage(
+                "no key was known to hold a value when a node went down, so a loss could have gone unnoticed; use more `keys`",
+            ));
+        }
+    }
     record.arrived = shared.arrivals.arrived();
     record.dropped_arrivals = shared.arrivals.dropped();
     record.late_starts = shared.lateness.late.load(Relaxed);

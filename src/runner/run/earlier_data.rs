@@ -40,7 +40,10 @@ struct Allowed {
 pub(super) async fn check(trial: &Trial, shared: &Shared) {
     let (test, earlier) = (&trial.plan.scenario, &trial.earlier.samples);
     let has_failed = |notes: &Notes| !notes.doubts.is_empty() || notes.settling.given_up.is_some();
-    if trial.tenancy == Tenancy::Sole || has_failed(&trial.notes.lock()) {
+    if trial.tenancy == Tenancy::Sole
+        || test.workload.expires_after.is_some()
+        || has_failed(&trial.notes.lock())
+    {
         return;
     }
     let only_reads = |op: &Op| test.own_operations().map_or_else(|| is_read(op), |own| own.is_read(op.f()));
@@ -155,7 +158,7 @@ impl Allowed {
     }
 
     fn compare(self, new: &Ret, old: &Ret) -> Option<Difference> {
-        if values(new).iter().zip(values(old)).any(|(new, old)| lacks(new, old)) {
+        if lacks_any(new, old) {
             return Some(self.absence());
         }
         let is_same = match (new, old) {
@@ -168,6 +171,10 @@ impl Allowed {
         };
         (!is_same).then_some(Difference::Changed)
     }
+}
+
+pub(super) fn lacks_any(new: &Ret, old: &Ret) -> bool {
+    values(new).iter().zip(values(old)).any(|(new, old)| lacks(new, old))
 }
 
 /// A write of unknown outcome may still change a value, but it removes nothing.

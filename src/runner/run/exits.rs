@@ -3,7 +3,7 @@
 use super::{Tenancy, Trial};
 use crate::{
     runner::{
-        crashes::{Context, ExitWatch, Meaning},
+        crashes::{Context, ExitWatch, Meaning, explains_exit},
         doubt::{Cause, Doubt, Outage},
         excuses::AFTERMATH,
         explanations::{Evidence, HarmlessLines},
@@ -12,10 +12,11 @@ use crate::{
     },
     scenario::recovery::NodeAnomaly,
     time,
+    warning::Warning,
 };
 use hosts::{Exit, TestedCluster};
 use nemesis::NodeName;
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 /// The nodes whose exits need no further explanation.
 #[derive(Default)]
@@ -45,9 +46,20 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
         true => record.load_start_ns + 1,
         false => trial.earlier.healed_at.map_or(0, |at| (at + AFTERMATH).saturating_sub(watch.zero())),
     };
-    let mut unsettled_ns = settled_ns;
+    let (fault_times, traffic) = (watch.fault_times(), trial.notes.lock().traffic.clone());
+    // The times at which a node was away because it had exited.
+    let (mut outages, mut last_exits) = (Vec::<(&NodeName, Range<u64>)>::new(), BTreeMap::new());
     for (at_ns, exit) in &exits {
         let Exit { node, is_excused, .. } = exit;
+        let previous = last_exits.insert(node, *at_ns).unwrap_or(0);
+        let index = test.client_nodes().into_iter().position(|at| trial.plan.nodes[at] == *node);
+        let explains = |away| {
+            explains_exit(away, *at_ns, previous, |since| traffic.as_ref()?.first_success(index?, since))
+        };
+        let has_finished = exit.ending == hosts::Ending::Code(0);
+        let is_restarted = exit.is_restarted && exit.ending.is_own_code();
+        let is_disturbed = *at_ns < settled_ns || fault_times.iter().any(explains);
+        let follows_other = || outages.iter().any(|(other, away)| *other != node && explains(away));
         // What a node does at the starts that fail is part of that finding.
         let is_at_start = record
             .failed_restarts
@@ -60,7 +72,7 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
             Meaning::Deliberate => record.deliberate_exits.push(exit.clone()),
             _ if is_at_start || record.crashes.iter().any(|crash| crash.node == *node) => {}
             // Many programs panic if their database is not there yet, and rely on their restart policy.
-            Meaning::Crash(_) if is_new && *at_ns == 0 && watch.is_routine(0, exit, settled_ns) => {
+            Meaning::Crash(_) if is_new && *at_ns == 0 && is_restarted => {
                 by_policy.entry(node).or_default().push(exit);
                 record.deliberate_exits.push(exit.clone());
             }
@@ -71,11 +83,11 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
                 let message = format!("{node} exited ({how}) after a wipe or a change of members{log}");
                 failed_returns.entry(node).or_insert(message);
             }
-            Meaning::Unclear if watch.is_routine(*at_ns, exit, unsettled_ns) => {
+            Meaning::Unclear if is_restarted && (has_finished || is_disturbed || follows_other()) => {
                 by_policy.entry(node).or_default().push(exit);
                 // An exit that only another exit excuses must not excuse the next, or a crash loop would excuse itself.
-                if exit.ending != hosts::Ending::Code(0) && watch.is_routine(*at_ns, exit, settled_ns) {
-                    unsettled_ns = unsettled_ns.max(at_ns + AFTERMATH);
+                if !has_finished && is_disturbed {
+                    outages.push((node, *at_ns..at_ns + AFTERMATH / 2));
                 }
             }
             Meaning::Unclear => unclear.extend((!is_excused).then_some(node)),
@@ -88,13 +100,21 @@ pub(super) fn classify(trial: &Trial, watch: &ExitWatch, record: &mut Record) ->
     if trial.plan.faults.reads_messages() {
         let nodes = BTreeMap::from_iter(record.deliberate_exits.iter().map(|exit| (&exit.node, &exit.how)));
         let warning = |(node, how)| format!("{node} exited ({how}) after a fault, and was started again");
-        record.warnings.extend(nodes.into_iter().map(warning));
+        nodes.into_iter().map(warning).for_each(|it| trial.warn(Warning::information(it)));
     }
     for (node, all) in &by_policy {
         let times = if all.len() == 1 { "once".to_owned() } else { format!("{} times", all.len()) };
-        record
-            .warnings
-            .push(format!("{node} exited {times} ({}), and was restarted as its policy says", all[0].how));
+        let how = &all[0].how;
+        trial.warn(Warning::information(format!(
+            "{node} exited {times} ({how}), and was restarted as its policy says"
+        )));
+    }
+    for (node, signal) in trial.defendant.take_shutdown_crashes() {
+        let what = format!("{node} died of {signal} when it was asked to shut down");
+        match test.reports(NodeAnomaly::Crashed) && excuses.are_tolerated(&faults) {
+            true => trial.doubt(Doubt::of_outage(Cause::System, Outage::Shutdown, what)),
+            false => trial.warn(Warning::information(what)),
+        }
     }
     let restarted = record.deliberate_exits.iter().map(|it| &it.node).chain(by_policy.into_keys());
     let restarted = restarted.filter(|_| !record.lost_progress);

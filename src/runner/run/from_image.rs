@@ -81,10 +81,6 @@ pub(super) async fn phases(
     let shared = Arc::new(shared(trial, &journal, clock));
     let tape = if let Task::Record(recording) = &run.task { recording.tape.clone() } else { Tape::default() };
     let can_write = resume(trial, image, &shared, tape);
-    if !can_write {
-        let why = "the workload now draws other operations than when the image was recorded";
-        record.warnings.push(format!("nothing was written after the recovery: {why}"));
-    }
     record.faults = image.manifest.crashes.clone();
     record.load_start_ns = image.history.first().map_or(1, |first| first.time.max(1));
     record.load_end_ns = image.crash_ns().max(record.load_start_ns);
@@ -153,6 +149,10 @@ pub(super) async fn phases(
     let may_lag = matches!(run.task, Task::Record(_)) && (test.is_eventual() || test.allows_late_effects());
     if may_lag || record.interrupted || is_cut_short || !trial.notes.lock().doubts.is_empty() {
         worker::note_cut_short(&shared);
+    }
+    if !can_write {
+        let why = "the workload now draws other operations than when the image was recorded";
+        trial.doubt(Doubt::new(Cause::Tester, format!("nothing was written after the recovery: {why}")));
     }
     shared.responses.iter().for_each(Responses::flush);
     record.journal_failed = journal.failed();

@@ -3,14 +3,16 @@
 use super::{
     Trial, all_ready, earlier_data, exits, interrupted,
     load::{End, Load},
+    preload::sample,
     readiness::all_healthy,
     set_up::ActiveRun,
     settling::{loss_wait, note_awaited, read_final_state, wait_for_probes},
 };
 use crate::{
     runner::{
+        deviations,
         doubt::{Cause, Doubt, Outage},
-        fault_warnings, hangs,
+        hangs,
         journal::Book,
         progress::Progress,
         record::Record,
@@ -19,6 +21,7 @@ use crate::{
     },
     scenario::{bounds::Extensible, recovery::NodeAnomaly},
     time,
+    warning::Warning,
 };
 use checkers::{Kind, Meta, Op, Process, Validity, properties::Waited};
 use std::{sync::Arc, time::Duration};
@@ -28,8 +31,7 @@ pub(super) async fn heal(run: &ActiveRun<'_>, load: &Load, record: &mut Record) 
     let ActiveRun { trial, progress, shared, .. } = run;
     progress.phase("healing");
     run.note_returns();
-    record.warnings.extend(fault_warnings::of(&run.nemesis, trial.plan.nodes.len()));
-    record.warnings.extend(fault_warnings::of_actions(&trial.plan.scenario.actions(), &record.custom_faults));
+    deviations::note(trial, &run.nemesis, record);
     run.restart_logs.learn(trial, shared, &run.exits, record);
     let (errors, faults) = (run.nemesis.heal_everything().await, record.all_faults());
     if errors.is_empty() && !faults.iter().any(|fault| fault.unhealed) {
@@ -100,6 +102,8 @@ async fn aftermath(
             record.lost_progress = !failures.is_empty();
             if record.lost_progress {
                 note_lost_service(trial, failures).await;
+            } else {
+                note_raised_errors(trial, shared, record).await;
             }
         }
     }
@@ -109,7 +113,8 @@ async fn aftermath(
             return;
         }
         let _ = phase.send(Some(worker::FINAL));
-        return agreement(trial, progress, record).await;
+        agreement(trial, progress).await;
+        return sample::check(trial, shared, record).await;
     }
     let scenario = &trial.plan.scenario;
     let rest = scenario.workload().rest().max(scenario.profile().rest);
@@ -118,7 +123,24 @@ async fn aftermath(
         return trial.doubt(Doubt::new(Cause::System, why));
     }
     read_final_state(trial, progress, shared, record).await;
+    sample::check(trial, shared, record).await;
     earlier_data::check(trial, shared).await;
+}
+
+/// Notes it if clearly more operations keep failing than before the faults. An objective for that takes precedence.
+async fn note_raised_errors(trial: &Trial, shared: &Shared, record: &Record) {
+    let (test, faults) = (&trial.plan.scenario, record.all_faults());
+    let span = faults.iter().map(|it| it.start_ns).min().zip(faults.iter().map(|it| it.end_ns).max());
+    let applies = !trial.defendant.is_simulated() && test.objectives.availability.recover_within.is_none();
+    let Some((start, end)) = span.filter(|_| applies) else { return };
+    let (pace, is_search) =
+        ((test.load.rate, hangs::patience(trial, record)), trial.options.pacing.is_some());
+    let raised = match worker::raised_errors::examine(shared, start..end, pace, !is_search).await {
+        None => worker::raised_errors::examine_keys(shared, pace).await,
+        raised => raised,
+    };
+    trial.notes.lock().raised_errors =
+        raised.map(|what| format!("{what}; if it needs longer, raise `bounds.heal`"));
 }
 
 /// Sends every kind of operation until it succeeds, and says which did not. Watched replicas are spared
@@ -149,7 +171,7 @@ async fn note_lost_service(trial: &Trial, mut failures: Vec<String>) {
 /// Waits until replicas have converged, or have diverged for good, or the bound for final reads is
 /// up. What decides is the checker itself, on what was written down so far. If effects may be late,
 /// a violation is given all of `bounds.settle` to go away.
-async fn agreement(trial: &Trial, progress: &Progress, record: &mut Record) {
+async fn agreement(trial: &Trial, progress: &Progress) {
     let (started, mut limit) = (time::now(), trial.plan.scenario.bounds.final_reads.ns());
     let (least, bound) = loss_wait(trial).unzip();
     let mut pause = Duration::from_millis(200);
@@ -166,10 +188,10 @@ async fn agreement(trial: &Trial, progress: &Progress, record: &mut Record) {
             }
             (Some(Validity::Invalid), Some(_)) => {
                 let unchanged = trial.plan.scenario.bounds.stand_still.ns().min(waited);
-                let settling = &mut trial.notes.lock().settling;
-                settling.given_up = Some(Waited::new(false, waited, unchanged).with_bound(bound));
-                settling.awaited_ns = None;
-                return record.warnings.extend(settling.loss_in_words());
+                let notes = &mut *trial.notes.lock();
+                notes.settling.given_up = Some(Waited::new(false, waited, unchanged).with_bound(bound));
+                notes.settling.awaited_ns = None;
+                return notes.warnings.extend(notes.settling.loss_in_words().map(Warning::information));
             }
             (Some(Validity::Valid | Validity::Invalid), _) => {
                 let settling = &mut trial.notes.lock().settling;

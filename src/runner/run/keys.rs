@@ -277,7 +277,7 @@ pub(super) fn exhaustion(trial: &Trial, shared: &Shared) -> Option<String> {
 }
 
 /// If a claim allows old reads, only a register's final read can show a loss, and any write before it would hide that.
-fn retires_at_faults(test: &Test) -> bool {
+pub(super) fn retires_at_faults(test: &Test) -> bool {
     test.isolation_claim().is_some_and(|it| !it.forbids(Phenomenon::GSingleRealtime))
         && test.workload().checkers().contains(&"rw-register")
 }

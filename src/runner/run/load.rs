@@ -22,6 +22,7 @@ use crate::{
     },
     scenario::pacing::Paced,
     task,
+    warning::Warning,
 };
 use anyhow::{Context, Result};
 use futures_util::FutureExt;
@@ -126,8 +127,8 @@ pub(super) async fn apply(
     join_clients(trial, &mut clients, record).await;
     join_surges(trial, &surges, record).await;
     record.load_operations = completed(&shared.journal) - operations;
-    record.warnings.extend(trial.hooks.warning());
-    record.warnings.extend(refusal::unserved_node(trial, shared, &record.clients));
+    let unserved = refusal::unserved_node(trial, shared, &record.clients).map(Warning::less_coverage);
+    trial.hooks.warnings().into_iter().chain(unserved).for_each(|warning| trial.warn(warning));
     record.messages = trial.adapter.messages().zip(messages).map(|(after, before)| after - before);
     let load = Load { end, observers };
     note_faults(run, faults.await.context("the nemesis ended early")?, load.is_whole(), record);

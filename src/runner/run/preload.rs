@@ -1,6 +1,8 @@
-//! `workload.preload`: fills a new cluster with keys that the run does not check.
+//! `workload.preload`: fills a new cluster with keys that the load does not use.
 //!
 //! Maintenance on an empty store is over too quickly to meet a write or a fault. These writes are not in the history.
+
+pub(crate) mod sample;
 
 use super::{
     NoProgress, Tenancy, Trial,
@@ -33,12 +35,18 @@ struct Preloader<'a> {
     /// What shows that a key is empty, if it may hold a user's record.
     reads: Option<&'a Reads<'a>>,
     next_write: Mutex<Box<dyn FnMut(i64) -> Option<Op> + Send + 'a>>,
+    sampled: Mutex<sample::Writes>,
 }
 
-pub(crate) async fn preload(trial: &Trial, shared: &Shared, reads: Option<&Reads<'_>>) -> Result<()> {
+/// Returns a sample of its writes.
+pub(crate) async fn preload(
+    trial: &Trial,
+    shared: &Shared,
+    reads: Option<&Reads<'_>>,
+) -> Result<sample::Writes> {
     let count = trial.plan.scenario.workload.preload.unwrap_or(0);
     if count == 0 || trial.tenancy == Tenancy::Later {
-        return Ok(());
+        return Ok(sample::Writes::default());
     }
     let preloader = Preloader::new(trial, shared, count, reads);
     let write = async {
@@ -54,7 +62,8 @@ pub(crate) async fn preload(trial: &Trial, shared: &Shared, reads: Option<&Reads
     let stuck = |why| {
         NoProgress(format!("`preload` could not write a key for {limit}, after {done} of {count}: {why}"))
     };
-    Ok(written.map(drop).map_err(stuck)?)
+    written.map_err(stuck)?;
+    Ok(preloader.sampled.into_inner())
 }
 
 impl<'a> Preloader<'a> {
@@ -73,14 +82,20 @@ impl<'a> Preloader<'a> {
             let write = test.preloading_write(key).map(|(_, write)| write);
             write.or_else(|| (0..DRAWS).map(|_| generator.next(&asker, &mut rng)).find(writes_key))
         };
+        let workload = workload.unwrap_or(shared.workload);
         Preloader {
             trial,
             shared,
             keys: Mutex::new(FIRST_PRELOADED..FIRST_PRELOADED + i64::from(count)),
-            workload: workload.unwrap_or(shared.workload),
+            workload,
+            sampled: Mutex::new(sample::Writes { workload, began: time::now(), ..Default::default() }),
             reads,
             next_write: Mutex::new(Box::new(next_write)),
         }
+    }
+
+    fn is_sampled(&self, key: i64) -> bool {
+        sample::includes(key - FIRST_PRELOADED, self.trial.plan.scenario.workload.preload.unwrap_or(0).into())
     }
 
     /// Leaves the keys to [`Self::one_by_one`] if the system has no such request.
@@ -98,6 +113,9 @@ impl<'a> Preloader<'a> {
                 }
             }
             self.keys.lock().start = batch.end;
+            let sampled = batch.clone().filter(|key| self.is_sampled(*key));
+            let writes = sampled.filter_map(|key| Some(self.trial.plan.scenario.preloading_write(key)?.1));
+            self.sampled.lock().all.extend(writes);
             self.trial.notes.lock().preloaded += batch.end - first;
         }
         Ok(())
@@ -141,9 +159,18 @@ impl<'a> Preloader<'a> {
         };
         // A client program that is slow to start would be replaced after each timeout, and never get to write.
         let patience = shared.op_timeout.max(self.trial.plan.scenario.bounds.set_up.0 / 4);
-        match time::timeout(patience, client.invoke(&op)).await.ok_or("no response")? {
-            Outcome::Ok(..) => Ok(()),
-            Outcome::Fail(why) | Outcome::Info(why) => Err(why),
+        let outcome = time::timeout(patience, client.invoke(&op)).await;
+        let mut sampled = self.sampled.lock();
+        match outcome.unwrap_or_else(|| Outcome::Info("no response".to_owned())) {
+            Outcome::Ok(..) => {
+                sampled.all.extend(self.is_sampled(key).then_some(op));
+                Ok(())
+            }
+            Outcome::Fail(why) => Err(why),
+            Outcome::Info(why) => {
+                sampled.has_retries |= self.is_sampled(key);
+                Err(why)
+            }
         }
     }
 }

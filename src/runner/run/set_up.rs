@@ -7,7 +7,7 @@ use super::{
     faults::observed_nemesis,
     interrupted,
     keys::Allocator,
-    preload::preload,
+    preload::{preload, sample},
     replicas, shared, start,
     surveyor::Surveyor,
     warm_up,
@@ -24,10 +24,12 @@ use crate::{
         progress::Progress,
         record::Record,
         starts::{self, RestartLogs},
+        witnesses::Witnesses,
         worker::{self, Connection, Shared},
     },
     scenario::Environment,
     time,
+    warning::Warning,
 };
 use anyhow::{Result, anyhow};
 use checkers::Header;
@@ -117,18 +119,23 @@ pub(super) async fn prepare<'a>(
         watch.on_fault(notice);
         retire_keys(notice);
         survey.iter().for_each(|surveyor| surveyor.on_fault(notice));
-        if let Some(shared) = served.upgrade().filter(|_| notice.phase == "start")
-            && let Some(traffic) = &mut shared.service.lock().traffic
-        {
-            traffic.injections.entry(notice.step).or_insert(clock.now());
+        let Some(shared) = served.upgrade() else { return };
+        if let Some(mut witnesses) = shared.arrivals.witnesses() {
+            witnesses.on_fault(notice.step, &notice.kind, notice.phase, clock.now());
         }
-        if let Some(shared) = served.upgrade().filter(|_| excuses.awaits_return(notice)) {
-            shared.service.lock().await_returns(notice.step, clock.now());
+        let service = &mut *shared.service.lock();
+        if let Some(traffic) = service.traffic.as_mut().filter(|_| notice.phase == "start") {
+            traffic.injections.entry(notice.step).or_insert(clock.now());
+            service.shares.on_fault();
+            service.stuck_keys.on_fault();
+        }
+        if excuses.awaits_return(notice) {
+            service.await_returns(notice.step, clock.now());
         }
     });
     let probed_delay = nemesis.prepare().await?;
     progress.phase("warming up");
-    let (warnings, agreement, connections) = tokio::select! {
+    let (agreement, connections) = tokio::select! {
         biased;
         warm = warm_clients(trial, &shared) => {
             // Only a node that has served can crash.
@@ -145,7 +152,7 @@ pub(super) async fn prepare<'a>(
             return Ok(None);
         }
     };
-    record.warnings.extend(warnings);
+    keep_witnesses(trial, &shared);
     if trial.tenancy != Tenancy::Later {
         starts::learn_from_first(trial).await;
     }
@@ -164,6 +171,21 @@ pub(super) async fn prepare<'a>(
         _node_watchers,
     };
     Ok(Some((run, connections)))
+}
+
+/// A simulation has none: it checks the nodes' own state, and its seeds must keep their histories.
+fn keep_witnesses(trial: &Trial, shared: &Shared) {
+    let (plan, rest) = (&trial.plan, trial.options.expiry_check.as_ref().map(|check| check.rest));
+    let has_faults = !plan.schedule.steps.is_empty()
+        || trial.options.pacing.is_some()
+        || plan.scenario.nemesis.rounds().is_some();
+    if (has_faults || rest.is_some())
+        && !trial.defendant.is_simulated()
+        && !super::keys::retires_at_faults(&plan.scenario)
+    {
+        let witnesses = Witnesses::new(&plan.scenario, trial.notes.lock().keys.clone(), rest);
+        witnesses.into_iter().for_each(|witnesses| shared.arrivals.keep_witnesses(witnesses));
+    }
 }
 
 /// Starts every node and waits until all can serve clients.
@@ -204,25 +226,22 @@ fn header(trial: &Trial) -> Header {
     Header::new(test.name.clone(), trial.plan.seed, trial.started.clone(), nodes)
 }
 
-/// Logs in and sends the warm-up. Returns its warnings, and the connections that are made early.
-async fn warm_clients(
-    trial: &Trial,
-    shared: &Arc<Shared>,
-) -> Result<(Vec<String>, Option<Arc<Agreement>>, Connections)> {
+/// Logs in and sends the warm-up. Returns the connections that are made early.
+async fn warm_clients(trial: &Trial, shared: &Arc<Shared>) -> Result<(Option<Arc<Agreement>>, Connections)> {
     let homes: Vec<_> = trial.plan.clients.iter().map(|client| &shared.members[client.home]).collect();
-    let mut warnings =
-        Vec::from_iter(trial.hooks.check_space(trial.defendant.uncut()).await.map_err(Refused)?);
+    let unknown_space = trial.hooks.check_space(trial.defendant.uncut()).await.map_err(Refused)?;
     trial.hooks.log_in(&homes).await;
     let allocator = Allocator::begin(trial, shared, 0).await?;
     // Before the keys are read, which shows if these writes have reached them.
-    preload(trial, shared, allocator.reads_for_preload()).await?;
+    let preloaded = preload(trial, shared, allocator.reads_for_preload()).await?;
     let keys = allocator.finish().await?;
     warm_up::warm_up(trial, shared, &keys).await?;
-    warnings.extend(keys.warning);
-    let agreement = Agreement::begin(trial, shared, &mut warnings).await?;
+    unknown_space.into_iter().chain(keys.warning).for_each(|it| trial.warn(Warning::information(it)));
+    sample::take(trial, shared, preloaded).await;
+    let agreement = Agreement::begin(trial, shared).await?;
     // Client programs take time to start, which must not be taken from the load.
     let early = trial.plan.clients.iter().filter(|_| shared.client_programs);
     let early =
         early.enumerate().map(|(i, client)| client_number::with(i, worker::connect_early(shared, client)));
-    Ok((warnings, agreement, join_all(early).await))
+    Ok((agreement, join_all(early).await))
 }

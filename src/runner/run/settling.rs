@@ -4,14 +4,18 @@ use super::Trial;
 use crate::{
     runner::{
         doubt::{Cause, Doubt, Outage},
+        hangs::unreadable::{self, Suspects},
         journal::Book,
         options::Waits,
         progress::Progress,
         record::Record,
+        service::Access,
+        witnesses::effects::Effects,
         worker::{self, Lacks, LacksEffects, LossWait, Repeats, Shared},
     },
     scenario::{Test, recovery::NodeAnomaly},
     time,
+    warning::Warning,
 };
 use checkers::{
     Budget, Header, History, Op, jsonl,
@@ -58,8 +62,15 @@ pub(super) async fn read_final_state(
         let (count, error) = (left.unanswered, shared.last_error(worker::FINAL));
         let why = format!("{count} final reads got no response within {}{error}", bounds.final_reads);
         // Without an error, there were only too many reads for their time.
-        let is_down =
+        let mut is_down =
             shared.errors.lock().contains_key(worker::FINAL) && test.reports(NodeAnomaly::DoesNotRecover);
+        if is_down
+            && !record.lost_progress
+            && let Some(suspects) = unreadable_data(trial, shared).await
+        {
+            record.hang = unreadable::examine(trial, shared, record, suspects).await;
+            is_down = record.hang.is_none();
+        }
         trial.doubt(Doubt { outage: is_down.then_some(Outage::Down), ..Doubt::new(Cause::System, why) });
     } else if left.is_changing && repeats.watch.is_some() {
         let (key, seconds) =
@@ -70,8 +81,26 @@ pub(super) async fn read_final_state(
     }
 }
 
+/// The final reads of acknowledged data that have never succeeded.
+async fn unreadable_data(trial: &Trial, shared: &Shared) -> Option<Suspects> {
+    let effects = Effects::of(&trial.plan.scenario);
+    let failed = move |history: &History| {
+        Some(unreadable::failed_final_reads(history.paired().ok()?.iter(), &effects))
+    };
+    let failed = with_history(trial, shared, failed).await?;
+    let index = |name: &str| shared.members.iter().position(|node| *node.name == *name);
+    let mut others = shared.arrivals.final_ops();
+    others.retain(|op| shared.access(op) == Access::Read);
+    Some(Suspects {
+        workload: shared.workload,
+        since: failed.iter().map(|(.., call)| *call).max()?,
+        failing: failed.into_iter().filter_map(|(node, op, _)| Some((index(&node)?, op))).collect(),
+        others,
+    })
+}
+
 /// Lengthens the final reads of a system that gives no other sign of its pending work.
-fn watch_without_probes(trial: &Trial, progress: &Progress, repeats: &mut Repeats<'_>, record: &mut Record) {
+fn watch_without_probes(trial: &Trial, progress: &Progress, repeats: &mut Repeats<'_>, record: &Record) {
     let (test, faults) = (&trial.plan.scenario, record.all_faults());
     repeats.limit = repeats.limit.saturating_add(test.bounds.late_wait().ns());
     repeats.watch = Some(ONE_REPEAT.min(repeats.patience));
@@ -95,14 +124,14 @@ fn watch_without_probes(trial: &Trial, progress: &Progress, repeats: &mut Repeat
         );
         progress.phase(&format!("waiting: {why}"));
         (repeats.not_before, repeats.first_patience) = (until, repeats.patience);
-        record.warnings.push(why);
+        trial.warn(Warning::information(why));
     } else if test.is_eventual() && trial.options.pacing.is_none() {
         repeats.watch = Some(repeats.patience);
-        record.warnings.push(format!(
+        trial.warn(Warning::less_coverage(format!(
             "without `settled` probes, a duplicate is not seen if it comes after a pause of over {:.0} s, such as \
              that of a job which a broker delivers again",
             repeats.patience as f64 / 1e9
-        ));
+        )));
     }
 }
 

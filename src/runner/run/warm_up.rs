@@ -22,7 +22,7 @@ use crate::{
 use anyhow::Result;
 use async_trait::async_trait;
 use checkers::{Meta, Op};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use workloads::{Client, Outcome};
 
 /// How many more operations may be sent to see a result of each kind.
@@ -151,7 +151,7 @@ async fn send(shared: &Shared, script: Vec<Op>) -> Vec<Sent> {
                     None => shared.connect(&session).await,
                 };
                 let Ok(mut client) = connected else { break 'script };
-                let mut noting = Noting(&mut *client, Exchange::default());
+                let (mut noting, began) = (Noting(&mut *client, Exchange::default()), shared.clock.now());
                 let outcome = shared.ask(&mut noting, process, op.clone(), meta(&session)).await;
                 let (exchange, is_write) = (noting.1, shared.access(op) == Access::Write);
                 all.push(Sent {
@@ -160,6 +160,7 @@ async fn send(shared: &Shared, script: Vec<Op>) -> Vec<Sent> {
                     exchange,
                     node,
                     process: Some(process),
+                    took: Duration::from_nanos(shared.clock.now() - began),
                 });
                 match outcome {
                     Outcome::Ok(..) => wrote |= is_write,

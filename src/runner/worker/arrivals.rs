@@ -1,12 +1,12 @@
 //! The operations of the load, and when each is due.
 
-use crate::scenario::plan::stream;
+use crate::{runner::witnesses::Witnesses, scenario::plan::stream};
 use checkers::{Op, Ret, properties::AcknowledgedWrites};
 use parking_lot::{Mutex, MutexGuard};
 use rand_chacha::ChaCha8Rng;
 use sorted::Map;
 use std::sync::{
-    Arc,
+    Arc, OnceLock,
     atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
 };
 use std::{collections::BTreeMap, ops::Range};
@@ -20,6 +20,8 @@ pub struct Arrivals {
     focus: AtomicUsize,
     /// The numbers of those that are really asked, in ascending order; all if there is no list.
     only: Option<Arc<[u64]>>,
+    /// Locked after `source`.
+    witnesses: OnceLock<Mutex<Witnesses>>,
 }
 
 struct Source {
@@ -87,12 +89,38 @@ impl Source {
     fn draw(&mut self, due: u64, process: u64, node: &str) -> Op {
         let asker = Asker { process, node, due_ns: due - self.start };
         let op = self.generator.next(&asker, &mut self.ops);
+        self.plan(&op);
+        op
+    }
+
+    fn plan(&mut self, op: &Op) {
         self.has_writing_txns |= op.class() == Op::WRITING_TXN;
         match self.planned.get_mut(op.f()) {
             Some(count) => *count += 1,
             None => drop(self.planned.insert(op.f().to_owned(), 1)),
         }
-        op
+    }
+
+    fn unplan(&mut self, kind: &str) {
+        self.planned.get_mut(kind).into_iter().for_each(|count| *count -= 1);
+    }
+
+    /// The operation to send in place of `op`, if that would disturb a witness.
+    fn replacement(&mut self, witnesses: &mut Witnesses, op: &Op, asker: &Asker<'_>, now: u64) -> Option<Op> {
+        const DRAWS: usize = 50;
+        self.generator.keys().into_iter().for_each(|keys| witnesses.update(keys, now));
+        let mut other = None;
+        for _ in 0..DRAWS {
+            let drawn = other.as_ref().unwrap_or(op);
+            if witnesses.admits(drawn) {
+                break;
+            }
+            if let Some(read) = witnesses.read_in_place_of(drawn) {
+                return Some(read);
+            }
+            other = Some(self.generator.next(asker, &mut self.ops));
+        }
+        other
     }
 }
 
@@ -126,7 +154,27 @@ impl Arrivals {
             has_writing_txns: false,
             succeeded,
         };
-        Arrivals { source: Mutex::new(source), dropped: AtomicU64::new(0), focus: AtomicUsize::new(0), only }
+        let (dropped, focus, witnesses) = Default::default();
+        Arrivals { source: Mutex::new(source), dropped, focus, only, witnesses }
+    }
+
+    pub(crate) fn keep_witnesses(&self, witnesses: Witnesses) {
+        self.witnesses.get_or_init(|| Mutex::new(witnesses));
+    }
+
+    pub(crate) fn witnesses(&self) -> Option<MutexGuard<'_, Witnesses>> {
+        self.witnesses.get().map(Mutex::lock)
+    }
+
+    /// The operation to send for an arrival that is due. Its key may have become a witness since it was drawn.
+    pub(crate) fn admit(&self, (due, op): (u64, Op), now: u64, process: u64, node: &str) -> Op {
+        let Some(witnesses) = self.witnesses.get() else { return op };
+        let mut source = self.lock();
+        let asker = Asker { process, node, due_ns: due - source.start };
+        let Some(other) = source.replacement(&mut witnesses.lock(), &op, &asker, now) else { return op };
+        source.unplan(op.f());
+        source.plan(&other);
+        other
     }
 
     /// The node to which the clients that fail over send their operations for now.
@@ -205,14 +253,17 @@ impl Arrivals {
 
     /// Takes a failed request of a surge out of the plan: a system that sheds excess load has not been tested less.
     pub(super) fn shed(&self, kind: &str) {
-        self.lock().planned.get_mut(kind).into_iter().for_each(|count| *count -= 1);
+        self.lock().unplan(kind);
     }
 
     /// An operation outside of the schedule of arrivals.
     pub(crate) fn any(&self, process: u64, node: &str) -> Op {
         let mut source = self.lock();
-        let s = &mut *source;
-        s.generator.next(&Asker { process, node, due_ns: 0 }, &mut s.ops)
+        let (s, asker) = (&mut *source, Asker { process, node, due_ns: 0 });
+        let op = s.generator.next(&asker, &mut s.ops);
+        let other =
+            self.witnesses().and_then(|mut witnesses| s.replacement(&mut witnesses, &op, &asker, s.end));
+        other.unwrap_or(op)
     }
 
     /// How many operations of each kind were due during the load. Ends it: what no client has taken
@@ -232,6 +283,11 @@ impl Arrivals {
     /// See [`workloads::Keys::retire_half`].
     pub(crate) fn retire_keys(&self) {
         self.lock().generator.keys().into_iter().for_each(workloads::Keys::retire_half);
+    }
+
+    /// See [`workloads::Keys::confine`]. Returns whether the generator has such keys.
+    pub(super) fn confine_keys(&self, keys: &[i64]) -> bool {
+        self.lock().generator.keys().map(|all| all.confine(keys)).is_some()
     }
 
     /// See [`workloads::Keys::is_exhausted`].

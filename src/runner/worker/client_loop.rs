@@ -49,7 +49,6 @@ pub(crate) async fn load_on(
     let mut uncounted = surge.as_ref();
     // Whether each operation goes to the client's own node only.
     let stays = !plan.fails_over || shared.retries == 0 && !shared.client_programs && shared.sender.is_none();
-    let by_design = shared.refuses_by_design.is_some();
     while !stop.is_cancelled() && surge.as_ref().is_none_or(|it| !it.lock().is_over(shared.clock.now())) {
         let session = shared.session(process, home, plan.fails_over);
         let began = shared.clock.now();
@@ -111,6 +110,7 @@ pub(crate) async fn load_on(
                 }
             }
             let began = shared.clock.now();
+            let op = shared.arrivals.admit((due, op), began, process, &session.home.name);
             let meta = Meta { node: Some(session.home.name.clone()), intended: Some(due), ..Meta::default() };
             let access = shared.access(&op);
             kind.clear();
@@ -119,11 +119,7 @@ pub(crate) async fn load_on(
             let (outcome, refusal) =
                 shared.ask_in_detail(&mut *client, process, op, meta, shared.op_timeout).await;
             let is_conflict = refusal == Some(Refusal::Conflict);
-            let fate = match outcome {
-                Outcome::Ok(..) => Fate::Succeeded,
-                Outcome::Fail(_) if is_conflict || by_design => Fate::Declined,
-                _ => Fate::Failed,
-            };
+            let fate = shared.fate(&outcome, refusal);
             {
                 let (mut service, now) = (shared.service.lock(), shared.clock.now());
                 if is_conflict && began < shared.arrivals.window().1 {
@@ -132,6 +128,7 @@ pub(crate) async fn load_on(
                 service.count(&kind, &outcome, began.saturating_sub(due), now);
                 if let Some(traffic) = &mut service.traffic {
                     traffic.count(&class, home, began..now, fate);
+                    service.shares.count(access, home, began, fate);
                 }
                 if let Outcome::Ok(..) = outcome {
                     service.succeeded(access, stays.then_some(home), began, now);

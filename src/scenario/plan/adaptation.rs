@@ -2,6 +2,7 @@
 
 use super::RunPlan;
 use crate::scenario::{Environment, NemesisSection, Test, faults, untrapped};
+use crate::warning::Warning;
 use nemesis::{AnyFault, FaultKind, Plan, Planned, Span, Step};
 
 /// How a built-in plan may deviate from its schedule.
@@ -72,14 +73,15 @@ impl RunPlan {
         self.schedule.steps.clone_from(steps);
         if *length > limit {
             self.scenario.load.time_limit = *length;
-            self.caveats.push(format!(
+            self.caveats.push(Warning::information(format!(
                 "the load was extended from {limit} to {length}, to leave time for each kind of fault and for the nodes \
                  to start again; a `time-limit` fixes its length"
-            ));
+            )));
         }
         if *has_no_links {
             self.faults = self.faults.clone().without(FaultKind::Partition.into());
-            self.caveats.push(faults::removal(&FaultKind::Partition.into(), "no node connected to another"));
+            let why = faults::removal(&FaultKind::Partition.into(), "no node connected to another");
+            self.caveats.push(Warning::less_coverage(why));
         }
         true
     }

@@ -1,11 +1,12 @@
 //! What is known before a run to limit the meaning of its verdict on a declared system.
 
 use super::{Declared, MAELSTROM};
+use crate::warning::Warning;
 use nemesis::{AnyFault, Plan, Planned};
 
 impl Declared {
     /// Warnings for a run under this fault plan.
-    pub(crate) fn caveats(&self, faults: &Plan<AnyFault>, nodes: usize) -> Vec<String> {
+    pub(crate) fn caveats(&self, faults: &Plan<AnyFault>, nodes: usize) -> Vec<Warning> {
         let disclaimer = self.speaker().and_then(|speaker| speaker.disclaimer(&self.settings));
         let random = (self.lacks_leader_probe()
             && nodes > 1
@@ -28,7 +29,8 @@ impl Declared {
         });
         let unconfirmed = unconfirmed
             .map(|(name, _)| format!("the fault `{name}` has no `seen`, so its effect is not confirmed"));
-        disclaimer.map(str::to_owned).into_iter().chain(random).chain(unasked).chain(unconfirmed).collect()
+        let untested = random.into_iter().chain(unasked).chain(unconfirmed).map(Warning::less_coverage);
+        disclaimer.map(Warning::information).into_iter().chain(untested).collect()
     }
 
     /// Whether neither the test nor Tribunal has a way to ask who leads.

@@ -15,7 +15,7 @@ use super::{
     words,
 };
 use crate::{
-    adapter::{Session, client_number},
+    adapter::{Session, client_number, exchange},
     time,
 };
 use async_trait::async_trait;
@@ -207,8 +207,12 @@ impl RequestClient {
                     failed => failed,
                 })?;
             progress.changed |= !safe && step.repeat.is_none();
+            let unreadable = |why| doubt(exchange::uninterpretable(self.question.access.redact(why)));
             if !step.keep.is_empty() && !is_refusal(purpose, step, &response) {
-                state.variables.keep(step, &mut response, &mut kept, Source::Operation).map_err(doubt)?;
+                state
+                    .variables
+                    .keep(step, &mut response, &mut kept, Source::Operation)
+                    .map_err(unreadable)?;
                 for name in step.keep.keys().filter(|name| state.variables.lasts(name)) {
                     state
                         .logins
@@ -216,7 +220,8 @@ impl RequestClient {
                 }
                 scope = with(&kept);
             }
-            let done = step.done.as_ref().map_or(Ok(false), |done| response.holds(done)).map_err(doubt)?;
+            let done =
+                step.done.as_ref().map_or(Ok(false), |done| response.holds(done)).map_err(unreadable)?;
             if step.result().is_some() || purpose == Purpose::Acquire {
                 progress.result = Some((step, response));
             }
@@ -289,7 +294,8 @@ impl Client for RequestClient {
         let redact = |text| self.question.access.redact(text);
         match ran {
             Ok(()) => {
-                let result = self.result(op, progress.result).map_err(redact);
+                let result =
+                    self.result(op, progress.result).map_err(redact).map_err(exchange::uninterpretable);
                 result.inspect_err(|why| mapping.unreadable(why)).map_or_else(Outcome::Info, Outcome::ok)
             }
             Err(Unclear::Info(why) | Unclear::LoggedOut { why, certain: false }) => {

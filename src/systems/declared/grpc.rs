@@ -62,7 +62,8 @@ impl Question {
             Code::Ok => DynamicMessage::decode(method.output(), reply.message.clone())
                 .map(|message| protobuf::to_json(&message, true))
                 .map_err(|e| {
-                    Unclear::Info(format!("the response is not a {}: {e}", method.output().full_name()))
+                    let why = format!("the response is not a {}: {e}", method.output().full_name());
+                    Unclear::Info(crate::adapter::exchange::uninterpretable(why))
                 })?,
             _ => Json::Null,
         };

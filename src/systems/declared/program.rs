@@ -101,7 +101,10 @@ impl ProgramClient {
         let (answer, json) = self.pipes.exchange(line).await?;
         note(format!("response {answer}"));
         exchange::response(|| self.access.redact(answer.clone()));
-        json
+        // Any other line may be a library's message.
+        json.map_err(
+            |why| if answer.trim_start().starts_with('{') { exchange::uninterpretable(why) } else { why },
+        )
     }
 }
 
@@ -148,7 +151,7 @@ pub(super) fn outcome(op: &Op, mut said: Json, state: &RunState) -> Outcome {
             .inspect(|ret| {
                 state.mapping.observe(op, ret, || (mask(&said.to_string()).into_owned(), lacks(op, &said)))
             })
-            .inspect_err(|why| state.mapping.unreadable(&mask(why)))
+            .inspect_err(|why| state.mapping.unreadable(&exchange::uninterpretable(mask(why).into_owned())))
             .map_or_else(Outcome::Info, Outcome::ok),
         Some("fail") => {
             state.mapping.failed();

@@ -254,6 +254,7 @@ impl Question {
         }
         let ok = request.ends_task(response).map_or_else(|| response.is_ok(request), Ok);
         exchange::status(response.kind());
+        exchange::describe(response.is_unframed(), response.reports_overload());
         exchange::may_be_in_progress(!response.is_completed());
         if ok == Ok(true) {
             if response.is_success() && purpose.is_operation() {
@@ -263,6 +264,9 @@ impl Question {
         }
         // If `ok` has no value for a successful response, the request may well have succeeded.
         let doubtful = ok.is_err() && response.is_success();
+        if let Some(why) = ok.as_ref().err().filter(|_| doubtful) {
+            exchange::uninterpretable(self.access.redact(why.clone()));
+        }
         let mut fails = [&request.fail, &self.spec.fail].into_iter().flatten();
         if !doubtful && fails.any(|fail| response.holds(fail) == Ok(true)) {
             if response.is_not_found() && purpose.is_operation() {

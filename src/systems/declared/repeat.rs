@@ -324,7 +324,9 @@ impl Question {
     }
 
     fn unreadable(&self, why: String) -> Unclear {
-        self.state.mapping.unreadable(&self.access.redact(why.clone()));
+        self.state
+            .mapping
+            .unreadable(&crate::adapter::exchange::uninterpretable(self.access.redact(why.clone())));
         Unclear::Info(why)
     }
 

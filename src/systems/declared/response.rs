@@ -247,6 +247,19 @@ impl Response {
         )
     }
 
+    /// Whether it reports a timeout or a rate limit.
+    pub(super) fn reports_overload(&self) -> bool {
+        self.has_status(
+            |status| matches!(status, 408 | 429 | 504),
+            &[Code::DeadlineExceeded, Code::ResourceExhausted],
+        )
+    }
+
+    /// Whether it names no length, so that a closed connection may have cut it short.
+    pub(super) fn is_unframed(&self) -> bool {
+        matches!(&self.raw, Raw::Http(answer) if answer.unframed)
+    }
+
     pub(super) fn is_server_error(&self) -> bool {
         use Code::{Aborted, Cancelled, DataLoss, DeadlineExceeded, Internal, Unknown};
         self.has_status(

@@ -14,6 +14,7 @@ use crate::{
     },
     systems::maelstrom::test as maelstrom,
     time,
+    warning::Warning,
 };
 use checkers::ReadMode;
 use futures_util::future::join_all;
@@ -170,7 +171,7 @@ impl Definition for Declared {
         self.max_damaged_nodes
     }
 
-    fn warnings(&self, test: &Test) -> Vec<String> {
+    fn warnings(&self, test: &Test) -> Vec<Warning> {
         let mut all =
             test.plan().map(|plan| self.caveats(&plan, test.node_names().len())).unwrap_or_default();
         let starts = |part: &Declared| {
@@ -179,13 +180,12 @@ impl Definition for Declared {
         };
         // A warning, so that one file serves for new pods and for existing ones.
         if test.is_attached() && self.built_in().is_none() && self.parts().iter().any(starts) {
-            all.push(
-                "the pods exist already, so `start`, `before`, `files`, `env` and `user` are not applied"
-                    .to_owned(),
-            );
+            all.push(Warning::information(
+                "the pods exist already, so `start`, `before`, `files`, `env` and `user` are not applied",
+            ));
         }
-        all.extend(crate::scenario::triggers::status_warnings(test));
-        all.extend(self.unused_reads(test));
+        all.extend(crate::scenario::triggers::status_warnings(test).into_iter().map(Warning::less_coverage));
+        all.extend(self.unused_reads(test).map(Warning::less_coverage));
         all
     }
 
@@ -427,17 +427,18 @@ impl RunHooks for DeclaredAdapter {
         found.or_else(|| self.database.as_ref()?.mistake())
     }
 
-    fn warning(&self) -> Option<String> {
-        let of_clients = self.state.logins.warning().or_else(|| self.state.unanswered.warning());
-        of_clients.or_else(|| self.database.as_ref()?.warning())
+    fn warnings(&self) -> Vec<Warning> {
+        let of_logins = self.state.logins.warning().map(Warning::less_coverage);
+        of_logins.into_iter().chain(self.database.iter().flat_map(|it| it.warnings())).collect()
     }
 
     fn unanswered(&self) -> Option<String> {
         self.state.unanswered.explanation().or_else(|| self.state.repeats.unfinished())
     }
 
-    fn doubt(&self) -> Option<String> {
-        self.state.repeats.doubt()
+    fn doubts(&self) -> Vec<String> {
+        let of_server = self.database.as_ref().and_then(|it| it.doubt());
+        [self.state.repeats.doubt(), self.state.unanswered.doubt(), of_server].into_iter().flatten().collect()
     }
 
     fn partial_reads(&self) -> crate::adapter::hooks::PartialReads {

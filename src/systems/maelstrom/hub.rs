@@ -7,6 +7,7 @@ use super::{
     settings::Environment,
     wire::{self, Connection, Frame, is_client},
 };
+use crate::warning::Warning;
 use crate::{adapter::hooks::RunHooks, task, time};
 use async_trait::async_trait;
 use nemesis::FaultKind;
@@ -69,8 +70,8 @@ impl RunHooks for Registration {
         run.publish_faults();
     }
 
-    fn warning(&self) -> Option<String> {
-        congestion_warning(&self.0)
+    fn warnings(&self) -> Vec<Warning> {
+        Vec::from_iter(congestion_warning(&self.0).map(Warning::information))
     }
 
     async fn quiesce(&self, rest: Duration, limit: Duration) -> Result<(), String> {

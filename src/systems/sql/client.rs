@@ -157,6 +157,9 @@ async fn carry_out(transaction: &mut Transaction<'_>, op: &Op, is_counter: bool)
 fn understood(op: &Op, ret: Ret) -> Outcome {
     match op.accepts(&ret) {
         true => Outcome::ok(ret),
-        false => Outcome::Info(format!("{ret} is not a valid response to a {}", op.f())),
+        false => Outcome::Info(crate::adapter::exchange::uninterpretable(format!(
+            "{ret} is not a valid response to a {}",
+            op.f()
+        ))),
     }
 }

@@ -16,6 +16,7 @@ use crate::{
     },
     systems::support::access::Access,
     time,
+    warning::Warning,
 };
 use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
 use parking_lot::Mutex;
@@ -454,8 +455,8 @@ impl Database {
         ))
     }
 
-    /// Says so if forms that the test has were not used, or the server reported trouble of its own.
-    pub(crate) fn warning(&self) -> Option<String> {
+    /// Says so if forms that the test has were not used, or the server has detected deliberate damage.
+    pub(crate) fn warnings(&self) -> Vec<Warning> {
         let (table, mut unused) = (self.table(), self.setup.section.forms());
         unused.retain(|form| !table.forms().contains(form));
         let unused: Vec<&str> = unused.into_iter().map(Form::name).collect();
@@ -466,10 +467,13 @@ impl Database {
                 unused.join(", ")
             )
         });
-        of_forms
-            .into_iter()
-            .chain(self.state.lock().integrity.warning.clone())
-            .reduce(|a, b| format!("{a}; {b}"))
+        let of_damage = self.state.lock().integrity.warning.clone().map(Warning::information);
+        of_forms.map(Warning::less_coverage).into_iter().chain(of_damage).collect()
+    }
+
+    /// An internal error of the server that no fault explains.
+    pub(crate) fn doubt(&self) -> Option<String> {
+        self.state.lock().integrity.doubt.clone()
     }
 }
 

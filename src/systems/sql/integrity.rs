@@ -10,6 +10,7 @@ pub(super) struct Integrity {
     damage: Option<AnyKind>,
     pub(super) mistake: Option<String>,
     pub(super) warning: Option<String>,
+    pub(super) doubt: Option<String>,
 }
 
 impl Integrity {
@@ -26,8 +27,9 @@ impl Integrity {
     pub(super) fn judge(&mut self, error: &Error, replaced: &[String]) -> Option<Corruption> {
         let (text, corruption) = (cut(&error.to_string()), error.corruption());
         match (error.cause, &self.damage) {
-            (Cause::Internal, _) => {
-                self.warning.get_or_insert(format!("the server reported an internal error: {text}"));
+            (Cause::Internal, damage) => {
+                let kept = if damage.is_some() { &mut self.warning } else { &mut self.doubt };
+                kept.get_or_insert(format!("the server reported an internal error: {text}"));
             }
             (Cause::Corrupt, Some(fault)) => {
                 self.warning =
@@ -57,7 +59,8 @@ mod tests {
             (Cause::Corrupt, "my-own", false, [false, false, true]),
             (Cause::Undecodable, "bit-flip", false, [true, false, false]),
             (Cause::Undecodable, "kill", true, [false, true, false]),
-            (Cause::Internal, "kill", false, [false, false, true]),
+            (Cause::Internal, "kill", false, [false; 3]),
+            (Cause::Internal, "bit-flip", false, [false, false, true]),
             (Cause::Conflict, "kill", true, [false; 3]),
         ] {
             let mut it = Integrity::default();
@@ -68,6 +71,7 @@ mod tests {
                 expected,
                 "{cause:?} {fault}"
             );
+            assert_eq!(it.doubt.is_some(), (cause, fault) == (Cause::Internal, "kill"));
         }
     }
 }

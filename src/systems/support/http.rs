@@ -144,16 +144,29 @@ where
         let frame = frame.map_err(|e| Unanswered::Unclear(explain(&*e.into())))?;
         let Some(chunk) = frame.data_ref() else { continue };
         if body.len() + chunk.len() > LONGEST_ANSWER {
-            return Err(too_long());
+            return Err(too_long().of_status(status));
         }
         body.extend_from_slice(chunk);
     }
     if encoding.take_if(|encoding| ["gzip", "x-gzip"].contains(&encoding.as_str())).is_some() {
-        body = gunzip(&body)?;
+        crate::adapter::exchange::describe(unframed, false);
+        body = gunzip(&body).map_err(|it| it.of_status(status))?;
         headers.remove(CONTENT_ENCODING);
         headers.remove(CONTENT_LENGTH);
     }
     Ok(Answer { status, headers, body: body.into(), elsewhere, moved, encoding, unframed })
+}
+
+impl Unanswered {
+    /// Notes a body that cannot be read, if it belongs to a success.
+    fn of_status(self, status: StatusCode) -> Unanswered {
+        match self {
+            Unanswered::Unclear(why) if status.is_success() => {
+                Unanswered::Unclear(crate::adapter::exchange::uninterpretable(why))
+            }
+            other => other,
+        }
+    }
 }
 
 /// Decodes all members of a gzip body. The decoder of reqwest would stop after the first.

@@ -78,7 +78,9 @@ impl<S: Store> Versioned<S> {
                 false => self.store.get(&keys, stale).await?,
             };
             let read: Vec<(String, Held)> = keys.iter().cloned().zip(held).collect();
-            let mut state = State::new(&read).map_err(Outcome::Info)?;
+            let mut state = State::new(&read)
+                .map_err(crate::adapter::exchange::uninterpretable)
+                .map_err(Outcome::Info)?;
             let ret = state.carry_out(op, self.workload).map_err(Outcome::Fail)?;
             let writes = state.written();
             let settled = writes.is_empty() && (stale || self.store.settles(keys.len()));

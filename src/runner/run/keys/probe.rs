@@ -1,12 +1,16 @@
 //! Sends the allocator's operations. They stay out of the history unless it is known that they belong there.
 
 use crate::{
-    adapter::exchange::{self, Exchange},
+    adapter::{
+        Session,
+        exchange::{self, Exchange},
+    },
     runner::worker::{Connection, Shared, WARM_UP},
     time::timeout,
 };
 use async_trait::async_trait;
 use checkers::{Meta, Op, Ret};
+use std::time::Duration;
 use workloads::{Client, Outcome};
 
 /// An operation, and what came of it.
@@ -19,6 +23,7 @@ pub(crate) struct Sent {
     pub(crate) node: usize,
     /// `None` if no client could connect.
     pub(crate) process: Option<u64>,
+    pub(crate) took: Duration,
 }
 
 impl Sent {
@@ -63,17 +68,25 @@ impl Client for Sent {
 pub(crate) struct Probe<'a> {
     shared: &'a Shared,
     node: usize,
+    workload: &'static str,
     open: Option<Connection>,
+    /// Whether its connection serves the next phase too.
+    hands_over: bool,
 }
 
 impl<'a> Probe<'a> {
     pub(crate) fn new(shared: &'a Shared, node: usize) -> Self {
         let open = shared.spare.lock().take_if(|(home, _)| *home == node).map(|(_, connection)| connection);
-        Probe { shared, node, open }
+        Probe { shared, node, workload: shared.workload, open, hands_over: true }
+    }
+
+    /// One with a new connection, whose client is that of this workload.
+    pub(crate) fn of_workload(shared: &'a Shared, workload: &'static str, node: usize) -> Self {
+        Probe { shared, node, workload, open: None, hands_over: false }
     }
 
     /// Turns to the next node, since a follower may refuse what its leader serves.
-    pub(super) fn next_node(&mut self) {
+    pub(crate) fn next_node(&mut self) {
         if self.shared.voters > 1 {
             (self.node, self.open) = ((self.node + 1) % self.shared.voters, None);
         }
@@ -84,19 +97,22 @@ impl<'a> Probe<'a> {
         let (process, mut client) = match self.open.take() {
             Some(open) => open,
             None => {
-                let session = shared.session(shared.new_process(), node, false);
+                let session =
+                    Session { workload: self.workload, ..shared.session(shared.new_process(), node, false) };
                 match shared.connect(&session).await {
                     Ok(client) => (session.process, client),
                     Err(why) => {
                         let (outcome, exchange) = (Outcome::Fail(why), Exchange::default());
-                        return Sent { op, outcome, exchange, node, process: None };
+                        return Sent { op, outcome, exchange, node, process: None, took: Duration::ZERO };
                     }
                 }
             }
         };
         let limit =
             shared.sender.as_ref().map_or(shared.op_timeout, |it| it.deadline(&op, shared.op_timeout));
+        let began = shared.clock.now();
         let (outcome, mut exchange) = exchange::capture(timeout(limit, client.invoke(&op))).await;
+        let took = Duration::from_nanos(shared.clock.now() - began);
         let outcome = outcome.unwrap_or_else(|| Outcome::Info(format!("timed out after {limit:?}")));
         match &outcome {
             Outcome::Ok(..) => shared.notes.lock().has_served = true,
@@ -109,14 +125,14 @@ impl<'a> Probe<'a> {
             self.open = Some((process, client));
         }
         exchange.refusal = None;
-        Sent { op, outcome, exchange, node, process: Some(process) }
+        Sent { op, outcome, exchange, node, process: Some(process), took }
     }
 }
 
 /// Leaves the connection to the next phase, since a client program takes time to start.
 impl Drop for Probe<'_> {
     fn drop(&mut self) {
-        if let Some(connection) = self.open.take() {
+        if let Some(connection) = self.open.take().filter(|_| self.hands_over) {
             *self.shared.spare.lock() = Some((self.node, connection));
         }
     }

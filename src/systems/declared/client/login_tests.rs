@@ -165,7 +165,7 @@ async fn a_write_is_neither_repeated_nor_acknowledged_on_a_guess() {
         let outcome = system.ask(0, own("pay")).await;
         assert_eq!((kind(&outcome), count(&server, "PUT ")), (expected, 1), "{case}: {outcome:?}");
         assert_eq!(
-            system.0.warning().is_some_and(|it| it.contains("logged-out")),
+            system.0.warnings().iter().any(|it| it.message.contains("logged-out")),
             expected == "info",
             "{case}"
         );

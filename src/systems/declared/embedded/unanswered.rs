@@ -108,7 +108,7 @@ impl Unanswered {
     }
 
     /// Says so if an outcome is unknown because of the form of its response.
-    pub(in crate::systems::declared) fn warning(&self) -> Option<String> {
+    pub(in crate::systems::declared) fn doubt(&self) -> Option<String> {
         self.0.lock().lost.clone()
     }
 }

@@ -1,0 +1,297 @@
+//! Keeps a few keys unwritten through each fault, so that a loss of data must show. Pure.
+//!
+//! On a busy key, a later write replaces a lost value before anybody reads it, and a removal of unknown outcome explains
+//! why it is gone. A witness is a key that holds an acknowledged value and gets no operation until it has been read.
+//!
+//! ```text
+//! write succeeds ─▶ awaits a fault ─▶ awaits its heal ─▶ is read ─┬─ still holds a value ─▶ written again
+//!                        └─▶ a younger witness takes over         └─ is empty ─▶ only read from now on
+//! ```
+//! One witness always stands by, since a trigger gives no notice. The keys that were written last join it when a fault
+//! takes effect. Witnesses only withhold operations and add reads: they use no other keys, and the checkers decide.
+
+pub(crate) mod effects;
+#[cfg(test)]
+mod tests;
+
+use super::key_layout::{KeyLayout, keys_of};
+use crate::scenario::Test;
+use checkers::Op;
+use effects::{Effect, Effects};
+use nemesis::{AnyKind, FaultKind};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+};
+use workloads::{Keys, Outcome};
+
+/// For how many nanoseconds one key stands by before another takes over.
+const TURN: u64 = 500_000_000;
+/// The most witnesses at a time.
+const MOST: usize = 4;
+/// How many keys stay in use for transactions, whose anomalies need several.
+const KEYS_FOR_TRANSACTIONS: usize = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Awaits {
+    Fault,
+    /// The heal of this step.
+    Heal(usize),
+    /// This age, in a run that checks whether data expires.
+    Age(u64),
+    /// So many reads that show its value, and that were sent since this time.
+    Reads {
+        count: usize,
+        since: u64,
+    },
+}
+
+/// An acknowledged write that nothing has removed since.
+#[derive(Clone, Debug)]
+struct Written {
+    key: i64,
+    write: Op,
+    at: u64,
+}
+
+/// The operations that may have emptied a key.
+#[derive(Default)]
+struct Removals {
+    open: usize,
+    last_end: u64,
+    /// Whether one has an unknown outcome, and so may take effect at any time.
+    is_pending: bool,
+}
+
+pub(crate) struct Witnesses {
+    effects: Effects,
+    layout: KeyLayout,
+    /// How many keys may rest. With 0, one is still read before it is written after a node was down.
+    room: usize,
+    /// Whether the load may send the read.
+    has_reads: bool,
+    /// How many reads end a rest. They go to random nodes.
+    reads_needed: usize,
+    longest_rest: u64,
+    /// How long each witness rests in a run that checks whether data expires.
+    fixed_rest: Option<u64>,
+    all: Vec<(Written, Awaits)>,
+    /// Those of other keys, the latest first.
+    recent: VecDeque<Written>,
+    removals: BTreeMap<i64, Removals>,
+    /// A key so busy that its removals must be held back before it can become a witness, and since when.
+    candidate: Option<(i64, u64)>,
+    open_steps: Vec<usize>,
+    /// Whether the last operation succeeded. Reads in place of writes would only distort the load of an outage.
+    is_serving: bool,
+    /// Whether any outage of a node had a witness, once there was one.
+    has_witnessed_outage: Option<bool>,
+    /// The witnesses that were last seen empty, with their age at the first such read.
+    vanished: BTreeMap<i64, u64>,
+}
+
+impl Witnesses {
+    /// `None` if no operation of the test can hide a loss, or the test says that no data is kept.
+    pub(crate) fn new(test: &Test, layout: KeyLayout, fixed_rest: Option<u64>) -> Option<Witnesses> {
+        let (operations, keys) = (test.operations(), test.generator().keys()?.all().count());
+        let overwrites_in_transactions = test.workload().checkers().contains(&"rw-register");
+        let can_hide_loss = test.own_operations().is_some()
+            || test.has_built_in_workload()
+                && (overwrites_in_transactions
+                    || ["write", "cas", "dequeue"].iter().any(|f| operations.contains(f)));
+        let longest_rest = test.workload.expires_after.map_or(u64::MAX, |limit| limit.ns() / 2);
+        let contended = if overwrites_in_transactions { KEYS_FOR_TRANSACTIONS } else { (keys / 2).max(1) };
+        let effects = Effects::of(test);
+        (can_hide_loss && longest_rest > 0).then(|| Witnesses {
+            has_reads: effects.read(0).is_some_and(|read| operations.contains(&read.f())),
+            effects,
+            layout,
+            room: keys.saturating_sub(contended).min(MOST),
+            reads_needed: 2 * test.client_nodes().len().max(1) - 1,
+            longest_rest,
+            fixed_rest,
+            all: Vec::new(),
+            recent: VecDeque::new(),
+            removals: BTreeMap::new(),
+            candidate: None,
+            open_steps: Vec::new(),
+            is_serving: true,
+            has_witnessed_outage: None,
+            vanished: BTreeMap::new(),
+        })
+    }
+
+    /// A step has reached a phase: `start`, `started`, `stop` or `stopped`.
+    pub(crate) fn on_fault(&mut self, step: usize, kind: &AnyKind, phase: &str, now: u64) {
+        let ends_process =
+            |kind: FaultKind| kind.is_crash() || matches!(kind, FaultKind::Restart | FaultKind::Stop);
+        match phase {
+            "start" => {
+                self.open_steps.push(step);
+                self.advance(Awaits::Fault, Awaits::Heal(step));
+            }
+            "started" if kind.built_in().is_some_and(ends_process) => {
+                self.enlist_recent(self.room.max(1), Awaits::Reads { count: 1, since: now });
+                self.has_witnessed_outage =
+                    Some(self.has_witnessed_outage == Some(true) || !self.all.is_empty());
+            }
+            "started" => self.enlist_recent(self.room, Awaits::Reads { count: 1, since: now }),
+            // What a partitioned leader has acknowledged is lost at the heal.
+            "stop" => self.enlist_recent(self.room, Awaits::Heal(step)),
+            _ => {
+                self.open_steps.retain(|open| *open != step);
+                self.advance(Awaits::Heal(step), Awaits::Reads { count: self.reads_needed, since: now });
+            }
+        }
+    }
+
+    fn advance(&mut self, from: Awaits, to: Awaits) {
+        self.all.iter_mut().filter(|(_, awaits)| *awaits == from).for_each(|(_, awaits)| *awaits = to);
+    }
+
+    fn enlist_recent(&mut self, room: usize, awaits: Awaits) {
+        let count = room.saturating_sub(self.all.len()).min(self.recent.len());
+        self.all.extend(self.recent.drain(..count).map(|written| (written, awaits)));
+    }
+
+    /// Ends the rests that are over, and tells the generator which keys to leave out.
+    pub(super) fn update(&mut self, keys: &mut Keys, now: u64) {
+        // The final reads see to a key that has been replaced.
+        let is_in_use = |written: &Written| keys.is_in_use(self.layout.index(written.key));
+        let is_fresh = |written: &Written| now.saturating_sub(written.at) < self.longest_rest;
+        self.recent.retain(is_in_use);
+        self.all.retain(|(it, _)| self.vanished.contains_key(&it.key) || is_in_use(it) && is_fresh(it));
+        for (written, awaits) in &mut self.all {
+            if matches!(awaits, Awaits::Age(age) if now >= written.at + *age) {
+                *awaits = Awaits::Reads { count: 1, since: now };
+            }
+        }
+        let resting = self.all.iter().filter(|(_, awaits)| !self.is_due(*awaits));
+        keys.rest(resting.map(|(written, _)| self.layout.index(written.key)));
+    }
+
+    /// Whether a witness is to be read now. If only the final reads can do that, it rests until then.
+    fn is_due(&self, awaits: Awaits) -> bool {
+        let can_read = self.has_reads || self.effects.read(0).is_none();
+        matches!(awaits, Awaits::Reads { .. }) && (self.room == 0 || self.is_serving && can_read)
+    }
+
+    fn touched_by(&self, op: &Op) -> impl Iterator<Item = &(Written, Awaits)> {
+        let keys = keys_of(op);
+        self.all.iter().filter(move |(written, _)| keys.contains(&written.key))
+    }
+
+    /// Whether an operation may be sent as it is.
+    pub(super) fn admits(&self, op: &Op) -> bool {
+        let is_held_back =
+            |(key, _): (i64, u64)| keys_of(op) == [key] && self.effects.effect(op) == Effect::MayEmpty;
+        let reads = |key: i64| !self.has_reads || self.effects.read(key).as_ref() == Some(op);
+        !self.candidate.is_some_and(is_held_back)
+            && self.touched_by(op).all(|(written, awaits)| self.is_due(*awaits) && reads(written.key))
+    }
+
+    /// The read of a witness that `op` would have used, if that is due.
+    pub(super) fn read_in_place_of(&self, op: &Op) -> Option<Op> {
+        let (written, _) = self.touched_by(op).find(|(_, awaits)| self.has_reads && self.is_due(*awaits))?;
+        self.effects.read(written.key)
+    }
+
+    /// An operation is about to be sent.
+    pub(super) fn sending(&mut self, op: &Op) {
+        if self.effects.effect(op) != Effect::MayEmpty {
+            return;
+        }
+        for key in keys_of(op) {
+            self.removals.entry(key).or_default().open += 1;
+            self.recent.retain(|written| written.key != key);
+            // It was admitted just before its key became a witness.
+            self.all.retain(|(written, awaits)| written.key != key || matches!(awaits, Awaits::Reads { .. }));
+        }
+    }
+
+    pub(super) fn ended(&mut self, op: &Op, outcome: &Outcome, during: Range<u64>) {
+        let effect = self.effects.effect(op);
+        self.is_serving = matches!(outcome, Outcome::Ok(..));
+        for key in keys_of(op).into_iter().filter(|_| effect == Effect::MayEmpty) {
+            let removals = self.removals.entry(key).or_default();
+            (removals.open, removals.last_end) = (removals.open.saturating_sub(1), during.end);
+            removals.is_pending |= matches!(outcome, Outcome::Info(_));
+        }
+        let Outcome::Ok(ret, _) = outcome else { return };
+        for key in keys_of(op) {
+            let Some(at) = self.all.iter().position(|(written, _)| written.key == key) else { continue };
+            let is_empty = self.effects.shows_empty(op, ret, &self.all[at].0.write);
+            self.observe(at, is_empty, effect != Effect::None && !self.has_reads, &during);
+        }
+        for key in if effect == Effect::Fills { Effects::written(op, ret) } else { Vec::new() } {
+            self.filled(Written { key, write: op.clone(), at: during.end }, during.start);
+        }
+    }
+
+    /// An operation on a witness has succeeded. `is_spent` says that it may have changed the key.
+    fn observe(&mut self, at: usize, is_empty: Option<bool>, is_spent: bool, during: &Range<u64>) {
+        let (written, awaits) = &mut self.all[at];
+        let Awaits::Reads { count, since } = awaits else { return };
+        if during.start < *since {
+            return;
+        }
+        match is_empty {
+            // The only key cannot be spared any longer.
+            _ if self.room == 0 => *count = 0,
+            Some(true) => drop(self.vanished.entry(written.key).or_insert(during.end - written.at)),
+            Some(false) => {
+                self.vanished.remove(&written.key);
+                *count -= 1;
+            }
+            None => *count -= usize::from(self.effects.read(written.key).is_some_and(|_| self.has_reads)),
+        }
+        // A dequeue uses up what it shows.
+        let is_used_up = is_empty == Some(false) && matches!(written.write, Op::Enqueue { .. });
+        if *count == 0 || is_spent || is_used_up {
+            self.all.remove(at);
+        }
+    }
+
+    /// A write that was sent at `call` has succeeded.
+    fn filled(&mut self, written: Written, call: u64) {
+        let (key, now) = (written.key, written.at);
+        if self.all.iter().any(|(known, _)| known.key == key) {
+            return;
+        }
+        let standing = self.all.iter().find(|(_, awaits)| !matches!(awaits, Awaits::Reads { .. }));
+        let is_wanted = match standing {
+            Some((known, Awaits::Fault)) => now >= known.at + TURN,
+            Some((_, Awaits::Age(_))) | None => self.all.len() < self.room,
+            Some(_) => false,
+        };
+        let removals = self.removals.get(&key);
+        if removals.is_some_and(|it| it.open > 0 || it.last_end >= call) {
+            if is_wanted && self.candidate.is_none_or(|(_, since)| now >= since + TURN) {
+                self.candidate = Some((key, now));
+            }
+            return;
+        }
+        self.recent.retain(|known| known.key != key);
+        // A key with a pending removal may prove nothing, but is better than none.
+        if !is_wanted || standing.is_some() && removals.is_some_and(|it| it.is_pending) {
+            self.candidate.take_if(|(candidate, _)| *candidate == key);
+            self.recent.push_front(written);
+            return self.recent.truncate(MOST);
+        }
+        let awaits =
+            self.open_steps.last().map(|step| Awaits::Heal(*step)).or(self.fixed_rest.map(Awaits::Age));
+        self.all.retain(|(_, awaits)| *awaits != Awaits::Fault);
+        self.all.push((written, awaits.unwrap_or(Awaits::Fault)));
+        self.candidate = None;
+    }
+
+    /// The witnesses that were last seen empty, and after how many nanoseconds of rest.
+    pub(crate) fn vanished(&self) -> BTreeMap<i64, u64> {
+        self.vanished.clone()
+    }
+
+    /// Whether nodes were down, but never while a key was known to hold a value.
+    pub(crate) fn has_missed_all_outages(&self) -> bool {
+        self.has_witnessed_outage == Some(false)
+    }
+}

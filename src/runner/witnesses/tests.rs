@@ -1,0 +1,124 @@
+//! Runs the real generators against a store that loses everything in an outage, in virtual time.
+
+use super::*;
+use crate::{runner::worker::Arrivals, scenario::plan::stream};
+use checkers::{Key, Mop, Ret, Value};
+use serde_json::{Value as Json, json};
+use workloads::Pace;
+
+const SECOND: u64 = 1_000_000_000;
+const SEATS: &str = "{operations: {
+    reserve: {value: unique, returns: state is none, next: value if state is none else state},
+    cancel: {value: earlier, returns: state == value, next: none if state == value else state},
+    holder: {returns: state}}}";
+const WITH_DELETES: &str = "{name: register, mix: {read: 1, write: 4, cas: 0, delete: 4}}";
+
+/// The values of each key, of which a register has at most one.
+#[derive(Default)]
+struct Store(BTreeMap<Key, VecDeque<Value>>);
+
+impl Store {
+    fn apply(&mut self, op: &Op) -> Ret {
+        let held = |all: &VecDeque<Value>| all.front().cloned().unwrap_or(Value::Nil);
+        if let Op::Txn { mops } = op {
+            let reads = mops.iter().filter_map(|mop| match mop.clone() {
+                Mop::Write { key, value } => self.0.insert(key, [value].into()).and(None),
+                other => Some(held(self.0.entry(other.key().clone()).or_default())),
+            });
+            return Ret::Txn(reads.collect());
+        }
+        let all = self.0.entry(op.key().unwrap().clone()).or_default();
+        match op {
+            Op::Read { .. } => return Ret::Value(held(all)),
+            Op::Dequeue { .. } => return Ret::Value(all.pop_front().unwrap_or(Value::Nil)),
+            Op::Enqueue { value, .. } => all.push_back(value.clone()),
+            Op::Write { value, .. } => *all = [value.clone()].into(),
+            Op::Custom { f, value, .. } => {
+                let holder = json!(held(all));
+                let applies = holder == if &**f == "reserve" { Json::Null } else { value.clone() };
+                match &**f {
+                    "holder" => return Ret::Custom(holder),
+                    "reserve" if applies => all.push_back(Value::Int(value.as_i64().unwrap())),
+                    _ => all.retain(|_| !applies),
+                }
+                return Ret::Custom(applies.into());
+            }
+            _ => all.clear(),
+        }
+        Ret::Done
+    }
+}
+
+/// What is sent in 8 s with an outage from 3 to 4 s, and with the witnesses that have vanished.
+fn run(workload: &str, seed: u64, loses: bool) -> (Vec<(u64, Op)>, BTreeMap<i64, u64>) {
+    let system = if workload == SEATS { "{name: s, client: [cat], at: ['a:1']}" } else { "paxos-kv" };
+    let test =
+        crate::installed::parse("test", &format!("{{workload: {workload}, system: {system}}}")).unwrap();
+    let streams = (stream(seed, "operations"), stream(seed, "arrivals"));
+    let arrivals = Arrivals::new(test.generator(), streams, (Pace::default(), 50.0), SECOND, None);
+    arrivals.keep_witnesses(Witnesses::new(&test, KeyLayout::default(), None).unwrap());
+    arrivals.open(0, 8 * SECOND);
+    let mut phases = VecDeque::from([(3, "start"), (3, "started"), (4, "stop"), (4, "stopped")]);
+    let (mut store, mut sent) = (Store::default(), Vec::new());
+    // Like clients, it draws a few operations ahead.
+    let mut drawn = VecDeque::from_iter((0..4).filter_map(|_| arrivals.next(0, 0, "n1")));
+    while let Some((now, op)) = drawn.pop_front() {
+        while let Some((_, phase)) = phases.pop_front_if(|(at, _)| *at * SECOND <= now) {
+            arrivals.witnesses().unwrap().on_fault(0, &FaultKind::Kill.into(), phase, now);
+            store.0.retain(|_, _| !loses);
+        }
+        let op = arrivals.admit((now, op), now, 0, "n1");
+        arrivals.witnesses().unwrap().sending(&op);
+        let outcome =
+            if phases.len() == 2 { Outcome::Info(String::new()) } else { Outcome::ok(store.apply(&op)) };
+        arrivals.witnesses().unwrap().ended(&op, &outcome, now..now + 1);
+        if let Outcome::Ok(ret, _) = &outcome {
+            arrivals.completed(0, &op, ret, now, false);
+        }
+        sent.push((now, op));
+        drawn.extend(arrivals.next(now, 0, "n1"));
+    }
+    let vanished = arrivals.witnesses().unwrap().vanished();
+    (sent, vanished)
+}
+
+fn changes(op: &Op, key: i64) -> bool {
+    keys_of(op).contains(&key) && !crate::adapter::hooks::is_read(op) && op.f() != "holder"
+}
+
+#[test]
+fn a_total_loss_always_meets_a_key_that_nothing_has_touched() {
+    for (workload, seed) in
+        [SEATS, WITH_DELETES, "queue", "wr"].into_iter().flat_map(|it| (0..15).map(move |seed| (it, seed)))
+    {
+        let (sent, vanished) = run(workload, seed, true);
+        let outage = || sent.iter().filter(|(at, _)| (3 * SECOND..4 * SECOND).contains(at));
+        let is_untouched = |key: &i64| outage().all(|(_, op)| !changes(op, *key));
+        assert!(vanished.keys().any(is_untouched), "{workload}, seed {seed}: {vanished:?}");
+        let written = (0..20).filter(|key| outage().any(|(_, op)| changes(op, *key))).count();
+        assert!(written >= 2, "{workload}, seed {seed}: only {written} keys stayed contended");
+    }
+}
+
+#[test]
+fn fixed_keys_stay_the_only_ones_and_are_all_written_again() {
+    for (keys, seed) in [1, 2, 5].into_iter().flat_map(|keys| (0..10).map(move |seed| (keys, seed))) {
+        let workload = format!("{{name: register, keys: {keys}, ops-per-key: 100000, mix: {{cas: 0}}}}");
+        let (sent, vanished) = run(&workload, seed, false);
+        assert!(vanished.is_empty() && sent.iter().all(|(_, op)| keys_of(op)[0] < keys));
+        let later = || sent.iter().filter(|(at, _)| *at > 4 * SECOND);
+        assert!((0..keys).all(|key| later().any(|(_, op)| changes(op, key))), "{keys} keys, seed {seed}");
+        // Even a single key is read before a write can hide its loss.
+        assert!(keys > 1 || later().next().unwrap().1.f() == "read");
+    }
+}
+
+#[test]
+fn a_test_that_cannot_hide_a_loss_or_keeps_no_data_has_none() {
+    let has_any = |workload: &str| {
+        let test = crate::installed::parse("test", &format!("workload: {workload}")).unwrap();
+        Witnesses::new(&test, KeyLayout::default(), None).is_some()
+    };
+    let all = ["register", "{name: register, expires-after: 0s}", "set", "append", "bank"];
+    assert_eq!(all.map(has_any), [true, false, false, false, false]);
+}
