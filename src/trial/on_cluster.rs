@@ -111,6 +111,9 @@ impl Run<'_> {
                 plan.restate(paced);
             }
             plan.schedule.steps.append(&mut trial.notes.lock().retries);
+            if !record.stopped_early {
+                plan.note_spared_nodes(&trial.notes.lock().stand_ins);
+            }
             let is_adapted = trial.notes.lock().adapted.as_ref().is_some_and(|adapted| plan.adapt(adapted));
             let is_restated = of_run.pacing.is_some() || is_adapted;
             // A test with rounds repeats its run better than the resulting times would.

@@ -5,8 +5,9 @@ use super::{RunPlan, stream, turns};
 use crate::{
     fault::rollout::ROLLOUT,
     scenario::{Test, faults},
+    warning::Warning,
 };
-use nemesis::{AnyFault, AnyKind, FaultKind, Plan, Planned, Span, Step, inject::aims_at_leader};
+use nemesis::{AnyFault, AnyKind, FaultKind, NodeName, Plan, Planned, Span, Step, inject::aims_at_leader};
 use rand::RngExt;
 use std::{collections::BTreeSet, time::Duration};
 
@@ -93,6 +94,21 @@ pub(super) fn complete(test: &Test, plan: &mut RunPlan) -> bool {
     wanted > 0
 }
 
+impl RunPlan {
+    /// Warns if the load was too short for the turn of each node. `stand_ins` are the turns that were taken.
+    pub(crate) fn note_spared_nodes(&mut self, stand_ins: &[(AnyKind, NodeName)]) {
+        let Some(kind) = self.adaptation.as_ref().and_then(|it| it.for_each_node.clone()) else { return };
+        let was_spared = |node: &&NodeName| !stand_ins.contains(&(kind.clone(), (*node).clone()));
+        let spared = Vec::from_iter(self.voters().iter().filter(was_spared).map(|node| &**node)).join(" ");
+        if !spared.is_empty() && !self.for_leader.contains(&kind) {
+            self.caveats.push(Warning::less_coverage(format!(
+                "the leader may not have been tested, since the load ended before `{kind}` had reached {spared} in its \
+                 place; raise `time-limit` or leave it out"
+            )));
+        }
+    }
+}
+
 /// The steps of a single lane with so many more of a fault, all made shorter until they fit.
 fn with_more(plan: &RunPlan, fault: &AnyFault, count: usize) -> Option<Vec<Step<AnyFault>>> {
     let ([lane], rng) = (&plan.faults.lanes[..], &mut stream(plan.seed, "leader turns")) else { return None };
@@ -154,6 +170,17 @@ mod tests {
                     installed::parse("test", &serde_yaml::to_string(&plan.scenario).unwrap()).unwrap();
                 assert_eq!(RunPlan::new(&stored, seed).unwrap().schedule, plan.schedule);
             }
+        }
+    }
+
+    #[test]
+    fn a_node_that_had_no_turn_is_named() {
+        for (hit, warnings) in [(&["n2"][..], 1), (&["n2", "n3", "n1"], 0)] {
+            let mut plan = plan("cluster: {nodes: 3}", "", 1);
+            plan.note_spared_nodes(&Vec::from_iter(
+                hit.iter().map(|it| (FaultKind::Kill.into(), (*it).into())),
+            ));
+            assert_eq!(plan.warnings().iter().filter(|it| it.contains("reached n1 n3")).count(), warnings);
         }
     }
 
