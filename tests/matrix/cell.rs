@@ -12,6 +12,8 @@ pub(crate) enum Cell {
     Refused(&'static str),
     /// The store keeps its claim, for this reason, and must pass.
     Valid(&'static str),
+    /// It keeps its claim, but leaves too little evidence for a pass.
+    Unknown(&'static str),
     /// It keeps its claim, but may have left too little evidence for a pass.
     NoViolation(&'static str),
     /// Any verdict is right. The text says why the defect may go unseen.
@@ -28,6 +30,7 @@ impl Cell {
             Cell::NoPass(_) => &[1, 2, 255],
             Cell::Refused(_) => &[254],
             Cell::Valid(_) => &[0],
+            Cell::Unknown(_) => &[2],
             Cell::NoViolation(_) => &[0, 2],
             Cell::MayPass(_) => &[0, 1, 2],
         };

@@ -7,7 +7,7 @@ use crate::{
     store::{Defect, Defect::*, Flaw, When, When::*, flaws},
 };
 use serde_json::{Value as Json, json};
-use std::{collections::BTreeSet, fs, ops::Range, path::Path};
+use std::{collections::BTreeSet, fs, path::Path};
 use workloads::{WORKLOADS, WorkloadSpec};
 
 /// The test claims nothing.
@@ -45,11 +45,26 @@ fn expected(workload: &str, claim: &str, flaw: Flaw) -> Cell {
     match flaw {
         None => CORRECT,
         Some((Panics | Hangs | Refuses, Always)) => Cell::NoPass("nothing succeeded, so nothing is wrong"),
-        Some((Panics | Hangs | Refuses, _)) => Cell::NoViolation(
-            "every result is right; the guards and logs of a run see this, and no history does",
-        ),
+        Some((Panics | Hangs | Refuses, when)) => of_missing_responses(workload, claim, when),
         Some((Stale, _)) => of_stale_reads(workload, claim),
         Some((defect, when)) => of_wrong_data(workload, claim, defect, when),
+    }
+}
+
+/// Every result is right. The guards and logs of a run see these defects, and a history only lacks final reads.
+fn of_missing_responses(workload: &str, claim: &str, when: When) -> Cell {
+    const UNREAD: Cell = Cell::Unknown("the final state was not read through every node");
+    match (workload, claim, when) {
+        (_, _, Rarely) => Cell::Valid("a final read is tried again"),
+        ("counter", "sequential" | "eventual", _) => UNREAD,
+        ("register" | "counter" | "lock" | "unique-ids" | "echo", _, _) => {
+            Cell::Valid("the checker needs no final read")
+        }
+        ("queue", _, OnOneNode) => Cell::Valid("any node can drain the queue"),
+        ("watch", _, OnOneNode) => {
+            Cell::NoViolation("whether the other nodes show enough depends on the seed")
+        }
+        _ => UNREAD,
     }
 }
 
@@ -102,6 +117,9 @@ fn of_wrong_data(workload: &str, claim: &str, defect: Defect, when: When) -> Cel
         ("wr", "read-uncommitted" | "strong-session-read-uncommitted", Loses | Reorders | Resurrects, _) => {
             MayPass("the claim lets a write replace that of any other client")
         }
+        ("append", "read-uncommitted", Reorders, Rarely) => {
+            MayPass("the claim forbids only a cycle of writes, which needs two of them to be reordered")
+        }
         ("convergence", "eventual", Loses | Reorders | Resurrects, Rarely) => {
             MayPass("the claim is only about the last write of each key")
         }
@@ -143,30 +161,44 @@ fn check(folder: &Path, spec: &WorkloadSpec, claim: &str, rows: &[Flaw], seed: u
     out.lines().map(code).collect()
 }
 
-/// What is wrong in a column. A short history can hide a defect, so one that must be seen gets all of `seeds`.
-fn wrong_cells(
-    folder: &Path,
-    spec: &WorkloadSpec,
-    claim: &str,
-    mut rows: Vec<Flaw>,
-    seeds: Range<u64>,
-) -> Vec<String> {
+/// Every cell gets so many seeds.
+const FIRST_SEEDS: u64 = 2;
+/// A short history can hide a defect. One that must be seen, and was missed with one of those, gets so many in all.
+const SEEDS: u64 = 12;
+
+/// With how many of [`SEEDS`] a defect must be seen.
+fn least_detections(workload: &str, claim: &str, flaw: Flaw) -> usize {
+    match (workload, claim, flaw) {
+        // Only the last write of each key shows anything.
+        ("convergence", "eventual", Some((_, OnOneNode))) => 2,
+        // It strikes a few times in a history, and a later write can hide each of them.
+        (_, _, Some((_, Rarely))) => 3,
+        _ => 7,
+    }
+}
+
+/// What is wrong in a column.
+fn wrong_cells(folder: &Path, spec: &WorkloadSpec, claim: &str, rows: Vec<Flaw>) -> Vec<String> {
+    let cell = |flaw: Flaw| expected(&spec.name, claim, flaw);
+    let must_be_seen = |flaw: Flaw| matches!(cell(flaw), Cell::Invalid | Cell::NoPass(_));
+    let mut objections = Vec::from_iter(rows.into_iter().map(|flaw| (flaw, Vec::new())));
     let mut wrong = Vec::new();
-    for seed in seeds.clone() {
-        let mut codes = check(folder, spec, claim, &rows, seed).into_iter();
-        rows.retain(|flaw| {
-            let cell = expected(&spec.name, claim, *flaw);
-            let objection =
-                cell.objection(format!("{} {claim}, seed {seed}", spec.name), *flaw, codes.next().unwrap());
-            if matches!(cell, Cell::Invalid | Cell::NoPass(_)) && seed + 1 < seeds.end {
-                return objection.is_some();
-            }
-            wrong.extend(objection);
-            false
-        });
+    for seed in 0..SEEDS {
+        if seed == FIRST_SEEDS {
+            let others = objections.extract_if(.., |(flaw, all)| all.is_empty() || !must_be_seen(*flaw));
+            wrong.extend(others.flat_map(|(_, all)| all));
+        }
+        let rows = Vec::from_iter(objections.iter().map(|(flaw, _)| *flaw));
         if rows.is_empty() {
             break;
         }
+        for ((flaw, all), code) in objections.iter_mut().zip(check(folder, spec, claim, &rows, seed)) {
+            all.extend(cell(*flaw).objection(format!("{} {claim}, seed {seed}", spec.name), *flaw, code));
+        }
+    }
+    for (flaw, misses) in objections {
+        let (seen, least) = (SEEDS as usize - misses.len(), least_detections(&spec.name, claim, flaw));
+        wrong.extend((seen < least).then(|| format!("{}; seen with {seen} seeds, not {least}", misses[0])));
     }
     wrong
 }
@@ -177,11 +209,11 @@ fn spec(workload: &str) -> WorkloadSpec {
 }
 
 /// `has_cell` gets the number of a column and a row.
-fn assert_columns(seeds: Range<u64>, has_cell: impl Fn(usize, Flaw) -> bool) {
+fn assert_columns(has_cell: impl Fn(usize, Flaw) -> bool) {
     let folder = tempfile::tempdir().unwrap();
     let wrong = Vec::from_iter(columns().enumerate().flat_map(|(at, (workload, claim))| {
         let rows = flaws().filter(|flaw| claim == DEFAULT || has_cell(at, *flaw)).collect();
-        wrong_cells(folder.path(), &spec(workload), claim, rows, seeds.clone())
+        wrong_cells(folder.path(), &spec(workload), claim, rows)
     }));
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
@@ -189,7 +221,7 @@ fn assert_columns(seeds: Range<u64>, has_cell: impl Fn(usize, Flaw) -> bool) {
 /// A workload's default claim gets every row. The others get every defect, and take turns with when it occurs.
 #[test]
 fn each_claim_sees_the_defects_that_break_it() {
-    assert_columns(0..12, |at, flaw| {
+    assert_columns(|at, flaw| {
         flaw.is_none_or(|(defect, when)| when == When::ALL[(at + defect as usize) % 4])
     });
 }
@@ -205,8 +237,7 @@ fn a_replica_may_lag_behind_the_opening_of_a_bank() {
 fn registers_with_deletes_have_the_same_cells() {
     for mut spec in ["register", "convergence"].map(spec) {
         spec.mix.delete = 2;
-        let wrong =
-            wrong_cells(tempfile::tempdir().unwrap().path(), &spec, DEFAULT, flaws().collect(), 0..12);
+        let wrong = wrong_cells(tempfile::tempdir().unwrap().path(), &spec, DEFAULT, flaws().collect());
         assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     }
 }
@@ -229,6 +260,6 @@ fn every_workload_and_claim_has_a_column() {
 mod nightly {
     #[test]
     fn every_cell_holds() {
-        super::assert_columns(12..24, |_, _| true);
+        super::assert_columns(|_, _| true);
     }
 }

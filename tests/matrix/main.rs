@@ -9,4 +9,5 @@ mod common;
 mod history;
 mod process;
 mod reuse;
+mod starters;
 mod store;
