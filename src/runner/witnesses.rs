@@ -18,7 +18,7 @@ use super::key_layout::{KeyLayout, keys_of};
 use crate::scenario::Test;
 use checkers::Op;
 use effects::{Effect, Effects};
-use nemesis::{AnyKind, FaultKind};
+use nemesis::{AnyFault, AnyKind, FaultKind, Planned, Step};
 use std::{
     collections::{BTreeMap, VecDeque},
     ops::Range,
@@ -81,6 +81,9 @@ pub(crate) struct Witnesses {
     removals: BTreeMap<i64, Removals>,
     /// A key so busy that its removals must be held back before it can become a witness, and since when.
     candidate: Option<(i64, u64)>,
+    /// When the first outage is due, and whether it is near. If no key can rest, removals are held back meanwhile.
+    first_outage: Option<u64>,
+    is_outage_near: bool,
     open_steps: Vec<usize>,
     /// Whether the last operation succeeded. Reads in place of writes would only distort the load of an outage.
     is_serving: bool,
@@ -88,6 +91,11 @@ pub(crate) struct Witnesses {
     has_witnessed_outage: Option<bool>,
     /// The witnesses that were last seen empty, with their age at the first such read.
     vanished: BTreeMap<i64, u64>,
+}
+
+fn ends_process(kind: &AnyKind) -> bool {
+    kind.built_in()
+        .is_some_and(|kind| kind.is_crash() || matches!(kind, FaultKind::Restart | FaultKind::Stop))
 }
 
 impl Witnesses {
@@ -114,6 +122,8 @@ impl Witnesses {
             recent: VecDeque::new(),
             removals: BTreeMap::new(),
             candidate: None,
+            first_outage: None,
+            is_outage_near: false,
             open_steps: Vec::new(),
             is_serving: true,
             has_witnessed_outage: None,
@@ -121,16 +131,20 @@ impl Witnesses {
         })
     }
 
+    /// The steps of a load that begins at `start`.
+    pub(crate) fn expect(&mut self, steps: &[Step<AnyFault>], start: u64) {
+        let outages = steps.iter().filter(|step| self.room == 0 && ends_process(&step.fault.kind()));
+        self.first_outage = outages.map(|step| start + step.at.ns()).min();
+    }
+
     /// A step has reached a phase: `start`, `started`, `stop` or `stopped`.
     pub(crate) fn on_fault(&mut self, step: usize, kind: &AnyKind, phase: &str, now: u64) {
-        let ends_process =
-            |kind: FaultKind| kind.is_crash() || matches!(kind, FaultKind::Restart | FaultKind::Stop);
         match phase {
             "start" => {
                 self.open_steps.push(step);
                 self.advance(Awaits::Fault, Awaits::Heal(step));
             }
-            "started" if kind.built_in().is_some_and(ends_process) => {
+            "started" if ends_process(kind) => {
                 self.enlist_recent(self.room.max(1), Awaits::Reads { count: 1, since: now });
                 self.has_witnessed_outage =
                     Some(self.has_witnessed_outage == Some(true) || !self.all.is_empty());
@@ -156,6 +170,8 @@ impl Witnesses {
 
     /// Ends the rests that are over, and tells the generator which keys to leave out.
     pub(super) fn update(&mut self, keys: &mut Keys, now: u64) {
+        let is_near = |due: u64| (due.saturating_sub(2 * TURN)..due + 2 * TURN).contains(&now);
+        self.is_outage_near = self.has_witnessed_outage.is_none() && self.first_outage.is_some_and(is_near);
         // The final reads see to a key that has been replaced.
         let is_in_use = |written: &Written| keys.is_in_use(self.layout.index(written.key));
         let is_fresh = |written: &Written| now.saturating_sub(written.at) < self.longest_rest;
@@ -183,10 +199,9 @@ impl Witnesses {
 
     /// Whether an operation may be sent as it is.
     pub(super) fn admits(&self, op: &Op) -> bool {
-        let is_held_back =
-            |(key, _): (i64, u64)| keys_of(op) == [key] && self.effects.effect(op) == Effect::MayEmpty;
+        let is_spared = self.is_outage_near || self.candidate.is_some_and(|(key, _)| keys_of(op) == [key]);
         let reads = |key: i64| !self.has_reads || self.effects.read(key).as_ref() == Some(op);
-        !self.candidate.is_some_and(is_held_back)
+        !(is_spared && self.effects.effect(op) == Effect::MayEmpty)
             && self.touched_by(op).all(|(written, awaits)| self.is_due(*awaits) && reads(written.key))
     }
 

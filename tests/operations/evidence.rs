@@ -19,7 +19,7 @@ fn check(workload: &str, flaw: &str, nemesis: &str, seed: u64, expected: i32) ->
         can("python3", python.map(drop).map_err(|e| e.to_string())).then(|| tempfile::tempdir().unwrap())?;
     let request =
         |f: &str| format!("  {f}: {{put: '/{f}/{{{{ key }}}}/{{{{ value }}}}', value: body.result}}\n");
-    let writes = match workload == SEATS {
+    let writes = match workload.contains("reserve") {
         true => request("reserve") + &request("cancel"),
         false => request("write").replace(", value: body.result", ""),
     };
@@ -75,6 +75,7 @@ mod nightly {
     fn a_total_loss_is_found_with_every_seed_and_a_correct_store_passes() {
         for seed in 1..=10 {
             check(SEATS, "forgets", KILL, seed, 1);
+            check(&SEATS.replacen('{', "{keys: 1, ops-per-key: 10000, ", 1), "forgets", KILL, seed, 1);
             check("{name: register, mix: {cas: 0, read: 1, write: 9}}", "forgets", KILL, seed, 1);
         }
         check(SEATS, "none", KILL, 1, 0);

@@ -95,6 +95,7 @@ pub(super) async fn apply(
     record.deadline_ns = Some(deadline);
     record.clients = vec![Stint::default(); trial.plan.clients.len()];
     shared.arrivals.open(start, deadline);
+    shared.arrivals.witnesses().into_iter().for_each(|mut it| it.expect(&trial.plan.schedule.steps, start));
     shared.service.lock().traffic =
         (!trial.plan.schedule.steps.is_empty()).then(|| Traffic::new(start..deadline));
     let stop = CancellationToken::new();
