@@ -256,8 +256,9 @@ GATE_STARTERS = ["init-http", "init-embedded"]
 GATE = [
     *(f"{name}/{case}" for name in GATE_STARTERS for case in ("correct", "forgets")),
     "init-http/overwrites",
-    "raft-store/correct",
-    "raft-store/fail-after-propose",
+    # No bug of the consensus store is known to be found by the default plan every time, so these have written plans.
+    "raft-plans/*snapshot-without-state",
+    "raft-plans/*snapshot-not-synced",
     "crash-window",
 ]
 
