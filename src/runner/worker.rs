@@ -19,7 +19,7 @@ pub(crate) mod surge;
 use crate::{
     adapter::{
         Adapter, Node, Session,
-        exchange::{self, Refusal},
+        exchange::{self, Framing, Refusal},
         hooks::is_read,
         retry,
     },
@@ -298,8 +298,8 @@ impl Shared {
                 Outcome::Fail(_) => {}
             }
         }
-        if let Some(why) = exchange.uninterpretable.take() {
-            let (during, is_complete) = (call..self.clock.now(), !exchange.is_unframed);
+        if let Some(why) = exchange.uninterpretable.take().filter(|_| exchange.framing != Framing::CutOff) {
+            let (during, is_complete) = (call..self.clock.now(), exchange.framing == Framing::Complete);
             self.notes.lock().uninterpretable.note(&op, why, during, is_complete);
         }
         if let Some(rehearsal) = self.rehearsal.as_ref().filter(|_| phase.as_deref() == Some(WARM_UP)) {

@@ -8,6 +8,7 @@
 mod home;
 
 use super::tls::{NO_TRUST, explain};
+use crate::adapter::exchange::{self, Framing};
 use bytes::Bytes;
 use flate2::bufread::MultiGzDecoder;
 use home::Home;
@@ -149,7 +150,7 @@ where
         body.extend_from_slice(chunk);
     }
     if encoding.take_if(|encoding| ["gzip", "x-gzip"].contains(&encoding.as_str())).is_some() {
-        crate::adapter::exchange::describe(unframed, false);
+        exchange::describe(if unframed { Framing::Unframed } else { Framing::Complete }, false);
         body = gunzip(&body).map_err(|it| it.of_status(status))?;
         headers.remove(CONTENT_ENCODING);
         headers.remove(CONTENT_LENGTH);
@@ -162,7 +163,7 @@ impl Unanswered {
     fn of_status(self, status: StatusCode) -> Unanswered {
         match self {
             Unanswered::Unclear(why) if status.is_success() => {
-                Unanswered::Unclear(crate::adapter::exchange::uninterpretable(why))
+                Unanswered::Unclear(exchange::uninterpretable(why))
             }
             other => other,
         }
