@@ -45,6 +45,8 @@ pub(super) struct Overlaps {
     pub(super) takedowns: BTreeMap<NodeName, u64>,
     pub(super) misses: Vec<Miss>,
     pub(super) stand_ins: Vec<(crate::AnyKind, NodeName)>,
+    /// The same nodes, each with the fault and the length of its step.
+    pub(super) turns: Vec<((String, u64), NodeName)>,
     /// The planned end and the nodes of each step that has had to wait for them, until it is healed.
     pub(super) delayed: BTreeMap<usize, (u64, Vec<NodeName>)>,
 }

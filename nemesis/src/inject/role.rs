@@ -34,8 +34,16 @@ impl Nemesis {
         let turns = |node: &NodeName| earlier.iter().filter(|it| it.0 == kind && it.1 == *node).count();
         let mut nodes = self.candidates(&Target::Leader, &self.voters);
         nodes.shuffle(&mut step.rng());
-        nodes.into_iter().min_by_key(|node| (self.is_held(node), turns(node)))
+        // A script may have several steps of one kind, and each must reach every node.
+        let (own, alike) = (signature(step), self.overlaps.lock().turns.clone());
+        let own_turns = |node: &NodeName| alike.iter().filter(|it| it.0 == own && it.1 == *node).count();
+        nodes.into_iter().min_by_key(|node| (self.is_held(node), own_turns(node), turns(node)))
     }
+}
+
+/// What the repetitions of one step have in common.
+pub(super) fn signature(step: &Step<impl Planned>) -> (String, u64) {
+    (step.fault.describe(), step.until.ns().saturating_sub(step.at.ns()))
 }
 
 /// Describes the fault as it is injected when a random node stands in for `role`.

@@ -194,6 +194,7 @@ impl Nemesis {
         );
         let wanted = self.whole_machines(&step.fault, wanted, &mut run).await?;
         method.choose(self, step, leader.as_ref(), wanted, &mut run)?;
+        self.overlaps.lock().turns.extend(stand_in.clone().map(|node| (role::signature(step), node)));
         self.overlaps.lock().stand_ins.extend(stand_in.map(|node| (run.receipt.kind.clone(), node)));
         run.receipt.targets = run.targets.iter().map(|x| x.to_string()).collect();
         run.receipt.links = run.links.iter().map(Link::to_string).collect();

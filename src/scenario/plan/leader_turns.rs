@@ -58,7 +58,9 @@ fn is_repeatable(fault: &AnyFault) -> bool {
 pub(in crate::scenario) fn repeat_script(test: &Test, plan: &mut Plan<AnyFault>) {
     let faults = || plan.steps.iter().map(|step| &step.fault);
     let is_once = plan.repeat_every.is_zero() && test.nemesis.rounds().is_none();
-    if !(is_once && faults().any(aims_at_leader) && faults().all(is_repeatable) && applies(test)) {
+    // A user's command that is written once, such as a migration, must run once.
+    let may_repeat = |fault: &AnyFault| matches!(fault, AnyFault::BuiltIn(_)) && is_repeatable(fault);
+    if !(is_once && faults().any(aims_at_leader) && faults().all(may_repeat) && applies(test)) {
         return;
     }
     let mut times = Vec::from_iter(plan.steps.iter().map(|step| (step.at.0, step.at.0 + step.lasts.0)));
