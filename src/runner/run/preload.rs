@@ -116,6 +116,7 @@ impl<'a> Preloader<'a> {
             let sampled = batch.clone().filter(|key| self.is_sampled(*key));
             let writes = sampled.filter_map(|key| Some(self.trial.plan.scenario.preloading_write(key)?.1));
             self.sampled.lock().all.extend(writes);
+            self.sampled.lock().is_batched = true;
             self.trial.notes.lock().preloaded += batch.end - first;
         }
         Ok(())

@@ -37,6 +37,8 @@ pub(crate) struct Writes {
     pub(super) all: Vec<Op>,
     /// Whether a write was sent again, so that its first attempt may still take effect.
     pub(super) has_retries: bool,
+    /// Whether the system has chosen the values itself.
+    pub(super) is_batched: bool,
     /// When they began, by [`time::now`].
     pub(super) began: u64,
 }
@@ -83,6 +85,19 @@ fn read_of(test: &Test, effects: &Effects, write: &Op) -> Option<Op> {
     }
 }
 
+/// What the read must return after this write to an empty key, where that does not depend on the workload.
+fn written_result(write: &Op) -> Option<Ret> {
+    match write {
+        Op::Write { value, .. } => Some(Ret::Value(value.clone())),
+        Op::Txn { mops } => match &mops[..] {
+            [Mop::Write { value, .. }] => Some(Ret::Txn([value.clone()].into())),
+            [Mop::Append { value, .. }] => Some(Ret::Txn([[value.clone()].into_iter().collect()].into())),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
 /// Notes what the sampled keys hold.
 pub(in crate::runner::run) async fn take(trial: &Trial, shared: &Shared, writes: Writes) {
     let test = &trial.plan.scenario;
@@ -93,6 +108,7 @@ pub(in crate::runner::run) async fn take(trial: &Trial, shared: &Shared, writes:
     }
     let (effects, mut entries) = (Effects::of(test), Vec::new());
     let mut probe = Probe::of_workload(shared, writes.workload, 0);
+    let is_known = !writes.has_retries && !writes.is_batched;
     for write in writes.all {
         let Some(read) = read_of(test, &effects, &write) else { continue };
         let mut result = None;
@@ -105,6 +121,7 @@ pub(in crate::runner::run) async fn take(trial: &Trial, shared: &Shared, writes:
         }
         let is_served = result.is_some();
         result.take_if(|ret| effects.shows_empty(&read, ret, &write) == Some(true));
+        let result = result.map(|seen| written_result(&write).filter(|_| is_known).unwrap_or(seen));
         entries.push(Entry { write, read, result });
         if !is_served
             && entries.iter().rev().take(MOST_FAILURES).filter(|it| it.result.is_none()).count()
