@@ -6,7 +6,7 @@ mod declared_guards;
 mod digest;
 pub(crate) mod durability;
 pub(crate) mod errors;
-mod expiry;
+pub(crate) mod expiry;
 pub(crate) mod finding;
 pub mod guards;
 pub(crate) mod integrity;

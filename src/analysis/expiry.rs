@@ -3,6 +3,9 @@
 use crate::runner::{key_layout::keys_of, notes::Notes};
 use checkers::{Anomaly, Operation, Validity, Verdict};
 
+/// The field of a verdict's `stats` that marks it as withdrawn. The history alone does not show why.
+pub(crate) const WITHDRAWN: &str = "may_have_expired";
+
 pub(super) fn withdraw(verdict: &mut Verdict, notes: &Notes, operations: &[Operation]) {
     let Some(why) = notes.expiry.as_ref().filter(|_| verdict.validity == Validity::Invalid) else { return };
     let is_explained = |anomaly: &Anomaly| {
@@ -15,5 +18,6 @@ pub(super) fn withdraw(verdict: &mut Verdict, notes: &Notes, operations: &[Opera
     if verdict.anomalies.is_empty() {
         *verdict =
             Verdict::unknown(verdict.checker.clone(), format!("acknowledged values are missing, but {why}"));
+        verdict.stats.insert(WITHDRAWN.to_owned(), true.into());
     }
 }

@@ -414,7 +414,11 @@ pub(crate) fn check_stored(
     let mut of_program = plan.scenario.check_command().map(check_program);
     let of_results = assessed.iter_mut().take(of_test).chain(&mut of_program);
     let mistake = super::partial_reads::withdraw(of_results, &notes.partial_reads, &operations);
-    for verdict in assessed.iter_mut().take(of_test).chain(&mut of_program) {
+    let is_of_data = |(at, it): &(usize, &mut Verdict)| {
+        *at < of_test || super::durability::CHECKERS.contains(&&*it.checker)
+    };
+    for verdict in assessed.iter_mut().enumerate().filter(is_of_data).map(|(_, it)| it).chain(&mut of_program)
+    {
         super::expiry::withdraw(verdict, notes, &operations);
     }
     let all = verdicts.into_iter().chain(assessed).chain(of_program);

@@ -98,6 +98,7 @@ fn check(args: &Args, request: &Request, path: &Path) -> Result<u8> {
     if args.run_programs && run.as_ref().is_none_or(|run| run.plan.scenario.check_command().is_none()) {
         errln!("note: --run-programs: {input} belongs to no run with `workload.check`");
     }
+    run.iter().for_each(|run| run.withdraw_expired(&mut verdicts));
     let mut objections: Vec<Verdict> = run.iter().flat_map(stored::StoredRun::objections).collect();
     if let Some(command) = run.as_ref().and_then(|run| run.plan.scenario.check_command()) {
         let why = format!(

@@ -27,6 +27,8 @@ use workloads::{Keys, Outcome};
 
 /// For how many nanoseconds one key stands by before another takes over.
 const TURN: u64 = 500_000_000;
+/// Expired data may stay until the next sweep, which is assumed to come within so many nanoseconds.
+const LONGEST_SWEEP: u64 = 60_000_000_000;
 /// The most witnesses at a time.
 const MOST: usize = 4;
 /// How many keys stay in use for transactions, whose anomalies need several.
@@ -84,12 +86,13 @@ pub(crate) struct Witnesses {
     /// When the first outage is due, and whether it is near. If no key can rest, removals are held back meanwhile.
     first_outage: Option<u64>,
     is_outage_near: bool,
+    load_start: u64,
     open_steps: Vec<usize>,
     /// Whether the last operation succeeded. Reads in place of writes would only distort the load of an outage.
     is_serving: bool,
     /// Whether any outage of a node had a witness, once there was one.
     has_witnessed_outage: Option<bool>,
-    /// The witnesses that were last seen empty, with their age at the first such read.
+    /// The witnesses that were last seen empty, with how long a key must rest to show whether an expiry explains that.
     vanished: BTreeMap<i64, u64>,
 }
 
@@ -124,6 +127,7 @@ impl Witnesses {
             candidate: None,
             first_outage: None,
             is_outage_near: false,
+            load_start: 0,
             open_steps: Vec::new(),
             is_serving: true,
             has_witnessed_outage: None,
@@ -133,6 +137,7 @@ impl Witnesses {
 
     /// The steps of a load that begins at `start`.
     pub(crate) fn expect(&mut self, steps: &[Step<AnyFault>], start: u64) {
+        self.load_start = start;
         let outages = steps.iter().filter(|step| self.room == 0 && ends_process(&step.fault.kind()));
         self.first_outage = outages.map(|step| start + step.at.ns()).min();
     }
@@ -253,7 +258,10 @@ impl Witnesses {
         match is_empty {
             // The only key cannot be spared any longer.
             _ if self.room == 0 => *count = 0,
-            Some(true) => drop(self.vanished.entry(written.key).or_insert(during.end - written.at)),
+            Some(true) => {
+                let since = self.load_start.max(written.at.saturating_sub(LONGEST_SWEEP));
+                self.vanished.entry(written.key).or_insert(during.end.saturating_sub(since));
+            }
             Some(false) => {
                 self.vanished.remove(&written.key);
                 *count -= 1;
@@ -300,7 +308,7 @@ impl Witnesses {
         self.candidate = None;
     }
 
-    /// The witnesses that were last seen empty, and after how many nanoseconds of rest.
+    /// The witnesses that were last seen empty, each with a time in nanoseconds within which an expiry would recur.
     pub(crate) fn vanished(&self) -> BTreeMap<i64, u64> {
         self.vanished.clone()
     }

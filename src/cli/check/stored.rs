@@ -2,7 +2,7 @@
 
 use super::input::Input;
 use crate::{
-    analysis::{durability, finding},
+    analysis::{durability, expiry, finding},
     installed,
     runner::record::Leader,
     scenario::{Test, claims, plan::RunPlan},
@@ -96,6 +96,18 @@ impl StoredRun {
             load_start_ns,
             file_system,
         })
+    }
+
+    /// Replaces each violation that the run has found to be explained by an expiry.
+    pub(super) fn withdraw_expired(&self, verdicts: &mut [Verdict]) {
+        let stored = self.results().map(|results| results.checkers).unwrap_or_default();
+        let withdrawn = stored.values().find(|it| it.stats.contains_key(expiry::WITHDRAWN));
+        for verdict in verdicts.iter_mut().filter(|it| it.validity == Validity::Invalid) {
+            let stands = stored.get(&verdict.checker).is_some_and(|it| it.validity == Validity::Invalid);
+            if let Some(withdrawn) = withdrawn.filter(|_| !stands) {
+                *verdict = Verdict { checker: verdict.checker.clone(), ..withdrawn.clone() };
+            }
+        }
     }
 
     /// The stored verdicts that kept the run from passing and are not those of its workload: the
