@@ -71,6 +71,8 @@ pub(crate) enum Refusal {
     Conflict,
     /// The client needs a new connection.
     Disconnected,
+    /// The test takes this [`Status::Rejection`] for a failure without effect.
+    Rejected,
 }
 
 /// One round trip of a transaction.

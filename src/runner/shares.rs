@@ -9,7 +9,7 @@ use super::{
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// So many of the latest outcomes are kept for each node and access.
+/// So many of the latest outcomes are kept for each node and operation.
 const KEPT: usize = 1_000;
 /// The least number of outcomes that shows whether a share is suspect, and the most that are looked at for that.
 const FEW: usize = 10;
@@ -20,12 +20,27 @@ const CLEARED: f64 = 4.5;
 #[derive(Default)]
 pub(crate) struct Shares {
     has_faults: bool,
-    before: BTreeMap<(Access, usize), Tally>,
-    /// When each operation since the first fault was sent, and how it ended.
-    later: BTreeMap<(Access, usize), VecDeque<(u64, Fate)>>,
+    /// By the name of the operation and the index of its node.
+    operations: BTreeMap<String, (Access, BTreeMap<usize, Outcomes>)>,
 }
 
-/// The reads or writes that a set of nodes has got since the last heal, in the order in which they were sent.
+#[derive(Default)]
+struct Outcomes {
+    before: Tally,
+    /// When each operation since the first fault was sent, and how it ended.
+    later: VecDeque<(u64, Fate)>,
+}
+
+/// Where an operation must work as well as it did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Place {
+    AllNodes,
+    Node(usize),
+    /// Only some nodes serve it, and that role may have moved.
+    AnyNode,
+}
+
+/// The outcomes of one operation at a set of nodes since the last heal, in the order in which they were sent.
 pub(crate) struct Series {
     pub(crate) before: Tally,
     outcomes: Vec<Fate>,
@@ -36,28 +51,54 @@ impl Shares {
         self.has_faults = true;
     }
 
-    pub(crate) fn count(&mut self, access: Access, node: usize, call: u64, fate: Fate) {
-        if !self.has_faults {
-            let tally = self.before.entry((access, node)).or_default();
-            return *tally = [*tally, fate.into()].into_iter().sum();
+    pub(crate) fn count(&mut self, (operation, access): (&str, Access), node: usize, call: u64, fate: Fate) {
+        let (_, nodes) = match self.operations.get_mut(operation) {
+            Some(known) => known,
+            None => self.operations.entry(operation.to_owned()).or_insert((access, BTreeMap::new())),
+        };
+        let Outcomes { before, later } = nodes.entry(node).or_default();
+        if self.has_faults {
+            later.drain(..(later.len() + 1).saturating_sub(KEPT));
+            later.push_back((call, fate));
+        } else {
+            *before = [*before, fate.into()].into_iter().sum();
         }
-        let later = self.later.entry((access, node)).or_default();
-        later.drain(..(later.len() + 1).saturating_sub(KEPT));
-        later.push_back((call, fate));
     }
 
-    /// The series of which one must be normal. If only some nodes serve an access, the role may have moved, so each
-    /// node has its own. A node counts from its first success, since its start-up is not judged here.
-    pub(crate) fn series(&self, access: Access, at_all_nodes: bool, healed: u64) -> Vec<Series> {
-        let served = self.before.iter().filter(|((of, _), tally)| *of == access && tally.ok > 0.0);
-        let before: Tally = served.map(|(_, tally)| *tally).sum();
-        let of_node = |all: &VecDeque<(u64, Fate)>| {
-            let since = all.iter().copied().filter(|(call, _)| *call >= healed);
+    pub(crate) fn operations(&self) -> Vec<(String, Access)> {
+        self.operations.iter().map(|(name, (access, _))| (name.clone(), *access)).collect()
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Outcomes> {
+        self.operations.values().flat_map(|(_, nodes)| nodes.values())
+    }
+
+    /// Whether enough has been sent since a time to notice frequent failures.
+    pub(crate) fn has_enough_since(&self, healed: u64) -> bool {
+        self.all().flat_map(|it| &it.later).filter(|(call, _)| *call >= healed).count() >= 2 * FEW
+    }
+
+    /// The series of which one must be normal. A node counts from its first success, since its start-up is not judged here.
+    pub(crate) fn series(&self, operation: &str, place: Place, healed: u64) -> Vec<Series> {
+        let nodes = self.operations.get(operation).into_iter().flat_map(|(_, nodes)| nodes);
+        let nodes =
+            nodes.filter(|(node, _)| !matches!(place, Place::Node(own) if own != **node)).map(|(_, it)| it);
+        let served = |it: &Outcomes| Some(it.before).filter(|tally| tally.ok > 0.0);
+        let (own, general): (Tally, Tally) =
+            (nodes.clone().filter_map(served).sum(), self.all().filter_map(served).sum());
+        let before = match own.all() as usize {
+            // Without any load before the faults, nothing shows that failures are normal.
+            0 if general.all() == 0.0 => Fate::Succeeded.into(),
+            count if count == 0 || count < 2 * FEW && general.share() < own.share() => general,
+            _ => own,
+        };
+        let of_node = |it: &Outcomes| {
+            let since = it.later.iter().copied().filter(|(call, _)| *call >= healed);
             BTreeSet::from_iter(since.skip_while(|(_, fate)| *fate == Fate::Failed))
         };
-        let each = self.later.iter().filter(|((of, _), _)| *of == access).map(|(_, all)| of_node(all));
-        let each = each.filter(|outcomes| !outcomes.is_empty());
-        let groups = if at_all_nodes { vec![each.flatten().collect()] } else { Vec::from_iter(each) };
+        let each = nodes.map(of_node).filter(|outcomes| !outcomes.is_empty());
+        let groups =
+            if place == Place::AnyNode { Vec::from_iter(each) } else { vec![each.flatten().collect()] };
         let series =
             |all: BTreeSet<_>| Series { before, outcomes: all.into_iter().map(|(_, fate)| fate).collect() };
         groups.into_iter().map(series).collect()
@@ -74,7 +115,7 @@ impl Series {
     }
 
     pub(crate) fn is_too_short(&self) -> bool {
-        self.outcomes.len() < FEW
+        self.outcomes.len() < FEW && self.last(FEW).failed < 2.0
     }
 
     /// Whether its end has so many failures that more operations should be sent.
@@ -107,20 +148,22 @@ mod tests {
     use crate::scenario::plan::stream;
     use rand::RngExt;
 
+    const WRITE: (&str, Access) = ("write", Access::Write);
+
     /// Whether a system that fails these shares of its writes is reported, if it is probed as long as a run would.
     fn is_reported(seed: u64, before: f64, after: impl Fn(u64) -> f64) -> bool {
         let (mut shares, mut rng) = (Shares::default(), stream(seed, "failures"));
         let mut fate = |share| if rng.random_bool(share) { Fate::Failed } else { Fate::Succeeded };
-        (0..75).for_each(|_| shares.count(Access::Write, 0, 0, fate(before)));
+        (0..75).for_each(|_| shares.count(WRITE, 0, 0, fate(before)));
         shares.on_fault();
         for at in 1..600 {
-            shares.count(Access::Write, 0, at, fate(after(at)));
-            let series = shares.series(Access::Write, true, 0).remove(0);
+            shares.count(WRITE, 0, at, fate(after(at)));
+            let series = shares.series("write", Place::AllNodes, 0).remove(0);
             if at == 100 && !series.is_suspect() || at > 100 && series.has_recovered() {
                 return false;
             }
         }
-        shares.series(Access::Write, true, 0)[0].raised().is_some()
+        shares.series("write", Place::AllNodes, 0)[0].raised().is_some()
     }
 
     #[test]
@@ -134,6 +177,31 @@ mod tests {
     }
 
     #[test]
+    fn one_operation_at_one_node_is_not_hidden_by_the_others() {
+        let mut shares = Shares::default();
+        shares.on_fault();
+        for (at, node, f) in
+            (0..200).flat_map(|at| (0..5).flat_map(move |node| [(at, node, "cas"), (at, node, "write")]))
+        {
+            let fails = (f, node, at % 3) == ("cas", 2, 1);
+            shares.count(
+                (f, Access::Write),
+                node,
+                5 * at + node as u64,
+                if fails { Fate::Failed } else { Fate::Succeeded },
+            );
+        }
+        let is_raised = |(f, place)| shares.series(f, place, 0)[0].raised().is_some();
+        let places = [
+            ("cas", Place::Node(2)),
+            ("cas", Place::Node(1)),
+            ("write", Place::Node(2)),
+            ("cas", Place::AllNodes),
+        ];
+        assert_eq!(places.map(is_raised), [true, false, false, false]);
+    }
+
+    #[test]
     fn a_primary_that_has_moved_is_compared_with_the_old_one() {
         let mut shares = Shares::default();
         let mut load = |primary, times: std::ops::Range<u64>, has_fault| {
@@ -142,12 +210,13 @@ mod tests {
             }
             for (at, node) in times.flat_map(|at| [(at, 0), (at, 1)]) {
                 let serves = node == primary || at == 100;
-                shares.count(Access::Write, node, at, if serves { Fate::Succeeded } else { Fate::Failed });
+                shares.count(WRITE, node, at, if serves { Fate::Succeeded } else { Fate::Failed });
             }
         };
         load(0, 0..100, false);
         load(1, 100..200, true);
-        let suspect = Vec::from_iter(shares.series(Access::Write, false, 100).iter().map(Series::is_suspect));
+        let suspect =
+            Vec::from_iter(shares.series("write", Place::AnyNode, 100).iter().map(Series::is_suspect));
         assert_eq!(suspect, [true, false]);
     }
 }

@@ -32,7 +32,12 @@ impl StuckKeys {
         }
     }
 
-    /// A write has an unknown outcome. A definite refusal may be by design, as for a sold-out product.
+    /// A definite refusal may be by design, as for a sold-out product.
+    pub(crate) fn refused(&mut self, keys: &[i64]) {
+        self.streaks.retain(|key, _| !keys.contains(key));
+    }
+
+    /// A write has an unknown outcome.
     pub(crate) fn failed(&mut self, keys: Vec<i64>) {
         for key in keys {
             let (count, successes) = self.streaks.entry(key).or_default();

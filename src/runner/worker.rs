@@ -259,6 +259,11 @@ impl Shared {
         }
     }
 
+    /// The same, except that a rejection is no error: there may be more of them over time, as products sell out.
+    fn fate_for_shares(&self, outcome: &Outcome, refusal: Option<Refusal>) -> Fate {
+        if refusal == Some(Refusal::Rejected) { Fate::Declined } else { self.fate(outcome, refusal) }
+    }
+
     /// [`Shared::ask`] with another timeout.
     pub(crate) async fn ask_within(
         &self,
@@ -295,7 +300,7 @@ impl Shared {
             match outcome {
                 Outcome::Info(_) => self.service.lock().stuck_keys.failed(keys_of(&op)),
                 Outcome::Ok(..) => self.service.lock().stuck_keys.served(|| keys_of(&op)),
-                Outcome::Fail(_) => {}
+                Outcome::Fail(_) => self.service.lock().stuck_keys.refused(&keys_of(&op)),
             }
         }
         if let Some(why) = exchange.uninterpretable.take().filter(|_| exchange.framing != Framing::CutOff) {
@@ -337,7 +342,9 @@ impl Shared {
         if let Some(corruption) = exchange.corruption.take() {
             self.notes.lock().note_corruption((process, call), corruption);
         }
-        let refusal = exchange.refusal.take().filter(|_| matches!(outcome, Outcome::Fail(_)));
+        let rejected =
+            matches!(exchange.status, Some(exchange::Status::Rejection(_))).then_some(Refusal::Rejected);
+        let refusal = exchange.refusal.take().or(rejected).filter(|_| matches!(outcome, Outcome::Fail(_)));
         if let Some(responses) = &self.responses {
             for statement in &mut exchange.statements {
                 (statement.call, statement.ret) =

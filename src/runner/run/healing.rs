@@ -127,14 +127,15 @@ async fn aftermath(
     earlier_data::check(trial, shared).await;
 }
 
-/// Notes it if clearly more operations keep failing than before the faults. An objective for that takes precedence.
+/// Notes it if clearly more operations keep failing than before the faults.
 async fn note_raised_errors(trial: &Trial, shared: &Shared, record: &Record) {
     let (test, faults) = (&trial.plan.scenario, record.all_faults());
     let span = faults.iter().map(|it| it.start_ns).min().zip(faults.iter().map(|it| it.end_ns).max());
-    let applies = !trial.defendant.is_simulated() && test.objectives.availability.recover_within.is_none();
-    let Some((start, end)) = span.filter(|_| applies) else { return };
-    let (pace, is_search) =
-        ((test.load.rate, hangs::patience(trial, record)), trial.options.pacing.is_some());
+    let Some((start, end)) = span.filter(|_| !trial.defendant.is_simulated()) else { return };
+    let allowed =
+        test.objectives.availability.recover_within.map_or(Duration::ZERO, |it| Duration::from_nanos(it.0));
+    let pace = (test.load.rate, hangs::patience(trial, record).max(allowed));
+    let is_search = trial.options.pacing.is_some();
     let raised = match worker::raised_errors::examine(shared, start..end, pace, !is_search).await {
         None => worker::raised_errors::examine_keys(shared, pace).await,
         raised => raised,

@@ -128,7 +128,12 @@ pub(crate) async fn load_on(
                 service.count(&kind, &outcome, began.saturating_sub(due), now);
                 if let Some(traffic) = &mut service.traffic {
                     traffic.count(&class, home, began..now, fate);
-                    service.shares.count(access, home, began, fate);
+                    service.shares.count(
+                        (&kind, access),
+                        home,
+                        began,
+                        shared.fate_for_shares(&outcome, refusal),
+                    );
                 }
                 if let Outcome::Ok(..) = outcome {
                     service.succeeded(access, stays.then_some(home), began, now);

@@ -2,7 +2,10 @@
 
 use super::{HOLD_BACK, SETTLE, Shared};
 use crate::{
-    runner::{service::Access, shares::Series, traffic::Fate},
+    runner::{
+        shares::{Place, Series},
+        traffic::Fate,
+    },
     time::{sleep, timeout},
 };
 use checkers::Meta;
@@ -14,44 +17,52 @@ const POLL: Duration = Duration::from_millis(20);
 /// How long it may take to get the first few outcomes, if the load has ended right after a fault.
 const FIRST_LOOK: Duration = Duration::from_secs(2);
 
-/// Says what still fails after `patience`. `faults` spans all faults, and `rate` is that of the load. A search may
-/// forgo the `first_look` at a system that the load has hardly used since the last heal.
+/// Says what still fails after `patience`. `faults` spans all faults, and `rate` is that of the load. A search saves the
+/// time of a `close_look`: at each node by itself, and at a system that the load has hardly used since the last heal.
 pub(crate) async fn examine(
     shared: &Shared,
     faults: Range<u64>,
     (rate, patience): (f64, Duration),
-    first_look: bool,
+    close_look: bool,
 ) -> Option<String> {
-    let duties = shared.service.lock().duties(shared.voters, faults.start);
-    let series = |access: Access| {
-        let at_all_nodes = !duties.contains(&(access, None));
-        shared.service.lock().shares.series(access, at_all_nodes, faults.end)
-    };
-    let mut open = vec![Access::Read, Access::Write];
-    open.retain(|access| duties.iter().any(|(of, _)| of == access));
-    if first_look {
-        let is_seen = || open.iter().all(|access| !series(*access).iter().all(Series::is_too_short));
-        send_until(shared, rate, FIRST_LOOK, is_seen).await;
+    if close_look {
+        send_until(shared, rate, FIRST_LOOK, || shared.service.lock().shares.has_enough_since(faults.end))
+            .await;
     }
-    let is_suspect =
-        |all: Vec<Series>| !all.is_empty() && all.iter().all(|it| it.is_too_short() || it.is_suspect());
-    open.retain(|access| is_suspect(series(*access)) && !series(*access).iter().all(Series::is_too_short));
+    let duties = shared.service.lock().duties(shared.voters, faults.start);
+    let mut open = Vec::new();
+    for (operation, access) in shared.service.lock().shares.operations() {
+        let is_everywhere = duties.contains(&(access, Some(0)));
+        let each =
+            (0..shared.voters).filter(|_| is_everywhere && close_look && shared.voters > 1).map(Place::Node);
+        let places = [if is_everywhere { Place::AllNodes } else { Place::AnyNode }].into_iter().chain(each);
+        open.extend(places.map(|place| (operation.clone(), place)));
+    }
+    let series = |(operation, place): &(String, Place)| {
+        let mut all = shared.service.lock().shares.series(operation, *place, faults.end);
+        all.retain(|it| !it.is_too_short());
+        all
+    };
+    open.retain(|it| {
+        Some(series(it)).is_some_and(|all| !all.is_empty() && all.iter().all(Series::is_suspect))
+    });
     send_until(shared, rate, patience, || {
-        open.retain(|access| !series(*access).iter().any(Series::has_recovered));
+        open.retain(|it| !series(it).iter().any(Series::has_recovered));
         open.is_empty()
     })
     .await;
-    open.into_iter().find_map(|access| {
-        let all = series(access);
-        let raised: Option<Vec<_>> = all.iter().filter(|it| !it.is_too_short()).map(Series::raised).collect();
+    open.into_iter().find_map(|subject| {
+        let all = series(&subject);
+        let raised: Option<Vec<_>> = all.iter().map(Series::raised).collect();
         let best = raised?.into_iter().map(|tally| tally.share()).reduce(f64::max)?;
+        let (operation, place) = subject;
+        let at = if let Place::Node(node) = place { format!(" at {}", shared.members[node].name) } else { String::new() };
         Some(format!(
-            "{:.0} % of the {} still failed {:.0} s after healing, against {:.0} % before the first fault{}",
+            "{:.0} % of the `{operation}` operations{at} still failed {:.0} s after healing, against {:.0} % before the first fault{}",
             100.0 * (1.0 - best),
-            access.plural(),
             (shared.clock.now() - faults.end) as f64 / 1e9,
             100.0 * (1.0 - all[0].before.share()),
-            shared.last_error(SETTLE)
+            shared.last_error(&operation)
         ))
     })
 }
@@ -127,11 +138,11 @@ async fn send(
         }
         let Some((process, client)) = &mut open else { continue };
         let (op, call) = (shared.arrivals.any(*process, name), shared.clock.now());
-        let access = shared.access(&op);
+        let (name_of_op, access) = (op.f().to_owned(), shared.access(&op));
         let (outcome, refusal) =
             shared.ask_in_detail(&mut **client, *process, op, meta(), shared.op_timeout).await;
-        let fate = shared.fate(&outcome, refusal);
-        shared.service.lock().shares.count(access, node, call, fate);
+        let fate = shared.fate_for_shares(&outcome, refusal);
+        shared.service.lock().shares.count((&name_of_op, access), node, call, fate);
         if fate != Fate::Failed {
             pause = interval.saturating_sub(Duration::from_nanos(shared.clock.now() - call));
         }
