@@ -84,7 +84,7 @@ fn ordinary_responses_pass_and_mapping_mistakes_show_the_response() {
     for (style, value, expected, text) in [
         ("plain", "body.v", 0, "1 node of kv"),
         ("moved", "body.v", 0, "VALID"),
-        ("cut", "body.v", 0, "VALID"),
+        ("cut", "body.v", 2, "could not be interpreted"),
         ("text", "body.v|int", 0, "VALID"),
         ("text", "body.v", 254, r#"response 200 {"v":""#),
         ("plain", "body.vv", 254, "`value: body.vv` of `read` finds nothing"),
