@@ -36,7 +36,7 @@ pub(super) fn latency(plan: &RunPlan) -> impl Checker + use<> {
     let (test, after_ns) = (&plan.scenario, plan.scenario.load.op_timeout.ns());
     // A node that comes back can cause another election.
     let failover = if plan.nodes.len() > 1 { test.system.failover_ns() } else { 0 };
-    latency_with(test.objectives.latency.clone(), Timeouts { after_ns, recovery_ns: failover.max(after_ns) })
+    latency_with(test.objectives.latency.clone(), Timeouts::new(after_ns, failover.max(after_ns)))
 }
 
 /// `rate` is that of the load, or 0 if it has none.

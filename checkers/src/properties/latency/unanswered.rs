@@ -6,11 +6,19 @@ use std::collections::BTreeMap;
 
 /// What a history does not say about its timeouts.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Timeouts {
     /// After so many nanoseconds a client gives up.
     pub after_ns: u64,
     /// For how long a recovery may go on, once a node has served again.
     pub recovery_ns: u64,
+}
+
+impl Timeouts {
+    /// With these values of its fields.
+    pub fn new(after_ns: u64, recovery_ns: u64) -> Self {
+        Timeouts { after_ns, recovery_ns }
+    }
 }
 
 impl Default for Timeouts {
