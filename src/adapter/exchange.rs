@@ -25,20 +25,10 @@ pub(crate) struct Exchange {
     pub(crate) corruption: Option<Corruption>,
     /// Why a response that reported success gave no result.
     pub(crate) uninterpretable: Option<String>,
-    pub(crate) framing: Framing,
+    /// Whether the response ended with its connection and named no length, so that it may be incomplete.
+    pub(crate) is_unframed: bool,
     /// Whether the response reports a timeout or a rate limit.
     pub(crate) reports_overload: bool,
-}
-
-/// Whether a response is known to be whole.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Framing {
-    #[default]
-    Complete,
-    /// It named no length and ended with its connection.
-    Unframed,
-    /// The same before any of its body, which is how a lost connection looks.
-    CutOff,
 }
 
 /// What the status of an HTTP or gRPC response says.
@@ -157,13 +147,13 @@ pub(crate) fn uninterpretable(why: String) -> String {
     why
 }
 
-/// Notes [`Exchange::framing`] and [`Exchange::reports_overload`].
-pub(crate) fn describe(framing: Framing, reports_overload: bool) {
+/// Notes [`Exchange::is_unframed`] and [`Exchange::reports_overload`].
+pub(crate) fn describe(is_unframed: bool, reports_overload: bool) {
     let _ = CURRENT.try_with(|current| {
         let mut current = current.borrow_mut();
         // It stays that of an uninterpretable response, whatever a retry gets.
         if current.uninterpretable.is_none() {
-            current.framing = framing;
+            current.is_unframed = is_unframed;
         }
         current.reports_overload = reports_overload;
     });

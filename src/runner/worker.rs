@@ -19,7 +19,7 @@ pub(crate) mod surge;
 use crate::{
     adapter::{
         Adapter, Node, Session,
-        exchange::{self, Framing, Refusal},
+        exchange::{self, Refusal},
         hooks::is_read,
         retry,
     },
@@ -303,8 +303,8 @@ impl Shared {
                 Outcome::Fail(_) => self.service.lock().stuck_keys.refused(&keys_of(&op)),
             }
         }
-        if let Some(why) = exchange.uninterpretable.take().filter(|_| exchange.framing != Framing::CutOff) {
-            let (during, is_complete) = (call..self.clock.now(), exchange.framing == Framing::Complete);
+        if let Some(why) = exchange.uninterpretable.take() {
+            let (during, is_complete) = (call..self.clock.now(), !exchange.is_unframed);
             self.notes.lock().uninterpretable.note(&op, why, during, is_complete);
         }
         if let Some(rehearsal) = self.rehearsal.as_ref().filter(|_| phase.as_deref() == Some(WARM_UP)) {

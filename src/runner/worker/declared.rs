@@ -176,8 +176,9 @@ impl Resending {
             }
             // A 409 or a 202 may be about the first attempt, which then has yet to get its result.
             if matches!(again, Outcome::Ok(..)) && !exchange.may_be_in_progress {
-                let (uninterpretable, framing) = (noted.uninterpretable.take(), noted.framing);
-                (outcome, noted, resent) = (again, Exchange { uninterpretable, framing, ..exchange }, true);
+                let (uninterpretable, is_unframed) = (noted.uninterpretable.take(), noted.is_unframed);
+                (outcome, noted, resent) =
+                    (again, Exchange { uninterpretable, is_unframed, ..exchange }, true);
             }
         }
         let several = responses.len() > 1;

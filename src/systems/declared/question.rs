@@ -254,7 +254,7 @@ impl Question {
         }
         let ok = request.ends_task(response).map_or_else(|| response.is_ok(request), Ok);
         exchange::status(response.kind());
-        exchange::describe(response.framing(), response.reports_overload());
+        exchange::describe(response.is_unframed(), response.reports_overload());
         exchange::may_be_in_progress(!response.is_completed());
         if ok == Ok(true) {
             if response.is_success() && purpose.is_operation() {

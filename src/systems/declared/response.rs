@@ -10,7 +10,7 @@ use super::{
     template::{Expression, known},
 };
 use crate::{
-    adapter::exchange::{Framing, Status},
+    adapter::exchange::Status,
     systems::support::{grpc::Reply, http::Answer},
 };
 use http::HeaderMap;
@@ -255,12 +255,9 @@ impl Response {
         )
     }
 
-    pub(super) fn framing(&self) -> Framing {
-        match &self.raw {
-            Raw::Http(Answer { unframed: true, body, .. }) if body.is_empty() => Framing::CutOff,
-            Raw::Http(Answer { unframed: true, .. }) => Framing::Unframed,
-            _ => Framing::Complete,
-        }
+    /// Whether it names no length, so that a closed connection may have cut it short.
+    pub(super) fn is_unframed(&self) -> bool {
+        matches!(&self.raw, Raw::Http(answer) if answer.unframed)
     }
 
     pub(super) fn is_server_error(&self) -> bool {

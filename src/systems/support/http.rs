@@ -8,7 +8,6 @@
 mod home;
 
 use super::tls::{NO_TRUST, explain};
-use crate::adapter::exchange::{self, Framing};
 use bytes::Bytes;
 use flate2::bufread::MultiGzDecoder;
 use home::Home;
@@ -150,7 +149,7 @@ where
         body.extend_from_slice(chunk);
     }
     if encoding.take_if(|encoding| ["gzip", "x-gzip"].contains(&encoding.as_str())).is_some() {
-        exchange::describe(if unframed { Framing::Unframed } else { Framing::Complete }, false);
+        crate::adapter::exchange::describe(unframed, false);
         body = gunzip(&body).map_err(|it| it.of_status(status))?;
         headers.remove(CONTENT_ENCODING);
         headers.remove(CONTENT_LENGTH);
@@ -163,7 +162,7 @@ impl Unanswered {
     fn of_status(self, status: StatusCode) -> Unanswered {
         match self {
             Unanswered::Unclear(why) if status.is_success() => {
-                Unanswered::Unclear(exchange::uninterpretable(why))
+                Unanswered::Unclear(crate::adapter::exchange::uninterpretable(why))
             }
             other => other,
         }
