@@ -254,11 +254,18 @@ pub fn latency_with(objectives: LatencyObjectives, timeouts: Timeouts) -> impl C
                     );
                     continue;
                 }
-                let late =
-                    Vec::from_iter(unanswered.iter().filter(|it| objective.counts(it) && it.exceeds(limit)));
-                let (in_time, all) =
-                    (successes().filter(|it| it.0 <= limit.0).count(), count as usize + late.len());
-                if !late.is_empty() && in_time < (all * thousandths).div_ceil(1000) {
+                let in_time = successes().filter(|it| it.0 <= limit.0).count();
+                // Aborts are answers, early or late. The bound must also hold without them, so that they hide no timeouts.
+                let missed = [false, true].into_iter().find_map(|with_aborts| {
+                    let counted =
+                        unanswered.iter().filter(|it| objective.counts(it) && (with_aborts || !it.is_abort));
+                    let (late, early): (Vec<_>, Vec<_>) = counted.partition(|it| it.exceeds(limit));
+                    let aborts = early.iter().filter(|it| it.is_abort).count();
+                    let all = count as usize + aborts + late.len();
+                    (!late.is_empty() && in_time + aborts < (all * thousandths).div_ceil(1000))
+                        .then_some((late, all))
+                });
+                if let Some((late, all)) = missed {
                     details["ns"] = late.iter().map(|it| it.took_ns).min().into();
                     details["timeouts"] = late.len().into();
                     findings.guilty(
@@ -390,6 +397,30 @@ mod tests {
         ] {
             assert_eq!(verdict(1_000, took, objective), expected, "{took} ms, {objective}");
         }
+    }
+
+    #[test]
+    fn aborts_count_as_answers_and_hide_no_timeouts() {
+        // Each row is a count, milliseconds, and an ending. The timeout is 1 s.
+        let verdict = |rows: &[(usize, u64, &str)], objective: &str| {
+            let each = rows.iter().flat_map(|row| std::iter::repeat_n(row, row.0)).zip(0..);
+            let mut text = r#"{"format":"tribunal-history","version":1}"#.to_owned();
+            for ((_, took, end), process) in each {
+                for (step, ms, kind) in [(0, 0, "invoke"), (1, *took, *end)] {
+                    let (index, time) = (2 * process + step, (2_000 * process + ms) * 1_000_000);
+                    let op = r#""f":"txn","value":[["append",1,1]]"#;
+                    text += &format!(
+                        "\n{{\"index\":{index},\"time\":{time},\"process\":{process},\"type\":\"{kind}\",{op}}}"
+                    );
+                }
+            }
+            let history = crate::jsonl::read((text + "\n").as_bytes()).unwrap();
+            check(&latency_with(demand(objective), Timeouts::new(1_000_000_000, 0)), &history).0
+        };
+        let p90 = r#"[{"p90": "100ms"}]"#;
+        assert_eq!(verdict(&[(10, 1, "ok"), (3, 800, "fail")], p90), Invalid);
+        assert_eq!(verdict(&[(10, 1, "ok"), (30, 1, "fail"), (3, 800, "fail")], p90), Valid);
+        assert_eq!(verdict(&[(10, 1, "ok"), (30, 1, "fail"), (3, 1_000, "info")], p90), Invalid);
     }
 
     /// Percentiles by sorting.

@@ -32,6 +32,8 @@ pub(super) struct Unanswered<'a> {
     /// From when it was sent.
     pub(super) took_ns: u64,
     has_timed_out: bool,
+    /// Whether it is a transaction that has failed, which may be the system's answer to a conflict.
+    pub(super) is_abort: bool,
     /// Whether it overlaps a fault or the recovery from one.
     pub(super) is_disturbed: bool,
 }
@@ -62,10 +64,6 @@ pub(super) fn all<'a>(
     let unanswered = |operation: &'a Operation| {
         let end = match operation.outcome {
             OpOutcome::Ok(_) => return None,
-            // An abort is the system's answer to a conflict.
-            OpOutcome::Fail if ["txn", "transfer", predicate::WRITE].contains(&operation.op.f()) => {
-                return None;
-            }
             OpOutcome::Fail | OpOutcome::Info => time_of(history, operation.ret_index?)?,
         };
         let took_ns = end.saturating_sub(operation.call);
@@ -74,6 +72,8 @@ pub(super) fn all<'a>(
             operation,
             took_ns,
             has_timed_out: took_ns >= timeouts.after_ns - timeouts.after_ns / 10,
+            is_abort: matches!(operation.outcome, OpOutcome::Fail)
+                && ["txn", "transfer", predicate::WRITE].contains(&operation.op.f()),
             is_disturbed: last_fault.is_some_and(|(_, healed)| {
                 recovered(*healed, operation).is_none_or(|at| due(operation) <= at)
             }),
