@@ -53,6 +53,8 @@ pub(crate) struct Notes {
     /// Why those keys prove no loss.
     pub(crate) expiry: Option<String>,
     pub(crate) uninterpretable: super::uninterpretable::Uninterpretable,
+    /// The first corruption that a read outside the history has met.
+    pub(crate) damaged_old_data: Option<String>,
     /// What kept failing after healing. It is a doubt unless the run has missed an objective.
     pub(crate) raised_errors: Option<String>,
     pub(crate) returns: Returns,

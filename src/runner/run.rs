@@ -266,6 +266,8 @@ pub(crate) async fn run(trial: &Trial, progress: &Progress) -> Result<Record> {
     let may_be_cut = |during: &_| exit_watch.as_ref().is_none_or(|watch| watch.was_disturbed(during));
     let uninterpretable = trial.notes.lock().uninterpretable.doubt(may_be_cut);
     uninterpretable.into_iter().for_each(|doubt| trial.doubt(doubt));
+    let damage = trial.notes.lock().damaged_old_data.take();
+    damage.into_iter().for_each(|why| trial.doubt(Doubt::new(Cause::System, why)));
     exits::note_doubts(trial, &classified, &mut record).await;
     trial.defendant.warnings().into_iter().for_each(|it| trial.warn(Warning::less_coverage(it)));
     left.into_iter().for_each(|left| trial.doubt(Doubt::new(Cause::Machine, left)));

@@ -2,7 +2,7 @@
 //!
 //! Each run has keys of its own, so its checkers would miss a fault that destroys only old data, such as a snapshot.
 
-use super::{Earlier, Tenancy, Trial};
+use super::{Earlier, Tenancy, Trial, keys::Probe};
 use crate::{
     adapter::hooks::is_read,
     runner::{
@@ -16,7 +16,6 @@ use crate::{
 use checkers::{Op, Ret, Value};
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
-use workloads::Outcome;
 
 /// So many reads are kept of the oldest data, and as many of the latest run.
 const KEPT: usize = 8;
@@ -121,13 +120,11 @@ pub(super) async fn is_served(trial: &Trial, shared: &Shared) -> bool {
 async fn read(shared: &Shared, node: usize, reads: &[Op], until: u64) -> Option<Vec<Ret>> {
     let mut results = Vec::new();
     loop {
-        if let Ok(mut client) = shared.connect(&shared.session(shared.new_process(), node, false)).await {
-            while let Some(read) = reads.get(results.len())
-                && let Some(Outcome::Ok(result, _)) =
-                    time::timeout(shared.op_timeout, client.invoke(read)).await
-            {
-                results.push(result);
-            }
+        let mut probe = Probe::of_workload(shared, shared.workload, node);
+        while let Some(read) = reads.get(results.len())
+            && let Some(result) = probe.send(read.clone()).await.result()
+        {
+            results.push(result.clone());
         }
         if results.len() == reads.len() || shared.clock.now() >= until {
             return Some(results).filter(|it| it.len() == reads.len());

@@ -70,19 +70,19 @@ pub(crate) struct Probe<'a> {
     node: usize,
     workload: &'static str,
     open: Option<Connection>,
-    /// Whether its connection serves the next phase too.
-    hands_over: bool,
+    /// Whether it helps to choose keys. Its connection then serves the next phase too, and it may meet a user's records.
+    is_choosing: bool,
 }
 
 impl<'a> Probe<'a> {
     pub(crate) fn new(shared: &'a Shared, node: usize) -> Self {
         let open = shared.spare.lock().take_if(|(home, _)| *home == node).map(|(_, connection)| connection);
-        Probe { shared, node, workload: shared.workload, open, hands_over: true }
+        Probe { shared, node, workload: shared.workload, open, is_choosing: true }
     }
 
-    /// One with a new connection, whose client is that of this workload.
+    /// One for data that Tribunal has written. It has a new connection, whose client is that of this workload.
     pub(crate) fn of_workload(shared: &'a Shared, workload: &'static str, node: usize) -> Self {
-        Probe { shared, node, workload, open: None, hands_over: false }
+        Probe { shared, node, workload, open: None, is_choosing: false }
     }
 
     /// Turns to the next node, since a follower may refuse what its leader serves.
@@ -121,18 +121,33 @@ impl<'a> Probe<'a> {
                 shared.errors.lock().insert(op.f().to_owned(), (shared.clock.now(), error));
             }
         }
+        if !self.is_choosing {
+            self.note_damage(&op, &exchange, began);
+        }
         if !matches!(outcome, Outcome::Info(_)) && exchange.refusal != Some(exchange::Refusal::Disconnected) {
             self.open = Some((process, client));
         }
         exchange.refusal = None;
         Sent { op, outcome, exchange, node, process: Some(process), took }
     }
+
+    /// No checker sees these responses, and a retry that succeeds must not make up for a damaged one.
+    fn note_damage(&self, op: &Op, exchange: &Exchange, began: u64) {
+        let (now, notes) = (self.shared.clock.now(), &mut *self.shared.notes.lock());
+        if let Some(why) = &exchange.uninterpretable {
+            notes.uninterpretable.note(op, why.clone(), began..now, !exchange.is_unframed);
+        }
+        if let Some(corruption) = &exchange.corruption {
+            let why = || format!("`{op}` has met damaged data: {}", corruption.error);
+            notes.damaged_old_data.get_or_insert_with(why);
+        }
+    }
 }
 
 /// Leaves the connection to the next phase, since a client program takes time to start.
 impl Drop for Probe<'_> {
     fn drop(&mut self) {
-        if let Some(connection) = self.open.take().filter(|_| self.hands_over) {
+        if let Some(connection) = self.open.take().filter(|_| self.is_choosing) {
             *self.shared.spare.lock() = Some((self.node, connection));
         }
     }
