@@ -419,7 +419,7 @@ pub(crate) fn check_stored(
     };
     for verdict in assessed.iter_mut().enumerate().filter(is_of_data).map(|(_, it)| it).chain(&mut of_program)
     {
-        super::expiry::withdraw(verdict, notes, &operations);
+        super::expiry::withdraw(verdict, &plan.scenario, notes, &operations);
     }
     let all = verdicts.into_iter().chain(assessed).chain(of_program);
     let mut checkers: Map<String, Verdict> = all.map(|verdict| (verdict.checker.clone(), verdict)).collect();
