@@ -4,7 +4,7 @@
 //! does, and a finding is confirmed with it.
 
 use super::survey::Survey;
-use crate::scenario::{Test, pacing::Pacing, plan::RunPlan, retention::OldData};
+use crate::scenario::{Test, pacing::Pacing, plan::RunPlan, retention::Retention};
 use hosts::images::Site;
 use nemesis::{FiredPoints, Span};
 use parking_lot::Mutex;
@@ -39,7 +39,8 @@ pub(crate) struct RunOptions {
 pub(crate) struct ExpiryCheck {
     /// For how many nanoseconds its witnesses rest.
     pub(crate) rest: u64,
-    pub(crate) vanished: Mutex<Vec<OldData>>,
+    /// What has vanished in it, and at which age data was still there.
+    pub(crate) seen: Mutex<Retention>,
 }
 
 /// How long a run waits for late effects.

@@ -65,6 +65,17 @@ struct Removals {
     is_pending: bool,
 }
 
+/// The most that is known about any time at which a node went down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Outages {
+    None,
+    /// No write had succeeded whose loss a read would show.
+    WithoutData,
+    /// Each such write may have been removed again.
+    WithoutWitness,
+    Witnessed,
+}
+
 pub(crate) struct Witnesses {
     effects: Effects,
     layout: KeyLayout,
@@ -90,8 +101,11 @@ pub(crate) struct Witnesses {
     open_steps: Vec<usize>,
     /// Whether the last operation succeeded. Reads in place of writes would only distort the load of an outage.
     is_serving: bool,
-    /// Whether any outage of a node had a witness, once there was one.
-    has_witnessed_outage: Option<bool>,
+    outages: Outages,
+    /// Whether any write has succeeded that could have become a witness.
+    has_data: bool,
+    /// The greatest age at which a witness was seen to hold its value, in nanoseconds.
+    oldest_seen: u64,
     /// The witnesses that were last seen empty, with how long a key must rest to show whether an expiry explains that.
     vanished: BTreeMap<i64, u64>,
 }
@@ -130,7 +144,9 @@ impl Witnesses {
             load_start: 0,
             open_steps: Vec::new(),
             is_serving: true,
-            has_witnessed_outage: None,
+            outages: Outages::None,
+            has_data: false,
+            oldest_seen: 0,
             vanished: BTreeMap::new(),
         })
     }
@@ -151,8 +167,11 @@ impl Witnesses {
             }
             "started" if ends_process(kind) => {
                 self.enlist_recent(self.room.max(1), Awaits::Reads { count: 1, since: now });
-                self.has_witnessed_outage =
-                    Some(self.has_witnessed_outage == Some(true) || !self.all.is_empty());
+                self.outages = self.outages.max(match (self.all.is_empty(), self.has_data) {
+                    (false, _) => Outages::Witnessed,
+                    (true, true) => Outages::WithoutWitness,
+                    (true, false) => Outages::WithoutData,
+                });
             }
             "started" => self.enlist_recent(self.room, Awaits::Reads { count: 1, since: now }),
             // What a partitioned leader has acknowledged is lost at the heal.
@@ -176,7 +195,7 @@ impl Witnesses {
     /// Ends the rests that are over, and tells the generator which keys to leave out.
     pub(super) fn update(&mut self, keys: &mut Keys, now: u64) {
         let is_near = |due: u64| (due.saturating_sub(2 * TURN)..due + 2 * TURN).contains(&now);
-        self.is_outage_near = self.has_witnessed_outage.is_none() && self.first_outage.is_some_and(is_near);
+        self.is_outage_near = self.outages == Outages::None && self.first_outage.is_some_and(is_near);
         // The final reads see to a key that has been replaced.
         let is_in_use = |written: &Written| keys.is_in_use(self.layout.index(written.key));
         let is_fresh = |written: &Written| now.saturating_sub(written.at) < self.longest_rest;
@@ -251,6 +270,9 @@ impl Witnesses {
     /// An operation on a witness has succeeded. `is_spent` says that it may have changed the key.
     fn observe(&mut self, at: usize, is_empty: Option<bool>, is_spent: bool, during: &Range<u64>) {
         let (written, awaits) = &mut self.all[at];
+        if is_empty == Some(false) {
+            self.oldest_seen = self.oldest_seen.max(during.start.saturating_sub(written.at));
+        }
         let Awaits::Reads { count, since } = awaits else { return };
         if during.start < *since {
             return;
@@ -278,6 +300,7 @@ impl Witnesses {
     /// A write that was sent at `call` has succeeded.
     fn filled(&mut self, written: Written, call: u64) {
         let (key, now) = (written.key, written.at);
+        self.has_data = true;
         if self.all.iter().any(|(known, _)| known.key == key) {
             return;
         }
@@ -313,8 +336,11 @@ impl Witnesses {
         self.vanished.clone()
     }
 
-    /// Whether nodes were down, but never while a key was known to hold a value.
-    pub(crate) fn has_missed_all_outages(&self) -> bool {
-        self.has_witnessed_outage == Some(false)
+    pub(crate) fn oldest_seen(&self) -> u64 {
+        self.oldest_seen
+    }
+
+    pub(crate) fn outages(&self) -> Outages {
+        self.outages
     }
 }

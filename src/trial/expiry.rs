@@ -36,7 +36,7 @@ pub(super) async fn examine(
     };
     for (data, age) in ages.into_iter().filter_map(|(data, age)| Some((data, age?))) {
         if let Some(check) = &trial.options.expiry_check {
-            check.vanished.lock().push(data);
+            check.seen.lock().learn(data, 0, true);
             continue;
         }
         let test = &trial.plan.scenario;
@@ -46,14 +46,14 @@ pub(super) async fn examine(
             Some(expires) => Some(expires),
             None => {
                 progress.phase("old data has vanished: checking whether it also does without faults");
-                check(test, data, age + age / 10, store, options).await
+                check(test, data, age, store, options).await
             }
         };
         let why = match expires {
             Some(false) => continue,
             Some(true) => format!("old data also vanishes without a fault or action, {ADVICE}"),
             None => {
-                "old data has vanished, and the run that should show whether it expires has failed".to_owned()
+                "old data has vanished, and a run without faults could not show whether it expires".to_owned()
             }
         };
         let mut notes = trial.notes.lock();
@@ -67,20 +67,21 @@ pub(super) async fn examine(
     }
 }
 
-/// Whether such data vanishes within so many nanoseconds. The run is stored below that of `store`.
+/// Whether such data vanishes within so many nanoseconds, or `None` if none that old was read. The run is stored below
+/// that of `store`.
 async fn check(test: &Test, data: OldData, age: u64, store: &Store, options: &Options) -> Option<bool> {
     let mut test = test.clone();
     test.nemesis = NemesisSection::Named("none".to_owned());
     (test.context.drawn_plan, test.objectives) = Default::default();
-    test.load.time_limit = Span(Duration::from_nanos(age) + MARGIN);
-    let check = Arc::new(ExpiryCheck { rest: age, vanished: Default::default() });
+    let rest = age + age / 10;
+    test.load.time_limit = Span(Duration::from_nanos(rest) + MARGIN);
+    let check = Arc::new(ExpiryCheck { rest, seen: Default::default() });
     let of_run = RunOptions { expiry_check: Some(check.clone()), ..RunOptions::of_search(Waits::Short) };
     let options = Options { store: store.file("replays"), quiet: true, fail_fast: false, ..options.clone() };
-    let results = Box::pin(execute_with(&test, &options, &of_run, None)).await.ok()?;
-    let expires = check.vanished.lock().contains(&data);
-    let is_whole = !results.record.interrupted && results.record.load_operations > 0;
-    (expires || is_whole).then(|| {
-        test.context.retention.lock().learn(data, age, expires);
-        expires
-    })
+    Box::pin(execute_with(&test, &options, &of_run, None)).await.ok()?;
+    let seen = check.seen.lock();
+    let expires = seen.expires(data, age)?;
+    let known = if !expires && seen.expires(data, rest).is_none() { age } else { rest };
+    test.context.retention.lock().learn(data, known, expires);
+    Some(expires)
 }

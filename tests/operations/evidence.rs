@@ -95,6 +95,28 @@ mod nightly {
     }
 
     #[test]
+    fn a_loss_is_unknown_if_the_run_without_faults_could_not_read_old_data() {
+        let Some((results, _)) = check(PRELOADED, "expires-unreadably", KILL, 1, 2) else { return };
+        assert_tripped(&results, "trouble", "could not show whether it expires");
+    }
+
+    #[test]
+    fn a_declared_expiry_explains_replaced_keys_but_no_loss_of_recent_data() {
+        let workload = "{name: register, mix: {cas: 0}, ops-per-key: 20, expires-after: 1500ms}";
+        let Some((_, report)) = check(workload, "expires", KILL, 1, 2) else { return };
+        assert!(report.contains("raise `ops-per-key`"), "{report}");
+        check(&workload.replace("1500ms", "4s"), "forgets", KILL, 1, 1);
+    }
+
+    #[test]
+    fn a_damaged_response_counts_without_a_length_and_outside_the_history() {
+        for (workload, flaw) in [(REGISTER, "omits-bodies"), (PRELOADED, "garbles-once")] {
+            let Some((results, _)) = check(workload, flaw, KILL, 1, 2) else { return };
+            assert_tripped(&results, "trouble", "could not be interpreted");
+        }
+    }
+
+    #[test]
     fn a_key_that_takes_no_more_writes_prevents_a_pass_although_it_is_replaced() {
         let workload = "{name: register, mix: {cas: 0}, ops-per-key: 50}";
         let Some((results, _)) = check(workload, "locks-a-key", KILL, 1, 2) else { return };

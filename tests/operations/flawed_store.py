@@ -20,6 +20,7 @@ if has_restarted and flaw != "forgets":
 if flaw == "forgets-preloaded":
     values = {key: value for key, value in values.items() if int(key) < 2_100_000_000}
 damaged = set(values) if flaw in ("unreadable", "stalls") else set()
+garbled = set()
 log = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
 if flaw == "crashes-at-shutdown":
     signal.signal(signal.SIGTERM, lambda *_: os.abort())
@@ -43,6 +44,9 @@ def execute(operation, key, value=None):
         return 500, "internal error"
     if flaw == "locks-a-key" and has_restarted and operation != "read" and key == "1":
         return 500, "locked by a process that is gone"
+    if flaw == "expires-unreadably" and operation == "read" and int(key) >= 2_100_000_000:
+        is_old = time.time() - written.get(key, 1e18) > 2
+        return (200, None) if is_old and has_restarted else (503, "expired") if is_old else (200, read(key))
     if operation == "read":
         return 200, read(key)
     applies = {"write": True, "reserve": read(key) is None, "cancel": read(key) == int(value)}[operation]
@@ -61,8 +65,15 @@ class Handler(BaseHTTPRequestHandler):
         body = json.dumps({"result": result}).encode()
         if flaw == "truncates" and has_restarted and self.path.startswith("/read") and random.random() < 0.3:
             body = body[:-1]
+        key = self.path.split("/")[2]
+        if flaw == "garbles-once" and has_restarted and int(key) >= 2_100_000_000 and key not in garbled:
+            garbled.add(key)
+            body = body[:-1]
         self.send_response_only(status)
-        self.send_header("Content-Length", str(len(body)))
+        if flaw == "omits-bodies" and has_restarted and self.path.startswith("/read") and random.random() < 0.1:
+            body, self.close_connection = b"", True
+        else:
+            self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
 

@@ -10,7 +10,10 @@ use crate::{
         doubt::{Cause, Doubt},
         record::{LinkDelay, Record},
         responses::Responses,
+        witnesses::Outages,
+        worker::Shared,
     },
+    scenario::retention::OldData,
     warning::Warning,
 };
 use std::sync::atomic::Ordering::Relaxed;
@@ -32,16 +35,7 @@ pub(super) async fn close(run: ActiveRun<'_>, load: Load, record: &mut Record) {
     }
     tasks.shutdown().await;
     record.leaders = std::mem::take(&mut *leaders.lock());
-    if let Some((vanished, has_missed)) =
-        shared.arrivals.witnesses().map(|it| (it.vanished(), it.has_missed_all_outages()))
-    {
-        trial.notes.lock().vanished = vanished;
-        if has_missed {
-            trial.warn(Warning::less_coverage(
-                "no key was known to hold a value when a node went down, so a loss could have gone unnoticed; use more `keys`",
-            ));
-        }
-    }
+    note_witnesses(trial, shared);
     record.arrived = shared.arrivals.arrived();
     record.dropped_arrivals = shared.arrivals.dropped();
     record.late_starts = shared.lateness.late.load(Relaxed);
@@ -55,6 +49,24 @@ pub(super) async fn close(run: ActiveRun<'_>, load: Load, record: &mut Record) {
     }
     let is_wanted = trial.online || trial.plan.scenario.online || record.stopped_early;
     record.online = run.online.filter(|_| is_wanted).map(|online| online.judge.lock().finish());
+}
+
+fn note_witnesses(trial: &Trial, shared: &Shared) {
+    const UNNOTICED: &str =
+        "no key was known to hold a value when a node went down, so a loss could have gone unnoticed";
+    let seen = shared.arrivals.witnesses().map(|it| (it.vanished(), it.oldest_seen(), it.outages()));
+    let Some((vanished, oldest_seen, outages)) = seen else { return };
+    trial.notes.lock().vanished = vanished;
+    if let Some(check) = &trial.options.expiry_check {
+        check.seen.lock().learn(OldData::Witness, oldest_seen, false);
+    }
+    match outages {
+        Outages::None | Outages::Witnessed => {}
+        Outages::WithoutWitness if trial.plan.scenario.workload.expires_after.is_none() => {
+            trial.doubt(Doubt::new(Cause::Tester, format!("{UNNOTICED}; use more `keys`, or more faults")));
+        }
+        Outages::WithoutWitness | Outages::WithoutData => trial.warn(Warning::less_coverage(UNNOTICED)),
+    }
 }
 
 /// The mean over all links of how long they really kept bytes, if a delay was asked for; by the

@@ -122,3 +122,25 @@ fn a_test_that_cannot_hide_a_loss_or_keeps_no_data_has_none() {
     let all = ["register", "{name: register, expires-after: 0s}", "set", "append", "bank"];
     assert_eq!(all.map(has_any), [true, false, false, false, false]);
 }
+
+#[test]
+fn an_outage_is_witnessed_only_if_a_key_is_known_to_hold_a_value() {
+    let test = crate::installed::parse(
+        "test",
+        &format!("workload: {}", WITH_DELETES.replacen('{', "{keys: 1, ", 1)),
+    );
+    let (write, delete) = (Op::Write { key: 0.into(), value: Value::Int(1) }, Op::Delete { key: 0.into() });
+    for (sent, expected) in [
+        (vec![], Outages::WithoutData),
+        (vec![&write, &delete], Outages::WithoutWitness),
+        (vec![&delete, &write], Outages::Witnessed),
+    ] {
+        let mut witnesses = Witnesses::new(test.as_ref().unwrap(), KeyLayout::default(), None).unwrap();
+        for (op, at) in sent.into_iter().zip([10, 20]) {
+            witnesses.sending(op);
+            witnesses.ended(op, &Outcome::ok(Ret::Done), at..at + 1);
+        }
+        witnesses.on_fault(0, &FaultKind::Kill.into(), "started", 30);
+        assert_eq!(witnesses.outages(), expected);
+    }
+}

@@ -10,7 +10,7 @@ use crate::{
         witnesses::effects::{Effect, Effects},
         worker::{HOLD_BACK, Shared},
     },
-    scenario::Test,
+    scenario::{Test, retention::OldData},
     time,
     warning::Warning,
 };
@@ -209,6 +209,7 @@ pub(in crate::runner::run) async fn check(trial: &Trial, shared: &Shared, record
     // Data that was never seen may be as late as any effect.
     let is_unseen = sample.entries.iter().any(|entry| entry.result.is_none());
     let patience = (test.bounds.final_reads.ns() / 3).max(if is_unseen { late } else { 0 });
+    let age = time::now() - sample.began;
     let all = join_all((0..shared.voters).map(|node| sample.read(shared, &effects, node, patience))).await;
     if let Some(loss) =
         all.iter().enumerate().find_map(|(node, it)| loss(&sample, &shared.members[node].name, it))
@@ -227,7 +228,10 @@ pub(in crate::runner::run) async fn check(trial: &Trial, shared: &Shared, record
     let each =
         all.iter().enumerate().flat_map(|(node, (wrong, _))| wrong.iter().map(move |it| (node, it.entry)));
     let failing = Vec::from_iter(each.map(|(node, entry)| (node, entry.read.clone())));
-    let Some((node, read)) = failing.first() else { return };
+    let Some((node, read)) = failing.first() else {
+        let checks = trial.options.expiry_check.iter();
+        return checks.for_each(|check| check.seen.lock().learn(OldData::Preloaded, age, false));
+    };
     let why = format!(
         "preloaded data could not be read back through {}, such as by `{read}`",
         shared.members[*node].name
