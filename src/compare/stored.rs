@@ -56,7 +56,9 @@ pub(super) fn conclude(comparison: &mut Comparison, measurements: Measurements, 
     comparison.distributions = measurements.distributions();
     comparison.figures = figure::judge(measurements.figures, margins, RISK);
     let (code, reason) = comparison.verdict_of_figures();
-    let more_errors = listed(comparison.rows(Verdict::Inconclusive).filter(|row| has_more_errors(row)));
+    let of_all = errors_of_all(&comparison.figures);
+    let more_errors =
+        listed(comparison.rows(Verdict::Inconclusive).chain(&of_all).filter(|row| has_more_errors(row)));
     let much_worse = listed(comparison.rows(Verdict::Inconclusive).filter(|row| is_much_worse(row)));
     if code == exit::UNKNOWN {
         let advice =
@@ -71,7 +73,11 @@ pub(super) fn conclude(comparison: &mut Comparison, measurements: Measurements, 
     };
     let missing =
         Vec::from_iter(margins.required().filter(|kind| !is_compared(kind)).map(|kind| kind.label("")));
-    let obstacle = measurements.obstacles.into_iter().rev().max_by_key(|(code, _)| *code == exit::INVALID);
+    let obstacle = measurements
+        .obstacles
+        .into_iter()
+        .rev()
+        .max_by_key(|(code, _)| (*code == exit::INVALID, *code == exit::MISSED));
     (comparison.exit_code, comparison.reason) = match code {
         _ if let Some(obstacle) = obstacle.filter(|it| it.0 == exit::INVALID || code != exit::MISSED) => {
             obstacle
@@ -102,6 +108,25 @@ fn is_much_worse(row: &Row) -> bool {
         _ => false,
     };
     is_reliable && row.operation.is_some() && row.change > Some(MUCH_WORSE) && row.change > row.margin
+}
+
+/// The errors of all operations as one figure, since each operation alone may have too few requests to show a rise.
+fn errors_of_all(rows: &[Row]) -> Option<Row> {
+    let rows = Vec::from_iter(rows.iter().filter(|row| row.kind == Kind::Errors && row.change.is_some()));
+    let ([first, others @ ..], name) = (&rows[..], Kind::Errors.label("all operations")) else { return None };
+    let runs = |row: &Row| row.values.each_ref().map(Vec::len);
+    if others.is_empty() || others.iter().any(|row| runs(row) != runs(first)) {
+        return None;
+    }
+    let requests = [0, 1].map(|side| rows.iter().map(|row| row.requests[side]).sum::<u64>());
+    // The base weighs both sides, so that an operation does not count less for failing.
+    let weight = |row: &Row| row.requests[0] as f64 / requests[0].max(1) as f64;
+    let share =
+        |side: usize, run: usize| rows.iter().map(|row| weight(row) * row.values[side][run]).sum::<f64>();
+    let values = [0, 1].map(|side| Vec::from_iter((0..runs(first)[side]).map(|run| share(side, run))));
+    let [base, new] = values.each_ref().map(|side| side.iter().sum::<f64>() / side.len() as f64);
+    let (base, new, change) = (Some(base), Some(new), Some(new - base));
+    Some(Row { name, base, new, change, interval: None, pooled: None, requests, values, ..(*first).clone() })
 }
 
 /// Whether the share of errors has risen by three standard errors more than its margin.
@@ -244,6 +269,19 @@ mod tests {
         ];
         for (base, new, code) in cases {
             assert_eq!(compared(Kind::Errors, [base, new], 300).exit_code, code, "{base:?} to {new:?}");
+        }
+    }
+
+    #[test]
+    fn errors_that_have_risen_a_little_in_every_operation_prevent_a_pass() {
+        for (operations, code) in [(&["read"][..], 0), (&["read", "write", "cas"], 2)] {
+            let (mut all, mut comparison) =
+                (Measurements::default(), Comparison::new("t", Default::default()));
+            for (name, (side, share)) in operations.iter().flat_map(|it| [(it, (0, 0.0)), (it, (1, 0.08))]) {
+                all.add(Kind::Errors.label(name), Kind::Errors, side, (share, 100));
+            }
+            conclude(&mut comparison, all, &Margins::default());
+            assert_eq!(comparison.exit_code, code, "{}", comparison.reason);
         }
     }
 

@@ -51,6 +51,11 @@ pub(super) fn read(files: &[Vec<PathBuf>; 2], comparison: &mut Comparison) -> Re
         base.difference(&new).map(|test| format!("The new side has no valid run of the test {test}."));
     all.obstacles.extend(lacking.map(|why| (exit::UNKNOWN, why)));
     for test in &tests {
+        // Equal builds pass, even if neither meets the objectives.
+        if runs.each_ref().map(|side| mostly_miss(side, test)) == [false, true] {
+            all.obstacles
+                .push((exit::MISSED, format!("Most new runs of the test {test} miss its objectives.")));
+        }
         let prefix = if tests.len() > 1 { format!("{test}: ") } else { String::new() };
         let (first, mut counts) = (all.figures.len(), [0; 2]);
         for (side, runs) in runs.iter().enumerate() {
@@ -87,6 +92,12 @@ fn obstacle(run: &Json, file: &Path) -> Option<(u8, String)> {
         false => (exit::UNKNOWN, "unknown"),
     };
     Some((code, format!("The new run in {} is {word}.", directory.display())))
+}
+
+fn mostly_miss(runs: &[Json], test: &str) -> bool {
+    let own = || runs.iter().filter(|run| test_of(run) == test);
+    let misses = |run: &&Json| items(&run["missed_objectives"]).next().is_some();
+    2 * own().filter(misses).count() > own().count()
 }
 
 fn test_of(run: &Json) -> &str {
@@ -161,13 +172,16 @@ mod tests {
     use crate::compare::{Margins, stored};
     use serde_json::{Value as Json, json};
 
-    /// Each run is the name of its test and its verdict.
+    /// Each run is the name of its test and its verdict, or the objectives that it has missed.
     fn exit_code(sides: [&[(&str, Json)]; 2]) -> u8 {
         let directories = sides.map(|runs| {
             let store = tempfile::tempdir().unwrap();
             for (at, (test, valid)) in runs.iter().enumerate() {
                 let series = json!({"f": "read", "ok": 100, "response": {"p50_ns": 1_000}});
-                let run = json!({"test": test, "valid": valid, "performance": {"by_f": [series]}});
+                let mut run = json!({"test": test, "valid": valid, "performance": {"by_f": [series]}});
+                if valid.is_array() {
+                    (run["valid"], run["missed_objectives"]) = (true.into(), valid.clone());
+                }
                 let directory = store.path().join(at.to_string());
                 std::fs::create_dir(&directory).unwrap();
                 std::fs::write(directory.join("results.json"), run.to_string()).unwrap();
@@ -175,6 +189,13 @@ mod tests {
             store
         });
         stored::compare(directories.each_ref().map(|it| it.path()), &Margins::default()).unwrap().exit_code
+    }
+
+    #[test]
+    fn objectives_that_only_the_new_build_misses_prevent_a_pass() {
+        let [met, missed] = [json!(true), json!(["latency"])].map(|it| [("a", it)]);
+        let pairs: [[&[_]; 2]; 3] = [[&met, &missed], [&missed, &missed], [&missed, &met]];
+        assert_eq!(pairs.map(exit_code), [3, 0, 0]);
     }
 
     #[test]
