@@ -7,4 +7,4 @@ system:
           -http-port, "{{ node.main|port }}", -server-port, "{{ node.raft|port }}", -serf-lan-port, "{{ node.serf|port }}",
           -serf-wan-port=-1, -dns-port=-1, -hcl, "disable_update_check = true"]
   write: {put: "/v1/kv/{{ key }}", body: "{{ value }}"}
-  read: {get: "/v1/kv/{{ key }}?raw", ok: "status in [200, 404]", value: body|int}
+  read: {get: "/v1/kv/{{ key }}?raw&consistent", ok: "status in [200, 404]", value: body|int}
