@@ -16,6 +16,7 @@ pub(crate) mod invariant;
 pub(crate) mod last_reads;
 mod model;
 pub(crate) mod rehearsal;
+mod related_reads;
 mod results;
 mod script;
 mod search;

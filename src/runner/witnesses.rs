@@ -54,6 +54,8 @@ struct Written {
     key: i64,
     write: Op,
     at: u64,
+    /// Once it is a witness, the read that shows it, if the load may send that.
+    read: Option<Op>,
 }
 
 /// The operations that may have emptied a key.
@@ -61,7 +63,7 @@ struct Written {
 struct Removals {
     open: usize,
     last_end: u64,
-    /// Whether one has an unknown outcome, and so may take effect at any time.
+    /// Whether one may take effect at any time, as one of unknown outcome does.
     is_pending: bool,
 }
 
@@ -71,7 +73,7 @@ pub(crate) enum Outages {
     None,
     /// No write had succeeded whose loss a read would show.
     WithoutData,
-    /// Each such write may have been removed again.
+    /// Each such write may have been removed again, or have expired.
     WithoutWitness,
     Witnessed,
 }
@@ -81,11 +83,16 @@ pub(crate) struct Witnesses {
     layout: KeyLayout,
     /// How many keys may rest. With 0, one is still read before it is written after a node was down.
     room: usize,
-    /// Whether the load may send the read.
-    has_reads: bool,
+    /// The names of the operations that the load may send.
+    operations: Vec<&'static str>,
+    /// Whether writes may take effect in any order, so that every earlier removal can explain an empty key.
+    is_eventual: bool,
+    /// In that case, the index of a key that gets no removal from the warm-up until the first outage.
+    reserved: Option<i64>,
     /// How many reads end a rest. They go to random nodes.
     reads_needed: usize,
-    longest_rest: u64,
+    /// How long the system keeps data. A witness is read after half of that, and given up shortly before the end.
+    lifetime: u64,
     /// How long each witness rests in a run that checks whether data expires.
     fixed_rest: Option<u64>,
     all: Vec<(Written, Awaits)>,
@@ -102,6 +109,9 @@ pub(crate) struct Witnesses {
     /// Whether the last operation succeeded. Reads in place of writes would only distort the load of an outage.
     is_serving: bool,
     outages: Outages,
+    /// Whether a witness came too close to its expiry before it could be read, and whether any has been read.
+    has_given_up: bool,
+    has_read: bool,
     /// Whether any write has succeeded that could have become a witness.
     has_data: bool,
     /// The greatest age at which a witness was seen to hold its value, in nanoseconds.
@@ -124,20 +134,27 @@ impl Witnesses {
             || test.has_built_in_workload()
                 && (overwrites_in_transactions
                     || ["write", "cas", "dequeue"].iter().any(|f| operations.contains(f)));
-        let longest_rest = test.workload.expires_after.map_or(u64::MAX, |limit| limit.ns() / 2);
+        let lifetime = test.workload.expires_after.map_or(u64::MAX, |limit| limit.ns());
         let contended = if overwrites_in_transactions { KEYS_FOR_TRANSACTIONS } else { (keys / 2).max(1) };
         let effects = Effects::of(test);
-        (can_hide_loss && longest_rest > 0).then(|| Witnesses {
-            has_reads: effects.read(0).is_some_and(|read| operations.contains(&read.f())),
+        let reserved = (test.is_eventual() && keys > 2).then_some(keys as i64 - 1);
+        // The warm-up may remove what the other keys hold.
+        let warmed = (0..reserved.unwrap_or(0)).map(|index| layout.key(index));
+        let removals =
+            warmed.map(|key| (key, Removals { is_pending: true, ..Removals::default() })).collect();
+        (can_hide_loss && lifetime > 0).then(|| Witnesses {
+            operations: operations.to_vec(),
+            is_eventual: test.is_eventual(),
             effects,
             layout,
             room: keys.saturating_sub(contended).min(MOST),
             reads_needed: 2 * test.client_nodes().len().max(1) - 1,
-            longest_rest,
+            lifetime,
             fixed_rest,
             all: Vec::new(),
             recent: VecDeque::new(),
-            removals: BTreeMap::new(),
+            removals,
+            reserved,
             candidate: None,
             first_outage: None,
             is_outage_near: false,
@@ -145,10 +162,17 @@ impl Witnesses {
             open_steps: Vec::new(),
             is_serving: true,
             outages: Outages::None,
+            has_given_up: false,
+            has_read: false,
             has_data: false,
             oldest_seen: 0,
             vanished: BTreeMap::new(),
         })
+    }
+
+    /// The index of a key that the warm-up must leave out.
+    pub(crate) fn reserved(&self) -> Option<i64> {
+        self.reserved
     }
 
     /// The steps of a load that begins at `start`.
@@ -189,7 +213,15 @@ impl Witnesses {
 
     fn enlist_recent(&mut self, room: usize, awaits: Awaits) {
         let count = room.saturating_sub(self.all.len()).min(self.recent.len());
-        self.all.extend(self.recent.drain(..count).map(|written| (written, awaits)));
+        for written in Vec::from_iter(self.recent.drain(..count)) {
+            self.enlist(written, awaits);
+        }
+    }
+
+    fn enlist(&mut self, written: Written, awaits: Awaits) {
+        let read = self.effects.read_of(written.key, &written.write);
+        self.all
+            .push((Written { read: read.filter(|it| self.operations.contains(&it.f())), ..written }, awaits));
     }
 
     /// Ends the rests that are over, and tells the generator which keys to leave out.
@@ -198,21 +230,30 @@ impl Witnesses {
         self.is_outage_near = self.outages == Outages::None && self.first_outage.is_some_and(is_near);
         // The final reads see to a key that has been replaced.
         let is_in_use = |written: &Written| keys.is_in_use(self.layout.index(written.key));
-        let is_fresh = |written: &Written| now.saturating_sub(written.at) < self.longest_rest;
+        let age = |written: &Written| now.saturating_sub(written.at);
+        let is_fresh = |(it, awaits): &(Written, Awaits)| {
+            age(it) < if *awaits == Awaits::Fault { self.lifetime / 2 } else { self.lifetime / 10 * 9 }
+        };
+        self.has_given_up |= self.all.iter().any(|it| it.1 != Awaits::Fault && !is_fresh(it));
         self.recent.retain(is_in_use);
-        self.all.retain(|(it, _)| self.vanished.contains_key(&it.key) || is_in_use(it) && is_fresh(it));
+        self.all.retain(|it| self.vanished.contains_key(&it.0.key) || is_in_use(&it.0) && is_fresh(it));
         for (written, awaits) in &mut self.all {
-            if matches!(awaits, Awaits::Age(age) if now >= written.at + *age) {
+            let rest = match *awaits {
+                Awaits::Age(rest) => rest,
+                Awaits::Heal(_) => self.lifetime / 2,
+                Awaits::Fault | Awaits::Reads { .. } => continue,
+            };
+            if age(written) >= rest {
                 *awaits = Awaits::Reads { count: 1, since: now };
             }
         }
-        let resting = self.all.iter().filter(|(_, awaits)| !self.is_due(*awaits));
+        let resting = self.all.iter().filter(|it| !self.is_due(it));
         keys.rest(resting.map(|(written, _)| self.layout.index(written.key)));
     }
 
     /// Whether a witness is to be read now. If only the final reads can do that, it rests until then.
-    fn is_due(&self, awaits: Awaits) -> bool {
-        let can_read = self.has_reads || self.effects.read(0).is_none();
+    fn is_due(&self, (written, awaits): &(Written, Awaits)) -> bool {
+        let can_read = written.read.is_some() || self.effects.read(0).is_none();
         matches!(awaits, Awaits::Reads { .. }) && (self.room == 0 || self.is_serving && can_read)
     }
 
@@ -223,16 +264,19 @@ impl Witnesses {
 
     /// Whether an operation may be sent as it is.
     pub(super) fn admits(&self, op: &Op) -> bool {
-        let is_spared = self.is_outage_near || self.candidate.is_some_and(|(key, _)| keys_of(op) == [key]);
-        let reads = |key: i64| !self.has_reads || self.effects.read(key).as_ref() == Some(op);
+        let reserved =
+            self.reserved.filter(|_| self.outages == Outages::None).map(|index| self.layout.key(index));
+        let mut spared = self.candidate.map(|(key, _)| key).into_iter().chain(reserved);
+        let is_spared = self.is_outage_near || spared.any(|key| keys_of(op) == [key]);
         !(is_spared && self.effects.effect(op) == Effect::MayEmpty)
-            && self.touched_by(op).all(|(written, awaits)| self.is_due(*awaits) && reads(written.key))
+            && self
+                .touched_by(op)
+                .all(|it| self.is_due(it) && it.0.read.as_ref().is_none_or(|read| read == op))
     }
 
     /// The read of a witness that `op` would have used, if that is due.
     pub(super) fn read_in_place_of(&self, op: &Op) -> Option<Op> {
-        let (written, _) = self.touched_by(op).find(|(_, awaits)| self.has_reads && self.is_due(*awaits))?;
-        self.effects.read(written.key)
+        self.touched_by(op).filter(|it| self.is_due(it)).find_map(|(written, _)| written.read.clone())
     }
 
     /// An operation is about to be sent.
@@ -254,16 +298,16 @@ impl Witnesses {
         for key in keys_of(op).into_iter().filter(|_| effect == Effect::MayEmpty) {
             let removals = self.removals.entry(key).or_default();
             (removals.open, removals.last_end) = (removals.open.saturating_sub(1), during.end);
-            removals.is_pending |= matches!(outcome, Outcome::Info(_));
+            removals.is_pending |= self.is_eventual || matches!(outcome, Outcome::Info(_));
         }
         let Outcome::Ok(ret, _) = outcome else { return };
         for key in keys_of(op) {
             let Some(at) = self.all.iter().position(|(written, _)| written.key == key) else { continue };
             let is_empty = self.effects.shows_empty(op, ret, &self.all[at].0.write);
-            self.observe(at, is_empty, effect != Effect::None && !self.has_reads, &during);
+            self.observe(at, is_empty, effect != Effect::None && self.all[at].0.read.is_none(), &during);
         }
         for key in if effect == Effect::Fills { Effects::written(op, ret) } else { Vec::new() } {
-            self.filled(Written { key, write: op.clone(), at: during.end }, during.start);
+            self.filled(Written { key, write: op.clone(), at: during.end, read: None }, during.start);
         }
     }
 
@@ -277,6 +321,7 @@ impl Witnesses {
         if during.start < *since {
             return;
         }
+        self.has_read = true;
         match is_empty {
             // The only key cannot be spared any longer.
             _ if self.room == 0 => *count = 0,
@@ -288,7 +333,7 @@ impl Witnesses {
                 self.vanished.remove(&written.key);
                 *count -= 1;
             }
-            None => *count -= usize::from(self.effects.read(written.key).is_some_and(|_| self.has_reads)),
+            None => *count -= usize::from(written.read.is_some()),
         }
         // A dequeue uses up what it shows.
         let is_used_up = is_empty == Some(false) && matches!(written.write, Op::Enqueue { .. });
@@ -305,8 +350,9 @@ impl Witnesses {
             return;
         }
         let standing = self.all.iter().find(|(_, awaits)| !matches!(awaits, Awaits::Reads { .. }));
+        let is_pending = |key: i64| self.removals.get(&key).is_some_and(|it| it.is_pending);
         let is_wanted = match standing {
-            Some((known, Awaits::Fault)) => now >= known.at + TURN,
+            Some((known, Awaits::Fault)) => now >= known.at + TURN || is_pending(known.key),
             Some((_, Awaits::Age(_))) | None => self.all.len() < self.room,
             Some(_) => false,
         };
@@ -319,7 +365,7 @@ impl Witnesses {
         }
         self.recent.retain(|known| known.key != key);
         // A key with a pending removal may prove nothing, but is better than none.
-        if !is_wanted || standing.is_some() && removals.is_some_and(|it| it.is_pending) {
+        if !is_wanted || standing.is_some() && is_pending(key) {
             self.candidate.take_if(|(candidate, _)| *candidate == key);
             self.recent.push_front(written);
             return self.recent.truncate(MOST);
@@ -327,7 +373,7 @@ impl Witnesses {
         let awaits =
             self.open_steps.last().map(|step| Awaits::Heal(*step)).or(self.fixed_rest.map(Awaits::Age));
         self.all.retain(|(_, awaits)| *awaits != Awaits::Fault);
-        self.all.push((written, awaits.unwrap_or(Awaits::Fault)));
+        self.enlist(written, awaits.unwrap_or(Awaits::Fault));
         self.candidate = None;
     }
 
@@ -341,6 +387,10 @@ impl Witnesses {
     }
 
     pub(crate) fn outages(&self) -> Outages {
-        self.outages
+        if self.has_given_up && !self.has_read {
+            self.outages.min(Outages::WithoutWitness)
+        } else {
+            self.outages
+        }
     }
 }

@@ -43,6 +43,8 @@ pub(super) async fn examine(
         let known = test.context.retention.lock().expires(data, age);
         let expires = match known {
             _ if record.all_faults().is_empty() => Some(true),
+            // The test says how long data stays, and none that is older was read.
+            _ if test.workload.expires_after.is_some() => Some(false),
             Some(expires) => Some(expires),
             None => {
                 progress.phase("old data has vanished: checking whether it also does without faults");

@@ -53,7 +53,7 @@ pub(super) async fn close(run: ActiveRun<'_>, load: Load, record: &mut Record) {
 
 fn note_witnesses(trial: &Trial, shared: &Shared) {
     const UNNOTICED: &str =
-        "no key was known to hold a value when a node went down, so a loss could have gone unnoticed";
+        "no key was known to hold a value through an outage, so a loss could have gone unnoticed";
     let seen = shared.arrivals.witnesses().map(|it| (it.vanished(), it.oldest_seen(), it.outages()));
     let Some((vanished, oldest_seen, outages)) = seen else { return };
     trial.notes.lock().vanished = vanished;

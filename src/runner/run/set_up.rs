@@ -152,7 +152,6 @@ pub(super) async fn prepare<'a>(
             return Ok(None);
         }
     };
-    keep_witnesses(trial, &shared);
     if trial.tenancy != Tenancy::Later {
         starts::learn_from_first(trial).await;
     }
@@ -174,18 +173,15 @@ pub(super) async fn prepare<'a>(
 }
 
 /// A simulation has none: it checks the nodes' own state, and its seeds must keep their histories.
-fn keep_witnesses(trial: &Trial, shared: &Shared) {
+fn witnesses(trial: &Trial) -> Option<Witnesses> {
     let (plan, rest) = (&trial.plan, trial.options.expiry_check.as_ref().map(|check| check.rest));
     let has_faults = !plan.schedule.steps.is_empty()
         || trial.options.pacing.is_some()
         || plan.scenario.nemesis.rounds().is_some();
-    if (has_faults || rest.is_some())
+    let applies = (has_faults || rest.is_some())
         && !trial.defendant.is_simulated()
-        && !super::keys::retires_at_faults(&plan.scenario)
-    {
-        let witnesses = Witnesses::new(&plan.scenario, trial.notes.lock().keys.clone(), rest);
-        witnesses.into_iter().for_each(|witnesses| shared.arrivals.keep_witnesses(witnesses));
-    }
+        && !super::keys::retires_at_faults(&plan.scenario);
+    applies.then(|| Witnesses::new(&plan.scenario, trial.notes.lock().keys.clone(), rest))?
 }
 
 /// Starts every node and waits until all can serve clients.
@@ -235,10 +231,13 @@ async fn warm_clients(trial: &Trial, shared: &Arc<Shared>) -> Result<(Option<Arc
     // Before the keys are read, which shows if these writes have reached them.
     let preloaded = preload(trial, shared, allocator.reads_for_preload()).await?;
     let keys = allocator.finish().await?;
+    let witnesses = witnesses(trial);
+    witnesses.iter().filter_map(Witnesses::reserved).for_each(|index| shared.arrivals.rest_key(index));
     warm_up::warm_up(trial, shared, &keys).await?;
     unknown_space.into_iter().chain(keys.warning).for_each(|it| trial.warn(Warning::information(it)));
     sample::take(trial, shared, preloaded).await;
     let agreement = Agreement::begin(trial, shared).await?;
+    witnesses.into_iter().for_each(|witnesses| shared.arrivals.keep_witnesses(witnesses));
     // Client programs take time to start, which must not be taken from the load.
     let early = trial.plan.clients.iter().filter(|_| shared.client_programs);
     let early =

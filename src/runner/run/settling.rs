@@ -9,8 +9,7 @@ use crate::{
         options::Waits,
         progress::Progress,
         record::Record,
-        service::Access,
-        witnesses::effects::Effects,
+        witnesses::effects::{Effect, Effects},
         worker::{self, Lacks, LacksEffects, LossWait, Repeats, Shared},
     },
     scenario::{Test, recovery::NodeAnomaly},
@@ -84,13 +83,13 @@ pub(super) async fn read_final_state(
 /// The final reads of acknowledged data that have never succeeded.
 async fn unreadable_data(trial: &Trial, shared: &Shared) -> Option<Suspects> {
     let effects = Effects::of(&trial.plan.scenario);
+    let mut others = shared.arrivals.final_ops();
+    others.retain(|op| effects.effect(op) == Effect::None);
     let failed = move |history: &History| {
         Some(unreadable::failed_final_reads(history.paired().ok()?.iter(), &effects))
     };
     let failed = with_history(trial, shared, failed).await?;
     let index = |name: &str| shared.members.iter().position(|node| *node.name == *name);
-    let mut others = shared.arrivals.final_ops();
-    others.retain(|op| shared.access(op) == Access::Read);
     Some(Suspects {
         workload: shared.workload,
         since: failed.iter().map(|(.., call)| *call).max()?,

@@ -42,10 +42,21 @@ impl Effects {
         self.read.clone().map(|read| map_keys(read, |_| key))
     }
 
+    /// The same, or else a read whose argument makes it show this write, such as that of the written field.
+    pub(crate) fn read_of(&self, key: i64, write: &Op) -> Option<Op> {
+        let shows = |read: &Op| self.result_if_empty(read, write).is_some();
+        self.read(key).or_else(|| self.declared.as_ref()?.reads_after(key, write).into_iter().find(shows))
+    }
+
+    /// Whether the model says what this operation returns, and that it changes nothing.
+    pub(crate) fn is_modelled_read(&self, f: &str) -> bool {
+        self.declared.as_ref().is_some_and(|own| own.is_read(f))
+    }
+
     pub(crate) fn effect(&self, op: &Op) -> Effect {
         let Some(own) = &self.declared else {
             return match op {
-                _ if is_read(op) => Effect::None,
+                _ if is_read(op) || op.f() == "poll" => Effect::None,
                 Op::Delete { .. } | Op::Dequeue { .. } => Effect::MayEmpty,
                 _ => Effect::Fills,
             };
@@ -64,8 +75,8 @@ impl Effects {
     /// Whether the read can tell a key with this write from an empty one.
     fn is_shown(&self, write: &Op) -> bool {
         let read = keys_of(write).first().and_then(|key| self.read(*key));
-        let is_modelled = |read: &Op| self.declared.as_ref().is_some_and(|own| own.is_read(read.f()));
-        read.filter(is_modelled).is_none_or(|read| self.result_if_empty(&read, write).is_some())
+        read.filter(|read| self.is_modelled_read(read.f()))
+            .is_none_or(|read| self.result_if_empty(&read, write).is_some())
     }
 
     /// What the model returns for `op` on an empty key, unless it returns the same after `write`.
@@ -86,6 +97,18 @@ impl Effects {
             }
             _ => keys_of(op),
         }
+    }
+
+    /// Whether an operation has certainly stored something in a key. A declared one may have been refused, like the
+    /// reservation of a seat that is taken, so it must have the result that it has on an empty key.
+    pub(crate) fn has_stored(&self, op: &Op, ret: &Ret, key: i64) -> bool {
+        let is_as_on_empty_key = match (&self.declared, ret) {
+            (Some(own), Ret::Custom(result)) => {
+                own.returns(own.initial(), op).ok().flatten().is_none_or(|it| it == normalized(result))
+            }
+            _ => true,
+        };
+        Effects::written(op, ret).contains(&key) && is_as_on_empty_key && self.effect(op) == Effect::Fills
     }
 
     /// Whether a result shows that a key is empty, although `write` has filled it. `None` if it does not tell.

@@ -38,6 +38,7 @@ impl Store {
                 let applies = holder == if &**f == "reserve" { Json::Null } else { value.clone() };
                 match &**f {
                     "holder" => return Ret::Custom(holder),
+                    "seat" => return Ret::Custom(if value == "a" { holder } else { Json::Null }),
                     "reserve" if applies => all.push_back(Value::Int(value.as_i64().unwrap())),
                     _ => all.retain(|_| !applies),
                 }
@@ -51,7 +52,15 @@ impl Store {
 
 /// What is sent in 8 s with an outage from 3 to 4 s, and with the witnesses that have vanished.
 fn run(workload: &str, seed: u64, loses: bool) -> (Vec<(u64, Op)>, BTreeMap<i64, u64>) {
-    let system = if workload == SEATS { "{name: s, client: [cat], at: ['a:1']}" } else { "paxos-kv" };
+    run_on(
+        if workload == SEATS { "{name: s, client: [cat], at: ['a:1']}" } else { "paxos-kv" },
+        workload,
+        seed,
+        loses,
+    )
+}
+
+fn run_on(system: &str, workload: &str, seed: u64, loses: bool) -> (Vec<(u64, Op)>, BTreeMap<i64, u64>) {
     let test =
         crate::installed::parse("test", &format!("{{workload: {workload}, system: {system}}}")).unwrap();
     let streams = (stream(seed, "operations"), stream(seed, "arrivals"));
@@ -83,7 +92,7 @@ fn run(workload: &str, seed: u64, loses: bool) -> (Vec<(u64, Op)>, BTreeMap<i64,
 }
 
 fn changes(op: &Op, key: i64) -> bool {
-    keys_of(op).contains(&key) && !crate::adapter::hooks::is_read(op) && op.f() != "holder"
+    keys_of(op).contains(&key) && !crate::adapter::hooks::is_read(op) && !["holder", "seat"].contains(&op.f())
 }
 
 #[test]
@@ -97,6 +106,35 @@ fn a_total_loss_always_meets_a_key_that_nothing_has_touched() {
         assert!(vanished.keys().any(is_untouched), "{workload}, seed {seed}: {vanished:?}");
         let written = (0..20).filter(|key| outage().any(|(_, op)| changes(op, *key))).count();
         assert!(written >= 2, "{workload}, seed {seed}: only {written} keys stayed contended");
+    }
+}
+
+#[test]
+fn an_eventually_consistent_system_has_a_witness_that_was_never_removed() {
+    let system = "{name: s, client: [cat], at: ['a:1'], claims: eventual}";
+    for seed in 0..15 {
+        let (sent, vanished) = run_on(system, SEATS, seed, true);
+        let was_removed = |key: &i64| sent.iter().any(|(_, op)| op.f() == "cancel" && changes(op, *key));
+        assert!(!vanished.keys().all(was_removed), "seed {seed}: {vanished:?}");
+    }
+}
+
+#[test]
+fn a_read_gets_the_argument_that_shows_the_write() {
+    let read = "seat: {value: {one-of: [a, b]}, returns: state if value == 'a' else none}";
+    let workload = SEATS.replace("holder: {returns: state}", read);
+    for seed in 0..15 {
+        let (sent, vanished) = run_on("{name: s, client: [cat], at: ['a:1']}", &workload, seed, true);
+        let is_kept = |key: &i64| sent.iter().all(|(at, op)| *at < 3 * SECOND || !changes(op, *key));
+        assert!(vanished.keys().any(is_kept), "seed {seed}: {vanished:?}");
+    }
+}
+
+#[test]
+fn a_witness_outlasts_an_outage_of_over_half_of_its_lifetime() {
+    for seed in 0..15 {
+        let workload = "{name: register, mix: {read: 1, write: 9, cas: 0}, expires-after: 1900ms}";
+        assert!(!run(workload, seed, true).1.is_empty(), "seed {seed}");
     }
 }
 

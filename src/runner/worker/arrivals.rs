@@ -158,6 +158,11 @@ impl Arrivals {
         Arrivals { source: Mutex::new(source), dropped, focus, only, witnesses }
     }
 
+    /// Leaves a key out until the witnesses take over.
+    pub(crate) fn rest_key(&self, index: i64) {
+        self.lock().generator.keys().into_iter().for_each(|keys| keys.rest(std::iter::once(index)));
+    }
+
     pub(crate) fn keep_witnesses(&self, witnesses: Witnesses) {
         self.witnesses.get_or_init(|| Mutex::new(witnesses));
     }

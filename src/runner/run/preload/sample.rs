@@ -78,10 +78,9 @@ fn read_of(test: &Test, effects: &Effects, write: &Op) -> Option<Op> {
     match write {
         Op::Write { .. } | Op::Add { .. } => Some(Op::Read { key: key.into(), mode }),
         Op::Txn { .. } => Some(Op::Txn { mops: [Mop::Read { key: key.into() }].into() }),
-        _ => {
-            let is_modelled = |read: &Op| test.own_operations().is_some_and(|own| own.is_read(read.f()));
-            effects.read(key).filter(|read| is_modelled(read) && effects.effect(write) == Effect::Fills)
-        }
+        _ => effects
+            .read_of(key, write)
+            .filter(|read| effects.is_modelled_read(read.f()) && effects.effect(write) == Effect::Fills),
     }
 }
 
