@@ -1,6 +1,10 @@
 //! What the nodes have served so far: who answers reads and writes, since when, and how fast. Pure.
 
-use super::{record::Stint, shares::Shares, traffic::Traffic};
+use super::{
+    record::Stint,
+    shares::Shares,
+    traffic::{Fate, Traffic},
+};
 use std::collections::BTreeMap;
 use workloads::Outcome;
 
@@ -40,12 +44,15 @@ pub struct Capacity {
 pub(crate) struct Service {
     /// The invocation times of the first and the last success.
     served: BTreeMap<Duty, (u64, u64)>,
+    /// The invocation time of the last operation of the load that has certainly failed.
+    pub(super) refused: BTreeMap<Access, u64>,
     /// The last error of each access at each node.
     errors: BTreeMap<(Access, usize), String>,
     pub(super) writes: u64,
     /// Kept during a load that has faults.
     pub(super) traffic: Option<Traffic>,
-    pub(super) shares: Shares,
+    /// Of all errors, and of unknown outcomes alone. Frequent refusals, as for a lack of funds, would hide a rise of those.
+    pub(super) shares: [Shares; 2],
     pub(super) stuck_keys: super::stuck_keys::StuckKeys,
     /// How many operations of each kind have failed in a conflict.
     pub(super) conflicts: BTreeMap<String, u64>,
@@ -78,6 +85,23 @@ impl Service {
         }
         self.writes += u64::from(access == Access::Write);
         self.latencies.extend((self.latencies.len() < LATENCIES).then(|| ret.saturating_sub(call)));
+    }
+
+    pub(super) fn count_share(
+        &mut self,
+        operation: (&str, Access),
+        node: usize,
+        call: u64,
+        (outcome, fate): (&Outcome, Fate),
+    ) {
+        let [errors, unknown] = &mut self.shares;
+        errors.count(operation, node, call, fate);
+        unknown.count(
+            operation,
+            node,
+            call,
+            if matches!(outcome, Outcome::Fail(_)) { Fate::Declined } else { fate },
+        );
     }
 
     pub(super) fn await_returns(&mut self, step: usize, now: u64) {
@@ -138,6 +162,14 @@ impl Service {
         self.served.get(&duty).map_or(0, |(_, last)| *last)
     }
 
+    /// Whether each access of these duties has succeeded since the heal, or was refused after the nodes were up. Such a
+    /// refusal may be by design, as for a sold-out product.
+    pub(super) fn answers(&self, duties: &[Duty], healed: u64, is_up: u64) -> bool {
+        duties.iter().all(|(access, _)| {
+            self.last((*access, None)) >= healed || self.refused.get(access) >= Some(&is_up)
+        })
+    }
+
     /// The duties that no operation since some time has met.
     pub(super) fn unmet(&self, duties: &[Duty], since: u64) -> Vec<Duty> {
         duties.iter().copied().filter(|duty| self.last(*duty) < since).collect()
@@ -192,6 +224,35 @@ mod tests {
         assert_eq!(duties, [(Read, Some(0)), (Read, Some(1)), (Write, None)]);
         assert_eq!(service.unmet(&duties, 15), [(Read, Some(0))]);
         assert_eq!(service.duties(2, 2), [(Read, None)]);
+    }
+
+    #[test]
+    fn a_node_that_only_serves_reads_does_not_answer_yet() {
+        let (mut service, duties) = (Service::default(), [(Read, Some(0)), (Write, Some(0))]);
+        service.succeeded(Write, Some(0), 1, 1);
+        service.succeeded(Read, Some(0), 20, 20);
+        service.refused.insert(Write, 15);
+        assert!(!service.answers(&duties, 10, 20) && service.answers(&duties, 10, 15));
+        service.succeeded(Write, None, 30, 30);
+        assert!(service.answers(&duties, 10, 20));
+    }
+
+    #[test]
+    fn frequent_refusals_do_not_hide_a_rise_of_unknown_outcomes() {
+        let mut service = Service::default();
+        let served = (Outcome::ok(checkers::Ret::Done), Fate::Succeeded);
+        let [refused, unknown] = [Outcome::Fail, Outcome::Info].map(|it| (it(String::new()), Fate::Failed));
+        for (at, (outcome, fate)) in (0..60).zip([&served, &refused].into_iter().cycle()) {
+            service.count_share(("transfer", Write), 0, at, (outcome, *fate));
+        }
+        service.shares.iter_mut().for_each(Shares::on_fault);
+        for (at, (outcome, fate)) in (60..240).zip([&served, &refused, &unknown].into_iter().cycle()) {
+            service.count_share(("transfer", Write), 0, at, (outcome, *fate));
+        }
+        let is_raised = |it: &Shares| {
+            it.series("transfer", crate::runner::shares::Place::AllNodes, 60)[0].raised().is_some()
+        };
+        assert_eq!(service.shares.each_ref().map(is_raised), [false, true]);
     }
 
     #[test]

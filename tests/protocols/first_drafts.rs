@@ -35,8 +35,8 @@ mod nightly {
 
     /// Its second write after a start can take 19 s, which leaves too little of the load.
     #[test]
-    fn seaweedfs_is_not_accused() {
-        assert_ends("seaweedfs", &[(0, "VALID"), (2, "a pass needs")]);
+    fn seaweedfs_passes_although_it_takes_writes_long_after_reads() {
+        assert_ends("seaweedfs", &[(0, "VALID")]);
     }
 
     #[test]

@@ -112,6 +112,11 @@ impl Pacer {
             let last = |seat| service.last((Access::Read, seat)).max(service.last((Access::Write, seat)));
             seats.iter().all(|seat| last(*seat) >= receipt.end_ns)
         };
-        self.until(deadline, serve).await
+        if !self.until(deadline, serve).await {
+            return false;
+        }
+        // A node may serve reads long before it takes writes.
+        let is_up = self.now();
+        self.until(deadline, || self.shared.service.lock().answers(duties, receipt.end_ns, is_up)).await
     }
 }

@@ -126,7 +126,7 @@ pub(super) async fn prepare<'a>(
         let service = &mut *shared.service.lock();
         if let Some(traffic) = service.traffic.as_mut().filter(|_| notice.phase == "start") {
             traffic.injections.entry(notice.step).or_insert(clock.now());
-            service.shares.on_fault();
+            service.shares.iter_mut().for_each(|shares| shares.on_fault());
             service.stuck_keys.on_fault();
         }
         if excuses.awaits_return(notice) {

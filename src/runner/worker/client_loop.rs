@@ -128,15 +128,17 @@ pub(crate) async fn load_on(
                 service.count(&kind, &outcome, began.saturating_sub(due), now);
                 if let Some(traffic) = &mut service.traffic {
                     traffic.count(&class, home, began..now, fate);
-                    service.shares.count(
+                    service.count_share(
                         (&kind, access),
                         home,
                         began,
-                        shared.fate_for_shares(&outcome, refusal),
+                        (&outcome, shared.fate_for_shares(&outcome, refusal)),
                     );
                 }
-                if let Outcome::Ok(..) = outcome {
-                    service.succeeded(access, stays.then_some(home), began, now);
+                match outcome {
+                    Outcome::Ok(..) => service.succeeded(access, stays.then_some(home), began, now),
+                    Outcome::Fail(_) => drop(service.refused.insert(access, began)),
+                    Outcome::Info(_) => {}
                 }
             }
             let mut over = stop.is_cancelled() || shared.journal.failed();

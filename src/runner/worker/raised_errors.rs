@@ -26,20 +26,20 @@ pub(crate) async fn examine(
     close_look: bool,
 ) -> Option<String> {
     if close_look {
-        send_until(shared, rate, FIRST_LOOK, || shared.service.lock().shares.has_enough_since(faults.end))
+        send_until(shared, rate, FIRST_LOOK, || shared.service.lock().shares[0].has_enough_since(faults.end))
             .await;
     }
     let duties = shared.service.lock().duties(shared.voters, faults.start);
     let mut open = Vec::new();
-    for (operation, access) in shared.service.lock().shares.operations() {
+    for (operation, access) in shared.service.lock().shares[0].operations() {
         let is_everywhere = duties.contains(&(access, Some(0)));
         let each =
             (0..shared.voters).filter(|_| is_everywhere && close_look && shared.voters > 1).map(Place::Node);
         let places = [if is_everywhere { Place::AllNodes } else { Place::AnyNode }].into_iter().chain(each);
-        open.extend(places.map(|place| (operation.clone(), place)));
+        open.extend(places.flat_map(|place| [0, 1].map(|errors| (operation.clone(), place, errors))));
     }
-    let series = |(operation, place): &(String, Place)| {
-        let mut all = shared.service.lock().shares.series(operation, *place, faults.end);
+    let series = |(operation, place, errors): &(String, Place, usize)| {
+        let mut all = shared.service.lock().shares[*errors].series(operation, *place, faults.end);
         all.retain(|it| !it.is_too_short());
         all
     };
@@ -55,7 +55,7 @@ pub(crate) async fn examine(
         let all = series(&subject);
         let raised: Option<Vec<_>> = all.iter().map(Series::raised).collect();
         let best = raised?.into_iter().map(|tally| tally.share()).reduce(f64::max)?;
-        let (operation, place) = subject;
+        let (operation, place, _) = subject;
         let at = if let Place::Node(node) = place { format!(" at {}", shared.members[node].name) } else { String::new() };
         Some(format!(
             "{:.0} % of the `{operation}` operations{at} still failed {:.0} s after healing, against {:.0} % before the first fault{}",
@@ -142,7 +142,7 @@ async fn send(
         let (outcome, refusal) =
             shared.ask_in_detail(&mut **client, *process, op, meta(), shared.op_timeout).await;
         let fate = shared.fate_for_shares(&outcome, refusal);
-        shared.service.lock().shares.count((&name_of_op, access), node, call, fate);
+        shared.service.lock().count_share((&name_of_op, access), node, call, (&outcome, fate));
         if fate != Fate::Failed {
             pause = interval.saturating_sub(Duration::from_nanos(shared.clock.now() - call));
         }
