@@ -152,7 +152,7 @@ system:
     ]);
     isolated.current_dir(directory.path());
     let run = Run::by(isolated, directory, test);
-    assert!(run.output.contains("1 fault affected only TCP"), "{}", run.output);
+    crate::common::assert_tripped(&results(run.directory.path()), "trouble", "1 fault affected only TCP");
     let log = run.file("nodes/n1.log");
     assert!(log.contains("address unchanged: True") && log.contains("datagram arrived"), "{log}");
     let ipv6 = fs::exists("/proc/net/if_inet6").unwrap().then_some("::1");

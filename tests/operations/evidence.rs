@@ -21,6 +21,11 @@ fn check(workload: &str, flaw: &str, nemesis: &str, seed: u64, expected: i32) ->
         |f: &str| format!("  {f}: {{put: '/{f}/{{{{ key }}}}/{{{{ value }}}}', value: body.result}}\n");
     let writes = match workload.contains("reserve") {
         true => request("reserve") + &request("cancel"),
+        false if workload == "queue" => {
+            request("enqueue").replace(", value: body.result", "")
+                + &request("dequeue").replace("/{{ value }}", "")
+                + "  claims: linearizable\n"
+        }
         false => request("write").replace(", value: body.result", ""),
     };
     let test = format!(
@@ -114,6 +119,12 @@ mod nightly {
             let Some((results, _)) = check(workload, flaw, KILL, 1, 2) else { return };
             assert_tripped(&results, "trouble", "could not be interpreted");
         }
+    }
+
+    #[test]
+    fn a_claim_about_order_that_no_checker_looks_at_prevents_a_pass() {
+        let Some((results, _)) = check("queue", "none", "none", 1, 2) else { return };
+        assert_tripped(&results, "trouble", "linearizable");
     }
 
     #[test]

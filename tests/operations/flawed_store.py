@@ -1,4 +1,4 @@
-"""Seats and registers over HTTP, with one switchable flaw: flawed_store.py HOST:PORT DIRECTORY FLAW."""
+"""Seats, registers and stacks over HTTP, with one switchable flaw: flawed_store.py HOST:PORT DIRECTORY FLAW."""
 
 import json
 import os
@@ -20,7 +20,7 @@ if has_restarted and flaw != "forgets":
 if flaw == "forgets-preloaded":
     values = {key: value for key, value in values.items() if int(key) < 2_100_000_000}
 damaged = set(values) if flaw in ("unreadable", "stalls") else set()
-garbled = set()
+garbled, stacks = set(), {}
 log = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
 if flaw == "crashes-at-shutdown":
     signal.signal(signal.SIGTERM, lambda *_: os.abort())
@@ -47,6 +47,10 @@ def execute(operation, key, value=None):
     if flaw == "expires-unreadably" and operation == "read" and int(key) >= 2_100_000_000:
         is_old = time.time() - written.get(key, 1e18) > 2
         return (200, None) if is_old and has_restarted else (503, "expired") if is_old else (200, read(key))
+    if operation == "enqueue":
+        return 200, stacks.setdefault(key, []).append(int(value))
+    if operation == "dequeue":
+        return 200, stacks[key].pop() if stacks.get(key) else None
     if operation == "read":
         return 200, read(key)
     applies = {"write": True, "reserve": read(key) is None, "cancel": read(key) == int(value)}[operation]
