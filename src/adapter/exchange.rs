@@ -26,6 +26,7 @@ pub(crate) struct Exchange {
     /// Why a response that reported success gave no result.
     pub(crate) uninterpretable: Option<String>,
     /// Whether the response ended with its connection and named no length, so that it may be incomplete.
+    /// A fault also excuses a line of plain text from a client program in this way.
     pub(crate) is_unframed: bool,
     /// Whether the response reports a timeout or a rate limit.
     pub(crate) reports_overload: bool,

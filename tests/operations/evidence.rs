@@ -128,6 +128,25 @@ mod nightly {
     }
 
     #[test]
+    fn a_line_of_plain_text_from_a_client_program_prevents_a_pass() {
+        const CLIENT: &str = "import json, sys, uuid
+input(); print(json.dumps({'hello': 1}), flush=True)
+for count, _ in enumerate(sys.stdin):
+    print('<html>' if count == 40 else json.dumps({'type': 'ok', 'value': uuid.uuid4().hex}), flush=True)";
+        const TEST: &str = "{workload: unique-ids, cluster: {nodes: 1}, nemesis: none, load: {clients: 1, rate: 50, time-limit: 3s},
+  system: {name: ids, client: [python3, client.py], start: [python3, store.py, '{{ node.main }}', '{{ node.data }}', none]}}";
+        let directory = tempfile::tempdir().unwrap();
+        for (name, text) in
+            [("client.py", CLIENT), ("test.yaml", TEST), ("store.py", include_str!("flawed_store.py"))]
+        {
+            fs::write(directory.path().join(name), text).unwrap();
+        }
+        let (code, stdout, stderr) = run(tribunal(directory.path()).args(["run", "test.yaml"]));
+        assert_eq!(code, 2, "{stdout}\n{stderr}");
+        assert_tripped(&results(directory.path()), "trouble", "could not be interpreted");
+    }
+
+    #[test]
     fn a_key_that_takes_no_more_writes_prevents_a_pass_although_it_is_replaced() {
         let workload = "{name: register, mix: {cas: 0}, ops-per-key: 50}";
         let Some((results, _)) = check(workload, "locks-a-key", KILL, 1, 2) else { return };

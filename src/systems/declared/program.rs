@@ -101,10 +101,11 @@ impl ProgramClient {
         let (answer, json) = self.pipes.exchange(line).await?;
         note(format!("response {answer}"));
         exchange::response(|| self.access.redact(answer.clone()));
-        // Any other line may be a library's message.
-        json.map_err(
-            |why| if answer.trim_start().starts_with('{') { exchange::uninterpretable(why) } else { why },
-        )
+        json.map_err(|why| {
+            // Any other line may be a library's message about a fault.
+            exchange::describe(!answer.trim_start().starts_with('{'), false);
+            exchange::uninterpretable(why)
+        })
     }
 }
 
