@@ -39,12 +39,15 @@ class Card:
 
     @staticmethod
     def load(file: Path) -> "Card":
-        stored = json.loads(file.read_text())
-        card = Card(stored["build_sha256"], stored["budget_seconds"])
-        for it in stored["trials"]:
-            trial = Trial(it["subject"], it["case"], Mode(it["mode"]), it["seed"], it["is_correct"])
-            card.scores[trial] = Score(Outcome(it["outcome"]), it["detail"], it["found_after_seconds"])
-            card.loads[trial] = it["load"]
+        try:
+            stored = json.loads(file.read_text(encoding="utf-8-sig"))
+            card = Card(stored["build_sha256"], stored["budget_seconds"])
+            for it in stored["trials"]:
+                trial = Trial(it["subject"], it["case"], Mode(it["mode"]), int(it["seed"]), it["is_correct"])
+                card.scores[trial] = Score(Outcome(it["outcome"]), it["detail"], it["found_after_seconds"])
+                card.loads[trial] = it["load"]
+        except (ValueError, KeyError, TypeError) as error:
+            sys.exit(f"error: {file} is not a scorecard: {error!r}")
         return card
 
     def save(self, file: Path) -> None:
