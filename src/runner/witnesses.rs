@@ -112,6 +112,8 @@ pub(crate) struct Witnesses {
     /// Whether a witness came too close to its expiry before it could be read, and whether any has been read.
     has_given_up: bool,
     has_read: bool,
+    /// Whether a key was replaced while it held a value. It rests until the final reads.
+    has_retired: bool,
     /// Whether any write has succeeded that could have become a witness.
     has_data: bool,
     /// The greatest age at which a witness was seen to hold its value, in nanoseconds.
@@ -164,6 +166,7 @@ impl Witnesses {
             outages: Outages::None,
             has_given_up: false,
             has_read: false,
+            has_retired: false,
             has_data: false,
             oldest_seen: 0,
             vanished: BTreeMap::new(),
@@ -191,11 +194,12 @@ impl Witnesses {
             }
             "started" if ends_process(kind) => {
                 self.enlist_recent(self.room.max(1), Awaits::Reads { count: 1, since: now });
-                self.outages = self.outages.max(match (self.all.is_empty(), self.has_data) {
-                    (false, _) => Outages::Witnessed,
-                    (true, true) => Outages::WithoutWitness,
-                    (true, false) => Outages::WithoutData,
-                });
+                self.outages =
+                    self.outages.max(match (self.all.is_empty() && !self.has_retired, self.has_data) {
+                        (false, _) => Outages::Witnessed,
+                        (true, true) => Outages::WithoutWitness,
+                        (true, false) => Outages::WithoutData,
+                    });
             }
             "started" => self.enlist_recent(self.room, Awaits::Reads { count: 1, since: now }),
             // What a partitioned leader has acknowledged is lost at the heal.
@@ -235,6 +239,7 @@ impl Witnesses {
             age(it) < if *awaits == Awaits::Fault { self.lifetime / 2 } else { self.lifetime / 10 * 9 }
         };
         self.has_given_up |= self.all.iter().any(|it| it.1 != Awaits::Fault && !is_fresh(it));
+        self.has_retired |= !self.recent.iter().chain(self.all.iter().map(|it| &it.0)).all(is_in_use);
         self.recent.retain(is_in_use);
         self.all.retain(|it| self.vanished.contains_key(&it.0.key) || is_in_use(&it.0) && is_fresh(it));
         for (written, awaits) in &mut self.all {
@@ -338,7 +343,11 @@ impl Witnesses {
         // A dequeue uses up what it shows.
         let is_used_up = is_empty == Some(false) && matches!(written.write, Op::Enqueue { .. });
         if *count == 0 || is_spent || is_used_up {
-            self.all.remove(at);
+            let (written, _) = self.all.remove(at);
+            // It can serve again, if no later write succeeds.
+            if is_empty == Some(false) && !is_spent && !is_used_up && self.recent.len() < MOST {
+                self.recent.push_back(written);
+            }
         }
     }
 

@@ -139,6 +139,20 @@ fn a_witness_outlasts_an_outage_of_over_half_of_its_lifetime() {
 }
 
 #[test]
+fn a_key_that_was_read_can_witness_the_next_fault_if_no_write_succeeds() {
+    let test = crate::installed::parse("test", "{workload: register, cluster: {nodes: 1}}").unwrap();
+    let mut witnesses = Witnesses::new(&test, KeyLayout::default(), None).unwrap();
+    witnesses.ended(&Op::Write { key: 0.into(), value: Value::Int(1) }, &Outcome::ok(Ret::Done), 1..2);
+    for phase in ["start", "started", "stop", "stopped"] {
+        witnesses.on_fault(0, &FaultKind::Pause.into(), phase, 3);
+    }
+    witnesses.ended(&witnesses.effects.read(0).unwrap(), &Outcome::ok(Ret::Value(Value::Int(1))), 4..5);
+    assert!(witnesses.all.is_empty());
+    witnesses.on_fault(1, &FaultKind::Kill.into(), "started", 6);
+    assert_eq!(witnesses.outages(), Outages::Witnessed);
+}
+
+#[test]
 fn fixed_keys_stay_the_only_ones_and_are_all_written_again() {
     for (keys, seed) in [1, 2, 5].into_iter().flat_map(|keys| (0..10).map(move |seed| (keys, seed))) {
         let workload = format!("{{name: register, keys: {keys}, ops-per-key: 100000, mix: {{cas: 0}}}}");
