@@ -134,7 +134,7 @@ input(); print(json.dumps({'hello': 1}), flush=True)
 for count, _ in enumerate(sys.stdin):
     print('<html>' if count == 40 else json.dumps({'type': 'ok', 'value': uuid.uuid4().hex}), flush=True)";
         const TEST: &str = "{workload: unique-ids, cluster: {nodes: 1}, nemesis: none, load: {clients: 1, rate: 50, time-limit: 3s},
-  system: {name: ids, client: [python3, client.py], start: [python3, store.py, '{{ node.main }}', '{{ node.data }}', none]}}";
+  system: {name: ids, operations: [generate], client: [python3, client.py], start: [python3, store.py, '{{ node.main }}', '{{ node.data }}', none]}}";
         let directory = tempfile::tempdir().unwrap();
         for (name, text) in
             [("client.py", CLIENT), ("test.yaml", TEST), ("store.py", include_str!("flawed_store.py"))]
