@@ -65,11 +65,11 @@ mod nightly {
     }
 
     #[test]
-    fn data_that_cannot_be_read_after_a_restart_prevents_a_pass() {
+    fn data_that_cannot_be_read_after_a_restart_is_a_finding() {
         // After a restart, the transactions fail that only read the first key of a run.
         let filter = r#"/"value":\[\["r",(0|[0-9]+000000),(null|\[[0-9,]*\])\]\]/s/"ok"/"fail"/"#;
         let script = format!(r#"[ -f "$4" ] || exec {STORE}; {STORE} | sed -uE '{filter}'"#);
-        assert_campaign(&wrapped(&script), 2, "stayed down");
+        assert_campaign(&wrapped(&script), 1, "reads of acknowledged data fail");
     }
 
     #[test]
@@ -81,7 +81,7 @@ mod nightly {
     #[test]
     fn a_cluster_that_stops_serving_after_one_run_prevents_a_pass() {
         let script = format!(r#"{STORE} | sed -u '/1000000/,$s/"ok"/"fail"/'"#);
-        assert_campaign(&wrapped(&script), 2, "could not begin on the cluster of the previous run");
+        assert_campaign(&wrapped(&script), 2, "on the cluster of the previous run: no read");
     }
 
     #[test]
