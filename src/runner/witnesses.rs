@@ -11,6 +11,7 @@
 //! takes effect. Witnesses only withhold operations and add reads: they use no other keys, and the checkers decide.
 
 pub(crate) mod effects;
+mod removals;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ use crate::scenario::Test;
 use checkers::Op;
 use effects::{Effect, Effects};
 use nemesis::{AnyFault, AnyKind, FaultKind, Planned, Step};
+use removals::Removals;
 use std::{
     collections::{BTreeMap, VecDeque},
     ops::Range,
@@ -56,15 +58,6 @@ struct Written {
     at: u64,
     /// Once it is a witness, the read that shows it, if the load may send that.
     read: Option<Op>,
-}
-
-/// The operations that may have emptied a key.
-#[derive(Default)]
-struct Removals {
-    open: usize,
-    last_end: u64,
-    /// Whether one may take effect at any time, as one of unknown outcome does.
-    is_pending: bool,
 }
 
 /// The most that is known about any time at which a node went down.
@@ -112,8 +105,8 @@ pub(crate) struct Witnesses {
     /// Whether a witness came too close to its expiry before it could be read, and whether any has been read.
     has_given_up: bool,
     has_read: bool,
-    /// Whether a key was replaced while it held a value. It rests until the final reads.
-    has_retired: bool,
+    /// The last keys that were replaced while they held a value. They rest until the final reads.
+    retired: VecDeque<Written>,
     /// Whether any write has succeeded that could have become a witness.
     has_data: bool,
     /// The greatest age at which a witness was seen to hold its value, in nanoseconds.
@@ -139,11 +132,6 @@ impl Witnesses {
         let lifetime = test.workload.expires_after.map_or(u64::MAX, |limit| limit.ns());
         let contended = if overwrites_in_transactions { KEYS_FOR_TRANSACTIONS } else { (keys / 2).max(1) };
         let effects = Effects::of(test);
-        let reserved = (test.is_eventual() && keys > 2).then_some(keys as i64 - 1);
-        // The warm-up may remove what the other keys hold.
-        let warmed = (0..reserved.unwrap_or(0)).map(|index| layout.key(index));
-        let removals =
-            warmed.map(|key| (key, Removals { is_pending: true, ..Removals::default() })).collect();
         (can_hide_loss && lifetime > 0).then(|| Witnesses {
             operations: operations.to_vec(),
             is_eventual: test.is_eventual(),
@@ -155,8 +143,8 @@ impl Witnesses {
             fixed_rest,
             all: Vec::new(),
             recent: VecDeque::new(),
-            removals,
-            reserved,
+            removals: BTreeMap::new(),
+            reserved: None,
             candidate: None,
             first_outage: None,
             is_outage_near: false,
@@ -166,20 +154,23 @@ impl Witnesses {
             outages: Outages::None,
             has_given_up: false,
             has_read: false,
-            has_retired: false,
+            retired: VecDeque::new(),
             has_data: false,
             oldest_seen: 0,
             vanished: BTreeMap::new(),
         })
     }
 
-    /// The index of a key that the warm-up must leave out.
-    pub(crate) fn reserved(&self) -> Option<i64> {
+    /// Chooses the index of a key that the warm-up must leave out. Its script uses the one at `scripted`.
+    pub(crate) fn reserve(&mut self, keys: i64, scripted: i64) -> Option<i64> {
+        // If there is only one key, this is the one that replaces it.
+        self.reserved = (0..keys.max(2)).rfind(|index| self.is_eventual && *index != scripted);
         self.reserved
     }
 
-    /// The steps of a load that begins at `start`.
+    /// The steps of a load that begins at `start`. Of the warm-up, only the removals still count.
     pub(crate) fn expect(&mut self, steps: &[Step<AnyFault>], start: u64) {
+        (self.all, self.recent, self.candidate, self.has_data) = Default::default();
         self.load_start = start;
         let outages = steps.iter().filter(|step| self.room == 0 && ends_process(&step.fault.kind()));
         self.first_outage = outages.map(|step| start + step.at.ns()).min();
@@ -193,13 +184,14 @@ impl Witnesses {
                 self.advance(Awaits::Fault, Awaits::Heal(step));
             }
             "started" if ends_process(kind) => {
+                self.make_room_for_proof();
                 self.enlist_recent(self.room.max(1), Awaits::Reads { count: 1, since: now });
-                self.outages =
-                    self.outages.max(match (self.all.is_empty() && !self.has_retired, self.has_data) {
-                        (false, _) => Outages::Witnessed,
-                        (true, true) => Outages::WithoutWitness,
-                        (true, false) => Outages::WithoutData,
-                    });
+                let mut kept = self.all.iter().map(|(written, _)| written).chain(&self.retired);
+                self.outages = self.outages.max(match (kept.any(|it| self.proves_loss(it)), self.has_data) {
+                    (true, _) => Outages::Witnessed,
+                    (false, true) => Outages::WithoutWitness,
+                    (false, false) => Outages::WithoutData,
+                });
             }
             "started" => self.enlist_recent(self.room, Awaits::Reads { count: 1, since: now }),
             // What a partitioned leader has acknowledged is lost at the heal.
@@ -209,6 +201,22 @@ impl Witnesses {
                 self.advance(Awaits::Heal(step), Awaits::Reads { count: self.reads_needed, since: now });
             }
         }
+    }
+
+    /// Whether no earlier removal would explain that the key is empty.
+    fn proves_loss(&self, written: &Written) -> bool {
+        let removals = self.removals.get(&written.key);
+        !removals.is_some_and(|it| it.explain_loss_of(&written.write, &self.effects, self.is_eventual))
+    }
+
+    /// If no witness would prove a loss but a recent key would, that is the next to be enlisted.
+    fn make_room_for_proof(&mut self) {
+        if self.all.iter().any(|(written, _)| self.proves_loss(written)) {
+            return;
+        }
+        let Some(at) = self.recent.iter().position(|written| self.proves_loss(written)) else { return };
+        self.recent.swap(0, at);
+        self.all.truncate(self.room.saturating_sub(1));
     }
 
     fn advance(&mut self, from: Awaits, to: Awaits) {
@@ -239,7 +247,12 @@ impl Witnesses {
             age(it) < if *awaits == Awaits::Fault { self.lifetime / 2 } else { self.lifetime / 10 * 9 }
         };
         self.has_given_up |= self.all.iter().any(|it| it.1 != Awaits::Fault && !is_fresh(it));
-        self.has_retired |= !self.recent.iter().chain(self.all.iter().map(|it| &it.0)).all(is_in_use);
+        let known = self.recent.iter().chain(self.all.iter().map(|it| &it.0));
+        let replaced = known.filter(|it| !is_in_use(it) && !self.vanished.contains_key(&it.key));
+        for written in Vec::from_iter(replaced.filter(|it| self.proves_loss(it)).cloned()) {
+            self.retired.push_front(written);
+        }
+        self.retired.truncate(MOST);
         self.recent.retain(is_in_use);
         self.all.retain(|it| self.vanished.contains_key(&it.0.key) || is_in_use(&it.0) && is_fresh(it));
         for (written, awaits) in &mut self.all {
@@ -254,6 +267,8 @@ impl Witnesses {
         }
         let resting = self.all.iter().filter(|it| !self.is_due(it));
         keys.rest(resting.map(|(written, _)| self.layout.index(written.key)));
+        let unread = self.all.iter().filter(|it| self.is_due(it) && !self.vanished.contains_key(&it.0.key));
+        keys.keep(unread.map(|(written, _)| self.layout.index(written.key)));
     }
 
     /// Whether a witness is to be read now. If only the final reads can do that, it rests until then.
@@ -290,8 +305,9 @@ impl Witnesses {
             return;
         }
         for key in keys_of(op) {
-            self.removals.entry(key).or_default().open += 1;
+            self.removals.entry(key).or_default().sending();
             self.recent.retain(|written| written.key != key);
+            self.retired.retain(|written| written.key != key);
             // It was admitted just before its key became a witness.
             self.all.retain(|(written, awaits)| written.key != key || matches!(awaits, Awaits::Reads { .. }));
         }
@@ -301,9 +317,7 @@ impl Witnesses {
         let effect = self.effects.effect(op);
         self.is_serving = matches!(outcome, Outcome::Ok(..));
         for key in keys_of(op).into_iter().filter(|_| effect == Effect::MayEmpty) {
-            let removals = self.removals.entry(key).or_default();
-            (removals.open, removals.last_end) = (removals.open.saturating_sub(1), during.end);
-            removals.is_pending |= self.is_eventual || matches!(outcome, Outcome::Info(_));
+            self.removals.entry(key).or_default().ended(op, outcome, during.end, self.is_eventual);
         }
         let Outcome::Ok(ret, _) = outcome else { return };
         for key in keys_of(op) {
@@ -355,18 +369,20 @@ impl Witnesses {
     fn filled(&mut self, written: Written, call: u64) {
         let (key, now) = (written.key, written.at);
         self.has_data = true;
+        if matches!(written.write, Op::Enqueue { .. }) {
+            self.removals.entry(key).or_default().enqueued();
+        }
         if self.all.iter().any(|(known, _)| known.key == key) {
             return;
         }
         let standing = self.all.iter().find(|(_, awaits)| !matches!(awaits, Awaits::Reads { .. }));
-        let is_pending = |key: i64| self.removals.get(&key).is_some_and(|it| it.is_pending);
+        let is_pending = |key: i64| self.removals.get(&key).is_some_and(Removals::is_pending);
         let is_wanted = match standing {
             Some((known, Awaits::Fault)) => now >= known.at + TURN || is_pending(known.key),
             Some((_, Awaits::Age(_))) | None => self.all.len() < self.room,
             Some(_) => false,
         };
-        let removals = self.removals.get(&key);
-        if removals.is_some_and(|it| it.open > 0 || it.last_end >= call) {
+        if self.removals.get(&key).is_some_and(|it| it.overlap(call)) {
             if is_wanted && self.candidate.is_none_or(|(_, since)| now >= since + TURN) {
                 self.candidate = Some((key, now));
             }

@@ -14,6 +14,7 @@ use crate::{
 use hosts::store::Store;
 use nemesis::Span;
 use std::{sync::Arc, time::Duration};
+use workloads::WorkloadSpec;
 
 /// How much longer the load of the check lasts than its witnesses rest, so that they are chosen and read.
 const MARGIN: Duration = Duration::from_millis(1_500);
@@ -75,6 +76,8 @@ async fn check(test: &Test, data: OldData, age: u64, store: &Store, options: &Op
     let mut test = test.clone();
     test.nemesis = NemesisSection::Named("none".to_owned());
     (test.context.drawn_plan, test.objectives) = Default::default();
+    // Clients draw their operations ahead, so a key with only a few is often replaced before it can become a witness.
+    test.workload.ops_per_key = test.workload.ops_per_key.max(WorkloadSpec::default().ops_per_key);
     let rest = age + age / 10;
     test.load.time_limit = Span(Duration::from_nanos(rest) + MARGIN);
     let check = Arc::new(ExpiryCheck { rest, seen: Default::default() });

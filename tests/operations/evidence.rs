@@ -8,6 +8,8 @@ const SEATS: &str = "{operations: {
     reserve: {value: unique, returns: state is none, next: value if state is none else state},
     cancel: {value: earlier, returns: state == value, next: none if state == value else state},
     read: {returns: state}}}";
+const ERASABLE: &str =
+    "{operations: {write: {value: unique, next: value}, erase: {next: none}, read: {returns: state}}}";
 const REGISTER: &str = "{name: register, mix: {cas: 0}}";
 const PRELOADED: &str = "{name: register, mix: {cas: 0}, preload: 100}";
 const KILL: &str = "{steps: [{at: 2s, for: 300ms, do: {fault: kill}}]}";
@@ -21,6 +23,17 @@ fn check(workload: &str, flaw: &str, nemesis: &str, seed: u64, expected: i32) ->
         |f: &str| format!("  {f}: {{put: '/{f}/{{{{ key }}}}/{{{{ value }}}}', value: body.result}}\n");
     let writes = match workload.contains("reserve") {
         true => request("reserve") + &request("cancel"),
+        false if workload.contains("erase") => {
+            (request("write") + &request("erase").replace("{{ value }}", "0"))
+                .replace(", value: body.result", "")
+                + "  claims: eventual\n"
+        }
+        false if workload == "lock" => {
+            request("acquire").replace("/{{ value }}", "")
+                + &request("release")
+                    .replace("{{ value }}", "{{ token }}")
+                    .replace(", value: body.result", "")
+        }
         false if workload == "queue" => {
             request("enqueue").replace(", value: body.result", "")
                 + &request("dequeue").replace("/{{ value }}", "")
@@ -46,6 +59,11 @@ bounds: {{heal: 8s, final-reads: 6s}}\nsystem:\n  name: store\n  failover: 1s
 fn a_total_loss_is_found_although_cancellations_could_explain_it() {
     let Some((results, _)) = check(SEATS, "forgets", KILL, 1, 1) else { return };
     assert_eq!(results["checkers"]["linearizable"]["valid"], false, "{results}");
+}
+
+#[test]
+fn a_total_loss_is_found_although_removals_may_take_effect_in_any_order() {
+    check(&ERASABLE.replacen('{', "{keys: 2, ", 1), "forgets", KILL, 1, 1);
 }
 
 #[test]
@@ -85,6 +103,26 @@ mod nightly {
         }
         check(SEATS, "none", KILL, 1, 0);
         check(PRELOADED, "none", KILL, 1, 0);
+    }
+
+    #[test]
+    fn an_eventually_consistent_store_needs_a_key_without_removals() {
+        let on_keys = |keys: &str| ERASABLE.replacen('{', &format!("{{{keys}, "), 1);
+        for keys in ["keys: 1, ops-per-key: 20", "keys: 2", "keys: 2, ops-per-key: 10000"] {
+            check(&on_keys(keys), "forgets", KILL, 2, 1);
+            check(&on_keys(keys), "none", KILL, 2, 0);
+        }
+        let Some((results, _)) = check(&on_keys("keys: 1, ops-per-key: 10000"), "forgets", KILL, 2, 2) else {
+            return;
+        };
+        assert_tripped(&results, "trouble", "use more `keys`");
+    }
+
+    #[test]
+    fn releases_that_keep_failing_prevent_a_pass_although_they_become_rare() {
+        let Some((results, _)) = check("lock", "keeps-locks", KILL, 1, 2) else { return };
+        assert_tripped(&results, "trouble", "`release`");
+        check("lock", "none", KILL, 1, 0);
     }
 
     #[test]

@@ -53,6 +53,17 @@ def execute(operation, key, value=None):
         return 200, stacks[key].pop() if stacks.get(key) else None
     if operation == "read":
         return 200, read(key)
+    if operation == "acquire" and read(key) is None:
+        store(key, time.time_ns() // 1000)
+        return 200, read(key)
+    if operation == "release" and flaw == "keeps-locks" and has_restarted and random.random() < 0.5:
+        return 500, "internal error"
+    if operation in ("acquire", "release"):
+        if operation == "acquire" or read(key) != int(value):
+            return 409, "held by another"
+        return 200, store(key, None)
+    if operation == "erase":
+        return 200, store(key, None)
     applies = {"write": True, "reserve": read(key) is None, "cancel": read(key) == int(value)}[operation]
     if applies:
         store(key, None if operation == "cancel" else int(value))

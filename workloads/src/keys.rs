@@ -28,6 +28,8 @@ pub struct Keys {
     is_exhausted: bool,
     /// The keys in use that are not picked for now.
     resting: Vec<i64>,
+    /// The keys in use that are not replaced for now.
+    kept: Vec<i64>,
 }
 
 impl Keys {
@@ -47,6 +49,7 @@ impl Keys {
             limit,
             is_exhausted,
             resting: Vec::new(),
+            kept: Vec::new(),
         }
     }
 
@@ -79,6 +82,13 @@ impl Keys {
         self.resting.extend(keys);
     }
 
+    /// Lets these keys exceed their number of operations, in place of those named before.
+    #[doc(hidden)]
+    pub fn keep(&mut self, keys: impl Iterator<Item = i64>) {
+        self.kept.clear();
+        self.kept.extend(keys);
+    }
+
     /// A key for one more operation.
     pub fn pick(&mut self, rng: &mut dyn Rng) -> i64 {
         // A skewed distribution may hardly ever draw another key.
@@ -89,7 +99,7 @@ impl Keys {
         let (key, used) = &mut self.active[at];
         let picked = *key;
         *used = used.saturating_add(1);
-        if *used >= self.ops_per_key {
+        if *used >= self.ops_per_key && !self.kept.contains(&picked) {
             self.replace(at);
         }
         picked

@@ -231,13 +231,16 @@ async fn warm_clients(trial: &Trial, shared: &Arc<Shared>) -> Result<(Option<Arc
     // Before the keys are read, which shows if these writes have reached them.
     let preloaded = preload(trial, shared, allocator.reads_for_preload()).await?;
     let keys = allocator.finish().await?;
-    let witnesses = witnesses(trial);
-    witnesses.iter().filter_map(Witnesses::reserved).for_each(|index| shared.arrivals.rest_key(index));
+    if let Some(mut witnesses) = witnesses(trial) {
+        let test = &trial.plan.scenario;
+        let reserved = witnesses.reserve(test.workload.keys.into(), warm_up::scripted_key(test, &keys));
+        reserved.into_iter().for_each(|index| shared.arrivals.rest_key(index));
+        shared.arrivals.keep_witnesses(witnesses);
+    }
     warm_up::warm_up(trial, shared, &keys).await?;
     unknown_space.into_iter().chain(keys.warning).for_each(|it| trial.warn(Warning::information(it)));
     sample::take(trial, shared, preloaded).await;
     let agreement = Agreement::begin(trial, shared).await?;
-    witnesses.into_iter().for_each(|witnesses| shared.arrivals.keep_witnesses(witnesses));
     // Client programs take time to start, which must not be taken from the load.
     let early = trial.plan.clients.iter().filter(|_| shared.client_programs);
     let early =

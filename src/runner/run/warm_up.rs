@@ -17,6 +17,7 @@ use crate::{
         service::Access,
         worker::{self, HOLD_BACK, Shared, WARM_UP},
     },
+    scenario::Test,
     time::sleep,
 };
 use anyhow::Result;
@@ -104,16 +105,21 @@ pub(crate) async fn warm_up(trial: &Trial, shared: &Arc<Shared>, keys: &Allocati
     Ok(())
 }
 
-/// The operations that show each case of the workload, on a key that is still empty if there is one.
+/// The index of the key for the first operations, which is still empty if there is such a key.
+pub(super) fn scripted_key(test: &Test, keys: &Allocation) -> i64 {
+    let is_first_used = keys.recorded.iter().any(|sent| keys_of(&sent.op).contains(&keys.layout.key(0)));
+    i64::from(is_first_used && test.workload.keys > 1)
+}
+
+/// The operations that show each case of the workload.
 fn first_operations(trial: &Trial, shared: &Shared, keys: &Allocation) -> Vec<Op> {
     let test = &trial.plan.scenario;
-    let is_first_used = keys.recorded.iter().any(|sent| keys_of(&sent.op).contains(&keys.layout.key(0)));
+    let index = scripted_key(test, keys);
     let Some(own) = test.own_operations().filter(|own| own.has_model()) else {
-        return script::of_register(shared, &test.operations(), is_first_used);
+        return script::of_register(shared, &test.operations(), index > 0);
     };
     let mut last_value = keys.last_value;
-    let script =
-        own.script(keys.layout.key(i64::from(is_first_used && test.workload.keys > 1)), &mut last_value);
+    let script = own.script(keys.layout.key(index), &mut last_value);
     shared.arrivals.skip_values(last_value);
     script
 }

@@ -72,6 +72,20 @@ impl Effects {
         if fills { Effect::Fills } else { Effect::MayEmpty }
     }
 
+    /// Without a model, an operation that [`Effect::MayEmpty`] a key need not remove anything.
+    pub(super) fn knows_removals(&self) -> bool {
+        self.declared.as_ref().is_none_or(Declared::has_model)
+    }
+
+    /// Whether `removal` can change what `write` has stored. The cancellation of another value cannot.
+    pub(super) fn may_undo(&self, removal: &Op, write: &Op) -> bool {
+        let keeps = |own: &Declared| {
+            let state = own.next(own.initial(), write).ok()?;
+            Some(own.next(&state, removal).ok()? == state)
+        };
+        self.declared.as_ref().and_then(keeps) != Some(true)
+    }
+
     /// Whether the read can tell a key with this write from an empty one.
     fn is_shown(&self, write: &Op) -> bool {
         let read = keys_of(write).first().and_then(|key| self.read(*key));

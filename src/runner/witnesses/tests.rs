@@ -65,7 +65,9 @@ fn run_on(system: &str, workload: &str, seed: u64, loses: bool) -> (Vec<(u64, Op
         crate::installed::parse("test", &format!("{{workload: {workload}, system: {system}}}")).unwrap();
     let streams = (stream(seed, "operations"), stream(seed, "arrivals"));
     let arrivals = Arrivals::new(test.generator(), streams, (Pace::default(), 50.0), SECOND, None);
-    arrivals.keep_witnesses(Witnesses::new(&test, KeyLayout::default(), None).unwrap());
+    let mut witnesses = Witnesses::new(&test, KeyLayout::default(), None).unwrap();
+    witnesses.reserve(test.workload.keys.into(), 0);
+    arrivals.keep_witnesses(witnesses);
     arrivals.open(0, 8 * SECOND);
     let mut phases = VecDeque::from([(3, "start"), (3, "started"), (4, "stop"), (4, "stopped")]);
     let (mut store, mut sent) = (Store::default(), Vec::new());
@@ -112,10 +114,11 @@ fn a_total_loss_always_meets_a_key_that_nothing_has_touched() {
 #[test]
 fn an_eventually_consistent_system_has_a_witness_that_was_never_removed() {
     let system = "{name: s, client: [cat], at: ['a:1'], claims: eventual}";
-    for seed in 0..15 {
-        let (sent, vanished) = run_on(system, SEATS, seed, true);
+    for (keys, seed) in [2, 5].into_iter().flat_map(|keys| (0..15).map(move |seed| (keys, seed))) {
+        let workload = SEATS.replacen('{', &format!("{{keys: {keys}, ops-per-key: 10000, "), 1);
+        let (sent, vanished) = run_on(system, &workload, seed, true);
         let was_removed = |key: &i64| sent.iter().any(|(_, op)| op.f() == "cancel" && changes(op, *key));
-        assert!(!vanished.keys().all(was_removed), "seed {seed}: {vanished:?}");
+        assert!(!vanished.keys().all(was_removed), "{keys} keys, seed {seed}: {vanished:?}");
     }
 }
 
@@ -195,4 +198,54 @@ fn an_outage_is_witnessed_only_if_a_key_is_known_to_hold_a_value() {
         witnesses.on_fault(0, &FaultKind::Kill.into(), "started", 30);
         assert_eq!(witnesses.outages(), expected);
     }
+}
+
+#[test]
+fn a_key_is_no_witness_if_an_earlier_removal_explains_its_loss() {
+    let seat = |f: &str, value: i64| Op::Custom { f: f.into(), key: Some(0.into()), value: value.into() };
+    let (write, delete) = (Op::Write { key: 0.into(), value: Value::Int(1) }, Op::Delete { key: 0.into() });
+    let (enqueue, dequeue) =
+        (Op::Enqueue { key: 0.into(), value: Value::Int(1) }, Op::Dequeue { key: 0.into() });
+    let (done, lost) = (Outcome::ok(Ret::Done), Outcome::Info(String::new()));
+    for (workload, claims, removal, outcome, writes, is_witnessed) in [
+        (WITH_DELETES, "linearizable", &delete, &lost, vec![write.clone()], false),
+        (WITH_DELETES, "linearizable", &delete, &Outcome::Fail(String::new()), vec![write], true),
+        (SEATS, "linearizable", &seat("cancel", 1), &lost, vec![seat("reserve", 2)], true),
+        (SEATS, "linearizable", &seat("cancel", 2), &lost, vec![seat("reserve", 2)], false),
+        (SEATS, "eventual", &seat("cancel", 1), &done, vec![seat("reserve", 2)], false),
+        ("queue", "eventual", &dequeue, &lost, vec![enqueue.clone()], false),
+        ("queue", "eventual", &dequeue, &lost, vec![enqueue; 2], true),
+    ] {
+        let system = format!("{{name: s, client: [cat], at: ['a:1'], claims: {claims}}}");
+        let test = crate::installed::parse("test", &format!("{{workload: {workload}, system: {system}}}"));
+        let mut witnesses = Witnesses::new(&test.unwrap(), KeyLayout::default(), None).unwrap();
+        witnesses.sending(removal);
+        witnesses.ended(removal, outcome, 1..2);
+        witnesses.expect(&[], 3);
+        writes.iter().for_each(|write| witnesses.ended(write, &done, 4..5));
+        witnesses.on_fault(0, &FaultKind::Kill.into(), "started", 6);
+        assert_eq!(
+            witnesses.outages() == Outages::Witnessed,
+            is_witnessed,
+            "{claims}: {removal:?}, {writes:?}"
+        );
+    }
+}
+
+#[test]
+fn a_witness_is_not_replaced_by_the_operation_that_should_read_it() {
+    let test =
+        crate::installed::parse("test", "workload: {name: register, keys: 2, ops-per-key: 1}").unwrap();
+    let mut keys = Keys::new(&test.workload.spec());
+    let mut witnesses = Witnesses::new(&test, KeyLayout::default(), None).unwrap();
+    let write = Op::Write { key: 0.into(), value: Value::Int(1) };
+    witnesses.ended(&write, &Outcome::ok(Ret::Done), 1..2);
+    for phase in ["start", "started", "stop", "stopped"] {
+        witnesses.on_fault(0, &FaultKind::Kill.into(), phase, 3);
+    }
+    witnesses.update(&mut keys, 4);
+    let mut rng = stream(1, "keys");
+    while keys.pick(&mut rng) != 0 {}
+    witnesses.update(&mut keys, 5);
+    assert_eq!(witnesses.read_in_place_of(&write), witnesses.effects.read(0));
 }
