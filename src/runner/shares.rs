@@ -78,25 +78,32 @@ impl Shares {
         self.all().flat_map(|it| &it.later).filter(|(call, _)| *call >= healed).count() >= 2 * FEW
     }
 
-    /// The series of which one must be normal. A node counts from its first success, since its start-up is not judged here.
+    /// When a node first served a read or a write again.
+    fn back_at(&self, node: usize, access: Access, healed: u64) -> Option<u64> {
+        let alike = self.operations.values().filter(|(own, _)| *own == access);
+        let later = alike.filter_map(|(_, nodes)| nodes.get(&node)).flat_map(|it| &it.later);
+        later.filter(|(call, fate)| *call >= healed && *fate != Fate::Failed).map(|(call, _)| *call).min()
+    }
+
+    /// The series of which one must be normal. A node counts from when it was back, since its start-up is not judged here,
+    /// and only if it has served this operation.
     pub(crate) fn series(&self, operation: &str, place: Place, healed: u64) -> Vec<Series> {
-        let nodes = self.operations.get(operation).into_iter().flat_map(|(_, nodes)| nodes);
-        let nodes =
-            nodes.filter(|(node, _)| !matches!(place, Place::Node(own) if own != **node)).map(|(_, it)| it);
+        let Some((access, nodes)) = self.operations.get(operation) else { return Vec::new() };
+        let nodes = nodes.iter().filter(|(node, _)| !matches!(place, Place::Node(own) if own != **node));
         let served = |it: &Outcomes| Some(it.before).filter(|tally| tally.ok > 0.0);
         let (own, general): (Tally, Tally) =
-            (nodes.clone().filter_map(served).sum(), self.all().filter_map(served).sum());
+            (nodes.clone().filter_map(|(_, it)| served(it)).sum(), self.all().filter_map(served).sum());
         let before = match own.all() as usize {
             // Without any load before the faults, nothing shows that failures are normal.
             0 if general.all() == 0.0 => Fate::Succeeded.into(),
             count if count == 0 || count < 2 * FEW && general.share() < own.share() => general,
             _ => own,
         };
-        let of_node = |it: &Outcomes| {
-            let since = it.later.iter().copied().filter(|(call, _)| *call >= healed);
-            BTreeSet::from_iter(since.skip_while(|(_, fate)| *fate == Fate::Failed))
+        let of_node = |(node, it): (&usize, &Outcomes)| {
+            let back = self.back_at(*node, *access, healed)?;
+            Some(BTreeSet::from_iter(it.later.iter().copied().filter(|(call, _)| *call >= back)))
         };
-        let each = nodes.map(of_node).filter(|outcomes| !outcomes.is_empty());
+        let each = nodes.filter_map(of_node).filter(|all| all.iter().any(|(_, fate)| *fate != Fate::Failed));
         let groups =
             if place == Place::AnyNode { Vec::from_iter(each) } else { vec![each.flatten().collect()] };
         let series =
@@ -132,13 +139,16 @@ impl Series {
         })
     }
 
-    /// Its later half, if chance does not explain how much more often that fails than the load before the faults.
+    /// Its later half, if that fails clearly more often than the load before the faults, or is too short to rule that out.
     pub(crate) fn raised(&self) -> Option<Tally> {
         let end = self.last(self.outcomes.len().div_ceil(2));
         // A short baseline without any failure can only be taken at its word.
         let evidence =
             if self.before.failed == 0.0 { end.against(self.level()) } else { end.below(self.before) };
-        (end.all() > 0.0 && end.share() < self.level() && evidence >= significant(1)).then_some(end)
+        // Failures can themselves make an operation rare, as releases do that leave their locks held.
+        let is_rare = end.all() <= FEW as f64 && end.failed >= 2.0 && self.before.failed == 0.0;
+        (end.all() > 0.0 && end.share() < self.level() && (is_rare || evidence >= significant(1)))
+            .then_some(end)
     }
 }
 
@@ -174,6 +184,38 @@ mod tests {
         assert_eq!([count(0.0, &|_| 0.7), count(0.0, &|_| 0.3), count(0.2, &|_| 0.8)], [20; 3]);
         assert_eq!([count(0.0, &|_| 0.02), count(0.3, &|_| 0.3), count(0.1, &|_| 0.15)], [0; 3]);
         assert_eq!(count(0.0, &|at| if at < 400 { 0.6 } else { 0.0 }), 0);
+    }
+
+    #[test]
+    fn an_operation_that_its_failures_have_made_rare_is_reported() {
+        let raised = |failures: &[u64]| {
+            let mut shares = Shares::default();
+            (0..50).for_each(|_| shares.count(WRITE, 0, 0, Fate::Succeeded));
+            shares.on_fault();
+            (1..=10).for_each(|at| {
+                shares.count(
+                    WRITE,
+                    0,
+                    at,
+                    if failures.contains(&at) { Fate::Failed } else { Fate::Succeeded },
+                );
+            });
+            shares.series("write", Place::AllNodes, 0)[0].raised().is_some()
+        };
+        assert_eq!([raised(&[2, 4, 8, 10]), raised(&[2, 3, 4]), raised(&[9])], [true, false, false]);
+    }
+
+    #[test]
+    fn failures_count_once_the_node_has_taken_any_write() {
+        let is_suspect = |first: (&str, Access)| {
+            let mut shares = Shares::default();
+            shares.on_fault();
+            shares.count(first, 0, 1, Fate::Succeeded);
+            (2..6).for_each(|at| shares.count(WRITE, 0, at, Fate::Failed));
+            shares.count(WRITE, 0, 6, Fate::Succeeded);
+            shares.series("write", Place::AllNodes, 0)[0].is_suspect()
+        };
+        assert_eq!([("cas", Access::Write), ("read", Access::Read)].map(is_suspect), [true, false]);
     }
 
     #[test]
