@@ -201,6 +201,7 @@ impl Store {
             {
                 return refused(412);
             }
+            _ if old.is_some() && headers.contains_key("if-none-match") => return refused(412),
             _ if body.get("expected").is_some_and(|expected| expected.as_i64() != old) => {
                 return (style.written, tag, json!({"written": false, "old": old}));
             }
