@@ -31,6 +31,12 @@ struct Outcomes {
     later: VecDeque<(u64, Fate)>,
 }
 
+impl Outcomes {
+    fn has_served_since(&self, time: u64) -> bool {
+        self.later.iter().any(|(call, fate)| *call >= time && *fate != Fate::Failed)
+    }
+}
+
 /// Where an operation must work as well as it did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
@@ -85,10 +91,11 @@ impl Shares {
         later.filter(|(call, fate)| *call >= healed && *fate != Fate::Failed).map(|(call, _)| *call).min()
     }
 
-    /// The series of which one must be normal. A node counts from when it was back, since its start-up is not judged here,
-    /// and only if it has served this operation.
+    /// The series of which one must be normal. A node counts from when it was back, since its start-up is not judged here.
+    /// One that has not served this operation is left out if another has, since a role may have moved.
     pub(crate) fn series(&self, operation: &str, place: Place, healed: u64) -> Vec<Series> {
         let Some((access, nodes)) = self.operations.get(operation) else { return Vec::new() };
+        let is_served = nodes.values().any(|it| it.has_served_since(healed));
         let nodes = nodes.iter().filter(|(node, _)| !matches!(place, Place::Node(own) if own != **node));
         let served = |it: &Outcomes| Some(it.before).filter(|tally| tally.ok > 0.0);
         let (own, general): (Tally, Tally) =
@@ -103,7 +110,8 @@ impl Shares {
             let back = self.back_at(*node, *access, healed)?;
             Some(BTreeSet::from_iter(it.later.iter().copied().filter(|(call, _)| *call >= back)))
         };
-        let each = nodes.filter_map(of_node).filter(|all| all.iter().any(|(_, fate)| *fate != Fate::Failed));
+        let each = nodes.filter(|(_, it)| it.has_served_since(healed) || !is_served).filter_map(of_node);
+        let each = each.filter(|outcomes| !outcomes.is_empty());
         let groups =
             if place == Place::AnyNode { Vec::from_iter(each) } else { vec![each.flatten().collect()] };
         let series =
@@ -212,10 +220,12 @@ mod tests {
             shares.on_fault();
             shares.count(first, 0, 1, Fate::Succeeded);
             (2..6).for_each(|at| shares.count(WRITE, 0, at, Fate::Failed));
+            let is_suspect = |shares: &Shares| shares.series("write", Place::AllNodes, 0)[0].is_suspect();
+            let without_success = is_suspect(&shares);
             shares.count(WRITE, 0, 6, Fate::Succeeded);
-            shares.series("write", Place::AllNodes, 0)[0].is_suspect()
+            [without_success, is_suspect(&shares)]
         };
-        assert_eq!([("cas", Access::Write), ("read", Access::Read)].map(is_suspect), [true, false]);
+        assert_eq!([("cas", Access::Write), ("read", Access::Read)].map(is_suspect), [[true; 2], [false; 2]]);
     }
 
     #[test]

@@ -47,7 +47,9 @@ pub(crate) async fn examine(
         Some(series(it)).is_some_and(|all| !all.is_empty() && all.iter().all(Series::is_suspect))
     });
     send_until(shared, rate, patience, || {
-        open.retain(|it| !series(it).iter().any(Series::has_recovered));
+        open.retain(|it| {
+            Some(series(it)).is_some_and(|all| !all.is_empty() && !all.iter().any(Series::has_recovered))
+        });
         open.is_empty()
     })
     .await;
