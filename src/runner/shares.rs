@@ -220,7 +220,12 @@ mod tests {
             shares.on_fault();
             shares.count(first, 0, 1, Fate::Succeeded);
             (2..6).for_each(|at| shares.count(WRITE, 0, at, Fate::Failed));
-            let is_suspect = |shares: &Shares| shares.series("write", Place::AllNodes, 0)[0].is_suspect();
+            let is_suspect = |shares: &Shares| {
+                shares
+                    .series("write", Place::AllNodes, 0)
+                    .iter()
+                    .any(|it| !it.is_too_short() && it.is_suspect())
+            };
             let without_success = is_suspect(&shares);
             shares.count(WRITE, 0, 6, Fate::Succeeded);
             [without_success, is_suspect(&shares)]
