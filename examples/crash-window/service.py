@@ -52,8 +52,9 @@ class Store:
     def save_checkpoint(self) -> None:
         content = json.dumps([self.log.tell(), self.values]).encode()
         path = self.checkpoint.with_suffix(".new") if self.fixed else self.checkpoint
-        with open(path, "wb", buffering=0) as file:  # This truncates the file.
+        with open(path, "wb") as file:  # This truncates the file.
             file.write(content)
+            file.flush()  # A buffered file goes on after a short write.
             os.fsync(file.fileno())
         if self.fixed:
             path.replace(self.checkpoint)
