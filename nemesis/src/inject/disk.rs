@@ -64,7 +64,14 @@ impl Method for Disks {
             run.disks.insert(node.clone(), nemesis.cluster.disk_stats(node).await);
             nemesis.cluster.excuse(node, step.fault.fault != FaultKind::SlowDisk);
         }
-        all_of(run.targets.iter().map(|x| nemesis.cluster.trouble_disk(x, trouble)).collect()).await
+        all_of(run.targets.iter().map(|x| nemesis.cluster.trouble_disk(x, trouble)).collect()).await?;
+        if step.fault.fault == FaultKind::SlowDisk {
+            // Every sync that arrives from now on is delayed.
+            for (node, before) in &mut run.disks {
+                before.syncs = nemesis.cluster.disk_stats(node).await.syncs;
+            }
+        }
+        Ok(())
     }
 
     async fn observe_late(&self, nemesis: &Nemesis, step: &Step, run: &mut Running) {
@@ -72,6 +79,11 @@ impl Method for Disks {
         for node in &run.targets {
             let (now, before) = (nemesis.cluster.disk_stats(node).await, run.disks[node]);
             let (hits, what) = match step.fault.fault {
+                // A delay is counted when it ends, which may be after the fault.
+                FaultKind::SlowDisk if now.delayed_syncs == before.delayed_syncs => (
+                    now.syncs.saturating_sub(before.syncs),
+                    "fsyncs waited until the end of the fault".to_owned(),
+                ),
                 FaultKind::SlowDisk => {
                     let n = now.delayed_syncs.saturating_sub(before.delayed_syncs);
                     let ns = now.delayed_ns.saturating_sub(before.delayed_ns);
