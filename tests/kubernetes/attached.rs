@@ -25,7 +25,8 @@ pub(crate) fn all_faults(cluster: &Cluster) {
         "{fault: partition, groups: [[n2], [n1, n3]]}",
         "{fault: kill, target: n3}",
     ];
-    let mut command = attach(cluster, folder.path(), &plan(&faults, 7), "32s");
+    // Each fault waits for the one before it, and on a busy machine the first three have outlasted 30 s.
+    let mut command = attach(cluster, folder.path(), &plan(&faults, 7), "55s");
     let (code, out, err) = run_until_served(&mut command, folder.path());
     assert_eq!(code, 0, "{out}{err}");
     assert_eq!(Vec::from_iter(kinds_seen(folder.path())), ["delete-pod", "kill", "partition", "pause"]);
