@@ -41,6 +41,8 @@ pub struct FiredPoints {
     names: Arc<Mutex<Learner>>,
     pub(crate) messages: Arc<Mutex<BTreeMap<AnyKind, crate::tap::Firings>>>,
     patience: Option<Duration>,
+    /// The files whose renaming has been followed at once by a crash.
+    hit_renames: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl FiredPoints {
@@ -50,6 +52,13 @@ impl FiredPoints {
     #[must_use]
     pub fn awaiting_unfired(&self, patience: Duration) -> Self {
         FiredPoints { patience: Some(patience), ..self.clone() }
+    }
+
+    /// The same names, with counts that begin at zero. One call is another point in another state of the system.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_own_counts(&self) -> Self {
+        FiredPoints { counts: Arc::default(), hit_renames: Arc::default(), ..self.clone() }
     }
 }
 
@@ -85,6 +94,8 @@ struct State {
     last: BTreeMap<NodeName, BTreeMap<String, Call>>,
     /// The files that each node has read since it started.
     read: BTreeMap<NodeName, BTreeSet<String>>,
+    /// For each node whose last call was a rename, the new name.
+    renamed: BTreeMap<NodeName, String>,
     points: BTreeMap<Point, Counts>,
     /// The [`Learner::version`] by which those are named.
     named_by: usize,
@@ -154,6 +165,7 @@ impl Tripwire {
         let mut state = self.state.lock();
         state.last.get_mut(node).map(BTreeMap::clear);
         state.read.remove(node);
+        state.renamed.remove(node);
     }
 
     /// A node is about to make a call on `path`, relative to its data directory. `source` is the old
@@ -189,6 +201,11 @@ impl Tripwire {
             let reached = (node.clone(), point.clone());
             recent.extend((!recent.contains(&reached)).then_some(reached));
         }
+        let renamed = match call {
+            Call::Read => None,
+            Call::Rename => state.renamed.insert(node.clone(), point.file.clone()),
+            _ => state.renamed.remove(node),
+        };
         if !state.counting {
             return;
         }
@@ -202,6 +219,13 @@ impl Tripwire {
         let mut watching = armed.iter_mut().filter(|(_, armed)| armed.nodes.contains(node));
         let wanted = watching.find_map(|(step, armed)| match &mut armed.aim {
             Aim::LeastFired { .. } if !is_crash_point => None,
+            // The calls between two renames may all have fired elsewhere, although the files disagree only here.
+            Aim::LeastFired { .. }
+                if let Some(file) = renamed.as_ref().filter(|_| self.patience().is_some())
+                    && self.overall.hit_renames.lock().insert(file.clone()) =>
+            {
+                Some((*step, 1))
+            }
             // Whether a crash at the write of the log loses an acknowledged write depends on a race, so
             // one try says little. Every second interruption goes to the most frequent write.
             Aim::LeastFired { slack } => {
@@ -455,6 +479,20 @@ mod tests {
         save(&second, "n1");
         second.call(&"n1".into(), Call::Unlink, "rare", None, Box::new(()));
         assert_eq!(caught.try_recv().unwrap().point.to_string(), "unlink rare after start");
+    }
+
+    #[test]
+    fn a_run_that_awaits_unfired_points_crashes_once_after_each_rename() {
+        let overall = FiredPoints::default();
+        let first = counting(&overall);
+        SAVE.iter().for_each(|_| drop(fire(&first)));
+        let second = counting(&overall.awaiting_unfired(Duration::from_secs(1)));
+        let caught = [(); 2].map(|()| {
+            let mut caught = second.arm(0, vec!["n1".into()], None, None);
+            (0..2).for_each(|_| save(&second, "n1"));
+            caught.try_recv().ok().map(|it| it.point.call)
+        });
+        assert_eq!(caught, [Some(Call::Create), None]);
     }
 
     #[test]
