@@ -492,7 +492,8 @@ impl TestedCluster for Assembly {
     fn warnings(&self) -> Vec<String> {
         let io_uring = Vec::from_iter(self.refused_io_uring().then(|| crate::IO_URING_REFUSED.to_owned()));
         let unseen_syncs = Vec::from_iter(self.may_miss_syncs.load(Relaxed).then(|| UNSEEN_SYNCS.to_owned()));
-        [self.p.processes.warnings(), self.p.network.warnings(), unseen_syncs, io_uring].concat()
+        let outside = Vec::from_iter(self.p.disks.outside_warning());
+        [self.p.processes.warnings(), self.p.network.warnings(), unseen_syncs, outside, io_uring].concat()
     }
 
     async fn lost_node(&self) -> NodeName {

@@ -186,10 +186,20 @@ impl Blueprint {
         Blueprint { interrupt: Interrupt(Some(interrupt)), ..self }
     }
 
-    /// One for each node, if the nodes are processes on this machine.
-    pub(crate) fn node_traps(&self, nodes: &[Node]) -> Result<Vec<NodeTraps>> {
-        let traps_syncs = self.needs_faulty_disks() && crate::trap::possible_for_files().is_ok();
-        if let Some(recorder) = &self.recorder {
+    /// What provides power failures in place of FUSE, if the plan needs nothing else of the disks.
+    pub(crate) fn live_recorder(&self) -> Option<Arc<Recorder>> {
+        let suffices =
+            self.needs.contains(&Capability::PowerFailure) && !self.needs.contains(&Capability::Disk);
+        (suffices && self.site.is_none()).then(|| {
+            Arc::new(Recorder::live(self.file_system, self.tripwire.clone(), self.directory_owners()))
+        })
+    }
+
+    /// One for each node, if the nodes are processes on this machine. A `live` recorder also serves the tripwire.
+    pub(crate) fn node_traps(&self, nodes: &[Node], live: Option<Arc<Recorder>>) -> Result<Vec<NodeTraps>> {
+        let (is_live, recorder) = (live.is_some(), live.or(self.recorder.clone()));
+        let traps_syncs = self.needs_faulty_disks() && !is_live && crate::trap::possible_for_files().is_ok();
+        if let Some(recorder) = &recorder {
             // An image has one directory for each node, which stays empty if the node uses that of another.
             let own = |node: &Node| Node { data: node.data.with_file_name(&*node.name), ..node.clone() };
             let nodes = Vec::from_iter(nodes.iter().map(own));
@@ -197,7 +207,8 @@ impl Blueprint {
             recorder.watch(&nodes)?;
         }
         let watch = |node: &Node| {
-            let own = FileWatch::new(node.name.clone(), &node.data, self.tripwire.clone()?);
+            let own =
+                FileWatch::new(node.name.clone(), &node.data, self.tripwire.clone().filter(|_| !is_live)?);
             let all = own.and_then(|own| nodes.iter().try_fold(own, |watch, other| watch.and(&other.data)));
             Some(all.with_context(|| format!("cannot resolve {}", node.data.display())))
         };
@@ -206,12 +217,14 @@ impl Blueprint {
             Ok(NodeTraps {
                 files: watches.get(owner).map(|watch| watch.for_node(&node.name)),
                 faulty_disk: traps_syncs.then(|| nodes[owner].data.clone()),
-                recorder: self.recorder.clone(),
-                caller: self.caller(&node.name),
+                recorder: recorder.clone(),
+                caller: self
+                    .caller(&node.name)
+                    .or(is_live.then(|| Caller { node: node.name.clone(), role: None })),
                 skips_syncs: self.site.is_some() && self.recorder.is_none(),
                 may_trace: !self.needs.contains(&Capability::Clock),
                 is_interruptible: Arc::default(),
-                refused_io_uring: self.recorder.as_ref().map(|it| it.refused_io_uring()).unwrap_or_default(),
+                refused_io_uring: recorder.as_ref().map(|it| it.refused_io_uring()).unwrap_or_default(),
             })
         };
         nodes.iter().zip(self.directory_owners()).map(traps).collect()

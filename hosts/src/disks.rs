@@ -2,7 +2,11 @@
 //! system of our own on top of them that can fail; see [`crate::agent::disk`].
 
 use super::{Part, agents::Agent};
-use crate::{FileSystem, agent::Request};
+use crate::{
+    FileSystem,
+    agent::Request,
+    images::{Recorder, Syncs},
+};
 use async_trait::async_trait;
 use nemesis::{Capability, Damage, DiskStats, DiskTrouble};
 use parking_lot::Mutex;
@@ -37,6 +41,8 @@ pub struct Disks {
     damaged: Vec<Mutex<Option<Request>>>,
     /// For each node, the one whose directory it is known to use. `None` if no node can reach another's.
     owners: Option<Vec<usize>>,
+    /// Traces the nodes, if the folders are plain ones that can lose power all the same.
+    recorder: Option<Arc<Recorder>>,
 }
 
 /// What an agent says of a disk.
@@ -82,6 +88,10 @@ pub(crate) struct Undone {
 }
 
 impl Undone {
+    pub(crate) fn new(data: Loss, entries: u64, file_system: FileSystem) -> Undone {
+        Undone { data, entries, file_system }
+    }
+
     pub(crate) fn and(mut self, other: Undone) -> Undone {
         self.data.files += other.data.files;
         self.data.lost_bytes += other.data.lost_bytes;
@@ -107,7 +117,29 @@ impl Undone {
 impl Disks {
     /// Folders whose file systems, if any, are mounted already.
     pub fn new(folders: Vec<Folder>, why_not: Option<String>) -> Self {
-        Disks { damaged: folders.iter().map(|_| Mutex::default()).collect(), folders, why_not, owners: None }
+        let damaged = folders.iter().map(|_| Mutex::default()).collect();
+        Disks { damaged, folders, why_not, owners: None, recorder: None }
+    }
+
+    pub(crate) fn with_recorder(self, recorder: Option<Arc<Recorder>>) -> Self {
+        Disks { recorder, ..self }
+    }
+
+    pub(crate) fn is_traced(&self) -> bool {
+        self.recorder.is_some()
+    }
+
+    /// A warning if traced nodes have written files that no power failure reaches.
+    pub(crate) fn outside_warning(&self) -> Option<String> {
+        let files = self.recorder.as_ref()?.outside_files();
+        let (first, others) =
+            (files.first()?.display(), if files.len() > 1 { " and other files" } else { "" });
+        Some(format!("nodes wrote {first}{others} outside `node.data`, where power failures undo nothing"))
+    }
+
+    /// Whether there is no file system that can fail, although the plan asks for one.
+    pub(crate) fn lacks_fuse(&self) -> bool {
+        self.why_not.is_some()
     }
 
     /// For nodes that are processes on this machine.
@@ -128,6 +160,9 @@ impl Disks {
 
     /// The process groups that have opened a file on a node's disk for writing, if it is one that can fail.
     pub(crate) async fn writers(&self, i: usize) -> Vec<i32> {
+        if let Some(recorder) = &self.recorder {
+            return recorder.writers(&self.folders[i].backing);
+        }
         self.ask_stats(i).await.map(|stats| stats.writers).unwrap_or_default()
     }
 
@@ -164,6 +199,7 @@ impl Disks {
 
     /// Calls fsync on every file and directory of the disks that can fail.
     pub async fn sync_all(&self) {
+        self.recorder.iter().for_each(|recorder| recorder.write_back());
         let syncs = (0..self.folders.len()).map(|i| async move {
             let Ok((agent, at)) = self.mounted(i) else { return };
             for kind in ["f", "d"] {
@@ -216,6 +252,9 @@ impl Disks {
     /// A disk that is slow for a moment before the power goes is nothing that a node may complain
     /// of. Returns whether a sync is held.
     pub async fn hold_syncs(&self, i: usize) -> Result<bool, String> {
+        if self.is_traced() {
+            return Ok(self.hold_traced_syncs(i, Syncs::All).await);
+        }
         let slow = DiskTrouble { sync_delay: nemesis::Span(BROWNOUT * 4), ..DiskTrouble::default() };
         self.trouble(i, slow).await?;
         // Only a sync that begins from now on is held.
@@ -231,9 +270,25 @@ impl Disks {
         Ok(held)
     }
 
+    /// The same for these syncs of a node, if it is traced.
+    pub(crate) async fn hold_traced_syncs(&self, i: usize, syncs: Syncs) -> bool {
+        let Some(recorder) = &self.recorder else { return false };
+        for _ in 0..BROWNOUT.as_millis() / 5 {
+            if recorder.hold_syncs(&self.folders[i].backing, syncs) {
+                return true;
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        false
+    }
+
     /// From now on nothing is written or synced any more, and syncs that are held fail: a process
     /// cannot end while the kernel waits for one.
     pub async fn cut_power(&self, i: usize) -> Result<(), String> {
+        // A traced call that is held does not keep its process from ending.
+        if self.is_traced() {
+            return Ok(());
+        }
         let (agent, at) = self.mounted(i)?;
         agent.ask(Request::CutPower { at: at.to_owned() }).await
     }
@@ -250,6 +305,15 @@ impl Disks {
         gone: bool,
         torn: Option<u64>,
     ) -> Result<Undone, String> {
+        if let Some(recorder) = self.recorder.clone() {
+            let folder = self.folders[i].backing.clone();
+            let undo = move || {
+                let undone = if gone { recorder.undo_unsynced(&folder, torn) } else { Ok(Undone::default()) };
+                recorder.release_syncs(&folder);
+                undone
+            };
+            return tokio::task::spawn_blocking(undo).await.map_err(|error| error.to_string())?;
+        }
         let (agent, at) = self.mounted(i)?;
         // Before the undo, which makes the kernel write what it still has, to be undone like the
         // rest.
@@ -305,6 +369,7 @@ impl Disks {
 impl Part for Disks {
     fn supports(&self, capability: Capability) -> Option<Result<(), String>> {
         match capability {
+            Capability::PowerFailure if self.is_traced() => Some(Ok(())),
             Capability::Disk | Capability::PowerFailure => {
                 Some((0..self.folders.len()).try_for_each(|i| self.mounted(i).map(|_| ())))
             }

@@ -54,7 +54,7 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
         detours: None,
     };
     let children = Children::new(&around.run, around.names.iter().map(place).collect());
-    let children = children.with_traps(around.node_traps(&members)?);
+    let children = children.with_traps(around.node_traps(&members, None)?);
     Ok(Assembly::new(Parts {
         adapter: around.adapter.clone(),
         logs: around.names.iter().map(|n| around.store.node_log(n)).collect(),

@@ -20,9 +20,9 @@ pub(crate) struct NodeTraps {
     /// The node's data directory, if it is a disk that can fail. FUSE is not told of `sync` and `syncfs`,
     /// so the tester carries them out.
     pub(crate) faulty_disk: Option<PathBuf>,
-    /// Traces the node, if the run is recorded for crash images.
+    /// Traces the node, if the run is recorded for crash images, or has power failures without FUSE.
     pub(crate) recorder: Option<Arc<Recorder>>,
-    /// Names the node in that recording, if it shares its directory.
+    /// Names the node for that recorder, if its directory may not tell.
     pub(crate) caller: Option<crate::sharing::Caller>,
     /// Whether it only recovers from a crash image, so that its syncs need not reach the disk.
     pub(crate) skips_syncs: bool,

@@ -93,6 +93,8 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
         }
     }
     let disks = around.local_disks().await?.with_owners(around.directory_owners());
+    let recorder = around.live_recorder().filter(|_| disks.lacks_fuse());
+    let disks = disks.with_recorder(recorder.clone());
     let clocks = around.local_clocks().await?;
     let mut members = Vec::new();
     for ((id, name), own) in (1..).zip(names).zip(&ports) {
@@ -141,7 +143,7 @@ pub async fn prepare(around: Blueprint) -> Result<Assembly> {
     };
     let faces = members.iter().zip(&doors).map(face).collect::<Vec<_>>();
     let children = Children::new(&around.run, names.iter().map(place).collect());
-    let children = children.with_twins(twins).with_traps(around.node_traps(&members)?);
+    let children = children.with_twins(twins).with_traps(around.node_traps(&members, recorder)?);
     let views = is_explicit.then(|| members.iter().map(|node| through_proxies(node, &net)).collect());
     let assembly = Assembly::new(Parts {
         adapter: adapter.clone(),

@@ -40,7 +40,13 @@ impl Assembly {
         // Without power a sync fails, and a node that ends for that reason before the kill reaches
         // it is right to.
         nodes.iter().for_each(|i| processes.excuse(*i, true));
-        let held = for_each(&mounts, |i| disks.hold_syncs(i)).await;
+        let held = for_each(&mounts, |i| async move {
+            if torn.is_some() {
+                disks.hold_traced_syncs(i, crate::images::Syncs::Tearable).await;
+            }
+            disks.hold_syncs(i).await
+        })
+        .await;
         // An engine may wait until its container is gone, which it cannot be while a sync is held.
         let strike = for_each(nodes, |i| processes.strike(i));
         tokio::pin!(strike);
@@ -58,7 +64,7 @@ impl Assembly {
         nodes.iter().for_each(|i| processes.excuse(*i, false));
         gone?;
         let (held, lost) = (held?.contains(&true), lost?.into_iter().reduce(Undone::and).unwrap_or_default());
-        let traps_syncs = nodes.iter().all(|i| processes.traps_syncs(*i));
+        let traps_syncs = disks.is_traced() || nodes.iter().all(|i| processes.traps_syncs(*i));
         self.may_miss_syncs.fetch_or(!held && lost.amount() > 0 && !traps_syncs, Relaxed);
         let under_way = if held { "" } else { " (no sync was under way)" };
         Ok((lost.amount(), format!("{}{under_way}", lost.words(torn.is_some()))))

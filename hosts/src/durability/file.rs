@@ -129,6 +129,11 @@ impl Unsynced {
         self.resizes.is_empty() && self.pages.is_empty()
     }
 
+    /// Whether the changes are in several pages, so that a disk which writes whole pages can keep a part of them.
+    pub(crate) fn spans_pages(&self) -> bool {
+        self.pages.len() > 1
+    }
+
     pub(crate) fn changed_bytes(&self) -> u64 {
         self.changed_bytes
     }

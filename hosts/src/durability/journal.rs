@@ -66,6 +66,11 @@ impl<T> Journal<T> {
         self.pending.iter().map(|(_, change)| &change.undo)
     }
 
+    /// Whether the change with this sequence can still be lost.
+    pub(crate) fn is_pending(&self, sequence: Sequence) -> bool {
+        self.pending.iter().any(|(number, _)| *number == sequence)
+    }
+
     /// A sync of this directory, or else of a file, that began at `sequence` has succeeded. Returns the
     /// changes that it commits.
     #[must_use]

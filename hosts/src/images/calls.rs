@@ -4,6 +4,7 @@ use super::{
     aio::Request,
     entered::Entered,
     inode::{Number, number},
+    live::Gate,
     mirror::Place,
     readback::WHOLE,
     recorder::{CallRecord, State},
@@ -30,8 +31,9 @@ pub(super) enum Effect {
     Resize(Opened),
     /// A hole is punched, or a range is moved or cloned.
     Remap(Opened),
-    /// With their nodes, and whether a file that loses its name there keeps one elsewhere.
-    Entries(Vec<(usize, Place)>, bool),
+    /// With their nodes, whether a file that loses its name there keeps one elsewhere, and whether it is a rename into or
+    /// out of a data directory.
+    Entries(Vec<(usize, Place)>, bool, bool),
     /// These files get a writable shared mapping.
     Map(Vec<Opened>),
     /// With the sequence at which it began.
@@ -45,6 +47,8 @@ pub(super) enum Synced {
     /// A file of a data directory that no longer has a name.
     Deleted,
     Everything,
+    /// All of these data directories.
+    Directories(Vec<usize>),
 }
 
 /// Some bytes of a file.
@@ -96,32 +100,39 @@ impl State {
         }
     }
 
-    /// Adds a call to the list if it is a crash point, and returns its position. A submission of
-    /// asynchronous requests is named after the first.
-    pub(super) fn list(&mut self, call: &Entered) -> Option<usize> {
-        let (mut named, syscall) = (*call, call.syscall());
-        let (class, operand) = match syscall {
+    /// The node, the class and the file of a call that is a crash point. A submission of asynchronous requests is named
+    /// after the first. The error has the call if it writes to a file outside the data directories.
+    pub(super) fn name_call(&self, call: &Entered) -> Result<(usize, Call, String), Option<Entered>> {
+        let mut named = *call;
+        let (class, operand) = match call.syscall() {
             Some(syscall) => (syscall.class, syscall.file),
             None if call.number == libc::SYS_io_submit => {
-                let first = *call.requests().first()?;
+                let first = *call.requests().first().ok_or(None)?;
                 named.arguments.values[0] = first.fd;
                 (first.class, Operand::Descriptor(0))
             }
-            None => return None,
+            None => return Err(None),
         };
-        let Some((node, name)) = self.locate(&named, operand) else {
-            (class == Call::Write).then(|| self.note_outside(&named));
-            return None;
-        };
-        if name == "." && class == Call::Create
-            || class == Call::Read && !self.wants_reads()
-            || self.is_full()
-        {
-            return None;
+        let (node, name) = self.locate(&named, operand).ok_or((class == Call::Write).then_some(named))?;
+        match name == "." && class == Call::Create || class == Call::Read && !self.wants_reads() {
+            true => Err(None),
+            false => Ok((node, class, name)),
         }
-        let watch = &self.watches[node];
-        let source = syscall.and_then(|syscall| files::locate(&call.arguments, syscall.source?));
-        let inside = source.as_ref().and_then(|source| watch.name(source));
+    }
+
+    /// The old path of a file that is renamed, and its name in the directory of this node.
+    pub(super) fn source_of(&self, call: &Entered, node: usize) -> (Option<PathBuf>, Option<String>) {
+        let source = call.syscall().and_then(|syscall| files::locate(&call.arguments, syscall.source?));
+        let inside = source.as_ref().and_then(|source| self.watches[node].name(source));
+        (source, inside)
+    }
+
+    /// Adds a call to the list if it is a crash point, and returns its position.
+    pub(super) fn list(&mut self, call: &Entered) -> Option<usize> {
+        let named = self.name_call(call).map_err(|outside| outside.inspect(|it| self.note_outside(it)));
+        let (node, class, name) = named.ok().filter(|_| self.live.is_none() && !self.is_full())?;
+        let (watch, syscall, (source, inside)) =
+            (&self.watches[node], call.syscall(), self.source_of(call, node));
         let process =
             (!self.callers.is_empty()).then(|| crate::process_table::entry(call.arguments.thread as i32));
         let caller = process.flatten().and_then(|process| self.callers.get(&process.group));
@@ -169,7 +180,8 @@ impl State {
             // It may be truncated, but needs no entry.
             Call::Create if path.exists() => self.files.open(&path)?.map(Effect::Resize),
             _ => {
-                self.begin_entries(syscall.source.and_then(|it| files::locate(&call.arguments, it)), path)?
+                let source = syscall.source.and_then(|it| files::locate(&call.arguments, it));
+                self.begin_entries(source, path, syscall.class == Call::Rename)?
             }
         })
     }
@@ -189,7 +201,12 @@ impl State {
         Ok(file)
     }
 
-    fn begin_entries(&mut self, source: Option<PathBuf>, path: PathBuf) -> io::Result<Option<Effect>> {
+    fn begin_entries(
+        &mut self,
+        source: Option<PathBuf>,
+        path: PathBuf,
+        is_rename: bool,
+    ) -> io::Result<Option<Effect>> {
         let (mut places, mut nodes, mut is_linked) = (Vec::new(), Vec::new(), false);
         for path in source.into_iter().chain([path]) {
             let Some((parent, name)) = path.parent().zip(path.file_name()) else { continue };
@@ -197,6 +214,7 @@ impl State {
                 fs::metadata(parent).map_or(Ok(None), |about| self.files.resolve(parent, &about))?;
             nodes.push(directory.map(|(node, _)| node));
             let Some((node, directory)) = directory else { continue };
+            self.note_losing_name(node, &path)?;
             if let Some(about) = fs::symlink_metadata(&path).ok().filter(fs::Metadata::is_file) {
                 // A power failure may bring it back.
                 self.files.poll(number(&about), WHOLE)?;
@@ -205,7 +223,8 @@ impl State {
             places.push((node, (directory, name.to_owned(), parent.canonicalize()?.join(name))));
         }
         let moves_out = matches!(nodes[..], [Some(from), to] if to != Some(from));
-        Ok((!places.is_empty()).then_some(Effect::Entries(places, is_linked || moves_out)))
+        let crosses = is_rename && matches!(nodes[..], [from, to] if from != to);
+        Ok((!places.is_empty()).then_some(Effect::Entries(places, is_linked || moves_out, crosses)))
     }
 
     fn sync_of(&mut self, parts: Vec<Part>) -> io::Result<Effect> {
@@ -234,7 +253,8 @@ impl State {
             libc::SYS_io_submit => return self.begin_asynchronous(call),
             libc::SYS_sync | libc::SYS_syncfs => {
                 self.files.poll_all()?;
-                return Ok(Some(Effect::Sync(Synced::Everything, self.files.sequence())));
+                let synced = self.directories_of_sync(call).map_or(Synced::Everything, Synced::Directories);
+                return Ok(Some(Effect::Sync(synced, self.files.sequence())));
             }
             libc::SYS_splice => {
                 // It may block on its pipe, so other calls cannot wait for it.
@@ -315,15 +335,28 @@ impl State {
                     .resized(&file, allocates.then(|| call.argument(2).saturating_add(call.argument(3))))?;
             }
             Effect::Remap(file) => self.files.rewritten(&file, true)?,
-            Effect::Entries(mut places, live_on) => {
+            Effect::Entries(mut places, live_on, crosses) => {
                 while let Some(&(node, _)) = places.first() {
                     let own = places.extract_if(.., |(other, _)| *other == node).map(|(_, place)| place);
                     self.files.entries_changed(node, own.collect(), live_on)?;
+                    if let Some(live) = self.live.as_mut().filter(|_| crosses) {
+                        let (disk, moves) = (&self.files.mirrors[node].disk, &mut live.directory(node).moves);
+                        moves.push(self.files.sequence());
+                        moves.retain(|it| disk.can_undo(*it));
+                    }
                 }
             }
-            Effect::Map(files) => files.into_iter().for_each(|file| self.start_polling(file)),
+            Effect::Map(files) => {
+                for file in files {
+                    self.files.named(file.number).and_then(|(node, _)| self.note_writer(node, call));
+                    self.start_polling(file);
+                }
+            }
             Effect::Sync(synced, began) if result == Some(0) => match synced {
                 Synced::Everything => self.files.synced_all(began),
+                Synced::Directories(all) => {
+                    all.into_iter().for_each(|at| self.files.mirrors[at].disk.sync_all(began))
+                }
                 Synced::Deleted => self.files.commit(began),
                 Synced::Parts(all) => {
                     all.into_iter().for_each(|(number, bytes)| self.files.synced(number, bytes, began))
@@ -374,6 +407,12 @@ impl State {
             }
         }
         Ok(synchronous)
+    }
+
+    /// The gate at which a synchronous write waits before it counts as durable, as a sync would.
+    pub(super) fn gate_of(&self, parts: &[Part]) -> Option<Gate> {
+        let mut directories = parts.iter().filter_map(|(number, _)| Some(self.files.named(*number)?.0));
+        directories.find_map(|at| self.live.as_ref()?.sync_gate(at, &self.files.mirrors[at].disk))
     }
 
     pub(super) fn wrote_through(&mut self, parts: Vec<Part>) {

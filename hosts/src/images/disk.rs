@@ -188,9 +188,19 @@ impl Disk {
         }
     }
 
+    /// Whether a power failure can keep one part of a file's unsynced data and lose another.
+    pub(super) fn can_tear(&self) -> bool {
+        self.inodes.values().filter_map(|inode| inode.file()).any(|file| file.unsynced.spans_pages())
+    }
+
     /// How many changes of entries a power failure can undo.
     pub(super) fn uncommitted(&self) -> usize {
         self.journal.pending().len()
+    }
+
+    /// Whether it can undo the change with this sequence.
+    pub(super) fn can_undo(&self, sequence: Sequence) -> bool {
+        self.journal.is_pending(sequence)
     }
 
     /// Undoes the uncommitted changes of entries, apart from the oldest that are `kept`.

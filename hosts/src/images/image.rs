@@ -57,6 +57,8 @@ pub(super) struct Item {
     pub(super) path: PathBuf,
     pub(super) body: Body,
     pub(super) attributes: Attributes,
+    /// Its inode in the snapshot, if it comes from one.
+    pub(super) inode: Option<Id>,
 }
 
 #[derive(Clone)]
@@ -106,7 +108,7 @@ impl Snapshot {
                 };
                 image.unexplained.extend(inode.is_unexplained.then(|| path.clone()));
                 first_names.entry(id).or_insert_with(|| path.clone());
-                image.items.push(Item { path, body, attributes: inode.attributes });
+                image.items.push(Item { path, body, attributes: inode.attributes, inode: Some(id) });
             }
         }
         image
@@ -132,6 +134,7 @@ impl Image {
                         path: PathBuf::from(&**node),
                         body: Body::Directory,
                         attributes,
+                        inode: None,
                     });
                 }
                 Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
@@ -198,7 +201,7 @@ impl Image {
 }
 
 impl Item {
-    fn create(&self, directory: &Path) -> io::Result<()> {
+    pub(super) fn create(&self, directory: &Path) -> io::Result<()> {
         let path = directory.join(&self.path);
         match &self.body {
             Body::Directory => fs::create_dir_all(path),
@@ -220,7 +223,7 @@ impl Item {
         }
     }
 
-    fn set_attributes(&self, path: &Path) -> io::Result<()> {
+    pub(super) fn set_attributes(&self, path: &Path) -> io::Result<()> {
         let Attributes { mode, owner: (user, group), .. } = self.attributes;
         // Other users cannot give files away, and their nodes cannot change the user either.
         if rustix::process::geteuid().is_root() {

@@ -107,7 +107,7 @@ impl Image {
             let base = own.or(parent).expect("a node's directory is found").attributes;
             let attributes = Attributes { mode: mode & (!SET_ID | base.mode), ..base };
             places.insert(path.clone(), image.items.len());
-            image.items.push(Item { path, body, attributes });
+            image.items.push(Item { path, body, attributes, inode: None });
         }
         // An archiver may have replaced a symbolic link with a copy of the directory that it leads to.
         let is_link = |path: &Path| {

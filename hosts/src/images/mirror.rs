@@ -23,6 +23,8 @@ pub(super) struct Mirror {
     pub(super) disk: Disk,
     /// The inodes that have a name.
     ids: BTreeMap<Number, Id>,
+    /// Whether a change that no call explains has made earlier changes of entries count as durable.
+    pub(super) has_assumed_commit: bool,
 }
 
 /// What a mirror needs of the rest of the recording.
@@ -45,7 +47,8 @@ impl Mirror {
             return Err(ErrorKind::NotADirectory.into());
         }
         let (disk, ids) = (Disk::new(model, attributes(&about)), [(number(&about), ROOT)].into());
-        let (mut mirror, audit) = (Mirror { root, disk, ids }, Audit { since: None, is_deep: false });
+        let (mut mirror, audit) =
+            (Mirror { root, disk, ids, has_assumed_commit: false }, Audit { since: None, is_deep: false });
         mirror.scan(&mut Context {
             audit,
             sequence: 0,
@@ -105,7 +108,11 @@ impl Mirror {
             }
             changes.extend(gone.into_keys().map(|name| Entry { directory, name, inode: None }));
             for entry in changes {
-                if !has_moved_in {
+                // `bind` makes a socket, and is not traced.
+                let is_socket =
+                    entry.inode.is_some_and(|id| matches!(self.disk.inode(id).kind, Kind::Special));
+                if !has_moved_in && !is_socket {
+                    self.has_assumed_commit |= self.disk.uncommitted() > 0;
                     entry.inode.into_iter().for_each(|id| self.note_unexplained_name(id, context.audit));
                     self.disk.commit(context.sequence);
                 }

@@ -1,6 +1,6 @@
 //! Records the file system calls of one run, and takes snapshots at some of them.
 
-use super::{image::Snapshot, inode::Number, readback::MOST_MEMORY, tracked::Tracked};
+use super::{image::Snapshot, inode::Number, live::Live, readback::MOST_MEMORY, tracked::Tracked};
 use crate::{FileSystem, Node, durability::page, file_watch::FileWatch, sharing::Caller};
 use anyhow::{Context, Result, anyhow};
 use nemesis::{After, Call, IoError, NodeName, Tripwire};
@@ -140,7 +140,7 @@ pub struct Trace {
 /// Traces the nodes of one run. They are killed when it is dropped.
 pub struct Recorder {
     model: FileSystem,
-    state: Arc<Mutex<State>>,
+    pub(super) state: Arc<Mutex<State>>,
     #[cfg(target_os = "linux")]
     tracer: Mutex<Option<super::tracer::Tracer>>,
 }
@@ -155,6 +155,8 @@ pub(super) struct State {
     pub(super) files: Tracked,
     snapshots: u64,
     pub(super) observer: Option<Box<dyn Observer>>,
+    /// If this is set, no calls are listed.
+    pub(super) live: Option<Live>,
     pub(super) calls: Vec<CallRecord>,
     pub(super) unseen: BTreeSet<String>,
     pub(super) outside: BTreeSet<PathBuf>,
@@ -168,7 +170,10 @@ pub(super) struct State {
 impl Recorder {
     /// A recorder without nodes; see [`Blueprint::with_site`](crate::Blueprint::with_site).
     pub fn new(model: FileSystem, observer: Box<dyn Observer>) -> Recorder {
-        let state = State { observer: Some(observer), ..State::default() };
+        Recorder::with_state(model, State { observer: Some(observer), ..State::default() })
+    }
+
+    pub(super) fn with_state(model: FileSystem, state: State) -> Recorder {
         Recorder {
             model,
             state: Arc::new(Mutex::new(state)),
@@ -205,6 +210,8 @@ impl Recorder {
         command: &mut std::process::Command,
         caller: Option<Caller>,
     ) -> io::Result<()> {
+        let tripwire = self.state.lock().live.as_ref().and_then(|live| live.tripwire.clone());
+        tripwire.zip(caller.as_ref()).inspect(|(tripwire, caller)| tripwire.starting(&caller.node));
         let mut tracer = self.tracer.lock();
         let running = tracer.take().map_or_else(|| super::tracer::Tracer::start(self.state.clone()), Ok)?;
         let reads = self.state.lock().wants_reads();
@@ -214,6 +221,11 @@ impl Recorder {
     #[cfg(not(target_os = "linux"))]
     pub(crate) fn trace(&self, _: &mut std::process::Command, _: Option<Caller>) -> io::Result<()> {
         Err(io::Error::other("crash images need Linux"))
+    }
+
+    pub(super) fn wake_tracer(&self) {
+        #[cfg(target_os = "linux")]
+        self.tracer.lock().iter().for_each(super::tracer::Tracer::wake);
     }
 
     /// Takes all that has been written for durable, as if the kernel had written it back.
@@ -250,6 +262,10 @@ impl Recorder {
 }
 
 impl State {
+    pub(super) fn of_live(live: Live) -> State {
+        State { live: Some(live), ..State::default() }
+    }
+
     pub(super) fn wants_reads(&self) -> bool {
         self.observer.as_ref().is_some_and(|observer| observer.wants_reads())
     }

@@ -254,3 +254,53 @@ fn a_file_that_is_moved_to_a_new_directory_keeps_a_name() {
     disk.synced(2, Some(old));
     assert!(tree(&disk, Crash::PowerFailure).contains_key("n/new/file"));
 }
+
+#[test]
+fn a_real_directory_becomes_the_image_of_a_power_failure() {
+    for (seed, model) in (0..150).zip(FileSystem::ALL.iter().cycle()) {
+        let (rng, mut disk) = (&mut ChaCha8Rng::seed_from_u64(seed), Disk::new(*model, ATTRIBUTES));
+        let mut directories = vec![ROOT];
+        for step in 1..=14_u8 {
+            let mut place = || {
+                let directory = directories[rng.random_range(0..directories.len())];
+                let name = ["x", "y", "z"][rng.random_range(0..3)].into();
+                Entry { inode: disk.entries(directory).unwrap().get(&name).copied(), directory, name }
+            };
+            let ((entry, other), at) = ((place(), place()), u64::from(step));
+            let is_file = |id: Option<Id>| id.is_some_and(|id| disk.inode(id).file().is_some());
+            let can_move = is_file(entry.inode) && other.inode.is_none();
+            match (rng.random_range(0..6), entry.inode) {
+                (0, _) => disk.synced(at, Some(entry.inode.unwrap_or(entry.directory))),
+                (choice, None) => {
+                    let kind = if choice == 1 {
+                        Kind::Directory(BTreeMap::new())
+                    } else {
+                        Kind::File(File::default())
+                    };
+                    let id = disk.add(inode(kind));
+                    directories.extend((choice == 1).then_some(id));
+                    disk.change(at, vec![Entry { inode: Some(id), ..entry }]);
+                }
+                (1, inode) if can_move => disk.change(at, vec![Entry { inode, ..other }]),
+                (2, inode) if can_move => {
+                    disk.change(at, vec![Entry { inode: None, ..entry }, Entry { inode, ..other }]);
+                }
+                (3, inode) if is_file(inode) => disk.change(at, vec![Entry { inode: None, ..entry }]),
+                (_, Some(id)) if is_file(Some(id)) => {
+                    let (file, index) =
+                        (disk.inode_mut(id).unwrap().file_mut().unwrap(), rng.random_range(0..3));
+                    let page = Page::new(&[step; PAGE as usize]);
+                    file.write(at, index * PAGE..(index + 1) * PAGE, vec![(index, page)]);
+                }
+                _ => {}
+            }
+        }
+        let (top, crash) =
+            (tempfile::tempdir().unwrap(), [Crash::PowerFailure, Crash::Torn(seed)][seed as usize % 2]);
+        let image = |name: &str, crash| Snapshot(vec![(name.into(), disk.clone())]).image(crash);
+        image("n", Crash::Kill).write(top.path()).unwrap();
+        image("", crash).replace(&image("", Crash::Kill), &top.path().join("n")).unwrap();
+        let found = super::Image::read(top.path(), &["n".into()]).unwrap();
+        assert_eq!(found.digest(), image("n", crash).digest(), "seed {seed}");
+    }
+}

@@ -3,8 +3,9 @@
 //! It uses ptrace, because a seccomp listener is not told when a call returns, nor what it returned.
 
 use super::{
-    calls::Effect,
+    calls::{Effect, Part},
     entered::{Entered, OTHERS, writable_mappings},
+    live::Gate,
     recorder::{Capture, State},
 };
 use crate::{
@@ -81,13 +82,17 @@ impl Tracer {
         }
         let sent = self.children.as_ref().and_then(|children| children.send((ours, caller)).ok());
         if self.roots.lock().len() >= self.nodes {
-            // A node was reaped before the thread saw it end. Programs ignore this signal.
-            self.signal_roots(libc::SIGURG);
+            // A node was reaped before the thread saw it end.
+            self.wake();
         }
         sent.ok_or_else(|| io::Error::other("the recorder has ended"))
     }
 
-    /// Also wakes the thread, which sleeps while all nodes run.
+    /// Wakes the thread, which sleeps while all nodes run. Programs ignore this signal.
+    pub(super) fn wake(&self) {
+        self.signal_roots(libc::SIGURG);
+    }
+
     fn signal_roots(&self, signal: i32) {
         let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         let is_child =
@@ -120,6 +125,13 @@ struct Held {
     until: Instant,
 }
 
+/// Where a thread of a live run waits for a fault, while the others go on.
+enum Parked {
+    Before(Entered),
+    /// A synchronous write has written these parts, and has not returned.
+    After(Vec<Part>),
+}
+
 #[derive(Default)]
 struct Tracees {
     state: Arc<Mutex<State>>,
@@ -129,7 +141,9 @@ struct Tracees {
     /// Those that have been first processes. Their starter reaps them.
     children: BTreeSet<i32>,
     threads: BTreeSet<i32>,
-    waiting: VecDeque<Entered>,
+    /// Each with whether it has been parked already.
+    waiting: VecDeque<(Entered, bool)>,
+    parked: BTreeMap<i32, (Gate, Parked)>,
     held: Option<Held>,
     running: BTreeMap<i32, Running>,
 }
@@ -149,14 +163,16 @@ impl Tracees {
             }
             starting.retain_mut(|child| !self.attach(child));
             self.advance();
-            let may_sleep = self.held.is_none() && self.roots.lock().len() >= self.nodes;
+            let is_waiting = self.held.is_some() || !self.parked.is_empty();
+            // The call that the others wait for may be one of a thread that was reaped unnoticed.
+            let may_sleep = !is_waiting && self.waiting.is_empty() && self.roots.lock().len() >= self.nodes;
             match self.next_event(may_sleep) {
                 Some((thread, stop)) => {
                     idle = 0;
                     self.handle(thread, stop);
                 }
                 // Calls come in bursts.
-                None if idle < 50 && self.held.is_none() => {
+                None if idle < 50 && !is_waiting => {
                     idle += 1;
                     std::thread::yield_now();
                 }
@@ -191,6 +207,8 @@ impl Tracees {
             Ok(Seen::Stopped(thread, stop)) => Some((thread, Some(stop))),
             _ => None,
         };
+        let has_ended =
+            |thread: &i32| !matches!(sys::peek_at(Some(*thread), false), Ok(None | Some((_, false))));
         match sys::peek_at(None, may_sleep) {
             Ok(Some((thread, false))) => return stopped(Some(thread)),
             Ok(Some((thread, true)))
@@ -198,13 +216,13 @@ impl Tracees {
             {
                 return Some((thread, None));
             }
-            Ok(None) if self.roots.lock().len() >= self.nodes => return None,
+            Ok(None) if self.roots.lock().len() >= self.nodes => {
+                return Some((self.running.keys().copied().find(has_ended)?, None));
+            }
             _ => {}
         }
         // A first process that has ended hides other events until it is reaped, which may have happened
         // before it was noticed here.
-        let has_ended =
-            |thread: &i32| !matches!(sys::peek_at(Some(*thread), false), Ok(None | Some((_, false))));
         stopped(None).or_else(|| Some((self.threads.iter().copied().find(has_ended)?, None)))
     }
 
@@ -218,7 +236,9 @@ impl Tracees {
         let Some(stop) = stop else {
             self.threads.remove(&thread);
             self.roots.lock().remove(&thread);
-            self.waiting.retain(|call| call.arguments.thread != thread as u32);
+            self.waiting.retain(|(call, _)| call.arguments.thread != thread as u32);
+            self.parked.remove(&thread);
+            self.state.lock().live.as_mut().map(|live| live.groups.remove(&thread));
             self.held.take_if(|held| held.call.arguments.thread == thread as u32);
             if !self.children.contains(&thread) {
                 sys::bury(thread);
@@ -226,6 +246,9 @@ impl Tracees {
             return;
         };
         self.threads.insert(thread);
+        if self.parked.contains_key(&thread) {
+            return;
+        }
         // An error means that the thread was killed meanwhile.
         let _ = match (stop, at_call) {
             (_, Some(SyscallStop::Seccomp(libc::SYS_io_uring_setup, _))) => {
@@ -235,7 +258,7 @@ impl Tracees {
             (_, Some(SyscallStop::Seccomp(number, values))) => {
                 let call = Entered { number, arguments: Arguments { thread: thread as u32, values } };
                 match call.is_irrelevant() {
-                    Ok(false) => return self.waiting.push_back(call),
+                    Ok(false) => return self.waiting.push_back((call, false)),
                     Ok(true) => {}
                     Err(error) => self.give_up(thread, error),
                 }
@@ -268,11 +291,25 @@ impl Tracees {
             self.capture(listed, false);
             self.allow(call, Some(listed), true);
         }
+        for (thread, (_, parked)) in self.parked.extract_if(.., |_, (gate, _)| gate.strong_count() == 0) {
+            match parked {
+                Parked::Before(call) => self.waiting.push_back((call, true)),
+                // A thread that has been killed cannot be resumed, and its write never returns.
+                Parked::After(parts) if sys::resume(thread, 0).is_ok() => {
+                    self.state.lock().wrote_through(parts)
+                }
+                Parked::After(_) => {}
+            }
+        }
         while self.held.is_none()
             && !self.running.values().any(|running| running.effect.is_exclusive())
-            && let Some(call) = self.waiting.pop_front()
+            && let Some((call, was_parked)) = self.waiting.pop_front()
         {
             let mut state = self.state.lock();
+            if let Some(gate) = (!was_parked).then(|| state.admit(&call)).flatten() {
+                self.parked.insert(call.arguments.thread as i32, (gate, Parked::Before(call)));
+                continue;
+            }
             let listed = state.list(&call);
             let State { observer, calls, .. } = &mut *state;
             let hold = listed.and_then(|at| observer.as_mut()?.wants(&calls[at]));
@@ -298,15 +335,24 @@ impl Tracees {
             let _ = sys::resume(thread, 0);
             return;
         };
+        let mut state = self.state.lock();
         if sys::run_to_syscall(thread, 0).is_ok() {
+            state.live.iter_mut().for_each(|live| live.begin_call(thread));
             self.running.insert(thread, Running { call, listed, is_captured, effect });
         }
     }
 
     fn returned(&mut self, Running { call, listed, is_captured, effect }: Running, result: Option<i64>) {
-        let ended = self.state.lock().end(&call, listed, effect, result);
+        let (thread, mut state) = (call.arguments.thread as i32, self.state.lock());
+        let ended = state.end(&call, listed, effect, result);
+        let gate = ended.as_ref().ok().and_then(|synchronous| state.gate_of(synchronous));
+        state.live.iter_mut().for_each(|live| live.end_call(thread));
+        drop(state);
         match ended {
             Ok(synchronous) if synchronous.is_empty() => {}
+            Ok(synchronous) if let Some(gate) = gate => {
+                self.parked.insert(thread, (gate, Parked::After(synchronous)));
+            }
             Ok(synchronous) => {
                 // No later call would show the state in which a synchronous write is torn.
                 if let Some(listed) = listed.filter(|_| is_captured) {

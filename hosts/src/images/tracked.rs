@@ -54,6 +54,14 @@ impl Tracked {
         Ok(())
     }
 
+    /// Reads a directory again after a power failure, which has left all of it durable.
+    pub(super) fn watch_again(&mut self, node: usize) -> io::Result<()> {
+        let old = &self.mirrors[node];
+        self.polled.retain(|number, _| old.by_number(*number).is_none());
+        self.mirrors[node] = Mirror::new(&old.root, old.disk.model())?;
+        Ok(())
+    }
+
     /// A sync that begins now covers the changes up to this one.
     pub(super) fn sequence(&self) -> Sequence {
         self.sequence
@@ -76,7 +84,7 @@ impl Tracked {
     }
 
     /// The node and the inode, if it has a name in a data directory.
-    fn named(&self, number: Number) -> Option<(usize, Id)> {
+    pub(super) fn named(&self, number: Number) -> Option<(usize, Id)> {
         self.mirrors.iter().enumerate().find_map(|(node, mirror)| Some((node, mirror.by_number(number)?)))
     }
 
@@ -223,6 +231,15 @@ impl Tracked {
         self.polled.keys().copied()
     }
 
+    /// A mapped file of this node whose size no call explains. A store to a mapping cannot change that.
+    pub(super) fn resized_mapping(&self, node: usize) -> Option<PathBuf> {
+        let is_resized = |(number, polled): &(&Number, &Polled)| {
+            polled.is_only_mapped && polled.real.metadata().is_ok_and(|it| it.len() != self.len(**number))
+        };
+        let mut names = self.polled.iter().filter(is_resized).filter_map(|(number, _)| self.name(*number));
+        names.find(|(owner, _)| *owner == node).map(|(_, name)| name)
+    }
+
     /// Stops polling the files whose inode numbers are no longer `mapped`. Call it right after a poll.
     pub(super) fn release_unmapped(&mut self, mapped: &BTreeSet<u64>) {
         self.polled.retain(|(_, inode), polled| !polled.is_only_mapped || mapped.contains(inode));
@@ -277,23 +294,32 @@ impl Tracked {
     pub(super) fn write_back(&mut self) -> io::Result<()> {
         self.poll_all()?;
         self.synced_all(self.sequence);
-        self.mirrors.iter_mut().for_each(|mirror| mirror.disk.explain_all());
+        for mirror in &mut self.mirrors {
+            mirror.disk.explain_all();
+            mirror.has_assumed_commit = false;
+        }
         self.since = Some(SystemTime::now());
         Ok(())
     }
 
     /// Makes the model equal to the directories, which no node may be able to change meanwhile.
     pub(super) fn audit(&mut self, is_deep: bool) -> io::Result<()> {
+        (0..self.mirrors.len()).try_for_each(|node| self.audit_one(node, is_deep))
+    }
+
+    /// The same for one directory.
+    pub(super) fn audit_one(&mut self, node: usize, is_deep: bool) -> io::Result<()> {
         const SCANS: usize = 20;
-        self.poll_all()?;
-        for node in 0..self.mirrors.len() {
-            // Two scans that agree show a state that has existed.
-            let mut scans = 0;
-            while self.with_mirror(node, is_deep && scans == 0, Mirror::scan)? {
-                scans += 1;
-                if scans == SCANS {
-                    return Err(io::Error::other("a process that is not part of a node keeps changing them"));
-                }
+        let is_its = |number: &Number| self.named(*number).is_none_or(|(owner, _)| owner == node);
+        Vec::from_iter(self.polled().filter(is_its))
+            .into_iter()
+            .try_for_each(|number| self.poll(number, WHOLE))?;
+        // Two scans that agree show a state that has existed.
+        let mut scans = 0;
+        while self.with_mirror(node, is_deep && scans == 0, Mirror::scan)? {
+            scans += 1;
+            if scans == SCANS {
+                return Err(io::Error::other("a process that is not part of a node keeps changing them"));
             }
         }
         Ok(())
