@@ -18,4 +18,4 @@ mod tests;
 
 pub(crate) use conclude::summary::Summary;
 pub(crate) use execute::explore;
-pub(crate) use scope::{FINDINGS, Phase, Settings, Subject, earlier};
+pub(crate) use scope::{FINDINGS, Phase, Settings, Subject, earlier, tolerated_faults};

@@ -13,7 +13,7 @@
 pub(crate) mod brief;
 pub(crate) mod chart;
 pub(crate) mod columns;
-mod content;
+pub(crate) mod content;
 mod counterexample;
 mod cycle;
 mod distribution;

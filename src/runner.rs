@@ -30,7 +30,6 @@ mod shares;
 pub(crate) mod situation;
 mod starts;
 mod stuck_keys;
-pub(crate) mod survey;
 pub(crate) mod tally;
 pub(crate) mod traffic;
 pub(crate) mod triggers;

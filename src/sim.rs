@@ -267,7 +267,7 @@ pub(crate) fn check(run: &Run, plan: &RunPlan) -> Result<Judged> {
     operations.iter().for_each(|operation| served.add(operation));
     let coverage = Coverage::of_run(plan, &run.record, served);
     let check = |checker: &dyn Checker| checker.check(&run.history, &budget());
-    let Assessment { verdicts, mut guards } =
+    let Assessment { verdicts, mut guards, .. } =
         verdict::assess(plan, (&run.record, &Notes::default()), &operations, coverage.as_ref(), &check)?;
     guards.retain(|guard| guard.kind != GuardKind::Trouble);
     let failed = run.failed.iter().map(|error| format!("{error:#}"));

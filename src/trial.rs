@@ -228,6 +228,9 @@ fn refusal_here(plan: &RunPlan) -> Option<String> {
     };
     doctor::cluster_refusal(&test.cluster, &plan.faults.needs())
         .or_else(without_traps)
+        .or_else(|| {
+            doctor::conflict_refusal(&plan.faults).filter(|_| test.cluster.on == Environment::Process)
+        })
         .or_else(|| untrapped::DirectLinks::of(test)?.refusal(&plan.faults))
 }
 

@@ -35,7 +35,7 @@ fn the_default_run_is_valid_and_not_vacuous() {
     for what in ["VALID register (seed 7)", "p99", "1-RTT commits", "leader change"] {
         assert!(common::joined(&stdout).contains(what), "`{what}` is missing in\n{stdout}");
     }
-    assert!(stdout.lines().count() + stderr.lines().count() <= 20, "{stdout}{stderr}");
+    assert!(stdout.lines().count() + stderr.lines().count() <= 23, "{stdout}{stderr}");
     let latest = folder.path().join("store/latest");
     for file in [
         "test.yaml",

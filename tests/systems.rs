@@ -14,6 +14,8 @@ mod common;
 mod compare;
 #[path = "systems/explore.rs"]
 mod explore;
+#[path = "systems/fault_evidence.rs"]
+mod fault_evidence;
 #[path = "systems/life_cycle.rs"]
 mod life_cycle;
 #[path = "systems/recovery.rs"]

@@ -141,6 +141,8 @@ const BANS: &[Ban] = &[
             "hosts/src/agent",
             "hosts/src/children.rs",
             "hosts/src/clean.rs",
+            "hosts/src/images/live.rs",
+            "hosts/src/images/obstacles.rs",
             "hosts/src/images/tracer.rs",
             "hosts/src/ssh/processes.rs",
             "src/systems/postgres.rs",

@@ -11,6 +11,7 @@ system:
     "{{ node.raft }}", "{{ peers|map(attribute='raft') }}"]
   version: [python3, -c, "from pysyncobj.version import VERSION; print('PySyncObj', VERSION)"]
   failover: 3s
+  tolerates: [kill, pause, restart, partition, slow, compact] # it never syncs its journal
   ready: {get: /status, ok: body.ready}
   leader: {get: /status, claims: body.leader, rank: body.term}
   agreement: {get: /state, position: body.applied, digest: body.registers}

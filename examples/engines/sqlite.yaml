@@ -9,6 +9,7 @@ nemesis:
 
 system:
   name: sqlite
+  shares-nothing: true # explore runs several nodes at once; delete this if your program fixes a port or a path
   # The node. It keeps its files in $TRIBUNAL_DATA, and gets each operation as a line of JSON.
   embedded: [python3, sqlite_store.py]
   operations: [txn]

@@ -8,6 +8,7 @@
 //! anything else. Pure: judged from the operations, the receipts of the faults and the plan.
 
 mod guard;
+mod long_faults;
 mod slow_starts;
 mod steps;
 #[cfg(test)]
@@ -20,6 +21,8 @@ use crate::{
 };
 use checkers::{Op, OpOutcome, Operation, Verdict};
 pub(crate) use guard::{Guard, GuardKind, NAME};
+use long_faults::LongFaults;
+pub(super) use long_faults::demand_failover;
 use nemesis::{AnyKind, FaultKind, Planned, Schedule};
 pub(super) use slow_starts::blame_slow_starts;
 use sorted::Set;
@@ -122,6 +125,7 @@ pub(super) fn tripped(evidence: &Evidence<'_>, of_test: Vec<Guard>) -> Vec<Guard
         all.push(Guard::new(FaultUnhealed, message).of_fault(f.kind));
     }
     all.extend(custom_faults_that_failed(record));
+    all.extend(power_failure_that_failed(record));
     all.extend(evidence.coverage.into_iter().flat_map(Coverage::guards));
     all.extend(the_tester_stood_still(record).map(|why| Guard::new(TesterStalled, why)));
     all.extend(nothing_succeeded(evidence));
@@ -161,6 +165,14 @@ fn custom_faults_that_failed(record: &Record) -> impl Iterator<Item = Guard> {
         Guard::new(GuardKind::FaultFailed, format!("the fault `{kind}` failed: {error}"))
             .of_fault(kind.clone())
     })
+}
+
+/// The first power failure that could not undo what was not synced. The others do not make up for it, since the part
+/// of the data that it could not account for has not been tested.
+fn power_failure_that_failed(record: &Record) -> Option<Guard> {
+    let (receipt, error) =
+        record.faults.iter().find_map(|f| Some(f).zip(f.error.as_ref().filter(|_| f.kind.cuts_power())))?;
+    Some(Guard::new(GuardKind::FaultFailed, error).of_fault(receipt.kind.into()))
 }
 
 /// A warning if faults were aimed at the leader and no other node was ever seen to lead.
@@ -209,7 +221,7 @@ fn nothing_succeeded(e: &Evidence<'_>) -> Vec<Guard> {
     let faults = e.record.all_faults();
     let in_force: Vec<(u64, u64)> =
         faults.iter().filter(|f| f.end_ns > f.start_ns).map(|f| (f.start_ns, f.end_ns)).collect();
-    let with_majority = union(faults.iter().filter(|f| f.majority).map(|f| (f.start_ns, f.end_ns)).collect());
+    let long_faults = LongFaults::of(e, &faults);
     let first = in_force.iter().map(|f| f.0).min();
     let last = in_force.iter().map(|f| f.1).max();
     for kind in classes(e) {
@@ -239,16 +251,8 @@ fn nothing_succeeded(e: &Evidence<'_>) -> Vec<Guard> {
                 format!(" after the last fault was healed, at {}", seconds(last)),
             );
         }
-        let long: Vec<_> = with_majority.iter().filter(|(a, b)| b - a > e.failover_ns).collect();
-        let served: u64 = long.iter().map(|(a, b)| b - a - e.failover_ns).sum();
-        if served >= LONG_ENOUGH && !any(&|_, ret| long.iter().any(|(a, b)| (*a..=*b).contains(&ret))) {
-            let (total, most) = (seconds(long.iter().map(|(a, b)| b - a).sum()), seconds(e.failover_ns));
-            trip(
-                GuardKind::NoSuccessDuringFaults,
-                format!(
-                    " during the {total} of faults that left a majority connected and lasted over {most}"
-                ),
-            );
+        if let Some(when) = long_faults.lack_of_service(&Vec::from_iter(asked())) {
+            trip(GuardKind::NoSuccessDuringFaults, when);
         }
     }
     out
@@ -262,18 +266,6 @@ fn classes(e: &Evidence<'_>) -> Vec<&'static str> {
         .iter()
         .flat_map(|&kind| if kind == "txn" && is_mixed() { both.to_vec() } else { vec![kind] })
         .collect()
-}
-
-fn union(mut intervals: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
-    intervals.sort_unstable();
-    let mut out: Vec<(u64, u64)> = Vec::new();
-    for (a, b) in intervals {
-        match out.last_mut() {
-            Some(last) if a <= last.1 => last.1 = last.1.max(b),
-            _ => out.push((a, b)),
-        }
-    }
-    out
 }
 
 /// Two operations of the load by different processes, under way at the same time, must exist,

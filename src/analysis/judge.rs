@@ -393,7 +393,7 @@ pub(crate) fn check_stored(
     let (bounds, profile) = (&plan.scenario.bounds, plan.scenario.profile());
     let coverage = Coverage::of_run(plan, &record, figures.served);
     let check = |checker: &dyn Checker| check_within(checker, &history, bounds);
-    let Assessment { verdicts: mut assessed, mut guards } =
+    let Assessment { verdicts: mut assessed, mut guards, warning } =
         verdict::assess(plan, (&record, notes), &operations, coverage.as_ref(), &check)?;
     (record.online, record.inside) = (None, None);
     // The weaker models are those of registers.
@@ -445,6 +445,7 @@ pub(crate) fn check_stored(
     let mut warnings = notes.warnings.clone();
     warnings.extend(notes.settling.arrival_in_words().map(Warning::information));
     warnings.extend(plan.caveats.iter().cloned());
+    warnings.extend(warning);
     warnings.extend(leader_never_replaced(plan, &record).map(Warning::less_coverage));
     let objectives = objectives::of_test(&plan.scenario, &checkers, &record);
     checkers.extend(objectives.map(|verdict| (verdict.checker.clone(), verdict)));

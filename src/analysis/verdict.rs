@@ -17,6 +17,7 @@ use crate::{
         claims::{self, LINEARIZABLE},
         plan::RunPlan,
     },
+    warning::Warning,
 };
 use anyhow::Result;
 use checkers::{Checker, Operation, Validity, Verdict, properties::DOUBTS};
@@ -25,6 +26,7 @@ use checkers::{Checker, Operation, Validity, Verdict, properties::DOUBTS};
 pub(crate) struct Assessment {
     pub(crate) verdicts: Vec<Verdict>,
     pub(crate) guards: Vec<Guard>,
+    pub(crate) warning: Option<Warning>,
 }
 
 /// Applies the test's checkers and all guards. `check` runs a checker on the history, within the
@@ -54,7 +56,11 @@ pub(crate) fn assess(
     let doubts = notes.doubts.iter().chain(&unchecked).map(Guard::of_doubt);
     if plan.scenario.recover_from.is_some() {
         // Such a run has no load of its own, and makes it a trouble if it cannot read or write.
-        return Ok(Assessment { verdicts, guards: guards::of_record(record, doubts.collect()) });
+        return Ok(Assessment {
+            verdicts,
+            guards: guards::of_record(record, doubts.collect()),
+            warning: None,
+        });
     }
     let declared = plan.scenario.own_operations().map(|all| declared_guards::untested(all, operations));
     let of_test = doubts
@@ -63,13 +69,13 @@ pub(crate) fn assess(
         .chain(guards::missed_steps(plan, record, &notes.misses))
         .chain(guards::missed_leader(plan, record, &notes.stand_ins))
         .collect();
-    let mut guards = guards::tripped(
-        &Evidence::of(plan, &plan.schedule.built_in(), operations, record, coverage),
-        of_test,
-    );
+    let built_in = plan.schedule.built_in();
+    let evidence = Evidence::of(plan, &built_in, operations, record, coverage);
+    let mut guards = guards::tripped(&evidence, of_test);
+    let warning = guards::demand_failover(&plan.scenario, &evidence, &mut guards);
     let may_extend = plan.adaptation.as_ref().is_some_and(|it| it.may_extend);
     guards::blame_slow_starts(&mut guards, record, notes, may_extend);
-    Ok(Assessment { verdicts, guards })
+    Ok(Assessment { verdicts, guards, warning })
 }
 
 /// Whether a checker is invalid only when an objective was missed.

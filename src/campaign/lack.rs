@@ -19,7 +19,7 @@ pub(crate) enum Lack {
     TooLittle,
     /// The tester or the machine got in the way.
     Accident,
-    /// The machine seems to have kept a node down.
+    /// The machine seems to have kept a node down, or the system did not fail over in time.
     Outage,
     /// A crash, a failed checker, a possible loss, or another doubt about the system.
     Suspicion,
@@ -36,6 +36,7 @@ impl Lack {
             };
         }
         match guard.kind {
+            NoSuccessDuringFaults if guard.is_missed_failover() => Lack::Outage,
             FaultWithoutEffect | TriggerUnfired | StepMissed => Lack::MissedFault,
             LowCoverage | LongOutage | ClientsUnserved | TesterStalled | NoSuccess => Lack::TooLittle,
             NoSuccessBeforeFaults | NoSuccessDuringFaults | NoSuccessAfterFaults => Lack::TooLittle,

@@ -442,7 +442,9 @@ impl RunSummary {
     /// The longest time that it took to replace a leader while a fault kept that one away.
     pub(crate) fn election(&self) -> Option<Span> {
         let replaced = |fault: &Executed| {
-            let next = self.leaders.iter().find(|(since, _)| (fault.start()..fault.end()).contains(since));
+            // The first leader that was seen has replaced none, however late that was.
+            let next =
+                self.leaders.iter().skip(1).find(|(since, _)| (fault.start()..fault.end()).contains(since));
             next.map(|(since, _)| Span(since.0 - fault.start().0))
         };
         self.executed

@@ -125,6 +125,7 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         return Err(anyhow!("`--ignore {name}` names no anomaly and no checker{hint}")).or_arguments();
     }
     let (identity, earlier) = identify(&args, &subject).or_arguments()?;
+    let allows_several = subject.workloads.iter().all(Test::allows_several_clusters);
     let mut settings = Settings {
         budget: budget.0,
         seed: args
@@ -137,7 +138,7 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
             .campaign
             .jobs
             .safe_for(subject.test())
-            .or((!subject.shares_nothing || pods.is_some()).then_some(1)),
+            .or((!allows_several || pods.is_some()).then_some(1)),
         shard: shard.map_or((0, 1), |shard| (shard.number - 1, shard.of)),
         ignore: args.ignore.clone(),
         fail_fast: args.campaign.fail_fast,
@@ -195,11 +196,8 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     );
     lab.say(&format!("exploring {} for {} with seed {}", subject.name, budget, settings.seed));
     lab.say(&format!("results so far: {}", shown(&store.file("report.html")).display()));
-    if args.campaign.jobs.given().is_none()
-        && !subject.shares_nothing
-        && subject.test().shares_nodes().is_none()
-    {
-        lab.say("one cluster at a time; if the test fixes no port and no path, --jobs 3 explores faster");
+    if args.campaign.jobs.given().is_none() && !allows_several && subject.test().shares_nodes().is_none() {
+        lab.say("one cluster at a time; if the test fixes no port and no path, `system.shares-nothing: true` explores faster");
     }
     let files = FindingFiles::new(&subject, &settings, common.test.as_deref(), &args.faults);
     // The verdict stands, whatever becomes of the files.

@@ -75,12 +75,8 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     };
     let name = args.output.to_string_lossy();
     let name = quoted(&if name.contains(['/', '.']) { name.into_owned() } else { format!("./{name}") });
-    let mut commands = format!("{0} try {name}\n{0} run {name}", program());
-    if args.kind == Kind::Embedded {
-        commands += &format!("\n{} explore {name} --phases crash-images", program());
-    } else if matches!(args.kind, Kind::Application | Kind::Compose) {
-        commands += &format!("\n{} explore {name}", program());
-    }
+    let commands =
+        format!("{0} try {name}\n{0} run {name}\n{0} explore {name} --budget 5m --fail-fast", program());
     let text = format!("# A test for Tribunal. `tribunal schema` describes every key.\n\n{text}");
     let mut files = vec![(args.output.clone(), text.as_str())];
     for (name, text) in starters {

@@ -1,5 +1,6 @@
 //! `tribunal run [FILE|NAME]`: the main job.
 
+mod caveats;
 mod next;
 mod sharding;
 
@@ -245,7 +246,15 @@ fn run_all(
         match &results.take() {
             Some(results) => {
                 let test = runs.test((summary.cell, results.seed)).ok();
-                tell(results, test.and_then(|test| next::command(&test, results)), several, &output.format);
+                let passed = test.as_ref().filter(|_| !several && summary.exit_code == exit::VALID);
+                let caveats = passed.map(|test| caveats::of_pass(test, [summary])).unwrap_or_default();
+                tell(
+                    results,
+                    test.and_then(|test| next::command(&test, results)),
+                    &caveats,
+                    several,
+                    &output.format,
+                );
             }
             None => errln!("error: {}", summary.reason),
         }
@@ -256,6 +265,17 @@ fn run_all(
         run_jobs(waiting, jobs, work, go_on).into_iter().map(|(kept, _)| kept).unzip();
     if several && !json {
         outln!("\n{}", batch::summarise(&all, "runs"));
+    }
+    let has_passed = all.iter().all(|run| run.exit_code == exit::VALID);
+    for cell in all.chunk_by(|a, b| a.cell == b.cell).filter(|_| several && has_passed) {
+        let caveats = runs
+            .test((cell[0].cell, cell[0].seed))
+            .map(|test| caveats::of_pass(&test, cell))
+            .unwrap_or_default();
+        let name = if cell.len() < all.len() { format!("{}: ", cell[0].name) } else { String::new() };
+        caveats
+            .iter()
+            .for_each(|caveat| if json { errln!("{name}{caveat}") } else { outln!("{name}{caveat}") });
     }
     // The verdict stands, whatever becomes of these.
     if let Err(error) = batch::write_junit(&all, suites, store).and_then(|()| batch::tell_github(&all)) {
@@ -280,15 +300,17 @@ fn load_in_words(test: &Test) -> String {
 }
 
 /// Prints what came of a run. Among several, a run that is valid has a line.
-fn tell(results: &Results, next: Option<String>, several: bool, format: &FormatFlags) {
+fn tell(results: &Results, next: Option<String>, caveats: &[String], several: bool, format: &FormatFlags) {
     if format.json {
         match serde_json::to_string(results) {
             Ok(json) => outln!("{json}"),
             Err(error) => errln!("error: {error}"),
         }
+        caveats.iter().for_each(|caveat| errln!("{caveat}"));
     } else if format.verbose {
         let next = next.map(|command| format!("Next: {command}\n")).unwrap_or_default();
-        hosts::console::painted(&(report::text::render(results) + &next), report::text::style);
+        let caveats: String = caveats.iter().map(|caveat| format!("{caveat}\n")).collect();
+        hosts::console::painted(&(report::text::render(results) + &caveats + &next), report::text::style);
     } else if several && results.exit_code() == exit::VALID {
         outln!(
             "{} {} (seed {}): {}",
@@ -300,7 +322,7 @@ fn tell(results: &Results, next: Option<String>, several: bool, format: &FormatF
         results.record.warnings.iter().for_each(|warning| outln!("  warning: {warning}"));
     } else {
         let gap = if several { "\n" } else { "" };
-        let summary = report::brief::render(results, batch::shown(&results.folder), next.as_deref());
+        let summary = report::brief::render(results, batch::shown(&results.folder), next.as_deref(), caveats);
         hosts::console::painted(&format!("{gap}{summary}{gap}"), report::text::style);
     }
 }

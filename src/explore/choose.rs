@@ -1,7 +1,8 @@
 //! What a campaign tries next. Pure.
 //!
-//! The `scheduler` orders the live runs, which `probes`, `messages`, `life_cycle`, `swarm` and `patterns` describe.
-//! `image_steps`, `image_order` and `injection` do the same for crash images and I/O errors.
+//! The `scheduler` lists all that could be tried, and `table` picks from that. `probes`, `messages`, `life_cycle`, `swarm`
+//! and `patterns` describe the live runs. `image_steps`, `image_order` and `injection` order the work within a turn of
+//! crash images or I/O errors.
 
 mod goals;
 pub(super) mod image_order;
@@ -11,10 +12,10 @@ mod life_cycle;
 mod messages;
 pub(super) mod patterns;
 mod probes;
-mod queue;
 pub(super) mod rate;
 pub(super) mod scheduler;
 mod swarm;
+mod table;
 pub(super) mod terrain;
 
 pub(super) use goals::open_ledger;

@@ -1,22 +1,19 @@
 //! Carries out a campaign, and enters every execution in its ledger.
 //!
 //! ```text
-//! replays ─▶ baseline ─▶ message points ─▶ probes ─▶ swarm: drawn plans ─▶ crash images, I/O errors ─▶ swarm
+//! replays ─▶ baseline ─▶ the next row of the table: a live run, another baseline, or a turn of crash images or I/O errors
 //!                └────────────── a failed run that no finding explains ─▶ shrink ─▶ finding
 //! ```
-//! Crash images that are cheap come right after the baseline.
 
 mod baselines;
 pub(super) mod images;
 mod replays;
 mod runs;
+mod snapshot_installs;
 mod workers;
 
 use super::{
-    choose::{
-        open_ledger,
-        scheduler::{MAIN, Scheduler},
-    },
+    choose::{open_ledger, scheduler::Scheduler},
     conclude::{
         standing::is_confirmed,
         summary::{Summary, Timing},
@@ -44,8 +41,6 @@ use std::{
 
 /// Nodes that are ready within this time get a short recording first.
 const QUICK_START: Duration = Duration::from_secs(1);
-/// The images of a single node that is ready within this time come before the probes.
-const CHEAP_IMAGE: Duration = Duration::from_secs(2);
 
 /// Explores until the budget is spent or the lab is interrupted. `publish` gets the results so far
 /// after every run.
@@ -78,33 +73,29 @@ pub(super) fn carry_out(campaign: &Campaign<'_>, image_lab: Option<&dyn ImageLab
     let on_all_workers =
         |work: &(dyn Fn() + Sync)| run_jobs(0..settings.workers(), settings.workers(), |_| work(), |()| true);
     on_all_workers(&|| {
-        // Workloads that were not asked for must leave most of the time to faults.
-        let is_due =
-            |at: &usize| *at < MAIN.max(subject.named_workloads.len()) || lab.elapsed() < settings.budget / 5;
+        // Under faults, the other workloads get theirs when they are first needed.
+        let is_due = |at: &usize| *at < subject.named_workloads.len() || !subject.is_live();
         let is_decided = || settings.fail_fast && !campaign.scheduler.lock().findings.0.is_empty();
         let due = std::iter::repeat_with(|| (lab.claim(Claim::Search), next.fetch_add(1, Relaxed)))
             .take_while(|(_, at)| *at < subject.workloads.len() && is_due(at) && !is_decided());
         due.for_each(|(_slot, at)| drop(campaign.baseline(at)));
     });
-    campaign.scheduler.lock().plan_probes(&mut campaign.ledger.lock());
+    campaign.scheduler.lock().list_runs(&mut campaign.ledger.lock());
     let replayed =
         Vec::from_iter(campaign.scheduler.lock().findings.0.iter().filter_map(Finding::masked_workload));
     replayed.iter().for_each(|workload| campaign.unmask(workload));
     // A failure without faults would end every run under faults, so it is dealt with before them.
-    let search = |is_due: &(dyn Fn() -> bool + Sync)| {
-        while campaign.investigate(false) {}
-        on_all_workers(&|| campaign.search(is_due));
+    while subject.is_live() && campaign.investigate(false) {}
+    let search = || {
+        on_all_workers(&|| campaign.search());
+        campaign.workers.take_image_turn()
     };
-    // Each image costs a start of all nodes.
-    let is_single = subject.test().node_names().len() == 1;
-    let images_wait = subject.is_live() && !(is_single && start_up.is_some_and(|time| time < CHEAP_IMAGE));
-    if images_wait && image_lab.is_some() && subject.has_images() {
-        search(&|| campaign.are_images_due());
-    }
     if let Some(image_lab) = image_lab {
-        campaign.check_images(image_lab, start_up.is_some_and(|time| time < QUICK_START), images_wait);
+        campaign.scheduler.lock().list_images(start_up.unwrap_or(2 * QUICK_START));
+        campaign.check_images(image_lab, start_up.is_some_and(|time| time < QUICK_START), &search);
+    } else {
+        search();
     }
-    search(&|| false);
     Ok(campaign.finish())
 }
 
@@ -199,8 +190,9 @@ impl<'a> Campaign<'a> {
             self.note(Note::Interrupted);
         }
         let grouped = scheduler.findings.0.iter().map(Reported::of).chain(self.other_findings()).collect();
-        let timing = Timing { elapsed: self.lab.elapsed(), overhead: self.lab.overhead() };
-        Summary::of(&self.ledger.lock(), grouped, self.subject, self.settings, timing)
+        let (elapsed, ledger) = (self.lab.elapsed(), self.ledger.lock());
+        let timing = Timing { elapsed, remaining: scheduler.remaining(&ledger, self.lab.overhead()) };
+        Summary::of(&ledger, grouped, self.subject, self.settings, timing)
     }
 
     fn publish(&self) {

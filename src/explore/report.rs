@@ -208,6 +208,7 @@ fn caveats(s: &Summary) -> Vec<String> {
         format!("It continues {}. The {campaigns} campaigns have taken {time} together.", directory.display())
     });
     (continued.into_iter().chain(s.crash_images.iter().flat_map(|images| images.caveats())))
+        .chain(s.file_system.filter(|_| s.findings.is_empty()).map(crate::report::content::file_system_model))
         .chain(with_log.map(|row| format!("Not tried ({}): {}", row.what, row.why)))
         .chain(explained(s))
         .chain(ignored)

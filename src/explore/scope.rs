@@ -12,6 +12,7 @@ mod subject;
 
 pub(crate) use crashes::{ErrorPlan, ErrorTarget, Model, PointKey, Stage};
 pub(crate) use phase::Phase;
+pub(crate) use repertoire::tolerated_faults;
 pub(crate) use settings::Settings;
 pub(crate) use skipped::{Skipped, Unit};
 pub(crate) use subject::Subject;

@@ -88,12 +88,15 @@ fn campaign(lab: &Scripted, test: &str, settings: &Settings) -> Summary {
 
 #[cfg(feature = "slow-tests")]
 #[test]
-fn a_correct_system_gets_baselines_then_probes_then_every_pattern() {
+fn a_correct_system_gets_every_phase_early_and_then_every_pattern() {
     let summary = campaign(&Scripted::new(|_| None), "{system: {protocol: raft}}", &settings(15));
     assert_eq!(summary.valid, Validity::Valid);
-    let mut phases: Vec<Phase> = summary.log.runs.iter().map(|run| run.phase).collect();
-    phases.dedup();
-    assert_eq!(phases[..4], [Phase::Baseline, Phase::Probe, Phase::LifeCycle, Phase::Swarm]);
+    let early = Vec::from_iter(summary.log.runs[..16].iter().map(|run| run.phase));
+    assert!(
+        [Phase::Probe, Phase::LifeCycle, Phase::Swarm].iter().all(|it| early[1..].contains(it)),
+        "{early:?}"
+    );
+    assert!(early.iter().filter(|it| **it == Phase::Baseline).count() <= 3, "{early:?}");
     assert_eq!(summary.coverage.probes_with_verdict, summary.coverage.probes);
     for (name, _) in choose::patterns::PATTERNS {
         assert!(summary.tried.iter().any(|row| row.what == name), "{name}: {:?}", summary.not_tried);
@@ -265,8 +268,16 @@ fn fewer_than_half_of_the_probes_are_no_pass_and_the_headline_says_what_is_left(
         &Settings { budget: Duration::from_secs(35), ..settings(0) },
     );
     let headline = report::headline(&summary);
-    assert_eq!((summary.valid, summary.coverage.probes_with_verdict), (Validity::Unknown, 2), "{headline}");
-    assert!(headline.contains("2 of ") && headline.contains("m more of --budget"), "{headline}");
+    assert_eq!((summary.valid, summary.coverage.probes_with_verdict), (Validity::Unknown, 3), "{headline}");
+    assert!(headline.contains("3 of ") && headline.contains("m more of --budget"), "{headline}");
+}
+
+#[test]
+fn a_budget_that_barely_suffices_for_a_pass_includes_a_pattern() {
+    let summary = campaign(&Scripted::new(|_| None), REGISTER, &settings(4));
+    assert!(summary.coverage.probes_with_verdict < summary.coverage.probes);
+    assert_eq!(summary.valid, Validity::Valid);
+    assert!(summary.log.runs.iter().any(|run| run.phase == Phase::Swarm));
 }
 
 /// Changes the runs of a scripted system. The function gets the number of earlier runs.
@@ -316,7 +327,8 @@ fn a_probe_without_a_verdict_is_repeated_on_a_new_cluster() {
         },
         false,
     );
-    let probes = Vec::from_iter(summary.tried.iter().filter(|row| row.phase == Phase::Probe));
+    let probes =
+        Vec::from_iter(summary.tried.iter().filter(|row| summary.progress.probes.contains(&row.what)));
     assert!(
         probes.len() > 1 && probes.iter().all(|row| (row.results.inconclusive, row.results.valid) == (1, 1)),
         "{probes:?}"
@@ -329,17 +341,17 @@ fn points_that_have_not_fired_get_runs_of_their_own_and_are_listed() {
     let runs = AtomicUsize::new(0);
     let alter = |_, (test, _): (&Test, &RunOptions), run: &mut RunSummary| {
         if test.plan().unwrap().traps_files() {
-            run.points =
-                [("late".to_owned(), u64::from(runs.fetch_add(1, Relaxed) > 0)), ("never".to_owned(), 0)]
-                    .into();
+            run.points = [
+                ("late".to_owned(), u64::from(runs.fetch_add(1, Relaxed) > 0)),
+                ("never".to_owned(), 0),
+                ("early".to_owned(), 1),
+            ]
+            .into();
         }
     };
     let summary = probes_only(alter, true);
-    assert_eq!(
-        summary.tried.last().map(|row| (&*row.what, row.results.valid)),
-        Some(("unfired crash points", 3))
-    );
-    assert_eq!((summary.coverage.points_fired, summary.coverage.points_seen), (1, 2));
+    assert_eq!(summary.tried.iter().find(|row| row.what == "crash points").unwrap().results.valid, 3);
+    assert_eq!((summary.coverage.points_fired, summary.coverage.points_seen), (2, 3));
     assert!(summary.not_tried.iter().any(|row| row.what == "crash point: never"));
 }
 
@@ -435,12 +447,21 @@ fn every_message_point_gets_each_fault_and_the_quick_ones_come_first() {
     });
     let summary = explore(&lab, &subject, &settings(15), &|_| {}).unwrap();
     let first: Vec<&str> =
-        summary.log.runs[1..4].iter().map(|run| run.what.split(' ').next().unwrap()).collect();
-    assert_eq!(first, ["drop-reply", "drop-request", "kill"]);
+        summary.log.runs[1..3].iter().map(|run| run.what.split(' ').next().unwrap()).collect();
+    assert_eq!(first, ["drop-reply", "drop-request"]);
     let kinds = |point: &str| Vec::from_iter(summary.log.message_points[point].keys().map(String::as_str));
     assert_eq!(kinds("the reply to COMMIT (api→db)"), ["delay-reply", "drop-reply", "kill"]);
     assert_eq!(kinds("the request BEGIN (api→db)"), ["drop-request", "kill"]);
     assert_eq!((summary.valid, summary.coverage.message_points_fired), (Validity::Valid, 4));
+}
+
+#[test]
+fn a_partition_may_spare_udp_unless_the_user_has_named_it() {
+    for faults in [&[][..], &["partition"]] {
+        let (lab, subject) = (Scripted::new(|_| None), subject(REGISTER, faults).unwrap());
+        explore(&lab, &subject, &settings(1), &|_| {}).unwrap();
+        assert_eq!(lab.tests.lock()[1].context.has_unasked_partitions, faults.is_empty());
+    }
 }
 
 #[test]
@@ -538,7 +559,7 @@ fn a_loss_is_confirmed_once_with_the_full_wait_and_its_shorter_replays_are_label
     let text = brief::render(&summary, "".as_ref(), None);
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     for expected in
-        ["1 of 1 runs with the full wait, and in 4 of 4 shorter replays", "waited 60.0 s", "after an hour"]
+        ["1 of 1 runs with the full wait, and in 1 of 1 shorter replays", "waited 60.0 s", "after an hour"]
     {
         assert!(text.contains(expected), "{text}");
     }

@@ -30,8 +30,9 @@ const OPERATIONS: usize = 4;
 const COMMITS: [(&str, &str); 3] =
     [("1-rtt", "1-RTT commits"), ("1.5-rtt", "1.5-RTT commits"), ("2-rtt", "2-RTT commits")];
 
-/// `directory` is the run's, as it is to be shown. `next` is the command that the reader should run next.
-pub(crate) fn render(r: &Results, directory: &Path, next: Option<&str>) -> String {
+/// `directory` is the run's, as it is to be shown. `next` is the command that the reader should run next. `caveats`
+/// are sentences about what a pass leaves open.
+pub(crate) fn render(r: &Results, directory: &Path, next: Option<&str>, caveats: &[String]) -> String {
     let sentence = |text: &String| paragraph(text, "  ", "  ");
     let mut blocks = vec![format!("{} {} (seed {})\n", r.word(), r.test, r.seed)];
     let violation = content::with_anomalies(r).into_iter().next().filter(|it| is_violation(r, it));
@@ -48,6 +49,7 @@ pub(crate) fn render(r: &Results, directory: &Path, next: Option<&str>) -> Strin
     blocks.extend((!objections.is_empty()).then(|| format!("  {lead}:\n{objections}")));
     blocks.extend(content::warnings(r).map(|warning| sentence(&warning)));
     blocks.push(sentence(&format!("{}.", content::outcome(r))) + &fields(&tested(r)));
+    blocks.push(caveats.iter().map(sentence).collect());
     if r.valid == Validity::Valid {
         blocks.push(latency(r));
     }

@@ -471,3 +471,15 @@ fn statistic(field: &str) -> String {
         _ => field.replace('_', " "),
     }
 }
+
+/// A sentence that names the model of a pass with power failures, and what that has not tested.
+pub(crate) fn file_system_model(model: hosts::FileSystem) -> String {
+    let kept = match model {
+        hosts::FileSystem::DurableEntries => "creations, renames and deletions; `--file-system strict` does",
+        hosts::FileSystem::Ordered => {
+            "a creation, rename or deletion once any file was synced; `--file-system strict` does"
+        }
+        _ => "changes outside `node.data`",
+    };
+    format!("Power failures followed the file system model `{model}`, which does not undo {kept}.")
+}

@@ -22,7 +22,8 @@ pub(super) fn note(trial: &Trial, nemesis: &Nemesis, record: &Record) {
         }
     };
     // In a plan that the user has not chosen, these faults are a few among many.
-    let is_asked = test.context.names_nemesis && !test.has_drawn_plan();
+    let is_asked =
+        test.context.names_nemesis && !test.has_drawn_plan() && !test.context.has_unasked_partitions;
     // A test without a leader probe has a warning of its own.
     if trial.plan.nodes.len() > 1 && !test.profile().lacks_leader_probe {
         // A guard trips if these may have missed the leader altogether.

@@ -141,10 +141,10 @@ pub(super) async fn examine(trial: &Trial, shared: &Shared, record: &Record) -> 
     let is_owed = |node: usize, access: Access| {
         unmet().iter().any(|it| it.0 == access && it.1.is_none_or(|at| at == node))
     };
+    let steps = trial.steps();
     // After an I/O error a node may refuse to serve until it is restarted. It must answer, though.
     let has_failed_call = |fault: &&Receipt<AnyKind>| {
-        fault.effect.seen
-            && trial.plan.schedule.steps.get(fault.step).is_some_and(|step| step.fault.io_error().is_some())
+        fault.effect.seen && steps.get(fault.step).is_some_and(|step| step.fault.io_error().is_some())
     };
     let may_refuse = Mutex::new(BTreeSet::from_iter(
         faults.iter().filter(has_failed_call).flat_map(|it| it.targets.clone()),

@@ -3,7 +3,6 @@
 //! These are handles, hints for the schedule, and shortcuts. None is stored, so the default is what `tribunal run`
 //! does, and a finding is confirmed with it.
 
-use super::survey::Survey;
 use crate::scenario::{Test, pacing::Pacing, plan::RunPlan, retention::Retention};
 use hosts::images::Site;
 use nemesis::{FiredPoints, Span};
@@ -21,8 +20,9 @@ pub(crate) struct RunOptions {
     pub(crate) pacing: Option<Pacing>,
     /// Whether the rests between faults are cut short. The guards still apply, so it may be unable to pass.
     pub(crate) is_hurried: bool,
-    /// Receives the calls and the log lines of the nodes.
-    pub(crate) survey: Option<Arc<Mutex<Survey>>>,
+    /// Whether the load ends once two replicas have had different digests at one position. Only a longer run can show
+    /// that the probe is to blame, so this is for the replays of a failure.
+    pub(crate) ends_at_divergence: bool,
     /// Whether its message points are listed even if no trigger needs them.
     pub(crate) lists_messages: bool,
     /// Whether anomalies that its claim allows get a counterexample too.
@@ -64,10 +64,6 @@ impl RunOptions {
     /// Whether a run of this plan reads the messages between its nodes.
     pub(crate) fn needs_tap(&self, plan: &RunPlan) -> bool {
         self.lists_messages || plan.faults.reads_messages()
-    }
-
-    pub(crate) fn traps_files(&self, plan: &RunPlan) -> bool {
-        plan.faults.traps_files() || self.survey.as_ref().is_some_and(|survey| survey.lock().traps_files)
     }
 
     /// About how long the load of a test takes.

@@ -127,11 +127,10 @@ impl Pacer {
                     time::sleep(Duration::from_nanos(span(round))).await;
                     let end = self.now();
                     // The event may be part of a catch-up, which begins only when the peers have reconnected.
-                    if !pacing.patience.is_zero() {
+                    if pacing.awaits_recovery {
                         self.recover(duties, end).await;
                     }
-                    let patience = (end + pacing.patience.ns()).saturating_sub(self.now());
-                    time::sleep(Duration::from_nanos(patience + TRIGGER)).await;
+                    time::sleep(Duration::from_nanos(TRIGGER)).await;
                 }
                 _ => std::future::pending().await,
             }

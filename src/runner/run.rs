@@ -27,7 +27,6 @@ mod server_error;
 mod set_up;
 mod settling;
 mod start;
-mod surveyor;
 pub(crate) mod warm_up;
 mod watchers;
 
@@ -197,10 +196,15 @@ impl Trial {
         self.notes.lock().warnings.push(warning);
     }
 
-    pub(super) fn excuses(&self) -> Excuses {
+    /// The steps by the numbers in their receipts. Those that the run has added are known once the load has ended.
+    pub(super) fn steps(&self) -> Vec<nemesis::Step<nemesis::AnyFault>> {
         let notes = self.notes.lock();
         let steps = notes.adapted.as_ref().map_or(&self.plan.schedule.steps, |adapted| &adapted.steps);
-        Excuses::new(&self.plan.scenario, steps).with_returns(&notes.returns)
+        steps.iter().chain(&notes.retries).cloned().collect()
+    }
+
+    pub(super) fn excuses(&self) -> Excuses {
+        Excuses::new(&self.plan.scenario, &self.steps()).with_returns(&self.notes.lock().returns)
     }
 
     /// The notes so far, without secrets.

@@ -49,7 +49,7 @@ pub(super) fn connect(nemesis: Nemesis, trial: &Trial) -> Nemesis {
     trial.tripwire.iter().cloned().fold(nemesis, Nemesis::with_tripwire)
 }
 
-pub(super) struct LogFiles(pub(super) BTreeMap<NodeName, PathBuf>);
+struct LogFiles(BTreeMap<NodeName, PathBuf>);
 
 impl Logs for LogFiles {
     fn follow(&self, node: &NodeName, pattern: &str) -> Result<LogFollower, String> {

@@ -18,8 +18,8 @@ pub(crate) struct Pacing {
     pub(crate) awaits_start: bool,
     /// The least load without faults after each round. Up to two seconds of it also precede the first.
     pub(crate) quiet: Span,
-    /// How much longer than usual a trigger is waited for. Unless this is zero, the wait also outlasts the recovery.
-    pub(crate) patience: Span,
+    /// Whether the wait for a trigger outlasts the recovery from the round's other faults.
+    pub(crate) awaits_recovery: bool,
 }
 
 /// What a paced run did.

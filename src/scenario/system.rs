@@ -182,6 +182,11 @@ pub(crate) trait Definition: Any + Send + Sync {
         false
     }
 
+    /// Whether the test says so. That may be a mistake, so a failure beside another cluster still has to recur alone.
+    fn claims_to_share_nothing(&self) -> bool {
+        false
+    }
+
     /// The lock by which runs take turns, if all of them use one instance of it with the same keys.
     fn instance_lock(&self) -> Option<&tokio::sync::Mutex<()>> {
         None
@@ -295,6 +300,10 @@ pub struct Profile {
     pub(crate) declared_without_leader: bool,
     /// Whether Tribunal has no probe of its own for that either.
     pub(crate) lacks_leader_probe: bool,
+    /// Whether it is known that only a promotion replaces its leader.
+    pub(crate) never_elects: bool,
+    /// Whether its servers have no failover of their own, however they are deployed.
+    pub(crate) lacks_failover: bool,
     /// Whether the user's own file declares it.
     pub(crate) users_may_add_roles: bool,
     pub(crate) has_settled_probes: bool,
@@ -351,6 +360,8 @@ impl Profile {
             configures_nodes_by_env: false,
             declared_without_leader: false,
             lacks_leader_probe: false,
+            never_elects: false,
+            lacks_failover: false,
             users_may_add_roles: false,
             has_settled_probes: false,
             is_library: false,

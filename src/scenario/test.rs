@@ -69,6 +69,8 @@ pub(crate) struct Context {
     pub(crate) names_system: bool,
     /// Whether the user chose its `nemesis`.
     pub(crate) names_nemesis: bool,
+    /// Whether a search has chosen its partitions, and the user has not asked for any.
+    pub(crate) has_unasked_partitions: bool,
     /// Whether the number of its nodes was chosen.
     pub(crate) names_nodes: bool,
     /// Whether a run has found that its system takes only small keys. Later runs need not find that out again.

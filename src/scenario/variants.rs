@@ -96,6 +96,13 @@ impl Test {
             && self.registry().faults.own().next().is_none()
     }
 
+    /// Whether several of its clusters may run at once although `--jobs` does not ask for that.
+    pub(crate) fn allows_several_clusters(&self) -> bool {
+        let is_local = matches!(self.cluster.on, Environment::Process | Environment::Netns);
+        self.shares_nothing()
+            || is_local && self.system.definition().claims_to_share_nothing() && self.shares_nodes().is_none()
+    }
+
     /// Whether it is valid, and none of its keys is without effect.
     pub(crate) fn is_runnable(&self) -> bool {
         let of_load = |key: &str| key.starts_with("workload.") || key.starts_with("load.");

@@ -17,6 +17,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 const LEAD: Duration = Duration::from_secs(2);
 const GAP: Duration = Duration::from_secs(3);
 const TAIL: Duration = Duration::from_secs(3);
+/// How long before its state a crash point is armed.
+const ARMING: Duration = Duration::from_millis(50);
 /// The length of a compact test without faults.
 const CALM: Duration = Duration::from_secs(6);
 
@@ -175,7 +177,7 @@ impl Original {
         for kept in &c.steps {
             let step = &self.steps[kept.index];
             // Without its trigger, a step begins when that fired.
-            let begins = if kept.untriggered { step.start().0 } else { step.at.0 };
+            let begins = if kept.untriggered { step.start().0 } else { self.armed_at(kept, c) };
             if c.recorded.is_none() {
                 cut += begins.saturating_sub(over + if plan.steps.is_empty() { LEAD } else { GAP });
             }
@@ -214,6 +216,20 @@ impl Original {
             true => failover.max(TAIL),
             false => seen.map_or(TAIL, |seen| seen.saturating_sub(over).min(failover).max(TAIL)),
         }
+    }
+
+    /// When a step is due in the original's time. A crash point that was armed after other crashes has to be armed before
+    /// its state begins, once those are left out.
+    fn armed_at(&self, kept: &Kept, c: &Candidate) -> Duration {
+        let (state, at) = (self.suspects().state_of(kept.index), self.steps[kept.index].at.0);
+        let mut earlier = c.indexes();
+        earlier.retain(|index| *index < kept.index && Some(index) >= state.first());
+        let begins = |step: &Executed| {
+            if step.planned.kind().built_in().is_some() { step.end() } else { step.start() }
+        };
+        let is_first = c.recorded.is_none() && earlier.iter().all(|index| state.contains(index));
+        let armed = earlier.iter().map(|index| begins(&self.steps[*index]).0).max().filter(|_| is_first);
+        armed.map_or(at, |armed| at.min(armed.saturating_sub(ARMING)))
     }
 
     /// The time by which a crash point of a recovery must be armed: before the node starts, however soon

@@ -64,7 +64,8 @@ pub(super) fn confirm(trials: &mut Trials<'_>, test: &Test) -> Confirmation {
             true => (Waits::Short, Duration::ZERO, "replaying"),
             false => (Waits::Full, further_wait(trials), "confirming"),
         };
-        let options = RunOptions { waits, ..RunOptions::default() };
+        let options =
+            RunOptions { waits, ends_at_divergence: trials.seeks_divergence(), ..RunOptions::default() };
         let seeded = trials.fits(&test, reserve).then(|| trials.seeded(&test, None));
         let Some((run, _)) = seeded.and_then(|test| trials.run(&test, &options, why)) else {
             all.is_cut_short = true;

@@ -2,7 +2,7 @@
 
 use super::{
     candidate::{Candidate, Kept},
-    suspects::Suspects,
+    suspects::{Suspects, call_of},
 };
 use crate::{
     campaign::{RunSummary, Sighting},
@@ -11,7 +11,7 @@ use crate::{
 };
 use nemesis::{LinkShape, NodeName, Span};
 use parking_lot::Mutex;
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// A candidate and its test, if it can be run.
 type LaidOut = (Candidate, Option<Arc<Test>>);
@@ -25,6 +25,8 @@ pub(crate) struct Original {
     pub(super) waits: Waits,
     /// Whether a search goes on afterwards, with the time that is left.
     pub(crate) shares_budget: bool,
+    /// Whether somebody waits for the result, and prefers a good file soon to the smallest one.
+    pub(crate) is_urgent: bool,
     pub(super) links: LinkShape,
     pub(super) one_at_a_time: bool,
     pub(super) leaders: Vec<(Span, NodeName)>,
@@ -50,6 +52,7 @@ impl Original {
             steps: run.executed.clone().ok_or("the run does not have its executed plan")?,
             sighting: sighting.clone(),
             shares_budget: false,
+            is_urgent: false,
             waits: match run.settling {
                 Settling { given_up: Some(_), .. } if sighting.symptom.may_be_late() => Waits::Short,
                 Settling { skipped_duplicates: true, .. } => Waits::ForLosses,
@@ -123,11 +126,27 @@ impl Original {
             return [4, 12].map(|count| of(0..count)).to_vec();
         }
         let longer = Candidate { stretch: 2, ..of(0..1) };
-        // A smaller test of a real cluster is less likely to fail, so it is tried only once this one has.
+        let in_state = ranked.first().map(|prime| self.in_its_state(*prime)).unwrap_or_default().into_iter();
+        // Any other small test of a real cluster is less likely to fail, so it is tried only once one of these has.
         if self.test.has_replicas() && self.test.cluster.on != Environment::Sim {
-            return vec![self.pattern()];
+            return in_state.chain([self.pattern()]).collect();
         }
-        vec![of(0..0), of(0..1), self.pattern(), of(1..2), of(0..2), longer, of(2..3), of(0..4)]
+        let first = [of(0..0)].into_iter().chain(in_state.take(1));
+        first.chain([of(0..1), self.pattern(), of(1..2), of(0..2), longer, of(2..3), of(0..4)]).collect()
+    }
+
+    /// A fault at a crash point with only the steps that lead to its state. Crashes follow each other so closely that the
+    /// damage of one may show only after the next, so the same follows for the first crash in that state, and for all.
+    fn in_its_state(&self, index: usize) -> Vec<Candidate> {
+        let (suspects, state) = (self.suspects(), self.suspects().state_of(index));
+        let mut crashes = suspects.with_earlier_crashes([index]);
+        crashes.retain(|it| !state.contains(it) && (*it == index || Some(it) > state.first()));
+        let with = |crashes: &[usize]| {
+            let steps = BTreeSet::from_iter(state.iter().chain(crashes).copied());
+            Candidate { by_name: true, ..self.only(steps) }
+        };
+        let all = [with(&[index]), with(&crashes[..1]), with(&crashes)];
+        call_of(&self.steps[index].planned).map(|_| all.into()).unwrap_or_default()
     }
 
     /// The faults around the anomaly, as a whole that can be repeated.

@@ -38,6 +38,11 @@ const REPEAT_FOR: [Duration; 3] =
     [Duration::from_secs(30), Duration::from_secs(60), Duration::from_secs(180)];
 /// A candidate is reliable if it fails so many times in a row, or two more times after one miss.
 const STREAK: u32 = 3;
+/// An urgent search ends after this time, or so many runs of its best test, once that has few faults. It then only
+/// sees to it that the test fails reliably.
+const URGENT: Duration = Duration::from_secs(45);
+const URGENT_RUNS: u32 = 5;
+const FEW_FAULTS: usize = 3;
 /// No fault is shortened below this.
 const SHORTEST: Duration = Duration::from_millis(250);
 
@@ -141,6 +146,14 @@ impl Search<'_> {
         wait + (each * batches.saturating_sub(1) + each.max(estimate)).min((self.budget - wait) / 3)
     }
 
+    /// The time that an attempt at a smaller test has to leave.
+    fn reserve_of_reduction(&mut self) -> Duration {
+        let best = self.best();
+        let is_small = self.original.is_urgent && !self.accepted.is_empty() && best.steps.len() <= FEW_FAULTS;
+        let spare = self.budget.saturating_sub(URGENT.max(URGENT_RUNS * self.estimate(&best)));
+        self.reserve().max(if is_small { spare } else { Duration::ZERO })
+    }
+
     /// Makes a candidate that has failed the best, less the steps that its latest failure did without.
     fn accept(&mut self, c: &Candidate) {
         let Some(run) = self.trials.tally(c).and_then(|tally| tally.last.clone()) else { return };
@@ -177,7 +190,7 @@ impl Search<'_> {
     }
 
     fn attempt(&mut self, c: Candidate, patience: u32) -> bool {
-        let reserve = self.reserve();
+        let reserve = self.reserve_of_reduction();
         self.attempt_leaving(c, patience, reserve)
     }
 
@@ -367,8 +380,11 @@ impl Search<'_> {
     fn check(&mut self, c: &Candidate, misses: u32) -> Reliability {
         loop {
             let Rate { failures, runs } = self.trials.tally(c).map(|tally| tally.checked).unwrap_or_default();
-            let (missing, reserve) =
-                ((STREAK + 2 * (runs - failures)).saturating_sub(failures), self.reserve());
+            let (missing, reserve) = (
+                (STREAK - u32::from(self.original.is_urgent) + 2 * (runs - failures))
+                    .saturating_sub(failures),
+                self.reserve(),
+            );
             if missing == 0 {
                 return Reliability::Reliable;
             } else if runs - failures > misses {
@@ -493,7 +509,7 @@ impl Search<'_> {
                 let rounded = Duration::from_millis((lasts / divisor).as_millis() as u64 / 50 * 50);
                 let c = c.changing(at, |step| step.lasts = rounded.max(SHORTEST));
                 if self.counts(&c) == (0, 0) {
-                    let reserve = self.reserve() + self.estimate(&c) * STREAK;
+                    let reserve = self.reserve_of_reduction() + self.estimate(&c) * STREAK;
                     self.trials.sample(&c, 1, reserve, Purpose::Trying);
                 }
                 if matches!(self.counts(&c), (1.., 0)) {

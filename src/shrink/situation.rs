@@ -82,6 +82,15 @@ impl Original {
             in_rounds(&pattern, true, 6, false),
             in_rounds(&pattern, by_name, 12, false),
         ];
+        // Faults follow each other closely, so an episode may have several that have nothing to do with each other.
+        let prime = Vec::from_iter(
+            self.suspects().prime().into_iter().flat_map(|it| self.suspects().overlapping(it)),
+        );
+        if (1..=pattern.steps.len() / 2).contains(&prime.len())
+            && prime.iter().all(|index| self.is_repeatable(*index))
+        {
+            all.insert(0, in_rounds(&self.only(prime), by_name, 4, false));
+        }
         // A run ends at its anomaly, so its last episode may be only the beginning of a round.
         let earlier = self.suspects().earlier_episode();
         if earlier.len() > 2 * pattern.steps.len() && earlier.iter().all(|index| self.is_repeatable(*index)) {

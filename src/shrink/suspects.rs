@@ -13,6 +13,8 @@ use std::{cmp::Reverse, time::Duration};
 const SLACK: Duration = Duration::from_millis(250);
 /// Faults with no more time than this between them belong to one episode.
 const CLOSE: Duration = Duration::from_millis(500);
+/// How long a state such as a catch-up is taken to outlast the fault that has caused it.
+const STATE: Duration = Duration::from_secs(6);
 /// How long after its start a node is taken to be recovering.
 const RECOVERY: Duration = Duration::from_secs(3);
 
@@ -137,6 +139,35 @@ impl<'a> Suspects<'a> {
         matches!(waiting.planned.trigger(), Some(Trigger::Call(_) | Trigger::Log { .. }))
             && !timed.planned.is_triggered()
             && [timed.start(), timed.end()].iter().any(|time| armed.contains(&time.0))
+    }
+
+    /// The timed steps that had brought a node into the state in which it reached the crash point of a step: the last
+    /// fault with all that overlapped it, or else the last action.
+    pub(super) fn state_of(&self, index: usize) -> Vec<usize> {
+        let (step, all) = (&self.steps[index], || 0..self.steps.len());
+        let timed = || {
+            all().filter(|at| {
+                !self.steps[*at].planned.is_triggered() && self.steps[*at].start() <= step.start()
+            })
+        };
+        let recent = || {
+            timed().filter(|at| {
+                step.start().0 <= self.steps[*at].end().0 + STATE && call_of(&step.planned).is_some()
+            })
+        };
+        let is_action = |at: &usize| self.steps[*at].planned.kind().built_in().is_none();
+        let Some(last) = recent().filter(|at| !is_action(at)).max_by_key(|at| self.steps[*at].end()) else {
+            let is_there = |at: &usize| self.steps[*at].done.target() == step.done.target();
+            return Vec::from_iter(recent().max_by_key(|at| (is_there(at), self.steps[*at].start())));
+        };
+        let during = self.steps[last].start()..self.steps[last].end();
+        timed().filter(|at| *at == last || during.contains(&self.steps[*at].start())).collect()
+    }
+
+    /// The steps that were in force together with this one, and itself.
+    pub(super) fn overlapping(&self, index: usize) -> Vec<usize> {
+        let overlaps = |a: &Executed, b: &Executed| a.start() <= b.end() && b.start() <= a.end();
+        self.in_time().into_iter().filter(|at| overlaps(&self.steps[*at], &self.steps[index])).collect()
     }
 
     /// These steps and the crashes that their crash points may need, ascending.

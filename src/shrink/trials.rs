@@ -168,7 +168,10 @@ impl<'a> Trials<'a> {
             Purpose::Checking => "checking",
             Purpose::Settling => "settling",
         };
-        let options = RunOptions::of_search(self.original.waits);
+        let options = RunOptions {
+            ends_at_divergence: self.seeks_divergence(),
+            ..RunOptions::of_search(self.original.waits)
+        };
         let runs = run_jobs(batch.iter(), width, |(_, test)| self.run(test, &options, why), |_| true);
         self.out_of_time |= runs.iter().any(Option::is_none);
         let has_run = runs.iter().any(Option::is_some);
@@ -220,6 +223,10 @@ impl<'a> Trials<'a> {
     /// Whether its runs end at their first violation.
     pub(super) fn fails_fast(&self) -> bool {
         self.original.sighting.symptom.checker == claims::LINEARIZABLE
+    }
+
+    pub(super) fn seeks_divergence(&self) -> bool {
+        self.original.sighting.symptom.anomaly == "states-differ"
     }
 
     /// Whether a run of this test would leave `reserve`.

@@ -134,6 +134,7 @@ keys! {
     "tolerates" => tolerates,
     "error-statuses" => error_statuses,
     "max-damaged-nodes" => max_damaged_nodes,
+    "shares-nothing" => shares_nothing,
     "settings" => settings,
     "vary" => vary,
     "ports" => ports,
@@ -196,6 +197,9 @@ pub(crate) struct Declared {
     error_statuses: Option<Vec<u16>>,
     #[serde(rename = "max-damaged-nodes", skip_serializing_if = "is_one")]
     max_damaged_nodes: usize,
+    /// Whether its author says that it uses only the ports and directories that a run gives it.
+    #[serde(rename = "shares-nothing", skip_serializing_if = "std::ops::Not::not")]
+    shares_nothing: bool,
     /// Names of the author's own, for templates.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     settings: Settings,
@@ -320,6 +324,7 @@ impl Default for Declared {
             tolerates: None,
             error_statuses: None,
             max_damaged_nodes: 1,
+            shares_nothing: false,
             ports: vec!["main".to_owned()],
             start: Commands::None,
             env: BTreeMap::new(),

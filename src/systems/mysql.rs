@@ -114,6 +114,10 @@ impl Speaker for Mysql {
         Some(SQL)
     }
 
+    fn lacks_failover(&self) -> bool {
+        true
+    }
+
     fn shows_replicas(&self) -> bool {
         true
     }

@@ -199,6 +199,10 @@ impl Speaker for Postgres {
         sql::maintenance::on_each_table(at, &address, statement).await
     }
 
+    fn lacks_failover(&self) -> bool {
+        true
+    }
+
     fn promotion(&self) -> Option<&dyn Promoter> {
         Some(self)
     }

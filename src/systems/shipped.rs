@@ -97,6 +97,11 @@ pub(crate) trait Speaker: std::fmt::Debug + Send + Sync {
     /// The term of a node that claims to lead.
     async fn leads(&self, at: &Reached<'_>) -> Option<u64>;
 
+    /// Whether its replicas never replace their primary by themselves.
+    fn lacks_failover(&self) -> bool {
+        false
+    }
+
     /// How a node is told to lead, if it can be.
     fn promotion(&self) -> Option<&dyn Promoter> {
         None

@@ -19,7 +19,7 @@ use crate::{
     sim,
 };
 use hosts::{docker::compose::DATA_IS_ITS_OWN, kubernetes, machine, processes::NO_TWINS, trap};
-use nemesis::{Capability, Trigger};
+use nemesis::{AnyFault, AnyKind, Capability, Plan, Planned, Trigger};
 use sorted::Set;
 use std::{cell::RefCell, collections::BTreeMap, fmt::Write};
 
@@ -108,6 +108,25 @@ pub(crate) fn cluster_refusal(cluster: &ClusterSection, needs: &Set<Capability>)
     })
 }
 
+/// The fault that a plan cannot have beside its power failures, if those come from tracing the nodes instead of FUSE.
+pub(crate) fn conflict_with_tracing(plan: &Plan<AnyFault>) -> Option<AnyKind> {
+    use Capability::{Clock, Damage, Members, PowerFailure, Twin};
+    // These need to be the tracer themselves, or change the data from outside.
+    let conflicts = |fault: &&AnyFault| {
+        let needs = fault.built_in().map(nemesis::Fault::needs).unwrap_or_default();
+        [Clock, Damage, Members, Twin].iter().any(|it| needs.contains(it))
+            || fault.io_error().is_some()
+            || fault.trigger().is_some_and(Trigger::traps_reads)
+    };
+    plan.faults().find(conflicts).filter(|_| plan.needs().contains(&PowerFailure)).map(Planned::kind)
+}
+
+/// Why this machine cannot carry out the faults of a plan together, if so.
+pub(crate) fn conflict_refusal(plan: &Plan<AnyFault>) -> Option<String> {
+    let (kind, why) = (conflict_with_tracing(plan)?, machine::fuse().err()?);
+    Some(format!("a plan with both power failures and `{kind}` needs FUSE, which cannot be used here: {why}"))
+}
+
 /// Why no machine can carry out a test, if so.
 pub(crate) fn refusal_anywhere(on: Environment, needs: &Set<Capability>) -> Option<String> {
     needs.iter().find_map(|need| {
@@ -166,6 +185,9 @@ impl Here {
                 Capability::Twin | Capability::Members => trap::possible().into(),
                 Capability::Loss | Capability::Scramble => Answer::No(NO_PACKETS.to_owned()),
                 Capability::Cpu | Capability::Memory => limits(),
+                Capability::PowerFailure => {
+                    self.data(capability).or_else(|why| trap::possible_for_files().or(Err(why))).into()
+                }
                 _ => self.data(capability).into(),
             },
             Environment::Netns => match (self.tried("netns", machine::namespaces), capability) {

@@ -54,7 +54,7 @@ impl Run<'_> {
         let scrubber = store.scrubber();
         let fired = of_run.fired_points.clone().unwrap_or_default();
         let reads = plan.faults.triggers().any(nemesis::Trigger::traps_reads);
-        let tripwire = of_run.traps_files(plan).then(|| Arc::new(Tripwire::new(fired).with_reads(reads)));
+        let tripwire = plan.faults.traps_files().then(|| Arc::new(Tripwire::new(fired).with_reads(reads)));
         let kept = if let Some(standby) = standby { standby.take(plan, of_run).await? } else { None };
         let standby = standby.filter(|standby| standby.is_eligible(plan, of_run));
         let (cluster, tenancy) = match (kept, standby) {

@@ -129,7 +129,7 @@ impl Standby {
             && !test.samples_replicas()
             && test.check_command().is_none()
             && plan.faults.needs().iter().all(|need| capabilities(test).contains(need))
-            && !options.traps_files(plan)
+            && !plan.faults.traps_files()
             && plan.faults.custom().next().is_none()
             && plan.faults.restarts().all(|restart| restart.set.is_empty())
     }

@@ -84,6 +84,12 @@ pub(crate) fn one_of<T: Clone>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
 pub(crate) fn draw(seed: u64, on: Environment) -> Test {
     let able = (on != Environment::Sim).then(|| doctor::abilities(on));
     let can = |plan: &Plan| match &able {
+        // Without FUSE, a power failure cannot be combined with some of the other faults.
+        Some(able)
+            if plan.needs().contains(&Capability::PowerFailure) && !able.contains(&Capability::Disk) =>
+        {
+            false
+        }
         Some(able) => plan.needs().is_subset(able),
         None => sim::unsimulated(plan).is_none(),
     };

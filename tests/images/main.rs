@@ -3,6 +3,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 mod journal;
+mod live;
 mod reports;
 
 use common::{can, processes_in, run};
@@ -220,6 +221,17 @@ fn an_ignored_short_write_is_found_and_its_live_test_fails_too() {
     let results = place
         .json("run engine.yaml --set mode=ignores-count --nemesis plan.yaml --time-limit 4s --keys 24", 1);
     assert_eq!(results["faults"][0]["effect"]["seen"], true, "{results}");
+}
+
+#[test]
+fn read_errors_are_checked_although_the_client_program_is_slow_to_start() {
+    let Some(place) = Workplace::new() else { return };
+    let test = fs::read_to_string(place.path("store.yaml")).unwrap();
+    let test = format!("{}  client: [python3, slow_client.py]", test.split_once("  read:").unwrap().0);
+    fs::write(place.path("store.yaml"), test).unwrap();
+    let campaign =
+        place.json("explore store.yaml --phases io-errors --faults read-error,kill --seed 1 --budget 2m", 0);
+    assert_ne!(campaign["io_errors"]["points"][0]["valid"].as_u64().unwrap(), 0, "{campaign}");
 }
 
 mod nightly {

@@ -16,6 +16,11 @@ if mode == "absolute-path":
     if not os.path.exists(f"{directory}/home"):
         os.symlink(directory, f"{directory}/home")
     directory = os.readlink(f"{directory}/home")
+if mode == "linked-directory":
+    os.makedirs("elsewhere", exist_ok=True)
+    if not os.path.exists(f"{directory}/wal"):
+        os.symlink(os.path.abspath("elsewhere"), f"{directory}/wal")
+    directory += "/wal"
 if mode == "slow-set-up":
     if not os.path.exists(f"{directory}/made"):
         os.mkdir(f"{directory}/made")
@@ -23,6 +28,8 @@ if mode == "slow-set-up":
     open(f"{directory}/made/settings").close()
 path = {"outside": f"{directory}.outside.log", "shared": "outside.log"}.get(mode, f"{directory}/log")
 log = os.open(path, os.O_RDWR | os.O_CREAT | (os.O_DSYNC if mode == "dsync" else 0))
+if mode == "linked-file" and not os.path.exists("backup"):
+    os.link(path, "backup")
 if mode == "no-sync":
     # A mapping that is gone does not hide later writes.
     os.ftruncate(log, os.fstat(log).st_size or 1)
@@ -62,6 +69,10 @@ def append(record):
         mapping.flush()
     elif mode not in ("dsync", "no-sync", "absolute-path"):
         os.fsync(log)
+    if mode == "moved-in":
+        with open("spool", "w") as spool:
+            spool.write(str(end))
+        os.rename("spool", f"{directory}/{end}")
     if mode in ("outside", "shared"):
         with open(f"{directory}/note", "w") as note:
             note.write(str(end))

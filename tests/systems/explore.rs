@@ -97,6 +97,24 @@ mod nightly {
     use super::*;
 
     #[test]
+    fn the_gate_of_the_readme_passes_the_starter() {
+        let Some(directory) = example() else { return };
+        assert_eq!(run(tribunal(directory.path()).args(["init", "http"])).0, 0);
+        let campaign = json(directory.path(), "explore tribunal.yaml --budget 5m --fail-fast", 0);
+        assert!(campaign["faults"]["torn-write"]["took_effect"].as_u64() > Some(0), "{campaign}");
+    }
+
+    #[test]
+    fn the_fix_survives_every_io_error() {
+        let Some(directory) = example() else { return };
+        json(
+            directory.path(),
+            "explore test.yaml --set fixed=true --phases io-errors --budget 5m --seed 1",
+            0,
+        );
+    }
+
+    #[test]
     fn the_fix_passes() {
         let Some(directory) = example() else { return };
         let campaign =

@@ -10,14 +10,14 @@ use std::{fs, path::Path};
 const DISK_ERROR: &str =
     "{\"steps\":[{\"at\":2s,\"for\":300ms,\"do\":{\"fault\":disk-error,\"target\":n1}}]}";
 
-fn directory() -> Option<tempfile::TempDir> {
+pub(super) fn directory() -> Option<tempfile::TempDir> {
     let directory = can("python3").then(|| tempfile::tempdir().unwrap())?;
     fs::write(directory.path().join("replica.py"), include_str!("replica.py")).unwrap();
     fs::write(directory.path().join("test.yaml"), include_str!("replica.yaml")).unwrap();
     Some(directory)
 }
 
-fn has_fuse() -> bool {
+pub(super) fn has_fuse() -> bool {
     crate::common::can("FUSE", hosts::machine::fuse())
 }
 

@@ -1,7 +1,8 @@
 """A store at n1, to which other nodes forward: python3 replica.py ADDRESS STORE DIRECTORY BUG
 
 BUG says what a node does when the store does not answer (`abort`, `exit`, `deadlock`, or `deadlock-once`,
-which needs the file `armed`), or when its disk fails (`abort-on-error`, `hang-on-error`).
+which needs the file `armed`), or when its disk fails (`abort-on-error`, `hang-on-error`). With `second-start`,
+writes hang at the other nodes from their second start to their third.
 """
 import os
 import resource
@@ -21,6 +22,11 @@ with open(f"{DIRECTORY}/log", "rb") as file:
 is_armed = BUG == "deadlock-once" and ADDRESS != STORE and os.path.exists("armed")
 if is_armed:
     os.remove("armed")
+if BUG == "second-start" and ADDRESS != STORE:
+    with open("starts", "a") as starts:
+        if starts.tell() == 1:
+            broken.set()
+        starts.write(".")
 
 
 def store(key, value):

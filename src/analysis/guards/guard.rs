@@ -111,6 +111,11 @@ impl Guard {
         Guard { cause: Some(doubt.cause), outage: doubt.outage.is_some(), exited, ..plain }
     }
 
+    /// Whether it says that the majority stayed without service during one long fault.
+    pub(crate) fn is_missed_failover(&self) -> bool {
+        self.kind == GuardKind::NoSuccessDuringFaults && self.fault.is_some()
+    }
+
     pub(crate) fn of_fault(self, fault: AnyKind) -> Guard {
         Guard { fault: Some(fault), ..self }
     }

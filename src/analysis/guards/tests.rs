@@ -141,6 +141,73 @@ fn success_is_needed_before_during_and_after_faults() {
     assert_eq!(judge(&gap(20, 70), &no_majority, &["kill"]), "", "without a majority nothing need succeed");
 }
 
+#[test]
+fn a_request_from_before_a_long_fault_shows_no_service_during_it() {
+    let mut ops: Vec<_> = busy().into_iter().filter(|o| o.3 < 20 || o.2 > 70 || o.1 == 'w').collect();
+    ops.push((2, 'r', 19, 21));
+    let record = with(fault(FaultKind::Kill, 20, 70, true));
+    assert!(judge(&ops, &record, &["kill"]).contains("no read succeeded during the 5.0 s"));
+}
+
+#[test]
+fn a_node_without_a_majority_does_not_serve_in_place_of_one() {
+    // n1 always serves. The other nodes are asked during the fault if `others` says with which outcome.
+    let reason = |kind: FaultKind, links: &str, others: Option<bool>| {
+        let mut ops = busy();
+        ops.extend((2..4).flat_map(|process| [(process, 'w', 2, 3), (process, 'r', 4, 5)]));
+        ops.extend(others.into_iter().flat_map(|_| [(2, 'w', 50, 51), (3, 'r', 50, 51)]));
+        let mut operations = history(&ops);
+        for o in &mut operations {
+            o.meta.node = Some(format!("n{}", o.process.max(1)).into());
+            if o.call == 50 * UNIT && o.process > 1 && others == Some(false) {
+                o.outcome = OpOutcome::Fail;
+            }
+        }
+        let links = links.split(' ').map(str::to_owned).collect();
+        let leaders = vec![crate::runner::record::Leader { since_ns: 0, node: "n1".into() }];
+        let record = Record { leaders, ..with(Receipt { links, ..fault(kind, 20, 70, true) }) };
+        guards(&evidence(&operations, &record, &Schedule::default())).reason.unwrap_or_default()
+    };
+    let isolation = "n1→n2 n1→n3 n2→n1 n3→n1";
+    for links in [isolation, "n1→n2 n1→n3", "n2→n1 n3→n1"] {
+        let why = reason(FaultKind::Partition, links, Some(false));
+        assert!(why.contains("no write succeeded during the 5.0 s") && why.contains("except at n1"), "{why}");
+        assert_eq!(reason(FaultKind::Partition, links, Some(true)), "");
+        assert_eq!(reason(FaultKind::Partition, links, None), "", "nobody asked the majority");
+    }
+    for links in ["n1→n2 n2→n1", "n1→n2 clients→n1", "n2→n1 n2→n3"] {
+        assert_eq!(reason(FaultKind::Partition, links, Some(false)), "", "n1 has a majority despite {links}");
+    }
+    assert_eq!(reason(FaultKind::Slow, isolation, Some(false)), "");
+}
+
+#[test]
+fn each_long_loss_of_a_minority_needs_service_of_its_own() {
+    use FaultKind::{Kill, Partition, Pause, Slow};
+    // Reads fail from 20 to 75.
+    let mut operations = history(&busy());
+    let is_lost = |o: &&mut Operation| o.op.f() == "read" && (20 * UNIT..75 * UNIT).contains(&o.call);
+    operations.iter_mut().filter(is_lost).for_each(|o| o.outcome = OpOutcome::Fail);
+    let is_unserved = |faults: &[Receipt]| {
+        let record = Record { faults: faults.to_vec(), ..Record::default() };
+        long_faults::unserved_fault(&evidence(&operations, &record, &Schedule::default())).is_some()
+    };
+    let kill = fault(Kill, 20, 72, true);
+    assert!(is_unserved(&[fault(Slow, 5, 25, true), kill.clone()]), "the reads under `slow` do not count");
+    assert!(is_unserved(&[kill.clone(), fault(Pause, 75, 140, true)]), "nor do those under a later fault");
+    assert!(!is_unserved(&[fault(Kill, 20, 90, true)]), "it served in the end");
+    assert!(!is_unserved(&[fault(Kill, 35, 72, true)]), "it is too short");
+    assert!(!is_unserved(&[fault(Slow, 20, 72, true)]), "no node is lost");
+    let cut = |links: &str| Receipt {
+        links: links.split(' ').map(str::to_owned).collect(),
+        ..fault(Partition, 20, 72, true)
+    };
+    assert!(is_unserved(&[cut("n1→n2 n1→n3 n2→n1 n3→n1")]));
+    assert!(!is_unserved(&[cut("n2→n1 n3→n1")]), "n1 can still send heartbeats");
+    assert!(!is_unserved(&[kill.clone(), fault(Pause, 45, 50, true)]), "another failover may have begun");
+    assert!(!is_unserved(&[Receipt { majority: false, ..fault(Pause, 5, 30, true) }, kill]));
+}
+
 /// A lease may outlast each of them.
 #[test]
 fn short_faults_are_not_added_up() {

@@ -20,6 +20,7 @@ nemesis:
 
 system:
   name: my-service
+  shares-nothing: true              # explore runs several clusters at once; delete this if your service fixes a port or a path
   ports: [peer, main]               # clients use the last
   # The starter service is a node of Tribunal's own key-value store. Replace it with your service,
   # which must stay in the foreground. node.data is a directory that survives restarts.

@@ -7,6 +7,7 @@ nemesis:
 
 system:
   name: my-service
+  shares-nothing: true              # explore runs several clusters at once; delete this if your service fixes a port or a path
   # Replace this with your service. It must stay in the foreground and listen on node.main
   # (HOST:PORT). node.data is a directory that survives restarts.
   start: [python3, starter_service.py, "{{ node.main }}", "{{ node.data }}"]

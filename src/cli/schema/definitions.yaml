@@ -198,6 +198,9 @@ declared:
     allow-side-effects:
       description: Whether the test may write to your servers even if that could affect their other data.
       type: boolean
+    shares-nothing:
+      description: Whether it uses only the ports and directories that a run gives it, so that `explore` may run several clusters at once.
+      type: boolean
     max-damaged-nodes:
       description: How many nodes may lose or corrupt their data in one run.
       type: integer

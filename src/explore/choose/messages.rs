@@ -30,7 +30,7 @@ struct Sweep {
     fault: Fault,
     /// Whether it leaves out the requests that change nothing.
     only_writes: bool,
-    /// Whether it runs before all other phases. These are quick, or find the most.
+    /// Whether it comes first in the table. These are quick, or find the most.
     is_early: bool,
 }
 
@@ -120,8 +120,6 @@ impl Sweep {
 /// The sweeps from which the next one is taken.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Among<'a> {
-    /// The early ones that have not begun.
-    First,
     /// The early ones, until they have been through the regular points with each sort of ending.
     Early,
     Kind(&'a str),
@@ -139,7 +137,7 @@ struct Tally {
 }
 
 impl Tally {
-    /// Whether an untried fault comes before the other phases. A second status seldom shows more than the first.
+    /// Whether an untried fault comes first in the table. A second status seldom shows more than the first.
     fn is_urgent(&self, ending: Option<Ending>) -> bool {
         let is_known = |ending| self.endings.iter().any(|(other, times)| *times > 0 && other.is_like(ending));
         self.is_regular && !ending.is_some_and(is_known)
@@ -223,7 +221,6 @@ impl Messages {
                 && self.points.values().any(|it| it.fired.contains_key(SWEEPS[at].kind().name()))
         };
         open.retain(|(at, wanted)| match among {
-            Among::First => SWEEPS[*at].is_early && !has_begun(*at),
             Among::Early => {
                 SWEEPS[*at].is_early
                     && (!has_begun(*at)
@@ -240,6 +237,14 @@ impl Messages {
         self.started.insert(at);
         self.running.insert(at, wanted);
         Some((at, experiment))
+    }
+
+    /// About the load that the sweeps of this shard still need.
+    pub(super) fn remaining(&self, terrain: &Terrain<'_>, shard: (usize, usize)) -> Span {
+        let load = |(at, wanted): (usize, BTreeSet<Target>)| {
+            LEAD + TAIL + SWEEPS[at].times(terrain).1 * wanted.len() as u64
+        };
+        Span::ms(self.open(terrain, shard).into_iter().map(load).sum())
     }
 
     /// Makes a goal of each point that a sweep has left.

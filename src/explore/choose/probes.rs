@@ -1,18 +1,23 @@
 //! The fixed list of runs with one kind of fault each, the most revealing first. Pure.
 
-use super::terrain::{Experiment, LEAD, Rounds, Terrain, Victim, fault, step};
+use super::{
+    swarm::takes_large_values,
+    terrain::{Experiment, LEAD, Rounds, Terrain, Victim, fault, step},
+};
 use crate::{
-    scenario::faults::removes_leader,
+    scenario::{Test, faults::removes_leader},
     trial::swarm::{MIXES, retry},
 };
-use nemesis::{AnyFault, AnyKind, FaultKind, Shape};
+use nemesis::{AnyFault, AnyKind, FaultKind, Link, Shape};
 use serde_json::{Value as Json, json};
 
-/// The length of the probe of crash points, in milliseconds.
-const CRASH_POINTS: u64 = 25_000;
-/// That of a probe that repeats its fault, and the most faults that it has then.
-const LENGTH: u64 = 9_000;
+/// The length of a probe that repeats its fault, in milliseconds, and the most faults that it has then.
+const LENGTH: u64 = 6_000;
 const MOST_FAULTS: usize = 12;
+/// The most clients that a probe adds up to.
+const CROWD: u32 = 24;
+/// The same during a failover: for each node that takes requests, and in all.
+const FAILOVER_CLIENTS: (u32, u32) = (32, 96);
 
 pub(super) struct Probe {
     pub(super) name: String,
@@ -32,6 +37,10 @@ pub(super) enum Load {
     Lasting,
     Reads,
     Retries,
+    /// So many clients that a node which does not answer still gets new requests.
+    Crowded,
+    /// So many clients that a deposed leader still gets new requests when its successor has taken writes.
+    Failover,
     /// As many writes as the system takes.
     Flood,
 }
@@ -42,32 +51,23 @@ enum Times {
     Short,
     /// Repeatedly, for a moment.
     Brief,
+    /// Repeatedly, all of its faults in quick succession.
+    Bursts,
     /// Once, for longer than `failover`.
     Long,
     /// Once on each target, for the time of an election or for longer than `failover`.
-    InTurn {
-        is_long: bool,
-    },
-    Once,
+    InTurn { is_long: bool },
+    /// For so many milliseconds.
+    Once(u64),
     /// As an action is: on random nodes, soon after the last has ended.
     BackToBack,
     /// The fault's `link` applies to all links throughout.
     Throughout,
-    CrashPoints,
-}
-
-/// Crashes at the points that have fired least, if that is possible.
-pub(super) fn crash_points(terrain: &Terrain<'_>, name: &str) -> Option<Probe> {
-    let repertoire = &terrain.subject.repertoire;
-    let crash = if repertoire.has(FaultKind::Kill) { FaultKind::Kill } else { FaultKind::PowerFailure };
-    let faults = vec![json!({"fault": crash, "when": "crash-point"})];
-    let probe = Probe { name: name.to_owned(), load: Load::Durable, faults, times: Times::CrashPoints };
-    repertoire.crash_points.then_some(probe)
 }
 
 /// The probes that suit a system. Some may turn out not to be possible here.
 pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
-    use FaultKind::{Kill, Partition, Pause, PowerFailure, Restart, Slow};
+    use FaultKind::{Kill, Partition, Pause, PowerFailure, Restart, Slow, TornWrite};
     let (repertoire, victims) = (&terrain.subject.repertoire, terrain.victims());
     let probe = |name: &str, load, times, faults| Probe { name: name.to_owned(), load, faults, times };
     let each = |kind: FaultKind, load, times| {
@@ -90,16 +90,32 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
         victims.iter().filter(|_| kind != Partition || terrain.is_cluster()).map(of).collect::<Vec<_>>()
     };
     let mut all = each(Partition, Load::Reads, Times::Short);
-    all.extend(each(Kill, Load::Durable, Times::Short));
-    if terrain.is_cluster() {
-        all.push(probe("kill all nodes", Load::Durable, Times::Brief, vec![fault(Kill, "all")]));
+    let (one, name) = if terrain.has_leader() { ("follower", "a follower") } else { ("one", "one node") };
+    if terrain.test.has_replicas() {
+        // The others live on, and remember what it has acknowledged.
+        all.push(probe(
+            &format!("power failure of {name}"),
+            Load::Durable,
+            Times::Brief,
+            vec![fault(PowerFailure, one)],
+        ));
     }
+    all.push(probe(
+        "torn writes",
+        Load::Durable,
+        Times::Brief,
+        [one, "all"].map(|it| fault(TornWrite, it)).into(),
+    ));
+    all.extend(each(Kill, Load::Durable, Times::Short));
     all.push(probe(
         "power failure of all nodes",
         Load::Durable,
         Times::Brief,
         vec![fault(PowerFailure, "all")],
     ));
+    if terrain.is_cluster() {
+        all.push(probe("kill all nodes", Load::Durable, Times::Brief, vec![fault(Kill, "all")]));
+    }
     all.extend(each(Pause, Load::Retries, Times::Short));
     if terrain.test.has_replicas() {
         // A leader that can only send gets no acknowledgement for writes that its successor then commits.
@@ -107,12 +123,21 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
             if terrain.has_leader() { &["leader-deaf", "leader-mute"] } else { &["one-way"] };
         let faults = shapes.iter().map(|shape| json!({"fault": Partition, "shape": shape})).collect();
         all.push(probe("one-way partitions", Load::Durable, Times::Short, faults));
+        // Messages that were held up arrive together, and slow ones overtake the timers that wait for them.
+        all.push(probe(
+            "brief cuts towards one node",
+            Load::Crowded,
+            Times::Bursts,
+            cuts_towards_each(terrain),
+        ));
+        let slow = json!({"fault": Slow, "target": one, "link": {"delay": "200ms"}});
+        all.push(probe(&format!("slow links of {name}"), Load::Usual, Times::Once(5_000), vec![slow]));
     }
-    let probed = [Kill, Partition, Pause, PowerFailure, Restart, Slow].map(AnyKind::from);
+    let probed = [Kill, Partition, Pause, PowerFailure, Restart, Slow, TornWrite].map(AnyKind::from);
     for kind in repertoire.kinds.iter().filter(|kind| !probed.contains(kind)) {
         let once = kind.built_in().is_some_and(|kind| kind.damages() || kind == FaultKind::Promote);
         let (load, times) = match () {
-            () if once => (Load::Durable, Times::Once),
+            () if once => (Load::Durable, Times::Once(3_000)),
             () if repertoire.is_action(kind) => (Load::Lasting, Times::BackToBack),
             () => (Load::Usual, Times::Short),
         };
@@ -139,12 +164,22 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
             vec![terrain.isolate("follower")],
         ));
     }
-    let at = if terrain.is_cluster() { all.len() } else { 0 };
-    all.splice(at..at, crash_points(terrain, "crash points"));
     let is_claimed = |fault: &Json| {
         fault["fault"].as_str().is_some_and(|kind| repertoire.kinds.contains(&kind.to_owned().into()))
     };
     all.retain(|probe| probe.faults.first().is_some_and(is_claimed));
+    all
+}
+
+/// For each replica, the partition that holds all that the others send to it.
+fn cuts_towards_each(terrain: &Terrain<'_>) -> Vec<Json> {
+    let mut all = Vec::new();
+    for group in terrain.test.node_groups().iter().filter(|group| group.len() > 1) {
+        for node in group.iter().rev() {
+            let links = group.iter().filter(|other| *other != node).map(|other| Link::new(other, node));
+            all.push(json!({"fault": FaultKind::Partition, "cut": Vec::from_iter(links)}));
+        }
+    }
     all
 }
 
@@ -156,7 +191,19 @@ impl Probe {
 
     /// Whether it crashes all nodes at once, so that no replica can make up for another.
     pub(super) fn crashes_all(&self) -> bool {
-        matches!(self.times, Times::Brief)
+        self.faults[0]["target"] == "all"
+    }
+
+    /// Its kind in the table. A fault that lasts a moment, a few seconds or longer than `failover` shows different bugs.
+    pub(super) fn table_kind(&self) -> String {
+        match self.times {
+            Times::Long | Times::InTurn { is_long: true } => "beyond failover".to_owned(),
+            _ if self.crashes_all() => "crash of all nodes".to_owned(),
+            Times::Brief | Times::Bursts => format!("brief {}", self.kind()),
+            // A graceful restart does less than a kill.
+            _ if self.kind() == FaultKind::Restart.name() => FaultKind::Kill.to_string(),
+            _ => self.kind().to_owned(),
+        }
     }
 
     pub(super) fn cuts_only_clients(&self) -> bool {
@@ -171,11 +218,17 @@ impl Probe {
     pub(super) fn experiment(&self, mut terrain: Terrain<'_>, most: u64) -> Option<Experiment> {
         self.load.shape(&mut terrain);
         if self.load == Load::Flood || matches!(self.times, Times::BackToBack) {
-            terrain.test = terrain.subject.age.applied(&terrain.test, || 0);
+            terrain.test = terrain.subject.age.preloaded(terrain.test);
         }
         let pace = terrain.pace;
         let repeats = matches!(self.times, Times::Short | Times::Brief);
         let needs_failover = self.removes_leader() && terrain.expects_failover();
+        if needs_failover
+            && repeats
+            && [FaultKind::Partition.name(), FaultKind::Pause.name()].contains(&self.kind())
+        {
+            Load::Failover.shape(&mut terrain);
+        }
         let lengths = match self.times {
             Times::Short if terrain.is_paced() && terrain.is_cluster() => {
                 vec![self.until_failover(&terrain).min(most).max(3_000), 1_000, 3_000, 300]
@@ -196,27 +249,40 @@ impl Probe {
                 };
                 return terrain.with_rounds(&self.name, &rounds, json!({"one-at-a-time": true}));
             }
-            Times::BackToBack => return terrain.with_repeated(&self.name, self.kind(), LENGTH),
+            Times::BackToBack => {
+                // Then the action meets pages that are being split or reused.
+                if takes_large_values(&terrain.test) {
+                    let enlarge = |test: &mut Test| test.workload.value_size = "1000".parse().ok();
+                    terrain.subject.vary(&mut terrain.test, &["workload.value-size"], enlarge);
+                }
+                return terrain.with_repeated(&self.name, &[self.kind().to_owned()], LENGTH * 3 / 2);
+            }
+            Times::Bursts => {
+                let burst = Vec::from_iter(
+                    (0..).step_by(160).zip(&self.faults).map(|(at, it)| (at, 120, it.clone())),
+                );
+                let scripts = vec![burst; if terrain.is_paced() { MOST_FAULTS } else { 4 }];
+                let rounds = Rounds { scripts, length: LENGTH * 4 / 3, least: 1, heals_early: false };
+                return terrain.with_rounds(&self.name, &rounds, json!({}));
+            }
             Times::Brief => vec![200; 4],
             Times::Long if self.load == Load::Flood => vec![2 * pace.failover],
+            // Only a promotion replaces this leader, so the fault ends before anything has to be served without one.
+            Times::Long if self.removes_leader() && terrain.test.profile().never_elects => {
+                vec![pace.failover + 500]
+            }
             Times::Long => vec![pace.long()],
             // The nodes' roles may change for good, so there is no recovery to wait for.
-            Times::Once => {
-                let step = step(LEAD, 3_000, &self.faults[0]);
+            Times::Once(lasts) => {
+                let step = step(LEAD, lasts, &self.faults[0]);
                 return terrain.with_plan(
                     &self.name,
                     &json!({"steps": [step]}),
-                    LEAD + 4_000 + (pace.quiet + 500).max(2_250),
+                    LEAD + lasts * 4 / 3 + (pace.quiet + 500).max(2_250),
                 );
             }
             Times::Throughout => {
                 return terrain.with_plan(&self.name, &json!({"links": self.faults[0]["link"]}), 8_000);
-            }
-            Times::CrashPoints => {
-                let (_, shipped) = nemesis::all_plans().find(|(name, _)| *name == "crash-points")?;
-                let mut plan: Json = serde_yaml::from_str(shipped).ok()?;
-                plan["lanes"][0]["faults"] = json!(self.faults);
-                return terrain.with_plan(&self.name, &plan, most.clamp(10_000, CRASH_POINTS));
             }
         };
         let count = if repeats && terrain.is_paced() { MOST_FAULTS } else { lengths.len() };
@@ -277,13 +343,26 @@ impl Load {
                     retry(&mut test.load)
                 });
             }
+            // A system that needs a lower rate may fail most requests of many clients.
+            Load::Crowded | Load::Failover if test.load.rate < subject.test().load.rate => {}
+            // Without a rate, more clients would mean more load.
+            Load::Failover
+                if test.load.rate > 0.0 && test.has_own_nodes() && !test.profile().client_programs =>
+            {
+                let (each, all) = FAILOVER_CLIENTS;
+                let clients = all.min(each * test.client_nodes().len() as u32);
+                subject
+                    .vary(test, &["load.clients"], |test| test.load.clients = test.load.clients.max(clients));
+            }
+            Load::Crowded | Load::Failover => subject.vary(test, &["load.clients"], |test| {
+                test.load.clients = test.load.clients.max(CROWD.min(4 * test.load.clients));
+            }),
             Load::Flood => {
                 subject.vary(test, &["workload.mix"], |test| {
                     *test = test.without_operation("read").unwrap_or(test.clone())
                 });
-                // A system that needs a lower rate may fail most requests of many clients.
                 let is_slow = test.load.rate < subject.test().load.rate;
-                let clients = if is_slow { test.cluster.nodes } else { 24 };
+                let clients = if is_slow { test.cluster.nodes } else { CROWD };
                 subject.vary(test, &["load.clients"], |test| test.load.clients = clients);
                 subject
                     .vary(test, &["load.op-timeout"], |test| test.load.op_timeout = nemesis::Span::ms(5_000));

@@ -1,34 +1,32 @@
-//! Which live run comes next. Pure.
+//! What a campaign does next, and what it learns from each run. Pure.
 
+mod image_turns;
+mod listed;
 mod requirements;
+mod rows;
 
 use super::{
-    life_cycle::{LifeCycle, Task},
     messages::{Among, Messages},
     patterns::PATTERNS,
-    probes::{self, Load, Probe},
-    queue::{Entry, Points, Probes, State},
     rate,
     swarm::{self, TURNS},
+    table::Picked,
     terrain::{Experiment, Pace, Terrain},
 };
 use crate::{
     campaign::{Outcome, RunSummary},
     explore::{
-        conclude::{
-            evidence::Evidence,
-            excuses,
-            log::{self, Log},
-            outages,
-        },
+        conclude::{evidence::Evidence, excuses, log, outages},
         record::{Ledger, Note, OWN_PLAN, Observation, Requirement, findings::Findings},
         scope::{Phase, Settings, Subject},
     },
     runner::options::Waits,
     scenario::{Test, plan::stream},
-    sort::CompactSort,
     trial::swarm::one_of,
 };
+use image_turns::ImageWork;
+pub(crate) use image_turns::{Deadlines, ImageTurn};
+use listed::Entry;
 use nemesis::{FaultKind, FiredPoints, Span};
 use rand::{RngExt, seq::SliceRandom};
 use requirements::Attempts;
@@ -36,19 +34,21 @@ use std::{collections::VecDeque, time::Duration};
 
 /// How often a turn of the swarm is drawn before it is given up.
 const DRAWS: u32 = 8;
+/// How often a run is made to get a verdict.
+const TRIES: u32 = 2;
 /// The first so many workloads get most of the time.
 pub(crate) const MAIN: usize = 2;
-/// The first probes of a cluster: a partition, a kill, and a kill of all nodes.
-const CLASSIC_PROBES: usize = 3;
-const IMPOSSIBLE: &str = "it cannot be run on this cluster";
 
-/// About how long it takes to fire one more crash point.
-const PER_POINT: Duration = Duration::from_secs(4);
-
-/// Half of this budget is too little for the probes and the patterns.
-const SHORT_BUDGET: Duration = Duration::from_secs(15 * 60);
+/// What a worker is to do.
+pub(crate) enum Next {
+    Run(Box<Turn>),
+    /// The runs without faults of the workload at this position, which is needed for the first time.
+    Baseline(usize),
+    Images(ImageTurn),
+}
 
 /// An experiment that is due.
+#[derive(Clone)]
 pub(crate) struct Turn {
     pub(crate) phase: Phase,
     pub(crate) experiment: Experiment,
@@ -60,6 +60,12 @@ pub(crate) struct Turn {
 impl Turn {
     pub(crate) fn new(phase: Phase, experiment: Experiment) -> Turn {
         Turn { phase, experiment, origin: None, aim: None }
+    }
+}
+
+impl From<Turn> for Next {
+    fn from(turn: Turn) -> Next {
+        Next::Run(Box::new(turn))
     }
 }
 
@@ -81,18 +87,20 @@ impl TimeLeft {
 }
 
 /// What has to learn how a run ended.
+#[derive(Clone, Copy)]
 enum Origin {
-    /// The probe with this index.
-    Probe(usize),
+    /// The entry with this index.
+    Listed(usize),
     /// That sweep of the message points.
     Sweep(usize),
-    LifeCycle(Task),
 }
 
 /// What the runs without faults say about a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Health {
     Untested,
+    /// They are being made.
+    Pending,
     Passes,
     Fails,
     Inconclusive,
@@ -108,16 +116,15 @@ pub(crate) struct Scheduler<'a> {
     attempts: Attempts,
     /// How many have ended.
     runs: usize,
-    probes: Probes,
-    points: Points,
+    /// The probes and the dense runs of this shard.
+    entries: Vec<Entry>,
+    images: Vec<ImageWork>,
+    picked: Picked,
     /// Shared by all runs, so that each goes after the points that have fired least.
     fired_points: FiredPoints,
     /// The runs without a verdict that are made again before any other.
-    to_repeat: VecDeque<(Phase, Experiment)>,
+    to_repeat: VecDeque<Turn>,
     messages: Messages,
-    life_cycle: LifeCycle,
-    /// The load of the runs that were chosen so far: of all, and of the life cycle's.
-    loads: (Duration, Duration),
     /// Whether a cluster may serve several probes.
     reuses_clusters: bool,
     /// The turns that this shard has had, in all of its campaigns.
@@ -137,13 +144,12 @@ impl<'a> Scheduler<'a> {
             findings: Findings::default(),
             attempts: Attempts::default(),
             runs: 0,
-            probes: Probes::default(),
-            points: Points::default(),
+            entries: Vec::new(),
+            images: Vec::new(),
+            picked: Picked::default(),
             fired_points: FiredPoints::default(),
             to_repeat: VecDeque::new(),
             messages: Messages::default(),
-            life_cycle: LifeCycle::default(),
-            loads: Default::default(),
             reuses_clusters: true,
             swarm_turns: earlier.swarm_turns,
             is_swarm_over: false,
@@ -162,42 +168,6 @@ impl<'a> Scheduler<'a> {
         Terrain { subject: self.subject, test: test.clone(), pace: self.pace }
     }
 
-    /// Lists the probes, now that the baseline has shown whether the system has a leader.
-    pub(crate) fn plan_probes(&mut self, ledger: &mut Ledger) {
-        let (skip, step) = self.settings.shard;
-        self.probes.0 = probes::list(&self.terrain(self.subject.test()))
-            .into_iter()
-            .filter(|_| self.subject.runs(Phase::Probe))
-            .enumerate()
-            .skip(skip)
-            .step_by(step)
-            .map(|(position, probe)| {
-                let load = self.experiment_of(&probe, u64::MAX).map(|it| it.load()).unwrap_or_default();
-                Entry { position, probe, load, state: State::Pending, tries: 0 }
-            })
-            .collect();
-        if self.main_terrain().is_cluster() {
-            // Those that take no longer than the first keep their order, which is by how much they reveal.
-            let first = self.probes.0.first().map(|entry| entry.load).unwrap_or_default();
-            self.probes.0.compact_sort_by_key(|entry| entry.load.max(first));
-        }
-        for entry in &self.probes.0 {
-            let probe = Requirement::Probe(entry.probe.name.clone());
-            ledger.plan(probe.clone(), false, entry.load.0);
-            if entry.load.is_zero() {
-                ledger.note(Note::Waived(probe, IMPOSSIBLE));
-            }
-        }
-        self.skip_decided_probes(ledger);
-        let (subject, terrain) = (self.subject, self.main_terrain());
-        let is_worthwhile = subject.has_life_cycle()
-            || subject.phases.contains(&Phase::LifeCycle)
-            || terrain.test.has_replicas() && subject.repertoire.crash_points;
-        if subject.runs(Phase::LifeCycle) && terrain.is_paced() && is_worthwhile {
-            self.life_cycle = LifeCycle::plan(&terrain, self.settings.shard, ledger);
-        }
-    }
-
     /// Replaces a workload that fails without faults by one that does not. That failure may have ended runs before
     /// their faults could show another, so the failed probes and the swarm's turns are due again.
     pub(crate) fn replace_failing_workload(&mut self, at: usize, test: Test, ledger: &Ledger) {
@@ -206,79 +176,23 @@ impl<'a> Scheduler<'a> {
             if failed.purpose.phase == Phase::Swarm {
                 self.swarm_turns = ledger.earlier().swarm_turns;
             }
-            self.probes.reopen(&failed.purpose.what);
+            self.reopen(&failed.purpose.what);
         }
         self.workloads[at] = (test, Health::Passes);
     }
 
-    /// Counts the verdicts of earlier campaigns. Without a swarm, the probes start over once all have one.
-    fn skip_decided_probes(&mut self, ledger: &mut Ledger) {
-        let decided = &ledger.earlier().probes;
-        let is_open = |entry: &Entry| !entry.load.is_zero() && !decided.contains(&entry.probe.name);
-        if !self.subject.runs(Phase::Swarm) && !self.probes.0.iter().any(is_open) {
-            return ledger.note(Note::ProbesStartOver);
-        }
-        for entry in self.probes.0.iter_mut().filter(|entry| decided.contains(&entry.probe.name)) {
-            entry.state = State::Decided;
-        }
-    }
-
-    /// Whether the swarm has had a turn for each pattern, or will have no more.
-    pub(crate) fn has_tried_patterns(&self) -> bool {
-        self.swarm_turns >= TURNS as u64 || self.is_swarm_over || !self.subject.runs(Phase::Swarm)
-    }
-
-    pub(crate) fn has_probes(&self) -> bool {
-        self.probes.next().is_some()
-    }
-
-    /// The workload that suits a probe best.
-    fn workload_of(&self, probe: &Probe) -> &Test {
-        let preferred = match probe.load {
-            Load::Durable => "set",
-            Load::Flood => "watch",
-            _ => "",
-        };
-        let usable = self.usable();
-        let workload = usable.iter().find(|test| test.workload.name == preferred).or(usable.first());
-        workload.copied().unwrap_or(self.subject.test())
-    }
-
-    fn experiment_of(&self, probe: &Probe, most: u64) -> Option<Experiment> {
-        probe.experiment(self.terrain(self.workload_of(probe)), most)
-    }
-
-    /// The next of the listed probes that `is_wanted`.
-    fn probe(&mut self, left: TimeLeft, is_wanted: &dyn Fn(&Self, &Probe) -> bool) -> Option<Turn> {
-        while let Some(at) = self.probes.next_of(|probe| is_wanted(self, probe)) {
-            let Entry { position, probe, tries, .. } = &self.probes.0[at];
-            let role = format!("probe {position}{}", " again".repeat(*tries as usize));
-            let shares_cluster = self.reuses_clusters && *tries == 0;
-            match self.experiment_of(probe, left.ms() / 3) {
-                Some(mut experiment) if left.fits(experiment.load()) => {
-                    experiment.options.shares_cluster = shares_cluster;
-                    self.probes.0[at].state = State::Running;
-                    let turn = Turn::new(Phase::Probe, self.seeded(experiment, &role));
-                    return Some(Turn { origin: Some(Origin::Probe(at)), ..turn });
-                }
-                Some(_) => self.probes.0[at].state = State::OutOfTime,
-                None => self.probes.0[at].state = State::Inapplicable,
+    /// The workload at a position, once it has passed without faults. Until then, the error says what to do instead.
+    fn baselined(&mut self, at: usize) -> Result<Option<Test>, Option<Next>> {
+        let (test, health) = &mut self.workloads[at];
+        match *health {
+            Health::Untested => {
+                *health = Health::Pending;
+                Err(Some(Next::Baseline(at)))
             }
+            Health::Pending => Err(None),
+            Health::Passes => Ok(Some(test.clone())),
+            Health::Fails | Health::Inconclusive => Ok(None),
         }
-        None
-    }
-
-    /// A run that is after the crash points which were seen and have not fired.
-    fn unfired_points(&mut self, left: TimeLeft, ledger: &mut Ledger) -> Option<Turn> {
-        let probe = probes::crash_points(&self.terrain(self.subject.test()), "unfired crash points")?;
-        let mut experiment = self
-            .experiment_of(&probe, left.ms() / 2)
-            .filter(|it| self.subject.runs(Phase::Probe) && left.fits(it.load()))?;
-        let patience = self.points.next(&Log::of(ledger).crash_points)?;
-        experiment.options.fired_points = Some(self.fired_points.awaiting_unfired(patience));
-        ledger.plan(Requirement::Probe(probe.name), false, Duration::ZERO);
-        let role = format!("points {} {}", self.settings.shard.0, self.runs);
-        Some(Turn::new(Phase::Probe, self.seeded(experiment, &role)))
     }
 
     /// The main workload as it passes without faults.
@@ -309,8 +223,20 @@ impl<'a> Scheduler<'a> {
         }
     }
 
-    /// Learns from a run, credits it with what it has tested, and plans the points that it has seen.
-    pub(crate) fn ended(&mut self, turn: &Turn, observation: &Observation, ledger: &mut Ledger) {
+    /// Whether the logs of a run are to be searched for the install of a snapshot.
+    pub(crate) fn seeks_snapshot(&self, turn: &Turn) -> bool {
+        matches!(turn.origin, Some(Origin::Listed(at)) if self.entries[at].dense().is_some_and(|it| it.may_install_snapshot()))
+    }
+
+    /// Learns from a run, credits it with what it has tested, and plans the points that it has seen. `install` is a
+    /// log message that suggests the install of a snapshot.
+    pub(crate) fn ended(
+        &mut self,
+        turn: &Turn,
+        observation: &Observation,
+        install: Option<&str>,
+        ledger: &mut Ledger,
+    ) {
         let (Turn { phase, experiment, origin, aim }, run) = (turn, &*observation.run);
         let mut tested = Requirement::of_run(observation, &experiment.test);
         let is_partition = |it: &Requirement| it.is_about(FaultKind::Partition);
@@ -320,28 +246,19 @@ impl<'a> Scheduler<'a> {
         if tested.contains(&Requirement::AnyFault) {
             tested.extend(self.subject.age.values_of(&experiment.test).into_iter().map(Requirement::Setting));
         }
-        if let Some(Origin::LifeCycle(task)) = origin {
-            tested.extend(self.life_cycle.ended(
-                (task, experiment),
-                &self.main_terrain(),
-                observation,
-                ledger,
-            ));
-        }
-        // Reaching a state only prepares what the phase is for. A kill can be aimed at any state.
-        if (self.subject.repertoire.has(FaultKind::Kill) || self.life_cycle.may_have_aims())
-            && !tested.iter().any(|it| matches!(it, Requirement::Aim { .. }))
-        {
+        let listed = if let Some(Origin::Listed(at)) = *origin { Some(at) } else { None };
+        let is_dense = listed.is_some_and(|at| self.entries[at].dense().is_some());
+        listed.inspect(|at| self.entry_ended(*at, (run, install), &mut tested, ledger));
+        // Reaching a state only prepares what the phase is for.
+        let is_aimed = tested.iter().any(|it| matches!(it, Requirement::Aim { .. }));
+        if ledger.goals().iter().any(|goal| matches!(goal.requirement, Requirement::Aim { .. })) {
             tested.retain(|it| *it != Requirement::Phase(Phase::LifeCycle));
+            tested.extend(is_aimed.then_some(Requirement::Phase(Phase::LifeCycle)));
         }
         let probe = Requirement::Probe(experiment.name.clone());
         self.runs += 1;
         self.pace.learn(&experiment.test, run);
         aim.iter().for_each(|aim| self.attempts.ended(aim));
-        if let Some(Origin::Probe(at)) = *origin {
-            let has_missed = run.outcome == Outcome::Valid && !tested.contains(&probe);
-            self.probes.ended(at, if has_missed { Outcome::Unknown } else { run.outcome });
-        }
         ledger.credit(tested, vec![observation.id]);
         if run.outcome == Outcome::NoEffect && experiment.name != OWN_PLAN && *phase != Phase::LifeCycle {
             ledger.note(Note::Waived(probe, "its faults had no effect"));
@@ -350,9 +267,9 @@ impl<'a> Scheduler<'a> {
         if self.subject.explores_messages() {
             self.messages.plan(&self.main_terrain(), self.settings.shard, ledger);
         }
-        observation
-            .crash_points()
-            .for_each(|(it, _)| ledger.plan(Requirement::CrashPoint(it.clone()), false, PER_POINT));
+        run.points
+            .keys()
+            .for_each(|it| ledger.plan(Requirement::CrashPoint(it.clone()), false, Duration::ZERO));
         self.note_position(ledger);
         // The system may not work with the data or the state that earlier runs have left.
         let changes = ledger.observations().filter(|it| it.run.settling.changed_earlier_data).count();
@@ -361,18 +278,22 @@ impl<'a> Scheduler<'a> {
             || run.reused_cluster && run.outcome == Outcome::Invalid);
         if *phase != Phase::Baseline {
             // Neither a lack of rest nor the cost of maintenance says what rate the system sustains.
-            if !run.lacks_rest() && (*phase != Phase::LifeCycle || run.starved) {
+            if !run.lacks_rest() && (!is_dense || run.starved) {
                 self.adjust_workload(experiment, run);
             }
             let is_first_outage = !run.outages.is_empty() && outages::all(ledger).len() == 1;
             let may_have_lost = run.settling.changed_earlier_data && !observation.has_failed();
-            let is_once = matches!(origin, None | Some(Origin::LifeCycle(_)));
+            let is_once = origin.is_none() || is_dense;
             // The repetition of an outage or of a loss may turn it into a finding.
             if excuses::wants_repetition(ledger, observation)
                 || may_have_lost
                 || is_once && aim.is_none() && is_first_outage
             {
-                self.to_repeat.push_back((*phase, experiment.clone()));
+                self.to_repeat.push_back(Turn {
+                    origin: listed.map(Origin::Listed),
+                    aim: None,
+                    ..turn.clone()
+                });
             }
         }
     }
@@ -385,123 +306,52 @@ impl<'a> Scheduler<'a> {
         let test = &experiment.test;
         let is_its = |(known, _): &(Test, Health)| known.workload.name == test.workload.name;
         if let Some(at) = self.workloads.iter().position(is_its) {
-            let (known, asked) = (&mut self.workloads[at].0, self.subject.workloads[at].load.rate);
             // The workload was replaced during this run.
             if run.outcome == Outcome::Invalid
-                && test.operations().iter().any(|op| !known.operations().contains(op))
+                && test.operations().iter().any(|op| !self.workloads[at].0.operations().contains(op))
             {
-                self.probes.reopen(&experiment.name);
+                self.reopen(&experiment.name);
             }
+            let (known, asked) = (&mut self.workloads[at].0, self.subject.workloads[at].load.rate);
             let rate = rate::adjust(known.load.rate, asked, test.load.rate, run);
             self.subject.vary(known, &["load.rate"], |test| test.load.rate = rate);
         }
     }
 
-    /// The next experiment that fits into the budget. What a pass needs comes first.
-    pub(crate) fn next(&mut self, left: TimeLeft, ledger: &mut Ledger) -> Option<Turn> {
-        self.usable().first()?;
-        let repetition = self.repetition(left);
-        let is_repetition = repetition.is_some();
-        let mut turn = repetition.or_else(|| self.choose(left, ledger))?;
-        let load = turn.experiment.load().0;
-        self.loads.0 += load;
-        self.loads.1 += if turn.phase == Phase::LifeCycle { load } else { Duration::ZERO };
-        // Only a pass needs long rests, and it does not need these runs.
-        turn.experiment.options.is_hurried |= turn.phase == Phase::Swarm;
-        turn.experiment.options.is_hurried &=
-            !is_repetition && turn.aim.is_none() && Evidence::of(ledger).is_met(&Requirement::AnyFault);
-        Some(turn)
+    /// The next piece of work that fits into the budget. Images wait unless they `may_pause` the live runs.
+    pub(crate) fn next(&mut self, left: TimeLeft, may_pause: bool, ledger: &mut Ledger) -> Option<Next> {
+        if let Some(mut turn) = self.repetition(left) {
+            turn.experiment.options.is_hurried = false;
+            return Some(turn.into());
+        }
+        let evidence = Evidence::of(ledger);
+        let mut next = self.next_of_table(&evidence, left, may_pause)?;
+        if let Next::Run(turn) = &mut next {
+            // Only a pass needs long rests, and it does not need these runs.
+            turn.experiment.options.is_hurried |=
+                turn.phase == Phase::Swarm && turn.aim.is_none() && evidence.is_met(&Requirement::AnyFault);
+        }
+        Some(next)
     }
 
     /// The next run that is to be made again and fits, at the rate that its workload has now.
     fn repetition(&mut self, left: TimeLeft) -> Option<Turn> {
-        self.to_repeat.retain(|(_, experiment)| left.fits(experiment.load()));
-        let (phase, mut experiment) = self.to_repeat.pop_front()?;
-        // A listed probe is made anew, with the pace that has been learned.
-        let is_its = |_: &Self, probe: &Probe| phase == Phase::Probe && probe.name == experiment.name;
-        self.probe(left, &is_its).or_else(|| {
-            let test = &mut experiment.test;
-            let known = self.workloads.iter().find(|(known, _)| known.workload.name == test.workload.name);
-            if let Some(rate) = known.map(|(known, _)| known.load.rate).filter(|rate| *rate > 0.0) {
-                self.subject.vary(test, &["load.rate"], |test| test.load.rate = test.load.rate.min(rate));
+        self.to_repeat.retain(|turn| left.fits(turn.experiment.load()));
+        let mut turn = self.to_repeat.pop_front()?;
+        if let Some(Origin::Listed(at)) = turn.origin {
+            // A probe is made anew, with the pace that has been learned.
+            if let Some(anew) = self.pending_probe(at, left) {
+                return Some(anew);
             }
-            experiment.options.shares_cluster = false;
-            Some(Turn::new(phase, experiment))
-        })
-    }
-
-    fn choose(&mut self, left: TimeLeft, ledger: &mut Ledger) -> Option<Turn> {
-        let evidence = Evidence::of(ledger);
-        let is_tight = self.is_tight(&evidence, left);
-        // In an application, these find more than any other phase. A continued campaign has had them, and a system
-        // with a leader gets its failover first.
-        let has_early_sweeps = ledger.earlier().probes.is_empty()
-            && !(self.main_terrain().sees_elections() && self.probes.next() == Some(0));
-        let early = |it: &mut Self, among| has_early_sweeps.then(|| it.sweep(among, left)).flatten();
-        let urgent = match is_tight {
-            true => self.for_open_requirement(&evidence, left).or_else(|| early(self, Among::First)),
-            false => early(self, Among::Early).or_else(|| self.for_open_requirement(&evidence, left)),
-        };
-        if urgent.is_some() {
-            return urgent;
+            turn.origin = self.resume_dense(at).then_some(Origin::Listed(at));
         }
-        if !is_tight
-            && self.is_life_cycle_due(left.ms())
-            && let Some(turn) = self.next_of_life_cycle(left)
-        {
-            return Some(turn);
+        let test = &mut turn.experiment.test;
+        let known = self.workloads.iter().find(|(known, _)| known.workload.name == test.workload.name);
+        if let Some(rate) = known.map(|(known, _)| known.load.rate).filter(|rate| *rate > 0.0) {
+            self.subject.vary(test, &["load.rate"], |test| test.load.rate = test.load.rate.min(rate));
         }
-        while !is_tight && self.is_pattern_due(left.ms()) {
-            if let Some(experiment) = self.swarm(true, left) {
-                return Some(Turn::new(Phase::Swarm, experiment));
-            }
-        }
-        let probe = self.probe(left, &|_, _| true).or_else(|| self.sweep(Among::All, left));
-        // Replication hides most of what the rare crash points of one node can break.
-        let may_crash = self.has_tried_patterns() || !self.main_terrain().is_cluster();
-        probe
-            .or_else(|| may_crash.then(|| self.unfired_points(left, ledger))?)
-            .or_else(|| self.next_of_swarm(left))
-            .or_else(|| self.next_of_life_cycle(left))
-    }
-
-    /// A life cycle that the test describes gets half of the time. A built-in one starts after the classic probes, if the
-    /// others fit too, and in a short campaign gets a quarter until each pattern has run. Without one, the phase waits
-    /// for both.
-    fn is_life_cycle_due(&self, left: u64) -> bool {
-        let ((all, own), subject) = (self.loads, self.subject);
-        match () {
-            () if subject.declares_life_cycle() => 2 * own < all,
-            () if subject.has_life_cycle() => {
-                let parts =
-                    if self.has_tried_patterns() || self.settings.budget > SHORT_BUDGET { 2 } else { 4 };
-                parts * own < all
-                    && (!self.has_probes()
-                        || self.begun_probes() >= CLASSIC_PROBES && self.has_time_for_probes(left))
-            }
-            () => 4 * own < all && !self.has_probes() && self.has_tried_patterns(),
-        }
-    }
-
-    fn next_of_life_cycle(&mut self, left: TimeLeft) -> Option<Turn> {
-        let (terrain, workloads) = (self.main_terrain(), Vec::from_iter(self.usable().into_iter().cloned()));
-        let role = format!("life cycle {} {:?}", self.settings.shard.0, self.loads.1);
-        let most = left.all.saturating_sub(left.overhead).as_millis() as u64;
-        let (task, experiment) =
-            self.life_cycle.next(&terrain, &workloads, most, &mut stream(self.settings.seed, &role))?;
-        Some(Turn {
-            origin: Some(Origin::LifeCycle(task)),
-            ..Turn::new(Phase::LifeCycle, self.seeded(experiment, &role))
-        })
-    }
-
-    fn begun_probes(&self) -> usize {
-        self.probes.0.iter().filter(|entry| entry.state != State::Pending).count()
-    }
-
-    fn has_time_for_probes(&self, left: u64) -> bool {
-        let needed: Duration = self.probes.outstanding().map(|entry| entry.load.0).sum();
-        2 * needed + Duration::from_secs(60) < Duration::from_millis(left)
+        turn.experiment.options.shares_cluster = false;
+        Some(turn)
     }
 
     fn next_of_swarm(&mut self, left: TimeLeft) -> Option<Turn> {
@@ -515,16 +365,6 @@ impl<'a> Scheduler<'a> {
             (self.swarm_turns, self.is_swarm_over) = (turns, true);
         }
         found.map(|experiment| Turn::new(Phase::Swarm, experiment))
-    }
-
-    /// Whether a pattern goes before the next probe. In a cluster they alternate after the classic probes, as long as
-    /// that leaves ample time for all probes.
-    fn is_pattern_due(&self, left: u64) -> bool {
-        (self.swarm_turns as usize)
-            < (self.begun_probes() + 1).saturating_sub(CLASSIC_PROBES).min(PATTERNS.len())
-            && self.has_time_for_probes(left)
-            && self.subject.runs(Phase::Swarm)
-            && self.subject.test().has_replicas()
     }
 
     fn swarm(&mut self, novel: bool, left: TimeLeft) -> Option<Experiment> {
@@ -558,12 +398,7 @@ impl<'a> Scheduler<'a> {
     /// Notes the goals that have lacked something other than time.
     pub(crate) fn finish(&self, ledger: &mut Ledger) {
         self.note_position(ledger);
-        for entry in self.probes.0.iter().filter(|it| it.state == State::Inapplicable && it.tries == 0) {
-            ledger.note(Note::Waived(Requirement::Probe(entry.probe.name.clone()), IMPOSSIBLE));
-        }
-        for point in self.points.given_up.iter().cloned() {
-            ledger.note(Note::Waived(Requirement::CrashPoint(point), "it was not reached again"));
-        }
+        self.waive_listed(ledger);
         for (turn, (name, _)) in PATTERNS.iter().enumerate() {
             if !self.subject.runs(Phase::Swarm) || log::runs(ledger).any(|it| it.purpose.what == *name) {
                 continue;

@@ -16,7 +16,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
 /// The usual length of the load, in milliseconds.
-const LENGTH: u64 = 14_000;
+const LENGTH: u64 = 10_000;
 /// Without time for so much load, nothing is drawn.
 pub(super) const SHORTEST: Span = Span::ms(LENGTH * 5 / 4);
 /// Of every so many consecutive turns, one goes to each pattern and the rest to random faults.
@@ -101,19 +101,22 @@ fn draw_load(Terrain { subject, test, .. }: &mut Terrain<'_>, rng: &mut ChaCha8R
     }
     // With a generator of its own, so that a life cycle changes none of the other draws.
     let rng = &mut stream(rng.clone().random(), "age");
-    if rng.random_ratio(1, 2) {
+    if rng.random_ratio(3, 4) {
         *test = subject.age.applied(test, || rng.random::<u16>().into());
         draw_value_size(subject, test, rng);
     }
 }
 
 /// Large values fill pages and logs sooner. A user's mapping may take only numbers, and lists would grow too large.
-pub(super) fn draw_value_size(subject: &Subject, test: &mut Test, rng: &mut ChaCha8Rng) {
-    if test.life_cycle().preload > 0
+pub(super) fn takes_large_values(test: &Test) -> bool {
+    test.life_cycle().preload > 0
         && test.has_own_nodes()
         && !test.shares_servers()
         && test.operations().contains(&"write")
-    {
+}
+
+pub(super) fn draw_value_size(subject: &Subject, test: &mut Test, rng: &mut ChaCha8Rng) {
+    if takes_large_values(test) {
         let size = one_of(rng, &["", "300", "1000"]).parse().ok();
         subject.vary(test, &["workload.value-size"], |test| test.workload.value_size = size);
     }

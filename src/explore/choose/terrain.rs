@@ -1,6 +1,7 @@
 //! What the first runs have shown about a system, and the faults that suit its nodes. Pure.
 
 use crate::{
+    analysis::guards::LONG_ENOUGH,
     campaign::{Lack, Outcome, RunSummary},
     explore::scope::Subject,
     runner::options::{RunOptions, Waits},
@@ -100,9 +101,9 @@ impl Pace {
         self.election.unwrap_or(4_000).clamp(300, self.failover.max(300))
     }
 
-    /// A time that outlasts the slowest failover.
+    /// A time that outlasts the slowest failover by enough for the guards to demand service, even if the fault begins late.
     pub(crate) fn long(&self) -> u64 {
-        self.failover + (self.failover / 4).max(2_000)
+        self.failover + (self.failover / 4).max(LONG_ENOUGH / 1_000_000 + 500)
     }
 }
 
@@ -157,9 +158,13 @@ impl Terrain<'_> {
     }
 
     fn elects(&self) -> bool {
-        // A system that has to be told to promote a replica may never elect one.
-        let elects = self.pace.election.is_some() || !self.subject.repertoire.has(FaultKind::Promote);
-        elects && self.has_leader() && self.replicas() > 2
+        !self.may_need_promotion() && self.has_leader() && self.replicas() > 2
+    }
+
+    /// A system that has to be told to promote a replica may never elect one.
+    fn may_need_promotion(&self) -> bool {
+        self.pace.election.is_none()
+            && (self.subject.repertoire.has(FaultKind::Promote) || self.test.profile().lacks_failover)
     }
 
     /// Whether a script can wait for another leader.
@@ -196,6 +201,15 @@ impl Terrain<'_> {
             "leader" | "follower" => json!({"fault": "partition", "shape": format!("isolate-{target}")}),
             node => json!({"fault": "partition", "shape": "isolate-one", "target": node}),
         }
+    }
+
+    /// The same, but it also resets the connections where that is possible.
+    pub(crate) fn disconnect(&self, target: &str) -> Json {
+        let mut fault = self.isolate(target);
+        if self.subject.repertoire.can(Capability::Reset) {
+            fault["reset"] = true.into();
+        }
+        fault
     }
 
     /// Whether partitions can separate its nodes from each other.
@@ -261,15 +275,20 @@ impl Terrain<'_> {
             heals_early: rounds.heals_early,
             awaits_start: self.pace.has_slow_start,
             quiet: Span::default(),
-            patience: Span::default(),
+            awaits_recovery: false,
         });
         Some(experiment)
     }
 
-    /// The experiment that carries out an action again and again. Most of its bugs are races with the load.
-    pub(crate) fn with_repeated(&self, name: &str, action: &str, limit: u64) -> Option<Experiment> {
-        let plan =
-            json!({"one-at-a-time": true, "start-after": "1s", "lanes": [lane_of(&[action.to_owned()])]});
+    /// The actions that suit its workload.
+    pub(crate) fn actions(&self) -> Vec<String> {
+        let all = self.subject.repertoire.actions.iter();
+        all.filter(|name| self.test.action_obstacle(name).is_none()).cloned().collect()
+    }
+
+    /// The experiment that carries out actions again and again. Most of their bugs are races with the load.
+    pub(crate) fn with_repeated(&self, name: &str, actions: &[String], limit: u64) -> Option<Experiment> {
+        let plan = json!({"one-at-a-time": true, "start-after": "1s", "lanes": [lane_of(actions)]});
         self.with_plan(name, &plan, limit)
     }
 
@@ -302,6 +321,8 @@ impl Terrain<'_> {
         }
         test.load.time_limit = Span::ms(limit.div_ceil(1_000) * 1_000);
         test.ignore_removal_noise();
+        test.context.has_unasked_partitions =
+            !self.subject.named_faults.iter().any(|name| name == FaultKind::Partition.name());
         let planned = RunPlan::new(&test, 0)
             .ok()
             .filter(|_| self.subject.repertoire.permits(&plan) && test.is_runnable())?;
@@ -322,5 +343,5 @@ pub(crate) fn fault(kind: FaultKind, target: &str) -> Json {
 /// A lane of a plan that repeats these actions on random nodes.
 pub(crate) fn lane_of(actions: &[String]) -> Json {
     let faults = Vec::from_iter(actions.iter().map(|name| json!({"fault": name})));
-    json!({"every": "400ms", "for": "50ms", "faults": faults})
+    json!({"every": "200ms", "for": "50ms", "faults": faults})
 }

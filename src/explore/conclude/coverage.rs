@@ -1,7 +1,7 @@
 //! How many probes, crash points and message points a campaign has covered.
 
-use super::{evidence::Evidence, log::Log, states};
-use crate::explore::record::{Goal, Requirement};
+use super::{evidence::Evidence, log::Log};
+use crate::explore::record::Requirement;
 use nemesis::Span;
 use serde::Serialize;
 use std::time::Duration;
@@ -16,26 +16,14 @@ pub(crate) struct Coverage {
     pub(crate) points_fired: usize,
     pub(crate) message_points_seen: usize,
     pub(crate) message_points_fired: usize,
-    /// An estimate of the further budget for the probes, points, states and aimed faults that were not tried.
+    /// An estimate of the further budget for all that was not tried.
     pub(crate) rest_needs: Span,
 }
 
 impl Coverage {
-    /// `overhead` is what a run takes apart from its load.
-    pub(super) fn of(evidence: &Evidence<'_>, log: &Log, overhead: Duration) -> Self {
+    /// `rest` is how long the untried work would take.
+    pub(super) fn of(evidence: &Evidence<'_>, log: &Log, rest: Duration) -> Self {
         let ((probes_with_verdict, probes), messages) = (evidence.probes(), &log.message_points);
-        let states = states::all(evidence);
-        let is_untried = |name: &str| states.iter().any(|it| it.name == name && it.detail.is_none());
-        let time = |goal: &Goal| match &goal.requirement {
-            Requirement::Probe(_) => goal.load + overhead,
-            Requirement::State(name) if is_untried(name) && !goal.load.is_zero() => goal.load + overhead,
-            Requirement::CrashPoint(_) | Requirement::Message { .. } | Requirement::Aim { .. } => goal.load,
-            _ if goal.is_mandatory => goal.load,
-            _ => Duration::ZERO,
-        };
-        // More time does not help a goal that has had two attempts without a verdict.
-        let rest: Duration =
-            evidence.open().filter(|it| evidence.results(&it.requirement).total() < 2).map(time).sum();
         let fired =
             log.crash_points.keys().filter(|it| evidence.is_met(&Requirement::CrashPoint((*it).clone())));
         Coverage {

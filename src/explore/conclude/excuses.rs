@@ -6,7 +6,7 @@ use crate::{
         guards::{Guard, GuardKind},
         recovery, restarts,
     },
-    campaign::{Lack, Outcome},
+    campaign::{Lack, Outcome, RunSummary},
     explore::{
         record::{Ledger, Observation, Role, Shortcut},
         scope::Phase,
@@ -58,7 +58,8 @@ pub(super) fn excuse(ledger: &Ledger, it: &Observation) -> Option<Excuse> {
     let lack = lack(it)?;
     excuse_of_its_own(ledger, it, lack).or_else(|| {
         let later = || attempts(ledger, it).filter(|other| other.id > it.id);
-        let is_repeated = later().any(|other| other.run.outcome.is_verdict());
+        let is_repeated =
+            later().any(|other| other.run.outcome.is_verdict() && is_as_hard(&other.run, &it.run));
         match lack {
             Lack::Suspicion => None,
             Lack::Outage => is_repeated.then_some(Excuse::Repeated),
@@ -68,6 +69,15 @@ pub(super) fn excuse(ledger: &Ledger, it: &Observation) -> Option<Excuse> {
             }
         }
     })
+}
+
+/// The search shortens the faults of a system that has kept its leader. Such a repetition does not show the failover
+/// that the first attempt has missed.
+fn is_as_hard(repetition: &RunSummary, first: &RunSummary) -> bool {
+    let longest = |run: &RunSummary| run.executed.iter().flatten().map(|it| it.lasts).max();
+    !first.guards.iter().any(Guard::is_missed_failover)
+        || repetition.election().is_some()
+        || longest(repetition) >= longest(first)
 }
 
 /// Whether a repetition that passes would excuse the run that has just ended, and is still worth its time.

@@ -102,7 +102,7 @@ impl Log {
             count.injected += 1;
             count.took_effect += u32::from(*took_effect);
         }
-        for (point, fired) in observation.crash_points() {
+        for (point, fired) in &run.points {
             *self.crash_points.entry(point.clone()).or_default() += fired;
         }
         for count in &run.messages {

@@ -17,7 +17,8 @@ use crate::explore::{
     scope::{Phase, Settings, Skipped, Subject, earlier::Progress},
 };
 use checkers::Validity;
-use nemesis::Span;
+use hosts::FileSystem;
+use nemesis::{FaultKind, Span};
 use serde::Serialize;
 use std::{path::PathBuf, time::Duration};
 
@@ -45,6 +46,8 @@ pub(crate) struct Summary {
     pub(crate) outages: Vec<Outage>,
     pub(crate) coverage: Coverage,
     pub(crate) states: Vec<StateSummary>,
+    /// The model of its power failures, if it has had any.
+    pub(crate) file_system: Option<FileSystem>,
     pub(crate) crash_images: Option<ImageSummary>,
     pub(crate) io_errors: Option<ErrorSummary>,
     #[serde(flatten)]
@@ -56,11 +59,11 @@ pub(crate) struct Summary {
     pub(crate) progress: Progress,
 }
 
-/// The time since a campaign began, and what a run takes apart from its load.
+/// The time since a campaign began, and what its untried work would take.
 #[derive(Clone, Copy)]
 pub(crate) struct Timing {
     pub(crate) elapsed: Duration,
-    pub(crate) overhead: Duration,
+    pub(crate) remaining: Duration,
 }
 
 impl Summary {
@@ -103,8 +106,12 @@ impl Summary {
             first_start_findings: lesser,
             unconfirmed,
             explained,
-            coverage: Coverage::of(&evidence, &log, timing.overhead),
+            coverage: Coverage::of(&evidence, &log, timing.remaining),
             states: states::all(&evidence),
+            file_system: [FaultKind::PowerFailure, FaultKind::TornWrite]
+                .iter()
+                .any(|kind| evidence.is_met(&Requirement::Fault(kind.to_string())))
+                .then(|| subject.test().system.file_system()),
             not_tried: not_tried(&evidence, crash_images.as_ref(), settings.fail_on_first_start),
             continues: settings.earlier.as_ref().map(|earlier| earlier.directory.clone()),
             progress: Progress {

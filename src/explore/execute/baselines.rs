@@ -94,9 +94,9 @@ impl Campaign<'_> {
         let mut test = self.subject.workloads[at].clone();
         let main_rate = self.scheduler.lock().workloads[0].0.load.rate;
         self.subject.vary(&mut test, &["load.rate"], |test| test.load.rate = test.load.rate.min(main_rate));
-        let (run, health) = self.calibrate(&mut test, at >= MAIN && !self.settings.fail_fast)?;
-        self.scheduler.lock().workloads[at] = (test, health);
-        Some(run)
+        let (run, health) = self.calibrate(&mut test, at >= MAIN && !self.settings.fail_fast).unzip();
+        self.scheduler.lock().workloads[at] = (test, health.unwrap_or(Health::Inconclusive));
+        run
     }
 
     /// Leaves operations out of a workload that fails without faults until it passes, since that

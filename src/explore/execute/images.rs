@@ -20,13 +20,16 @@ pub(in crate::explore) mod lab;
 mod live;
 mod sampler;
 mod silence;
-mod timing;
 
 use super::Campaign;
 use crate::{
     campaign::run_jobs,
     explore::{
-        choose::{image_order::ImageOrder, injection::Injections},
+        choose::{
+            image_order::ImageOrder,
+            injection::Injections,
+            scheduler::{Deadlines, ImageTurn},
+        },
         conclude::{
             evidence::Evidence,
             standing::{Standing, failures},
@@ -40,13 +43,12 @@ use job::Job;
 pub(in crate::explore) use lab::ImageLab;
 use nemesis::Span;
 use parking_lot::Mutex;
-use std::time::Duration;
-use timing::Deadlines;
+use std::{collections::BTreeMap, time::Duration};
 
 /// How often progress is printed.
 const PROGRESS: Duration = Duration::from_secs(10);
-/// After the probes, the phases begin only if there is so much time left, or a tenth of the budget.
-const LEAST_TIME: Span = Span::ms(30_000);
+/// A phase that has used up a turn is taken to need at least so much more. Its estimate has only what a pass needs.
+const LEAST_LEFT: Duration = Duration::from_secs(20);
 
 /// What the jobs need to divide their work and to group their failures.
 #[derive(Default)]
@@ -76,48 +78,79 @@ struct Shared<'a, 'c> {
     tests: Vec<Test>,
     /// Whether nodes start so quickly that a short recording should come first.
     starts_quickly: bool,
-    /// Whether the probes have come first.
-    is_late: bool,
     names: Mutex<Names>,
     /// Held while a failure is confirmed, since the next one may be its neighbour.
     confirming: Mutex<()>,
 }
 
 impl Campaign<'_> {
-    /// Runs the phases `crash-images` and `io-errors`.
-    pub(super) fn check_images(&self, lab: &dyn ImageLab, starts_quickly: bool, is_late: bool) {
-        let (subject, settings, scheduler) = (self.subject, self.settings, self.scheduler.lock());
-        let is_decided = settings.fail_fast && !scheduler.findings.0.is_empty();
+    /// Runs each turn of the phases `crash-images` and `io-errors` that `next_turn` returns. The jobs keep their
+    /// recordings in between.
+    pub(super) fn check_images(
+        &self,
+        lab: &dyn ImageLab,
+        starts_quickly: bool,
+        next_turn: &dyn Fn() -> Option<ImageTurn>,
+    ) {
+        let Some(first) = next_turn() else { return };
+        let (subject, count, scheduler) = (self.subject, self.settings.image_jobs(), self.scheduler.lock());
         let workloads = scheduler.workloads.iter().take(subject.named_workloads.len().max(1));
         let tests = workloads.map(|(test, _)| subject.age.configured(test, || 0)).collect();
         drop(scheduler);
-        let has_time = !is_late || self.lab.fits(LEAST_TIME.min(Span(settings.budget / 10)), settings.budget);
-        if !subject.has_images() || is_decided || !has_time || self.is_over() {
-            return;
-        }
         let (names, confirming) = Default::default();
-        let shared = Shared { campaign: self, lab, tests, starts_quickly, is_late, names, confirming };
-        run_jobs(1..settings.image_jobs() + 1, settings.image_jobs(), |job| shared.work(job), |()| true);
-        if !shared.has_obstacle() {
-            shared.report(true);
+        let shared = Shared { campaign: self, lab, tests, starts_quickly, names, confirming };
+        let (jobs, mut unfinished) = (Vec::from_iter((0..count).map(|_| Mutex::new(None))), BTreeMap::new());
+        for mut turn in std::iter::once(first).chain(std::iter::from_fn(next_turn)) {
+            // A run that was under way when the turn was chosen has failed since.
+            if self.settings.fail_fast && !self.scheduler.lock().findings.0.is_empty() {
+                self.scheduler.lock().images_ended(turn.phase, None);
+                continue;
+            }
+            turn.deadlines = turn.deadlines.postponed(shared.now(), self.settings.budget);
+            let work = |at: usize| shared.work(at + 1, &mut jobs[at].lock(), turn);
+            let left = run_jobs(0..count, count, work, |_| true).into_iter().max().unwrap_or_default();
+            unfinished.insert(turn.phase, (left, turn.deadlines.all));
+            let left = match shared.now() >= turn.deadlines.all {
+                _ if shared.is_decided() => None,
+                true if turn.deadlines.further < turn.deadlines.all => {
+                    Some((left / count as u32).max(LEAST_LEFT))
+                }
+                // A turn that was to repeat something has found nothing.
+                false if shared.now() + PROGRESS < turn.deadlines.further => None,
+                _ => Some(Duration::ZERO),
+            };
+            self.scheduler.lock().images_ended(turn.phase, left);
+            if !shared.has_obstacle() {
+                shared.report(true);
+            }
         }
+        unfinished.into_values().for_each(|(left, deadline)| shared.note_needed_budget(left, deadline));
     }
 }
 
-impl Shared<'_, '_> {
-    /// The work of one job.
-    fn work(&self, number: usize) {
+impl<'a, 'c> Shared<'a, 'c> {
+    /// The part of one job in a turn. Returns about how long it would still need for a verdict.
+    fn work(&'a self, number: usize, job: &mut Option<Job<'a, 'c>>, turn: ImageTurn) -> Duration {
         let Campaign { lab, subject, .. } = self.campaign;
-        let ended = Job::new(self, number).map_err(|error| format!("{error:#}")).and_then(|mut job| {
-            if !subject.image_models().is_empty() {
-                job.check_images()?;
+        let mut work = || {
+            let job = match job {
+                _ if self.is_decided() => return Ok(Duration::ZERO),
+                Some(job) => job,
+                None => job.insert(Job::new(self, number).map_err(|error| format!("{error:#}"))?),
+            };
+            job.cluster.phase = turn.phase;
+            match subject.io_errors().filter(|_| turn.phase == Phase::IoErrors) {
+                Some(plan) => job.inject_errors(plan, turn.deadlines),
+                None => job.check_images(turn.deadlines),
             }
-            subject.io_errors().map_or(Ok(()), |plan| job.inject_errors(plan))
-        });
-        if let Some(why) = ended.err().filter(|_| !self.is_stopped()) {
-            lab.say(&format!("crash images: no verdict ({})", why.lines().next().unwrap_or_default()));
-            self.campaign.note(Note::ImageObstacle(why));
-        }
+        };
+        work().unwrap_or_else(|why| {
+            if !self.is_stopped() {
+                lab.say(&format!("crash images: no verdict ({})", why.lines().next().unwrap_or_default()));
+                self.campaign.note(Note::ImageObstacle(why));
+            }
+            Duration::ZERO
+        })
     }
 
     /// The actions that run in the recordings of a test.
@@ -178,12 +211,14 @@ impl Shared<'_, '_> {
         }
     }
 
-    /// Notes the budget with which the work that is `left` would have been done too, by all jobs. The phase had
-    /// until `deadline`.
+    /// Notes the budget with which the work that is `left` would have been done too, by all jobs. The last
+    /// turn of the phase had until `deadline`.
     fn note_needed_budget(&self, left: Duration, deadline: Duration) {
         let settings = self.campaign.settings;
-        let needed = self.now() + left.mul_f64(1.2) / settings.image_jobs() as u32;
-        let share = settings.budget.div_duration_f64(deadline.max(self.now()).max(Duration::from_secs(1)));
+        // Live runs take whatever time is left, so only the end of the budget has kept the phase from going on.
+        let deadline = if self.campaign.subject.is_live() { settings.budget } else { deadline };
+        let needed = deadline + left.mul_f64(1.2) / settings.image_jobs() as u32;
+        let share = settings.budget.div_duration_f64(deadline.max(Duration::from_secs(1)));
         let budget = needed.as_secs_f64() * share.max(1.0);
         let step = if budget < 120.0 { 10 } else { 60 };
         if !left.is_zero() {

@@ -1,6 +1,6 @@
 //! Makes the live runs of a campaign. Each enters the ledger here, with the shortcuts that it has taken.
 
-use super::Campaign;
+use super::{Campaign, snapshot_installs};
 use crate::{
     campaign::RunSummary,
     explore::{
@@ -69,12 +69,21 @@ impl Campaign<'_> {
         let is_ignored = self.settings.ignore.iter().any(|name| name.ends_with(claims::LINEARIZABLE));
         let (fail_fast, began) = (phase != Phase::Baseline && !is_known && !is_ignored, self.lab.elapsed());
         let mut run = self.lab.run(&Test { fail_fast, ..test.clone() }, options, &label);
+        // A new member makes the calls of a first start, at which no crash is aimed.
+        if run.effects.iter().any(|(kind, _)| *kind == nemesis::FaultKind::RemoveMember) {
+            run.points.retain(|_, fired| *fired > 0);
+        }
+        let folder = run.folder.as_ref().filter(|_| self.scheduler.lock().seeks_snapshot(&turn));
+        let logs = folder
+            .into_iter()
+            .flat_map(|it| test.node_names().into_iter().map(|node| it.join(format!("nodes/{node}.log"))));
+        let install = snapshot_installs::find(logs);
         let mut scheduler = self.scheduler.lock();
         if *needs_failover {
             scheduler.pace.demand_failover(&mut run);
         }
         let observation = self.enter(Purpose::new(phase, name, Role::Search), test, options, run, began);
-        scheduler.ended(&turn, &observation, &mut self.ledger.lock());
+        scheduler.ended(&turn, &observation, install.as_deref(), &mut self.ledger.lock());
         self.file(&mut scheduler.findings, &observation, deferred);
         drop(scheduler);
         self.publish();

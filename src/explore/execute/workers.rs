@@ -6,7 +6,7 @@
 use super::{Campaign, runs::ShrinkLab};
 use crate::{
     explore::{
-        choose::scheduler::TimeLeft,
+        choose::scheduler::{ImageTurn, Next, TimeLeft},
         conclude::log,
         record::findings::{Exposure, Finding, Stage},
     },
@@ -22,6 +22,8 @@ use std::{
 
 /// The runs that measure the reproduction rate of a finding.
 const CONFIRMATIONS: u32 = 5;
+/// The same while the end of the campaign waits for them.
+const FEW_CONFIRMATIONS: u32 = 2;
 /// A worker that does both gives the search one part in so many of its time.
 const SEARCH_SHARE: u32 = 4;
 /// About the longest run of the search.
@@ -37,36 +39,58 @@ pub(super) struct Workers {
     is_concluding: AtomicBool,
     /// Each shrink holds it for reading, so that a worker can wait for their end.
     shrinks: RwLock<()>,
+    /// The turn to which all workers give way.
+    image_turn: Mutex<Option<ImageTurn>>,
+}
+
+impl Workers {
+    pub(super) fn take_image_turn(&self) -> Option<ImageTurn> {
+        self.image_turn.lock().take()
+    }
 }
 
 impl Campaign<'_> {
-    /// Works until nothing is left that fits into the budget, or until it `is_due` to give way to another phase.
-    pub(super) fn search(&self, is_due: &(dyn Fn() -> bool + Sync)) {
+    /// Works until nothing is left that fits into the budget, or until a turn of images is due.
+    pub(super) fn search(&self) {
         self.workers.active.fetch_add(1, Relaxed);
-        while !self.is_over() {
+        while !self.is_over() && self.workers.image_turn.lock().is_none() {
             if self.workers.is_concluding.load(Relaxed) {
                 drop(self.workers.shrinks.write());
                 continue;
             }
             let deferred_too = !self.scheduler.lock().has_probes();
-            let gives_way = || self.shrinking() == 0 && is_due();
-            if !(self.investigate(deferred_too) || self.search_once(&gives_way) || self.investigate(true)) {
+            if !(self.investigate(deferred_too) || self.search_once() || self.investigate(true)) {
                 break;
             }
         }
         self.workers.active.fetch_sub(1, Relaxed);
     }
 
-    /// Makes the next run. Returns false if there is none for this phase.
-    fn search_once(&self, gives_way: &dyn Fn() -> bool) -> bool {
+    /// Makes the next run. Returns false if there is none.
+    fn search_once(&self) -> bool {
         // Much may happen during the wait for a cluster, so the run is chosen after it.
         let _slot = self.lab.claim(Claim::Search);
         if self.is_over() || self.workers.is_concluding.load(Relaxed) {
             return true;
         }
         let left = TimeLeft { all: self.left(), overhead: self.lab.overhead() };
-        let next = (!gives_way()).then(|| self.scheduler.lock().next(left, &mut self.ledger.lock()));
-        next.flatten().map(|turn| self.run(turn, false)).is_some()
+        let mut scheduler = self.scheduler.lock();
+        if self.workers.image_turn.lock().is_some() {
+            return true;
+        }
+        let may_pause =
+            scheduler.findings.0.iter().all(|it| !matches!(it.stage, Stage::Waiting | Stage::Shrinking));
+        let Some(next) = scheduler.next(left, may_pause, &mut self.ledger.lock()) else { return false };
+        if let Next::Images(turn) = next {
+            *self.workers.image_turn.lock() = Some(turn);
+        }
+        drop(scheduler);
+        match next {
+            Next::Run(turn) => drop(self.run(*turn, false)),
+            Next::Baseline(at) => drop(self.baseline(at)),
+            Next::Images(_) => {}
+        }
+        true
     }
 
     fn shrinking(&self) -> usize {
@@ -112,7 +136,7 @@ impl Campaign<'_> {
         let (settings, began) = (self.settings, self.lab.elapsed());
         let test = Test { name: format!("{}-{}", self.subject.name, finding.id), ..finding.test.clone() };
         let mut original = Original::new(&test, &finding.run, &finding.sighting).ok()?;
-        original.shares_budget = !settings.fail_fast;
+        (original.shares_budget, original.is_urgent) = (!settings.fail_fast, settings.fail_fast);
         if log::probes_miss_work(&self.ledger.lock()) {
             original.await_losses_in_full();
         }
@@ -126,7 +150,7 @@ impl Campaign<'_> {
                 } else {
                     share.min(self.left())
                 },
-            confirmations: CONFIRMATIONS,
+            confirmations: if settings.fail_fast { FEW_CONFIRMATIONS } else { CONFIRMATIONS },
             jobs: settings.workers(),
             seed: settings.seed.wrapping_add(finding.id as u64 * 10_000),
         };
@@ -136,7 +160,7 @@ impl Campaign<'_> {
             let (now, mut searched) = (self.lab.elapsed(), searched.lock());
             let is_unattended = (1..=self.shrinking()).contains(&self.workers.active.load(Relaxed));
             if is_unattended && *searched * SEARCH_SHARE <= now - began && now + LONG_RUN <= until {
-                self.search_once(&|| false);
+                self.search_once();
                 *searched += self.lab.elapsed() - now;
             }
         };

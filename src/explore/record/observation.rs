@@ -115,12 +115,6 @@ impl Purpose {
 }
 
 impl Observation {
-    /// The crash points that it saw, and how often each fired. Those of a provoked state are left to the aimed faults,
-    /// since a probe does not reach them.
-    pub(crate) fn crash_points(&self) -> impl Iterator<Item = (&String, &u64)> {
-        self.run.points.iter().filter(|(_, fired)| **fired > 0 || self.purpose.phase != Phase::LifeCycle)
-    }
-
     /// The purpose of an execution that examines this one's failure.
     pub(crate) fn follow_up(&self, role: fn(ObservationId) -> Role) -> Purpose {
         Purpose { role: role(self.id), shortcuts: Vec::new(), has_not_served: false, ..self.purpose.clone() }

@@ -58,9 +58,12 @@ impl Age {
 
     /// The same with preloaded data.
     pub(crate) fn applied(&self, test: &Test, choose: impl FnMut() -> usize) -> Test {
-        let mut aged = self.configured(test, choose);
-        aged.workload.preload = aged.workload.preload.or(self.preload);
-        aged
+        self.preloaded(self.configured(test, choose))
+    }
+
+    pub(crate) fn preloaded(&self, mut test: Test) -> Test {
+        test.workload.preload = test.workload.preload.or(self.preload);
+        test
     }
 
     /// Each value as `NAME=VALUE`, with its setting and its position.

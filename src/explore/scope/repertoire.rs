@@ -14,11 +14,12 @@ use sorted::Set;
 use std::collections::BTreeSet;
 
 /// What a system is held to that does not say which faults it tolerates, apart from its own faults.
-const USUAL: [FaultKind; 7] = [
+const USUAL: [FaultKind; 8] = [
     FaultKind::Kill,
     FaultKind::Pause,
     FaultKind::Restart,
     FaultKind::PowerFailure,
+    FaultKind::TornWrite,
     FaultKind::Partition,
     FaultKind::Slow,
     FaultKind::Promote,
@@ -55,23 +56,11 @@ impl Repertoire {
         asked: &[String],
         phases: &[Phase],
     ) -> Result<(Repertoire, Vec<Skipped>), String> {
-        let (system, own) = (test.system.definition(), test.faults(&RunContext::default())?);
+        let own = test.faults(&RunContext::default())?;
         let own: Vec<&str> = own.own().map(|fault| &*fault.name).collect();
         let known: Vec<&str> =
             FaultKind::ALL.iter().map(|kind| kind.name()).chain(own.iter().copied()).collect();
-        let usual =
-            || USUAL.iter().map(|kind| kind.name()).chain(own.iter().copied()).map(str::to_owned).collect();
-        let wanted = if asked.is_empty() {
-            let further = test.life_cycle().further_faults.into_iter().filter(|_| !test.may_hold_user_data());
-            system
-                .explored_faults(test)
-                .unwrap_or_else(usual)
-                .into_iter()
-                .chain(further.map(|it| it.to_string()))
-                .collect()
-        } else {
-            asked.to_vec()
-        };
+        let wanted = if asked.is_empty() { claimed(test, &own) } else { asked.to_vec() };
         let on_message = |name: &String| MessageKind::named(name).is_some() && !own.contains(&name.as_str());
         let (mut on_messages, wanted): (Vec<String>, Vec<String>) = wanted.into_iter().partition(on_message);
         let (images, errors) = (image_models(test, &wanted), error_plan(test, asked, &wanted, phases));
@@ -190,6 +179,10 @@ impl Repertoire {
         self.kinds.contains(&kind.into())
     }
 
+    pub(crate) fn can(&self, capability: Capability) -> bool {
+        self.able.contains(&capability)
+    }
+
     pub(crate) fn is_action(&self, kind: &AnyKind) -> bool {
         self.actions.iter().any(|name| name == kind.name())
     }
@@ -198,11 +191,40 @@ impl Repertoire {
         let is_known = |kind| self.kinds.contains(&kind) || self.at_messages.contains(&kind);
         plan.faults().all(|fault| is_known(fault.kind()) || self.has_upgrades && is_upgrade(fault))
             && plan.needs().iter().all(|need| self.able.contains(need) || *need == Capability::Promote)
+            && (self.can(Capability::Disk) || doctor::conflict_with_tracing(plan).is_none())
             && self.direct_links.as_ref().is_none_or(|links| links.refusal(plan).is_none())
             && !(self.lacks_links && plan.faults().any(cuts_nodes))
             && (self.crash_points || !plan.traps_files())
             && (self.has(FaultKind::Slow) || plan.links == LinkShape::default())
     }
+}
+
+/// Whether writes are torn only on request. A single backing node is usually someone else's database, about which a test
+/// without `tolerates` has promised nothing, and Redis by design needs a repair after a torn write.
+fn spares_torn_writes(test: &Test) -> bool {
+    test.roles().iter().any(|role| !role.clients && role.node_names().len() == 1)
+        && test.system.definition().explored_faults(test).is_none()
+}
+
+/// The faults that a system claims to tolerate, given the names of its own.
+fn claimed(test: &Test, own: &[&str]) -> Vec<String> {
+    let usual = USUAL.iter().filter(|kind| !(**kind == FaultKind::TornWrite && spares_torn_writes(test)));
+    let usual = || usual.map(|kind| kind.name()).chain(own.iter().copied()).map(str::to_owned).collect();
+    let further = test.life_cycle().further_faults.into_iter().filter(|_| !test.may_hold_user_data());
+    let listed = test.system.definition().explored_faults(test).unwrap_or_else(usual);
+    listed.into_iter().chain(further.map(|it| it.to_string())).collect()
+}
+
+/// Those of them that apply to the nodes of a test, whether or not this machine can inject them.
+pub(crate) fn tolerated_faults(test: &Test) -> Vec<String> {
+    let Ok(own) = test.faults(&RunContext::default()) else { return vec![] };
+    let mut all = claimed(test, &Vec::from_iter(own.own().map(|fault| &*fault.name)));
+    all.retain(|name| {
+        let kind = AnyKind::from(name.clone());
+        kind.built_in().and_then(|kind| mismatch(kind, test)).is_none()
+            && test.not_explored(&kind, false).or(test.action_obstacle(name)).is_none()
+    });
+    all
 }
 
 const NO_LINKS: &str = "the nodes meet only in their store";
@@ -239,9 +261,8 @@ fn image_models(test: &Test, wanted: &[String]) -> Result<Vec<Model>, String> {
             && test.system.definition().tolerates(kind, test).is_ok()
     };
     // A real power failure tears writes.
-    let is_imaged = |model: &Model| {
-        is_wanted(model.fault()) || *model == Model::TornWrite && is_wanted(FaultKind::PowerFailure)
-    };
+    let tears = is_wanted(FaultKind::PowerFailure) && !spares_torn_writes(test);
+    let is_imaged = |model: &Model| is_wanted(model.fault()) || *model == Model::TornWrite && tears;
     let models: Vec<Model> = Model::ALL.into_iter().filter(is_imaged).collect();
     match models.is_empty() {
         true => {
@@ -303,6 +324,17 @@ fn error_plan(
 
 /// Why a kind of fault cannot be used in a test.
 fn obstacle(kind: FaultKind, test: &Test) -> Option<String> {
+    let example = shipped_faults().find(|fault| fault.fault == kind);
+    let needs = match kind {
+        FaultKind::Slow => LinkShape { delay: Span::ms(1), ..LinkShape::default() }.needs(),
+        FaultKind::Promote => Set::new(),
+        _ => example.map(nemesis::Fault::needs).unwrap_or_default(),
+    };
+    mismatch(kind, test).or_else(|| doctor::test_refusal(test, &needs))
+}
+
+/// The same on any machine.
+fn mismatch(kind: FaultKind, test: &Test) -> Option<String> {
     let adapter = test.system.inspect();
     let alone = test.node_names().len() == 1;
     let why = match kind {
@@ -314,16 +346,7 @@ fn obstacle(kind: FaultKind, test: &Test) -> Option<String> {
         FaultKind::Promote | FaultKind::RemoveMember | FaultKind::Twin if alone => "there is only one node",
         _ if alone && kind.keys().contains(&"link") => "there is only one node",
         _ if lacks_links(test) && kind.keys().contains(&"link") => NO_LINKS,
-        _ => {
-            let example = shipped_faults().find(|fault| fault.fault == kind);
-            let needs = match kind {
-                FaultKind::Slow => LinkShape { delay: Span::ms(1), ..LinkShape::default() }.needs(),
-                FaultKind::Promote => Set::new(),
-                _ => example.map(nemesis::Fault::needs).unwrap_or_default(),
-            };
-            let unclaimed = test.system.definition().tolerates(kind, test).err().map(|why| why.to_string());
-            return unclaimed.or_else(|| doctor::test_refusal(test, &needs));
-        }
+        _ => return test.system.definition().tolerates(kind, test).err().map(|why| why.to_string()),
     };
     Some(why.to_owned())
 }

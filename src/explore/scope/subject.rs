@@ -230,12 +230,7 @@ impl Subject {
         self.repertoire.actions.iter().filter(|name| self.test().built_in_action(name).is_none())
     }
 
-    /// Whether the test itself describes a life cycle.
-    pub(crate) fn declares_life_cycle(&self) -> bool {
-        self.age.is_declared || !self.upgrade.is_empty() || self.declared_actions().next().is_some()
-    }
-
-    /// Whether the test or its built-in system does.
+    /// Whether the test or its built-in system describes a life cycle.
     pub(crate) fn has_life_cycle(&self) -> bool {
         let changes_nodes = |kind| matches!(kind, FaultKind::Wipe | FaultKind::RemoveMember);
         !(self.age.is_empty() && self.upgrade.is_empty() && self.repertoire.actions.is_empty())

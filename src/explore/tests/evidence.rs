@@ -122,7 +122,7 @@ fn what_is_named_needs_a_verdict_and_comes_first() {
     let subject = single_node(&[], &["kill", "pause"], &[Phase::Probe, Phase::Swarm]);
     let gaps = |seconds, script| explored(&subject, &within(seconds), script).0.gaps;
     assert_eq!(gaps(55, &|_| vec![]), [""; 0]);
-    assert_eq!(gaps(35, &|_| vec![]), ["nothing in the phase swarm had a verdict"]);
+    assert_eq!(gaps(27, &|_| vec![]), ["nothing in the phase swarm had a verdict"]);
     let unhealed = gaps(90, &|it| guard(it.has("pause"), GuardKind::FaultUnhealed));
     assert!(unhealed.iter().any(|gap| gap.starts_with("no run with `pause` had a verdict")), "{unhealed:?}");
 }

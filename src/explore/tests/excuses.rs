@@ -63,6 +63,24 @@ fn a_run_that_tested_too_little_is_repeated_at_once_and_must_then_pass() {
 }
 
 #[test]
+fn only_a_failover_or_an_equally_long_fault_excuses_a_missed_failover() {
+    for (elects_later, expected) in [(false, Unknown), (true, Valid)] {
+        let has_missed = std::sync::atomic::AtomicBool::new(false);
+        let alter = |_, _: (&Test, &RunOptions), run: &mut RunSummary| {
+            let Some(first) = run.executed.iter().flatten().next() else { return };
+            if !has_missed.swap(true, Relaxed) {
+                let guard =
+                    Guard::new(GuardKind::NoSuccessDuringFaults, "why").of_fault(first.planned.kind());
+                (run.outcome, run.guards, run.was_hurried) = (Outcome::Unknown, vec![guard], true);
+            } else if elects_later {
+                run.leaders.push((Span(first.start().0 + Duration::from_millis(100)), "n2".into()));
+            }
+        };
+        assert_eq!(probes_only(alter, false).valid, expected);
+    }
+}
+
+#[test]
 fn a_busy_machine_and_a_hurried_search_prevent_no_pass() {
     let subject = single_node(&[], &["kill", "pause"], &[Phase::Probe, Phase::Swarm]);
     for kind in [GuardKind::TesterStalled, GuardKind::LowCoverage] {

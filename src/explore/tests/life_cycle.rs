@@ -1,7 +1,6 @@
 //! What the phase `life-cycle` runs, and what it takes for evidence.
 
 use super::*;
-use nemesis::Trigger;
 
 /// A campaign of this phase alone. `alter` changes each run.
 fn explored(
@@ -50,8 +49,8 @@ fn withhold_if(applies: bool, run: &mut RunSummary) {
 #[test]
 fn a_pass_needs_a_verdict_on_an_aimed_fault() {
     assert_eq!(explored(correct(), "", |_, _, _| {}).valid, Validity::Valid);
-    let summary = explored(correct(), "", |_, options, run| {
-        withhold_if(options.pacing.as_ref().is_some_and(|it| !it.patience.is_zero()), run)
+    let summary = explored(correct(), "", |_, _, run| {
+        withhold_if(run.effects.iter().any(|(kind, _)| *kind == FaultKind::Kill), run)
     });
     assert!(
         summary.valid == Validity::Unknown && summary.gaps.concat().contains("life-cycle"),
@@ -62,17 +61,19 @@ fn a_pass_needs_a_verdict_on_an_aimed_fault() {
 
 #[test]
 fn untried_aimed_faults_ask_for_more_budget() {
+    let is_open = |it: &conclude::states::StateSummary| {
+        (it.reached || it.detail.is_none()) && it.aimed_faults_with_verdict < it.aimed_faults
+    };
     for (minutes, has_untried) in [(4, true), (30, false)] {
         let Summary { coverage, states, .. } = campaign(&correct(), REGISTER, &settings(minutes));
-        assert_eq!(coverage.probes_with_verdict, coverage.probes);
-        assert_eq!(states.iter().any(|it| it.aimed_faults_with_verdict < it.aimed_faults), has_untried);
+        assert_eq!(states.iter().any(is_open), has_untried);
         assert_eq!(!coverage.rest_needs.is_zero(), has_untried, "{minutes} minutes");
     }
 }
 
 #[test]
 fn untried_states_ask_for_more_budget() {
-    // Without kills or log lines there is nothing to aim at.
+    // Without kills there is nothing to aim at.
     let mut subject = subject(REGISTER, &["partition"]).unwrap();
     (subject.phases, subject.repertoire.crash_points) = (vec![Phase::LifeCycle], false);
     let mut cases = 0;
@@ -110,16 +111,10 @@ fn a_pass_needs_a_verdict_on_the_upgrade() {
 #[test]
 fn a_kill_that_provokes_a_state_does_not_count_as_the_aimed_one() {
     for fires in [true, false] {
-        let summary = explored(correct(), "", |_, options, run| {
-            if let Some(mut survey) = options.survey.as_ref().map(|it| it.lock()) {
-                survey.on_fault(&FaultKind::Partition.into(), "stop", 0);
-                survey.on_line(&"n3".into(), "installing snapshot", 0);
-            }
-            for (step, effect) in run.executed.iter().flatten().zip(&mut run.effects) {
-                effect.1 &= fires || !matches!(step.planned.trigger(), Some(Trigger::Log { .. }));
-            }
+        let summary = explored(correct(), "", |_, _, run| {
+            run.executed.iter_mut().for_each(|steps| steps.retain(|it| fires || !it.planned.is_triggered()));
         });
-        let is_aimed = |name: &String| name.contains("from restarted nodes: kill at the log line");
+        let is_aimed = |name: &String| name.contains("from restarted nodes: kill during it");
         assert_eq!(summary.progress.evidence.iter().any(is_aimed), fires, "{:?}", summary.progress.evidence);
     }
 }
@@ -136,21 +131,98 @@ fn resets_of_clients_do_not_count_as_a_partition_of_a_cluster() {
 }
 
 #[test]
-fn without_kills_a_pass_needs_an_aimed_fault_if_there_is_one() {
-    for (has_line, aims_have_verdicts, is_met) in
-        [(false, false, true), (true, true, true), (true, false, false)]
-    {
-        let summary =
-            explored_with(correct(), "", (&["partition", "compact"], Phase::LifeCycle), |_, options, run| {
-                if let Some(mut survey) = options.survey.as_ref().filter(|_| has_line).map(|it| it.lock()) {
-                    survey.on_fault(&"compact".to_owned().into(), "start", 0);
-                    survey.on_line(&"n1".into(), "compacting", 0);
-                }
-                let is_aimed = options.pacing.as_ref().is_some_and(|it| !it.patience.is_zero());
-                withhold_if(is_aimed && !aims_have_verdicts, run);
-            });
-        assert_eq!(!summary.gaps.concat().contains("phase life-cycle"), is_met, "{:?}", summary.gaps);
+fn without_crashes_quiet_runs_suffice_for_a_pass() {
+    let summary = explored_with(correct(), "", (&["partition", "compact"], Phase::LifeCycle), |_, _, _| {});
+    assert_eq!(summary.valid, Validity::Valid, "{:?}", summary.gaps);
+}
+
+#[test]
+fn the_first_elections_have_many_clients_and_the_written_settings() {
+    let subject = subject("{system: {name: etcd}}", &["kill", "partition"]).unwrap();
+    let (seen, lab) = (parking_lot::Mutex::new(Vec::new()), correct());
+    let lab = Altered(lab, |_, (test, _): (&Test, &RunOptions), run: &mut RunSummary| {
+        seen.lock().push((test.seed, test.load.clients, subject.age.values_of(test).is_empty()));
+        run.points.clear();
+    });
+    let summary = explore(&lab, &subject, &settings(8), &|_| {}).unwrap();
+    let first = |what: &str| {
+        let seed = summary.log.runs.iter().find(|run| run.what == what).unwrap().run.seed;
+        seen.lock().iter().find(|it| it.0 == Some(seed)).map(|it| (it.1, it.2)).unwrap()
+    };
+    assert_eq!(first("isolate the leader"), (96, false));
+    assert_eq!(first("kill after election"), (96, true));
+}
+
+#[test]
+fn postgres_is_reindexed_under_large_writes_and_need_not_replace_its_primary() {
+    let (subject, lab) = (subject("{system: {name: postgres}}", &[]).unwrap(), correct());
+    let summary = explore(&lab, &subject, &settings(15), &|_| {}).unwrap();
+    let test = |what: &str| {
+        let seed = summary.log.runs.iter().find(|run| run.what == what).unwrap().run.seed;
+        lab.tests.lock().iter().find(|test| test.seed == Some(seed)).unwrap().clone()
+    };
+    assert_eq!(test("reindex").workload.value_size, Some("1000".parse().unwrap()));
+    let isolation = test("isolate the leader beyond failover");
+    let step = &crate::scenario::plan::RunPlan::new(&isolation, 0).unwrap().schedule.steps[0];
+    let beyond = step.until.ns() - step.at.ns() - isolation.system.failover_ns();
+    assert!((1..crate::analysis::guards::LONG_ENOUGH).contains(&beyond));
+}
+
+#[test]
+fn a_database_without_failover_is_not_waited_for_even_if_its_primary_is_seen_late() {
+    for system in ["postgres", "mysql"] {
+        let test = format!("{{system: {{name: {system}}}, cluster: {{nodes: 3}}}}");
+        let subject = subject(&test, &["kill"]).unwrap();
+        let see_late = |_, _: (&Test, &RunOptions), run: &mut RunSummary| {
+            let first = run.executed.iter().flatten().next().map(|fault| fault.start());
+            run.leaders[0].0 = first.unwrap_or_default();
+            assert_eq!(run.election(), None);
+        };
+        let summary = explore(&Altered(correct(), see_late), &subject, &settings(5), &|_| {}).unwrap();
+        let probe = summary.log.runs.iter().find(|run| run.what == "kill the leader").unwrap();
+        let longest = probe.run.executed.iter().flatten().map(|fault| fault.lasts).max().unwrap();
+        assert!(longest < Span::ms(10_000), "{system}: {longest}");
     }
+}
+
+#[test]
+fn a_system_with_promote_that_might_elect_has_to_serve_without_its_leader() {
+    let declared = "name: db, failover: 3s, start: [db, '{{ node.data }}'], leader: {get: /leader, claims: body}, \
+                    promote: {post: /promote}, \
+                    read: {get: '/{{ key }}', value: body}, write: {put: '/{{ key }}/{{ value }}'}";
+    for system in [declared, "name: postgres, start: [patroni, '{{ node.data }}']"] {
+        let workload = "workload: {name: register, mix: {cas: 0}}";
+        let test = format!("{{{workload}, cluster: {{nodes: 3}}, system: {{{system}}}}}");
+        let (subject, lab) = (subject(&test, &[]).unwrap(), correct());
+        let summary = explore(&lab, &subject, &settings(15), &|_| {}).unwrap();
+        let probe = summary.log.runs.iter().find(|run| run.what == "isolate the leader beyond failover");
+        let seed = probe.unwrap().run.seed;
+        let isolation = lab.tests.lock().iter().find(|test| test.seed == Some(seed)).unwrap().clone();
+        let step = &crate::scenario::plan::RunPlan::new(&isolation, 0).unwrap().schedule.steps[0];
+        let beyond = step.until.ns() - step.at.ns() - isolation.system.failover_ns();
+        assert!(beyond > crate::analysis::guards::LONG_ENOUGH, "{system}");
+    }
+}
+
+#[test]
+fn a_single_backing_node_gets_torn_writes_only_if_they_are_named() {
+    let has_torn_writes = |db: u32, keys: &str| {
+        let roles = format!(
+            "{{db: {{nodes: {db}, start: [db, '{{{{ node.data }}}}']}}, app: {{clients: true, start: [app]}}}}"
+        );
+        let requests = "read: {get: '/{{ key }}', value: body}, write: {put: '/{{ key }}/{{ value }}'}";
+        let test = format!(
+            "{{workload: {{name: register, mix: {{cas: 0}}}}, system: {{name: app, roles: {roles}, {requests}, {keys}}}}}"
+        );
+        let subject = subject(&test, &[]).unwrap();
+        let is_live = crate::explore::tolerated_faults(subject.test()).contains(&"torn-write".to_owned());
+        if let Ok(models) = &subject.repertoire.images {
+            assert_eq!(models.iter().any(|it| it.fault() == nemesis::FaultKind::TornWrite), is_live);
+        }
+        is_live
+    };
+    assert!(!has_torn_writes(1, ""));
+    assert!(has_torn_writes(3, "") && has_torn_writes(1, "tolerates: [torn-write]"));
 }
 
 mod nightly {
@@ -161,7 +233,7 @@ mod nightly {
         for (system, workload) in [("etcd", "register"), ("redis", "set")] {
             let subject = subject(&format!("{{system: {{name: {system}}}}}"), &["kill"]).unwrap();
             let summary = explore(&correct(), &subject, &settings(20), &|_| {}).unwrap();
-            let first = summary.log.runs.iter().find(|run| run.what.starts_with("faults aimed at")).unwrap();
+            let first = summary.log.runs.iter().find(|run| run.what.starts_with("kill during")).unwrap();
             assert_eq!(first.workload, workload, "{system}");
         }
     }

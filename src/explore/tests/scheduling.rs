@@ -36,8 +36,9 @@ fn short_campaigns_add_up_to_a_pass_without_repeating_a_probe() {
     assert!(all[0].gaps.len() == 1 && all[0].gaps[0].starts_with("fewer than half"), "{:?}", all[0].gaps);
     let runs = all.iter().flat_map(|summary| &summary.log.runs);
     let probes = Vec::from_iter(runs.filter(|run| run.phase == Phase::Probe).map(|run| &run.what));
-    assert_eq!((BTreeSet::from_iter(&probes).len(), all[5].coverage.probes), (probes.len(), probes.len()));
-    assert!(all[5].progress.swarm_turns > all[4].progress.swarm_turns && all[4].progress.swarm_turns > 0);
+    let counts = (BTreeSet::from_iter(&probes).len(), all[5].coverage.probes_with_verdict);
+    assert_eq!(counts, (probes.len(), probes.len()));
+    assert!(all[5].progress.swarm_turns > all[1].progress.swarm_turns);
 }
 
 #[test]

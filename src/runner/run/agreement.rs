@@ -34,6 +34,8 @@ use std::{
 const PAUSE: Duration = Duration::from_millis(200);
 /// The pause is also so many times as long as a probe takes, so that hashing does not become the load.
 const IDLE_FACTOR: u32 = 10;
+/// Bounds the memory of a long run.
+const MOST_POSITIONS: usize = 100_000;
 const LONGEST_PROBE: Duration = Duration::from_secs(10);
 /// A probe that no replica answers for so many nanoseconds before the load is wrong.
 const FIRST_ANSWER: u64 = 5_000_000_000;
@@ -44,6 +46,7 @@ pub(super) struct Agreement {
     /// The replicas that must agree: those of each role.
     groups: Vec<Vec<Node>>,
     seen: Mutex<Seen>,
+    has_diverged: tokio::sync::watch::Sender<bool>,
 }
 
 #[derive(Default)]
@@ -53,13 +56,15 @@ struct Seen {
     first_digests: BTreeMap<String, Json>,
     /// The nodes that have had another digest since.
     changed: BTreeSet<String>,
+    /// The first digest that each group has had at each position, and the node that had it.
+    digests: BTreeMap<(usize, String), (String, Json)>,
+    /// The groups in which two nodes have had different digests at one position.
+    diverged: BTreeSet<usize>,
 }
 
 /// One sample of each replica of a group.
 struct Round {
     current: Vec<Result<ReplicaState, String>>,
-    /// The states that some had earlier, at the positions of others.
-    earlier: Vec<ReplicaState>,
     fastest: Option<Duration>,
 }
 
@@ -83,8 +88,13 @@ impl Agreement {
         }
         let names =
             Vec::from_iter(groups.iter().map(|group| Vec::from_iter(group.iter().map(|it| it.name.clone()))));
-        let this =
-            Agreement { hooks: trial.hooks.clone(), shared: shared.clone(), groups, seen: Mutex::default() };
+        let this = Agreement {
+            hooks: trial.hooks.clone(),
+            shared: shared.clone(),
+            groups,
+            seen: Mutex::default(),
+            has_diverged: Default::default(),
+        };
         this.record(NODE_WATCH, json!({"groups": names}));
         let deadline = time::now() + FIRST_ANSWER;
         for group in this.groups.iter().filter(|_| probe.is_declared()) {
@@ -120,13 +130,20 @@ impl Agreement {
         join_all(self.groups.iter().map(watch_group)).await;
     }
 
+    /// Ends the load once two replicas have had different digests at one position.
+    pub(super) async fn end_load_at_divergence(self: Arc<Self>) {
+        if self.has_diverged.subscribe().wait_for(|it| *it).await.is_ok() {
+            self.shared.arrivals.close(self.shared.clock.now());
+        }
+    }
+
     /// Waits until the replicas of each group have been at one position, or are seen to differ.
     pub(super) async fn conclude(&self, trial: &Trial) {
         let (Some(probe), test) = (self.hooks.agreement(), &trial.plan.scenario) else { return };
         let limit = test.bounds.heal.max(test.bounds.final_reads);
         let deadline = time::now() + limit.ns();
-        for group in &self.groups {
-            if let Err(last) = self.await_one_position(probe, group, deadline).await {
+        for at in 0..self.groups.len() {
+            if let Err(last) = self.await_one_position(probe, at, deadline).await {
                 trial.notes.lock().settling.replicas_stayed_apart = true;
                 let why =
                     format!("the replicas did not reach one position within {limit} after the load: {last}");
@@ -147,10 +164,10 @@ impl Agreement {
     async fn await_one_position(
         &self,
         probe: &dyn AgreementProbe,
-        group: &[Node],
+        at: usize,
         deadline: u64,
     ) -> Result<(), String> {
-        let (mut visitors, mut digests) = (BTreeMap::<_, BTreeSet<usize>>::new(), BTreeMap::new());
+        let (group, mut visitors) = (&self.groups[at], BTreeMap::<_, BTreeSet<usize>>::new());
         loop {
             let round = self.sample(probe, group, LONGEST_PROBE, true).await;
             for (node, state) in round.current.iter().enumerate() {
@@ -159,10 +176,7 @@ impl Agreement {
                     .or_default()
                     .insert(node);
             }
-            let differs = |it: &ReplicaState| {
-                *digests.entry(it.position.to_string()).or_insert(it.digest.clone()) != it.digest
-            };
-            if round.current.iter().flatten().chain(&round.earlier).any(differs)
+            if self.seen.lock().diverged.contains(&at)
                 || visitors.iter().any(|(position, nodes)| position.is_some() && nodes.len() == group.len())
             {
                 return Ok(());
@@ -188,7 +202,6 @@ impl Agreement {
             (state.inspect(|state| self.note(node, state, is_final)), took)
         };
         let (current, times): (Vec<_>, Vec<_>) = join_all(group.iter().map(ask)).await.into_iter().unzip();
-        let mut earlier = Vec::new();
         for (node, own) in group.iter().zip(&current) {
             let Ok(own) = own else { continue };
             for other in current.iter().flatten() {
@@ -196,12 +209,11 @@ impl Agreement {
                     time::timeout(patience, probe.earlier_state(node, &own.position, &other.position));
                 if let Some(state) = asked.await.flatten() {
                     self.note(node, &state, false);
-                    earlier.push(state);
                     break;
                 }
             }
         }
-        Round { current, earlier, fastest: times.into_iter().flatten().min() }
+        Round { current, fastest: times.into_iter().flatten().min() }
     }
 
     fn note(&self, node: &Node, ReplicaState { position, digest }: &ReplicaState, is_final: bool) {
@@ -209,6 +221,16 @@ impl Agreement {
         let seen = &mut *self.seen.lock();
         if seen.first_digests.entry(node.name.to_string()).or_insert_with(|| digest.clone()) != digest {
             seen.changed.insert(node.name.to_string());
+        }
+        let group = self.groups.iter().position(|all| all.iter().any(|it| it.name == node.name)).unwrap_or(0);
+        if seen.digests.len() >= MOST_POSITIONS {
+            seen.digests.clear();
+        }
+        let first = seen.digests.entry((group, position.to_string()));
+        let (other, theirs) = first.or_insert_with(|| (node.name.to_string(), digest.clone()));
+        if *other != *node.name && theirs != digest {
+            seen.diverged.insert(group);
+            self.has_diverged.send_replace(true);
         }
         if seen.last.insert(node.name.to_string(), event.clone()).as_ref() != Some(&event) {
             self.record(NODE_DIGEST, event);

@@ -15,7 +15,7 @@ use crate::{
     warning::Warning,
 };
 use hosts::{Exit, TestedCluster};
-use nemesis::NodeName;
+use nemesis::{AnyKind, NodeName, NodeState, Receipt};
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 /// The nodes whose exits need no further explanation.
@@ -27,6 +27,29 @@ pub(super) struct Classified {
     ignored: Vec<NodeName>,
     /// How many exits there were.
     pub(super) count: usize,
+}
+
+/// Returns once a node has crashed and has stayed down for a while. The run is invalid then, and the final reads
+/// through that node would only use up their bounds.
+pub(super) async fn lasting_crash(trial: &Trial, watch: &ExitWatch, faults: &[Receipt<AnyKind>]) {
+    /// The time that the other nodes get for their final reads, which may show a loss too.
+    const GRACE: Duration = Duration::from_secs(3);
+    let test = &trial.plan.scenario;
+    while test.reports(NodeAnomaly::Crashed) && !trial.defendant.is_simulated() {
+        let (excuses, harmless) = (trial.excuses(), trial.notes.lock().harmless_lines.clone());
+        let context = Context { excuses: &excuses, faults, allowed: &test.logs.ignore, harmless: &harmless };
+        let mut crashes = watch.all();
+        crashes.retain(|(at_ns, exit)| {
+            !exit.is_restarted && matches!(context.meaning(*at_ns, exit.into()), Meaning::Crash(_))
+        });
+        time::sleep(if crashes.is_empty() { GRACE / 6 } else { GRACE }).await;
+        for (_, exit) in crashes {
+            if matches!(trial.defendant.state(&exit.node).await, NodeState::Dead(_)) {
+                return;
+            }
+        }
+    }
+    std::future::pending().await
 }
 
 /// Decides what each exit means.

@@ -329,13 +329,15 @@ async fn load(
     let given_up = start + plan.scenario.bounds.heal.ns();
     shared.arrivals.open(start, given_up + MOST_STRETCH * length + LONGEST_ACTIONS);
     let (stop, mut workers) = (CancellationToken::new(), JoinSet::new());
+    let earlier_successes = shared.journal.counts().ok.load(Relaxed);
     for (i, client) in plan.clients.iter().enumerate() {
         workers.spawn(client_number::with(i, worker::load(shared.clone(), client.clone(), stop.clone())));
     }
     let loaded = async {
         let tick = || time::sleep(Duration::from_millis(20));
-        // Nodes may be ready long before they have recovered, or have elected a leader.
-        while shared.journal.counts().ok.load(Relaxed) == 0
+        // Nodes may be ready long before they have recovered, or have elected a leader. Client programs have to
+        // start too, so the reads before the load do not count.
+        while shared.journal.counts().ok.load(Relaxed) == earlier_successes
             && shared.clock.now() < given_up
             && !(recording.is_done)()
         {

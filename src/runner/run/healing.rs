@@ -52,10 +52,20 @@ pub(super) async fn heal(run: &ActiveRun<'_>, load: &Load, record: &mut Record) 
         if load.is_whole() && errors.is_empty() {
             record.hang = hangs::examine(trial, shared, record).await;
         }
-        aftermath(trial, progress, shared, watched, record).await;
-        if let Some(agreement) = run.agreement.as_ref().filter(|_| !record.lost_progress) {
-            progress.phase("comparing replicas");
-            agreement.conclude(trial).await;
+        let checks = async {
+            aftermath(trial, progress, shared, watched, record).await;
+            if let Some(agreement) = run.agreement.as_ref().filter(|_| !record.lost_progress) {
+                progress.phase("comparing replicas");
+                agreement.conclude(trial).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = checks => {}
+            () = exits::lasting_crash(trial, &run.exits, &faults) => {
+                worker::note_cut_short(shared);
+                record.lost_progress = true;
+            }
         }
         if let Some(why) = unstable.or(healthy.err()).filter(|_| !record.lost_progress) {
             record.lost_progress = true;

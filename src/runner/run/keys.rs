@@ -121,7 +121,7 @@ impl<'a> Allocator<'a> {
             test,
             mapping: warm_up::mapping(trial, shared),
             reads: Reads::of(trial),
-            demand: demand(test, spare),
+            demand: demand(test, &trial.options, spare),
             keyspace: if is_fresh || profile.has_key_prefix { Keyspace::Private } else { Keyspace::Open },
             random: 0..0,
             sent: Vec::new(),

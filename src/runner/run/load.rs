@@ -112,7 +112,12 @@ pub(super) async fn apply(
         matches!(trial.book, Book::File(_)).then(|| observers.tasks.spawn(resources.clone().watch().boxed()));
     let mut probes = JoinSet::new();
     probes.extend(run.agreement.clone().map(|it| it.watch(!trial.plan.schedule.steps.is_empty())));
-    probes.extend(run.surveyor.clone().map(|it| it.watch()));
+    probes.extend(
+        run.agreement
+            .clone()
+            .filter(|_| trial.options.ends_at_divergence)
+            .map(|it| it.end_load_at_divergence()),
+    );
     let (seats, rate) = (trial.plan.clients.clone(), trial.plan.scenario.load.rate);
     let surges = Arc::new(SurgeClients::new(shared.clone(), seats, rate, scheduler(trial)));
     let faults = start_faults(run, &observers, surges.clone(), record, &stop);
@@ -200,10 +205,16 @@ fn start_faults(
     let is_counted = run.trial.tripwire.is_some() || run.trial.options.needs_tap(&plan);
     let adaptation = plan.adaptation.clone().filter(|_| pacing.is_none() && !is_counted);
     if pacing.is_none() && rounds.is_none() && adaptation.is_none() {
-        let notes = run.trial.notes.clone();
+        let (notes, shared) = (run.trial.notes.clone(), run.shared.clone());
+        let has_served_since = move |since| {
+            let service = shared.service.lock();
+            service.unmet(&service.duties(shared.voters, u64::MAX), since).is_empty()
+        };
         let nemesis = match plan.scenario.context.keeps_times || plan.scenario.has_drawn_plan() {
             true => nemesis,
-            false => nemesis.with_retries(plan.faults.clone(), plan.scenario.load.time_limit),
+            false => {
+                nemesis.with_retries(plan.faults.clone(), plan.scenario.load.time_limit, has_served_since)
+            }
         };
         return task::spawn(async move {
             let receipts = nemesis.run_any(&plan.schedule, start, stop).await;

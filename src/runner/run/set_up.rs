@@ -8,9 +8,7 @@ use super::{
     interrupted,
     keys::Allocator,
     preload::{preload, sample},
-    replicas, shared, start,
-    surveyor::Surveyor,
-    warm_up,
+    replicas, shared, start, warm_up,
     watchers::{Watched, watched},
 };
 use crate::{
@@ -56,7 +54,6 @@ pub(super) struct ActiveRun<'a> {
     pub(super) probed_delay: Option<u64>,
     pub(super) online: Option<Watched>,
     pub(super) agreement: Option<Arc<Agreement>>,
-    pub(super) surveyor: Option<Arc<Surveyor>>,
     pub(super) writer: Writer,
     /// These tasks end when it is dropped.
     _node_watchers: JoinSet<()>,
@@ -112,13 +109,10 @@ pub(super) async fn prepare<'a>(
     let shared = Arc::new(shared(trial, &journal, clock));
     let retire_keys = super::keys::retire_at_faults(&trial.plan.scenario, &shared);
     let (excuses, served) = (trial.excuses(), Arc::downgrade(&shared));
-    let surveyor = Surveyor::of(trial, clock);
-    let survey = surveyor.clone();
     let nemesis = observed_nemesis(trial, &journal, clock, progress, move |notice| {
         logs.on_fault(notice);
         watch.on_fault(notice);
         retire_keys(notice);
-        survey.iter().for_each(|surveyor| surveyor.on_fault(notice));
         let Some(shared) = served.upgrade() else { return };
         if let Some(mut witnesses) = shared.arrivals.witnesses() {
             witnesses.on_fault(notice.step, &notice.kind, notice.phase, clock.now());
@@ -133,7 +127,9 @@ pub(super) async fn prepare<'a>(
             service.await_returns(notice.step, clock.now());
         }
     });
-    let probed_delay = nemesis.prepare().await?;
+    // Each preloaded key would take several round trips over slow links. A simulation must keep its histories.
+    let preloads = trial.plan.scenario.workload.preload > Some(0) && !trial.defendant.is_simulated();
+    let mut probed_delay = if preloads { None } else { nemesis.prepare().await? };
     progress.phase("warming up");
     let (agreement, connections) = tokio::select! {
         biased;
@@ -152,6 +148,9 @@ pub(super) async fn prepare<'a>(
             return Ok(None);
         }
     };
+    if preloads {
+        probed_delay = nemesis.prepare().await?;
+    }
     if trial.tenancy != Tenancy::Later {
         starts::learn_from_first(trial).await;
     }
@@ -165,7 +164,6 @@ pub(super) async fn prepare<'a>(
         probed_delay,
         online,
         agreement,
-        surveyor,
         writer,
         _node_watchers,
     };

@@ -149,7 +149,7 @@ impl Search<'_> {
     /// whether there was any.
     fn try_smaller(&mut self) -> bool {
         let best = self.best();
-        let (patience, reserve) = (self.evidence(&best).patience(), self.reserve());
+        let (patience, reserve) = (self.evidence(&best).patience(), self.reserve_of_reduction());
         let due = Vec::from_iter(self.smaller(&best, patience).iter().filter_map(|c| self.due(c, patience)));
         let Some(first) = due.first() else { return false };
         // A cluster to spare goes to the rate of the best test, which is needed if none of these fails.

@@ -212,6 +212,13 @@ impl Definition for Declared {
             configures_nodes_by_env: self.configures_nodes_by_env(),
             declared_without_leader: !self.has_leader_probe(),
             lacks_leader_probe: self.lacks_leader_probe(),
+            // Whatever else starts the servers, such as an operator, may also manage their failover.
+            never_elects: self.built_in_speaker().is_some_and(|speaker| speaker.promotion().is_some())
+                && self.built_in().is_some_and(|system| system.start == self.start)
+                && self.roles.is_empty()
+                && test.cluster.compose.is_none()
+                && !test.has_existing_nodes(),
+            lacks_failover: self.built_in_speaker().is_some_and(|speaker| speaker.lacks_failover()),
             users_may_add_roles: self.built_in_speaker().is_none(),
             has_settled_probes: !self.settled.is_empty(),
             is_library: self.is_library(),
@@ -335,6 +342,10 @@ impl Definition for Declared {
 
     fn shares_nothing(&self) -> bool {
         self.runs_only_built_in_commands()
+    }
+
+    fn claims_to_share_nothing(&self) -> bool {
+        self.shares_nothing
     }
 
     fn program_files(&self) -> Vec<std::path::PathBuf> {

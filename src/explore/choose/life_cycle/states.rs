@@ -1,20 +1,18 @@
 //! The states of a life cycle, and the faults that bring a cluster into each. Pure.
 
-use crate::{
-    explore::choose::terrain::{Script, Terrain, fault},
-    runner::survey::Window,
-};
+use crate::explore::choose::terrain::{Script, Terrain, fault};
 use nemesis::{AnyKind, FaultKind};
 use serde_json::{Value as Json, json};
 
 /// How long a node misses writes before it has to catch up, in milliseconds.
 const LAG: u64 = 2_500;
+/// The same if the others then run actions, which may make them discard their logs.
+const LAG_BEFORE_ACTIONS: u64 = 800;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum State {
-    Action(String),
-    /// The snapshots and compactions that nodes start by themselves.
-    Background,
+    /// The snapshots and compactions that nodes start by themselves, and these actions.
+    Maintenance(Vec<String>),
     CatchUp(Absence),
     Election,
     Rejoin,
@@ -37,30 +35,23 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<State> {
     use FaultKind::{Kill, Partition, RemoveMember, Wipe};
     let (subject, has) = (terrain.subject, |kind| terrain.subject.repertoire.has(kind));
     let is_replicated = terrain.test.has_replicas();
-    let others = [
+    let all = [
+        (State::MixedVersions, !subject.upgrade.is_empty()),
         (State::CatchUp(Absence::Partition), is_replicated && has(Partition)),
+        (State::Maintenance(subject.repertoire.actions.clone()), true),
+        (State::CatchUp(Absence::Crash), is_replicated && has(Kill)),
         (State::CatchUp(Absence::PartitionAndRestarts), is_replicated && has(Partition) && has(Kill)),
         (State::Rejoin, has(RemoveMember)),
         (State::Wipe, is_replicated && has(Wipe)),
         (State::Election, terrain.expects_failover() && (has(Partition) || has(Kill))),
-        (State::CatchUp(Absence::Crash), is_replicated && has(Kill)),
     ];
-    let others = others.into_iter().filter_map(|(state, applies)| applies.then_some(state));
-    let upgrade = (!subject.upgrade.is_empty()).then_some(State::MixedVersions);
-    upgrade
-        .into_iter()
-        // It comes early, so that its calls are not mistaken for those of an action.
-        .chain([State::Background])
-        .chain(subject.repertoire.actions.iter().cloned().map(State::Action))
-        .chain(others)
-        .collect()
+    all.into_iter().filter_map(|(state, applies)| applies.then_some(state)).collect()
 }
 
 impl State {
     pub(super) fn name(&self) -> &str {
         match self {
-            State::Action(name) => name,
-            State::Background => "background work",
+            State::Maintenance(_) => "background work",
             State::CatchUp(Absence::Partition) => "catch-up after a partition",
             State::CatchUp(Absence::PartitionAndRestarts) => "catch-up from restarted nodes",
             State::CatchUp(Absence::Crash) => "catch-up after a crash",
@@ -71,6 +62,11 @@ impl State {
         }
     }
 
+    /// Each of these is reported as a state of its own.
+    pub(super) fn actions(&self) -> &[String] {
+        if let State::Maintenance(actions) = self { actions } else { &[] }
+    }
+
     /// Whether a run can reach it only once.
     pub(super) fn is_lasting(&self) -> bool {
         matches!(self, State::Wipe | State::MixedVersions)
@@ -79,8 +75,7 @@ impl State {
     /// The kind of fault that provokes it.
     pub(super) fn cause(&self, terrain: &Terrain<'_>) -> Option<AnyKind> {
         Some(AnyKind::from(match self {
-            State::Action(name) => return Some(name.clone().into()),
-            State::Background => return None,
+            State::Maintenance(_) => return None,
             State::CatchUp(Absence::Crash) => FaultKind::Kill,
             State::Election if !terrain.subject.repertoire.has(FaultKind::Partition) => FaultKind::Kill,
             State::CatchUp(_) | State::Election => FaultKind::Partition,
@@ -88,17 +83,6 @@ impl State {
             State::Wipe => FaultKind::Wipe,
             State::MixedVersions => FaultKind::Restart,
         }))
-    }
-
-    pub(super) fn window(&self, terrain: &Terrain<'_>) -> Window {
-        self.cause(terrain).map_or(
-            Window::Background,
-            match self {
-                State::CatchUp(_) => Window::AfterHealing,
-                State::Election => Window::During,
-                _ => Window::FromStart,
-            },
-        )
     }
 
     /// The nodes that can be brought into it.
@@ -118,62 +102,70 @@ impl State {
         }
     }
 
-    /// The faults that bring a node into it, and the time at which it begins.
-    pub(super) fn script(&self, terrain: &Terrain<'_>, target: &str) -> (Script, u64) {
+    /// The faults that bring a node into it in the round with this number, and the time at which it begins.
+    pub(super) fn script(&self, terrain: &Terrain<'_>, target: &str, round: usize) -> (Script, u64) {
         let cause = match self.cause(terrain) {
+            // Messages that are only held up would bring the node up to date without any catch-up.
+            Some(kind) if kind == FaultKind::Partition && *self != State::Election => {
+                terrain.disconnect(target)
+            }
             Some(kind) if kind == FaultKind::Partition => terrain.isolate(target),
             Some(kind) => json!({"fault": kind, "target": target}),
-            None => return (vec![], 0),
+            None => {
+                return (
+                    actions(terrain, target).map(|it| (0, 50, it)).cycle().skip(round).take(1).collect(),
+                    0,
+                );
+            }
         };
         let election = if terrain.expects_failover() { terrain.pace.time_to_elect() } else { 0 };
         let lasts = match self {
-            State::CatchUp(absence) => return catch_up(terrain, *absence, (target, cause), election),
+            State::CatchUp(absence) => {
+                return catch_up(terrain, (*absence, round), (target, cause), election);
+            }
             State::Election if terrain.pace.election.is_none() => terrain.pace.long(),
-            State::Election => election + 1_000,
+            State::Election => election + 600,
+            State::MixedVersions => {
+                let step = terrain.subject.upgrade.get(round);
+                return (Vec::from_iter(step.map(|it| (0, it.lasts.ns() / 1_000_000, json!(it.fault)))), 0);
+            }
             State::Rejoin => 1_000,
             _ => 50,
         };
-        (vec![(0, lasts, cause)], 0)
-    }
-
-    /// The rounds that reach it once, with no further fault.
-    pub(super) fn rounds(&self, terrain: &Terrain<'_>, target: &str) -> Vec<Script> {
-        match self {
-            State::MixedVersions => terrain
-                .subject
-                .upgrade
-                .iter()
-                .map(|it| vec![(0, it.lasts.ns() / 1_000_000, json!(it.fault))])
-                .collect(),
-            _ => Vec::from_iter(Some(self.script(terrain, target).0).filter(|script| !script.is_empty())),
-        }
+        // The writes that the followers were making when their leader went away are not part of the election.
+        (vec![(0, lasts, cause)], if *self == State::Election { 200 } else { lasts })
     }
 }
 
-/// The others carry out their actions while the target is away, so that they discard what it has missed.
+/// The others carry out their actions while the target is away, so that they discard what it has missed. After every
+/// second crash they do not, and the target returns early enough to catch up from their logs.
 fn catch_up(
     terrain: &Terrain<'_>,
-    absence: Absence,
+    (absence, round): (Absence, usize),
     (target, away): (&str, Json),
     election: u64,
 ) -> (Script, u64) {
     let group =
         terrain.test.node_groups().into_iter().find(|group| group.iter().any(|node| **node == *target));
     let others =
-        Vec::from_iter(group.iter().flatten().filter(|node| ***node != *target).map(|it| it.to_string()));
-    let mut end = LAG + election / 2;
-    let mut script = Vec::from_iter(actions(terrain, &others).into_iter().map(|action| (end, 50, action)));
-    end += if script.is_empty() { 0 } else { 1_000 };
+        Vec::from_iter(group.iter().flatten().filter(|node| ***node != *target).map(|it| &**it)).join(",");
+    let is_brief = absence == Absence::Crash && round.is_multiple_of(2);
+    let actions = Vec::from_iter(actions(terrain, &others).filter(|_| !is_brief));
+    // Not every action shortens the log, so some rounds also wait for the snapshots that the load causes.
+    let is_short =
+        is_brief || !actions.is_empty() && round % 3 != 2 && absence != Absence::PartitionAndRestarts;
+    let mut end = if is_short { LAG_BEFORE_ACTIONS } else { LAG } + if round == 0 { election / 2 } else { 0 };
+    let mut script = Vec::from_iter(actions.into_iter().map(|action| (end, 50, action)));
+    end += if script.is_empty() { 0 } else { 600 };
     if absence == Absence::PartitionAndRestarts {
-        script.push((end, 100, fault(FaultKind::Kill, &others.join(","))));
+        script.push((end, 100, fault(FaultKind::Kill, &others)));
         end += terrain.pace.quiet + election;
     }
     script.insert(0, (0, end, away));
     (script, end)
 }
 
-fn actions(terrain: &Terrain<'_>, nodes: &[String]) -> Vec<Json> {
-    let all =
-        terrain.subject.repertoire.actions.iter().filter(|name| terrain.test.action_obstacle(name).is_none());
-    all.map(|name| json!({"fault": name, "target": nodes.join(",")})).collect()
+/// The actions that suit the workload, on these nodes.
+fn actions(terrain: &Terrain<'_>, target: &str) -> impl Iterator<Item = Json> + Clone + use<> {
+    Vec::from_iter(terrain.actions().iter().map(|name| json!({"fault": name, "target": target}))).into_iter()
 }

@@ -1,26 +1,23 @@
-//! Finds a run for each open requirement, so that a correct system passes within as small a budget as possible.
+//! Finds a run for a requirement that no row of the table names: a listed one if it can, and otherwise a further one.
 
-use super::{DRAWS, Scheduler, TimeLeft, Turn};
+use super::{
+    DRAWS, Health, Next, Scheduler, TRIES, TimeLeft, Turn,
+    listed::{Entry, State},
+};
 use crate::{
     explore::{
         choose::{
             messages::Among,
             probes::{self, Probe},
-            queue::TRIES,
             swarm::{self, TURNS},
             terrain::Experiment,
         },
-        conclude::evidence::Evidence,
-        record::{Goal, OWN_PLAN, Requirement},
+        record::{OWN_PLAN, Requirement},
         scope::Phase,
     },
     scenario::{Test, plan::stream},
-    sort::CompactSort,
 };
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The runs that were chosen for each requirement.
 #[derive(Default)]
@@ -34,7 +31,7 @@ impl Attempts {
         self.made.get(requirement).copied().unwrap_or(0)
     }
 
-    fn is_due(&self, requirement: &Requirement) -> bool {
+    pub(super) fn is_due(&self, requirement: &Requirement) -> bool {
         self.count(requirement) < TRIES && !self.running.contains(requirement)
     }
 
@@ -43,38 +40,68 @@ impl Attempts {
     }
 }
 
+/// The workload and the fault, of a requirement that is about those.
+fn parts(requirement: &Requirement) -> Option<(Option<&String>, Option<&str>)> {
+    match requirement {
+        Requirement::Fault(fault) => Some((None, Some(fault))),
+        Requirement::UnderFaults(workload) => Some((Some(workload), None)),
+        Requirement::Pair { workload, fault } => Some((Some(workload), Some(fault))),
+        _ => None,
+    }
+}
+
 impl Scheduler<'_> {
-    /// Whether a pass is within reach, but only if the time goes to what it needs.
-    pub(super) fn is_tight(&self, evidence: &Evidence<'_>, left: TimeLeft) -> bool {
-        let goals = evidence.open().filter(|it| it.is_mandatory && self.attempts.is_due(&it.requirement));
-        let probes = self.probes.outstanding().take(evidence.missing_probes()).map(|entry| entry.load.0);
-        let loads = goals.map(|goal| goal.load).chain(probes).filter(|load| !load.is_zero());
-        let needed: Duration = loads.map(|load| load + left.overhead).sum();
-        // A run often meets several requirements, and may take longer than planned.
-        (needed / 2..needed * 2).contains(&left.all)
+    /// The first listed run that is due and would meet a requirement. A dense run may have no verdict, so it gets only
+    /// the first attempt at what a probe can do too.
+    pub(super) fn entry_for(&self, requirement: &Requirement) -> Option<usize> {
+        let (workload, fault) = parts(requirement).unwrap_or_default();
+        let is_first = self.attempts.count(requirement) == 0;
+        let suits = |entry: &Entry| match (entry.dense(), entry.probe(), requirement) {
+            (Some(dense), _, Requirement::Phase(_) | Requirement::State(_)) => dense.serves(requirement),
+            (Some(dense), _, Requirement::Fault(_)) => is_first && dense.serves(requirement),
+            (.., Requirement::Setting(wanted)) => {
+                is_first
+                    && entry.runs == 0
+                    && self.subject.age.values().any(|(it, _, at)| it == *wanted && at == 0)
+            }
+            (_, Some(probe), _) if parts(requirement).is_some() => {
+                let own = self.workload_of(entry).map(|at| &self.workloads[at].0.workload.name);
+                self.tests_fault(probe, fault) && workload.is_none_or(|name| own == Some(name))
+            }
+            _ => false,
+        };
+        self.entries.iter().position(|entry| entry.state == State::Pending && suits(entry))
     }
 
-    /// A run for a mandatory requirement. Once those and enough probes are done, one for a named workload that has
-    /// not met some fault.
-    pub(super) fn for_open_requirement(&mut self, evidence: &Evidence<'_>, left: TimeLeft) -> Option<Turn> {
-        let has_probes = evidence.missing_probes() == 0;
-        let is_wanted =
-            |it: &&Goal| it.is_mandatory || has_probes && matches!(it.requirement, Requirement::Pair { .. });
-        let mut open = Vec::from_iter(evidence.open().filter(is_wanted).map(|goal| &goal.requirement));
-        open.retain(|requirement| self.attempts.is_due(requirement));
-        open.compact_sort_by_key(|requirement| match requirement {
-            Requirement::Probe(_) => (0, None),
-            Requirement::Fault(kind) => (1, self.probes.next_of(|probe| probe.kind() == kind)),
-            Requirement::Pair { .. } => (3, None),
-            _ => (2, None),
-        });
-        let (aim, turn) = open.into_iter().find_map(|it| Some((it.clone(), self.turn_for(it, left)?)))?;
-        *self.attempts.made.entry(aim.clone()).or_default() += 1;
-        self.attempts.running.insert(aim.clone());
-        Some(Turn { aim: Some(aim), ..turn })
+    /// Whether its workload, if it names one, may yet be run under faults.
+    pub(super) fn is_reachable(&self, requirement: &Requirement) -> bool {
+        let is_lost = |at: usize| matches!(self.workloads[at].1, Health::Fails | Health::Inconclusive);
+        !self.workload_in(requirement).is_some_and(is_lost)
     }
 
-    fn turn_for(&mut self, requirement: &Requirement, left: TimeLeft) -> Option<Turn> {
+    fn workload_in(&self, requirement: &Requirement) -> Option<usize> {
+        let name = parts(requirement)?.0?;
+        self.workloads.iter().position(|(test, _)| test.workload.name == *name)
+    }
+
+    /// A run for a requirement if one fits, or the baseline that has to come first.
+    pub(super) fn start_goal(&mut self, requirement: &Requirement, left: TimeLeft) -> Option<Next> {
+        let workload = self.workload_in(requirement).filter(|_| left.fits(swarm::SHORTEST));
+        if let Some(Err(instead)) = workload.map(|at| self.baselined(at)) {
+            return instead;
+        }
+        let listed = self.entry_for(requirement).and_then(|at| self.start_listed(at, left));
+        let mut next = listed.or_else(|| self.further_turn(requirement, left).map(Next::from))?;
+        if let Next::Run(turn) = &mut next {
+            turn.experiment.options.is_hurried &= self.attempts.count(requirement) == 0;
+            turn.aim = Some(requirement.clone());
+            *self.attempts.made.entry(requirement.clone()).or_default() += 1;
+            self.attempts.running.insert(requirement.clone());
+        }
+        Some(next)
+    }
+
+    fn further_turn(&mut self, requirement: &Requirement, left: TimeLeft) -> Option<Turn> {
         let again = " again".repeat(self.attempts.count(requirement) as usize);
         let (workload, fault) = match requirement {
             Requirement::Probe(_) => {
@@ -83,7 +110,6 @@ impl Scheduler<'_> {
                 return Some(Turn::new(Phase::Probe, experiment));
             }
             Requirement::Phase(Phase::Swarm) => return self.next_of_swarm(left),
-            Requirement::Phase(Phase::LifeCycle) => return self.next_of_life_cycle(left),
             Requirement::Setting(wanted) => {
                 let (.., at) = self.subject.age.values().find(|(setting, ..)| setting == wanted)?;
                 let test = self.subject.age.applied(self.usable().first()?, || at);
@@ -95,30 +121,24 @@ impl Scheduler<'_> {
                     .find(|it| self.subject.runs(*it))?;
                 return Some(Turn::new(phase, self.seeded(experiment, &(wanted.clone() + &again))));
             }
-            Requirement::Fault(fault) => (None, Some(&**fault)),
-            Requirement::UnderFaults(workload) => (Some(workload), None),
-            Requirement::Pair { workload, fault } => (Some(workload), Some(&**fault)),
-            _ => return None,
+            other => parts(other)?,
         };
-        let has_workload = |test: &Test| workload.is_none_or(|name| test.workload.name == *name);
-        let suits =
-            |it: &Self, probe: &Probe| it.tests_fault(probe, fault) && has_workload(it.workload_of(probe));
-        let listed = self.probe(left, &suits);
-        listed.or_else(|| self.sweep(Among::Kind(fault.filter(|_| workload.is_none())?), left)).or_else(
-            || {
-                let test = self.usable().into_iter().find(|test| has_workload(test))?;
-                let role = requirement.stored_name()? + &again;
-                let (phase, experiment) = match self.subject.runs(Phase::Probe) {
-                    true => (Phase::Probe, self.further_probe(test, fault, left)?),
-                    false if !self.subject.runs(Phase::Swarm) => (
-                        Phase::LifeCycle,
-                        self.further_probe(test, fault, left).filter(|_| self.subject.is_live())?,
-                    ),
-                    false => (Phase::Swarm, self.further_draw(test, fault, &role, left)?),
-                };
-                Some(Turn::new(phase, self.seeded(experiment, &role)))
-            },
-        )
+        if let Some(sweep) =
+            fault.filter(|_| workload.is_none()).and_then(|it| self.sweep(Among::Kind(it), left))
+        {
+            return Some(sweep);
+        }
+        let test =
+            self.usable().into_iter().find(|it| workload.is_none_or(|name| it.workload.name == *name))?;
+        let (test, role) = (&self.subject.age.configured(test, || 0), requirement.stored_name()? + &again);
+        let (phase, experiment) = match self.subject.runs(Phase::Probe) {
+            true => (Phase::Probe, self.further_probe(test, fault, left)?),
+            false if !self.subject.runs(Phase::Swarm) => {
+                (Phase::LifeCycle, self.further_probe(test, fault, left)?)
+            }
+            false => (Phase::Swarm, self.further_draw(test, fault, &role, left)?),
+        };
+        Some(Turn::new(phase, self.seeded(experiment, &role)))
     }
 
     fn tests_fault(&self, probe: &Probe, fault: Option<&str>) -> bool {

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     campaign::Outcome,
     explore::{
-        choose::{image_steps::Step, injection::Aim},
+        choose::{image_steps::Step, injection::Aim, scheduler::Deadlines},
         record::{
             Note, Observation, ObservationId, Requirement, Role,
             recording::{Check, Choice, Recorded},
@@ -64,10 +64,13 @@ fn images(recorded: &Recorded, recording: usize, models: &[Model]) -> Vec<Choice
 }
 
 impl Job<'_, '_> {
-    pub(super) fn inject_errors(&mut self, plan: &ErrorPlan) -> Result<(), String> {
-        let (shared, mut deadlines) =
-            (self.shared, self.shared.campaign.error_deadlines(self.shared.is_late));
-        self.cluster.phase = Phase::IoErrors;
+    /// A turn of the phase. Returns about how long the job would still need for the errors that are open.
+    pub(super) fn inject_errors(
+        &mut self,
+        plan: &ErrorPlan,
+        mut deadlines: Deadlines,
+    ) -> Result<Duration, String> {
+        let shared = self.shared;
         if self.first_look_ends.is_some() && !shared.is_over(Phase::IoErrors, deadlines) {
             self.record_next(Step::RecordLoad)?;
         }
@@ -84,6 +87,7 @@ impl Job<'_, '_> {
         let (_overtime, latest) = (shared.campaign.lab.overtime(), deadlines.mandatory + MOST_EXTENSION);
         if let Some(&model) = models.first().filter(|_| plan.errors.contains(&IoError::ReadError))
             && !shared.is_over(Phase::IoErrors, deadlines)
+            && !std::mem::replace(&mut self.has_planned_reads, true)
         {
             (0..shared.tests.len()).try_for_each(|workload| self.plan_reads(workload, model))?;
         }
@@ -108,8 +112,7 @@ impl Job<'_, '_> {
         let open = state.injections.count_open();
         let each = state.injecting.0.checked_div(state.injecting.1).unwrap_or(state.longest_recording);
         drop(state);
-        shared.note_needed_budget(open * each, deadlines.all);
-        Ok(())
+        Ok(open * each)
     }
 
     /// The crashes that the idle system survives without an error. After the others, every error would be blamed.

@@ -4,13 +4,15 @@ use super::{
     Shared,
     cluster::{Cluster, Patience},
     lab::Order,
-    timing::Deadlines,
 };
 use crate::{
     analysis::restarts,
     campaign::Outcome,
     explore::{
-        choose::image_steps::{self, Planned, Situation, Step},
+        choose::{
+            image_steps::{self, Planned, Situation, Step},
+            scheduler::Deadlines,
+        },
         conclude::{
             evidence::Evidence,
             images::{self, ImageSummary},
@@ -68,6 +70,8 @@ pub(super) struct Job<'a, 'c> {
     /// Whether the workload fails without a crash unless it has only one client.
     is_sequential: bool,
     pub(super) first_look_ends: Option<Duration>,
+    /// Whether the reads of a recovery are among the I/O errors to inject.
+    pub(super) has_planned_reads: bool,
     /// That of the latest trial of an I/O error.
     pub(super) trial_order: Option<Order>,
     loads: u32,
@@ -94,6 +98,7 @@ impl<'a, 'c> Job<'a, 'c> {
             is_movable: None,
             is_sequential: false,
             first_look_ends: None,
+            has_planned_reads: false,
             trial_order: None,
             loads: 0,
             recoveries: 0,
@@ -103,14 +108,10 @@ impl<'a, 'c> Job<'a, 'c> {
         })
     }
 
-    /// The phase `crash-images`.
-    pub(super) fn check_images(&mut self) -> Result<(), String> {
-        let deadlines = self.shared.campaign.image_deadlines(self.shared.is_late);
-        let ended = self.follow_schedule(deadlines);
-        if self.shared.now() >= deadlines.all {
-            self.shared.note_needed_budget(self.time_for_verdict(), deadlines.all);
-        }
-        ended
+    /// A turn of the phase `crash-images`. Returns about how long the job would still need for a verdict.
+    pub(super) fn check_images(&mut self, deadlines: Deadlines) -> Result<Duration, String> {
+        self.follow_schedule(deadlines)?;
+        Ok(if self.shared.now() >= deadlines.all { self.time_for_verdict() } else { Duration::ZERO })
     }
 
     /// About how long one job would still need for the points of the first load and the first recovery.
@@ -143,7 +144,11 @@ impl<'a, 'c> Job<'a, 'c> {
 
     fn follow_schedule(&mut self, deadlines: Deadlines) -> Result<(), String> {
         let shared = self.shared;
-        if shared.starts_quickly && shared.tests.len() == 1 && self.record_first(0, LOOK_LOAD)? {
+        if shared.starts_quickly
+            && shared.tests.len() == 1
+            && self.pool.is_empty()
+            && self.record_first(0, LOOK_LOAD)?
+        {
             self.first_look_ends = Some(shared.now() + LOOK);
         }
         self.record_workloads(deadlines)?;

@@ -101,6 +101,9 @@ pub(super) struct Sampler {
     /// How many calls came before the first successful operation, and when that was.
     pub(super) served_from: usize,
     served_ns: Option<u64>,
+    /// Whether the load has sent a request, and when it was first served. Other operations may come before it.
+    has_load: bool,
+    load_served_ns: Option<u64>,
     /// The point of the last call, and since when the nodes have waited if it gets a snapshot.
     current: Option<(PointKey, u64)>,
     occasion: Occasion,
@@ -143,6 +146,8 @@ impl Sampler {
             calls,
             served_from,
             served_ns,
+            has_load: false,
+            load_served_ns: None,
             current,
             seen,
             is_acting,
@@ -163,6 +168,7 @@ impl Sampler {
             self.node_silences.iter_mut().for_each(|it| it.see(process, event, time::now()));
             if event.kind == Kind::Invoke {
                 clients.open += 1;
+                self.has_load |= at >= self.inherited && event.meta.intended.is_some();
                 continue;
             }
             clients.open = clients.open.saturating_sub(1);
@@ -170,6 +176,9 @@ impl Sampler {
             clients.acknowledged_writes += write * usize::from(is_ok);
             clients.answered_writes += write;
             has_served |= is_ok && at >= self.inherited;
+            if is_ok && self.has_load {
+                self.load_served_ns.get_or_insert_with(time::now);
+            }
         }
         clients.events = history.len();
         if has_served && self.served_ns.is_none() {
@@ -216,7 +225,7 @@ impl Sampler {
         self.count();
         self.free_disk_if_due();
         let Some(injected) = &mut self.injected else {
-            return self.served_ns.is_some_and(|since| time::now() - since >= wait.as_nanos() as u64);
+            return self.load_served_ns.is_some_and(|since| time::now() - since >= wait.as_nanos() as u64);
         };
         let Some(end) = injected.end else { return false };
         let (age, answers) =

@@ -2,7 +2,7 @@
 
 use super::{retires_at_faults, vacancy::Demand};
 use crate::{
-    runner::key_layout::keys_of,
+    runner::{key_layout::keys_of, options::RunOptions},
     scenario::{Test, plan::stream},
 };
 use workloads::Asker;
@@ -13,7 +13,7 @@ const FASTEST: f64 = 200_000.0;
 const DRAWS: usize = 1_000;
 
 /// How many keys a test needs, with some to spare.
-pub(super) fn demand(test: &Test, spare: usize) -> Demand {
+pub(super) fn demand(test: &Test, options: &RunOptions, spare: usize) -> Demand {
     let (load, mut generator) = (&test.load, test.generator());
     let highest = |ops: &[checkers::Op]| ops.iter().flat_map(keys_of).max().map_or(1, |key| key as usize + 1);
     let (least, per_operation) = match generator.keys().map(|keys| (keys.all().count(), keys.ops_per_key())) {
@@ -31,13 +31,16 @@ pub(super) fn demand(test: &Test, spare: usize) -> Demand {
     };
     // A load may be lengthened, and faults may retire keys.
     let margin = if test.context.default_time_limit.is_some() { 4.0 } else { 2.0 };
-    let seconds = margin * load.time_limit.0.as_secs_f64() * (1.0 + test.plan().map_or(0.0, surges));
+    let longest = margin * load.time_limit.0.as_secs_f64() * (1.0 + test.plan().map_or(0.0, surges));
+    // A paced load ends long before its time limit.
+    let usual = options.expected_load(test).0.as_secs_f64() + test.system.failover_ns() as f64 / 1e9;
+    let seconds = if options.pacing.is_some() { longest.min(4.0 * usual) } else { longest };
     let rate = if load.rate > 0.0 { load.rate } else { FASTEST };
     let further = (rate * seconds * per_operation) as usize;
     let retired = if further > 0 || retires_at_faults(test) { 4 * least.min(16) } else { 0 };
     // With as many clients, reading a key takes no longer than an operation of a closed loop.
     let time = if load.rate > 0.0 { u64::MAX } else { (seconds * per_operation * 1e9) as u64 };
-    Demand { least, wanted: least + further + retired + spare, time, values: (4.0 * rate * seconds) as usize }
+    Demand { least, wanted: least + further + retired + spare, time, values: (4.0 * rate * longest) as usize }
 }
 
 #[cfg(test)]
@@ -53,8 +56,30 @@ mod tests {
             let asker = Asker { process: 0, node: "n1", due_ns: 0 };
             let used =
                 (0..3000).flat_map(|_| keys_of(&generator.next(&asker, &mut rng))).max().unwrap() as usize;
-            let wanted = demand(&test, 0).wanted;
+            let wanted = demand(&test, &RunOptions::default(), 0).wanted;
             assert!(used < wanted && wanted < 60 + 6 * used, "{workload}: {used} of {wanted}");
         }
+    }
+
+    #[test]
+    fn a_paced_run_reads_keys_for_its_usual_length_and_reserves_values_for_its_longest() {
+        let test = "{workload: register, load: {rate: 100, time-limit: 10m}}";
+        let test = crate::installed::parse("test", test).unwrap();
+        let pacing = crate::scenario::pacing::Pacing {
+            rounds: vec![],
+            length: nemesis::Span::ms(6_000),
+            least_rounds: 1,
+            heals_early: false,
+            awaits_start: false,
+            quiet: nemesis::Span::default(),
+            awaits_recovery: false,
+        };
+        let paced = demand(&test, &RunOptions { pacing: Some(pacing), ..RunOptions::default() }, 0);
+        let fixed = demand(&test, &RunOptions::default(), 0);
+        let usual =
+            crate::installed::parse("test", "{workload: register, load: {rate: 100, time-limit: 8s}}");
+        let usual = demand(&usual.unwrap(), &RunOptions::default(), 0);
+        assert!(usual.wanted < paced.wanted && paced.wanted < fixed.wanted / 4);
+        assert_eq!(paced.values, fixed.values);
     }
 }

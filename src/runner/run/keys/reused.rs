@@ -38,7 +38,7 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared, is_private: bool) -> 
         }
         // If the first run met no data, none can be explained now.
         let is_strict = earlier.first_keys.key(0) == 0;
-        let mut demand = demand(test, 0);
+        let mut demand = demand(test, &trial.options, 0);
         if is_private {
             demand.wanted = demand.least.min(8);
         }

@@ -10,12 +10,12 @@ use crate::{
         worker::{HOLD_BACK, Shared},
     },
     scenario::Test,
-    time::sleep,
+    time::{sleep, timeout},
 };
 use checkers::{Op, Ret, Value};
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use parking_lot::Mutex;
-use std::ops::Range;
+use std::{ops::Range, pin::pin, time::Duration};
 use workloads::WorkloadSpec;
 
 /// How often a read without a result is sent before its key is given up.
@@ -26,6 +26,8 @@ const MOST_IN_USE: usize = 64;
 const NEIGHBOURS: i64 = 2;
 /// A further client is connected for so many keys.
 const KEYS_PER_CLIENT: usize = 64;
+/// If a search takes longer than this, the system is slow to respond, and the load's other clients join in.
+const SLOW_SEARCH: Duration = Duration::from_millis(500);
 
 /// The responses to all reads of one key, up to the first that has no result.
 #[derive(Clone, Default)]
@@ -320,8 +322,14 @@ pub(super) async fn search(
     };
     let clients = (demand.wanted / KEYS_PER_CLIENT).clamp(1, shared.clients.max(1));
     // All of them are client 0, as in the rest of the warm-up.
-    join_all((0..clients).map(|_| client_number::with(0, work()))).await;
-    let mut found = state.into_inner().2;
+    let readers = |count: usize| join_all((0..count).map(|_| client_number::with(0, work())));
+    let mut first = pin!(readers(clients));
+    if timeout(SLOW_SEARCH, &mut first).await.is_none() {
+        // Each further client program would be a process to start.
+        let further = if shared.client_programs { 0 } else { shared.clients.saturating_sub(clients) };
+        join(first, readers(further.min(demand.wanted / 4))).await;
+    }
+    let mut found = std::mem::take(&mut state.lock().2);
     found.empty.sort_unstable();
     found
 }
