@@ -74,6 +74,8 @@ RAFT_BUGS = [
     "commit-before-entries",
     "log-cleared-first",
 ]
+# The default model of the file system undoes no rename.
+STRICT_CASES = {"rename-not-synced": bug(flags="--set bug=rename-not-synced --file-system strict")}
 
 
 def raft_plans() -> dict[str, Case]:
@@ -184,7 +186,7 @@ def first_draft(name: str, in_memory: bool = False) -> Subject:
 
 
 SUBJECTS = {
-    "raft-store": Subject("test.yaml", switches(RAFT_BUGS), RAFT_FILES, needs=["raft-store", "curl"]),
+    "raft-store": Subject("test.yaml", switches(RAFT_BUGS) | STRICT_CASES, RAFT_FILES, needs=["raft-store", "curl"]),
     "raft-plans": Subject(
         "test.yaml --time-limit 15s --file-system strict",
         raft_plans(),
