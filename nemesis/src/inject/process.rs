@@ -65,6 +65,16 @@ async fn state_after_pause(nemesis: &Nemesis, node: &NodeName, deadline: u64) ->
     }
 }
 
+/// How each of these nodes has ended, if none of them is left for a signal to end.
+async fn earlier_ends(nemesis: &Nemesis, nodes: &[NodeName]) -> Option<Vec<String>> {
+    let mut ends = Vec::new();
+    for node in nodes {
+        let NodeState::Dead(how) = nemesis.cluster.state(node).await else { return None };
+        ends.push(format!("{node} was already down ({how})"));
+    }
+    Some(ends)
+}
+
 struct Processes;
 
 #[async_trait]
@@ -73,6 +83,10 @@ impl Method for Processes {
         let c = &nemesis.cluster;
         if step.fault.fault.is_crash() {
             nemesis.crashed.lock().extend(run.targets.iter().cloned());
+        }
+        // A power failure still takes the unsynced writes of a node that is down.
+        if step.fault.fault.ends_process() && !step.fault.fault.cuts_power() {
+            run.already_down = earlier_ends(nemesis, &run.targets).await.unwrap_or_default();
         }
         match step.fault.fault {
             FaultKind::Pause => all_of(run.targets.iter().map(|x| c.pause(x)).collect()).await,
@@ -107,7 +121,7 @@ impl Method for Processes {
     }
 
     async fn observe_early(&self, nemesis: &Nemesis, step: &Step, run: &mut Running, until: u64) {
-        let (mut seen, mut missing) = (Vec::new(), Vec::new());
+        let (mut seen, mut missing) = (Vec::new(), std::mem::take(&mut run.already_down));
         let kind = step.fault.fault;
         let deadline = until.min(run.receipt.start_ns + STOPS_WITHIN);
         for node in &run.targets {

@@ -31,6 +31,8 @@ pub(crate) struct Running {
     pub(super) usage: BTreeMap<NodeName, crate::Usage>,
     pub(super) lost: Vec<String>,
     pub(super) unlost: Vec<String>,
+    /// How the targets had ended, if a signal found none of them alive.
+    pub(super) already_down: Vec<String>,
     pub(super) clock: clock::Seen,
     /// Nodes that have not served from their damaged data. It is repaired if they exit.
     pub(super) refused: BTreeSet<NodeName>,
@@ -57,6 +59,7 @@ impl Running {
             usage: BTreeMap::new(),
             lost: vec![],
             unlost: vec![],
+            already_down: vec![],
             clock: clock::Seen::default(),
             refused: BTreeSet::new(),
             still_in_force: false,

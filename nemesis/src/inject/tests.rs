@@ -275,6 +275,23 @@ async fn a_node_that_cannot_be_asked_about_proves_nothing() {
     }
 }
 
+#[tokio::test]
+async fn a_signal_has_no_effect_if_all_its_nodes_were_already_down() {
+    for fault in ["kill", "stop"] {
+        for (target, is_alive) in [("n1", false), ("all", false), ("n1", true), ("all", true)] {
+            let (state, stopping) = (NodeState::Dead("exit code 1".to_owned()), u64::from(is_alive).into());
+            let fault = format!("{{fault: {fault}, target: {target}}}");
+            let Effect { seen, what, .. } =
+                carry_out(Fake { state, stopping, ..Fake::default() }, &fault).await.effect;
+            assert_eq!(
+                (seen, what.contains("n1 was already down")),
+                (is_alive, !is_alive),
+                "{fault}: {what}"
+            );
+        }
+    }
+}
+
 /// Another fault may kill the process in the moment in which its clock is to be set right.
 #[tokio::test]
 async fn a_clock_whose_process_is_just_ending_is_looked_at_again() {
