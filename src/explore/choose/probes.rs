@@ -78,7 +78,8 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
             let verb = if kind == Partition { "isolate" } else { kind.name() };
             let long = if matches!(times, Times::Long) { " beyond failover" } else { "" };
             // Any of them may be a primary, which is replaced only if it stays away for long enough.
-            let is_in_turn = kind == Partition && victim.targets.len() > 1 && !terrain.has_leader();
+            let is_in_turn =
+                (kind == Partition || !long.is_empty()) && victim.targets.len() > 1 && !terrain.has_leader();
             let times = if is_in_turn { Times::InTurn { is_long: !long.is_empty() } } else { times };
             probe(
                 &format!("{verb} {}{long}", victim.name),
@@ -163,6 +164,10 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
             Times::Long,
             vec![terrain.isolate("follower")],
         ));
+    } else if terrain.may_elect_unseen() && !repertoire.has(Partition) {
+        // No other run shows whether the rest serves without one node.
+        let kind = if repertoire.has(Kill) { Kill } else { Pause };
+        all.extend(each(kind, Load::Durable, Times::Long).into_iter().find(|it| it.faults.len() > 2));
     }
     let is_claimed = |fault: &Json| {
         fault["fault"].as_str().is_some_and(|kind| repertoire.kinds.contains(&kind.to_owned().into()))

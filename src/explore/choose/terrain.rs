@@ -161,6 +161,11 @@ impl Terrain<'_> {
         !self.may_need_promotion() && self.has_leader() && self.replicas() > 2
     }
 
+    /// Whether the system may replace a leader that Tribunal has no way to ask for.
+    pub(crate) fn may_elect_unseen(&self) -> bool {
+        !self.may_need_promotion() && !self.has_leader()
+    }
+
     /// A system that has to be told to promote a replica may never elect one.
     fn may_need_promotion(&self) -> bool {
         self.pace.election.is_none()

@@ -238,3 +238,19 @@ mod nightly {
         }
     }
 }
+
+#[test]
+fn without_a_leader_probe_and_partitions_each_node_is_lost_for_longer_than_a_failover() {
+    for fault in ["kill", "pause"] {
+        let subject = subject(REGISTER, &[fault]).unwrap();
+        let hide_leader = |_, _: (&Test, &RunOptions), run: &mut RunSummary| run.leaders.clear();
+        let summary = explore(&Altered(correct(), hide_leader), &subject, &settings(5), &|_| {}).unwrap();
+        let name = format!("{fault} one node beyond failover");
+        let probe = summary.log.runs.iter().find(|run| run.what == name).expect(&name);
+        let is_long = |lasts: &Span| lasts.ns() > subject.test().system.failover_ns();
+        assert!(
+            probe.run.executed.iter().flatten().map(|it| it.lasts).filter(is_long).count() >= 3,
+            "{name}"
+        );
+    }
+}
