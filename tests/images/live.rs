@@ -60,7 +60,12 @@ fn a_campaign_whose_power_failures_fail_is_no_pass() {
 
 #[test]
 fn a_rewrite_that_would_reach_beyond_the_directory_is_not_made() {
-    for (mode, why) in [("linked-file", "hard link outside"), ("moved-in", "a rename into it")] {
+    for (mode, why) in [
+        ("linked-file", "hard link outside"),
+        ("moved-in", "moved into it"),
+        ("linked-in", "moved into it"),
+        ("linked-mapping", "leads to files outside"),
+    ] {
         let Some(place) = Workplace::new().filter(|_| has_no_fuse()) else { return };
         let test = format!("store.yaml --set mode={mode} --file-system strict");
         let results = place.json(&run_with(&place, &test, &["{fault: power-failure}"]), 2);

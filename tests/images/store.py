@@ -30,6 +30,11 @@ path = {"outside": f"{directory}.outside.log", "shared": "outside.log"}.get(mode
 log = os.open(path, os.O_RDWR | os.O_CREAT | (os.O_DSYNC if mode == "dsync" else 0))
 if mode == "linked-file" and not os.path.exists("backup"):
     os.link(path, "backup")
+if mode == "linked-mapping" and not os.path.lexists(f"{directory}/index"):
+    os.symlink(os.path.abspath("index"), f"{directory}/index")
+    index = os.open("index", os.O_RDWR | os.O_CREAT)
+    os.ftruncate(index, 1)
+    mmap.mmap(index, 0)[0] = 1
 if mode == "no-sync":
     # A mapping that is gone does not hide later writes.
     os.ftruncate(log, os.fstat(log).st_size or 1)
@@ -69,10 +74,14 @@ def append(record):
         mapping.flush()
     elif mode not in ("dsync", "no-sync", "absolute-path"):
         os.fsync(log)
-    if mode == "moved-in":
+    if mode in ("moved-in", "linked-in"):
         with open("spool", "w") as spool:
             spool.write(str(end))
+    if mode == "moved-in":
         os.rename("spool", f"{directory}/{end}")
+    if mode == "linked-in":
+        os.link("spool", f"{directory}/{end}")
+        os.unlink("spool")
     if mode in ("outside", "shared"):
         with open(f"{directory}/note", "w") as note:
             note.write(str(end))

@@ -86,12 +86,8 @@ impl State {
         })
     }
 
-    fn note_outside(&mut self, call: &Entered) {
-        let Some(path) =
-            files::locate(&call.arguments, call.syscall().map_or(Operand::Descriptor(0), |it| it.file))
-        else {
-            return;
-        };
+    fn note_outside(&mut self, call: &Entered, file: Operand) {
+        let Some(path) = files::locate(&call.arguments, file) else { return };
         let is_log = |fd| fs::read_link(call.descriptor(fd)).is_ok_and(|log| log == path);
         let is_cache = path.components().any(|part| part.as_os_str() == "__pycache__");
         let is_virtual = ["/dev", "/proc", "/sys"].iter().any(|top| path.starts_with(top));
@@ -129,7 +125,8 @@ impl State {
 
     /// Adds a call to the list if it is a crash point, and returns its position.
     pub(super) fn list(&mut self, call: &Entered) -> Option<usize> {
-        let named = self.name_call(call).map_err(|outside| outside.inspect(|it| self.note_outside(it)));
+        let file = call.syscall().map_or(Operand::Descriptor(0), |it| it.file);
+        let named = self.name_call(call).map_err(|outside| outside.inspect(|it| self.note_outside(it, file)));
         let (node, class, name) = named.ok().filter(|_| self.live.is_none() && !self.is_full())?;
         let (watch, syscall, (source, inside)) =
             (&self.watches[node], call.syscall(), self.source_of(call, node));
@@ -282,6 +279,10 @@ impl State {
             .collect::<io::Result<Vec<_>>>()?;
         self.has_mappings |= !files.is_empty();
         let is_writable = call.argument(2) as i32 & libc::PROT_WRITE != 0;
+        let mapped = Operand::Descriptor(4);
+        if is_writable && call.number == libc::SYS_mmap && self.locate(call, mapped).is_none() {
+            self.note_outside(call, mapped);
+        }
         Ok((is_writable && !files.is_empty()).then_some(Effect::Map(files)))
     }
 
@@ -338,8 +339,10 @@ impl State {
             Effect::Entries(mut places, live_on, crosses) => {
                 while let Some(&(node, _)) = places.first() {
                     let own = places.extract_if(.., |(other, _)| *other == node).map(|(_, place)| place);
-                    self.files.entries_changed(node, own.collect(), live_on)?;
-                    if let Some(live) = self.live.as_mut().filter(|_| crosses) {
+                    let own = Vec::from_iter(own);
+                    let is_move = crosses || own.iter().any(|(.., path)| self.is_linked_in(node, path));
+                    self.files.entries_changed(node, own, live_on)?;
+                    if let Some(live) = self.live.as_mut().filter(|_| is_move) {
                         let (disk, moves) = (&self.files.mirrors[node].disk, &mut live.directory(node).moves);
                         moves.push(self.files.sequence());
                         moves.retain(|it| disk.can_undo(*it));
@@ -371,6 +374,14 @@ impl State {
             Effect::Asynchronous(all, tail) => return self.end_asynchronous(call, all, tail, result),
         }
         Ok(Vec::new())
+    }
+
+    /// Whether a new name in a data directory is a hard link to a file outside it. The program may go on to remove the
+    /// old name, which is how a file is moved without replacing another.
+    fn is_linked_in(&self, node: usize, path: &Path) -> bool {
+        let is_foreign =
+            |it: fs::Metadata| !it.is_dir() && it.nlink() > 1 && self.files.mirrors[node].id(&it).is_none();
+        self.live.is_some() && fs::symlink_metadata(path).is_ok_and(is_foreign)
     }
 
     fn start_polling(&mut self, file: Opened) {

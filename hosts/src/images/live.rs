@@ -61,7 +61,7 @@ pub(super) struct Live {
 pub(super) struct Directory {
     /// The process groups that have changed it.
     writers: BTreeSet<i32>,
-    /// The renames into it or out of it.
+    /// The renames into it or out of it, and the hard links into it.
     pub(super) moves: Vec<Sequence>,
     /// The inodes that had extended attributes when they lost a name.
     pub(super) with_attributes: BTreeSet<Id>,

@@ -28,7 +28,8 @@ pub(super) fn find(
         return Some("its entries were changed by a process that is not traced".to_owned());
     } else if known.moves.iter().any(|sequence| mirror.disk.can_undo(*sequence)) {
         return Some(
-            "a rename into it or out of it was not synced, and cannot be undone from within it".to_owned(),
+            "a file was moved into it or out of it without a sync, which cannot be undone from within it"
+                .to_owned(),
         );
     }
     let (real, touched) = (|item: &Item| mirror.root.join(&item.path), left.touched(now));
