@@ -1,10 +1,15 @@
 //! A system has to serve during faults that leave it a majority and outlast its failover. Pure.
 
 use super::{Evidence, Guard, GuardKind, LONG_ENOUGH, classes, load, ok, seconds};
-use crate::{scenario::Test, warning::Warning};
+use crate::{runner::record::Record, scenario::Test, warning::Warning};
 use checkers::Operation;
 use nemesis::{AnyKind, FaultKind, Link, NodeName, Receipt, grudge::CLIENTS};
 use sorted::Set;
+
+/// How much shorter than planned a fault can be because injecting it takes time, in nanoseconds.
+const INJECTION: u64 = 250_000_000;
+/// So many requests that all fail show that a system has stopped serving. Fewer may have failed by chance.
+const ENOUGH_FAILURES: usize = 10;
 
 pub(super) struct LongFaults {
     /// The times in which a majority stayed connected under faults for longer than a failover.
@@ -23,7 +28,10 @@ pub(in crate::analysis) fn demand_failover(
     e: &Evidence<'_>,
     guards: &mut Vec<Guard>,
 ) -> Option<Warning> {
-    let guard = unserved_fault(e).filter(|_| !test.profile().lacks_failover && !e.record.stopped_early)?;
+    // The evidence allows more time if Tribunal has stretched the faults, for the sake of systems that never elect.
+    let failover_ns = if has_elected(e.record) { test.system.failover_ns() } else { e.failover_ns };
+    let guard = unserved_fault(e, failover_ns)
+        .filter(|_| !test.profile().lacks_failover && !e.record.stopped_early)?;
     let is_replaced = |it: &Guard| it.kind == GuardKind::NoSuccessDuringFaults;
     if e.record.leaders.is_empty() && !guards.iter().any(is_replaced) {
         let advice = "add a `leader` probe if the system should fail over";
@@ -34,8 +42,14 @@ pub(in crate::analysis) fn demand_failover(
     None
 }
 
-/// The first loss of a minority during which the majority was asked for a kind of operation, and served none.
-pub(super) fn unserved_fault(e: &Evidence<'_>) -> Option<Guard> {
+/// Whether the system has replaced a leader by itself.
+fn has_elected(record: &Record) -> bool {
+    record.leaders.len() > 1 && record.faults.iter().all(|f| f.kind != FaultKind::Promote)
+}
+
+/// The first loss of a minority during which the majority was asked for a kind of operation and served none, or
+/// served none once the time for a failover had passed.
+pub(super) fn unserved_fault(e: &Evidence<'_>, failover_ns: u64) -> Option<Guard> {
     let faults = e.record.all_faults();
     let (long_faults, kinds, asked) = (LongFaults::of(e, &faults), classes(e), asked_nodes(e));
     faults.iter().filter(|f| f.effect.seen && removes_nodes(f, &asked)).find_map(|fault| {
@@ -43,22 +57,29 @@ pub(super) fn unserved_fault(e: &Evidence<'_>) -> Option<Guard> {
         let starts = faults.iter().map(|f| f.start_ns).filter(|start| *start > fault.start_ns);
         let (from, to) = (fault.start_ns, starts.chain(e.record.deadline_ns).fold(fault.end_ns, u64::min));
         let has_majority = faults.iter().all(|f| f.majority || f.end_ns <= from || to <= f.start_ns);
-        if !has_majority || to < from + e.failover_ns + LONG_ENOUGH {
+        if !has_majority || to + INJECTION < from + failover_ns + LONG_ENOUGH {
             return None;
         }
         let sent = load(e).filter(|o| (from..=to).contains(&o.call));
         let sent = Vec::from_iter(sent.filter(|o| long_faults.node_without_majority(o).is_none()));
-        let is_unserved = |kind: &&&str| {
-            let mut asked = sent.iter().filter(|o| o.op.f() == **kind || o.op.class() == **kind).peekable();
-            asked.peek().is_some() && !asked.any(|o| has_succeeded_by(o, to))
+        let time_unserved = |kind: &&'static str| {
+            let asked = || sent.iter().filter(|o| o.op.f() == *kind || o.op.class() == *kind);
+            let Some(last) = asked().filter(|o| has_succeeded_by(o, to)).filter_map(|o| o.ret).max() else {
+                return asked().next().map(|_| (*kind, seconds(to - from)));
+            };
+            let is_target =
+                |node: &NodeName| fault.links.is_empty() && fault.targets.iter().any(|it| **it == **node);
+            let due = asked()
+                .filter(|o| o.call >= from + failover_ns && !o.meta.node.as_ref().is_some_and(is_target));
+            let has_stopped = last < from + failover_ns && due.filter(|o| !ok(o)).count() >= ENOUGH_FAILURES;
+            has_stopped.then(|| (*kind, format!("the last {}", seconds(to - last))))
         };
-        let kind = kinds.iter().find(is_unserved)?;
+        let (kind, time) = kinds.iter().find_map(time_unserved)?;
         let message = format!(
-            "the majority served no {kind} in {} of `{}` ({}), and `failover` is {}",
-            seconds(to - from),
+            "the majority served no {kind} in {time} of `{}` ({}), and `failover` is {}",
             fault.kind,
             fault.on,
-            seconds(e.failover_ns)
+            seconds(failover_ns)
         );
         Some(
             Guard::new(GuardKind::NoSuccessDuringFaults, message)

@@ -190,7 +190,7 @@ fn each_long_loss_of_a_minority_needs_service_of_its_own() {
     operations.iter_mut().filter(is_lost).for_each(|o| o.outcome = OpOutcome::Fail);
     let is_unserved = |faults: &[Receipt]| {
         let record = Record { faults: faults.to_vec(), ..Record::default() };
-        long_faults::unserved_fault(&evidence(&operations, &record, &Schedule::default())).is_some()
+        long_faults::unserved_fault(&evidence(&operations, &record, &Schedule::default()), FAILOVER).is_some()
     };
     let kill = fault(Kill, 20, 72, true);
     assert!(is_unserved(&[fault(Slow, 5, 25, true), kill.clone()]), "the reads under `slow` do not count");
@@ -206,6 +206,40 @@ fn each_long_loss_of_a_minority_needs_service_of_its_own() {
     assert!(!is_unserved(&[cut("n2→n1 n3→n1")]), "n1 can still send heartbeats");
     assert!(!is_unserved(&[kill.clone(), fault(Pause, 45, 50, true)]), "another failover may have begun");
     assert!(!is_unserved(&[Receipt { majority: false, ..fault(Pause, 5, 30, true) }, kill]));
+}
+
+#[test]
+fn service_at_the_start_of_a_long_fault_does_not_make_up_for_an_outage_after_it() {
+    // n1 is killed from 20 to 90. From 25 on, `failures` reads go to `node`, and fail.
+    let is_unserved = |node: &str, failures: u64| {
+        let mut ops = vec![(0, 'r', 21, 22)];
+        ops.extend((0..failures).map(|i| (1, 'r', 88 - 2 * i, 89 - 2 * i)));
+        let mut operations = history(&ops);
+        for o in operations.iter_mut().filter(|o| o.process == 1) {
+            (o.outcome, o.meta.node) = (OpOutcome::Fail, Some(node.into()));
+        }
+        let record = with(Receipt { targets: vec!["n1".into()], ..fault(FaultKind::Kill, 20, 90, true) });
+        long_faults::unserved_fault(&evidence(&operations, &record, &Schedule::default()), FAILOVER).is_some()
+    };
+    assert_eq!([is_unserved("n2", 12), is_unserved("n2", 3), is_unserved("n1", 12)], [true, false, false]);
+}
+
+#[test]
+fn a_stretched_fault_demands_a_failover_of_a_system_that_has_shown_one() {
+    let test = crate::installed::parse("test", "{system: {name: etcd, failover: 3s}}").unwrap();
+    let mut operations = history(&busy());
+    operations.iter_mut().filter(|o| o.call >= 20 * UNIT).for_each(|o| o.outcome = OpOutcome::Fail);
+    for (leaders, expected) in [(&["n1"][..], 0), (&["n1", "n2"][..], 1)] {
+        let leader = |node: &&str| crate::runner::record::Leader { since_ns: 0, node: (*node).into() };
+        // It was planned for 5 s.
+        let kill = fault(FaultKind::Kill, 20, 69, true);
+        let (record, schedule) =
+            (Record { leaders: leaders.iter().map(leader).collect(), ..with(kill) }, Schedule::default());
+        let (stretched, mut guards) =
+            (Evidence { failover_ns: 70 * UNIT, ..evidence(&operations, &record, &schedule) }, vec![]);
+        demand_failover(&test, &stretched, &mut guards);
+        assert_eq!(guards.len(), expected);
+    }
 }
 
 /// A lease may outlast each of them.
