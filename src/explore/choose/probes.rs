@@ -154,6 +154,8 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
     let deaf = json!({"fault": Partition, "shape": "clients-deaf"});
     all.push(probe("drop responses to clients", Load::Retries, Times::Short, vec![deaf]));
     all.extend(each(Restart, Load::Durable, Times::Short));
+    // Without partitions, only these show whether the rest serves while any one node stays away.
+    let stand_in = [Kill, Pause].into_iter().find(|it| repertoire.has(*it) && !repertoire.has(Partition));
     // Only where another node may take over meanwhile.
     if terrain.has_leader() {
         all.extend(each(Pause, Load::Usual, Times::Long).into_iter().take(1));
@@ -164,9 +166,11 @@ pub(super) fn list(terrain: &Terrain<'_>) -> Vec<Probe> {
             Times::Long,
             vec![terrain.isolate("follower")],
         ));
-    } else if terrain.may_elect_unseen() && !repertoire.has(Partition) {
-        // No other run shows whether the rest serves without one node.
-        let kind = if repertoire.has(Kill) { Kill } else { Pause };
+        all.extend(stand_in.filter(|_| terrain.replicas() > 2).map(|kind| {
+            let name = format!("{kind} a follower beyond failover");
+            probe(&name, Load::Durable, Times::Long, vec![fault(kind, "follower")])
+        }));
+    } else if let Some(kind) = stand_in.filter(|_| terrain.may_elect_unseen()) {
         all.extend(each(kind, Load::Durable, Times::Long).into_iter().find(|it| it.faults.len() > 2));
     }
     let is_claimed = |fault: &Json| {

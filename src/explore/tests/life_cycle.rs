@@ -254,3 +254,14 @@ fn without_a_leader_probe_and_partitions_each_node_is_lost_for_longer_than_a_fai
         );
     }
 }
+
+#[test]
+fn without_partitions_a_follower_is_killed_for_longer_than_a_failover() {
+    for (faults, is_expected) in [(&["kill"][..], true), (&["kill", "partition"][..], false)] {
+        let mut subject = subject(REGISTER, faults).unwrap();
+        subject.phases = vec![Phase::Probe];
+        let summary = explore(&correct(), &subject, &settings(10), &|_| {}).unwrap();
+        let is_tried = summary.log.runs.iter().any(|run| run.what == "kill a follower beyond failover");
+        assert_eq!(is_tried, is_expected, "{faults:?}");
+    }
+}
