@@ -18,6 +18,7 @@ pub struct Review {
     /// The ports of this machine that lead to the run, or that the test shares.
     pub host_ports: Vec<u16>,
     /// The TCP ports that the file publishes, whether or not the run does.
+    #[doc(hidden)]
     pub published: Vec<Published>,
     /// Whether two runs at once would use the same port, name, subnet or storage.
     pub is_exclusive: bool,
