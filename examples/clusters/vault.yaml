@@ -6,8 +6,7 @@ load: {rate: 50}
 bounds: {set-up: 90s, heal: 60s}
 system:
   name: vault
-  settings: {cas: true, resend: 20} # The seconds until a node that is still sealed gets its key again.
-  env: {RESEND_AFTER: "{{ settings.resend }}"}
+  settings: {cas: true}
   ports: [raft, http]
   files:
     vault.hcl: |

@@ -46,8 +46,7 @@ def unseal() -> None:
     while request("sys/seal-status")["sealed"]:
         if key_files[0].exists() and (key := key_files[0].read_text().strip()):
             request("sys/unseal", {"key": key})
-            # A node that is joining the cluster still reports that it is sealed for a moment.
-            deadline = time.monotonic() + float(os.environ["RESEND_AFTER"])
+            deadline = time.monotonic() + 20
             while time.monotonic() < deadline and request("sys/seal-status")["sealed"]:
                 pass
     signal.pause()  # The node counts as down once one of its commands exits.
