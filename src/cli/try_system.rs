@@ -8,11 +8,11 @@
 //! ```
 
 mod held;
+mod next;
 mod render;
 
 use super::{
     Failure, OrArguments,
-    batch::quoted,
     flags::{ClusterFlags, CommonFlags, HostFlags, Purpose, StoreFlag, SystemFlags, TestFlags},
     gain_privileges, runtime,
 };
@@ -75,15 +75,12 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         render(&tried, scenario.own_operations(), scenario.is_eventual(), scenario.profile().sends_requests);
     out!("{}", hosts::secrets::mask_message(&text));
     if understood {
-        let mut system = quoted(args.system());
-        if let Some(file) = &args.hosts.compose {
-            system += &format!(" --compose {}", quoted(&file.to_string_lossy()));
-            system.extend(args.hosts.service.iter().map(|name| format!(" --service {}", quoted(name))));
-        }
-        match of_run.has_own_workload && Path::new(args.system()).is_file() {
-            true => outln!("Next: {} run {system}", super::program()),
-            false => outln!("Next: {} run {} --system {system}", super::program(), scenario.workload.name),
-        }
+        let test = match of_run.has_own_workload && Path::new(args.system()).is_file() {
+            true => vec![args.system()],
+            false => vec!["--system", args.system(), "--workload", &scenario.workload.name],
+        };
+        let given = std::env::args_os().skip(2).map(|word| word.to_string_lossy().into_owned());
+        outln!("Next: {}", next::command(&test, given, scenario.has_existing_nodes()));
     }
     Ok(if understood { exit::VALID } else { exit::UNKNOWN })
 }
