@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [nightly, netem, violations, plans, scorecard, simulation, fuzz, deny, packages, semver, install]
+        stage: [nightly, netem, violations, plans, scorecard, simulation, fuzz, deny, packages, semver, cross, install]
     uses: ./.github/workflows/stage.yml
     with:
       stage: ${{ matrix.stage }}
