@@ -2,7 +2,7 @@ name: Tribunal
 description: Tests a distributed system under faults, and fails the job unless the verdict is valid
 inputs:
   version:
-    description: The release, such as 0.2.0
+    description: The release, such as 0.3.0
     required: true
   command:
     description: One of `run`, `explore` and `compare`
@@ -70,17 +70,18 @@ runs:
               { echo "::error::cannot download $1; check 'version', and that 'token' may read $repository"; exit 254; }
           }
         fi
-        download tribunal-x86_64-linux
-        download tribunal-x86_64-linux.sha256
-        sha256sum --check tribunal-x86_64-linux.sha256
-        chmod +x tribunal-x86_64-linux
+        program=tribunal-$(uname -m)-linux
+        download "$program"
+        download "$program.sha256"
+        sha256sum --check "$program.sha256"
+        chmod +x "$program"
         # xargs splits at spaces and honours quotes, but executes and expands nothing.
         printf '%s\n' "$ARGS" | xargs printf '%s\n' "$TRIBUNAL_COMMAND" > tribunal-args
         set --; while IFS= read -r arg; do set -- "$@" "$arg"; done < tribunal-args; rm tribunal-args
         # The first night has no campaign to continue.
         case " $* " in *" --continue"* | *" --pods"*) ;; " explore "*) [ ! -f .tribunal-campaign/explore.json ] || set -- "$@" --continue .tribunal-campaign;; esac
         # A cancelled job signals only this process.
-        exec ./tribunal-x86_64-linux "$@"
+        exec "./$program" "$@"
     - if: always()
       uses: actions/upload-artifact@v7
       with:

@@ -2,11 +2,12 @@
 //! keep.
 
 mod common;
+#[path = "ci/release.rs"]
+mod release;
 
 use serde_yaml::Value;
 use sha2::{Digest, Sha256};
 use std::{
-    collections::BTreeSet,
     fs,
     io::{BufRead, BufReader, Write},
     net::TcpListener,
@@ -205,18 +206,6 @@ fn the_template_for_gitlab_leaves_the_artifacts_that_it_names() {
     for kept in [&job["artifacts"]["paths"][0], &job["artifacts"]["reports"]["junit"]] {
         assert!(folder.path().join("work").join(kept.as_str().unwrap()).exists(), "{kept:?}");
     }
-}
-
-#[test]
-fn the_release_workflow_publishes_the_files_that_the_action_downloads() {
-    let files = |step: &Value| -> BTreeSet<String> {
-        let words = step["run"].as_str().unwrap().split([' ', '\n', '/', '"']);
-        words.filter(|word| word.starts_with("tribunal-x86")).map(str::to_owned).collect()
-    };
-    let release = template(".github/workflows/release.yml");
-    let published = files(release["jobs"]["release"]["steps"].as_sequence().unwrap().last().unwrap());
-    assert_eq!(published.len(), 2);
-    assert_eq!(published, files(&template("action.yml")["runs"]["steps"][1]));
 }
 
 #[test]

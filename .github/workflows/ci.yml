@@ -46,4 +46,6 @@ jobs:
       stage: ${{ matrix.stage }}
 
   macos:
+    # A release calls it separately, so that Linux does not wait for it.
+    if: github.ref_type != 'tag'
     uses: ./.github/workflows/macos.yml

@@ -1,4 +1,4 @@
-# Builds the wheel for Apple silicon, and tests it as a user would. ci.yml calls this.
+# Builds the binary and the wheel for Apple silicon, and tests them as a user would. ci.yml and release.yml call this.
 name: macOS
 
 on:
@@ -21,14 +21,14 @@ jobs:
       - uses: actions/setup-python@v7
         with:
           python-version: "3.12"
-      - run: .ci/wheel build dist --release
+      - run: .ci/release dist
       - name: Run the default test from the wheel
-        run: .ci/wheel test dist/*.whl
+        run: .ci/wheel test dist/v*/*.whl
       - name: Install the job pipeline
         run: |
           brew install postgresql@17 redis
           echo "$(brew --prefix postgresql@17)/bin" >>"$GITHUB_PATH"
-          python3 -m pip install dist/*.whl flask 'celery[redis]' 'psycopg[binary]'
+          python3 -m pip install dist/v*/*.whl flask 'celery[redis]' 'psycopg[binary]'
       - name: Find a bug at a message point
         working-directory: examples/jobs
         env:
@@ -47,8 +47,8 @@ jobs:
           jq --exit-status '.checkers["set-full"].valid == false' "$RUNNER_TEMP/store/latest/results.json"
       - uses: actions/upload-artifact@v7
         with:
-          name: wheel-macos
-          path: dist/*.whl
+          name: release-macos
+          path: dist
           if-no-files-found: error
       - if: failure()
         uses: actions/upload-artifact@v7

@@ -17,8 +17,9 @@ permissions:
 jobs:
   run:
     name: ${{ inputs.stage }}
-    # GitHub's machines have cgroup v2, where the Kubernetes tests are left out. To run them, set the
-    # repository variable KUBERNETES_RUNNER to the label of a machine with cgroup v1.
+    # The Kubernetes tests need cgroup v1, which GitHub's machines lack. Their job is skipped until the
+    # repository variable KUBERNETES_RUNNER has the label of such a machine.
+    if: inputs.stage != 'kubernetes' || vars.KUBERNETES_RUNNER != ''
     runs-on: ${{ contains(fromJSON('["kubernetes", "nightly"]'), inputs.stage) && vars.KUBERNETES_RUNNER || 'ubuntu-24.04' }}
     timeout-minutes: ${{ inputs.minutes }}
     env:

@@ -1,7 +1,7 @@
 # Include this file, and set the variables in a job that extends `.tribunal`.
 .tribunal:
   variables:
-    VERSION: 0.2.0
+    VERSION: 0.3.0
     # One of `run`, `explore` and `compare`.
     TRIBUNAL_COMMAND: run
     # Begin with your test file, such as `tribunal.yaml`. Without a test, the bundled cluster is tested, and the log and
@@ -11,17 +11,18 @@
     RELEASES: ""
   script:
     - case "${TRIBUNAL_COMMAND:=run}" in run|explore|compare) ;; *) echo "TRIBUNAL_COMMAND must be run, explore or compare"; exit 254;; esac
-    - curl -fsSLO "$RELEASES/v$VERSION/tribunal-x86_64-linux"
-    - curl -fsSLO "$RELEASES/v$VERSION/tribunal-x86_64-linux.sha256"
-    - sha256sum --check tribunal-x86_64-linux.sha256
-    - chmod +x tribunal-x86_64-linux
+    - program=tribunal-$(uname -m)-linux
+    - curl -fsSLO "$RELEASES/v$VERSION/$program"
+    - curl -fsSLO "$RELEASES/v$VERSION/$program.sha256"
+    - sha256sum --check "$program.sha256"
+    - chmod +x "$program"
     # xargs splits at spaces and honours quotes, but executes and expands nothing.
     - printf '%s\n' "$ARGS" | xargs printf '%s\n' "$TRIBUNAL_COMMAND" > tribunal-args
     - set --; while IFS= read -r arg; do set -- "$@" "$arg"; done < tribunal-args; rm tribunal-args
     # The first night has no campaign to continue.
     - |
       case " $* " in *" --continue"* | *" --pods"*) ;; " explore "*) [ ! -f .tribunal-campaign/explore.json ] || set -- "$@" --continue .tribunal-campaign;; esac
-    - ./tribunal-x86_64-linux "$@"
+    - ./"$program" "$@"
   after_script:
     - |
       if [ -f store/latest/explore.json ]; then
