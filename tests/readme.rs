@@ -68,10 +68,18 @@ fn relative_links_and_anchors_resolve() {
 }
 
 #[test]
-fn the_guide_shows_the_whole_adapter_of_the_example() {
+fn the_rust_guide_quotes_the_files_of_the_example() {
     let blocks = pages::read(&pages::root().join("docs/guides/rust-library.md")).1;
-    let shown = blocks.iter().find(|block| block.text.contains("impl Adapter")).unwrap();
-    assert_eq!(shown.text, include_str!("../examples/own-cluster/main.rs").split_once("\n\n").unwrap().1);
+    let adapter = include_str!("../examples/raft-store/adapter/main.rs");
+    for (text, file) in [
+        ("#[test]", include_str!("../examples/raft-store/tests/faults.rs")),
+        ("[[test]]", include_str!("../examples/raft-store/adapter/manifest.toml")),
+        ("impl Adapter", adapter),
+        ("impl Looker", adapter),
+    ] {
+        let shown = blocks.iter().find(|block| block.text.contains(text)).expect(text);
+        assert!(file.contains(&shown.text), "the guide differs from the example:\n{}", shown.text);
+    }
 }
 
 #[test]
