@@ -8,6 +8,7 @@
 //! | `<!-- prints: TEXT -->` | the block's last command prints this |
 //! | `<!-- output: excerpt -->` | the previous command printed the block, except where it has `…` |
 //! | `<!-- skip: REASON -->` | why the commands cannot run here |
+//! | `<!-- stage: nightly -->` | the commands take minutes, so only the nightly test runs them |
 //! | `<!-- in: compose-project -->` | the commands run beside a Compose file, which stands for the reader's |
 //!
 //! `cargo run --example NAME --` runs the example as it was last built. The nightly test also runs the README's other commands.
@@ -74,13 +75,16 @@ fn with_built_example(command: &str) -> String {
     format!("{variables}'{}' {arguments}", program.display())
 }
 
-/// Returns how many commands ran.
-fn follow(page: &Path, bin: &Path) -> Result<usize, String> {
+/// Returns how many commands ran. `stage` adds the blocks that are marked with it.
+fn follow(page: &Path, bin: &Path, stage: Option<&str>) -> Result<usize, String> {
     let directory = tempfile::tempdir().unwrap();
     let (mut output, mut count) = (String::new(), 0);
     for block in pages::read(page).1 {
         if let Some(reason) = block.marks.get("skip") {
             block.commands().for_each(|command| println!("skipped  {command} ({reason})"));
+            continue;
+        }
+        if block.marks.get("stage").is_some_and(|it| Some(it.as_str()) != stage) {
             continue;
         }
         if let Some(name) = block.marks.get("file") {
@@ -116,7 +120,7 @@ fn the_commands_of_the_manual_do_what_it_says() {
     let (mut failures, mut count) = (Vec::new(), 0);
     let all = first.into_iter().chain(pages::below("docs/guides"));
     for page in all.filter(|page| page.to_string_lossy().contains(&selected)) {
-        match follow(&page, bin.path()) {
+        match follow(&page, bin.path(), None) {
             Ok(commands) => count += commands,
             Err(why) => failures.push(format!("{}: {why}", page.display())),
         }

@@ -1,7 +1,7 @@
 //! Runs the commands of the README that the default test leaves out, exactly as they are printed: those that build the
 //! project, the one whose finding it quotes, and those in its prose. Needs etcd too.
 
-use super::{execute, find, pages};
+use super::{execute, find, follow, pages};
 use std::{fs, os::unix::fs::symlink, path::Path};
 
 /// The files of the checkout that git knows, as in a fresh clone.
@@ -52,4 +52,13 @@ fn the_commands_in_the_prose_of_the_readme_work_and_its_finding_is_found() {
         quoted.filter_map(|it| it.text.strip_prefix("$ ")?.split_once('\n')).next().unwrap();
     // The operations and their times differ from run to run.
     find(output.lines().next().unwrap(), &run(command, 1)).unwrap();
+}
+
+#[test]
+fn the_guide_leads_from_a_test_file_to_a_fixed_finding() {
+    let bin = tempfile::tempdir().unwrap();
+    symlink(env!("CARGO_BIN_EXE_tribunal"), bin.path().join("tribunal")).unwrap();
+    let page = pages::root().join("docs/guides/your-system.md");
+    let commands = pages::read(&page).1.iter().flat_map(pages::Block::commands).count();
+    assert_eq!(follow(&page, bin.path(), Some("nightly")), Ok(commands));
 }

@@ -55,5 +55,5 @@ pub(crate) fn read(page: &Path) -> (String, Vec<Block>) {
 
 fn mark(line: &str) -> Option<(&str, &str)> {
     let (name, value) = line.strip_prefix("<!-- ")?.strip_suffix(" -->")?.split_once(": ")?;
-    ["file", "exit", "prints", "skip", "output", "in"].contains(&name).then_some((name, value))
+    ["file", "exit", "prints", "skip", "output", "in", "stage"].contains(&name).then_some((name, value))
 }

@@ -31,7 +31,9 @@ fn assert_bug_is_found(example: &Json, address: &str, proto: &str, seed: u64, ca
 
 fn verdict_after(time_limit: &str, example: &Json, address: &str, proto: &str, seed: u64) -> (i32, String) {
     let mut system = example["system"].as_object().unwrap().clone();
-    system.retain(|key, _| !["start", "roles", "http", "settings"].contains(&key.as_str()));
+    system.retain(|key, _| {
+        !["start", "roles", "http", "settings", "tolerates", "failover"].contains(&key.as_str())
+    });
     system.insert("at".to_owned(), json!([address]));
     let test = json!({
         "workload": example.get("workload").unwrap_or(&json!("register")),
