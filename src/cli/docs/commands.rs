@@ -34,16 +34,27 @@ fn section(command: &Command, run: &Command) -> String {
     let mut usage = command.clone().render_usage().to_string();
     usage.extend(command.get_visible_aliases().map(|alias| format!("\nAlias: {alias}")));
     usage.extend(command.get_after_help().map(|help| format!("\n\n{help}")));
-    let (name, about) = (command.get_bin_name().unwrap(), text(command.get_about()));
-    let mut out = format!("## {name}\n\n{about}.\n\n```text\n{usage}\n```\n\n");
+    let name = command.get_bin_name().unwrap();
+    // The index describes the commands of the first level.
+    let is_nested = name.split(' ').count() > 2;
+    let about = if is_nested { format!("{}.\n\n", text(command.get_about())) } else { String::new() };
+    let mut out = format!("## {name}\n\n{about}```text\n{usage}\n```\n\n");
     let mut arguments: Vec<&Arg> =
         command.get_arguments().filter(|arg| !arg.is_hide_set() && arg.get_id() != "help").collect();
     let of_run = Vec::from_iter(run.get_arguments().filter(|arg| !arg.is_hide_set()).map(row));
     let is_shared = |arg: &Arg| arg.get_long().is_some() && of_run.contains(&row(arg));
     let shared = arguments.extract_if(.., |arg| !std::ptr::eq(command, run) && is_shared(arg));
     let shared = code(shared.map(|arg| format!("--{}", arg.get_long().unwrap())));
+    let mut groups = Vec::new();
     while let Some(heading) = arguments.first().copied().map(Arg::get_help_heading) {
         let rows = arguments.extract_if(.., |arg| arg.get_help_heading() == heading).map(row);
+        groups.push((heading, Vec::from_iter(rows)));
+    }
+    // Only `run` has enough flags for a table under each heading.
+    if !std::ptr::eq(command, run) && !groups.is_empty() {
+        groups = vec![(None, groups.into_iter().flat_map(|(_, rows)| rows).collect())];
+    }
+    for (heading, rows) in groups {
         out += &(table([heading.unwrap_or("Argument"), "Description"], rows) + "\n\n");
     }
     if !shared.is_empty() {

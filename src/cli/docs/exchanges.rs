@@ -37,7 +37,7 @@ pub(super) fn of(workload: &dyn Workload) -> String {
         assert!(sent.contains(op.f()), "{op} has no example response");
         let when = match op {
             Op::Dequeue { .. } => "After healing, queues are drained with",
-            _ if generator.samples().is_empty() => "After healing, every node gets final operations such as",
+            _ if generator.samples().is_empty() => "A final operation is",
             _ => "During and after the load, every replica is sampled with",
         };
         out += &format!("# {when}\n→ {}\n", line(&request(op)));
