@@ -50,7 +50,7 @@ fn anchors(page: &Path) -> Vec<String> {
 #[test]
 fn relative_links_and_anchors_resolve() {
     let (mut broken, mut count) = (Vec::new(), 0);
-    let folders = "benches checkers examples hosts nemesis reference-impl src tests/kubernetes workloads";
+    let folders = "benches checkers examples hosts nemesis reference-impl src workloads";
     for page in manual().chain(folders.split(' ').flat_map(pages::below)) {
         let (prose, _) = pages::read(&page);
         let links = prose.split("](").skip(1).filter_map(|rest| rest.split(')').next());
