@@ -7,7 +7,7 @@ mod common;
 
 use common::{joined, results, run, tribunal};
 use serde_json::{Value as Json, json};
-use std::{fs, io::Write, process::Stdio};
+use std::{fs, io::Write, os::unix::fs::PermissionsExt, process::Stdio};
 use tempfile::TempDir;
 
 const REQUESTS: &str = r#"read: {get: "/{{ key }}", value: body.v}, write: {put: "/{{ key }}/{{ value }}"}, cas: {post: "/{{ key }}", json: "{{ value }}", swapped: body.ok}"#;
@@ -292,6 +292,35 @@ fn what_would_be_substituted_or_is_beyond_a_limit_is_refused() {
         let dir = with_file(file);
         let (code, stdout, stderr) = run(tribunal(dir.path()).args(args.split(' ')));
         assert!(code == 254 && stderr.contains(error), "{args}: exit {code}\n{stdout}{stderr}");
+    }
+}
+
+#[test]
+fn bin_is_refused_if_the_test_would_start_another_build() {
+    for (start, script, is_refused) in [
+        ("[old/server]", "", true),
+        ("[sh, -c, 'exec ./old/server']", "", true),
+        ("[./start.sh]", "exec old/server", true),
+        ("[server]", "", false),
+        ("[new/server]", "", false),
+        ("[./start.sh]", "exec server # unlike old/server", false),
+        ("[./start.sh]", "exec $PROGRAM", false),
+        ("[./start.sh]", "old/tool && exec server", false),
+    ] {
+        let dir = with_file(format!("system: {{name: kv, client: [cat], start: {start}}}"));
+        for file in ["old/server", "new/server", "old/tool", "new/tool", "start.sh"] {
+            let text = if file == "start.sh" { script } else { "" };
+            let file = dir.path().join(file);
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(&file, format!("#!/bin/sh\n{text}\n")).unwrap();
+            fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        match planned(&dir, "t.yaml --bin new") {
+            Ok(_) => assert!(!is_refused, "{start} {script}"),
+            Err(error) => {
+                assert!(is_refused && error.contains("would still run"), "{start} {script}: {error}")
+            }
+        }
     }
 }
 

@@ -74,20 +74,43 @@ impl Declared {
         };
         let local = words.windows(2).find(is_script).map(|pair| PathBuf::from(&pair[1]));
         let program = local.filter(|file| file.is_file()).unwrap_or(program);
-        let script = std::fs::read_to_string(&program).unwrap_or_default();
-        let code = script.lines().filter(|line| !line.trim_start().starts_with('#'));
-        let called = Vec::from_iter(
-            code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && !"/._-+".contains(c))),
-        );
+        let called = words_of_script(&program);
         let is_used = |entry: PathBuf| {
             let name = entry.file_name().unwrap_or_default().to_string_lossy();
             match entry.file_name() == program.file_name() {
                 true => entry.canonicalize().ok() == program.canonicalize().ok(),
-                false => words.iter().any(|word| *word == name) || called.contains(&&*name),
+                false => words.iter().chain(&called).any(|word| *word == name),
             }
         };
         let is_any_used = entries(path).filter(|entry| is_executable(entry)).any(is_used);
         (!is_any_used).then_some(program)
+    }
+
+    /// Says so if `path` has the program of `start`, but the test names another build of it by its location.
+    pub(super) fn other_build(&self) -> Option<String> {
+        let path = self.path.as_ref().filter(|_| self.server().is_none())?;
+        let program = self.own_program()?;
+        let called = words_of_script(&program);
+        // A script that takes its server from `path` may take its tools from anywhere.
+        let is_unused = self.program_despite_path().is_some();
+        let located = called.iter().filter(|word| is_unused && word.contains('/')).map(Path::new);
+        let other = located.chain([program.as_path()]).find(|other| {
+            let Some(name) = other.file_name() else { return false };
+            let wanted = path.join(name);
+            // A wrapper may have the name of the program that it takes from the PATH.
+            let is_also_searched = called.iter().any(|word| name == word.as_str());
+            is_executable(other)
+                && is_executable(&wanted)
+                && !is_launcher(other)
+                && !is_also_searched
+                && wanted.canonicalize().ok() != other.canonicalize().ok()
+        })?;
+        Some(format!(
+            "`--bin` and `path` only extend the PATH, so the test would still run {} and not the build in `{}`; name \
+             the program without a directory",
+            other.display(),
+            path.display()
+        ))
     }
 
     /// A file that its commands take from the working directory, although `directory` has another of that name.
@@ -211,11 +234,7 @@ impl Declared {
     /// The first program or script of `start` that is not a launcher, or else the launcher.
     fn own_program(&self) -> Option<PathBuf> {
         let files = self.named_files();
-        let launches = |path: &PathBuf| {
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            LAUNCHERS.contains(&name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
-        };
-        files.iter().find(|path| !launches(path)).or(files.first()).cloned()
+        files.iter().find(|path| !is_launcher(path)).or(files.first()).cloned()
     }
 
     fn search_path(&self) -> OsString {
@@ -227,6 +246,19 @@ impl Declared {
             std::env::split_paths(&self.search_path()).map(|dir| dir.join(name)).find(|p| is_executable(p));
         found.filter(|_| !name.contains('/'))
     }
+}
+
+fn is_launcher(program: &Path) -> bool {
+    let name = program.file_name().unwrap_or_default().to_string_lossy();
+    LAUNCHERS.contains(&name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.'))
+}
+
+/// The words outside its comments that may name programs. A native program has none.
+fn words_of_script(program: &Path) -> Vec<String> {
+    let script = std::fs::read_to_string(program).unwrap_or_default();
+    let code = script.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let words = code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && !"/._-+".contains(c)));
+    words.map(str::to_owned).collect()
 }
 
 fn is_executable(path: &Path) -> bool {

@@ -48,6 +48,7 @@ impl Declared {
             .wrong_setting()
             .or_else(|| self.wrong_connection())
             .or_else(|| self.parts().iter().map(Declared::wrong_path).collect::<Option<Vec<_>>>()?.pop())
+            .or_else(|| self.parts().iter().find_map(Declared::other_build))
         {
             return Some(mistake);
         }
