@@ -221,10 +221,12 @@ mod nightly {
             "system.operations: [read, write]",
             "system.client: [python3, client.py]",
         ];
-        let draft = Draft::new(REGISTER, SHARED, "nulls", &client);
-        fs::write(draft.0.path().join("client.py"), include_str!("lists_client.py")).unwrap();
-        draft.assert_passes();
-        assert_unharmed(&draft, "run");
+        for init in [&[][..], &[MIGRATES]] {
+            let draft = Draft::new(REGISTER, SHARED, "nulls", &[&client[..], init].concat());
+            fs::write(draft.0.path().join("client.py"), include_str!("lists_client.py")).unwrap();
+            draft.assert_passes();
+            assert_unharmed(&draft, "run");
+        }
     }
 
     #[test]

@@ -105,8 +105,8 @@ impl Allocator<'_> {
     /// It shows only its result, so a record with other fields cannot be recognised.
     fn may_hide_records(&self) -> bool {
         let (test, profile) = (self.test, self.test.profile());
-        let may_name_keys = self.trial.adapter.initializes() || test.check_command().is_some();
-        profile.client_programs && profile.may_front_users_data && !may_name_keys
+        // A checker program may look at the small keys only.
+        profile.client_programs && profile.may_front_users_data && test.check_command().is_none()
     }
 
     /// Whether the first write of another run of this machine can be seen here.
