@@ -19,7 +19,7 @@ use super::{
 use crate::{
     diagnostic::Diagnostic,
     exit,
-    scenario::{NemesisSection, Test, compose, plan::RunPlan, system::RunContext},
+    scenario::{NemesisSection, Test, TestFile, compose, plan::RunPlan, system::RunContext},
     systems::declared::Declared,
     trial::{Options, ask::ask_once, refuse_anywhere},
 };
@@ -100,7 +100,8 @@ fn resolve(args: &Args) -> Result<(Test, OfRun), Diagnostic> {
         TestFlags { purpose: Purpose::Try, system, common, ..TestFlags::default() }.configure(0)?;
     let other_workload = supported_workload(&test.with_defaults());
     other_workload.iter().for_each(|name| test.set_workload(name));
-    let of_run = OfRun { test: test.clone().finish()?, has_own_workload: other_workload.is_none() };
+    let of_run =
+        OfRun { test: finish_for_any_command(test.clone())?, has_own_workload: other_workload.is_none() };
     test.scenario.name = "try".to_owned();
     // One key shows whether the system takes such keys.
     test.scenario.workload.preload = test.scenario.workload.preload.map(|count| count.min(1));
@@ -115,6 +116,17 @@ fn resolve(args: &Args) -> Result<(Test, OfRun), Diagnostic> {
         single.scenario.cluster.nodes = 1;
     }
     Ok((single.finish().or_else(|_| test.finish())?, of_run))
+}
+
+/// The system may tolerate no fault of the default plan. That is no mistake in its file, since `explore` needs no plan.
+fn finish_for_any_command(mut test: TestFile) -> Result<Test, Diagnostic> {
+    test.clone().finish().or_else(|mistake| {
+        if test.sets("nemesis") {
+            return Err(mistake);
+        }
+        test.set("nemesis", Some(NemesisSection::Named("none".to_owned())), |s| &mut s.nemesis);
+        test.finish()
+    })
 }
 
 /// A plan with one short step for each of `system.faults`, aimed as the test's plan aims it, or else

@@ -150,3 +150,16 @@ mod nightly {
         Draft::new(REGISTER, PRIVATE, "cached", &[]).assert_ends("run t.yaml", 1, "INVALID");
     }
 }
+
+#[test]
+fn a_system_that_tolerates_no_fault_of_the_default_plan_can_be_tried() {
+    let draft = Draft::new(REGISTER, PRIVATE, "", &["system.tolerates: [restart]"]);
+    let file = draft.0.path().join("t.yaml");
+    let mut test: Json = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    test["nemesis"] = "pause".into();
+    fs::write(&file, test.to_string()).unwrap();
+    draft.assert_ends("try t.yaml", 254, "does not apply");
+    test.as_object_mut().unwrap().remove("nemesis");
+    fs::write(&file, test.to_string()).unwrap();
+    draft.assert_ends("try t.yaml", 0, "tribunal explore t.yaml");
+}
