@@ -57,14 +57,20 @@ def public_paths(file: str, with_hidden: bool) -> set[str]:
     return set(paths(root, crate["index"], root["name"], with_hidden, frozenset()))
 
 
+def name_in_guide(path: str) -> str:
+    """A type by its name, and any other item with its parent, since a word such as `timeout` may mean anything."""
+    *_, parent, name = path.split("::")
+    return name if name[0].isupper() and not parent[0].isupper() else f"{parent}::{name}"
+
+
 def main(released: str, current: str, guide: str) -> int:
     new = public_paths(current, with_hidden=False) - public_paths(released, with_hidden=True)
-    named = set(re.findall(r"\w+", " ".join(re.findall(r"`([^`\n]+)`", Path(guide).read_text()))))
+    spans = set(re.findall(r"`([\w:]+)`", Path(guide).read_text()))
     # Naming a type covers its members.
     outermost = (path for path in new if path.rpartition("::")[0] not in new)
-    unnamed = sorted(path for path in outermost if path.rpartition("::")[2] not in named)
+    unnamed = sorted(path for path in outermost if name_in_guide(path) not in spans)
     for path in unnamed:
-        print(f"error: `{path}` is new. Make it `pub(crate)` or `#[doc(hidden)]`, or name it in {guide}.")
+        print(f"error: `{path}` is new. Make it private or hidden, or name `{name_in_guide(path)}` in {guide}.")
     return 1 if unnamed else 0
 
 

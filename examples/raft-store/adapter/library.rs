@@ -27,6 +27,7 @@ pub async fn call(node: SocketAddr, request: &str, body: Value) -> Result<Value,
     let stream = TcpStream::connect(node).await.map_err(|error| Error::NotExecuted(error.to_string()))?;
     match exchange(stream, request, &body.to_string()).await {
         Ok((200, body)) => Ok(body),
+        // This store promises that. Many services answer 503 to a request that may still take effect.
         Ok((503, body)) => Err(Error::NotExecuted(body.to_string())),
         Ok((status, body)) => Err(Error::Unknown(format!("{status} {body}"))),
         Err(error) => Err(Error::Unknown(error.to_string())),

@@ -2,6 +2,7 @@
 
 mod library;
 
+use anyhow::Context;
 use library::{Error, call};
 use serde_json::{Value as Json, from_value, json};
 use std::{
@@ -76,12 +77,14 @@ impl Client for StoreClient {
     }
 }
 
-fn result(op: &Op, mut body: Json) -> serde_json::Result<Ret> {
+/// A response that lacks a field is an error, and not a value of nil.
+fn result(op: &Op, body: Json) -> anyhow::Result<Ret> {
+    let field = |name| body.get(name).cloned().with_context(|| format!("the response has no `{name}`"));
     Ok(match op {
-        Op::Read { .. } => Ret::Value(from_value(body["value"].take())?),
+        Op::Read { .. } => Ret::Value(from_value(field("value")?)?),
         Op::Cas { .. } => Ret::Swapped {
-            swapped: from_value(body["changed"].take())?,
-            found: Some(from_value(body["found"].take())?),
+            swapped: from_value(field("changed")?)?,
+            found: Some(from_value(field("found")?)?),
         },
         _ => Ret::Done,
     })
@@ -94,7 +97,8 @@ impl Looker for Replica {
     async fn look(&mut self, _: Wanted) -> Result<NodeState, String> {
         let status = call(self.0.port("main"), "GET /status", Json::Null).await?;
         let applied = status["applied"].as_u64().ok_or("no applied index")?;
-        let (node, state) = (self.0.name.to_string(), status["digest"].to_string());
+        let digest = status["digest"].as_u64().ok_or("no digest")?;
+        let (node, state) = (self.0.name.to_string(), digest.to_string());
         let (durable, commit, last) = (applied, applied, applied);
         Ok(NodeState { node, state, applied, durable, commit, last, ..NodeState::default() })
     }
