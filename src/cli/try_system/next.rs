@@ -37,7 +37,7 @@ mod tests {
     fn the_search_gets_the_flags_that_were_tried() {
         assert_eq!(
             after("kv", "--bin kv kv --nodes=3", false),
-            "explore kv --bin kv --nodes=3 --budget 5m --fail-fast"
+            "explore kv --bin kv '--nodes=3' --budget 5m --fail-fast"
         );
         for given in ["--system etcd --on netns", "--on netns --system=etcd", "--on netns -- etcd"] {
             assert_eq!(
