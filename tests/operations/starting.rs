@@ -18,7 +18,7 @@ fn each_template_can_be_tried_and_nothing_is_overwritten() {
             .replace("load: {", "load: {op-timeout: 30s, ");
         fs::write(dir.path().join(&file), &text).unwrap();
         let (code, output) = command(dir.path(), &format!("try {file}"));
-        assert!(code == 0 && output.contains(&format!("run {file}")), "{output}");
+        assert!(code == 0 && output.contains(&format!("explore {file}")), "{output}");
         assert_eq!(command(dir.path(), &init).0, 254);
         assert_eq!(fs::read_to_string(dir.path().join(&file)).unwrap(), text);
     }
