@@ -1,7 +1,7 @@
 //! No command changes a user's records, and tests that need small keys still get them.
 
 use crate::drafts::{Draft, PRIVATE, REGISTER, SET, SHARED};
-use std::fs;
+use std::{fs, net::TcpListener, process::Command};
 
 const QUEUE: &str = r#"
 workload: queue
@@ -22,6 +22,24 @@ fn assert_unharmed(draft: &Draft, command: &str) {
         harm.is_empty(),
         "`{command}` wrote to a user's record, or to a key that it had not read:\n{harm}"
     );
+}
+
+#[test]
+fn a_client_program_spares_the_records_of_a_running_server_despite_a_migration() {
+    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let at = format!("system.at: ['{address}']");
+    let unset = ["system.read: null", "system.write: null", "system.start: null", "system.env: null"];
+    let set = [&at, MIGRATES, "system.operations: [read, write]", "system.client: [python3, client.py]"];
+    let draft = Draft::new(REGISTER, SHARED, "", &[unset, set].concat());
+    fs::write(draft.0.path().join("client.py"), include_str!("lists_client.py")).unwrap();
+    let mut server = Command::new("python3");
+    let mut server =
+        server.args(["lists.py", &address, SHARED, "nulls"]).current_dir(&draft.0).spawn().unwrap();
+    let (code, output) = draft.execute("try t.yaml");
+    server.kill().unwrap();
+    server.wait().unwrap();
+    assert_eq!(code, 0, "{output}");
+    assert_unharmed(&draft, "try");
 }
 
 #[test]

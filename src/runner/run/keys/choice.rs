@@ -105,8 +105,10 @@ impl Allocator<'_> {
     /// It shows only its result, so a record with other fields cannot be recognised.
     fn may_hide_records(&self) -> bool {
         let (test, profile) = (self.test, self.test.profile());
+        let may_have_records =
+            profile.may_front_users_data || test.has_existing_nodes() && !profile.prepares_small_keys;
         // A checker program may look at the small keys only.
-        profile.client_programs && profile.may_front_users_data && test.check_command().is_none()
+        profile.client_programs && may_have_records && test.check_command().is_none()
     }
 
     /// Whether the first write of another run of this machine can be seen here.
