@@ -161,7 +161,7 @@ mod nightly {
         assert_eq!(no_time["reason"], "a failure was seen, and not confirmed");
         assert!(no_time["unconfirmed"].as_array().unwrap().iter().any(|it| it["test"] == finding["test"]));
         fs::remove_dir_all(directory.join(first["folder"].as_str().unwrap())).unwrap();
-        let third = json(directory, &format!("{explore} --continue store/replica-explore"), 1);
+        let third = json(directory, &format!("{explore} --continue store/test-explore"), 1);
         assert_eq!(
             (&third["runs"][0]["phase"], &third["progress"]["campaigns"]),
             (&"replay".into(), &3.into())
