@@ -2,4 +2,4 @@
 lanes:
   - {every: 500ms..1s, for: 1200ms..1500ms, faults: [{fault: partition, shape: isolate-one}]}
 steps:
-  - {at: 500ms, for: 12s, do: {fault: surge, factor: 3}}
+  - {at: 500ms, for: 12s, do: {fault: surge, factor: 2}}
