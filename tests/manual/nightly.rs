@@ -15,7 +15,6 @@ fn the_first_commands_of_the_readme_work_in_a_fresh_clone() {
     let [clone, home] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     clone_into(clone.path());
     let blocks = pages::read(&pages::root().join("README.md")).1;
-    let skipped = blocks.iter().filter(|block| block.marks.contains_key("skip"));
     // Neither the flags of this build nor the user's own installation take part.
     let reader = format!(
         "unset RUSTFLAGS RUSTC_WRAPPER RUSTC_WORKSPACE_WRAPPER ${{!CARGO_PROFILE_@}} CARGO_TARGET_DIR ${{!NEXTEST@}}; \
@@ -23,7 +22,7 @@ fn the_first_commands_of_the_readme_work_in_a_fresh_clone() {
         home.path().display()
     );
     let bin = home.path().join("bin");
-    for command in skipped.flat_map(pages::Block::commands) {
+    for command in blocks[0].commands() {
         execute(&format!("{reader}; {command}"), 0, clone.path(), &bin).unwrap_or_else(|why| panic!("{why}"));
     }
     assert!(bin.join("tribunal").is_file(), "nothing was installed");
