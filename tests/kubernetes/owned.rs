@@ -59,8 +59,9 @@ pub(crate) fn from_afar(cluster: &Cluster) {
         "{fault: partition, shape: clients}",
     ];
     let mut command = cluster.tribunal_afar(folder.path());
+    // Each fault waits for the one before it, and one can take 10 s on a busy machine.
     command
-        .args(["run", "--on", "kubernetes", "--nodes", "3", "--rate", "50", "--time-limit", "22s"])
+        .args(["run", "--on", "kubernetes", "--nodes", "3", "--rate", "50", "--time-limit", "55s"])
         .args(NAMED);
     let (code, out, err) = run_until_served(command.args(["--nemesis", &plan(&faults, 4)]), folder.path());
     assert_eq!(code, 0, "{out}{err}");
@@ -86,7 +87,7 @@ pub(crate) fn own_image(cluster: &Cluster) {
     command
         .args(["run", "--on", "kubernetes", "--system", "etcd", "--node-image", "localhost/etcd:test"])
         .args(NAMED);
-    command.args(["--nodes", "3", "--rate", "50", "--time-limit", "12s", "--nemesis", &plan(&faults, 4)]);
+    command.args(["--nodes", "3", "--rate", "50", "--time-limit", "30s", "--nemesis", &plan(&faults, 4)]);
     let (code, out, err) = run_until_served(&mut command, folder.path());
     assert_eq!(code, 0, "{out}{err}");
     assert_eq!(kinds_seen(folder.path()).len(), 2, "{out}");
