@@ -1,8 +1,6 @@
 //! `tribunal check` and `tribunal convert`: inputs, run directories and flags.
 
-mod common;
-
-use common::{joined, run, tribunal};
+use crate::common::{joined, run, tribunal};
 use flate2::{Compression, write::GzEncoder};
 use std::{fs, io::Write};
 

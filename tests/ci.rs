@@ -1,10 +1,9 @@
 //! The templates for CI do what they say: their commands run in a clean folder, and leave what they
 //! keep.
 
-mod common;
-#[path = "ci/release.rs"]
 mod release;
 
+use crate::common;
 use serde_yaml::Value;
 use sha2::{Digest, Sha256};
 use std::{

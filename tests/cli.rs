@@ -1,9 +1,8 @@
 //! Mistakes of a user, one clear error each: what is wrong, with what, and the way out. Nothing is
 //! left running.
 
-mod common;
-
-use common::{processes_in, run, tribunal};
+use crate::common;
+use crate::common::{processes_in, run, tribunal};
 use std::{
     io::{BufRead, BufReader, Read, Write},
     net::{TcpListener, TcpStream},

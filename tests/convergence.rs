@@ -2,9 +2,8 @@
 //! and kills; one whose replicas leave entries out is found to have diverged for good, though no
 //! client could have seen it.
 
-mod common;
-
-use common::{ended_well, processes_in, results, run, tribunal};
+use crate::common;
+use crate::common::{ended_well, processes_in, results, run, tribunal};
 use std::path::Path;
 
 /// The verdict on convergence of the newest run.

@@ -1,7 +1,6 @@
 //! User-defined faults, from the plan to the verdict and the stored run.
 
-mod common;
-
+use crate::common;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::{path::Path, process::Command, sync::Arc, time::Duration};

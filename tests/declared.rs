@@ -1,8 +1,6 @@
 //! A correct service is never blamed for how it was declared, or for data from an earlier run.
 
-mod common;
-
-use common::{joined, results, run, tribunal};
+use crate::common::{joined, results, run, tribunal};
 use std::{
     collections::HashMap,
     io::{BufRead, BufReader, Write},

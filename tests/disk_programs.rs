@@ -3,9 +3,7 @@
 //! Left out, with a word about it, where there is no python3 or no FUSE; with
 //! `TRIBUNAL_REQUIRE_HOSTS` that fails.
 
-mod common;
-
-use common::can;
+use crate::common::can;
 use hosts::{
     agent::disk::{Disk, Loss, Troubles},
     machine,

@@ -1,8 +1,7 @@
 //! `system.embedded`: a program that is the only node. Needs python3.
 
-mod common;
-
-use common::{joined, results, run, tribunal};
+use crate::common;
+use crate::common::{joined, results, run, tribunal};
 use std::{fs, path::Path};
 
 /// A test of a program that responds to hello, and then runs `rest`.

@@ -5,10 +5,8 @@
 //! test says that it was left out, unless `TRIBUNAL_REQUIRE_HOSTS` is set, as CI does: then it
 //! fails.
 
-mod common;
-mod ssh_hosts;
-
-use common::{can, ended_well, eventually, kinds_seen, results, run, run_until_served, tribunal};
+use crate::common::{can, ended_well, eventually, kinds_seen, results, run, run_until_served, tribunal};
+use crate::ssh_hosts;
 use hosts::{Blueprint, HostSpec, TestedCluster, machine, process, store::Store};
 use nemesis::{Cluster, Nemesis, NodeName};
 use std::{

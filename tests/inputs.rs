@@ -3,9 +3,8 @@
 // Some helpers serve only the slow tests.
 #![cfg_attr(not(feature = "slow-tests"), allow(unused))]
 
-mod common;
-
-use common::{joined, results, run, tribunal};
+use crate::common;
+use crate::common::{joined, results, run, tribunal};
 use serde_json::{Value as Json, json};
 use std::{fs, io::Write, os::unix::fs::PermissionsExt, process::Stdio};
 use tempfile::TempDir;

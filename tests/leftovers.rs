@@ -1,10 +1,9 @@
 //! A controller that is killed in the middle of its faults: the next run works, and
 //! `tribunal clean` leaves nothing.
 
-mod common;
-mod ssh_hosts;
-
-use common::{can, eventually, run, run_folder, tribunal};
+use crate::common;
+use crate::common::{can, eventually, run, run_folder, tribunal};
+use crate::ssh_hosts;
 use hosts::machine;
 use std::{
     path::Path,

@@ -1,9 +1,8 @@
 //! The main job, end to end: a correct cluster under faults is valid and leaves nothing behind; so
 //! does a controller that is interrupted, or killed.
 
-mod common;
-
-use common::{eventually, processes_in, results, run, run_folder, tribunal};
+use crate::common;
+use crate::common::{eventually, processes_in, results, run, run_folder, tribunal};
 use std::{
     path::Path,
     process::{Child, Command, Stdio},

@@ -13,13 +13,10 @@
 //!
 //! `cargo run --example NAME --` runs the example as it was last built. The nightly test also runs the README's other commands.
 
-#[path = "application/image.rs"]
-mod image;
-#[path = "manual/nightly.rs"]
 mod nightly;
-#[path = "manual/pages.rs"]
 mod pages;
 
+use crate::application::image;
 use std::{env, fs, os::unix::fs::symlink, path::Path, process::Command, time::Instant};
 
 /// Runs a command line, and returns its standard output if it exits as expected.

@@ -1,8 +1,6 @@
 //! Shards of simulated campaigns, merged; and what `--pods` refuses before it needs a cluster.
 
-mod common;
-
-use common::{joined, run, tribunal};
+use crate::common::{joined, run, tribunal};
 use serde_json::Value as Json;
 use std::{
     fs,

@@ -1,9 +1,8 @@
 //! The checker `node-invariants` on real runs: it finds what clients rarely see, and leaves the
 //! correct cluster alone.
 
-mod common;
-
-use common::{results, run, tribunal};
+use crate::common;
+use crate::common::{results, run, tribunal};
 use serde_json::Value;
 
 /// What a run with these arguments came to.

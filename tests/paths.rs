@@ -1,9 +1,7 @@
 //! `tribunal paths`: the figures are there and in the order that theory demands. How good they are
 //! is for measurements.
 
-mod common;
-
-use common::{processes_in, run, tribunal};
+use crate::common::{processes_in, run, tribunal};
 
 #[test]
 fn one_round_trip_is_less_than_two() {

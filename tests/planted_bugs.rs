@@ -3,10 +3,8 @@
 //!
 //! `tribunal bugs` measures how often each bug is found over many seeds; see `docs/paxos-kv/injected-bugs.md`.
 
-mod common;
-
+use crate::common::{ended_well, processes_in, results, run, tribunal};
 use checkers::Validity;
-use common::{ended_well, processes_in, results, run, tribunal};
 use std::{collections::BTreeSet, sync::Mutex};
 use tribunal::{
     bugs::{BugInfo, catalogue, scenario, test_of},

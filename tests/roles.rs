@@ -1,8 +1,6 @@
 //! Roles, own faults and rolling restarts in plans: what they resolve to, and what is refused.
 
-mod common;
-
-use common::{run, tribunal};
+use crate::common::{run, tribunal};
 
 const SHOP: &str = "
 workload: {name: register, mix: {cas: 0}}

@@ -1,9 +1,7 @@
 //! `tribunal sim` from outside: the same seed is the same history, planted bugs are found and
 //! shrunk, correct clusters are not accused.
 
-mod common;
-
-use common::{run, tribunal};
+use crate::common::{run, tribunal};
 use std::{collections::BTreeSet, path::Path};
 
 /// Simulates in a folder. Returns exit code, stdout and stderr.

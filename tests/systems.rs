@@ -2,28 +2,20 @@
 //! Redis, PostgreSQL.
 //!
 //! ```console
-//! $ cargo test --test systems -- --test-threads 1 --nocapture
+//! $ cargo test --test slow systems:: -- --test-threads 1 --nocapture
 //! ```
 
-#[path = "systems/bench.rs"]
 mod bench;
-#[path = "systems/clusters.rs"]
 mod clusters;
-mod common;
-#[path = "systems/compare.rs"]
 mod compare;
-#[path = "systems/explore.rs"]
 mod explore;
-#[path = "systems/fault_evidence.rs"]
 mod fault_evidence;
-#[path = "systems/life_cycle.rs"]
 mod life_cycle;
-#[path = "systems/recovery.rs"]
 mod recovery;
-#[path = "systems/triggers.rs"]
 mod triggers;
 
-use common::{run, tribunal};
+use crate::common;
+use crate::common::{run, tribunal};
 use std::{fs::Permissions, os::unix::fs::PermissionsExt, path::Path};
 
 /// Whether a program is there. In `.ci/run` it must be.

@@ -1,6 +1,5 @@
 //! Checks the rules of `docs/development/architecture.md` on the source, and each rule on a violation.
 
-#[path = "tidy/source.rs"]
 mod source;
 
 use source::Source;
@@ -230,6 +229,25 @@ fn every_file_says_what_it_is_and_leaves_nothing_undone() {
         ["a.rs", "b.rs"]
     );
     assert_eq!(unfinished(&SOURCES), [""; 0]);
+}
+
+/// Cargo does not look for test programs in these packages, so a suite that no program declares would never run.
+#[test]
+fn every_suite_is_a_module_of_a_test_program() {
+    for directory in ["tests", "checkers/tests", "reference-impl/tests"] {
+        let directory = Path::new(ROOT).join(directory);
+        let programs = ["quick.rs", "slow.rs"].map(|name| fs::read_to_string(directory.join(name)).unwrap());
+        for entry in fs::read_dir(&directory).unwrap() {
+            let path = entry.unwrap().path();
+            let name = path.file_stem().unwrap().to_str().unwrap();
+            let is_suite = path.extension().is_some_and(|extension| extension == "rs")
+                || path.join("mod.rs").exists()
+                || path.join("main.rs").exists();
+            let is_declared = programs.iter().any(|text| text.contains(&format!("\nmod {name};")));
+            let is_program = ["quick", "slow", "clock"].contains(&name);
+            assert!(!is_suite || is_declared || is_program, "{} is in no test program", path.display());
+        }
+    }
 }
 
 /// The dependencies of a manifest, for any target, whose names contain a banned word.

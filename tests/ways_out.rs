@@ -1,8 +1,6 @@
 //! However a run ends, it tears down, judges what there is, and says so by its exit code.
 
-mod common;
-
-use common::{assert_tripped, eventually, processes_in, results, run, run_folder, tribunal};
+use crate::common::{assert_tripped, eventually, processes_in, results, run, run_folder, tribunal};
 use std::{
     io::Read,
     path::Path,

@@ -9,17 +9,15 @@
 //! On small histories of correct systems and of broken ones, with answers that were tampered with.
 //! A judge may not know; where it does, it says what the other one says.
 
-mod simulator;
-
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use crate::simulator::{Isolation, Recorded, Simulator, Step, history};
 use checkers::{
     Budget, Checker, Event, History, Kind, ModelName, Mop, Op, ReadMode, Ret, SequentialOptions, Validity,
     Value, Verdict, linearizable, sequential,
     transactions::{Datatype, Options, list_append, rw_register},
 };
 use proptest::prelude::*;
-use simulator::{Isolation, Recorded, Simulator, Step, history};
 
 fn histories(mops: usize) -> impl Strategy<Value = Vec<Recorded>> {
     let isolation = prop_oneof![

@@ -9,14 +9,12 @@
 // Some helpers serve only the slow tests.
 #![cfg_attr(not(feature = "slow-tests"), allow(unused))]
 
-mod common;
-
+use crate::common::event;
 use checkers::{
     Event, Header, History, Kind, Op, OpOutcome, Process, Ret, Validity, Value, edn,
     formats::{self, Format, NilReads, Options, ReadError},
     json,
 };
-use common::event;
 use proptest::prelude::*;
 
 const CORPUS: [(&str, &str); 8] = [

@@ -9,11 +9,10 @@
 //! in `scale`.
 
 // Only a part of it is needed here.
-#[allow(dead_code)]
-mod simulate;
 
 use std::sync::Arc;
 
+use crate::simulate::{all_at_once, event};
 use checkers::{
     Budget, CHECKERS, Checker, Event, Header, History, Kind, ModelName, Mop, Online, Op, Process, ReadMode,
     Ret, SequentialOptions, Validity, Value, Verdict,
@@ -21,7 +20,6 @@ use checkers::{
     linearizable, properties, sequential, still_holds,
     transactions::{self, list_append, rw_register},
 };
-use simulate::{all_at_once, event};
 
 const MEMORY: u64 = 64 << 20;
 

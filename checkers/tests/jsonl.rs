@@ -9,13 +9,11 @@
 // Some helpers serve only the slow tests.
 #![cfg_attr(not(feature = "slow-tests"), allow(unused))]
 
-mod common;
-
+use crate::common::event;
 use checkers::{
     Event, Header, History, Key, Kind, Meta, Mop, Op, Process, ReadMode, Ret, Value,
     jsonl::{self, ReadError},
 };
-use common::event;
 use proptest::prelude::*;
 
 fn header() -> Header {

@@ -7,15 +7,13 @@
 //! Effort is bounded in steps of the search, which are the same on every machine; deliberately not
 //! in seconds.
 
-mod simulate;
-
 use std::sync::{Arc, atomic::AtomicBool};
 
+use crate::simulate::{LOAD, Load, event, make_stale, simulate};
 use checkers::{
     Budget, Checker, Header, History, Kind, ModelName, Op, ReadMode, Ret, Validity, Value, Verdict,
     linearizable, linearizable_by, models::Register,
 };
-use simulate::{LOAD, Load, event, make_stale, simulate};
 
 fn check(history: &History) -> Verdict {
     linearizable(ModelName::Kv).check(history, &Budget::unlimited())

@@ -12,16 +12,14 @@
 // Some helpers serve only the slow tests.
 #![cfg_attr(not(feature = "slow-tests"), allow(unused))]
 
-mod simulator;
-
 use std::sync::Arc;
 
+use crate::simulator::{Recorded, Step, load};
 use checkers::{
     Budget, Validity, Verdict,
     transactions::{Builder, Datatype, KeyAssumptions, Options, TxnOutcome, list_append, rw_register},
 };
 use serde_json::json;
-use simulator::{Recorded, Step, load};
 
 fn parse(text: &str) -> Vec<Recorded> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());

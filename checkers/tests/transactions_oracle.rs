@@ -9,19 +9,17 @@
 //! Verdicts must agree where all that was appended is read at last. Elsewhere, and for registers,
 //! no valid history may be found invalid.
 
-mod simulator;
-
 use std::{
     collections::BTreeMap,
     sync::atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
+use crate::simulator::{Isolation, Recorded, Simulator, Step, load};
 use checkers::{
     Budget, Validity,
     transactions::{Datatype, Options, TxnOutcome, list_append, rw_register},
 };
 use proptest::prelude::*;
-use simulator::{Isolation, Recorded, Simulator, Step, load};
 
 type State = BTreeMap<i64, Vec<i64>>;
 

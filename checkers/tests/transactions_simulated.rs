@@ -9,14 +9,14 @@
 //!
 //! See `simulator`.
 
-mod simulator;
-
+use crate::simulator::{
+    Isolation, Simulator, all_in_components, history, load, plant_write_skews, planted_pairs,
+};
 use checkers::{
     Budget, Checker, Validity, Verdict,
     transactions::{Datatype, KeyAssumptions, Options, TransactionChecker, list_append, rw_register},
 };
 use proptest::prelude::*;
-use simulator::{Isolation, Simulator, all_in_components, history, load, plant_write_skews, planted_pairs};
 
 fn checker(datatype: Datatype, model: &str, keys: KeyAssumptions) -> TransactionChecker {
     let options = Options { consistency_model: model.parse().unwrap(), keys };

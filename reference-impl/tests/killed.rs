@@ -1,19 +1,17 @@
 //! A loaded cluster of three real processes, which are killed and power-failed at random moments.
 //!
 //! ```text
-//! $ PAXOS_KILLS=200 cargo test --release -p tribunal-paxos-kv --test killed -- --nocapture     200 kills, then 200 power failures
+//! $ PAXOS_KILLS=200 cargo test --release -p tribunal-paxos-kv --test slow killed:: -- --nocapture     200 kills, then 200 power failures
 //! ```
 //!
 //! Every node starts again each time, and nothing that was acknowledged is lost or applied twice.
 //! Nodes take a snapshot every 300 entries, so that many of the kills fall into snapshots and
 //! truncations.
 
-mod common;
-
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use common::{Cluster, PATIENCE, Workers};
+use crate::common::{Cluster, PATIENCE, Workers};
 use paxos_kv::proto::v1::ReadMode;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;

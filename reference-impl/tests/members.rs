@@ -5,11 +5,9 @@
 //! {1, 2, 3} ─→ {1, 2, 3, 4, 5} ─→ {3, 4, 5} ─ 1 and 2 are stopped, 4 is killed and comes back ─→ every append is there, once
 //! ```
 
-mod common;
-
 use std::time::{Duration, Instant};
 
-use common::{Cluster, PATIENCE, Workers};
+use crate::common::{Cluster, PATIENCE, Workers};
 use paxos_kv::proto::v1;
 use paxos_kv::proto::v1::command::Op;
 use paxos_kv::proto::v1::kv_client::KvClient;

@@ -2,7 +2,7 @@
 //! that no build needs a compiler for them.
 //!
 //! ```text
-//! $ UPDATE=1 cargo test -p tribunal-paxos-kv --test proto      after a change of a `.proto`
+//! $ UPDATE=1 cargo test -p tribunal-paxos-kv --test quick proto::      after a change of a `.proto`
 //! ```
 
 use std::path::Path;

@@ -1,6 +1,6 @@
 //! Message points between the services of a Compose file.
 
-use crate::{
+use crate::application::{
     common::{can, joined, results, run, tribunal},
     image::Image,
     jobs::{BUGS, plan},

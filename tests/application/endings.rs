@@ -1,6 +1,6 @@
 //! The ways in which a dropped message ends: a reset, an orderly close or an HTTP status.
 
-use crate::{
+use crate::application::{
     common::{assert_passed_unless_starved, joined, results, run, tribunal},
     read,
 };
@@ -34,7 +34,7 @@ fn execute(keys: &str, plan: &str, time: &str) -> (TempDir, i32, String) {
     fs::write(directory.path().join("t.yaml"), [COUNTERS, keys].concat()).unwrap();
     let mut command = tribunal(directory.path());
     command.args(["run", "t.yaml", "--seed", "1", "--nemesis", plan, "--time-limit", time]);
-    let (code, stdout, stderr) = run(command.env("PATH", crate::path() + ":/usr/sbin"));
+    let (code, stdout, stderr) = run(command.env("PATH", crate::application::path() + ":/usr/sbin"));
     (directory, code, joined(&(stdout + &stderr)))
 }
 
@@ -91,7 +91,7 @@ fn a_client_sees_what_it_sees_when_a_server_dies_behind_nginx_or_without_it() {
         - [python3, gateway.py, observer, "{{ roles.store[0].main }}", "{{ node.main }}", "{{ node.upstream }}"]
       ready: {log: compared}
 "#;
-    let plan = crate::jobs::plan(&[
+    let plan = crate::application::jobs::plan(&[
         "{fault: drop-reply, with: 502, when: {request: POST /small}}",
         "{fault: drop-reply, with: 502, when: {request: HEAD, nth: 2}}",
         "{fault: drop-request, with: 502, when: {request: POST /large, nth: 2}}",

@@ -3,11 +3,11 @@
 use std::process::Command;
 
 /// Removes an image.
-pub(super) struct Image(pub(super) String);
+pub(crate) struct Image(pub(crate) String);
 
 impl Image {
     /// Builds that of an example.
-    pub(super) fn of(example: &str) -> Image {
+    pub(crate) fn of(example: &str) -> Image {
         let image = Image(format!("tribunal-test-{example}:{}", std::process::id()));
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/application/image.sh");
         let output = Command::new(script).args([&image.0, example]).output().unwrap();

@@ -20,7 +20,10 @@ pub(super) fn example() -> TempDir {
 
 fn execute(example: &TempDir, command: &str, flags: &[&str], expected: i32) -> String {
     let mut program = tribunal(example.path());
-    program.args([command, "tribunal.yaml", "--seed", "1"]).args(flags).env("PATH", crate::path());
+    program
+        .args([command, "tribunal.yaml", "--seed", "1"])
+        .args(flags)
+        .env("PATH", crate::application::path());
     let (code, stdout, stderr) = run(&mut program);
     assert_eq!(code, expected, "{flags:?}\n{stdout}\n{stderr}");
     stdout
@@ -84,7 +87,8 @@ fn a_message_that_cannot_be_selected_is_refused() {
         ("{fault: kill, when: {request: COMMIT}}", "netns", "`--on process`"),
     ] {
         let flags = ["run", "tribunal.yaml", "--on", on, "--nemesis", &plan(&[fault])];
-        let (code, _, stderr) = run(tribunal(example.path()).args(flags).env("PATH", crate::path()));
+        let (code, _, stderr) =
+            run(tribunal(example.path()).args(flags).env("PATH", crate::application::path()));
         assert!(code == 254 && stderr.contains(why), "{fault}: {stderr}");
     }
 }

@@ -12,8 +12,18 @@ fn execute(test: &str, faults: &[&str], is_correct: bool) -> Json {
     let directory = tempfile::tempdir().unwrap();
     assert_eq!(run(tribunal(directory.path()).args(["init", "embedded"])).0, 0);
     fs::write(directory.path().join("t.yaml"), test).unwrap();
-    let flags = ["run", "t.yaml", "--seed", "1", "--rate", "40", "--nemesis", &crate::jobs::plan(faults)];
-    let (code, stdout, stderr) = run(tribunal(directory.path()).args(flags).env("PATH", crate::path()));
+    let flags = [
+        "run",
+        "t.yaml",
+        "--seed",
+        "1",
+        "--rate",
+        "40",
+        "--nemesis",
+        &crate::application::jobs::plan(faults),
+    ];
+    let (code, stdout, stderr) =
+        run(tribunal(directory.path()).args(flags).env("PATH", crate::application::path()));
     let output = joined(&(stdout + &stderr));
     if is_correct {
         // A power failure has no effect if all was synced.

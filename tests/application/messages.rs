@@ -1,6 +1,6 @@
 //! What a fault at a message does to its sender, with a shell script that talks to Redis.
 
-use crate::{read, shop, test};
+use crate::application::{read, shop, test};
 use std::fs;
 
 #[test]

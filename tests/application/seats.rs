@@ -22,7 +22,10 @@ fn without_root(example: &TempDir) -> Command {
     if rustix::process::geteuid().is_root() {
         command.args(["--reuid=nobody", "--regid=nogroup", "--clear-groups"]);
     }
-    command.args(["./tribunal", "run", "seats.yaml"]).current_dir(example.path()).env("PATH", crate::path());
+    command
+        .args(["./tribunal", "run", "seats.yaml"])
+        .current_dir(example.path())
+        .env("PATH", crate::application::path());
     command
 }
 
@@ -56,7 +59,7 @@ fn finds(bug: &str, example: &TempDir, command: impl Fn() -> Command) {
 
 mod nightly {
     use super::*;
-    use crate::image::Image;
+    use crate::application::image::Image;
 
     #[test]
     fn under_compose() {
@@ -69,7 +72,7 @@ mod nightly {
         let command = || {
             let mut command = crate::common::tribunal(example.path());
             command.args(["run", "seats.yaml", "--compose", "compose.yaml"]).env("SEATS_IMAGE", &image.0);
-            command.env("PATH", crate::path());
+            command.env("PATH", crate::application::path());
             command
         };
         is_valid(&mut command());

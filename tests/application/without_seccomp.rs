@@ -1,6 +1,6 @@
 //! The path that macOS takes: roles are given the addresses of proxies, since no connection can be trapped.
 
-use crate::{
+use crate::application::{
     common::{joined, results, run, tribunal},
     jobs::{BUGS, example, plan},
     read, shop,
@@ -38,7 +38,7 @@ fn execute(directory: &TempDir, words: &str, plan: Option<&str>, expected: i32) 
     command
         .args(words.split(' '))
         .args(plan.into_iter().flat_map(|plan| ["--nemesis", plan]))
-        .env("PATH", crate::path());
+        .env("PATH", crate::application::path());
     // SAFETY: the function only makes system calls.
     let (code, stdout, stderr) = run(unsafe { command.pre_exec(disable_seccomp) });
     assert_eq!(code, expected, "{words} {plan:?}\n{stdout}\n{stderr}");

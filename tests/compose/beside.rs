@@ -1,6 +1,6 @@
 //! The user's stack keeps running under its own load while Tribunal uses the same Compose file.
 
-use crate::{
+use crate::compose::{
     Project,
     common::{eventually, run},
     docker, output,

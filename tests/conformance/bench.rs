@@ -1,6 +1,6 @@
 //! A running cluster under light load, on which a fault lasts until the test has observed it.
 
-use crate::{common::can, observe};
+use crate::conformance::{common::can, observe};
 use checkers::{Op, Value};
 use hosts::{Blueprint, HostSpec, Node, TestedCluster, assembly::Assembly, machine, store::Store};
 use nemesis::{Capability, Cluster, Nemesis, NodeName, Notice, Plan, Receipt, Span};

@@ -1,6 +1,6 @@
 //! Each fault, with the evidence that it happened. The receipt has to agree with that evidence.
 
-use crate::{bench::Bench, observe};
+use crate::conformance::{bench::Bench, observe};
 use hosts::{Node, TestedCluster, program::state_letter};
 use nemesis::{Cluster, FaultKind, Plan, Receipt};
 use std::{

@@ -1,6 +1,6 @@
 //! Whole runs of the binary: what verdicts and reports say about faults and failed nodes.
 
-use crate::{
+use crate::conformance::{
     bench::{available, directory},
     common::{eventually, joined, results, run, tribunal},
     observe,

@@ -1,6 +1,6 @@
 //! An etcd StatefulSet that Tribunal did not create.
 
-use crate::{
+use crate::kubernetes::{
     cluster::{Cluster, NAMED},
     common::{eventually, kinds_seen, results, run, run_until_served},
     owned::plan,

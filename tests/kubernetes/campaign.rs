@@ -1,6 +1,6 @@
 //! `--pods`: seeds spread over the pods of a Job.
 
-use crate::{
+use crate::kubernetes::{
     cluster::{Cluster, IMAGE, NAMED},
     common::{eventually, joined, results, run},
 };

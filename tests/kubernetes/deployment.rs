@@ -1,6 +1,6 @@
 //! A Deployment whose pods are replaced under the test.
 
-use crate::{
+use crate::kubernetes::{
     cluster::{Cluster, NAMED},
     common::{eventually, joined, results, run},
     tester::Tester,

@@ -1,6 +1,6 @@
 //! Nodes in pods that Tribunal creates.
 
-use crate::{
+use crate::kubernetes::{
     cluster::{Cluster, IMAGE, NAMED},
     common::{eventually, kinds_seen, run, run_until_served},
     tester::Tester,

@@ -8,7 +8,7 @@ fn the_workload_example_finds_its_bug_and_rechecks_the_run() {
     let program = Path::new(env!("CARGO_BIN_EXE_tribunal")).with_file_name("examples/own-workload");
     assert!(
         program.exists(),
-        "build the examples first: `cargo test` does, `cargo test --test library` does not"
+        "build the examples first: `cargo test` does, `cargo test --test quick` does not"
     );
     let dir = tempfile::tempdir().unwrap();
     for (args, expected, text) in [

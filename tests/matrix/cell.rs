@@ -1,6 +1,6 @@
 //! What a column must make of a defect.
 
-use crate::store::Flaw;
+use crate::matrix::store::Flaw;
 use std::fmt::Display;
 
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -1,6 +1,6 @@
 //! The columns of every workload with each of its claims: `tribunal check` on generated runs.
 
-use crate::{
+use crate::matrix::{
     cell::{CORRECT, Cell},
     common::{joined, run, tribunal},
     history,

@@ -1,6 +1,6 @@
 //! The columns of the commands and of the phases of `explore`, on real processes with the workload `append`.
 
-use crate::{
+use crate::matrix::{
     cell::{CORRECT, Cell},
     common::{run, run_until_served, tribunal},
     store::{Defect::*, Flaw, When::*, flaws},

@@ -1,6 +1,6 @@
 //! Generates the history of a run against the store, with a workload's own generator and in virtual time.
 
-use crate::store::{Flaw, Reply, Store};
+use crate::matrix::store::{Flaw, Reply, Store};
 use checkers::{
     Event, Header, Kind, Meta, Op, Process, Ret,
     convergence::HEALED,

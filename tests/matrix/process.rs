@@ -6,7 +6,7 @@
 //! matrix-client                                a client program for such servers
 //! ```
 
-use crate::store::{Reply, Store, flaws};
+use crate::matrix::store::{Reply, Store, flaws};
 use checkers::{Key, Op, Ret, Value, jsonl};
 use serde_json::{Map, Value as Json, json};
 use std::{

@@ -2,7 +2,7 @@
 //! 1,000,000, and those of its third at 2,000,000.
 
 mod nightly {
-    use crate::{
+    use crate::matrix::{
         commands::{Column, test_file},
         common::{joined, run, tribunal},
     };

@@ -1,6 +1,6 @@
 //! No command changes a user's records, and tests that need small keys still get them.
 
-use crate::drafts::{Draft, PRIVATE, REGISTER, SET, SHARED};
+use crate::protocols::drafts::{Draft, PRIVATE, REGISTER, SET, SHARED};
 use std::{fs, net::TcpListener, process::Command};
 
 const QUEUE: &str = r#"

@@ -1,6 +1,6 @@
 //! Pages and tasks.
 
-use crate::drafts::{Draft, PRIVATE, SET};
+use crate::protocols::drafts::{Draft, PRIVATE, SET};
 
 const BY_LINK: &str =
     "system.read: {get: '/lists/{{ key }}', value: \"body['items']\", repeat: {next: headers.link}}";

@@ -1,6 +1,6 @@
 //! Servers on which a run could affect the user's own data are refused, and similar harmless ones are not.
 
-use crate::{common::eventually, site::Site, sql::AS_POSTGRES};
+use crate::secure::{common::eventually, site::Site, sql::AS_POSTGRES};
 use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -1,6 +1,6 @@
 //! The SQL client and the isolation table against real servers of both dialects.
 
-use crate::{
+use crate::secure::{
     CERTIFICATES, LOGIN, check_running,
     site::{PASSWORD, Site},
     started,

@@ -1,13 +1,12 @@
 //! Crash images of SQLite, of Turso, and of small stores with injected bugs.
 
-#[path = "../common/mod.rs"]
-mod common;
 mod findings;
 mod journal;
 mod live;
 mod reports;
 
-use common::{can, processes_in, run};
+use crate::common;
+use crate::common::{can, processes_in, run};
 use serde_json::Value as Json;
 use std::{
     fs,

@@ -4,10 +4,10 @@
 mod cell;
 mod claims;
 mod commands;
-#[path = "../common/mod.rs"]
-mod common;
 mod history;
 mod process;
 mod reuse;
 mod starters;
 mod store;
+
+use crate::common;

@@ -3,10 +3,9 @@
 //! Every one of them keeps its registers well: what is wrong is how little of it was tried, or how
 //! it answers. A service is a function from who asks, what and when to a [`Reply`].
 
-#[path = "../common/mod.rs"]
-mod common;
 mod late_writes;
 
+use crate::common;
 use std::{
     sync::{Arc, Mutex, OnceLock},
     time::{Duration, Instant},

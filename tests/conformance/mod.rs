@@ -2,18 +2,17 @@
 //! `process` and `netns`. Needs root and the packages of `.ci/setup --hosts`.
 //!
 //! ```console
-//! $ cargo test --workspace --test conformance -- --test-threads 1 --nocapture
+//! $ cargo test --workspace --test slow conformance:: -- --test-threads 1 --nocapture
 //! ```
 //! `.ci/run` leaves the module `full` to its nightly stage.
 #![cfg(target_os = "linux")]
 
 mod bench;
-#[path = "../common/mod.rs"]
-mod common;
 mod faults;
 mod observe;
 mod runs;
 
+use crate::common;
 use bench::{Bench, Host};
 
 /// Starts three nodes, checks the selected faults in turn, and checks that teardown leaves nothing.
@@ -34,18 +33,18 @@ macro_rules! matrix {
         mod quick {
             $($(#[test]
             fn $system() {
-                crate::conform(stringify!($system), crate::Host::$quick, |case| case.quick);
+                crate::conformance::conform(stringify!($system), crate::conformance::Host::$quick, |case| case.quick);
             })?)*
         }
         mod full {
             $(mod $system {
                 #[test]
                 fn process() {
-                    crate::conform(stringify!($system), crate::Host::Process, |_| true);
+                    crate::conformance::conform(stringify!($system), crate::conformance::Host::Process, |_| true);
                 }
                 #[test]
                 fn netns() {
-                    crate::conform(stringify!($system), crate::Host::Netns, |_| true);
+                    crate::conformance::conform(stringify!($system), crate::conformance::Host::Netns, |_| true);
                 }
             })*
         }

@@ -1,10 +1,7 @@
 //! Reports of invalid runs show the anomaly and its offending operation, in a terminal and in
 //! headless Chromium at 1400 and 400 px.
 
-#[path = "../common/mod.rs"]
-mod common;
-
-use common::{run, tribunal};
+use crate::common::{run, tribunal};
 use std::{fs, process::Command};
 
 const TEST: &str = r#"

@@ -3,9 +3,6 @@
 //! The cases share one cluster, so they are one test, and one more in `nightly`. `TRIBUNAL_CASE=NAME` runs only those whose name
 //! contains NAME; select their test with `--exact`.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod attached;
 mod campaign;
 mod cluster;
@@ -13,6 +10,7 @@ mod deployment;
 mod owned;
 mod tester;
 
+use crate::common;
 use cluster::Cluster;
 use std::time::Instant;
 

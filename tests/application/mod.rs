@@ -1,10 +1,8 @@
 //! Applications with roles, own faults and rolling restarts, against real Redis and PostgreSQL.
 
-#[path = "../common/mod.rs"]
-mod common;
 mod compose;
 mod endings;
-mod image;
+pub(crate) mod image;
 mod jobs;
 mod libraries;
 mod messages;
@@ -13,7 +11,8 @@ mod surges;
 #[cfg(target_os = "linux")]
 mod without_seccomp;
 
-use common::{can, eventually, joined, processes_in, results, run, tribunal};
+use crate::common;
+use crate::common::{can, eventually, joined, processes_in, results, run, tribunal};
 use serde_json::Value as Json;
 use std::{
     fs,

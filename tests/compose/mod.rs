@@ -1,11 +1,10 @@
 //! Compose projects on a real engine: a run takes from the file what it says, and leaves the user's stack alone.
 
 mod beside;
-#[path = "../common/mod.rs"]
-mod common;
 mod shapes;
 
-use common::{can, joined, results, run, tribunal};
+use crate::common;
+use crate::common::{can, joined, results, run, tribunal};
 use std::{fs, path::Path, process::Command};
 use tempfile::TempDir;
 

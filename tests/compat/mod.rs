@@ -7,13 +7,12 @@ mod additions;
 mod additions_922b8b3d;
 #[path = "9ded6939/additions.rs"]
 mod additions_9ded6939;
-#[path = "../common/mod.rs"]
-mod common;
 #[cfg(target_os = "linux")]
 #[path = "9abe0e2/paths.rs"]
 mod paths;
 
-use common::{eventually, results, run, tribunal};
+use crate::common;
+use crate::common::{eventually, results, run, tribunal};
 use serde_json::{Value as Json, json};
 use std::{
     fs,
@@ -157,7 +156,7 @@ fn the_example_of_each_release_builds_and_finds_its_bug() {
     ] {
         let program = built.join(format!("examples/{release}"));
         if !program.exists() {
-            // `cargo test` builds examples, but `cargo test --test compat` does not.
+            // `cargo test` builds examples, but `cargo test --test quick` does not.
             let profile = built.file_name().unwrap().to_str().unwrap().replace("debug", "dev");
             assert!(
                 Command::new(env!("CARGO"))

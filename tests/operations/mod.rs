@@ -1,14 +1,13 @@
 //! Declared operations, idempotent resends and checker programs, from the command line.
 
 mod applications;
-#[path = "../common/mod.rs"]
-mod common;
 mod defaults;
 mod evidence;
 mod exits;
 mod starting;
 
-use common::{ended_well, joined, results, run, tribunal};
+use crate::common;
+use crate::common::{ended_well, joined, results, run, tribunal};
 use serde_json::{Value as Json, json};
 use std::{fs, net::TcpListener, path::Path};
 use tempfile::TempDir;

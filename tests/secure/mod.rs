@@ -1,15 +1,14 @@
 //! Passwords, TLS and SQL against real servers, both started by the tester and already running.
 //!
 //! ```console
-//! $ cargo test --test secure -- --test-threads 1
+//! $ cargo test --test slow secure:: -- --test-threads 1
 //! ```
 
-#[path = "../common/mod.rs"]
-mod common;
 mod side_effects;
 mod site;
 mod sql;
 
+use crate::common;
 use site::Site;
 
 const LOGIN: &str = "user: alice, password-env: TRIBUNAL_PASSWORD";

@@ -1,9 +1,6 @@
 //! Maelstrom nodes get Maelstrom's environment and flags.
 
-#[path = "../common/mod.rs"]
-mod common;
-
-use common::{can, joined, results, run, tribunal};
+use crate::common::{can, joined, results, run, tribunal};
 use std::{fs, process::Command};
 use tempfile::TempDir;
 

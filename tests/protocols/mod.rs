@@ -1,7 +1,5 @@
 //! Declared HTTPS and gRPC from the command line: mistakes are refused, and secrets stay out of the store.
 
-#[path = "../common/mod.rs"]
-mod common;
 mod django;
 mod drafts;
 mod first_drafts;
@@ -14,7 +12,8 @@ mod responses;
 mod secrets;
 mod variety;
 
-use common::{can, joined, results, run, tribunal};
+use crate::common;
+use crate::common::{can, joined, results, run, tribunal};
 use std::{fs, path::Path, process::Command};
 
 const TOKEN: &str = "tiger/\"lily+9";

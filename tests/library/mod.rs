@@ -1,8 +1,6 @@
 //! The public API for a program's own systems, workloads, models and checkers.
 
 mod command_line;
-#[path = "../common/mod.rs"]
-mod common;
 mod concurrent;
 mod init;
 mod parts;

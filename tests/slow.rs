@@ -1,0 +1,30 @@
+//! The end-to-end tests that are slow or need root. The stages of `.ci/run` select them by module.
+
+mod application;
+mod browser;
+mod ci;
+mod common;
+mod compose;
+mod conformance;
+mod convergence;
+mod disk;
+mod disk_programs;
+mod hosts;
+mod images;
+mod kubernetes;
+mod leftovers;
+mod maelstrom;
+mod main_job;
+mod manual;
+mod matrix;
+mod merge;
+mod nodes;
+mod operations;
+mod paths;
+mod planted_bugs;
+mod protocols;
+mod secure;
+mod sim;
+mod ssh_hosts;
+mod systems;
+mod ways_out;
