@@ -302,21 +302,27 @@ impl Part for Arc<Scaffold> {
 /// Removes all containers, networks, volumes and images of a run (those that a compose file has
 /// built). Returns what went wrong.
 pub async fn remove(run: &str) -> Vec<String> {
-    let mut errors = Vec::new();
-    for kind in ["container", "network", "volume", "image"] {
+    let mut errors = remove_kind("container", run).await;
+    // Compose keeps the container of a hook that has failed, and before 5.6 gives it none of the service's labels.
+    errors.extend(remove_labelled("container", &compose::project_label(run)).await);
+    for kind in ["network", "volume", "image"] {
         errors.extend(remove_kind(kind, run).await);
     }
     errors
 }
 
 async fn remove_kind(kind: &str, run: &str) -> Vec<String> {
+    remove_labelled(kind, &format!("{RUN}={run}")).await
+}
+
+async fn remove_labelled(kind: &str, label: &str) -> Vec<String> {
     let options: &[&str] = match kind {
         "container" => &["--force", "--volumes"],
         "image" => &["--force"],
         _ => &[],
     };
     loop {
-        let ids = match inspect::ids(kind, Some(&format!("{RUN}={run}"))).await {
+        let ids = match inspect::ids(kind, Some(label)).await {
             Ok(ids) => ids,
             Err(why) => return vec![why],
         };

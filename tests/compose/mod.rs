@@ -147,6 +147,22 @@ fn the_newest_client_tests_an_edited_source_and_keeps_the_users_tag() {
 }
 
 #[test]
+fn a_hook_runs_on_the_copy_and_leaves_no_container_even_if_it_fails() {
+    let Some((path, project)) = with_newest_client() else { return };
+    for (ending, code) in [("true", 0), ("exit 3", 255)] {
+        let hook = format!("{{command: [sh, -c, 'echo >/app/seeded; {ending}']}}");
+        let store = STORE.replace(
+            "python3 /app/service.py store",
+            "[sh, -c, 'test -e /app/seeded && exec python3 /app/service.py store']",
+        );
+        project.with_services(&format!("store: {{{store}, pre_start: [{hook}]}}"), "");
+        expect(project.command("run test.yaml --time-limit 2s").env("PATH", &path), code);
+        assert!(!project.path().join("seeded").exists());
+        assert_eq!(docker(&format!("ps --all --quiet --filter ancestor={}", project.name)), "");
+    }
+}
+
+#[test]
 fn a_restart_policy_does_not_hide_a_crash() {
     let Some(project) = Project::new() else { return };
     project.with_worker("segfault", "");

@@ -10,6 +10,7 @@
 mod command;
 mod guessed_ports;
 mod holders;
+mod hooks;
 mod host;
 mod inherited;
 mod inputs;
@@ -30,6 +31,7 @@ use super::{Scaffold, containers::save_log, engine::docker, health, inspect, ser
 use crate::{Blueprint, assembly::Assembly, deaths};
 use anyhow::{Context, Result, bail};
 use command::Listed;
+pub(super) use command::project_label;
 use guessed_ports::Guess;
 use inherited::Stack;
 pub(super) use project::{Project, read};

@@ -113,10 +113,14 @@ impl Listed {
     }
 }
 
+/// The label that Compose gives every container of a run's project.
+pub(crate) fn project_label(run: &str) -> String {
+    format!("com.docker.compose.project=tribunal-{run}")
+}
+
 /// The containers of a run's project, by service and number.
 pub(super) async fn containers(run: &str) -> Result<Vec<Listed>> {
-    let project = format!("com.docker.compose.project=tribunal-{run}");
-    let found = inspect::all("container", Some(&project)).await.map_err(anyhow::Error::msg)?;
+    let found = inspect::all("container", Some(&project_label(run))).await.map_err(anyhow::Error::msg)?;
     let mut all = Vec::from_iter(found.into_iter().map(Listed::of));
     all.sort_by(|a, b| (&a.service, a.number).cmp(&(&b.service, b.number)));
     Ok(all)

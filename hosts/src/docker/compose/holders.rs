@@ -84,7 +84,12 @@ fn split(original: &Map<String, Value>, replica: &Replica, holder: &Value) -> (V
     if let Some(Value::Object(deploy)) = service.get_mut("deploy") {
         deploy.remove("replicas");
     }
+    // Hooks run once for a service, before any of its replicas starts.
+    let awaits_hooks = replica.number > 1 && service.remove("pre_start").is_some();
     let mut service = Value::Object(service);
+    if awaits_hooks {
+        start_after(&mut service, &replica.of);
+    }
     service["network_mode"] = json!(format!("service:{}", replica.holder));
     (service, holder)
 }
@@ -168,5 +173,13 @@ mod tests {
         assert_eq!(all["app1-net"]["networks"], all["app2-net"]["networks"]);
         assert!(all["app"]["scale"].is_null() && all["app-replica-2"]["image"] == "a");
         assert_eq!(all["web"]["depends_on"]["app-replica-2"]["condition"], "service_healthy");
+    }
+
+    #[test]
+    fn only_the_first_replica_runs_the_hooks_and_the_others_wait_for_it() {
+        let all = rewritten("app: {pre_start: [{command: [migrate]}]}", &[("app", 1), ("app", 2)]).unwrap();
+        assert_eq!(all["app"]["pre_start"], json!([{"command": ["migrate"]}]));
+        assert!(all["app-replica-2"]["pre_start"].is_null());
+        assert_eq!(all["app-replica-2"]["depends_on"], json!({"app": {"condition": "service_started"}}));
     }
 }

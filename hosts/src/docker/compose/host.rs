@@ -1,7 +1,7 @@
 //! Gathers the facts about this machine and its engine that the rewrite of a project depends on. It changes nothing.
 
 use super::{
-    Options,
+    Options, hooks,
     mentions::{Mentions, words},
     resolved::{Mount, Port, bound_device, entries, items, settings, text},
     source::Source,
@@ -55,6 +55,7 @@ impl Host {
     /// All but what [`Host::ask_engine`] adds.
     pub(super) fn of(project: &Value, source: &Source, options: &Options) -> Result<Host> {
         let (directory, working_directory) = (source.directory().canonicalize()?, env::current_dir()?);
+        let project = &hooks::as_services(project);
         let services = || entries(&project["services"]);
         let mounts = services().flat_map(|(_, service)| items(&service["volumes"])).map(Mount::of);
         let sources = mounts.filter(|mount| mount.kind == "bind").map(|mount| mount.source);

@@ -3,11 +3,16 @@
 //! Elsewhere it keeps the run's value, since a service may derive a prefix or the name of a container from it. The
 //! result is made private like a project in which the user's name is written out.
 
-use super::resolved::{add_alias, entries_mut, text};
+use super::{
+    hooks,
+    resolved::{add_alias, entries_mut, text},
+};
 use serde_json::Value;
 
 /// `own` is resolved under the name of the run, and `users` under that of the user's project.
-pub(super) fn adopted(mut own: Value, users: &Value) -> Value {
+pub(super) fn adopted(original: Value, users: &Value) -> Value {
+    let mut own = hooks::as_services(&original);
+    let users = &hooks::as_services(users);
     let take = |of: &mut Value, from: &Value, key: &str| {
         from.get(key).into_iter().for_each(|value| of[key] = value.clone());
     };
@@ -30,6 +35,7 @@ pub(super) fn adopted(mut own: Value, users: &Value) -> Value {
         }
     }
     take(&mut own, users, "name");
+    hooks::restore(&mut own, &original);
     own
 }
 

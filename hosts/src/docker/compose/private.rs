@@ -1,7 +1,7 @@
 //! Turns the user's resolved project into the project of one run. Pure.
 //!
 //! Every key is private as it stands, or is rewritten here, or is shared. What is shared, which includes any key that
-//! [`keys`] does not know, is an obstacle unless the test names it.
+//! [`keys`] does not know, is an obstacle unless the test names it. The rules see each `pre_start` hook as a service.
 
 mod images;
 mod keys;
@@ -12,7 +12,7 @@ mod storage;
 mod tests;
 
 use super::{
-    Options,
+    Options, hooks,
     host::Host,
     resolved::{entries_mut, retain, text},
     review::{Remedy, Review},
@@ -50,7 +50,8 @@ pub(super) struct Private {
     pub(super) review: Review,
 }
 
-pub(super) fn project(resolved: &Value, request: Request<'_>, host: &Host) -> Private {
+pub(super) fn project(original: &Value, request: Request<'_>, host: &Host) -> Private {
+    let resolved = &hooks::as_services(original);
     let mut project = resolved.clone();
     let mut rewrite = Rewrite { resolved, request, host, matched: BTreeSet::new(), out: Private::default() };
     keys::rewrite(&mut project, &mut rewrite);
@@ -60,6 +61,7 @@ pub(super) fn project(resolved: &Value, request: Request<'_>, host: &Host) -> Pr
     images::rewrite(&mut project, &mut rewrite);
     rewrite.label_services(&mut project);
     rewrite.refuse_unmatched_entries();
+    hooks::restore(&mut project, original);
     Private { project, ..rewrite.out }
 }
 

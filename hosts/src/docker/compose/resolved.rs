@@ -2,6 +2,7 @@
 //!
 //! Its strings stay escaped for interpolation, with `$$` for `$`. [`text`] and [`escaped`] convert them.
 
+use super::hooks;
 use anyhow::{Context, Result};
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer};
 use serde_json::{Map, Value, json};
@@ -38,6 +39,7 @@ pub(crate) fn parse(config: &str, profiles: &[String]) -> Result<Value> {
     for needed in services.values_mut().filter_map(|service| service.get_mut("depends_on")?.as_object_mut()) {
         needed.retain(|name, dependency| names.contains(name) || dependency["required"] != false);
     }
+    services.values_mut().for_each(hooks::remove_inherited);
     Ok(project)
 }
 
@@ -102,12 +104,14 @@ pub(super) fn add_alias(service: &mut Value, alias: &str) {
     }
 }
 
-/// The texts in which a service may be told the address of another.
+/// The texts in which a service, or a hook that runs in its container, may be told the address of another.
 pub(super) fn settings(service: &Value) -> Vec<String> {
     let variables = entries(&service["environment"]).map(|(name, value)| format!("{name}={}", text(value)));
     let commands = ["command", "entrypoint"].map(|key| &service[key]);
+    let hooks = ["post_start", "pre_stop"].into_iter().flat_map(|key| items(&service[key]));
     variables
         .chain(commands.into_iter().flat_map(|command| items(command).chain([command])).map(text))
+        .chain(hooks.flat_map(settings))
         .collect()
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     command::{Compose, ProjectName},
-    inputs, resolved,
+    hooks, inputs, resolved,
 };
 use anyhow::{Context, Result};
 use std::{
@@ -100,7 +100,7 @@ impl Source {
         };
         let project = project.with_context(|| self.files[0].display().to_string())?;
         let written = String::from_iter(self.files.iter().flat_map(fs::read_to_string));
-        credentials(&project, &written).for_each(crate::secrets::add);
+        credentials(&hooks::as_services(&project), &written).for_each(crate::secrets::add);
         Ok(project)
     }
 }

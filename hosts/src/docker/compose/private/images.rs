@@ -147,12 +147,8 @@ pub(super) fn rewrite(project: &mut Value, rewrite: &mut Rewrite<'_>) {
         if let Some(tag) = tags.replacement(&service["image"]) {
             (service["image"], service["pull_policy"]) = (tag, json!("never"));
         }
-        for (list, key) in [("pre_start", "image"), ("volumes", "source")] {
-            for entry in
-                items_mut(service, list).filter(|entry| list == "pre_start" || entry["type"] == "image")
-            {
-                tags.replacement(&entry[key]).into_iter().for_each(|tag| entry[key] = tag);
-            }
+        for mount in items_mut(service, "volumes").filter(|mount| mount["type"] == "image") {
+            tags.replacement(&mount["source"]).into_iter().for_each(|tag| mount["source"] = tag);
         }
     }
     for build in &mut builds {

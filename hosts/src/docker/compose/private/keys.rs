@@ -24,11 +24,11 @@ const SERVICE: Keys = Keys {
     private: "annotations attach blkio_config cap_drop command configs cpu_count cpu_percent cpu_period cpu_quota \
               cpu_rt_period cpu_rt_runtime cpu_shares cpus cpuset depends_on deploy dns dns_opt dns_search domainname \
               entrypoint env_file environment expose gpus group_add healthcheck hostname init isolation links mac_address \
-              mem_limit mem_reservation mem_swappiness memswap_limit oom_kill_disable oom_score_adj pids_limit platform \
-              read_only restart runtime scale secrets security_opt shm_size stdin_open stop_grace_period stop_signal \
+              mem_limit mem_reservation mem_swappiness memswap_limit oom_kill_disable oom_score_adj per_replica pids_limit \
+              platform read_only restart runtime scale secrets security_opt shm_size stdin_open stop_grace_period stop_signal \
               storage_opt sysctls tmpfs tty ulimits user userns_mode working_dir",
     rewritten: "build cap_add cgroup container_name devices external_links extra_hosts image ipc labels logging \
-                network_mode networks pid ports post_start pre_start pre_stop pull_policy uts volumes volumes_from",
+                network_mode networks pid ports post_start pre_stop pull_policy uts volumes volumes_from",
     dropped: "cgroup_parent develop label_file profiles pull_refresh_after",
 };
 
@@ -168,7 +168,7 @@ fn privileges(name: &str, service: &Value, rewrite: &mut Rewrite<'_>) {
             rewrite.require_consent(path, format!("{name} uses this device of the host"));
         }
     }
-    for key in ["post_start", "pre_start", "pre_stop"] {
+    for key in ["post_start", "pre_stop"] {
         if items(&service[key]).any(|hook| hook["privileged"] == true) {
             rewrite.require_consent(&format!("{name}.{key}"), why_shared("privileged").to_owned());
         }

@@ -1,7 +1,11 @@
 //! Projects in `/shop`, on a machine whose facts each test states.
 
 use super::*;
-use crate::docker::compose::{host::FileKind, mentions::Mentions, resolved::Port};
+use crate::docker::compose::{
+    host::FileKind,
+    mentions::Mentions,
+    resolved::{Port, parse},
+};
 
 struct Case {
     resolved: Value,
@@ -12,7 +16,7 @@ struct Case {
 impl Case {
     /// `more` has the sections beside `services`.
     fn new(services: &str, more: &str) -> Case {
-        let resolved = serde_yaml::from_str(&format!("{{services: {{{services}}}, {more}}}")).unwrap();
+        let resolved = parse(&format!("{{services: {{{services}}}, {more}}}"), &[]).unwrap();
         let mut host =
             Host { directory: "/shop".into(), working_directory: "/shop".into(), ..Host::default() };
         host.files.insert("/var/run/docker.sock".into(), ("/run/docker.sock".into(), FileKind::Special));
@@ -77,12 +81,59 @@ fn what_cannot_be_private_is_refused_until_the_test_names_it() {
             "n",
         ),
     ] {
-        let mut case = Case::new(&format!("a: {{{keys}}}"), more);
-        assert_eq!(case.obstacles(), name);
-        case.options.shared = vec![name.to_owned()];
-        assert_eq!(case.obstacles(), "", "{name}");
-        case.options.empty = vec!["typo".to_owned()];
-        assert_eq!(case.obstacles(), "typo");
+        let of_hook = name.strip_prefix("a.").map_or(name.to_owned(), |key| format!("a.pre_start[1].{key}"));
+        for (keys, name) in [(keys.to_owned(), name), (format!("pre_start: [{{}}, {{{keys}}}]"), &of_hook)] {
+            let mut case = Case::new(&format!("a: {{{keys}}}"), more);
+            assert_eq!(case.obstacles(), name);
+            case.options.shared = vec![name.to_owned()];
+            assert_eq!(case.obstacles(), "", "{name}");
+            case.options.empty = vec!["typo".to_owned()];
+            assert_eq!(case.obstacles(), "typo");
+        }
+    }
+}
+
+#[test]
+fn a_hook_writes_to_the_copy_that_its_service_reads() {
+    let case = Case::new(
+        "a: {volumes: ['/shop/certs:/c:ro'], pre_start: [{image: tool, volumes: ['/shop/certs:/c', 'seed:/s']}]}, \
+         b: {build: {}, image: tool}",
+        "volumes: {seed: {name: shop_seed}}",
+    );
+    let project = case.accepted();
+    assert_eq!(project["services"]["a"]["volumes"], json!(["/copies/0:/c:ro"]));
+    let hook = json!({"image": "tribunal-t1:b", "volumes": ["/copies/0:/c", "seed:/s"]});
+    assert_eq!(project["services"]["a"]["pre_start"], json!([hook]));
+    assert_eq!(project["volumes"]["seed"]["name"], "tribunal-t1_seed");
+    assert_eq!(Vec::from_iter(project["services"].as_object().unwrap().keys()), ["a", "b"]);
+}
+
+/// `compose config` prints each hook with the attributes of its service, and `up` merges them into it again.
+#[test]
+fn a_hook_inherits_the_rewritten_attributes_of_its_service() {
+    let both = "image: shop, pid: host, labels: {traefik.enable: 'true'}, logging: {driver: gelf}, user: '7'";
+    let mut case = Case::new(
+        &format!(
+            "a: {{{both}, build: {{}}, cap_add: [SYS_TIME], environment: {{A: a}}, networks: {{n: null}}, pre_start: \
+             [{{{both}, cap_add: [SYS_TIME, CHOWN], environment: {{A: a, B: b}}, networks: {{n: null}}}}]}}"
+        ),
+        "networks: {n: {}}",
+    );
+    assert_eq!(case.obstacles(), "a.pid, a.cap_add");
+    case.options.shared = vec!["a.pid".into(), "a.cap_add".into()];
+    let hook = json!({"cap_add": ["CHOWN"], "environment": {"B": "b"}, "user": "7"});
+    assert_eq!(case.accepted()["services"]["a"]["pre_start"], json!([hook]));
+}
+
+#[test]
+fn no_hook_reaches_the_users_servers() {
+    for hook in ["pre_start", "post_start", "pre_stop"] {
+        let service =
+            |url: &str| format!("a: {{networks: {{n: null}}, {hook}: [{{command: [seed, '{url}']}}]}}");
+        let networks = "networks: {n: {external: true, name: infra}}";
+        assert_eq!(Case::new(&service("pg://db/x"), networks).obstacles(), "n", "{hook}");
+        let through_host = Case::new(&service("pg://host.docker.internal/x"), networks);
+        assert_eq!(through_host.obstacles(), "host.docker.internal", "{hook}");
     }
 }
 
