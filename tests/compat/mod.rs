@@ -10,6 +10,7 @@ mod additions_9ded6939;
 #[cfg(target_os = "linux")]
 #[path = "9abe0e2/paths.rs"]
 mod paths;
+mod release_719fbabb;
 
 use crate::common;
 use crate::common::{eventually, results, run, tribunal};
