@@ -9,16 +9,16 @@ inputs:
     default: run
   args:
     description: >-
-      Arguments of that command, beginning with your test file, such as `tribunal.yaml`; quotes group words, as in a shell.
-      Without a test, the bundled cluster is tested, and the summary warns of a `tribunal.yaml` that was not used
+      Arguments of that command, beginning with your test file unless that is `tribunal.yaml` or `tribunal.yml` in the
+      working directory. Quotes group words, as in a shell
     default: ""
   artifact:
     description: The name under which the directory `store` is kept; each job of a matrix needs its own
     default: tribunal-${{ github.job }}-${{ strategy.job-index }}
   cache:
     description: >-
-      With `explore`, the name under which the campaign is cached, so that the next run continues it. Each test needs its own.
-      Leave it empty to start anew every time
+      With `explore`, the name under which the campaign is cached, so that the next run continues it. Each workflow and
+      each test file has its own cache under that name. Leave it empty to start anew every time
     default: ${{ github.job }}-${{ strategy.job-index }}
   releases:
     description: The base URL of release downloads
@@ -26,63 +26,114 @@ inputs:
   token:
     description: A token that may read the contents of the repository in `releases`, if that is private
     default: ""
+# The system under test inherits the job's variables, so every variable that these steps set begins with TRIBUNAL_.
 runs:
   using: composite
   steps:
-    - if: inputs.command == 'explore' && inputs.cache != ''
+    - id: campaign
+      if: inputs.command == 'explore'
+      shell: sh
+      env:
+        TRIBUNAL_ARGS: ${{ inputs.args }}
+        TRIBUNAL_CACHE: ${{ inputs.cache }}
+        TRIBUNAL_WORKFLOW: ${{ github.workflow_ref }}
+      run: |
+        # An earlier step of this job may have left its own.
+        rm -rf .tribunal-campaign tribunal-new-findings
+        [ -n "$TRIBUNAL_CACHE" ] || exit 0
+        TRIBUNAL_WORDS=$(printf '%s\n' "$TRIBUNAL_ARGS" | xargs printf '%s\n')
+        # A job that only replays the committed findings must not depend on an earlier run.
+        case " $(printf '%s\n' "$TRIBUNAL_WORDS" | tr '\n' ' ')" in *" --phases"[\ =]"findings "*) exit 0;; esac
+        TRIBUNAL_TEST=$(printf '%s\n' "$TRIBUNAL_WORDS" | sed -n '1{/^-/!p;}')
+        # A key may not contain a comma, so it has a hash of the names.
+        TRIBUNAL_KEY=$(printf '%s\n' "${TRIBUNAL_WORKFLOW%@refs/*}" "$TRIBUNAL_CACHE" "$TRIBUNAL_TEST" | sha256sum | cut -c 1-32)
+        echo "key=tribunal-$TRIBUNAL_KEY" >> "$GITHUB_OUTPUT"
+    - if: steps.campaign.outputs.key != ''
       uses: actions/cache/restore@v5
       with:
         path: .tribunal-campaign
-        key: tribunal-${{ inputs.cache }}-run-${{ github.run_id }}-${{ github.run_attempt }}
-        restore-keys: tribunal-${{ inputs.cache }}-run-
+        key: ${{ steps.campaign.outputs.key }}-${{ github.run_id }}-${{ github.run_attempt }}
+        restore-keys: ${{ steps.campaign.outputs.key }}-
     - id: run
-      shell: bash
+      shell: sh
       env:
-        VERSION: ${{ inputs.version }}
+        TRIBUNAL_VERSION: ${{ inputs.version }}
         TRIBUNAL_COMMAND: ${{ inputs.command }}
-        ARGS: ${{ inputs.args }}
-        RELEASES: ${{ inputs.releases }}
-        RELEASES_TOKEN: ${{ inputs.token }}
+        TRIBUNAL_ARGS: ${{ inputs.args }}
+        TRIBUNAL_RELEASES: ${{ inputs.releases }}
+        TRIBUNAL_RELEASES_TOKEN: ${{ inputs.token }}
       run: |
-        case "$RELEASES" in *//releases/*) echo "::error::set the input 'releases'"; exit 254;; esac
-        case "${TRIBUNAL_COMMAND:=run}" in run|explore|compare) ;; *) echo "::error::'command' must be run, explore or compare"; exit 254;; esac
-        # No program inherits the token, least of all the system under test.
-        token=${RELEASES_TOKEN:-}; export -n token; unset RELEASES_TOKEN
-        if [ -z "$token" ]; then
+        refuse() { echo "::error::$1"; exit 254; }
+        case "$TRIBUNAL_RELEASES" in *//releases/*) refuse "set the input 'releases'";; esac
+        case "${TRIBUNAL_COMMAND:=run}" in run|explore|compare) ;; *) refuse "'command' must be run, explore or compare";; esac
+        # Once it has been unset, the token is no longer exported, so no program inherits it.
+        set -- "${TRIBUNAL_RELEASES_TOKEN:-}"
+        unset TRIBUNAL_RELEASES_TOKEN
+        TRIBUNAL_RELEASES_TOKEN=$1
+        if [ -z "$TRIBUNAL_RELEASES_TOKEN" ]; then
           download() {
-            curl -fsSLO "$RELEASES/v$VERSION/$1" ||
-              { echo "::error::cannot download $1; a private repository needs the input 'token'"; exit 254; }
+            curl -fsSLO "$TRIBUNAL_RELEASES/v$TRIBUNAL_VERSION/$1" ||
+              refuse "cannot download $1; a private repository needs the input 'token'"
           }
         else
-          repository=${RELEASES#"$GITHUB_SERVER_URL/"} repository=${repository%/releases/download}
-          if [[ $RELEASES != "$GITHUB_SERVER_URL/$repository/releases/download" || ! $repository =~ ^[[:alnum:]_.-]+/[[:alnum:]_.-]+$ ]]; then
-            echo "::error::with 'token', 'releases' must be $GITHUB_SERVER_URL/OWNER/NAME/releases/download"; exit 254
-          fi
+          TRIBUNAL_REPOSITORY=$(printf '%s\n' "${TRIBUNAL_RELEASES#"$GITHUB_SERVER_URL/"}" |
+            sed -n '1s|^\([[:alnum:]_.-]\{1,\}/[[:alnum:]_.-]\{1,\}\)/releases/download$|\1|p')
+          [ "$TRIBUNAL_RELEASES" = "$GITHUB_SERVER_URL/${TRIBUNAL_REPOSITORY:-OWNER/NAME}/releases/download" ] ||
+            refuse "with 'token', 'releases' must be $GITHUB_SERVER_URL/OWNER/NAME/releases/download"
           # Only the API serves the files of a private release. curl reads the header from its input, which
           # keeps it out of the process list, and does not pass it on when it is redirected to another host.
           api() {
-            printf 'Authorization: Bearer %s\n' "$token" |
-              curl -fsSL -H @- -H "Accept: application/$1" "$GITHUB_API_URL/repos/$repository/releases/$2"
+            printf 'Authorization: Bearer %s\n' "$TRIBUNAL_RELEASES_TOKEN" |
+              curl -fsSL -H @- -H "Accept: application/$1" "$GITHUB_API_URL/repos/$TRIBUNAL_REPOSITORY/releases/$2"
           }
           download() {
-            id=$(api vnd.github+json "tags/v$VERSION" | jq -e --arg name "$1" '.assets[] | select(.name == $name).id') &&
-              api octet-stream "assets/$id" > "$1" ||
-              { echo "::error::cannot download $1; check 'version', and that 'token' may read $repository"; exit 254; }
+            TRIBUNAL_ASSET=$(api vnd.github+json "tags/v$TRIBUNAL_VERSION" | jq -e --arg name "$1" '.assets[] | select(.name == $name).id') &&
+              api octet-stream "assets/$TRIBUNAL_ASSET" > "$1" ||
+              refuse "cannot download $1; check 'version', and that 'token' may read $TRIBUNAL_REPOSITORY"
           }
         fi
-        program=tribunal-$(uname -m)-linux
-        download "$program"
-        download "$program.sha256"
-        sha256sum --check "$program.sha256"
-        chmod +x "$program"
+        TRIBUNAL_PROGRAM=tribunal-$(uname -m)-linux
+        download "$TRIBUNAL_PROGRAM"
+        download "$TRIBUNAL_PROGRAM.sha256"
+        sha256sum -c "$TRIBUNAL_PROGRAM.sha256"
+        chmod +x "$TRIBUNAL_PROGRAM"
         # xargs splits at spaces and honours quotes, but executes and expands nothing.
-        printf '%s\n' "$ARGS" | xargs printf '%s\n' "$TRIBUNAL_COMMAND" > tribunal-args
-        set --; while IFS= read -r arg; do set -- "$@" "$arg"; done < tribunal-args; rm tribunal-args
-        # The first night has no campaign to continue.
-        case " $* " in *" --continue"* | *" --pods"*) ;; " explore "*) [ ! -f .tribunal-campaign/explore.json ] || set -- "$@" --continue .tribunal-campaign;; esac
+        printf '%s\n' "$TRIBUNAL_ARGS" | xargs printf '%s\n' "$TRIBUNAL_COMMAND" > tribunal-args
+        set --
+        while IFS= read -r TRIBUNAL_WORD; do set -- "$@" "$TRIBUNAL_WORD"; done < tribunal-args
+        rm tribunal-args
+        case " $* " in
+        *" --continue"* | *" --pods"* | *" --phases"[\ =]"findings "*) ;;
+        " explore "*)
+          if [ ! -f .tribunal-campaign/explore.json ]; then
+            echo "There is no earlier campaign to continue."
+          elif { "./$TRIBUNAL_PROGRAM" "$@" --continue .tribunal-campaign --dry-run 2>&1 || true; } | grep '^error: cannot continue'; then
+            echo "::warning::The cached campaign does not fit this test, so a new one starts. The artifact has the old one in not-continued."
+            mkdir -p store/not-continued
+            mv .tribunal-campaign "store/not-continued/$$"
+          else
+            set -- "$@" --continue .tribunal-campaign
+          fi
+          ;;
+        esac
         # A cancelled job signals only this process.
-        exec "./$program" "$@"
-    - if: always()
+        exec "./$TRIBUNAL_PROGRAM" "$@"
+    - id: keep
+      if: always() && inputs.command == 'explore'
+      shell: sh
+      run: |
+        if [ -f store/latest/explore.json ]; then
+          [ ! -d store/latest/new-findings ] || cp -a store/latest/new-findings/. tribunal-new-findings
+          rm -rf .tribunal-campaign
+          mkdir .tribunal-campaign
+          cp -a store/latest/explore.json store/latest/findings .tribunal-campaign
+        fi
+        # The nodes' files may have any name, and a single name with a colon would abort the upload.
+        for TRIBUNAL_IMAGE in store/*/*/findings/*-image; do
+          [ ! -d "$TRIBUNAL_IMAGE" ] || tar -c -f "$TRIBUNAL_IMAGE.tar" -C "${TRIBUNAL_IMAGE%/*}" "${TRIBUNAL_IMAGE##*/}"
+        done
+    - id: store
+      if: always()
       uses: actions/upload-artifact@v7
       with:
         name: ${{ inputs.artifact }}
@@ -90,25 +141,20 @@ runs:
           store
           !store/latest
           !store/*/*/data
+          !store/*/*/findings/*-image/data
           !store/*/*/runs/latest
           !store/*/*/runs/*/*/data
-    - id: keep
-      if: always() && inputs.command == 'explore'
-      shell: bash
-      run: |
-        if [ -f store/latest/explore.json ]; then
-          rm -rf .tribunal-campaign; mkdir .tribunal-campaign
-          cp -a store/latest/explore.json store/latest/findings .tribunal-campaign
-          [ ! -d store/latest/new-findings ] || cp -a store/latest/new-findings/. tribunal-new-findings
-        fi
-    - if: always() && inputs.command == 'explore' && inputs.cache != ''
+    - id: save
+      if: always() && steps.campaign.outputs.key != ''
       uses: actions/cache/save@v5
       with:
         path: .tribunal-campaign
-        key: tribunal-${{ inputs.cache }}-run-${{ github.run_id }}-${{ github.run_attempt }}
-    - if: always() && inputs.command == 'explore'
+        key: ${{ steps.campaign.outputs.key }}-${{ github.run_id }}-${{ github.run_attempt }}
+    - id: new-findings
+      if: always() && inputs.command == 'explore'
       uses: actions/upload-artifact@v7
       with:
         name: ${{ inputs.artifact }}-new-findings
         path: tribunal-new-findings
+        include-hidden-files: true
         if-no-files-found: ignore

@@ -1,7 +1,9 @@
 //! The templates for CI do what they say: their commands run in a clean folder, and leave what they
 //! keep.
 
+mod campaigns;
 mod release;
+mod variables;
 
 use crate::common;
 use serde_yaml::Value;
@@ -17,22 +19,39 @@ use std::{
 
 /// Runs commands as a CI machine would, with a release in a folder of this machine.
 fn run(script: &str, folder: &Path) -> i32 {
+    run_with_output(script, folder).0
+}
+
+fn run_with_output(script: &str, folder: &Path) -> (i32, String) {
     let release = folder.join("releases/v1.2.3");
     let work = folder.join("work");
     fs::create_dir_all(&release).unwrap();
     fs::create_dir_all(&work).unwrap();
-    fs::copy(env!("CARGO_BIN_EXE_tribunal"), release.join("tribunal-x86_64-linux")).unwrap();
+    // The templates copy and hash the program, which is large.
+    let program = format!("#!/bin/sh\nexec '{}' \"$@\"\n", env!("CARGO_BIN_EXE_tribunal"));
+    fs::write(release.join("tribunal-x86_64-linux"), program).unwrap();
     let sum = "sha256sum tribunal-x86_64-linux > tribunal-x86_64-linux.sha256";
     assert!(Command::new("sh").args(["-c", sum]).current_dir(&release).status().unwrap().success());
     fs::write(work.join("my $(test).yaml"), "name: register").unwrap();
-    let mut shell = Command::new("bash");
+    let mut shell = Command::new("sh");
     shell.args(["-e", "-c", script]).current_dir(&work);
-    shell
-        .env("VERSION", "1.2.3")
-        .env("ARGS", "\"./my $(test).yaml\" --on 'sim' --nemesis partition\n--time-limit 15s --seeds 1..2");
-    shell.env("RELEASES", format!("file://{}", folder.join("releases").display()));
+    shell.env("TRIBUNAL_VERSION", "1.2.3").env(
+        "TRIBUNAL_ARGS",
+        "\"./my $(test).yaml\" --on 'sim' --nemesis partition\n--time-limit 15s --seeds 1..2",
+    );
+    shell.env("TRIBUNAL_RELEASES", format!("file://{}", folder.join("releases").display()));
     shell.env("GITHUB_STEP_SUMMARY", folder.join("summary.md"));
-    common::run(&mut shell).0
+    let (code, out, err) = common::run(&mut shell);
+    (code, out + &err)
+}
+
+fn action_step(id: &str) -> Value {
+    let steps = &template("action.yml")["runs"]["steps"];
+    steps.as_sequence().unwrap().iter().find(|step| step["id"] == id).unwrap().clone()
+}
+
+fn action_script(id: &str) -> String {
+    action_step(id)["run"].as_str().unwrap().to_owned()
 }
 
 fn template(file: &str) -> Value {
@@ -43,12 +62,13 @@ fn template(file: &str) -> Value {
 #[test]
 fn the_action_for_github_keeps_the_store_and_writes_a_summary() {
     let folder = tempfile::tempdir().unwrap();
-    let steps = &template("action.yml")["runs"]["steps"];
-    assert_eq!(run(steps[1]["run"].as_str().unwrap(), folder.path()), 0);
-    let paths: Vec<&str> = steps[2]["with"]["path"].as_str().unwrap().lines().collect();
+    assert_eq!(run(&action_script("run"), folder.path()), 0);
+    let upload = action_step("store");
+    let paths: Vec<&str> = upload["with"]["path"].as_str().unwrap().lines().collect();
+    let data = ["!store/*/*/data", "!store/*/*/findings/*-image/data"];
     assert_eq!(
         paths[1..],
-        ["!store/latest", "!store/*/*/data", "!store/*/*/runs/latest", "!store/*/*/runs/*/*/data"]
+        ["!store/latest", data[0], data[1], "!store/*/*/runs/latest", "!store/*/*/runs/*/*/data"]
     );
     let kept = folder.path().join("work").join(paths[0]);
     assert!(kept.join("latest/report.html").is_file());
@@ -96,7 +116,7 @@ fn the_action_downloads_a_private_release_and_gives_the_token_only_to_the_api() 
             _ => "HTTP/1.0 404 Not Found\r\n\r\n".to_owned(),
         }
     });
-    let (action, server) = (template("action.yml"), format!("http://127.0.0.1:{api}"));
+    let server = format!("http://127.0.0.1:{api}");
     let own = format!("{server}/me/copy/releases/download");
     let foreign = format!("http://localhost:{storage}/me/copy/releases/download");
     for (token, releases, expected, text) in [
@@ -104,13 +124,14 @@ fn the_action_downloads_a_private_release_and_gives_the_token_only_to_the_api() 
         ("", &own, 254, "needs the input 'token'"),
         ("s3same-", &own.replace("copy", "other"), 254, "may read me/other"),
         ("s3same", &foreign, 254, "'releases' must be"),
+        ("s3same", &own.replace("copy", "copy/more"), 254, "'releases' must be"),
     ] {
-        let (work, mut shell) = (tempfile::tempdir().unwrap(), Command::new("bash"));
-        shell.args(["-eo", "pipefail", "-c", action["runs"]["steps"][1]["run"].as_str().unwrap()]);
+        let (work, mut shell) = (tempfile::tempdir().unwrap(), Command::new("sh"));
+        shell.args(["-e", "-c", &action_script("run")]);
         shell.envs([
-            ("VERSION", "1.2.3"),
-            ("RELEASES", releases),
-            ("RELEASES_TOKEN", token),
+            ("TRIBUNAL_VERSION", "1.2.3"),
+            ("TRIBUNAL_RELEASES", releases),
+            ("TRIBUNAL_RELEASES_TOKEN", token),
             ("no_proxy", "*"),
         ]);
         shell.envs([("GITHUB_SERVER_URL", &server), ("GITHUB_API_URL", &server)]);
@@ -131,9 +152,8 @@ fn gitlab_script() -> String {
 
 #[test]
 fn both_templates_can_compare_and_the_summary_has_the_table() {
-    let action = template("action.yml")["runs"]["steps"][1]["run"].as_str().unwrap().to_owned();
-    let settings =
-        "TRIBUNAL_COMMAND=compare ARGS='--on sim --nodes 3 --rate 50 --seed 1 --new protocol=basic-paxos'";
+    let action = action_script("run");
+    let settings = "TRIBUNAL_COMMAND=compare TRIBUNAL_ARGS='--on sim --nodes 3 --rate 50 --seed 1 --new protocol=basic-paxos'";
     for script in [action, gitlab_script()] {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(run(&format!("{settings}\n{script}"), folder.path()), 3);
@@ -144,55 +164,19 @@ fn both_templates_can_compare_and_the_summary_has_the_table() {
 
 #[test]
 fn both_templates_can_explore_and_refuse_other_commands() {
-    let action = template("action.yml")["runs"]["steps"][1]["run"].as_str().unwrap().to_owned();
+    let action = action_script("run");
     for script in [action, gitlab_script()] {
         // Only `explore` has a budget.
-        for (settings, code) in
-            [("explore ARGS='register --on sim --budget 1m --dry-run'", 0), ("list ARGS=", 254)]
-        {
+        for (settings, code) in [
+            ("explore TRIBUNAL_ARGS='register --on sim --budget 1m --dry-run'", 0),
+            ("list TRIBUNAL_ARGS=", 254),
+        ] {
             let folder = tempfile::tempdir().unwrap();
             assert_eq!(
                 run(&format!("TRIBUNAL_COMMAND={settings}\n{script}"), folder.path()),
                 code,
                 "{settings}"
             );
-        }
-    }
-}
-
-#[test]
-fn both_templates_work_on_the_first_night_continue_on_the_second_and_offer_new_findings() {
-    let (steps, job) =
-        (&template("action.yml")["runs"]["steps"], &template("docs/ci/gitlab.yml")[".tribunal"]);
-    let text = |value: &Value| value.as_str().unwrap().to_owned();
-    let action = (
-        text(&steps[1]["run"]),
-        text(&steps[3]["run"]),
-        &steps[0]["with"]["path"],
-        &steps[5]["with"]["path"],
-    );
-    let gitlab = (
-        gitlab_script(),
-        text(&job["after_script"][0]),
-        &job["cache"]["paths"][0],
-        &job["artifacts"]["paths"][1],
-    );
-    let args = "register --on sim --bug follower-reads --rate 20 --seed 1 --fail-fast --findings findings";
-    for (script, after, cache, offered) in [action, gitlab] {
-        let (nights, cache) = ([(); 2].map(|()| tempfile::tempdir().unwrap()), text(cache));
-        for (number, night) in nights.iter().enumerate() {
-            let restore = format!("cp -a {} . || true", nights[0].path().join("work").join(&cache).display());
-            let script = format!(
-                "{restore}\nTRIBUNAL_COMMAND=explore ARGS='{args}'\n({script}) || code=$?\n{after}\nexit $code"
-            );
-            assert_eq!(run(&script, night.path()), 1);
-            let work = night.path().join("work");
-            let cached: Value =
-                serde_yaml::from_slice(&fs::read(work.join(&cache).join("explore.json")).unwrap()).unwrap();
-            assert_eq!(cached["progress"]["campaigns"], number + 1);
-            assert_eq!(fs::read_dir(work.join(text(offered))).unwrap().count(), 1);
-            let summary = fs::read_to_string(night.path().join("summary.md")).unwrap();
-            assert!(summary.lines().nth(4).unwrap().starts_with("| new | "), "{summary}");
         }
     }
 }

@@ -108,7 +108,7 @@ jobs:
     needs: release
     if: vars.PUBLISH_TO_CRATES_IO == 'true'
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v7
         with:
@@ -118,7 +118,7 @@ jobs:
       - run: cargo package --workspace --locked
       - env:
           CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
-        run: cargo publish --workspace --locked --no-verify
+        run: .ci/publish
 
   image:
     needs: release

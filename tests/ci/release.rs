@@ -1,6 +1,6 @@
 //! The release workflow: the order of its jobs, and its scripts with stand-ins for `gh` and `docker`.
 
-use super::{common, gitlab_script, template};
+use super::{action_script, common, gitlab_script, template};
 use serde_yaml::Value;
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
@@ -78,12 +78,12 @@ fn the_release_has_the_files_that_the_templates_download_on_each_processor() {
         run_job("release", &format!("mkdir {TAG}; gh() {{ echo \"$@\"; }}"), folder.path());
     assert_eq!(code, 0, "{attached}");
     let attached: BTreeSet<_> = attached.split_whitespace().collect();
-    let action = template("action.yml")["runs"]["steps"][1]["run"].as_str().unwrap().to_owned();
+    let action = action_script("run");
     for processor in ["x86_64", "aarch64"] {
         assert!(attached.contains(format!("tribunal-{processor}-image.tar.gz").as_str()), "{attached:?}");
         for script in [&action, &gitlab_script()] {
             let stand_ins = format!(
-                "uname() {{ echo {processor}; }}; curl() {{ basename \"$2\"; }}; sha256sum() {{ exit; }}"
+                "TRIBUNAL_RELEASES=x; unset ARGS; uname() {{ echo {processor}; }}; curl() {{ basename \"$2\"; }}; sha256sum() {{ exit; }}"
             );
             let (_, asked, _) =
                 common::run(Command::new("bash").args(["-c", &format!("{stand_ins}\n{script}")]));
@@ -117,11 +117,46 @@ fn an_image_goes_only_to_a_registry_that_was_named() {
     }
 }
 
+/// Like Cargo with crates.io, it refuses a package that exists, and accepts only as many new ones as `allowed` has lines.
+const CARGO: &str = r#"
+cargo() {
+  [ "$1" != tree ] || { printf '%s v1.0.0\n\n' a b c d; return; }
+  local name wanted=()
+  for name in a b c d; do [[ " $* " = *" --exclude=$name "* ]] || wanted+=("$name"); done
+  for name in "${wanted[@]}"; do
+    if grep -qx "$name" uploaded; then echo "error: crate $name@1.0.0 already exists on crates.io index"; return 101; fi
+  done
+  for name in "${wanted[@]}"; do
+    if [ -e "forbidden-$name" ]; then echo "an error (status 403 Forbidden)"; return 101; fi
+    if [ "$(wc -l <uploaded)" = "$(wc -l <allowed)" ]; then echo "an error (status 429 Too Many Requests)"; return 101; fi
+    echo "$name" >>uploaded
+  done
+}
+sleep() { [ "$1" -lt 600 ] || echo >>allowed; }
+export -f cargo sleep
+"#;
+
+#[test]
+fn the_upload_of_the_crates_waits_for_the_rate_limit_and_can_be_repeated() {
+    let folder = tempfile::tempdir().unwrap();
+    std::os::unix::fs::symlink(concat!(env!("CARGO_MANIFEST_DIR"), "/.ci"), folder.path().join(".ci"))
+        .unwrap();
+    for (before, expected, uploaded) in [
+        ("touch uploaded forbidden-c; echo >allowed", 1, "a b"),
+        ("rm forbidden-c", 0, "a b c d"),
+        ("", 0, "a b c d"),
+    ] {
+        let (code, output) = run_job("crates", &format!("{CARGO}{before}"), folder.path());
+        assert_eq!(code, expected, "{output}");
+        assert_eq!(common::joined(&fs::read_to_string(folder.path().join("uploaded")).unwrap()), uploaded);
+    }
+}
+
 #[test]
 fn a_stage_that_was_asked_for_fails_if_it_can_run_no_test() {
     let folder = tempfile::tempdir().unwrap();
     let script = format!(
-        "mkdir -p .ci tests/kubernetes && cp '{}/.ci/run' .ci && touch Cargo.toml tests/Cargo.toml
+        "mkdir -p .ci tests/kubernetes && cp '{}/.ci/run' .ci
          printf '#!/bin/sh\\necho no cgroups\\n' >tests/kubernetes/unsupported.sh && chmod +x tests/kubernetes/*
          .ci/run --allow-no-kubernetes kubernetes",
         env!("CARGO_MANIFEST_DIR")
