@@ -31,14 +31,24 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - run: rustup toolchain install
-      - uses: Swatinem/rust-cache@v2
+      - if: inputs.stage != 'netem'
+        uses: Swatinem/rust-cache@v2
         with:
           shared-key: ${{ inputs.stage == 'lint' && 'lint' || 'tests' }}
           save-if: ${{ inputs.stage == 'lint' || inputs.stage == 'unit' }}
       - name: Run the stage
         run: |
-          if .ci/run --list | grep "^$STAGE .*root)" >/dev/null; then
-            trap 'sudo chown -R "$(id -u):$(id -g)" . "$HOME/.cargo"' EXIT
+          trap 'sudo chown -R "$(id -u):$(id -g)" . "$HOME/.cargo"' EXIT
+          if [ "$STAGE" = netem ]; then
+            # Ubuntu has no package of User-Mode Linux, which keeps its memory in an executable tmpfs.
+            docker run --rm --privileged --tmpfs /dev/shm:exec --volume "$PWD:$PWD" --workdir "$PWD" rust:bookworm \
+              sh -c 'rustup toolchain install && .ci/run netem'
+          elif .ci/run --list | grep "^$STAGE .*root)" >/dev/null; then
+            # The MySQL of GitHub's image, and its data directory, obstruct the installation of MariaDB.
+            if [ "$RUNNER_ENVIRONMENT" = github-hosted ]; then
+              sudo DEBIAN_FRONTEND=noninteractive apt-get purge -y -qq '^mysql-(server|client)'
+              sudo rm -rf /var/lib/mysql /etc/mysql/mysql.conf.d
+            fi
             sudo --preserve-env env "PATH=$PATH" .ci/run --allow-no-kubernetes setup "$STAGE"
           else
             .ci/run "$STAGE"
