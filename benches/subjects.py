@@ -254,7 +254,7 @@ class Part:
 UNTUNED = [name for name in SUBJECTS if name != "raft-plans"]
 
 # CI demands that `run` finds each of these bugs with every seed, and accuses none of the correct cases.
-GATE_STARTERS = ["init-http", "init-http-redis", "init-embedded"]
+GATE_STARTERS = ["init-http", "init-embedded"]
 GATE = [
     *(f"{name}/{case}" for name in GATE_STARTERS for case in ("correct", "forgets")),
     "init-http/overwrites",

@@ -253,13 +253,6 @@ fn docker_survives_everything() {
     }
 }
 
-#[test]
-fn docker_delays_packets() {
-    if can("docker", machine::docker()) {
-        delays_are_netems("docker");
-    }
-}
-
 /// Docker 20.10.24 can deadlock when two containers leave a network at once.
 #[tokio::test]
 async fn docker_removes_one_container_at_a_time() {
@@ -461,6 +454,13 @@ mod nightly {
     fn docker_catches_a_bug() {
         if can("docker", machine::docker().and(machine::fuse())) {
             bug_is_caught("docker", "quorum-off-by-one");
+        }
+    }
+
+    #[test]
+    fn docker_delays_packets() {
+        if can("docker", machine::docker()) {
+            delays_are_netems("docker");
         }
     }
 }

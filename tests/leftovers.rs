@@ -161,37 +161,6 @@ fn a_killed_compose_run_with_proxies_is_cleaned(project: &Path, services: &[&str
     nothing_is_left_by(&name().unwrap(), &stdout);
 }
 
-/// Agents that are killed undo nothing: `tribunal clean` on each host finds it.
-#[test]
-fn ssh_leaves_nothing_on_the_hosts() {
-    if !can("sshd in namespaces", machine::namespaces().and(machine::fuse()).and(ssh_hosts::possible())) {
-        return;
-    }
-    let (folder, hosts) = (tempfile::tempdir().unwrap(), ssh_hosts::Hosts::start(3));
-    std::fs::write(folder.path().join("ssh.yaml"), hosts.test_file()).unwrap();
-    let name = killed_in_the_middle(folder.path(), &["./ssh.yaml"], true);
-    // What duplicates packets where the kernel can: here perhaps it cannot.
-    let chain = format!("TRIB-{name}-D");
-    for rule in [&["-N", &chain][..], &["-I", "OUTPUT", "1", "-j", &chain]] {
-        let words = [&["iptables", "-w", "10", "-t", "mangle"], rule].concat();
-        assert!(hosts.on(0, &words).status().unwrap().success());
-    }
-    let left = hosts.leftovers();
-    for part in ["TRIB-", "htb", "/tmp/tribunal-", "/run/tribunal/"] {
-        assert!(left.iter().any(|l| l.contains(part)), "no {part} was left, so nothing is tried: {left:?}");
-    }
-    for i in 0..hosts.count() {
-        let (code, stdout, stderr) = run(&mut hosts.on(i, &[ssh_hosts::PROGRAM, "clean"]));
-        assert_eq!(code, 0, "{stdout}\n{stderr}");
-        println!("host {i}:\n{stdout}{stderr}");
-    }
-    // The daemon's own processes for a connection end when that has ended.
-    eventually("nothing is left on the hosts", LIMIT, || hosts.leftovers().is_empty());
-    let (code, stdout, stderr) = run(tribunal(folder.path()).arg("clean"));
-    assert_eq!(code, 0, "{stdout}\n{stderr}");
-    nothing_is_left_by(&name, &format!("{stdout}\n{stderr}"));
-}
-
 #[test]
 fn a_living_run_is_never_touched() {
     if !can("netns", machine::namespaces().and(machine::fuse())) {
@@ -286,5 +255,39 @@ mod nightly {
         let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
         assert_eq!(code, 0, "{stdout}\n{stderr}");
         eventually("nothing is left on the hosts", LIMIT, || hosts.leftovers().is_empty());
+    }
+
+    /// Agents that are killed undo nothing: `tribunal clean` on each host finds it.
+    #[test]
+    fn ssh_leaves_nothing_on_the_hosts() {
+        if !can("sshd in namespaces", machine::namespaces().and(machine::fuse()).and(ssh_hosts::possible())) {
+            return;
+        }
+        let (folder, hosts) = (tempfile::tempdir().unwrap(), ssh_hosts::Hosts::start(3));
+        std::fs::write(folder.path().join("ssh.yaml"), hosts.test_file()).unwrap();
+        let name = killed_in_the_middle(folder.path(), &["./ssh.yaml"], true);
+        // What duplicates packets where the kernel can: here perhaps it cannot.
+        let chain = format!("TRIB-{name}-D");
+        for rule in [&["-N", &chain][..], &["-I", "OUTPUT", "1", "-j", &chain]] {
+            let words = [&["iptables", "-w", "10", "-t", "mangle"], rule].concat();
+            assert!(hosts.on(0, &words).status().unwrap().success());
+        }
+        let left = hosts.leftovers();
+        for part in ["TRIB-", "htb", "/tmp/tribunal-", "/run/tribunal/"] {
+            assert!(
+                left.iter().any(|l| l.contains(part)),
+                "no {part} was left, so nothing is tried: {left:?}"
+            );
+        }
+        for i in 0..hosts.count() {
+            let (code, stdout, stderr) = run(&mut hosts.on(i, &[ssh_hosts::PROGRAM, "clean"]));
+            assert_eq!(code, 0, "{stdout}\n{stderr}");
+            println!("host {i}:\n{stdout}{stderr}");
+        }
+        // The daemon's own processes for a connection end when that has ended.
+        eventually("nothing is left on the hosts", LIMIT, || hosts.leftovers().is_empty());
+        let (code, stdout, stderr) = run(tribunal(folder.path()).arg("clean"));
+        assert_eq!(code, 0, "{stdout}\n{stderr}");
+        nothing_is_left_by(&name, &format!("{stdout}\n{stderr}"));
     }
 }

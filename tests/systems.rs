@@ -90,22 +90,6 @@ fn redis_loses_acknowledged_writes() {
     assert!(code == 1 && said.contains("lost"), "{said}");
 }
 
-#[test]
-fn postgres_is_judged_by_its_isolation() {
-    if !can("postgres") {
-        return;
-    }
-    let test = |system: &str| {
-        format!(
-            "{{name: postgres, workload: {{name: append}}, cluster: {{nodes: 1}}, nemesis: none, load: {{rate: 200, \
-             time-limit: 8s}}, system: {{name: postgres, {system}}}}}"
-        )
-    };
-    assert_eq!(put_on_trial(&test("settings: {isolation: serializable}")).0, 0);
-    let (code, said) = put_on_trial(&test("settings: {isolation: repeatable read}, claims: serializable"));
-    assert!(code == 1 && said.contains("G2-item"), "{said}");
-}
-
 /// Each node tells a random other one all that it knows, again and again.
 const GOSSIP: &str = r#"
 import json, random, sys, threading, time
@@ -188,26 +172,6 @@ fn fixed_members_are_refused() {
 }
 
 #[test]
-fn etcd_is_valid_through_declared_grpc_with_mutual_tls_while_members_change() {
-    if !["etcd", "etcdctl", "openssl", "flock"].into_iter().all(can) {
-        return;
-    }
-    let folder = tempfile::tempdir().unwrap();
-    let (example, copy) =
-        (Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/etcd-grpc"), folder.path().join("etcd"));
-    std::fs::create_dir(&copy).unwrap();
-    for name in ["test.yaml", "etcd.proto", "certs.sh", "member.sh"] {
-        std::fs::copy(example.join(name), copy.join(name)).unwrap();
-    }
-    let (code, _, stderr) = run(std::process::Command::new("sh").arg(copy.join("certs.sh")));
-    assert_eq!(code, 0, "{stderr}");
-    assert_members_changed(
-        folder.path(),
-        run(tribunal(folder.path()).args(["run", "etcd/test.yaml", "--seed", "1"])),
-    );
-}
-
-#[test]
 fn try_names_the_port_that_only_resets() {
     if !can("python3") {
         return;
@@ -240,5 +204,46 @@ fn a_known_violation_names_its_release_if_the_server_has_the_fix() {
     assert_eq!(code, 0, "{stdout}{stderr}");
     for output in [stdout, stderr] {
         assert!(common::joined(&output).contains("an affected release such as PostgreSQL 12.3"), "{output}");
+    }
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn etcd_is_valid_through_declared_grpc_with_mutual_tls_while_members_change() {
+        if !["etcd", "etcdctl", "openssl", "flock"].into_iter().all(can) {
+            return;
+        }
+        let folder = tempfile::tempdir().unwrap();
+        let (example, copy) =
+            (Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/etcd-grpc"), folder.path().join("etcd"));
+        std::fs::create_dir(&copy).unwrap();
+        for name in ["test.yaml", "etcd.proto", "certs.sh", "member.sh"] {
+            std::fs::copy(example.join(name), copy.join(name)).unwrap();
+        }
+        let (code, _, stderr) = run(std::process::Command::new("sh").arg(copy.join("certs.sh")));
+        assert_eq!(code, 0, "{stderr}");
+        assert_members_changed(
+            folder.path(),
+            run(tribunal(folder.path()).args(["run", "etcd/test.yaml", "--seed", "1"])),
+        );
+    }
+
+    #[test]
+    fn postgres_is_judged_by_its_isolation() {
+        if !can("postgres") {
+            return;
+        }
+        let test = |system: &str| {
+            format!(
+                "{{name: postgres, workload: {{name: append}}, cluster: {{nodes: 1}}, nemesis: none, load: {{rate: 200, \
+                 time-limit: 8s}}, system: {{name: postgres, {system}}}}}"
+            )
+        };
+        assert_eq!(put_on_trial(&test("settings: {isolation: serializable}")).0, 0);
+        let (code, said) =
+            put_on_trial(&test("settings: {isolation: repeatable read}, claims: serializable"));
+        assert!(code == 1 && said.contains("G2-item"), "{said}");
     }
 }

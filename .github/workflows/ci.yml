@@ -33,6 +33,7 @@ jobs:
           - search
           - databases
           - applications
+          - operations
           - images
           - protocols
           - servers

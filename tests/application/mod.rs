@@ -86,13 +86,6 @@ fn roles_run_as_processes() {
 }
 
 #[test]
-fn roles_run_in_namespaces() {
-    if can("netns", hosts::machine::namespaces()) {
-        an_app_is_cut_off_from_its_database("netns");
-    }
-}
-
-#[test]
 fn the_leader_is_found_by_a_command_or_by_the_client_program() {
     for probes in [
         "  leader: {run: [echo, '{{ node.id }}'], claims: body > 0, rank: body}",
@@ -214,5 +207,16 @@ fn a_fault_is_undone_however_the_tester_ends() {
             common::assert_tripped(&results(shop.path()), "interrupted", "");
         }
         eventually("the fault is undone", LIMIT, || !marker.exists());
+    }
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn roles_run_in_namespaces() {
+        if can("netns", hosts::machine::namespaces()) {
+            an_app_is_cut_off_from_its_database("netns");
+        }
     }
 }

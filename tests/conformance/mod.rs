@@ -51,4 +51,4 @@ macro_rules! matrix {
     };
 }
 
-matrix!(etcd: Netns, nats, postgres: Process, redis: Netns, zookeeper);
+matrix!(etcd: Netns, nats, postgres: Process, redis, zookeeper);

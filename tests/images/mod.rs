@@ -161,25 +161,6 @@ fn sqlite_passes_at_every_point() {
     assert!(runs.flatten().all(|run| !run.file_name().to_string_lossy().starts_with("images")));
 }
 
-/// tursodatabase/turso#7480.
-#[test]
-fn turso_cannot_be_opened_after_a_kill_during_a_checkpoint() {
-    let Some(place) = Workplace::new() else { return };
-    let installed = format!("{ROOT}/target/engines");
-    if !can("pyturso", Path::new(&installed).exists().then_some(()).ok_or("run .ci/setup --hosts".to_owned()))
-    {
-        return;
-    }
-    assert!(
-        Command::new("cp").arg("-R").arg(installed + "/.").arg(place.path(".")).status().unwrap().success()
-    );
-    let finding = place.find("turso.yaml --faults kill --rate 30");
-    assert_eq!(finding["anomaly"], "does-not-restart", "{finding}");
-    place.replay(&finding, &finding["test_file"]);
-    let page = fs::read_to_string(path_of(&finding, &"report.html".into())).unwrap();
-    assert!(page.contains(r#"<li class="vulnerable">"#) && page.contains("truncate test.db-wal"), "{page}");
-}
-
 #[test]
 fn state_outside_the_data_directory_gives_no_verdict() {
     let Some(place) = Workplace::new() else { return };
@@ -398,5 +379,35 @@ mod nightly {
             .any(|why| reason.contains(why));
         assert!(code == 0 || code == 2 && lacks_time, "exit {code}: {campaign}");
         assert!(points.any(|point| point["images"]["kill"]["valid"].as_u64() > Some(0)), "{campaign}");
+    }
+
+    /// tursodatabase/turso#7480.
+    #[test]
+    fn turso_cannot_be_opened_after_a_kill_during_a_checkpoint() {
+        let Some(place) = Workplace::new() else { return };
+        let installed = format!("{ROOT}/target/engines");
+        if !can(
+            "pyturso",
+            Path::new(&installed).exists().then_some(()).ok_or("run .ci/setup --hosts".to_owned()),
+        ) {
+            return;
+        }
+        assert!(
+            Command::new("cp")
+                .arg("-R")
+                .arg(installed + "/.")
+                .arg(place.path("."))
+                .status()
+                .unwrap()
+                .success()
+        );
+        let finding = place.find("turso.yaml --faults kill --rate 30");
+        assert_eq!(finding["anomaly"], "does-not-restart", "{finding}");
+        place.replay(&finding, &finding["test_file"]);
+        let page = fs::read_to_string(path_of(&finding, &"report.html".into())).unwrap();
+        assert!(
+            page.contains(r#"<li class="vulnerable">"#) && page.contains("truncate test.db-wal"),
+            "{page}"
+        );
     }
 }

@@ -19,7 +19,6 @@ type Case = (&'static str, fn(&Cluster));
 const CASES: &[Case] = &[
     ("what cannot be done is refused before anything is created", owned::refusals),
     ("the bundled cluster is valid from a machine that reaches only the API", owned::from_afar),
-    ("a label change and the user's data leave an attached etcd valid", attached::label_change),
     ("an attached etcd is valid under all faults", attached::all_faults),
 ];
 
@@ -34,6 +33,7 @@ mod nightly {
     #[test]
     fn kubernetes() {
         run_cases(&[
+            ("a label change and the user's data leave an attached etcd valid", attached::label_change),
             ("etcd runs in its own image, with a wrong clock", owned::own_image),
             ("an interrupt ends the wait for an image", owned::interrupted_start),
             ("a campaign over pods has one verdict", campaign::one_summary),

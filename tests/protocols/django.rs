@@ -32,18 +32,6 @@ fn example(folder: &Path, changes: &[(&str, &str)], arguments: &[&str]) -> Optio
 const QUICK: [&str; 6] = ["--nemesis", "none", "--time-limit", "5s", "--seed", "1"];
 
 #[test]
-fn the_correct_application_is_not_accused_although_its_sessions_expire() {
-    let folder = tempfile::tempdir().unwrap();
-    let Some((code, output)) = example(folder.path(), &[("expiry: 3600", "expiry: 4")], &QUICK) else {
-        return;
-    };
-    crate::common::assert_passed_unless_starved(folder.path(), code, &[], &output);
-    assert_eq!(results(folder.path())["checkers"]["counter"]["valid"], true, "{output}");
-    let log = fs::read_to_string(folder.path().join("store/latest/nodes/n1.log")).unwrap();
-    assert!(log.matches("POST /login/").count() > 4, "{log}");
-}
-
-#[test]
 fn a_lost_update_is_found() {
     let folder = tempfile::tempdir().unwrap();
     let changes = [("bug: none", "bug: lost-update"), ("rate: 60", "rate: 0")];
@@ -60,4 +48,20 @@ fn a_wrong_password_is_an_error_and_no_verdict() {
         code == 254 && output.contains("is the password right?") && !output.contains("sesame"),
         "{output}"
     );
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn the_correct_application_is_not_accused_although_its_sessions_expire() {
+        let folder = tempfile::tempdir().unwrap();
+        let Some((code, output)) = example(folder.path(), &[("expiry: 3600", "expiry: 4")], &QUICK) else {
+            return;
+        };
+        crate::common::assert_passed_unless_starved(folder.path(), code, &[], &output);
+        assert_eq!(results(folder.path())["checkers"]["counter"]["valid"], true, "{output}");
+        let log = fs::read_to_string(folder.path().join("store/latest/nodes/n1.log")).unwrap();
+        assert!(log.matches("POST /login/").count() > 4, "{log}");
+    }
 }

@@ -63,53 +63,6 @@ fn running_postgres_with_scram_and_tls() {
 }
 
 #[test]
-fn running_redis_with_a_password_and_tls() {
-    let Some(mut site) = Site::new("redis-server") else { return };
-    site.serve(
-        r#"exec redis-server --bind 127.0.0.1 --tls-port $PORT --port $PORT2 --requirepass admin \
-        --tls-cert-file cert.pem --tls-key-file key.pem --tls-ca-cert-file ca.pem"#,
-    );
-    let cli = |command: &str| site.shell(&format!("redis-cli -p $PORT2 -a admin -n 2 {command}"));
-    cli(r#"ACL SETUSER alice on ">$PASSWORD" '~*' +@all -@dangerous"#);
-    cli("SET 1 mine");
-    check_running(&site, "{name: redis, at: ['HOST'], settings: {database: 2, SETTINGS}}");
-    site.expect("run ../t.yaml -w append", 0, "VALID");
-    assert_eq!(cli("KEYS '*' | grep -v ^tribunal:") + &cli("GET 1"), "1mine");
-    assert_ne!(cli("DBSIZE"), "1");
-    let [tls, plain] = site.ports;
-    for (port, settings, error) in [
-        (tls, "", "requires TLS"),
-        (plain, CERTIFICATES, "TLS negotiation failed"),
-        (plain, "", "requires a password"),
-    ] {
-        site.declare(&format!("{{name: redis, at: ['localhost:{port}'], settings: {{{settings}}}}}"));
-        site.expect("run ../t.yaml", 255, error);
-    }
-}
-
-#[test]
-fn running_etcd_with_a_password_and_tls() {
-    let Some(mut site) = Site::new("etcd") else { return };
-    site.serve(
-        "exec etcd --listen-client-urls https://127.0.0.1:$PORT --advertise-client-urls https://localhost:$PORT \
-         --listen-peer-urls http://127.0.0.1:$PORT2 --cert-file cert.pem --key-file key.pem --trusted-ca-file ca.pem",
-    );
-    let post = |path: &str, body: &str| {
-        site.write("body", body);
-        site.shell(&format!("curl -fsS --noproxy '*' --cacert ca.pem --cert cert.pem --key key.pem -d @body https://localhost:$PORT/v3/{path}"))
-    };
-    for name in ["root", "alice"] {
-        post("kv/put", r#"{"key": "MQ==", "value": "bWluZQ=="}"#);
-        post("auth/user/add", &serde_json::json!({"name": name, "password": site::PASSWORD}).to_string());
-        post("auth/user/grant", &serde_json::json!({"user": name, "role": "root"}).to_string());
-    }
-    post("kv/compaction", r#"{"revision": 3}"#);
-    post("auth/enable", "{}");
-    check_running(&site, "{name: etcd, at: ['https://HOST'], settings: {SETTINGS}}");
-    site.expect("run ../t.yaml -w watch", 0, "VALID");
-}
-
-#[test]
 fn running_https_service() {
     let Some(mut site) = Site::new("python3") else { return };
     site.write("https.py", include_str!("https.py"));
@@ -163,5 +116,52 @@ mod nightly {
         for settings in ["", &format!("user: alice, {CERTIFICATES}")] {
             started("etcd", "etcd", settings);
         }
+    }
+
+    #[test]
+    fn running_redis_with_a_password_and_tls() {
+        let Some(mut site) = Site::new("redis-server") else { return };
+        site.serve(
+            r#"exec redis-server --bind 127.0.0.1 --tls-port $PORT --port $PORT2 --requirepass admin \
+            --tls-cert-file cert.pem --tls-key-file key.pem --tls-ca-cert-file ca.pem"#,
+        );
+        let cli = |command: &str| site.shell(&format!("redis-cli -p $PORT2 -a admin -n 2 {command}"));
+        cli(r#"ACL SETUSER alice on ">$PASSWORD" '~*' +@all -@dangerous"#);
+        cli("SET 1 mine");
+        check_running(&site, "{name: redis, at: ['HOST'], settings: {database: 2, SETTINGS}}");
+        site.expect("run ../t.yaml -w append", 0, "VALID");
+        assert_eq!(cli("KEYS '*' | grep -v ^tribunal:") + &cli("GET 1"), "1mine");
+        assert_ne!(cli("DBSIZE"), "1");
+        let [tls, plain] = site.ports;
+        for (port, settings, error) in [
+            (tls, "", "requires TLS"),
+            (plain, CERTIFICATES, "TLS negotiation failed"),
+            (plain, "", "requires a password"),
+        ] {
+            site.declare(&format!("{{name: redis, at: ['localhost:{port}'], settings: {{{settings}}}}}"));
+            site.expect("run ../t.yaml", 255, error);
+        }
+    }
+
+    #[test]
+    fn running_etcd_with_a_password_and_tls() {
+        let Some(mut site) = Site::new("etcd") else { return };
+        site.serve(
+            "exec etcd --listen-client-urls https://127.0.0.1:$PORT --advertise-client-urls https://localhost:$PORT \
+             --listen-peer-urls http://127.0.0.1:$PORT2 --cert-file cert.pem --key-file key.pem --trusted-ca-file ca.pem",
+        );
+        let post = |path: &str, body: &str| {
+            site.write("body", body);
+            site.shell(&format!("curl -fsS --noproxy '*' --cacert ca.pem --cert cert.pem --key key.pem -d @body https://localhost:$PORT/v3/{path}"))
+        };
+        for name in ["root", "alice"] {
+            post("kv/put", r#"{"key": "MQ==", "value": "bWluZQ=="}"#);
+            post("auth/user/add", &serde_json::json!({"name": name, "password": site::PASSWORD}).to_string());
+            post("auth/user/grant", &serde_json::json!({"user": name, "role": "root"}).to_string());
+        }
+        post("kv/compaction", r#"{"revision": 3}"#);
+        post("auth/enable", "{}");
+        check_running(&site, "{name: etcd, at: ['https://HOST'], settings: {SETTINGS}}");
+        site.expect("run ../t.yaml -w watch", 0, "VALID");
     }
 }
