@@ -5,12 +5,10 @@
 
 mod collect;
 mod credentials;
-mod fingerprint;
 mod kinds;
 mod layout;
 mod literals;
 mod references;
-mod surroundings;
 #[cfg(test)]
 mod tests;
 mod variables;
@@ -22,7 +20,6 @@ use crate::{
 use anyhow::{Context, Result};
 use collect::{Collection, File};
 use credentials::Credentials;
-pub(crate) use fingerprint::Parts;
 pub(crate) use kinds::Omission;
 use layout::Layout;
 pub(crate) use layout::replace_path;

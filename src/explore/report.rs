@@ -216,8 +216,8 @@ fn caveats(s: &Summary) -> Vec<String> {
         let (campaigns, time) = (s.progress.campaigns, minutes(Duration::from_secs(s.progress.seconds)));
         let evidence = match (s.is_same_build, &s.progress.identity.program) {
             (true, _) => "",
-            (false, Some(_)) => " The program, its environment, the test or the flags have changed, so only its order and its findings carry over.",
-            (false, None) => " The program may have changed, since not all of it can be seen, so only its order and its findings carry over.",
+            (false, Some(_)) => " The program, the test or the flags have changed, so only its order and its findings carry over.",
+            (false, None) => " Only its order and its findings carry over. For its evidence to count too, the nodes must be local processes, and `system` needs a line such as `version: [git, rev-parse, HEAD]`.",
         };
         format!("It continues {}.{evidence} The {campaigns} campaigns have taken {time} together.", directory.display())
     });

@@ -73,7 +73,7 @@ fn settings(minutes: u64) -> Settings {
         fail_on_first_start: false,
         has_default_budget: false,
         directory: PathBuf::new(),
-        identity: Identity::default(),
+        identity: Identity { test: "test".to_owned(), program: Some("program".to_owned()) },
         earlier: None,
         findings: None,
         saved: vec![],

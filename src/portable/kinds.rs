@@ -50,10 +50,6 @@ pub(super) fn is_dockerfile(path: &Path) -> bool {
     name(path).split('.').any(|part| is_among(part, "Dockerfile dockerfile Containerfile"))
 }
 
-pub(super) fn is_configuration(path: &Path) -> bool {
-    has_extension(path, CONFIGURATION) || is_env_file(path)
-}
-
 /// Whether it is code or configuration.
 pub(super) fn is_source(path: &Path) -> bool {
     is_code(path)

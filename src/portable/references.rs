@@ -73,13 +73,6 @@ pub(super) fn entry_points(line: &str) -> Vec<Reference> {
     all
 }
 
-/// The first part of each name that a Python file imports. It is empty for a relative import.
-pub(super) fn imported_packages(text: &str) -> Vec<String> {
-    static TEXT: LazyLock<Regex> = LazyLock::new(|| regex(r#"(?s)""".*?"""|#[^\n]*"#));
-    let names = imported_names(&TEXT.replace_all(text, ""));
-    names.iter().map(|name| name.split('.').next().unwrap_or_default().to_owned()).collect()
-}
-
 fn imported_names(text: &str) -> Vec<String> {
     static IMPORT: LazyLock<Regex> = LazyLock::new(|| {
         regex(r"(?m)(?:^|[;:])[ \t]*(?:from +([A-Za-z0-9_.]+) +)?import *(\([^)]*\)|(?:\\\n|[^\n;#])+)")

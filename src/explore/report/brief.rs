@@ -40,6 +40,10 @@ pub(crate) fn next(s: &Summary) -> Option<Next<'_>> {
     match s.crash_images.as_ref().and_then(|images| images.needed_budget) {
         // A campaign that continues this one would inherit the suspicion.
         _ if s.progress.suspicion.is_some() => Some(Next::Inspect),
+        // Without a version, the evidence of this campaign would not carry over.
+        _ if !rest.is_zero() && s.progress.identity.program.is_none() => {
+            Some(Next::Repeat(Span(s.budget.0 + rest.0)))
+        }
         _ if !rest.is_zero() => Some(Next::Continue(rest)),
         Some(budget) => Some(Next::Repeat(budget)),
         None => (s.valid == Validity::Unknown).then_some(Next::Inspect),

@@ -24,18 +24,14 @@ const RESULTS: &str = "explore.json";
 pub(crate) struct Identity {
     /// A hash of the test, and of the flags that choose what is explored.
     pub(crate) test: String,
-    /// A hash of the program. `None` if some of it cannot be seen, such as an image or an installed package.
+    /// A hash of the program. `None` if it has no version, or runs in an image or on another host.
     pub(crate) program: Option<String>,
-    /// A hash of the further files and variables that it may read. Releases up to `9ded6939` did not store one.
-    pub(crate) surroundings: Option<String>,
 }
 
 impl Identity {
     /// Whether the evidence of a campaign with this stored identity holds for today's.
     fn is_same_as(&self, today: &Identity) -> bool {
-        today.program.is_some()
-            && (&self.test, &self.program) == (&today.test, &today.program)
-            && (self.surroundings.is_none() || self.surroundings == today.surroundings)
+        today.program.is_some() && self == today
     }
 }
 

@@ -22,9 +22,7 @@ fn continuing(earlier: &Summary, seconds: u64) -> Settings {
 }
 
 fn lasting(seconds: u64) -> Settings {
-    let identity =
-        Identity { test: "test".to_owned(), program: Some("program".to_owned()), surroundings: None };
-    Settings { budget: Duration::from_secs(seconds), identity, ..settings(0) }
+    Settings { budget: Duration::from_secs(seconds), ..settings(0) }
 }
 
 #[test]
