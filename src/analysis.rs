@@ -1,7 +1,9 @@
 //! Turns a recorded run into a verdict: checkers, guards and objectives. Start with [`judge`].
 
+pub(crate) mod accesses;
 pub(crate) mod anomalies;
 pub(crate) mod coverage;
+pub(crate) mod damage;
 mod declared_guards;
 mod digest;
 pub(crate) mod durability;

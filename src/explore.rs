@@ -19,5 +19,5 @@ mod tests;
 pub(crate) use conclude::{saved::SavedState, summary::Summary};
 pub(crate) use execute::explore;
 pub(crate) use scope::{
-    FINDINGS, Phase, Settings, Subject, earlier, saved, tolerated_faults, without_faults,
+    FINDINGS, Phase, Settings, Subject, earlier, predecessor, saved, tolerated_faults, without_faults,
 };

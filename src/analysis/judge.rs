@@ -467,6 +467,10 @@ pub(crate) fn check_stored(
     if notes.settling != Settling::default() {
         of_guards.stats.insert(Settling::STAT.to_owned(), serde_json::to_value(notes.settling)?);
     }
+    if verdict::validity(checkers.values(), |_| false) == Validity::Invalid {
+        let damage = super::damage::Damage::of_run(&operations, &Vec::from_iter(checkers.values()));
+        of_guards.stats.insert(super::damage::Damage::STAT.to_owned(), serde_json::to_value(damage)?);
+    }
     checkers.insert(of_guards.checker.clone(), of_guards);
     let nodes: Vec<String> = plan.nodes.iter().map(ToString::to_string).collect();
     ways::note(&mut checkers, &history, &operations, &nodes);

@@ -3,6 +3,7 @@
 use super::{Cost, Lack, facts::Facts};
 use crate::{
     analysis::{
+        damage::Damage,
         finding::{Finding, Row, ranked},
         guards::{self, Guard, GuardKind},
         judge::Results,
@@ -240,6 +241,9 @@ pub(crate) struct RunSummary {
     pub(crate) outages: Vec<Guard>,
     #[serde(skip)]
     pub(crate) settling: Settling,
+    /// That of all its faults together.
+    #[serde(skip)]
+    pub(crate) damage: Damage,
 }
 
 impl RunSummary {
@@ -330,6 +334,8 @@ impl RunSummary {
         let mut settling = settling.and_then(|json| Settling::deserialize(json).ok()).unwrap_or_default();
         settling.replicas_stayed_apart |=
             run.checkers.values().any(|it| it.stats.contains_key("doubtful_differences"));
+        let damage = run.checkers.get(guards::NAME).and_then(|verdict| verdict.stats.get(Damage::STAT));
+        let damage = damage.and_then(|json| Damage::deserialize(json).ok()).unwrap_or_default();
         let is_undecided = |it: &&Verdict| match it.validity {
             Validity::Valid => false,
             Validity::Unknown => it.checker != guards::NAME,
@@ -368,12 +374,22 @@ impl RunSummary {
             warnings: run.warnings,
             outages: guards.iter().filter(|guard| guard.outage).cloned().collect(),
             settling,
+            damage,
             reason: objection.clone(),
             objection,
             otherwise,
             guards,
             ..RunSummary::default()
         }
+    }
+
+    /// A fault that leaves the process running, such as a partition, counts once for each second that it lasts.
+    pub(crate) fn damage_per_fault(&self) -> Damage {
+        let count = |it: &Executed| match crate::fault::ends_process(&it.done.kind()) {
+            true => 1,
+            false => it.lasts.0.as_secs().max(1),
+        };
+        self.damage.per(self.executed.iter().flatten().map(count).sum())
     }
 
     /// Whether it lacks a verdict only because it was hurried. That says nothing about the system.

@@ -20,15 +20,16 @@ use crate::{
     exit,
     explore::{
         FINDINGS, Phase, Settings, Subject, Summary,
-        earlier::{self, Earlier, Identity},
-        explore,
+        earlier::{Earlier, Identity},
+        explore, predecessor,
         report::{
             self,
             brief::{self, Next},
             files::FindingFiles,
             job_summary,
+            saved_files::SavedFiles,
         },
-        saved::{self, Saved, Today},
+        saved::{Saved, Today, directory},
         without_faults,
     },
     lab::{Lab, RealLab},
@@ -87,7 +88,7 @@ pub(super) struct Args {
     /// Replay the findings in this directory first, and save new ones there
     #[arg(long, value_name = "DIR", conflicts_with = "pods", help_heading = heading::RUNS)]
     findings: Option<PathBuf>,
-    /// Continue the campaign in this directory, or the latest one below it, even if the program or the test has changed
+    /// Continue this test's campaign in this directory, or its latest one below it, even if the program or the test has changed
     #[arg(long = "continue", value_name = "DIR", conflicts_with = "pods", help_heading = heading::RUNS)]
     earlier: Option<PathBuf>,
     #[command(flatten)]
@@ -143,12 +144,20 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         (Project::of(subject.test(), common.test.as_deref()), read_findings(&args, &today).or_arguments()?);
     let identity = identify(&args, &subject, &project, &saved).or_arguments()?;
     let read = |path: &PathBuf| {
-        Earlier::read(path, &identity, &|file| Ok(read_as_run(file, subject.test())?))
-            .with_context(|| format!("cannot continue {}", path.display()))
+        let read =
+            |it: PathBuf| Earlier::read(&it, &identity, &|file| Ok(read_as_run(file, subject.test())?));
+        let earlier =
+            predecessor::choose(path, &root.join(&slug), &subject).and_then(|it| it.map(read).transpose());
+        earlier.with_context(|| format!("cannot continue {}", path.display()))
     };
-    let continued = args.earlier.as_ref().filter(|path| !earlier::is_first(path, &root.join(&slug)));
-    let mut earlier = continued.map(read).transpose().or_arguments()?;
-    earlier.iter_mut().for_each(|earlier| earlier.hand_over(&mut saved, &today));
+    let mut earlier = args.earlier.as_ref().map(read).transpose().or_arguments()?.flatten();
+    match &mut earlier {
+        Some(earlier) => earlier.hand_over(&mut saved, args.findings.as_deref(), &today),
+        None if args.earlier.is_some() && subject.only_replays() => notice(
+            "`--phases findings` continues only a campaign with that flag, and there is none yet".to_owned(),
+        ),
+        None => {}
+    }
     let allows_several = subject.workloads.iter().all(Test::allows_several_clusters);
     let mut settings = Settings {
         budget: budget.0,
@@ -232,8 +241,10 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         lab.say("one cluster at a time; if the test fixes no port and no path, `system.shares-nothing: true` explores faster");
     }
     let files = FindingFiles::new(project, &settings, &args.faults);
+    let saved_files = SavedFiles::new(&settings);
     // The verdict stands, whatever becomes of the files.
-    let publish = |summary: &Summary| {
+    let publish = |summary: &mut Summary| {
+        saved_files.update(summary);
         if let Err(error) = write(summary, &files, &store, root) {
             notice(format!("{error:#}"));
         }
@@ -244,8 +255,7 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         recorder.iter().for_each(|recorder| recorder.add(&RunSummary::failed("", settings.seed, error)));
     })?;
     drop(lab);
-    report::saved::save(&mut summary.saved_findings, store.folder());
-    publish(&summary);
+    publish(&mut summary);
     let row = RunSummary { name: summary.name.clone(), ..entry(&summary, &store) };
     if let Err(error) = tell_github_with(&job_summary::markdown(&summary), &[row]) {
         notice(format!("cannot write the job summary: {error:#}"));
@@ -279,16 +289,11 @@ fn next_command(next: Next<'_>, directory: &Path) -> String {
 }
 
 fn read_findings(args: &Args, today: &Today<'_>) -> Result<Vec<Saved>> {
-    let is_named = args.phases.contains(&Phase::Replay);
     match &args.findings {
-        None if is_named => bail!("the phase `findings` needs `--findings DIR`"),
-        Some(directory) if directory.exists() => saved::read(directory, today),
-        // A mistyped name would pass a build without any replay.
-        Some(directory) if is_named => bail!(
-            "there is no directory {}; if the test has no findings yet, create it, and commit it with a file such as .gitkeep",
-            directory.display()
-        ),
-        _ => Ok(Vec::new()),
+        None if args.phases.contains(&Phase::Replay) => bail!("the phase `findings` needs `--findings DIR`"),
+        None => Ok(Vec::new()),
+        Some(path) if today.subject.only_replays() => directory::read_for_gate(path, today),
+        Some(path) => directory::read_for_search(path, today),
     }
 }
 

@@ -14,6 +14,7 @@ mod not_tried;
 pub(super) mod outages;
 mod role_traffic;
 pub(super) mod saved;
+mod saved_list;
 pub(super) mod standing;
 pub(super) mod states;
 pub(super) mod summary;

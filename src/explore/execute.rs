@@ -54,7 +54,7 @@ pub(crate) fn explore(
     lab: &dyn Lab,
     subject: &Subject,
     settings: &Settings,
-    publish: &(dyn Fn(&Summary) + Sync),
+    publish: &(dyn Fn(&mut Summary) + Sync),
 ) -> Result<Summary> {
     let campaign = Campaign::new(lab, subject, settings, publish);
     carry_out(&campaign, lab.runner().map(|runner| runner as &dyn ImageLab))
@@ -64,6 +64,8 @@ pub(super) fn carry_out(campaign: &Campaign<'_>, image_lab: Option<&dyn ImageLab
     let Campaign { lab, subject, settings, .. } = *campaign;
     campaign.replay_earlier();
     campaign.replay_saved(image_lab);
+    // A gate has no search, beside which a new finding would be shrunk.
+    while subject.only_replays() && campaign.investigate(true) {}
     // Without a replay that has a verdict, the baseline shows whether the test works at all.
     if subject.only_replays() && Evidence::of(&campaign.ledger.lock()).is_met(&Requirement::AnyRun) {
         return Ok(campaign.finish());
@@ -115,7 +117,7 @@ pub(super) struct Campaign<'a> {
     lab: &'a dyn Lab,
     subject: &'a Subject,
     settings: &'a Settings,
-    publisher: &'a (dyn Fn(&Summary) + Sync),
+    publisher: &'a (dyn Fn(&mut Summary) + Sync),
     scheduler: Mutex<Scheduler<'a>>,
     /// The findings of earlier campaigns that the scheduler lacks: those of images, and those that have not recurred.
     carried: Mutex<Vec<Reported>>,
@@ -131,7 +133,7 @@ impl<'a> Campaign<'a> {
         lab: &'a dyn Lab,
         subject: &'a Subject,
         settings: &'a Settings,
-        publisher: &'a (dyn Fn(&Summary) + Sync),
+        publisher: &'a (dyn Fn(&mut Summary) + Sync),
     ) -> Self {
         let mut ledger = open_ledger(subject, settings);
         let earlier = settings.earlier.iter().flat_map(|it| &it.findings);
@@ -209,7 +211,7 @@ impl<'a> Campaign<'a> {
     fn publish(&self) {
         // The lock keeps an older summary from replacing a newer one.
         let scheduler = self.scheduler.lock();
-        (self.publisher)(&self.summary(&scheduler));
+        (self.publisher)(&mut self.summary(&scheduler));
     }
 
     fn finish(&self) -> Summary {

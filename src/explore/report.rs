@@ -7,6 +7,7 @@ mod images;
 pub(crate) mod job_summary;
 mod page;
 pub(crate) mod saved;
+pub(crate) mod saved_files;
 
 use crate::{
     campaign::Outcome,

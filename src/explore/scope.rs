@@ -6,6 +6,7 @@ pub(crate) mod earlier;
 mod identity;
 pub(crate) mod node_errors;
 mod phase;
+pub(crate) mod predecessor;
 mod repertoire;
 pub(crate) mod saved;
 mod settings;

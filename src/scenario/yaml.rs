@@ -67,8 +67,8 @@ pub(crate) struct Document {
 }
 
 impl Document {
-    pub(super) fn parse(file: &str, text: &str) -> Result<Document, Diagnostic> {
-        let text = text.trim_start_matches('\u{feff}');
+    /// Refuses a text that the parser would take too long over, or report badly.
+    pub(crate) fn check_limits(file: &str, text: &str) -> Result<(), Diagnostic> {
         let scan = yaml_scan::scan(text);
         if scan.depth > MAX_DEPTH {
             return Err(Diagnostic::plain(format!(
@@ -85,6 +85,12 @@ impl Document {
                 MAX_EXPANDED >> 20
             )));
         }
+        Ok(())
+    }
+
+    pub(super) fn parse(file: &str, text: &str) -> Result<Document, Diagnostic> {
+        let text = text.trim_start_matches('\u{feff}');
+        Document::check_limits(file, text)?;
         let wrong = |error: serde_yaml::Error| {
             let hint = error.location().and_then(|at| yaml_scan::unquoted_template(text, at.line()));
             Diagnostic::of_yaml(file, text, &error).with_hint(hint)

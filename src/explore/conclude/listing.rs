@@ -3,11 +3,14 @@
 use super::standing::{Failure, Standing, failures, is_confirmed};
 use crate::{
     campaign::Symptom,
-    explore::record::{
-        Ledger, Shortcut,
-        reported::{NOT_SHRUNK, Reported, Search, file_text},
+    explore::{
+        record::{
+            Ledger, Shortcut,
+            reported::{NOT_SHRUNK, Reported, Search, file_text},
+        },
+        scope::saved::Source,
     },
-    shrink::{are_related, faults_in_words},
+    shrink::{Rate, are_related, faults_in_words},
     sort::CompactSort,
 };
 use serde::Serialize;
@@ -68,7 +71,10 @@ impl Listing {
             last_id += 1;
             list.extend(ungrouped(last_id, &failure));
         }
-        listing.findings.iter_mut().for_each(Reported::add_report);
+        for finding in &mut listing.findings {
+            finding.established = true;
+            finding.add_report();
+        }
         listing
     }
 
@@ -105,6 +111,7 @@ fn ungrouped(id: usize, Failure { observation, sighting, .. }: &Failure<'_>) -> 
         is_of_first_start: false,
     });
     Some(Reported {
+        source: search.is_none().then(|| Source::live(&test, Rate::default())),
         search,
         faults,
         caveats: vec![caveat],

@@ -1,28 +1,26 @@
-//! The state of each saved finding, and the findings that are to be saved.
+//! The state of each saved finding.
 
 use super::{
     luck::needed_passes,
     standing::{Standing, failures},
 };
 use crate::{
+    analysis::damage::Damage,
     explore::{
-        record::{Ledger, Note, Replayed, attribution::Certainty, reported::Reported},
-        scope::{
-            Settings, Subject,
-            saved::{FindingFile, Saved, unused_name},
-        },
+        record::{Ledger, Note, Replayed, attribution::Certainty},
+        scope::saved::{FindingFile, Place, Saved},
     },
     shrink::Rate,
 };
 use nemesis::Span;
 use serde::{Deserialize, Serialize};
-use std::{path::PathBuf, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 /// After so many replays in a row that were no evidence, more time would not help.
 const MOST_MISSES: usize = 4;
 /// The same if the replays have found no point for their fault.
 const LOOKS_FOR_POINTS: usize = 2;
-/// How often a failure of an earlier build is replayed if it has never recurred.
+/// How often a finding is replayed if it has never recurred.
 const REPLAYS_WITHOUT_RATE: u32 = 3;
 
 /// The gravest first.
@@ -34,7 +32,7 @@ pub(crate) enum State {
     Undecided,
     Known,
     Fixed,
-    /// A failure of an earlier build that cannot be replayed, or has never recurred.
+    /// An unconfirmed failure of an earlier build that cannot be replayed, or has never recurred.
     Expired,
 }
 
@@ -67,6 +65,9 @@ pub(crate) struct SavedState {
     /// The content of its file, unless the directory had that when the campaign began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) content: Option<FindingFile>,
+    /// The content of the file that the directory had, with what this campaign has measured and that file lacks.
+    #[serde(skip)]
+    pub(crate) completed: Option<FindingFile>,
 }
 
 /// The replays of one saved finding.
@@ -106,7 +107,7 @@ impl<'a> Tally<'a> {
         if self.saved.has_recurred() { needed_passes(self.saved.file.failed) } else { REPLAYS_WITHOUT_RATE }
     }
 
-    fn has_failed(&self) -> bool {
+    pub(crate) fn has_failed(&self) -> bool {
         self.results.iter().any(|(it, _)| matches!(it, Replayed::Failed | Replayed::Moved(_)))
     }
 
@@ -170,7 +171,7 @@ impl<'a> Tally<'a> {
 
     /// Whether its replays show that it is fixed. A later failure then needs a finding of its own.
     pub(crate) fn is_cleared(&self) -> bool {
-        self.has_passed() && !self.is_active()
+        self.saved.has_recurred() && self.has_passed() && !self.is_active()
     }
 
     /// Whether a replay on this build has failed.
@@ -179,7 +180,7 @@ impl<'a> Tally<'a> {
     }
 
     /// What a campaign on the same build may count.
-    pub(super) fn rate(&self) -> Rate {
+    pub(crate) fn rate(&self) -> Rate {
         let failures = self.earlier.failures + u32::from(self.has_failed());
         Rate { failures, runs: failures + self.passes() }
     }
@@ -200,6 +201,28 @@ pub(crate) fn needed_budget(ledger: &Ledger) -> Option<Span> {
     Some(Span::ms(1_000 * seconds.next_multiple_of(if seconds < 120 { 10 } else { 60 })))
 }
 
+/// A file or a message of a finding whose point is gone, which none of its replays has reached.
+fn unreached(ledger: &Ledger, at: usize) -> Option<Place> {
+    let reached = ledger.notes().filter_map(|note| match note {
+        Note::Reached { saved, places } if *saved == at => Some(places),
+        _ => None,
+    });
+    let reached = BTreeSet::from_iter(reached.flatten());
+    ledger.saved()[at].file.places().into_iter().find(|own| !reached.iter().any(|it| own.is_reached_by(it)))
+}
+
+/// What a known finding has done beyond its extent.
+fn growth(ledger: &Ledger, at: usize) -> Option<String> {
+    let file = &ledger.saved()[at].file;
+    let worst = ledger.damages_of(at).filter(|it| !file.allows(*it)).max_by_key(|it| it.writes)?;
+    let (Damage { writes, of }, saved) = (worst, file.extent?);
+    Some(format!(
+        "It is known to lose or duplicate {} of {} writes per fault, but now does so with {writes} of {of}. To accept \
+         that too, replace the extent in its file with the line `extent: {worst}`.",
+        saved.writes, saved.of
+    ))
+}
+
 /// The state of a finding by its own failures and replays.
 fn own_state(ledger: &Ledger, at: usize) -> (State, String) {
     let (saved, tally) = (&ledger.saved()[at], Tally::of(ledger, at));
@@ -213,58 +236,82 @@ fn own_state(ledger: &Ledger, at: usize) -> (State, String) {
     let (passes, needed, rate) = (tally.passes(), tally.needed(), saved.file.failed);
     let has_failed = tally.has_failed() || !standings.is_empty() || tally.earlier.failures > 0;
     let is_invalid = || failures(ledger).any(|it| it.standing == Standing::Confirmed);
-    let lack = match tally.obstacle() {
+    let is_gone = tally.lack_of_points().is_some();
+    // Only a point that has fired shows that a bug was not postponed. A crash at rest has none.
+    let may_be_postponed =
+        is_gone || tally.has_passed() && (tally.is_elsewhere() || !saved.file.crashes.is_empty());
+    let unreached = (may_be_postponed && !saved.file.gone).then(|| unreached(ledger, at)).flatten();
+    let lack = match (tally.obstacle(), &unreached) {
         _ if !tally.has_failed() && standings.is_empty() && has_failed => {
             "it has failed on this build before; if the program has changed, leave out `--continue`"
                 .to_owned()
         }
         _ if has_failed => "a replay failed, and that was not confirmed".to_owned(),
-        Some(why) => format!("it cannot be replayed: {}", why.lines().next().unwrap_or_default()),
-        None => format!("{passes} of the {needed} replays that it needs have passed"),
+        (_, Some(place)) if saved.has_recurred() => {
+            format!("no replay has {place}, so its bug may only be postponed")
+        }
+        (Some(why), _) => format!("it cannot be replayed: {}", why.lines().next().unwrap_or_default()),
+        _ if !saved.has_recurred() => {
+            format!(
+                "it never recurred on the build that had it, so {passes} passed replays do not show that it is fixed"
+            )
+        }
+        _ => format!("{passes} of the {needed} replays that it needs have passed"),
     };
-    let is_obsolete = saved.replay.is_err() || tally.lack_of_points().is_some();
+    let is_fixed = saved.has_recurred() && !has_failed && unreached.is_none();
+    let mark = if saved.is_known() { " The mark `known` can go." } else { "" };
     match &saved.file.known {
-        None if standings.contains(&Standing::Confirmed) => {
-            (State::StillFailing, "It failed again.".to_owned())
+        known if standings.contains(&Standing::Confirmed) => {
+            let growth = known.as_ref().and_then(|_| growth(ledger, at));
+            (State::StillFailing, growth.unwrap_or("It failed again.".to_owned()))
+        }
+        None if !saved.has_recurred() && tally.has_failed() && (!saved.is_established || is_invalid()) => {
+            let state = if saved.is_established { State::StillFailing } else { State::Expired };
+            (state, "It failed again, and is reported as a finding of this campaign.".to_owned())
         }
         _ if has_moved && is_invalid() => (
             State::StillFailing,
             "It has moved: its fault causes the same anomaly in another place.".to_owned(),
         ),
-        _ if !saved.has_recurred() => match tally.has_failed() {
-            true => {
-                (State::Expired, "It failed again, and is reported as a finding of this campaign.".to_owned())
-            }
-            false => (
-                State::Expired,
-                format!("It was seen once, on an earlier build, and {passes} replays passed."),
+        _ if !saved.is_established && !saved.has_recurred() => (
+            State::Expired,
+            format!(
+                "It was seen once on an earlier build without being confirmed, and {passes} replays passed."
             ),
-        },
-        known if !has_failed && tally.has_passed() => {
+        ),
+        _ if is_fixed && tally.has_passed() => {
             let place = if tally.is_elsewhere() {
                 " Its point is gone, so its fault was tried at today's points."
             } else {
                 ""
             };
-            let mark = if known.is_some() { " The mark `known` can go." } else { "" };
             let Rate { failures, runs } = rate;
             (
                 State::Fixed,
                 format!("{passes} replays passed; it had failed in {failures} of {runs}.{place}{mark}"),
             )
         }
+        _ if is_fixed && is_gone && saved.file.gone => {
+            (State::Fixed, format!("Its fault has no point left, which its file accepts.{mark}"))
+        }
         Some(reason) if has_failed => {
             (State::Known, format!("{}. It still fails.", reason.trim_end_matches(['.', '\n'])))
         }
         Some(reason) => (State::Known, format!("{}. So far {lack}.", reason.trim_end_matches(['.', '\n']))),
-        None if saved.path.is_none() && is_obsolete => {
+        None if !saved.is_established && (saved.replay.is_err() || is_gone) => {
             (State::Expired, format!("It is of an earlier build, and {lack}."))
         }
         None => {
-            let budget = needed_budget(ledger).filter(|_| tally.wants_replay());
-            let remedy = match budget {
+            let remedy = match needed_budget(ledger).filter(|_| tally.wants_replay()) {
+                _ if !saved.has_recurred() => {
+                    " Add the line `known: REASON` to its file, or delete that.".to_owned()
+                }
                 Some(budget) => format!(" `--budget {budget}` would decide it."),
-                None if is_obsolete && !has_failed => " If that is intended, delete its file.".to_owned(),
+                None if has_failed => String::new(),
+                None if is_gone || unreached.is_some() => {
+                    " If that is intended, add the line `gone: true` to its file.".to_owned()
+                }
+                None if saved.replay.is_err() => " If that is intended, delete its file.".to_owned(),
                 None => String::new(),
             };
             (State::Undecided, format!("{}{}.{remedy}", lack[..1].to_uppercase(), &lack[1..]))
@@ -292,93 +339,4 @@ pub(super) fn undecided(ledger: &Ledger) -> impl Iterator<Item = String> {
         let name = &ledger.saved()[at].name;
         (state == State::Undecided).then(|| format!("{name} is undecided. {}", detail.trim_end_matches('.')))
     })
-}
-
-/// The saved finding that a finding of the campaign is a failure of.
-pub(super) fn owner(ledger: &Ledger, finding: &Reported) -> Option<usize> {
-    let attribution =
-        ledger.attribution(ledger.get(*finding.observations.first()?), &finding.sighting.symptom)?;
-    (attribution.certainty == Certainty::Certain).then_some(attribution.saved)
-}
-
-/// Gives a finding the form in which it can be applied to another build.
-pub(super) fn add_file(finding: &mut Reported, ledger: &Ledger, subject: &Subject, settings: &Settings) {
-    let earlier = settings.earlier.iter().flat_map(|it| &it.findings).map(|(stored, _)| stored);
-    let mut unchanged = earlier.filter(|it| it.id == finding.id && it.test == finding.test);
-    let owner = owner(ledger, finding).map(|at| &ledger.saved()[at]);
-    finding.saved_as = owner.map(|it| it.name.clone());
-    finding.portable =
-        unchanged.find_map(|it| it.portable.clone()).filter(|it| it.failed.failures > 0).or_else(|| {
-            if let Some(owner) = owner {
-                return Some(owner.file.clone());
-            }
-            let mut file =
-                FindingFile::new(&finding.sighting, &finding.also, finding.source.as_ref()?, subject)?;
-            for note in ledger.notes() {
-                if let Note::Replayed { saved, result: Replayed::Moved(failure), .. } = note
-                    && finding.observations.contains(failure)
-                {
-                    file.moved_from.push(ledger.saved()[*saved].name.clone());
-                }
-            }
-            Some(file)
-        });
-}
-
-/// The saved findings and the new ones, the gravest first.
-pub(super) fn all(ledger: &Ledger, findings: &[Reported], settings: &Settings) -> Vec<SavedState> {
-    let place =
-        |name: &str| settings.findings.as_ref().map(|directory| directory.join(format!("{name}.yaml")));
-    let of_saved = |(at, saved): (usize, &Saved)| {
-        let ((state, detail), tally) = (state(ledger, at), Tally::of(ledger, at));
-        let content = (saved.path.is_none() && state < State::Known).then(|| saved.file.clone());
-        SavedState {
-            name: saved.name.clone(),
-            state,
-            detail,
-            file: saved.path.clone().or(place(&saved.name).filter(|_| content.is_some())),
-            finding: findings.iter().find(|it| owner(ledger, it) == Some(at)).map(|it| it.id),
-            passes: tally.passes(),
-            needed_passes: tally.needed(),
-            content,
-        }
-    };
-    let mut all = Vec::from_iter(ledger.saved().iter().enumerate().map(of_saved));
-    let new = || findings.iter().filter(|it| settings.findings.is_some() && owner(ledger, it).is_none());
-    let is_of_images = |it: &&Reported| it.portable.as_ref().is_some_and(|file| !file.crashes.is_empty());
-    for finding in new().filter(is_of_images).chain(new().filter(|it| !is_of_images(it))) {
-        let content = finding.portable.clone().filter(|it| it.failed.failures > 0);
-        let is_same =
-            |it: &SavedState| it.content.as_ref().zip(content.as_ref()).is_some_and(|(a, b)| a.includes(b));
-        if all.iter().any(is_same) {
-            continue;
-        }
-        let name =
-            finding.portable.as_ref().map_or(finding.sighting.symptom.anomaly.clone(), FindingFile::name);
-        let name = unused_name(&name, &|name| all.iter().any(|it| it.name.eq_ignore_ascii_case(name)));
-        let file = place(&name).filter(|_| content.is_some());
-        let detail = match (&file, &finding.portable) {
-            (Some(file), _) => format!("It is saved as {}.", file.display()),
-            (None, Some(it)) if it.failed.runs == 0 => {
-                "It has not been replayed yet, so it is not saved. A search with `--continue` replays it first."
-                    .to_owned()
-            }
-            (None, Some(_)) => "No new run has failed in the same way, so it is not saved.".to_owned(),
-            (None, None) => "It cannot be applied to another build, so it is not saved.".to_owned(),
-        };
-        let (needed_passes, finding) =
-            (content.as_ref().map_or(0, |it| needed_passes(it.failed)), Some(finding.id));
-        all.push(SavedState {
-            name,
-            state: State::New,
-            detail,
-            file,
-            finding,
-            passes: 0,
-            needed_passes,
-            content,
-        });
-    }
-    all.sort_by(|a, b| (a.state, &a.name).cmp(&(b.state, &b.name)));
-    all
 }

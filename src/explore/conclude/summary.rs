@@ -10,6 +10,7 @@ use super::{
     not_tried::not_tried,
     outages::{self, Outage},
     saved::{self, SavedState, Tally},
+    saved_list,
     states::{self, StateSummary},
     verdict::{Gap, verdict},
 };
@@ -36,6 +37,8 @@ pub(crate) struct Summary {
     /// All such reasons, beginning with that one.
     pub(crate) gaps: Vec<String>,
     pub(crate) name: String,
+    /// Whether it only replays saved findings.
+    pub(crate) is_gate: bool,
     pub(crate) system: String,
     pub(crate) seed: u64,
     pub(crate) budget: Span,
@@ -96,7 +99,7 @@ impl Summary {
         findings
             .iter_mut()
             .chain(&mut unconfirmed)
-            .for_each(|it| saved::add_file(it, ledger, subject, settings));
+            .for_each(|it| saved_list::add_file(it, ledger, subject, settings));
         let expired = settings.earlier.iter().filter_map(|it| it.expired.as_ref());
         log.warnings.extend(expired.map(|why| format!("on an earlier build, {why}")));
         let crash_images =
@@ -113,13 +116,14 @@ impl Summary {
             reason: reasons.first().cloned(),
             gaps: reasons,
             name: subject.name.clone(),
+            is_gate: subject.only_replays(),
             system: subject.test().profile().title,
             seed: settings.seed,
             budget: Span(settings.budget),
             seconds: timing.elapsed.as_secs(),
             finished: ledger.is_finished(),
             interrupted: ledger.is_interrupted(),
-            saved_findings: saved::all(ledger, &findings, settings),
+            saved_findings: saved_list::all(ledger, &findings, &unconfirmed, settings),
             deciding_budget: saved::needed_budget(ledger),
             findings,
             first_start_findings: lesser,
@@ -136,6 +140,7 @@ impl Summary {
             is_same_build: settings.earlier.as_ref().is_some_and(|it| it.is_same_build),
             progress: Progress {
                 identity: settings.identity.clone(),
+                id: settings.campaign_id(),
                 seconds: ledger.earlier().seconds + timing.elapsed.as_secs(),
                 outages: ledger.earlier().outages + outages.len(),
                 ..progress(&evidence, &log, &gaps)

@@ -45,6 +45,8 @@ pub(super) fn carry(stored: &StoredFinding, test: &Test, subject: &Subject, ledg
         search,
         faults,
         finished,
+        established: stored.established,
+        portable: stored.portable.clone(),
         caveats: vec![PENDING],
         occurrences: 0,
         test_file,

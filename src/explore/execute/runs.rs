@@ -125,7 +125,14 @@ impl Lab for ShrinkLab<'_, '_> {
         let is_smaller =
             self.failure.test.as_ref().is_some_and(|it| test.node_names().len() < it.node_names().len());
         let purpose = self.failure.follow_up(Role::Reduction).with_if(is_smaller, Shortcut::FewerNodes);
-        RunSummary::clone(&self.campaign.observe(purpose, test, options, label).run)
+        let reduction = self.campaign.observe(purpose, test, options, label);
+        let mut run = RunSummary::clone(&reduction.run);
+        run.ignore(&self.campaign.attribute_lesser(&reduction, self.failure.run.damage_per_fault()));
+        // It may be the run that establishes the violation.
+        if reduction.has_failed() {
+            self.campaign.publish();
+        }
+        run
     }
 
     fn read(&self, file: &str, written_for: &Test) -> Result<Test, String> {

@@ -2,7 +2,7 @@
 
 use super::{Campaign, images::ImageLab};
 use crate::{
-    campaign::{Outcome, RunSummary, Symptom},
+    campaign::{Outcome, RunSummary, Sighting, Symptom},
     explore::{
         choose::widened,
         conclude::{
@@ -17,7 +17,7 @@ use crate::{
         },
         scope::{
             Model, Phase,
-            saved::{Replay, Saved, Site},
+            saved::{Place, Point, Replay, Saved, Site},
         },
     },
     runner::options::{RunOptions, Waits},
@@ -26,10 +26,12 @@ use crate::{
 };
 use nemesis::{FaultKind, FiredPoints, Planned};
 use rand::RngExt;
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// The most runs in which a fault is taken through today's points once.
 const MOST_SWEEP_RUNS: u32 = 8;
+/// How many further replays measure what the file of a finding lacks, once it has failed.
+const MEASURING_REPLAYS: u32 = 4;
 
 /// The place of a replay among those that a finding needs.
 #[derive(Clone, Copy)]
@@ -89,11 +91,52 @@ impl Campaign<'_> {
                     break;
                 }
             }
+            order
+                .iter()
+                .for_each(|&at| self.measure(at, budget / share, &mut |turn| replay_images(at, turn)));
         });
         let mut scheduler = self.scheduler.lock();
         order.retain(|at| Tally::of(&self.ledger.lock(), *at).is_cleared());
         scheduler.causes.fixed = order;
         self.avoid_saved(&scheduler.fired_points, None);
+    }
+
+    /// Measures the damage of a finding that has failed, and its rate if it had never recurred. A gate has no search that
+    /// would show whether a known finding does more damage under a long load, so it replays one with that.
+    fn measure(&self, at: usize, deadline: Duration, with_images: &mut dyn FnMut(Turn) -> Replayed) {
+        let (saved, ledger) = (&self.settings.saved[at], self.ledger.lock());
+        let (Ok(replay), true) = (&saved.replay, ledger.has_failure_of(at)) else { return };
+        let tally = Tally::of(&ledger, at);
+        let (mut rate, each) = (tally.rate(), tally.time_per_replay());
+        let has_extent = !saved.file.symptom().is_of_node();
+        let may_grow = has_extent && saved.is_known() && !ledger.has_grown(at);
+        drop(ledger);
+        let lacks_extent = has_extent && saved.file.extent.is_none();
+        let lacks_rate = rate.failures > 0 && saved.may_recur_on(self.settings.identity.program.as_deref());
+        let fits = |time: Duration| !self.is_over() && self.lab.elapsed() + time <= deadline;
+        let mut again = |is_last: bool, number: u32| {
+            let role = format!("measure {} {number}", saved.name);
+            match is_last {
+                _ if !saved.file.crashes.is_empty() => Some(with_images(Turn { is_first: false, is_last })),
+                true => self.replay_postponed(at, replay, number),
+                false => self.replay_as_saved(at, &replay.test, None, &role),
+            }
+        };
+        for number in (0..MEASURING_REPLAYS).take_while(|_| (lacks_extent || lacks_rate) && fits(each)) {
+            let result = again(false, number);
+            rate.runs += u32::from(!matches!(result, Some(Replayed::CutShort)));
+            rate.failures += u32::from(matches!(result, Some(Replayed::Failed)));
+        }
+        if (may_grow || lacks_extent) && self.subject.only_replays() && fits(each + replay.longest_load) {
+            again(true, 0);
+        }
+        if lacks_rate {
+            self.note(Note::Recurred { saved: at, rate });
+        }
+        if lacks_extent {
+            self.ledger.lock().measure(at);
+        }
+        self.publish();
     }
 
     /// Keeps faults away from the points of the saved findings that still fail, since such a failure would hide others.
@@ -116,7 +159,14 @@ impl Campaign<'_> {
         }
     }
 
-    fn run_replay(&self, what: String, test: &Test, options: RunOptions, seed: u64) -> Arc<Observation> {
+    fn run_replay(
+        &self,
+        at: usize,
+        what: String,
+        test: &Test,
+        options: RunOptions,
+        seed: u64,
+    ) -> Arc<Observation> {
         let (label, test) =
             (format!("replay: {what}"), Test { seed: Some(seed), fail_fast: false, ..test.clone() });
         let observation =
@@ -125,6 +175,10 @@ impl Campaign<'_> {
         let tested =
             fired.map(|(point, _)| Requirement::CrashPoint(point.clone())).chain([Requirement::AnyRun]);
         self.ledger.lock().credit(tested.collect(), vec![observation.id]);
+        let RunSummary { points, messages, .. } = &*observation.run;
+        let files = points.keys().filter_map(|point| Some(Place::File(Point::new(point).file()?.to_owned())));
+        let sent = messages.iter().map(|it| Place::Message(it.point.request.name.clone()));
+        self.note(Note::Reached { saved: at, places: files.chain(sent).collect() });
         observation
     }
 
@@ -191,6 +245,7 @@ impl Campaign<'_> {
         let waits =
             if saved.is_known() && saved.file.symptom().may_be_late() { Waits::Short } else { Waits::Full };
         let replay = self.run_replay(
+            at,
             saved.name.clone(),
             test,
             RunOptions { waits, is_patient: true, ..Default::default() },
@@ -214,7 +269,8 @@ impl Campaign<'_> {
             let options =
                 RunOptions { fired_points: Some(points.clone()), is_hurried: true, ..Default::default() };
             let what = format!("{} at today's points", saved.name);
-            let sweep = self.run_replay(what, &wide, options, self.fresh_seed(&format!("{role} {number}")));
+            let sweep =
+                self.run_replay(at, what, &wide, options, self.fresh_seed(&format!("{role} {number}")));
             self.file(&mut self.scheduler.lock(), &sweep, false);
             if let Some(seen) = related_sighting(&sweep.run, &saved.file.symptom()) {
                 match self
@@ -262,14 +318,21 @@ impl Campaign<'_> {
 
     /// Files the anomalies of a replay. Returns whether it has shown that of the finding.
     fn file_replay(&self, at: usize, replay: &Observation) -> bool {
-        let (saved, mut scheduler) = (&self.settings.saved[at], self.scheduler.lock());
-        let seen = replay.run.sightings.iter().find(|seen| saved.shows(&seen.symptom));
-        let own = seen.zip(replay.test.as_deref()).filter(|_| saved.has_recurred());
+        let saved = &self.settings.saved[at];
+        let lesser = saved.wanted_damage().map(|it| self.attribute_lesser(replay, it)).unwrap_or_default();
+        let is_its = |seen: &&Sighting| saved.shows(&seen.symptom) && !lesser.contains(&seen.symptom.anomaly);
+        let (seen, mut scheduler) = (replay.run.sightings.iter().find(is_its), self.scheduler.lock());
+        let own = seen.zip(replay.test.as_deref()).filter(|_| self.takes_failures(at));
         if let Some((seen, test)) = own.filter(|(_, test)| scheduler.causes.learn(at, test, &replay.run)) {
             let attribution =
                 Attribution { saved: at, certainty: Certainty::Certain, symptoms: saved.file.symptoms() };
-            self.ledger.lock().attribute(replay.id, attribution);
-            if !saved.is_known() {
+            let mut ledger = self.ledger.lock();
+            let is_reported =
+                if saved.is_known() { ledger.has_grown(at) } else { Tally::of(&ledger, at).has_failed() };
+            ledger.attribute(replay.id, attribution);
+            let is_excused = ledger.known(replay, &seen.symptom).is_some();
+            drop(ledger);
+            if !is_excused && !is_reported {
                 let rate = Rate { failures: 1, runs: 1 + Tally::of(&self.ledger.lock(), at).passes() };
                 let remark = format!("This test replays {}.", saved.name);
                 scheduler.findings.0.push(Finding {

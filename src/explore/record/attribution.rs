@@ -71,8 +71,7 @@ pub(crate) fn sites_in_plan(saved: &Saved) -> Vec<Site> {
 /// The findings that may be the cause. The `replayed` one comes first, and then those that are known.
 fn candidates(all: &[Saved], replayed: Option<usize>) -> impl Iterator<Item = (usize, &Saved)> {
     let with = move |is_known| all.iter().enumerate().filter(move |(_, it)| it.is_known() == is_known);
-    let all = replayed.map(|at| (at, &all[at])).into_iter().chain(with(true)).chain(with(false));
-    all.filter(|(_, it)| it.has_recurred())
+    replayed.map(|at| (at, &all[at])).into_iter().chain(with(true)).chain(with(false))
 }
 
 /// That of an image or a recording. `site` is `None` if it had no fault.
@@ -81,9 +80,9 @@ pub(crate) fn of_image(
     replayed: Option<usize>,
     (workload, run): (&str, &RunSummary),
     site: Option<&Site>,
-    [is_fixed, still_fails, may_need_no_fault]: [&dyn Fn(usize) -> bool; 3],
+    [may_own, still_fails, may_need_no_fault]: [&dyn Fn(usize) -> bool; 3],
 ) -> Option<Attribution> {
-    let (saved, it) = candidates(all, replayed).filter(|(at, _)| !is_fixed(*at)).find(|(at, it)| {
+    let (saved, it) = candidates(all, replayed).filter(|(at, _)| may_own(*at)).find(|(at, it)| {
         let needs_no_fault = it.file.crashes.is_empty() && it.file.faults().is_empty();
         let covers = |site| {
             it.file.crashes.iter().chain(&sites_in_plan(it)).any(|own| own.explains(site, still_fails(*at)))
@@ -144,7 +143,7 @@ impl Causes {
         seen: &Sighting,
         test: &Test,
         run: &RunSummary,
-        still_fails: &dyn Fn(usize) -> bool,
+        [may_own, still_fails]: [&dyn Fn(usize) -> bool; 2],
     ) -> Option<Attribution> {
         let (exposure, site) = (Exposure::of(test, Some(run)), site_in_run(seen, test, run));
         let certainty = |at: usize, it: &Saved| {
@@ -186,8 +185,8 @@ impl Causes {
             });
             of_live.max().or(may_have_hit.then_some(Certainty::Possible))
         };
-        let showing =
-            candidates(all, None).filter(|(at, it)| it.shows(&seen.symptom) && !self.fixed.contains(at));
+        let showing = candidates(all, None)
+            .filter(|(at, it)| it.shows(&seen.symptom) && !self.fixed.contains(at) && may_own(*at));
         let ranked = showing.filter_map(|(at, it)| Some((certainty(at, it)?, at)));
         let (certainty, saved) = ranked.min_by_key(|(certainty, _)| std::cmp::Reverse(*certainty))?;
         Some(Attribution { saved, certainty, symptoms: all[saved].file.symptoms() })

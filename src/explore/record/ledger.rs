@@ -5,10 +5,15 @@ use super::{
     attribution::{Attribution, Certainty},
 };
 use crate::{
+    analysis::damage::Damage,
     campaign::{RunSummary, Symptom},
-    explore::scope::{PointKey, Skipped, Stage, earlier::Progress, saved::Saved},
+    explore::scope::{
+        PointKey, Skipped, Stage,
+        earlier::Progress,
+        saved::{Place, Saved},
+    },
     scenario::Test,
-    shrink::are_related,
+    shrink::{Rate, are_related},
 };
 use nemesis::Span;
 use std::{
@@ -114,6 +119,16 @@ pub(crate) enum Note {
         result: Replayed,
         took: Duration,
     },
+    /// The files and messages that a replay of the saved finding at a position has reached.
+    Reached {
+        saved: usize,
+        places: BTreeSet<Place>,
+    },
+    /// How often a saved finding that had not recurred has now failed on its own build.
+    Recurred {
+        saved: usize,
+        rate: Rate,
+    },
     /// Replays get one part in so many of the budget.
     ReplayShare(u32),
     Interrupted,
@@ -148,9 +163,34 @@ impl Ledger {
         self.attributions.values().flatten().any(|it| it.saved == saved && it.certainty == Certainty::Certain)
     }
 
-    /// How certain it is that an anomaly is that of a known finding.
+    /// The damage per fault of each failure of the saved finding at a position.
+    pub(crate) fn damages_of(&self, saved: usize) -> impl Iterator<Item = Damage> {
+        let is_its = move |it: &Attribution| it.saved == saved && it.certainty == Certainty::Certain;
+        let own = self.attributions.iter().filter(move |(_, all)| all.iter().any(is_its));
+        own.map(|(id, _)| self.get(*id).run.damage_per_fault())
+    }
+
+    /// Gives a saved finding without an extent that of its failures so far.
+    pub(crate) fn measure(&mut self, saved: usize) {
+        let widest = self.damages_of(saved).reduce(Damage::widest);
+        self.saved[saved].file.extent = self.saved[saved].file.extent.or(widest);
+    }
+
+    /// Whether the saved finding at a position is known, and has done more damage than its file has.
+    pub(crate) fn has_grown(&self, saved: usize) -> bool {
+        let it = &self.saved[saved];
+        it.is_known() && self.damages_of(saved).any(|damage| !it.file.allows(damage))
+    }
+
+    /// Whether the saved finding at a position is known, and could not do this damage.
+    pub(crate) fn is_lesser(&self, saved: usize, damage: Damage) -> bool {
+        self.saved[saved].is_known() && !self.saved[saved].file.allows(damage)
+    }
+
+    /// How certain it is that an anomaly is that of a known finding, and within its extent.
     pub(crate) fn known(&self, failure: &Observation, symptom: &Symptom) -> Option<Certainty> {
-        self.attribution(failure, symptom).filter(|it| self.saved[it.saved].is_known()).map(|it| it.certainty)
+        let known = self.attribution(failure, symptom).filter(|it| self.saved[it.saved].is_known());
+        known.filter(|it| !self.is_lesser(it.saved, failure.run.damage_per_fault())).map(|it| it.certainty)
     }
 
     /// Whether an execution has failed, and only as known findings do.

@@ -2,7 +2,8 @@
 //!
 //! This only describes a violation that a checker has found. It covers registers, lists and sets.
 
-use checkers::{Event, Key, Kind, Mop, Op, Process, Ret, Value};
+use crate::analysis::accesses::{Access, accesses};
+use checkers::{Event, Key, Kind, Op, Process, Value};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -24,34 +25,6 @@ pub(crate) struct LostKey {
     /// An operation that reads it.
     #[serde(skip)]
     pub(crate) reader: Op,
-}
-
-enum Access {
-    Set(Value),
-    Add(Value),
-    Read(Value),
-}
-
-/// What an operation does to each key. Without `ret` it may have happened.
-fn accesses(op: &Op, ret: Option<&Ret>) -> Vec<(Key, Access)> {
-    let mut found = if let Some(Ret::Txn(found)) = ret { found.iter() } else { [].iter() };
-    let of_step = |mop: &Mop| match mop {
-        Mop::Read { key } => Some((key.clone(), Access::Read(found.next()?.clone()))),
-        Mop::Write { key, value } => Some((key.clone(), Access::Set(value.clone()))),
-        Mop::Append { key, value } => Some((key.clone(), Access::Add(value.clone()))),
-    };
-    let (key, access) = match (op, ret) {
-        (Op::Txn { mops }, _) => return mops.iter().filter_map(of_step).collect(),
-        (Op::Read { key, .. }, Some(Ret::Value(value))) => (key, Access::Read(value.clone())),
-        (Op::Write { key, value }, _) => (key, Access::Set(value.clone())),
-        (Op::Cas { key, new, .. }, None | Some(Ret::Swapped { swapped: true, .. })) => {
-            (key, Access::Set(new.clone()))
-        }
-        (Op::Delete { key }, _) => (key, Access::Set(Value::Nil)),
-        (Op::Append { key, value } | Op::Add { key, value }, _) => (key, Access::Add(value.clone())),
-        _ => return Vec::new(),
-    };
-    vec![(key.clone(), access)]
 }
 
 /// What happened to one key, up to its first read after the crash.
@@ -132,7 +105,7 @@ impl Losses {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use checkers::{Meta, jsonl};
+    use checkers::{Meta, Ret, jsonl};
 
     /// One operation after the other, each with its outcome and what it returns. The crash comes before `after`.
     fn losses(before: &[(&str, Kind)], after: &[(&str, Ret)]) -> Losses {

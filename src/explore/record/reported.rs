@@ -36,6 +36,8 @@ pub(crate) struct Reported {
     pub(crate) nodes: usize,
     /// Whether it appeared again in a later run.
     pub(crate) confirmed: bool,
+    /// Whether it has decided the verdict of this campaign, or of one that this continues.
+    pub(crate) established: bool,
     /// Whether its shrink came to an end, with a file that fails.
     pub(crate) finished: bool,
     /// In runs of its file as `tribunal run` makes them.
@@ -110,6 +112,7 @@ impl Reported {
             rounds: test.nemesis.rounds().map(|rounds| rounds.describe()),
             nodes: test.node_names().len(),
             confirmed: false,
+            established: false,
             finished: false,
             reproduced: Rate::default(),
             shorter_replays: Rate::default(),
@@ -149,6 +152,7 @@ impl Reported {
             rounds: test.nemesis.rounds().map(|rounds| rounds.describe()),
             nodes: test.node_names().len(),
             confirmed: recurred.is_some() || finding.replays.is_some(),
+            established: false,
             finished: finding.is_minimal(),
             shorter_replays: shrunk.map(|shrunk| shrunk.shorter_replays).unwrap_or_default(),
             wait: run.settling.loss_in_words().filter(|_| sighting.symptom.may_be_late()),

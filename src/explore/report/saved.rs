@@ -1,16 +1,10 @@
-//! The states of the saved findings, with which each report begins, and the saving of new ones.
+//! The states of the saved findings, with which each report begins.
 
 use crate::{
-    diagnostic::notice,
     explore::conclude::saved::{SavedState, State},
     report::{columns::paragraph, markdown::escaped},
 };
-use anyhow::{Context, Result};
 use maud::{Markup, html};
-use std::{fs, io::Write, path::Path};
-
-/// The directory of a campaign that has a copy of each finding that it has saved.
-const NEW_FINDINGS: &str = "new-findings";
 
 pub(crate) fn text(all: &[SavedState]) -> String {
     let line = |it: &SavedState| {
@@ -62,24 +56,4 @@ pub(crate) fn merged(mut all: Vec<SavedState>) -> Vec<SavedState> {
     let mut seen = std::collections::BTreeSet::new();
     all.retain(|it| seen.insert(it.name.clone()));
     all.into_iter().map(|it| SavedState { finding: None, ..it }).collect()
-}
-
-/// Writes each new finding to its file, and a copy to the campaign's directory. An existing file is never touched.
-pub(crate) fn save(all: &mut [SavedState], campaign: &Path) {
-    for it in all {
-        let (Some(content), Some(file)) = (&it.content, &it.file) else { continue };
-        let copy = campaign.join(NEW_FINDINGS).join(file.file_name().unwrap_or_default());
-        let write = |path: &Path| -> Result<()> {
-            let text = content.text()?;
-            fs::create_dir_all(path.parent().unwrap_or(campaign))?;
-            Ok(fs::File::create_new(path)?.write_all(text.as_bytes())?)
-        };
-        let [copied, saved] =
-            [&copy, file].map(|path| write(path).with_context(|| format!("cannot write {}", path.display())));
-        copied.err().into_iter().for_each(|error| notice(format!("{error:#}")));
-        if let Err(error) = saved {
-            it.detail = format!("It is not saved, and {} has it: {error:#}.", copy.display());
-            it.file = None;
-        }
-    }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     FINDINGS,
-    saved::{FindingFile, Saved, Site, Source, Today, unused_name},
+    saved::{FindingFile, Saved, Site, Source, Today, directory, unused_name},
 };
 use crate::{
     campaign::Sighting,
@@ -10,14 +10,14 @@ use crate::{
     shrink::Rate,
 };
 use anyhow::{Context, Result, bail, ensure};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     path::{Component, Path, PathBuf},
 };
 
-const RESULTS: &str = "explore.json";
+pub(super) const RESULTS: &str = "explore.json";
 
 /// What two campaigns must have in common for their results to add up.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -39,6 +39,9 @@ impl Identity {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Progress {
     pub(crate) identity: Identity,
+    /// The name under which the last campaign marks the directory in which it has saved findings.
+    #[serde(default)]
+    pub(crate) id: String,
     pub(crate) campaigns: u32,
     pub(crate) seconds: u64,
     /// Those that have a verdict.
@@ -103,6 +106,9 @@ pub(crate) struct StoredFinding {
     pub(crate) finished: bool,
     #[serde(default)]
     pub(crate) confirmed: bool,
+    /// Whether it has decided the verdict of any campaign.
+    #[serde(default)]
+    pub(crate) established: bool,
     #[serde(default)]
     reproduced: Rate,
     pub(crate) portable: Option<FindingFile>,
@@ -113,6 +119,7 @@ pub(crate) struct StoredFinding {
 #[derive(Deserialize)]
 struct StoredState {
     name: String,
+    file: Option<PathBuf>,
     content: Option<FindingFile>,
 }
 
@@ -140,27 +147,28 @@ pub(crate) struct Earlier {
     pub(crate) expired: Option<String>,
     /// Those that are replayed from their test files, which only the same build can be.
     pub(crate) findings: Vec<(StoredFinding, Test)>,
-    /// Those that are applied to today's test, each with its name.
-    portable: Vec<(String, FindingFile)>,
+    /// Those that are applied to today's test, each with its name and with whether it is established.
+    portable: Vec<(String, FindingFile, bool)>,
+    /// Its id, and the files that it has saved.
+    written: (String, Vec<FindingFile>),
 }
 
 impl Earlier {
-    /// The campaign in a directory, or the latest of those directly below it. `load` reads a finding's test file.
+    /// The campaign in a directory. `load` reads a finding's test file.
     pub(crate) fn read(
-        path: &Path,
+        directory: &Path,
         identity: &Identity,
         load: &dyn Fn(&Path) -> Result<Test>,
     ) -> Result<Earlier> {
-        let directory = find(path)?;
-        let file = directory.join(RESULTS);
-        let parse = || -> Result<Stored> {
-            Ok(serde_json::from_str(fs::read_to_string(&file)?.trim_start_matches('\u{feff}'))?)
-        };
-        let stored = parse().with_context(|| format!("cannot read {}", file.display()))?;
+        let directory = directory.to_owned();
+        let mut stored: Stored = results(&directory)?;
         ensure!(stored.schema == 1, "its results have schema {}, which is of a later release", stored.schema);
         let Some(mut progress) = stored.progress else {
             bail!("it is of a release that did not record its progress; `tribunal run` replays its findings")
         };
+        let written = stored.saved_findings.iter().filter_map(|it| it.file.as_ref().and(it.content.clone()));
+        let written = (progress.id.clone(), written.collect());
+        stored.findings.iter_mut().for_each(|it| it.established = true);
         let (is_same_build, mut expired) = (progress.identity.is_same_as(identity), None);
         if !is_same_build {
             let Progress { campaigns, seconds, swarm_turns, last_tried, suspicion, .. } = progress;
@@ -187,41 +195,58 @@ impl Earlier {
                 (fs::read_to_string(&file).with_context(replay)?, load(&file).with_context(replay)?);
             Ok((StoredFinding { test: text, ..finding }, test))
         };
-        let mut portable =
-            Vec::from_iter(stored.saved_findings.into_iter().filter_map(|it| Some((it.name, it.content?))));
+        let mut portable = Vec::from_iter(
+            stored.saved_findings.into_iter().filter_map(|it| Some((it.name, it.content?, true))),
+        );
         let mut findings = Vec::new();
         for finding in stored.findings.into_iter().chain(stored.unconfirmed) {
             match finding.portable.clone() {
                 Some(file) if !is_same_build => {
-                    portable.push((finding.saved_as.unwrap_or(file.name()), file))
+                    portable.push((finding.saved_as.unwrap_or(file.name()), file, finding.established))
                 }
                 file => {
-                    portable.retain(|(_, other)| file.as_ref() != Some(other));
+                    portable.retain(|(_, other, _)| file.as_ref() != Some(other));
                     findings.push(with_test(finding)?);
                 }
             }
         }
-        Ok(Earlier { directory, seed: stored.seed, progress, is_same_build, expired, findings, portable })
+        Ok(Earlier {
+            directory,
+            seed: stored.seed,
+            progress,
+            is_same_build,
+            expired,
+            findings,
+            portable,
+            written,
+        })
     }
 
-    /// Adds its findings to the saved ones, unless one of those has them or their test files can be replayed.
-    pub(crate) fn hand_over(&mut self, saved: &mut Vec<Saved>, today: &Today<'_>) {
-        let is_saved = |saved: &[Saved], file: &FindingFile| saved.iter().any(|it| it.file.includes(file));
+    /// Adds its findings to the saved ones in a directory, unless one of those has them or their test files can be
+    /// replayed. A gate has only the findings of its directory.
+    pub(crate) fn hand_over(&mut self, saved: &mut Vec<Saved>, findings: Option<&Path>, today: &Today<'_>) {
+        if today.subject.only_replays() {
+            self.findings.clear();
+            return;
+        }
+        // A new checkout lacks both the files and the mark. If only a file is missing, the user has deleted it.
+        let is_marked = |it| directory::is_marked(it, &directory::campaign_line(&self.written.0));
+        let written = self.written.1.iter().filter(|_| findings.is_some_and(is_marked));
+        // Replays can decide the others.
+        let dismissed = Vec::from_iter(written.filter(|it| !it.has_recurred() || today.apply(it).is_err()));
+        let is_saved = |saved: &[Saved], file: &FindingFile| {
+            saved.iter().map(|it| &it.file).chain(dismissed.iter().copied()).any(|it| it.includes(file))
+        };
         self.findings.retain(|(it, _)| !it.portable.as_ref().is_some_and(|file| is_saved(saved, file)));
         for (stored, test) in self.findings.extract_if(.., |_| !self.is_same_build) {
-            match FindingFile::new(&stored.sighting, &[], &source(&stored, test), today.subject) {
-                Some(file) => self.portable.push((file.name(), file)),
-                None => {
-                    self.expired =
-                        Some(format!("{} was seen, and cannot be replayed", stored.sighting.symptom))
-                }
-            }
+            let file = FindingFile::new(&stored.sighting, &[], &source(&stored, test), today.subject);
+            self.portable.push((file.name(), file, stored.established));
         }
-        for (name, file) in std::mem::take(&mut self.portable) {
+        for (name, file, is_established) in std::mem::take(&mut self.portable) {
             if !is_saved(saved, &file) {
                 let name =
                     unused_name(&name, &|name| saved.iter().any(|it| it.name.eq_ignore_ascii_case(name)));
-                saved.push(Saved::new(name, None, file, today));
+                saved.push(Saved { is_established, ..Saved::new(name, None, file, today) });
             }
         }
     }
@@ -246,6 +271,15 @@ impl Earlier {
     }
 }
 
+/// Reads the results of the campaign in a directory.
+pub(super) fn results<T: DeserializeOwned>(directory: &Path) -> Result<T> {
+    let file = directory.join(RESULTS);
+    let parse = || -> Result<T> {
+        Ok(serde_json::from_str(fs::read_to_string(&file)?.trim_start_matches('\u{feff}'))?)
+    };
+    parse().with_context(|| format!("cannot read {}", file.display()))
+}
+
 /// What a finding of an earlier release needs, by its test file and its image.
 fn source(stored: &StoredFinding, mut test: Test) -> Source {
     let manifest = test.recover_from.take().and_then(|image| fs::read(image.join("image.json")).ok());
@@ -257,24 +291,4 @@ fn source(stored: &StoredFinding, mut test: Test) -> Source {
         (NemesisSection::Named("none".to_owned()), nemesis::Span::ms(4_000));
     // The replays of one image say nothing about how often the program leaves such an image.
     Source { sites: vec![site], ..Source::live(&test, Rate { failures: stored.confirmed.into(), runs: 1 }) }
-}
-
-/// Whether a directory is where a test's campaigns go, and has none yet. Any other name may be mistyped.
-pub(crate) fn is_first(path: &Path, own: &Path) -> bool {
-    let plain = |path: &Path| std::path::absolute(path).ok().map(|it| PathBuf::from_iter(it.components()));
-    plain(path) == plain(own) && find(path).is_err()
-}
-
-fn find(path: &Path) -> Result<PathBuf> {
-    let path = path.canonicalize().context("there is no such directory")?;
-    let directory = path.parent().filter(|_| path.ends_with(RESULTS)).unwrap_or(&path);
-    if directory.join(RESULTS).is_file() {
-        return Ok(directory.to_owned());
-    }
-    // The directory of a campaign is named by its time.
-    let below = fs::read_dir(directory)?.flatten().map(|entry| entry.path());
-    let latest = below.filter(|it| it.join(RESULTS).is_file()).max();
-    Ok(latest
-        .with_context(|| format!("it has no {RESULTS}; name a directory such as store/NAME-explore"))?
-        .canonicalize()?)
 }

@@ -1,25 +1,25 @@
 //! The findings that a campaign replays first: those in the directory of `--findings`, and those of an earlier build.
 
 mod differences;
+pub(crate) mod directory;
 mod file;
+mod place;
 mod private_values;
 mod site;
 
 use super::{ErrorPlan, Model, Phase, Stage, Subject, repertoire::Repertoire};
 use crate::{
+    analysis::damage::Damage,
     campaign::Symptom,
-    scenario::{NemesisSection, Test, plan::RunPlan, read_text},
+    scenario::{NemesisSection, Test, plan::RunPlan},
     shrink::are_related,
 };
-use anyhow::{Context, Result, bail};
+use anyhow::Result;
 pub(crate) use file::{FindingFile, Source};
 use nemesis::Planned;
+pub(crate) use place::Place;
 pub(crate) use site::{Point, Site, signature};
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{path::PathBuf, time::Duration};
 
 /// For how long a replay looks for a point if the test has no time limit, and at most.
 const USUAL_LOOK: Duration = Duration::from_secs(16);
@@ -34,6 +34,8 @@ pub(crate) struct Saved {
     pub(crate) file: FindingFile,
     /// The error says why it cannot be applied to today's test.
     pub(crate) replay: Result<Replay, String>,
+    /// False for an unconfirmed failure of the campaign that is continued.
+    pub(crate) is_established: bool,
 }
 
 /// A finding as it applies to today's test.
@@ -71,7 +73,7 @@ impl Saved {
             }
             None => today.apply(&file),
         };
-        Saved { name, path, file, replay }
+        Saved { name, path, file, replay, is_established: true }
     }
 
     pub(crate) fn is_known(&self) -> bool {
@@ -80,7 +82,17 @@ impl Saved {
 
     /// Whether it has failed again after it was found. Otherwise nothing is known about its rate or its cause.
     pub(crate) fn has_recurred(&self) -> bool {
-        self.file.failed.failures > 0
+        self.file.has_recurred()
+    }
+
+    /// Whether it has yet to recur, and this is the build in which it was found.
+    pub(crate) fn may_recur_on(&self, build: Option<&str>) -> bool {
+        !self.has_recurred() && build.is_some() && self.file.build.as_deref() == build
+    }
+
+    /// The damage by which it differs from a known finding with the same cause.
+    pub(crate) fn wanted_damage(&self) -> Option<Damage> {
+        self.file.extent.filter(|_| !self.is_known())
     }
 
     pub(crate) fn fails_anywhere(&self) -> bool {
@@ -97,43 +109,8 @@ impl Saved {
     }
 }
 
-fn is_yaml(path: &Path) -> bool {
-    path.extension().is_some_and(|it| it.eq_ignore_ascii_case("yaml") || it.eq_ignore_ascii_case("yml"))
-}
-
-fn entries(directory: &Path) -> Result<Vec<PathBuf>> {
-    let all = fs::read_dir(directory).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
-    let mut all: Vec<PathBuf> = all.with_context(|| format!("cannot read {}", directory.display()))?;
-    all.retain(|path| !path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".")));
-    all.sort();
-    Ok(all)
-}
-
-/// The findings in a directory. A file that cannot be read is an error, since skipping it could pass a build.
-pub(crate) fn read(directory: &Path, today: &Today<'_>) -> Result<Vec<Saved>> {
-    let mut all: Vec<Saved> = Vec::new();
-    for path in entries(directory)? {
-        if path.is_dir() && entries(&path)?.iter().any(|it| is_yaml(it)) {
-            bail!(
-                "{} would not be replayed; name the directory that has the files themselves",
-                path.display()
-            );
-        } else if is_yaml(&path) {
-            let text = read_text(&path.to_string_lossy()).map_err(anyhow::Error::msg);
-            let file = text.and_then(|text| FindingFile::parse(&text));
-            let file = file.with_context(|| format!("cannot read the finding {}", path.display()))?;
-            let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-            if all.iter().any(|other| other.name == name) {
-                bail!("two findings in {} are called `{name}`", directory.display());
-            }
-            all.push(Saved::new(name, Some(path), file, today));
-        }
-    }
-    Ok(all)
-}
-
 impl Today<'_> {
-    fn apply(&self, file: &FindingFile) -> Result<Replay, String> {
+    pub(super) fn apply(&self, file: &FindingFile) -> Result<Replay, String> {
         let (subject, name) = (self.subject, &file.workload);
         let base = match subject.workloads.iter().find(|test| test.workload.name == *name) {
             Some(test) => test.clone(),

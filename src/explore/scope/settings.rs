@@ -44,6 +44,11 @@ impl Settings {
         self.jobs.unwrap_or(1)
     }
 
+    /// The name of its directory, which is the time at which it began.
+    pub(crate) fn campaign_id(&self) -> String {
+        self.directory.file_name().unwrap_or_default().to_string_lossy().into_owned()
+    }
+
     /// How many campaigns it continues.
     pub(crate) fn predecessors(&self) -> u32 {
         self.earlier.as_ref().map_or(0, |earlier| earlier.progress.campaigns)

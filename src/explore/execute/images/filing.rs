@@ -51,7 +51,7 @@ impl Job<'_, '_> {
     pub(super) fn file_image(&mut self, Attempt { check, image, .. }: &Attempt) -> Result<Outcome, String> {
         let (shared, choice, observation) = (self.shared, check.choice, &*check.observation);
         let saved = self.attribute(observation, &self.pool[choice.recording], Some((choice, image)));
-        if self.is_excused(saved) || saved.is_none() && self.fails_in_simpler_image(check)? {
+        if self.is_excused(observation) || saved.is_none() && self.fails_in_simpler_image(check)? {
             return Ok(Outcome::Invalid);
         }
         let (campaign, recorded) = (shared.campaign, &self.pool[choice.recording]);
@@ -116,7 +116,7 @@ impl Job<'_, '_> {
     ) -> Result<Outcome, String> {
         let (shared, campaign, seen) = (self.shared, self.shared.campaign, &failure.run.sightings[0]);
         let saved = self.attribute(failure, recorded, None);
-        if self.is_excused(saved) {
+        if self.is_excused(failure) {
             return Ok(Outcome::Invalid);
         }
         let (_overtime, _confirming) = (campaign.lab.overtime(), shared.confirming.lock());

@@ -21,7 +21,7 @@ use crate::{
         },
         scope::{
             Model, Phase, Stage,
-            saved::{Point, Replay, Site},
+            saved::{Place, Point, Replay, Site},
         },
     },
     scenario::{NemesisSection, Test},
@@ -248,10 +248,23 @@ impl Job<'_, '_> {
         progress: &mut Progress<'_>,
     ) -> Result<(), String> {
         self.pool.truncate(1);
-        match site.io_error {
+        let result = match site.io_error {
             Some(error) => self.replay_error(site, error, models, others, progress),
             None => self.replay_crash(site, others, progress),
-        }
+        };
+        self.note_places();
+        result
+    }
+
+    /// Enters the files that the recordings of a replay have touched.
+    fn note_places(&self) {
+        let Some(saved) = self.shared.replayed else { return };
+        let of_point = |(stage, point): &(Stage, String)| {
+            let file = Point::new(point).file()?.to_owned();
+            Some(if *stage == Stage::FirstStart { Place::AnyFile(file) } else { Place::File(file) })
+        };
+        let places = self.pool.iter().flat_map(|it| it.seen.keys()).filter_map(of_point).collect();
+        self.shared.campaign.note(Note::Reached { saved, places });
     }
 
     fn record_load(&mut self, load: Duration) -> Result<(), String> {
@@ -376,8 +389,19 @@ impl Job<'_, '_> {
         Ok(())
     }
 
+    /// Whether an execution has failed only as a known finding does, whose damage is less than that of the replayed one.
+    fn shows_only_lesser(&self, id: ObservationId) -> bool {
+        let ledger = self.shared.campaign.ledger.lock();
+        let execution = Some(ledger.get(id)).filter(|it| ledger.is_known_failure(it));
+        let owner =
+            execution.and_then(|it| Some(ledger.attribution(it, &it.run.sightings[0].symptom)?.saved));
+        drop(ledger);
+        owner.is_some_and(|at| self.is_lesser(at))
+    }
+
     /// Counts an execution. One at another point matters only if the finding's own is gone.
     fn count(&self, progress: &mut Progress<'_>, is_own: bool, outcome: Outcome, id: ObservationId) {
+        let outcome = if self.shows_only_lesser(id) { Outcome::Valid } else { outcome };
         let ledger = self.shared.campaign.ledger.lock();
         let (execution, matters) = (ledger.get(id), is_own || progress.is_gone);
         let seen = related_sighting(&execution.run, progress.symptom);

@@ -83,16 +83,25 @@ impl Job<'_, '_> {
                     && !self.is_sequential
                     && Tally::of(&campaign.ledger.lock(), at).is_active()
         };
-        let is_fixed = |at| Tally::of(&campaign.ledger.lock(), at).is_cleared();
+        let may_own = |at| {
+            let ledger = campaign.ledger.lock();
+            let is_replayed = Some(at) == self.shared.replayed && campaign.takes_failures(at);
+            !Tally::of(&ledger, at).is_cleared()
+                && (is_replayed || campaign.may_own(&ledger, at, &failure.run))
+        };
         let still_fails = |at| campaign.ledger.lock().has_failure_of(at);
-        let all = &campaign.settings.saved;
-        let attribution = attribution::of_image(
-            all,
-            self.shared.replayed,
-            run,
-            site.as_ref(),
-            [&is_fixed, &still_fails, &may_need_no_fault],
-        );
+        let owner = |first| {
+            let all = &campaign.settings.saved;
+            attribution::of_image(
+                all,
+                first,
+                run,
+                site.as_ref(),
+                [&may_own, &still_fails, &may_need_no_fault],
+            )
+        };
+        let attribution =
+            owner(None).filter(|it| self.is_lesser(it.saved)).or_else(|| owner(self.shared.replayed));
         if let Some(site) = site {
             let mut test = self.shared.tests[recorded.workload].clone();
             let is_plain = site.stage == Stage::Load && site.io_error.is_none();
@@ -120,8 +129,15 @@ impl Job<'_, '_> {
         saved
     }
 
-    /// Whether the finding at this position is known, so that its failures need no confirmation.
-    pub(super) fn is_excused(&self, saved: Option<usize>) -> bool {
-        saved.is_some_and(|at| self.shared.campaign.settings.saved[at].is_known())
+    /// Whether the finding at a position is known, and does less damage than the one that is replayed.
+    pub(super) fn is_lesser(&self, at: usize) -> bool {
+        let campaign = self.shared.campaign;
+        let wanted = self.shared.replayed.and_then(|at| campaign.settings.saved[at].wanted_damage());
+        wanted.is_some_and(|wanted| campaign.ledger.lock().is_lesser(at, wanted))
+    }
+
+    /// Whether a failure is a known finding, so that it needs no confirmation.
+    pub(super) fn is_excused(&self, failure: &Observation) -> bool {
+        self.shared.campaign.ledger.lock().is_known_failure(failure)
     }
 }

@@ -1,10 +1,11 @@
 //! The file of a saved finding. This is a stored format. Pure.
 
-use super::{Site, differences::Differences, private_values, signature};
+use super::{Place, Point, Site, differences::Differences, private_values, signature};
 use crate::{
+    analysis::damage::Damage,
     campaign::{Sighting, Symptom},
-    explore::scope::{Model, Subject, node_errors::error_in},
-    scenario::{Environment, NemesisSection, Test, brief},
+    explore::scope::{Model, Stage, Subject, node_errors::error_in},
+    scenario::{Document, Environment, NemesisSection, Test, brief},
     shrink::{Rate, are_related, call_of},
 };
 use anyhow::{Result, bail, ensure};
@@ -12,7 +13,7 @@ use nemesis::{AnyFault, Plan, Planned, Trigger};
 use serde::{Deserialize, Serialize};
 use serde_yaml::Value;
 
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 /// Keeps the file short. A failure at a further site becomes another finding.
 const MOST_SITES: usize = 20;
 const HEADER: &str = "# `tribunal explore TEST --findings DIRECTORY` replays this finding.\n\
@@ -25,6 +26,9 @@ pub(crate) struct FindingFile {
     finding: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) known: Option<String>,
+    /// Whether the user accepts that the program no longer touches its file or sends its message.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) gone: bool,
     checker: String,
     anomaly: String,
     /// The other anomalies of its failures.
@@ -48,7 +52,14 @@ pub(crate) struct FindingFile {
     /// That of a simulation, which repeats exactly, or of a recording whose failure other seeds did not repeat.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) seed: Option<u64>,
+    /// It has no failures if the finding has not recurred.
     pub(crate) failed: Rate,
+    /// The hash of the program that it was found in, until it has recurred there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) build: Option<String>,
+    /// The most damage that one fault has done. Format 1 has none, and neither has a finding about a node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) extent: Option<Damage>,
     /// The findings whose point was gone when their fault found this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) moved_from: Vec<String>,
@@ -69,19 +80,21 @@ pub(crate) struct Source {
 
 impl Source {
     pub(crate) fn live(test: &Test, rate: Rate) -> Source {
-        Source { test: Box::new(test.clone()), sites: Vec::new(), rate, symptoms: Vec::new(), seed: None }
+        let seed = test.seed.filter(|_| rate.failures == 0);
+        Source { test: Box::new(test.clone()), sites: Vec::new(), rate, symptoms: Vec::new(), seed }
     }
 }
 
 impl FindingFile {
-    /// `None` if its faults have an absolute path or a secret that cannot be left out.
-    pub(crate) fn new(seen: &Sighting, also: &[Symptom], source: &Source, subject: &Subject) -> Option<Self> {
+    /// If its faults have an absolute path or a secret that cannot be left out, the file has no faults and no rate. It
+    /// then stays undecided.
+    pub(crate) fn new(seen: &Sighting, also: &[Symptom], source: &Source, subject: &Subject) -> Self {
         let (Source { test, sites, rate, symptoms, seed }, symptom) = (source, &seen.symptom);
         let also = std::collections::BTreeSet::from_iter(also.iter().chain(symptoms));
         let is_its = |it: &&Test| it.workload.name == test.workload.name;
         // A replay may have a workload that the search does not. It then differs from the test in nothing but its faults.
         let base = subject.workloads.iter().find(is_its).unwrap_or(test);
-        let (plan, mut crashes) = (test.plan().ok()?, Vec::<Site>::new());
+        let (plan, mut crashes) = (test.plan().unwrap_or_else(|_| Plan::empty()), Vec::<Site>::new());
         for site in sites {
             if crashes.len() < MOST_SITES && !crashes.iter().any(|it| it.covers(site)) {
                 crashes.push(site.clone());
@@ -99,6 +112,7 @@ impl FindingFile {
         let file = FindingFile {
             finding: VERSION,
             known: None,
+            gone: false,
             checker: symptom.checker.clone(),
             anomaly: symptom.anomaly.clone(),
             also: also.into_iter().filter(|it| !are_related(it, symptom)).cloned().collect(),
@@ -110,13 +124,22 @@ impl FindingFile {
             differs: Differences::between(base, test, subject, cuts_power),
             seed: test.seed.filter(|_| test.cluster.on == Environment::Sim).or(*seed),
             failed: *rate,
+            build: None,
+            extent: None,
             moved_from: Vec::new(),
         };
-        private_values::hidden(&file, subject)
+        private_values::hidden(&file, subject).unwrap_or_else(|| FindingFile {
+            nemesis: file.nemesis.as_ref().map(|_| "none".into()),
+            differs: Differences::default(),
+            failed: Rate::default(),
+            ..file.clone()
+        })
     }
 
     pub(crate) fn parse(text: &str) -> Result<FindingFile> {
         let text = text.trim_start_matches('\u{feff}');
+        ensure!(!text.trim().is_empty(), "it is empty; restore it, or delete it");
+        Document::check_limits("its YAML", text)?;
         let value: Value = serde_yaml::from_str(text)?;
         match value.get("finding") {
             None => {
@@ -124,8 +147,8 @@ impl FindingFile {
             }
             Some(version) => {
                 ensure!(
-                    *version == VERSION,
-                    "`finding` is not the number {VERSION}; the file may be of a later release"
+                    (1..=VERSION).any(|known| *version == known),
+                    "`finding` is not a number from 1 to {VERSION}; the file may be of a later release"
                 )
             }
         }
@@ -137,7 +160,7 @@ impl FindingFile {
         );
         let file: FindingFile = serde_yaml::from_str(text)?;
         let Rate { failures, runs } = file.failed;
-        ensure!((1..=runs).contains(&failures), "`failed` needs at least one failure, and as many runs");
+        ensure!(failures <= runs, "`failed` has more failures than runs");
         ensure!(file.nemesis.is_some() == file.crashes.is_empty(), "it needs either `nemesis` or `crashes`");
         let is_whole = |it: &Site| it.at.is_some() && (it.crash.is_some() || it.io_error.is_some());
         ensure!(file.crashes.iter().all(is_whole), "each of `crashes` needs `at`, and `crash` or `io-error`");
@@ -179,9 +202,36 @@ impl FindingFile {
         [self.symptom()].into_iter().chain(self.also.iter().cloned()).collect()
     }
 
-    /// Whether replaying this one also replays the other.
+    pub(crate) fn has_recurred(&self) -> bool {
+        self.failed.failures > 0
+    }
+
+    /// Whether a failure with this damage per fault can be one of this finding.
+    pub(crate) fn allows(&self, damage: Damage) -> bool {
+        self.extent.is_none_or(|extent| extent.allows(damage))
+    }
+
+    /// The files and the messages at which its faults fired, or which lost data.
+    pub(crate) fn places(&self) -> Vec<Place> {
+        let of_trigger = |trigger: &Trigger| match trigger {
+            Trigger::Call(call) => Some(Place::File(call.file.clone())),
+            Trigger::Message(message) => Some(Place::Message(message.name.clone())),
+            _ => None,
+        };
+        let mut all = Vec::from_iter(self.faults().iter().filter_map(|it| of_trigger(it.trigger()?)));
+        for site in &self.crashes {
+            let file = site.at.as_ref().and_then(Point::file).map(str::to_owned);
+            let is_of_first_start = site.stage == Stage::FirstStart;
+            all.extend(file.map(if is_of_first_start { Place::AnyFile } else { Place::File }));
+            all.extend(site.file().map(|file| Place::AnyFile(file.to_owned())));
+        }
+        all
+    }
+
+    /// Whether replaying this one also replays the other, and marking this one as known also excuses the other.
     pub(crate) fn includes(&self, other: &FindingFile) -> bool {
         are_related(&self.symptom(), &other.symptom())
+            && other.extent.is_none_or(|extent| self.known.is_none() || self.allows(extent))
             && match other.crashes.first() {
                 Some(site) => self.crashes.iter().any(|own| own.covers(site)),
                 None => self.plan() == other.plan() && self.workload == other.workload,
