@@ -14,6 +14,8 @@ mod properties;
 #[cfg(feature = "slow-tests")]
 mod saved;
 #[cfg(feature = "slow-tests")]
+mod saved_files;
+#[cfg(feature = "slow-tests")]
 mod scheduling;
 #[cfg(feature = "slow-tests")]
 mod system;

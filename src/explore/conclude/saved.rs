@@ -218,7 +218,7 @@ fn growth(ledger: &Ledger, at: usize) -> Option<String> {
     let (Damage { writes, of }, saved) = (worst, file.extent?);
     Some(format!(
         "It is known to lose or duplicate {} of {} writes per fault, but now does so with {writes} of {of}. To accept \
-         that too, replace the extent in its file with the line `extent: {worst}`.",
+         that too, replace the extent in its file with the line\n`extent: {worst}`",
         saved.writes, saved.of
     ))
 }
@@ -304,12 +304,12 @@ fn own_state(ledger: &Ledger, at: usize) -> (State, String) {
         None => {
             let remedy = match needed_budget(ledger).filter(|_| tally.wants_replay()) {
                 _ if !saved.has_recurred() => {
-                    " Add the line `known: REASON` to its file, or delete that.".to_owned()
+                    " Delete its file, or add this line to it:\n`known: REASON`".to_owned()
                 }
                 Some(budget) => format!(" `--budget {budget}` would decide it."),
                 None if has_failed => String::new(),
                 None if is_gone || unreached.is_some() => {
-                    " If that is intended, add the line `gone: true` to its file.".to_owned()
+                    " If that is intended, add this line to its file:\n`gone: true`".to_owned()
                 }
                 None if saved.replay.is_err() => " If that is intended, delete its file.".to_owned(),
                 None => String::new(),

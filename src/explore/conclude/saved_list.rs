@@ -79,9 +79,12 @@ pub(super) fn all(
     let of_saved = |(at, saved): (usize, &Saved)| {
         let ((state, mut detail), tally, file) =
             (state(ledger, at), Tally::of(ledger, at), measured(ledger, at));
-        let is_carried = saved.path.is_none() && saved.is_established && state < State::Known;
-        if is_carried && settings.findings.is_none() && detail.contains("its file") {
-            detail += " It gets a file with `--findings DIR`.";
+        let is_carried = saved.path.is_none() && saved.is_established && state <= State::Known;
+        if is_carried && settings.findings.is_none() && state == State::Undecided {
+            detail.insert_str(
+                0,
+                "It is from the campaign that is continued, and gets a file with `--findings DIR`. ",
+            );
         }
         SavedState {
             name: saved.name.clone(),
@@ -91,7 +94,8 @@ pub(super) fn all(
             finding: findings.iter().find(|it| owner(ledger, it) == Some(at)).map(|it| it.id),
             passes: tally.passes(),
             needed_passes: tally.needed(),
-            content: is_carried.then(|| file.clone()),
+            // `--ignore` holds only for this campaign.
+            content: is_carried.then(|| file.clone().unmarked()),
             completed: Some(file).filter(|it| saved.path.is_some() && *it != settings.saved[at].file),
         }
     };

@@ -123,15 +123,15 @@ impl<'a> SavedFiles<'a> {
         for state in &mut summary.saved_findings {
             if let Some((path, measured)) = state.file.as_ref().zip(state.completed.as_ref()) {
                 let result = complete(path, measured);
-                state.detail += &match &result {
-                    Ok(_) => format!(
-                        " What its replays have measured was added to {}; commit that.",
-                        path.display()
-                    ),
+                let change = match &result {
+                    Ok(_) => {
+                        format!("{} now has what its replays have measured; commit that.", path.display())
+                    }
                     Err(error) => {
-                        format!(" What its replays have measured cannot be added to its file: {error:#}.")
+                        format!("What its replays have measured cannot be added to its file: {error:#}.")
                     }
                 };
+                state.detail = format!("{}\n{change}", state.detail);
                 let name = path.file_name().unwrap_or_default().to_owned();
                 copies.extend(result.or_else(|_| measured.text()).map(|text| (name, text)));
             }

@@ -1,20 +1,23 @@
 //! Saved findings of running nodes, against scripted systems.
 
 use super::*;
-use crate::explore::{
-    conclude::saved::State::{self, *},
-    saved::{FindingFile, Saved, Today},
+use crate::{
+    analysis::damage::Damage,
+    explore::{
+        conclude::saved::State::{self, *},
+        saved::{FindingFile, Saved, Today},
+    },
 };
 
 /// A system that loses a write after any of these faults, in this share of its runs.
-fn losing(kinds: &'static [FaultKind], share: f64) -> Scripted {
+pub(super) fn losing(kinds: &'static [FaultKind], share: f64) -> Scripted {
     Scripted::new(move |attempt| {
         let culprit = attempt.faults.iter().find(|it| kinds.iter().any(|kind| it.planned.kind() == *kind))?;
         (attempt.luck < share).then_some(("lost", culprit.at))
     })
 }
 
-fn explored(lab: &Scripted, test: &str, files: &[String], phases: &[Phase], settings: Settings) -> Summary {
+fn explored(lab: &dyn Lab, test: &str, files: &[String], phases: &[Phase], settings: Settings) -> Summary {
     let mut subject =
         subject(test, if test.contains("tolerates") { &[] } else { &["kill", "pause"] }).unwrap();
     (subject.repertoire.crash_points, subject.phases) = (false, phases.to_vec());
@@ -33,7 +36,7 @@ fn explored(lab: &Scripted, test: &str, files: &[String], phases: &[Phase], sett
     explore(lab, &subject, &settings, &|_| {}).unwrap()
 }
 
-fn gate(lab: &Scripted, files: &[String], settings: Settings) -> Summary {
+fn gate(lab: &dyn Lab, files: &[String], settings: Settings) -> Summary {
     explored(lab, REGISTER, files, &[Phase::Replay], settings)
 }
 
@@ -41,7 +44,7 @@ fn new_files(summary: &Summary) -> Vec<String> {
     summary.saved_findings.iter().filter_map(|it| it.content.as_ref()?.text().ok()).collect()
 }
 
-fn states(summary: &Summary) -> (Validity, Vec<State>) {
+pub(super) fn states(summary: &Summary) -> (Validity, Vec<State>) {
     (summary.valid, summary.saved_findings.iter().map(|it| it.state).collect())
 }
 
@@ -139,15 +142,59 @@ fn a_bug_that_fails_one_run_in_five_is_called_fixed_at_most_once_in_twenty() {
     assert!(saved > 50 && 20 * fixed <= saved, "{fixed} of {saved}");
 }
 
+/// A system that loses so many of 100 writes at a pause.
+fn losing_at_pauses(writes: impl Fn(&Test, &RunSummary) -> u64 + Sync) -> impl Lab {
+    Altered(
+        losing(&[FaultKind::Pause], 1.0),
+        move |_, (test, _): (&Test, &RunOptions), run: &mut RunSummary| {
+            let seconds: u64 = run.executed.iter().flatten().map(|it| it.lasts.0.as_secs().max(1)).sum();
+            run.damage = Damage { writes: seconds * writes(test, run), of: seconds * 100 };
+        },
+    )
+}
+
+fn known_loss_of_two_writes() -> Vec<String> {
+    let settings = Settings { fail_fast: true, ..settings(10) };
+    let files = new_files(&explored(&losing_at_pauses(|_, _| 2), REGISTER, &[], &[Phase::Probe], settings));
+    assert!(files[0].contains("extent: {writes: 2, of: 100}"), "{files:?}");
+    vec![format!("{}known: issue 1\n", files[0])]
+}
+
 #[test]
-fn a_failure_that_never_recurs_is_not_saved() {
-    let runs = AtomicUsize::new(0);
-    let once = Scripted::new(move |attempt| {
-        Some(("lost", attempt.faults.first()?.at)).filter(|_| runs.fetch_add(1, Relaxed) == 0)
-    });
-    let summary =
-        explored(&once, REGISTER, &[], &[Phase::Probe], Settings { fail_fast: true, ..settings(5) });
-    assert_eq!((states(&summary), new_files(&summary)), ((Validity::Invalid, vec![New]), vec![]));
+fn a_known_finding_excuses_chance_but_no_greater_damage() {
+    let known = known_loss_of_two_writes();
+    let varying = losing_at_pauses(|_, run| 1 + run.seed % 6);
+    let same = explored(&varying, REGISTER, &known, &[Phase::Probe], settings(10));
+    assert_eq!(states(&same), (Validity::Valid, vec![Known]));
+
+    let total = || losing_at_pauses(|_, _| 100);
+    for phase in [Phase::Replay, Phase::Probe] {
+        let worse = explored(&total(), REGISTER, &known, &[phase], settings(10));
+        assert_eq!(states(&worse), (Validity::Invalid, vec![StillFailing]));
+        assert!(worse.saved_findings[0].detail.ends_with("`extent: {writes: 100, of: 100}`"));
+    }
+    let accepted = [known[0].replace("writes: 2,", "writes: 100,")];
+    assert_eq!(states(&gate(&total(), &accepted, settings(5))), (Validity::Valid, vec![Known]));
+
+    let late = losing_at_pauses(|test, _| if test.load.time_limit >= Span::ms(16_000) { 100 } else { 2 });
+    assert_eq!(states(&gate(&late, &known, settings(5))), (Validity::Invalid, vec![StillFailing]));
+}
+
+#[test]
+fn greater_damage_that_only_the_search_shows_is_a_finding_of_its_own() {
+    let mut files = known_loss_of_two_writes();
+    let pauses_all =
+        |run: &RunSummary| run.executed.iter().flatten().any(|it| *it.planned.target() == Target::All);
+    let known = files[0].clone();
+    assert!(!known.contains("all"), "{known}");
+    let worse = || losing_at_pauses(move |_, run| if pauses_all(run) { 100 } else { 2 });
+    let night =
+        explored(&worse(), REGISTER, &files, &[Phase::Probe], Settings { fail_fast: true, ..settings(20) });
+    assert_eq!(states(&night), (Validity::Invalid, vec![New, Known]));
+    files.extend(new_files(&night));
+    assert_eq!(states(&gate(&worse(), &files, settings(5))), (Validity::Invalid, vec![StillFailing, Known]));
+    let repaired = gate(&losing_at_pauses(|_, _| 2), &files, settings(5));
+    assert_eq!(states(&repaired), (Validity::Valid, vec![Known, Fixed]));
 }
 
 #[test]
@@ -170,8 +217,11 @@ fn a_file_that_could_be_misread_is_refused() {
         (format!("{file}known: No"), "needs a reason"),
         (format!("{file}known: #123"), "needs a reason"),
         (format!("{file}knwon: yes"), "knwon"),
-        (file.replace("finding: 1", "finding: 2"), "later release"),
-        (file.replace("failures: 5", "failures: 0"), "at least one failure"),
+        (file.replace("finding: 1", "finding: 3"), "later release"),
+        (file.replace("failures: 5", "failures: 6"), "more failures than runs"),
+        (format!("{file}gone: maybe"), "expected a boolean"),
+        (format!("{file}also: {}", "[".repeat(20_000)), "nested deeper"),
+        (String::new(), "it is empty"),
         (file.replace("time-limit", "sessions"), "cannot set `sessions`"),
         ("name: test".to_owned(), "tribunal run"),
     ] {
@@ -181,8 +231,10 @@ fn a_file_that_could_be_misread_is_refused() {
 }
 
 #[test]
-fn the_files_of_format_1_are_read_whole() {
-    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/finding-1")).unwrap() {
+fn the_files_of_each_format_are_read_whole() {
+    let fixtures =
+        |name| std::fs::read_dir(format!("{}/tests/compat/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    for entry in ["finding-1", "719fbabb/findings", "finding-2"].into_iter().flat_map(fixtures) {
         let text = std::fs::read_to_string(entry.unwrap().path()).unwrap();
         let [old, new] = [text.clone(), FindingFile::parse(&text).unwrap().text().unwrap()];
         assert_eq!(

@@ -202,6 +202,10 @@ impl FindingFile {
         [self.symptom()].into_iter().chain(self.also.iter().cloned()).collect()
     }
 
+    pub(crate) fn unmarked(self) -> FindingFile {
+        FindingFile { known: None, ..self }
+    }
+
     pub(crate) fn has_recurred(&self) -> bool {
         self.failed.failures > 0
     }
