@@ -243,7 +243,7 @@ fn has_python() -> bool {
     common::can("python3", python.map(drop).map_err(|error| error.to_string()))
 }
 
-/// The program under test is a frozen script, so the stored hashes of the test and the program must both match.
+/// The programs have no version, so the findings are applied to them as to another build.
 #[cfg(target_os = "linux")]
 #[test]
 fn a_released_campaign_is_continued_as_it_was_stored() {
@@ -257,8 +257,42 @@ fn a_released_campaign_is_continued_as_it_was_stored() {
         let (old, new): (_, Json) =
             (read(&copy.path().join("stored/explore.json")), serde_json::from_str(&stdout).unwrap());
         assert_eq!(new["progress"]["campaigns"], 2);
-        assert_eq!(new["findings"][0]["test"], old["findings"][0]["test"]);
+        assert_eq!(new["saved_findings"][0]["state"], "still-failing");
+        assert_eq!(new["findings"][0]["anomaly"], old["findings"][0]["anomaly"]);
     }
+}
+
+/// That release ran a search with `--findings`, and then a gate.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_search_of_719fbabb_is_continued_with_its_image_and_its_saved_findings_still_fail() {
+    if !has_python() {
+        return;
+    }
+    let copy = copy_of("719fbabb");
+    let explore = |args: &str, expected| {
+        let args = format!("explore {args} --fail-fast --json");
+        let (code, stdout, stderr) = run(tribunal(&copy.path().join("campaign")).args(args.split(' ')));
+        assert_eq!(code, expected, "{stdout}{stderr}");
+        serde_json::from_str::<Json>(&stdout).unwrap()
+    };
+    // The hash of the program includes that of this machine's `echo`.
+    let (search, file) = (
+        "test.yaml --phases crash-images --faults power-failure",
+        copy.path().join("campaign/stored/20270109T181144.672Z/explore.json"),
+    );
+    let mut old = read(&file);
+    old["progress"]["identity"]["program"] =
+        explore(&format!("{search} --budget 1ms"), 2)["progress"]["identity"]["program"].take();
+    fs::write(file, old.to_string()).unwrap();
+    let new = explore(&format!("{search} --continue stored"), 1);
+    assert_eq!(
+        (&new["is_same_build"], &new["findings"][0]["test"]),
+        (&json!(true), &old["findings"][0]["test"])
+    );
+    assert_kept(&old["findings"][0]["portable"], &new["findings"][0]["portable"], "portable");
+    let gate = explore("test.yaml --findings ../findings --phases findings", 1);
+    assert_eq!(gate["saved_findings"][0]["state"], "still-failing");
 }
 
 #[cfg(target_os = "linux")]

@@ -2,7 +2,7 @@
 
 use crate::common;
 use serde_json::Value as Json;
-use std::{collections::BTreeMap, fs, path::PathBuf};
+use std::{collections::BTreeMap, fs, path::PathBuf, process::Stdio, time::Duration};
 
 const START: &str = r#"/usr/bin/python3, -S, PROGRAM"#;
 const NODE: &str = r#""{{ node.main }}", "{{ node.data }}""#;
@@ -65,7 +65,10 @@ impl Repository {
                 !text.contains("/tmp") && !text.contains("python") && text.lines().count() < 40,
                 "{text}"
             );
-            assert_eq!(self.findings.entry(name).or_insert(text.clone()), &text, "a file was overwritten");
+            // Only the mark grows, and a file that lacks its extent.
+            let old = self.findings.insert(name.clone(), text.clone());
+            let may_grow = |old: &String| name == "searched.txt" || !old.contains("extent:");
+            assert!(old.is_none_or(|old| old == text || may_grow(&old)), "{name} was overwritten");
         }
         let junit = fs::read_to_string(checkout.join("store/junit.xml")).unwrap();
         let all = Vec::from_iter(
@@ -78,6 +81,11 @@ impl Repository {
         all
     }
 
+    /// Adds a line to each file that has this part in its name.
+    fn append(&mut self, part: &str, line: &str) {
+        self.findings.iter_mut().filter(|(name, _)| name.contains(part)).for_each(|(_, text)| *text += line);
+    }
+
     fn walk(mut self) {
         let (night, gate) = (format!("{} --fail-fast --budget 8m", self.search), "--phases findings");
         let only = |states: Vec<String>, state: &str| {
@@ -85,7 +93,7 @@ impl Repository {
         };
 
         only(self.explore(("even odd", "even"), &night, 1), "new");
-        self.findings.values_mut().for_each(|text| *text += "known: issue 1\n");
+        self.append(".yaml", "known: issue 1\n");
         only(self.explore(("even odd", "even"), gate, 0), "known");
 
         let second = self.explore(("even odd", "even odd"), &night, 1);
@@ -96,7 +104,10 @@ impl Repository {
             "{moved:?}"
         );
 
-        only(self.explore(("even uneven", ""), gate, 0), "fixed");
+        // Nothing touches the odd part any more, so its bug may only be postponed.
+        let repaired = self.explore(("even uneven", ""), gate, 2);
+        assert_eq!((&*repaired[0], &*repaired[repaired.len() - 1]), ("undecided", "fixed"));
+        self.append("-odd", "gone: true\n");
         self.program = "renamed.py";
         only(self.explore(("even uneven", ""), gate, 0), "fixed");
         assert_eq!(
@@ -160,6 +171,53 @@ fn a_finding_whose_fault_has_no_point_left_is_undecided() {
         crashes: [{io-error: sync-error, crash: kill, at: sync odd.wal after write, stage: load}], failed: {failures: 5, runs: 5}}";
     repository.findings.insert("lost.yaml".to_owned(), finding.to_owned());
     assert_eq!(repository.explore(("even odd", ""), "--phases findings", 2), ["undecided"]);
+    repository
+        .findings
+        .insert("lost.yaml".to_owned(), finding.replace("finding: 1,", "finding: 1, gone: true,"));
+    assert_eq!(repository.explore(("even odd", ""), "--phases findings", 0), ["fixed"]);
+}
+
+#[test]
+fn a_known_finding_excuses_the_loss_that_it_has_measured_and_no_greater_one() {
+    let system = format!("start: [{START}, plain, {NODE}]");
+    let Some(mut repository) = Repository::new("cluster: {nodes: 1}", &system, "") else { return };
+    repository.test = repository.test.replace("6s", "2s");
+    let finding = "{finding: 1, known: issue 1, checker: set-full, anomaly: lost, workload: set, differs: {load: {time-limit: 1s}}, \
+        crashes: [{crash: kill, at: at rest, stage: load}], failed: {failures: 5, runs: 5}}";
+    repository.findings.insert("lost.yaml".to_owned(), finding.to_owned());
+    for _ in 0..2 {
+        assert_eq!(repository.explore(("even odd", "forgets"), "--phases findings", 0), ["known"]);
+    }
+    let file = repository.findings.get_mut("lost.yaml").unwrap();
+    *file = format!("{}extent: {{writes: 1, of: 100}}\n", file.split_once("extent:").unwrap().0);
+    assert_eq!(repository.explore(("even odd", "forgets"), "--phases findings", 1), ["still-failing"]);
+}
+
+#[test]
+fn a_killed_campaign_has_saved_its_finding_and_no_other_directory_or_test_takes_its_place() {
+    let top = tempfile::tempdir().unwrap();
+    let explore = |more: &str| {
+        let mut command = common::tribunal(top.path());
+        command.args(format!("explore --on sim --bug follower-reads --rate 20 --seed 1 {more}").split(' '));
+        command
+    };
+    let mut campaign = explore("register --findings findings").stderr(Stdio::null()).spawn().unwrap();
+    let results = top.path().join("store/latest/explore.json");
+    common::eventually("a finding is saved", Duration::from_secs(300), || {
+        fs::read_to_string(&results).is_ok_and(|it| it.contains("It is saved as"))
+    });
+    campaign.kill().unwrap();
+    campaign.wait().unwrap();
+    fs::create_dir(top.path().join("empty")).unwrap();
+    for (args, expected, text) in [
+        ("set --continue store/latest", 254, "a campaign of the test `register`"),
+        ("register --findings finding", 254, "did you mean findings?"),
+        ("register --findings empty --phases findings", 254, "add the line `test: register`"),
+        ("register --findings findings --phases findings --fail-fast", 1, "still failing"),
+    ] {
+        let (code, stdout, stderr) = common::run(&mut explore(args));
+        assert!(code == expected && (stdout.clone() + &stderr).contains(text), "{args}: {stdout}{stderr}");
+    }
 }
 
 #[test]

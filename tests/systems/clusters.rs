@@ -88,51 +88,23 @@ fn only_a_campaign_of_the_same_test_and_program_keeps_its_evidence() {
     let again = |args: &str| {
         json(directory, &format!("explore test.yaml --budget 1s --continue store/replica-explore{args}"), 2)
     };
-    assert_eq!(again("")["is_same_build"], true);
+    assert_eq!(again("")["is_same_build"], false, "it has no version");
+    let test = include_str!("replica.yaml")
+        .replace("\nsystem:\n", "\nsystem:\n  version: [sh, -c, 'cat VERSIO?']\n");
+    fs::write(directory.join("test.yaml"), test).unwrap();
+    for (version, is_same) in [("1", false), ("1", true), ("2", false)] {
+        fs::write(directory.join("VERSION"), version).unwrap();
+        assert_eq!(again("")["is_same_build"], is_same, "{version}");
+    }
     for changed in [" --set bug=exit", " --ignore crashed", ""] {
         assert_eq!(again(changed)["is_same_build"], false, "{changed}");
     }
-    fs::write(&script, format!("{}import helper\n", include_str!("replica.py"))).unwrap();
-    for (helper, is_same) in [("", false), ("", true), ("# changed", false)] {
-        fs::write(directory.join("helper.py"), helper).unwrap();
-        assert_eq!(again("")["is_same_build"], is_same, "{helper}");
-    }
+    fs::write(&script, format!("{}# changed\n", include_str!("replica.py"))).unwrap();
+    assert_eq!(again("")["is_same_build"], false);
     json(directory, "explore test.yaml --store new --continue new/replica-explore --dry-run", 0);
     let (code, _, stderr) =
         run(tribunal(directory).args("explore test.yaml --continue store/rpelica-explore".split(' ')));
     assert!(code == 254 && stderr.contains("no such directory"), "{stderr}");
-}
-
-#[test]
-fn evidence_expires_with_what_a_program_may_read_under_a_name_that_no_scan_finds() {
-    if !can("python3") {
-        return;
-    }
-    let script = format!("{}import os\nos.getenv('WIDGET_' + 'sync'.upper())\n", include_str!("replica.py"));
-    // This stands for a compiled server that finds its configuration by itself.
-    let native = [&fs::read("/bin/true").unwrap()[..], b"gadget limits.json .env"].concat();
-    let directory = directory_with(include_str!("replica.yaml"));
-    let path = |name: &str| directory.path().join(name);
-    fs::write(path("replica.py"), script + "HELPER = './helper.bin'\n").unwrap();
-    fs::write(path("helper.bin"), native).unwrap();
-    json(directory.path(), "explore test.yaml --budget 1s", 2);
-    let mut variables = Vec::new();
-    let mut is_same = |variable: Option<&'static str>| {
-        variables.extend(variable.map(|name| (name, "1")));
-        let args = "explore test.yaml --budget 1s --continue store/latest --json".split(' ');
-        let (_, stdout, stderr) = run(tribunal(directory.path()).args(args).envs(variables.clone()));
-        serde_json::from_str::<Json>(&stdout).expect(&stderr)["is_same_build"] == true
-    };
-    for (variable, expected) in [("WIDGET_SYNC", false), ("GADGET_SYNC", false), ("GITHUB_RUN_ATTEMPT", true)]
-    {
-        assert_eq!(is_same(Some(variable)), expected, "{variable}");
-    }
-    for (file, expected) in
-        [("gadget.toml", false), ("limits.json", false), (".env", false), ("out.json", true)]
-    {
-        fs::write(path(file), "1").unwrap();
-        assert_eq!(is_same(None), expected, "{file}");
-    }
 }
 
 mod nightly {

@@ -113,7 +113,9 @@ impl Campaign<'_> {
         drop(ledger);
         let lacks_extent = has_extent && saved.file.extent.is_none();
         let lacks_rate = rate.failures > 0 && saved.may_recur_on(self.settings.identity.program.as_deref());
-        let fits = |time: Duration| !self.is_over() && self.lab.elapsed() + time <= deadline;
+        // The rate of a single failure would need very many passes, so `--fail-fast` waits for a better one.
+        let is_over = || if lacks_rate { self.lab.is_interrupted() } else { self.is_over() };
+        let fits = |time: Duration| !is_over() && self.lab.elapsed() + time <= deadline;
         let mut again = |is_last: bool, number: u32| {
             let role = format!("measure {} {number}", saved.name);
             match is_last {

@@ -183,11 +183,7 @@ fn a_known_finding_excuses_chance_but_no_greater_damage() {
 #[test]
 fn greater_damage_that_only_the_search_shows_is_a_finding_of_its_own() {
     let mut files = known_loss_of_two_writes();
-    let pauses_all =
-        |run: &RunSummary| run.executed.iter().flatten().any(|it| *it.planned.target() == Target::All);
-    let known = files[0].clone();
-    assert!(!known.contains("all"), "{known}");
-    let worse = || losing_at_pauses(move |_, run| if pauses_all(run) { 100 } else { 2 });
+    let worse = || losing_at_pauses(|_, run| if run.executed.iter().flatten().count() > 1 { 100 } else { 2 });
     let night =
         explored(&worse(), REGISTER, &files, &[Phase::Probe], Settings { fail_fast: true, ..settings(20) });
     assert_eq!(states(&night), (Validity::Invalid, vec![New, Known]));
@@ -234,7 +230,8 @@ fn a_file_that_could_be_misread_is_refused() {
 fn the_files_of_each_format_are_read_whole() {
     let fixtures =
         |name| std::fs::read_dir(format!("{}/tests/compat/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    for entry in ["finding-1", "719fbabb/findings", "finding-2"].into_iter().flat_map(fixtures) {
+    let all = ["finding-1", "719fbabb/findings", "finding-2"].into_iter().flat_map(fixtures);
+    for entry in all.filter(|it| !it.as_ref().unwrap().path().ends_with("searched.txt")) {
         let text = std::fs::read_to_string(entry.unwrap().path()).unwrap();
         let [old, new] = [text.clone(), FindingFile::parse(&text).unwrap().text().unwrap()];
         assert_eq!(

@@ -124,7 +124,7 @@ fn a_violation_is_saved_before_it_is_shrunk_and_keeps_the_lines_that_are_added_m
     project.watch(&broken(), SEARCH, "a", &watch).unwrap();
     let versions = versions.into_inner();
     let (first, last) = (&versions[0], &versions[versions.len() - 1]);
-    assert_eq!((first.failed.runs, last.failed.failures, last.known.as_deref()), (0, 5, Some("issue 1")));
+    assert_eq!((first.failed.runs, last.failed.failures, last.known.as_deref()), (0, 3, Some("issue 1")));
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn a_finding_that_cannot_be_saved_has_a_copy_and_is_saved_by_the_next_campaign()
     assert!(project.top.path().join("t-explore/0/new-findings/lost-pause.yaml").is_file());
     fs::remove_file(project.directory()).unwrap();
     assert_eq!(states(&project.run(&broken(), SEARCH, "b")), (Validity::Invalid, vec![StillFailing]));
-    assert!(project.only_text().contains("failures: 5"));
+    assert!(project.only_text().contains("failures: 3"));
 }
 
 #[test]
@@ -223,6 +223,9 @@ fn a_gate_needs_a_finding_that_applies_or_the_mark_of_a_search() {
     assert!(refusal().contains("no finding that applies"), "{}", refusal());
     project.run(&correct(), SEARCH, "a");
     assert_eq!(project.run(&correct(), GATE, "a").valid, Validity::Valid);
+    let released = include_str!("../../../tests/compat/finding-2/searched.txt");
+    fs::write(project.directory().join(directory::MARK), released).unwrap();
+    assert_eq!(project.run(&correct(), GATE, "b").valid, Validity::Valid);
 }
 
 #[test]
