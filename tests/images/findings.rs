@@ -168,7 +168,7 @@ fn a_finding_whose_fault_has_no_point_left_is_undecided() {
     repository.test =
         repository.test.replace("6s", "2s") + "  tolerates: [kill, power-failure, sync-error]\n";
     let finding = "{finding: 1, checker: set-full, anomaly: lost, workload: set, differs: {load: {time-limit: 2s}}, \
-        crashes: [{io-error: sync-error, crash: kill, at: sync odd.wal after write, stage: load}], failed: {failures: 5, runs: 5}}";
+        crashes: [{io-error: sync-error, crash: power-failure, at: sync odd.wal after write, stage: load}], failed: {failures: 5, runs: 5}}";
     repository.findings.insert("lost.yaml".to_owned(), finding.to_owned());
     assert_eq!(repository.explore(("even odd", ""), "--phases findings", 2), ["undecided"]);
     repository

@@ -208,7 +208,7 @@ fn unreached(ledger: &Ledger, at: usize) -> Option<Place> {
         _ => None,
     });
     let reached = BTreeSet::from_iter(reached.flatten());
-    ledger.saved()[at].file.places().into_iter().find(|own| !reached.iter().any(|it| own.is_reached_by(it)))
+    ledger.saved()[at].file.places().into_iter().find(|own| !own.is_among(&reached))
 }
 
 /// What a known finding has done beyond its extent.

@@ -183,7 +183,7 @@ fn a_known_finding_excuses_chance_but_no_greater_damage() {
 #[test]
 fn greater_damage_that_only_the_search_shows_is_a_finding_of_its_own() {
     let mut files = known_loss_of_two_writes();
-    let worse = || losing_at_pauses(|_, run| if run.executed.iter().flatten().count() > 1 { 100 } else { 2 });
+    let worse = || losing_at_pauses(|test, _| if test.plan().unwrap().steps.len() > 1 { 100 } else { 2 });
     let night =
         explored(&worse(), REGISTER, &files, &[Phase::Probe], Settings { fail_fast: true, ..settings(20) });
     assert_eq!(states(&night), (Validity::Invalid, vec![New, Known]));

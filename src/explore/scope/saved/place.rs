@@ -1,6 +1,6 @@
 //! A file that a program touches, or a message that it sends. Pure.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Place {
@@ -12,17 +12,19 @@ pub(crate) enum Place {
 }
 
 impl Place {
-    /// Whether a replay that has reached the other place has reached this one, in which `*` and `#` match any text.
-    pub(crate) fn is_reached_by(&self, other: &Place) -> bool {
-        let (pattern, name, end) = match (self, other) {
-            (Place::File(own) | Place::AnyFile(own), Place::File(other)) => (own, other, "$"),
-            (Place::AnyFile(own), Place::AnyFile(other)) => (own, other, "$"),
-            // A trigger has only the first words of a message.
-            (Place::Message(own), Place::Message(other)) => (own, other, "($|[ /])"),
-            _ => return false,
-        };
-        let parts = Vec::from_iter(pattern.split(['*', '#']).map(regex::escape));
-        regex::Regex::new(&format!("(?i)^{}{end}", parts.join(".*"))).is_ok_and(|it| it.is_match(name))
+    /// Whether a replay that has reached those places has reached this one, in which `*` and `#` match any text.
+    pub(crate) fn is_among(&self, reached: &BTreeSet<&Place>) -> bool {
+        let (Place::File(own) | Place::AnyFile(own) | Place::Message(own)) = self;
+        // A trigger has only the first words of a message.
+        let end = if matches!(self, Place::Message(_)) { "($|[ /])" } else { "$" };
+        let parts = Vec::from_iter(own.split(['*', '#']).map(regex::escape));
+        let Ok(pattern) = regex::Regex::new(&format!("^{}{end}", parts.join(".*"))) else { return false };
+        reached.iter().any(|other| match (self, other) {
+            (Place::File(_) | Place::AnyFile(_), Place::File(name))
+            | (Place::AnyFile(_), Place::AnyFile(name))
+            | (Place::Message(_), Place::Message(name)) => pattern.is_match(name),
+            _ => false,
+        })
     }
 }
 
@@ -41,7 +43,7 @@ mod tests {
 
     #[test]
     fn a_place_is_reached_only_under_its_own_name() {
-        let is_reached = |own: Place, other: Place| own.is_reached_by(&other);
+        let is_reached = |own: Place, other: Place| own.is_among(&[&other].into());
         assert!(is_reached(File("log.*".into()), File("log.#".into())));
         assert!(!is_reached(File("state".into()), File("state.new".into())));
         assert!(!is_reached(File("state".into()), AnyFile("state".into())));
