@@ -15,10 +15,12 @@ impl Place {
     /// Whether a replay that has reached those places has reached this one, in which `*` and `#` match any text.
     pub(crate) fn is_among(&self, reached: &BTreeSet<&Place>) -> bool {
         let (Place::File(own) | Place::AnyFile(own) | Place::Message(own)) = self;
-        // A trigger has only the first words of a message.
-        let end = if matches!(self, Place::Message(_)) { "($|[ /])" } else { "$" };
+        // A trigger has only the first words of a message, in any case.
+        let (start, end) = if matches!(self, Place::Message(_)) { ("(?i)^", "($|[ /])") } else { ("^", "$") };
         let parts = Vec::from_iter(own.split(['*', '#']).map(regex::escape));
-        let Ok(pattern) = regex::Regex::new(&format!("^{}{end}", parts.join(".*"))) else { return false };
+        let Ok(pattern) = regex::Regex::new(&format!("{start}{}{end}", parts.join(".*"))) else {
+            return false;
+        };
         reached.iter().any(|other| match (self, other) {
             (Place::File(_) | Place::AnyFile(_), Place::File(name))
             | (Place::AnyFile(_), Place::AnyFile(name))
