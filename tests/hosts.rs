@@ -156,13 +156,6 @@ fn an_ordinary_user_has_namespaces_too() {
     assert!(kinds_seen(folder.path()).contains("partition"));
 }
 
-#[test]
-fn netns_catches_a_bug_that_needs_such_faults() {
-    if can("netns", machine::namespaces().and(machine::fuse())) {
-        bug_is_caught("netns", "lease-on-wall-clock");
-    }
-}
-
 /// `peers` makes one link slow, both ways, and leaves the others as they are.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_link_is_slow_and_the_others_stay_fast() {
@@ -461,6 +454,13 @@ mod nightly {
     fn docker_delays_packets() {
         if can("docker", machine::docker()) {
             delays_are_netems("docker");
+        }
+    }
+
+    #[test]
+    fn netns_catches_a_bug_that_needs_such_faults() {
+        if can("netns", machine::namespaces().and(machine::fuse())) {
+            bug_is_caught("netns", "lease-on-wall-clock");
         }
     }
 }

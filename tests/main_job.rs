@@ -58,20 +58,6 @@ fn the_default_run_is_valid_and_not_vacuous() {
 }
 
 #[test]
-fn the_same_over_http_and_judged_while_it_goes_on() {
-    let folder = tempfile::tempdir().unwrap();
-    let args =
-        ["run", "register-http", "--time-limit", "12s", "--nemesis", "kill", "--seed", "3", "--online"];
-    let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
-    assert_eq!(code, 0, "{stdout}\n{stderr}");
-    let results = results(folder.path());
-    assert!(most_succeeded(&results), "{}", results["operations"]);
-    let stats = &results["checkers"]["linearizable"]["stats"];
-    let judged = stats["judged"].as_u64().unwrap() * 2 > results["operations"]["ok"].as_u64().unwrap();
-    assert_eq!((&stats["online"], judged), (&true.into(), true), "{stats}");
-}
-
-#[test]
 fn a_run_ends_at_its_first_violation() {
     let folder = tempfile::tempdir().unwrap();
     let args = ["run", "--bug", "quorum-off-by-one", "--seed", "1", "--time-limit", "60s", "--fail-fast"];
@@ -173,5 +159,23 @@ fn guards_turn_empty_passes_into_unknown() {
         assert_eq!(code, 2, "{reason}: {stdout}\n{stderr}");
         common::assert_tripped(&results(folder.path()), kind, reason);
         assert!(common::joined(&stdout).contains(reason), "`{reason}` is missing in\n{stdout}");
+    }
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn the_same_over_http_and_judged_while_it_goes_on() {
+        let folder = tempfile::tempdir().unwrap();
+        let args =
+            ["run", "register-http", "--time-limit", "12s", "--nemesis", "kill", "--seed", "3", "--online"];
+        let (code, stdout, stderr) = run(tribunal(folder.path()).args(args));
+        assert_eq!(code, 0, "{stdout}\n{stderr}");
+        let results = results(folder.path());
+        assert!(most_succeeded(&results), "{}", results["operations"]);
+        let stats = &results["checkers"]["linearizable"]["stats"];
+        let judged = stats["judged"].as_u64().unwrap() * 2 > results["operations"]["ok"].as_u64().unwrap();
+        assert_eq!((&stats["online"], judged), (&true.into(), true), "{stats}");
     }
 }

@@ -41,22 +41,25 @@ fn a_shared_directory_is_set_up_once_and_a_trigger_fires_for_any_of_its_nodes() 
     assert!(results["triggers"]["fired"][0]["node"] == "n3" && results["faults"][0]["on"] == "n3");
 }
 
-#[test]
-fn a_power_failure_takes_down_all_users_of_a_directory_even_if_the_test_does_not_name_them() {
-    if !can("fuse", hosts::machine::fuse()) {
-        return;
-    }
-    let unnamed = SHARED
-        .replace("shared-directory: true", "shared-directory: false")
-        .replace("embedded: [", "embedded: [env, 'TRIBUNAL_DATA={{ node.data }}/../n1', ");
-    assert_eq!(execute(&unnamed, &[POWER_FAILURE], true)["faults"][0]["on"], "n1 n2 n3");
-    let unsynced = SHARED.replace("synchronous: full", "synchronous: 'off'");
-    assert_eq!(execute(&unsynced, &[POWER_FAILURE], false)["faults"][0]["on"], "n1 n2 n3");
-}
+mod nightly {
+    use super::*;
 
-#[test]
-fn a_message_of_one_node_of_an_embedded_role_triggers_a_fault() {
-    let test = r#"
+    #[test]
+    fn a_power_failure_takes_down_all_users_of_a_directory_even_if_the_test_does_not_name_them() {
+        if !can("fuse", hosts::machine::fuse()) {
+            return;
+        }
+        let unnamed = SHARED
+            .replace("shared-directory: true", "shared-directory: false")
+            .replace("embedded: [", "embedded: [env, 'TRIBUNAL_DATA={{ node.data }}/../n1', ");
+        assert_eq!(execute(&unnamed, &[POWER_FAILURE], true)["faults"][0]["on"], "n1 n2 n3");
+        let unsynced = SHARED.replace("synchronous: full", "synchronous: 'off'");
+        assert_eq!(execute(&unsynced, &[POWER_FAILURE], false)["faults"][0]["on"], "n1 n2 n3");
+    }
+
+    #[test]
+    fn a_message_of_one_node_of_an_embedded_role_triggers_a_fault() {
+        let test = r#"
 workload: unique-ids
 load: {clients: 4, time-limit: 5s, op-timeout: 10s}
 system:
@@ -75,7 +78,11 @@ system:
           db = redis.Redis("127.0.0.1", {{ roles.db[0].main|port }})
           embedded.serve(lambda op: dict(value=db.incr("id")))
 "#;
-    let results =
-        execute(test, &["{fault: drop-reply, with: close, when: {request: INCR*, from: library2}}"], true);
-    assert_eq!(results["faults"][0]["on"], "library2");
+        let results = execute(
+            test,
+            &["{fault: drop-reply, with: close, when: {request: INCR*, from: library2}}"],
+            true,
+        );
+        assert_eq!(results["faults"][0]["on"], "library2");
+    }
 }

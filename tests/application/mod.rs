@@ -102,13 +102,6 @@ fn the_leader_is_found_by_a_command_or_by_the_client_program() {
 }
 
 #[test]
-fn a_pause_is_seen_on_nodes_without_a_readiness_probe() {
-    let steps = "{at: 1s, for: 2s, do: {fault: pause, target: 'app1,worker'}}";
-    let (_, faults) = test(&shop(""), steps, &[], 0);
-    assert_eq!(faults[0]["effect"]["what"], "app1 is stopped, worker is stopped");
-}
-
-#[test]
 fn a_failed_init_shows_its_output() {
     let shop = shop("");
     fs::write(shop.path().join("shop.yaml"), read(&shop, "shop.yaml").replace(">> init.log", "; exit 9"))
@@ -168,29 +161,6 @@ fn a_command_that_fails_or_hangs_is_undone_and_no_pass() {
 }
 
 #[test]
-fn a_fault_of_commands_works_on_nodes_that_already_run() {
-    let shop = shop("");
-    // A listener is ready, and the client program stands in for the service behind it.
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    std::thread::spawn(move || listener.incoming().for_each(drop));
-    let text = format!(
-        "workload: unique-ids
-load: {{clients: 2, rate: 100, time-limit: 4s, op-timeout: 10s}}
-system:
-  name: ids
-  at: ['{address}']
-  client: [python3, shop.py, ids]
-  operations: [generate]
-  faults: {{mark: {{do: [touch, '{{{{ node.main }}}}'], undo: [rm, '{{{{ node.main }}}}'], seen: [ls, '{address}']}}}}"
-    );
-    fs::write(shop.path().join("shop.yaml"), text).unwrap();
-    let (_, faults) = test(&shop, "{at: 1s, for: 1s, do: {fault: mark}}", &[], 0);
-    assert_eq!(faults[0]["effect"]["what"], format!("`seen`: exit code 0: {address}"));
-    assert!(!shop.path().join(address.to_string()).exists());
-}
-
-#[test]
 fn a_fault_is_undone_however_the_tester_ends() {
     for signal in ["-INT", "-TERM", "-KILL"] {
         let shop = shop("");
@@ -218,5 +188,35 @@ mod nightly {
         if can("netns", hosts::machine::namespaces()) {
             an_app_is_cut_off_from_its_database("netns");
         }
+    }
+
+    #[test]
+    fn a_pause_is_seen_on_nodes_without_a_readiness_probe() {
+        let steps = "{at: 1s, for: 2s, do: {fault: pause, target: 'app1,worker'}}";
+        let (_, faults) = test(&shop(""), steps, &[], 0);
+        assert_eq!(faults[0]["effect"]["what"], "app1 is stopped, worker is stopped");
+    }
+
+    #[test]
+    fn a_fault_of_commands_works_on_nodes_that_already_run() {
+        let shop = shop("");
+        // A listener is ready, and the client program stands in for the service behind it.
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        std::thread::spawn(move || listener.incoming().for_each(drop));
+        let text = format!(
+            "workload: unique-ids
+load: {{clients: 2, rate: 100, time-limit: 4s, op-timeout: 10s}}
+system:
+  name: ids
+  at: ['{address}']
+  client: [python3, shop.py, ids]
+  operations: [generate]
+  faults: {{mark: {{do: [touch, '{{{{ node.main }}}}'], undo: [rm, '{{{{ node.main }}}}'], seen: [ls, '{address}']}}}}"
+        );
+        fs::write(shop.path().join("shop.yaml"), text).unwrap();
+        let (_, faults) = test(&shop, "{at: 1s, for: 1s, do: {fault: mark}}", &[], 0);
+        assert_eq!(faults[0]["effect"]["what"], format!("`seen`: exit code 0: {address}"));
+        assert!(!shop.path().join(address.to_string()).exists());
     }
 }

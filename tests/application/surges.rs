@@ -77,22 +77,26 @@ fn a_surge_that_cannot_be_honoured_is_refused() {
     }
 }
 
-#[test]
-fn a_closed_loop_is_limited_by_programs_but_not_by_a_server_that_refuses_connections() {
-    for (system, expected, text) in [
-        ("{name: own, start: [sleep, '9'], client: [cat]}", 254, "client programs"),
-        ("{name: mysql, settings: {flags: --max-connections=12}}", 0, "took effect"),
-    ] {
-        let directory = tempfile::tempdir().unwrap();
-        fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
-        let test = format!(
-            "system: {system}\ncluster: {{nodes: 1}}\nload: {{clients: 3, rate: 0, time-limit: 10s}}\n\
-             nemesis: {{steps: [{{at: 1s, for: 8s, do: {{fault: surge, factor: 25}}}}]}}"
-        );
-        fs::write(directory.path().join("test.yaml"), test).unwrap();
-        let (code, stdout, stderr) =
-            run(tribunal(directory.path()).args(["run", "test.yaml", "--seed", "1"]));
-        let output = joined(&(stdout + &stderr));
-        assert!(code == expected && output.contains(text), "{code}: {output}");
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn a_closed_loop_is_limited_by_programs_but_not_by_a_server_that_refuses_connections() {
+        for (system, expected, text) in [
+            ("{name: own, start: [sleep, '9'], client: [cat]}", 254, "client programs"),
+            ("{name: mysql, settings: {flags: --max-connections=12}}", 0, "took effect"),
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
+            let test = format!(
+                "system: {system}\ncluster: {{nodes: 1}}\nload: {{clients: 3, rate: 0, time-limit: 10s}}\n\
+                 nemesis: {{steps: [{{at: 1s, for: 8s, do: {{fault: surge, factor: 25}}}}]}}"
+            );
+            fs::write(directory.path().join("test.yaml"), test).unwrap();
+            let (code, stdout, stderr) =
+                run(tribunal(directory.path()).args(["run", "test.yaml", "--seed", "1"]));
+            let output = joined(&(stdout + &stderr));
+            assert!(code == expected && output.contains(text), "{code}: {output}");
+        }
     }
 }

@@ -83,6 +83,17 @@ fn both_templates_continue_the_campaign_of_the_same_test_and_offer_new_findings(
 }
 
 #[test]
+fn a_test_that_was_renamed_starts_a_campaign_of_its_own() {
+    for scripts in scripts() {
+        let args = format!("test.yaml {SEARCH}");
+        let first = Job::run(&scripts, None, "echo 'name: before' >test.yaml", &args);
+        let renamed = Job::run(&scripts, Some(&first), "echo 'name: after' >test.yaml", &args);
+        assert_eq!((renamed.code, renamed.campaigns()), (1, 1), "{}", renamed.output);
+        assert!(renamed.output.contains("a new one starts"), "{}", renamed.output);
+    }
+}
+
+#[test]
 fn on_gitlab_another_test_file_and_a_gate_leave_the_campaign_alone() {
     let [_, gitlab] = scripts();
     let files = "mkdir a b; echo 'name: register' | tee a/test.yaml >b/test.yaml";

@@ -47,18 +47,6 @@ fn a_change_that_was_not_traced_is_neither_undone_nor_passed() {
 }
 
 #[test]
-fn a_campaign_whose_power_failures_fail_is_no_pass() {
-    let Some(place) = Workplace::new().filter(|_| has_no_fuse()) else { return };
-    let test = "store.yaml --set mode=linked-directory --phases probes --faults kill,power-failure";
-    let campaign = place.json(&format!("explore {test} --budget 45s --seed 1"), 2);
-    assert!(campaign["runs"].to_string().contains("leads to files outside"), "{campaign}");
-    assert!(
-        campaign["runs"].as_array().unwrap().iter().all(|run| run["outcome"] != "no-effect"),
-        "{campaign}"
-    );
-}
-
-#[test]
 fn a_rewrite_that_would_reach_beyond_the_directory_is_not_made() {
     for (mode, why) in [
         ("linked-file", "hard link outside"),
@@ -79,4 +67,20 @@ fn a_fault_that_cannot_be_combined_with_tracing_is_refused() {
     let faults = ["{fault: power-failure}", "{fault: wipe}"];
     let (code, _, stderr) = place.tribunal(&run_with(&place, "store.yaml", &faults));
     assert!(code == 254 && stderr.contains("needs FUSE"), "{stderr}");
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn a_campaign_whose_power_failures_fail_is_no_pass() {
+        let Some(place) = Workplace::new().filter(|_| has_no_fuse()) else { return };
+        let test = "store.yaml --set mode=linked-directory --phases probes --faults kill,power-failure";
+        let campaign = place.json(&format!("explore {test} --budget 45s --seed 1"), 2);
+        assert!(campaign["runs"].to_string().contains("leads to files outside"), "{campaign}");
+        assert!(
+            campaign["runs"].as_array().unwrap().iter().all(|run| run["outcome"] != "no-effect"),
+            "{campaign}"
+        );
+    }
 }

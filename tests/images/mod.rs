@@ -177,17 +177,6 @@ fn state_outside_the_data_directory_gives_no_verdict() {
 }
 
 #[test]
-fn a_file_that_recovery_needs_and_that_no_node_wrote_leaves_no_verdict() {
-    let Some(place) = Workplace::new() else { return };
-    place.start_helper();
-    let campaign = place.explore("engine.yaml --set mode=delegated --budget 12s", 2);
-    // A further image may still await its replay when the budget ends.
-    let reason = campaign["reason"].to_string();
-    assert!(["are not covered", "no time was left"].iter().any(|why| reason.contains(why)), "{campaign}");
-    assert_eq!(campaign["crash_images"]["uncovered"]["load"], serde_json::json!(["log"]), "{campaign}");
-}
-
-#[test]
 fn an_ignored_short_write_is_found_and_its_live_test_fails_too() {
     let Some(place) = Workplace::new() else { return };
     let campaign = place.inject("ignores-count", "--faults short-write,kill --fail-fast", 1);
@@ -202,17 +191,6 @@ fn an_ignored_short_write_is_found_and_its_live_test_fails_too() {
     let results = place
         .json("run engine.yaml --set mode=ignores-count --nemesis plan.yaml --time-limit 4s --keys 24", 1);
     assert_eq!(results["faults"][0]["effect"]["seen"], true, "{results}");
-}
-
-#[test]
-fn read_errors_are_checked_although_the_client_program_is_slow_to_start() {
-    let Some(place) = Workplace::new() else { return };
-    let test = fs::read_to_string(place.path("store.yaml")).unwrap();
-    let test = format!("{}  client: [python3, slow_client.py]", test.split_once("  read:").unwrap().0);
-    fs::write(place.path("store.yaml"), test).unwrap();
-    let campaign =
-        place.json("explore store.yaml --phases io-errors --faults read-error,kill --seed 1 --budget 2m", 0);
-    assert_ne!(campaign["io_errors"]["points"][0]["valid"].as_u64().unwrap(), 0, "{campaign}");
 }
 
 mod nightly {
@@ -409,5 +387,27 @@ mod nightly {
             page.contains(r#"<li class="vulnerable">"#) && page.contains("truncate test.db-wal"),
             "{page}"
         );
+    }
+
+    #[test]
+    fn read_errors_are_checked_although_the_client_program_is_slow_to_start() {
+        let Some(place) = Workplace::new() else { return };
+        let test = fs::read_to_string(place.path("store.yaml")).unwrap();
+        let test = format!("{}  client: [python3, slow_client.py]", test.split_once("  read:").unwrap().0);
+        fs::write(place.path("store.yaml"), test).unwrap();
+        let campaign = place
+            .json("explore store.yaml --phases io-errors --faults read-error,kill --seed 1 --budget 2m", 0);
+        assert_ne!(campaign["io_errors"]["points"][0]["valid"].as_u64().unwrap(), 0, "{campaign}");
+    }
+
+    #[test]
+    fn a_file_that_recovery_needs_and_that_no_node_wrote_leaves_no_verdict() {
+        let Some(place) = Workplace::new() else { return };
+        place.start_helper();
+        let campaign = place.explore("engine.yaml --set mode=delegated --budget 12s", 2);
+        // A further image may still await its replay when the budget ends.
+        let reason = campaign["reason"].to_string();
+        assert!(["are not covered", "no time was left"].iter().any(|why| reason.contains(why)), "{campaign}");
+        assert_eq!(campaign["crash_images"]["uncovered"]["load"], serde_json::json!(["log"]), "{campaign}");
     }
 }

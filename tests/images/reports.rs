@@ -74,14 +74,6 @@ fn the_report_of_a_loss_causes_it_again_and_shows_the_damage_without_tribunal() 
     assert!(report.run(2, 0).contains(r#"{"request": 1, "type": "ok", "value": null}"#));
 }
 
-#[test]
-fn the_report_of_an_io_error_has_the_clients_error_and_no_needless_kill() {
-    let Some(report) = of_io_error() else { return };
-    report.assert_says(&["failed with EIO", "the commit failed: [Errno 5]"]);
-    assert!(!report.text.contains("kill"), "{}", report.text);
-    report.run(1, 1);
-}
-
 mod nightly {
     use super::*;
 
@@ -92,5 +84,13 @@ mod nightly {
         error.repair("set_store.py", "has_failed = True", "pass");
         power.run(1, 0);
         error.run(1, 0);
+    }
+
+    #[test]
+    fn the_report_of_an_io_error_has_the_clients_error_and_no_needless_kill() {
+        let Some(report) = of_io_error() else { return };
+        report.assert_says(&["failed with EIO", "the commit failed: [Errno 5]"]);
+        assert!(!report.text.contains("kill"), "{}", report.text);
+        report.run(1, 1);
     }
 }

@@ -84,15 +84,6 @@ fn a_lost_job_is_named_with_the_time_that_was_waited() {
 }
 
 #[test]
-fn a_job_that_is_delivered_late_is_not_lost_although_the_probe_held() {
-    let (dir, _node) = pipeline(JOBS, "late", true, "final-reads: 9s, settle: 1m");
-    let (verdict, output) = verdict(&dir, "eventual", 0);
-    assert!(verdict["valid"] == true && output.contains("so the probes missed it"), "{output}");
-    let settling = &results(dir.path())["checkers"]["guards"]["stats"]["settling"];
-    assert!((3e9..30e9).contains(&settling["last_effect_ns"].as_f64().unwrap()), "{settling}");
-}
-
-#[test]
 fn an_explicit_bound_for_the_final_reads_is_not_lengthened() {
     let (dir, _node) = pipeline(JOBS, "loses", true, "final-reads: 9s");
     let (verdict, output) = verdict(&dir, "eventual", 1);
@@ -104,17 +95,6 @@ fn a_job_that_ran_twice_is_named() {
     let (dir, _node) = pipeline(JOBS, "repeats", true, "");
     let (verdict, output) = verdict(&dir, "eventual", 1);
     assert_eq!(verdict["anomalies"][0]["name"], "duplicated", "{output}");
-}
-
-#[test]
-fn nothing_is_lost_if_the_probes_never_hold() {
-    for (workload, checker) in [(JOBS, "eventual"), (JOBS_BY_PROGRAM, "check")] {
-        let (dir, _node) = pipeline(workload, "stuck", true, "settle: 500ms");
-        let (verdict, output) = verdict(&dir, checker, 2);
-        assert_eq!(verdict["valid"], "unknown", "{output}");
-        assert!(output.contains("did not hold within 500ms"), "{output}");
-        crate::common::assert_tripped(&results(dir.path()), "trouble", "did not hold within 500ms");
-    }
 }
 
 #[test]
@@ -164,5 +144,29 @@ fn mistakes_in_results_and_invariants_are_refused() {
         let (dir, _node) = pipeline(&format!("{{operations: {{{operations}}}}}"), "none", false, "");
         let (code, output) = command(dir.path(), "run tests/t.yaml --dry-run");
         assert!(code == 254 && output.contains(expected), "{operations}: {output}");
+    }
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn a_job_that_is_delivered_late_is_not_lost_although_the_probe_held() {
+        let (dir, _node) = pipeline(JOBS, "late", true, "final-reads: 9s, settle: 1m");
+        let (verdict, output) = verdict(&dir, "eventual", 0);
+        assert!(verdict["valid"] == true && output.contains("so the probes missed it"), "{output}");
+        let settling = &results(dir.path())["checkers"]["guards"]["stats"]["settling"];
+        assert!((3e9..30e9).contains(&settling["last_effect_ns"].as_f64().unwrap()), "{settling}");
+    }
+
+    #[test]
+    fn nothing_is_lost_if_the_probes_never_hold() {
+        for (workload, checker) in [(JOBS, "eventual"), (JOBS_BY_PROGRAM, "check")] {
+            let (dir, _node) = pipeline(workload, "stuck", true, "settle: 500ms");
+            let (verdict, output) = verdict(&dir, checker, 2);
+            assert_eq!(verdict["valid"], "unknown", "{output}");
+            assert!(output.contains("did not hold within 500ms"), "{output}");
+            crate::common::assert_tripped(&results(dir.path()), "trouble", "did not hold within 500ms");
+        }
     }
 }

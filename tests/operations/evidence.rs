@@ -62,11 +62,6 @@ fn a_total_loss_is_found_although_cancellations_could_explain_it() {
 }
 
 #[test]
-fn a_total_loss_is_found_although_removals_may_take_effect_in_any_order() {
-    check(&ERASABLE.replacen('{', "{keys: 2, ", 1), "forgets", KILL, 1, 1);
-}
-
-#[test]
 fn lost_preloaded_data_is_a_finding() {
     let Some((results, _)) = check(PRELOADED, "forgets-preloaded", KILL, 1, 1) else { return };
     assert_eq!(results["checkers"]["recovery"]["anomalies"][0]["name"], "lost-preloaded-data");
@@ -198,5 +193,10 @@ for count, _ in enumerate(sys.stdin):
         assert!(anomaly["name"] == "does-not-recover" && anomaly["details"]["keys"][0].is_i64(), "{anomaly}");
         let (results, _) = check(REGISTER, "stalls", KILL, 1, 2).unwrap();
         assert_tripped(&results, "trouble", "final reads got no response");
+    }
+
+    #[test]
+    fn a_total_loss_is_found_although_removals_may_take_effect_in_any_order() {
+        check(&ERASABLE.replacen('{', "{keys: 2, ", 1), "forgets", KILL, 1, 1);
     }
 }

@@ -40,18 +40,6 @@ fn a_line_that_a_successful_start_printed_excuses_no_exit() {
     }
 }
 
-#[test]
-fn a_stale_lock_after_such_a_line_is_unknown_and_an_outage_of_the_system() {
-    let dir = store("stale-lock", &[1]);
-    let (code, output) = command(dir.path(), "run tests/t.yaml --seed 1");
-    assert!(code == 2 && output.contains("stale lock") && output.contains("the lock is held"), "{output}");
-    crate::common::assert_tripped(&results(dir.path()), "trouble", "stale lock");
-    let tripped = results(dir.path())["checkers"]["guards"]["stats"]["tripped"].clone();
-    let outages = Vec::from_iter(tripped.as_array().unwrap().iter().filter(|guard| guard["outage"] == true));
-    assert!(!outages.is_empty() && outages.iter().all(|guard| guard["cause"] == "system"), "{tripped:#}");
-    assert!(tripped.as_array().unwrap().iter().all(|guard| guard["cause"].is_string()), "{tripped:#}");
-}
-
 mod nightly {
     use super::*;
 
@@ -90,5 +78,21 @@ mod nightly {
         let file = campaign["findings"][0]["test_file"].as_str().unwrap();
         let (code, output) = command(dir.path(), &format!("run store/latest/{file}"));
         assert_eq!(code, 1, "{output}");
+    }
+
+    #[test]
+    fn a_stale_lock_after_such_a_line_is_unknown_and_an_outage_of_the_system() {
+        let dir = store("stale-lock", &[1]);
+        let (code, output) = command(dir.path(), "run tests/t.yaml --seed 1");
+        assert!(
+            code == 2 && output.contains("stale lock") && output.contains("the lock is held"),
+            "{output}"
+        );
+        crate::common::assert_tripped(&results(dir.path()), "trouble", "stale lock");
+        let tripped = results(dir.path())["checkers"]["guards"]["stats"]["tripped"].clone();
+        let outages =
+            Vec::from_iter(tripped.as_array().unwrap().iter().filter(|guard| guard["outage"] == true));
+        assert!(!outages.is_empty() && outages.iter().all(|guard| guard["cause"] == "system"), "{tripped:#}");
+        assert!(tripped.as_array().unwrap().iter().all(|guard| guard["cause"].is_string()), "{tripped:#}");
     }
 }

@@ -59,24 +59,6 @@ fn a_fault_that_was_tried_again_excuses_no_later_crash() {
 }
 
 #[test]
-fn a_retry_does_not_restart_a_node_that_hangs() {
-    let plan = "steps: [{at: 2s, for: 100ms, do: {fault: power-failure, target: n2}}]";
-    let Some(run) = Run::of("second-start", 7, plan, |test| test["ignore"] = json!(["does-not-recover"]))
-    else {
-        return;
-    };
-    assert_eq!((run.code, run.effects("power-failure")), (2, vec![false]), "{}", run.report);
-}
-
-#[test]
-fn a_retry_does_not_overtake_a_written_step() {
-    let plan = "steps: [{at: 1s, for: 100ms, do: {fault: power-failure, target: n2}}, \
-                {at: 1900ms, for: 1s, do: {fault: partition, groups: [[n1], [n2]]}}]";
-    let Some(run) = Run::of("none", 7, plan, |_| {}) else { return };
-    assert_eq!((run.code, run.effects("power-failure")), (2, vec![false]), "{}", run.report);
-}
-
-#[test]
 fn a_sync_that_outlasts_a_slow_disk_is_its_effect() {
     let plan = "steps: [{at: 1s, for: 1500ms, do: {fault: slow-disk, target: n1, disk: {sync-delay: 9s}}}]";
     let Some(run) = Run::of("none", 7, plan, |_| {}) else { return };
@@ -102,5 +84,27 @@ fn neither_an_isolated_leader_nor_another_fault_makes_up_for_a_missed_failover()
         if has_probe {
             assert_tripped(&run.results, "no-success-during-faults", "the majority served no read");
         }
+    }
+}
+
+mod nightly {
+    use super::*;
+
+    #[test]
+    fn a_retry_does_not_restart_a_node_that_hangs() {
+        let plan = "steps: [{at: 2s, for: 100ms, do: {fault: power-failure, target: n2}}]";
+        let Some(run) = Run::of("second-start", 7, plan, |test| test["ignore"] = json!(["does-not-recover"]))
+        else {
+            return;
+        };
+        assert_eq!((run.code, run.effects("power-failure")), (2, vec![false]), "{}", run.report);
+    }
+
+    #[test]
+    fn a_retry_does_not_overtake_a_written_step() {
+        let plan = "steps: [{at: 1s, for: 100ms, do: {fault: power-failure, target: n2}}, \
+                    {at: 1900ms, for: 1s, do: {fault: partition, groups: [[n1], [n2]]}}]";
+        let Some(run) = Run::of("none", 7, plan, |_| {}) else { return };
+        assert_eq!((run.code, run.effects("power-failure")), (2, vec![false]), "{}", run.report);
     }
 }

@@ -127,33 +127,6 @@ fn a_log_line_and_each_class_of_call_are_seen_and_a_trigger_that_never_fires_is_
 }
 
 #[test]
-fn the_bundled_cluster_is_crashed_at_a_call_and_partitioned_at_the_leader_change() {
-    if !is_possible() {
-        return;
-    }
-    let steps = json!([
-        {"at": "1s", "for": "4s", "do": {"fault": "kill", "target": "leader", "when": {"call": "sync", "nth": 2}}},
-        {"at": "1s", "for": "500ms", "do": {"fault": "partition", "shape": "isolate-leader", "when": "leader-change"}},
-    ]);
-    let load = json!({"rate": 30, "time-limit": "8s", "op-timeout": "3s"});
-    let run = run_test(&json!({"cluster": {"nodes": 3}, "load": load, "nemesis": {"steps": steps}}));
-    // A slow election may use up the kill, and leave the partition no load to act on.
-    let tolerated =
-        [crate::common::STARVED, &["fault-without-effect", "no-success-during-faults"][..]].concat();
-    assert_eq!(crate::common::passed_except(&run.results, run.code, &tolerated), Ok(()), "{}", run.report);
-    assert_eq!(fired(&run).len(), 2, "{}", run.report);
-    for firing in fired(&run) {
-        let receipt = &run.results["faults"][firing["step"].as_u64().unwrap() as usize];
-        assert!(receipt["start_ns"].as_u64() >= firing["at_ns"].as_u64(), "{receipt} {firing}");
-        assert!(
-            receipt["on"].as_str().unwrap().contains(firing["node"].as_str().unwrap()),
-            "{receipt} {firing}"
-        );
-    }
-    assert!(fired(&run).iter().any(|firing| firing["when"] == "leader-change"));
-}
-
-#[test]
 fn a_node_that_refuses_to_start_for_a_while_or_for_a_pid_file_is_not_accused() {
     if !can("python3") {
         return;
@@ -243,20 +216,6 @@ fn a_signal_does_not_make_a_trapped_call_fail() {
 }
 
 #[test]
-fn syncfs_makes_writes_survive_a_power_failure() {
-    if !is_possible() || !super::common::can("FUSE", hosts::machine::fuse()) {
-        return;
-    }
-    for (how, code) in [("syncfs", 0), ("not-at-all", 1)] {
-        // On a busy machine one of them may meet no write, and so have no effect.
-        let steps =
-            ["1s", "3s"].map(|at| json!({"at": at, "for": "200ms", "do": {"fault": "power-failure"}}));
-        let run = file_store(how, json!(steps));
-        assert_eq!(run.code, code, "{how}: {}", run.report);
-    }
-}
-
-#[test]
 fn a_rename_is_lost_unless_it_is_synced_and_the_finding_names_the_model() {
     if !is_possible() || !super::common::can("FUSE", hosts::machine::fuse()) {
         return;
@@ -288,16 +247,6 @@ fn a_rename_is_lost_unless_it_is_synced_and_the_finding_names_the_model() {
     let has_effect = kept.results["faults"][0]["effect"]["seen"] == true;
     assert_eq!(kept.code, if has_effect { 0 } else { 2 }, "{}", kept.report);
     assert_eq!(kept.results["checkers"]["linearizable"]["valid"], true, "{}", kept.report);
-}
-
-#[test]
-fn a_reset_of_clients_takes_effect_without_a_readiness_probe() {
-    if !can("python3") {
-        return;
-    }
-    let cut = json!({"fault": "partition", "shape": "clients", "target": "n1", "reset": true});
-    let run = file_store("fsync", json!([{"at": "1s", "for": "1s", "do": cut}]));
-    assert_eq!(run.code, 0, "{}", run.report);
 }
 
 #[test]
@@ -345,5 +294,61 @@ mod nightly {
         assert_eq!(outcome, Ok(()), "{}", ended.report);
         let passed = ended.results["checkers"]["set-full"]["valid"] == true;
         assert!(passed && ended.results["triggers"]["fired"][0].is_object(), "{}", ended.report);
+    }
+
+    #[test]
+    fn syncfs_makes_writes_survive_a_power_failure() {
+        if !is_possible() || !crate::common::can("FUSE", hosts::machine::fuse()) {
+            return;
+        }
+        for (how, code) in [("syncfs", 0), ("not-at-all", 1)] {
+            // On a busy machine one of them may meet no write, and so have no effect.
+            let steps =
+                ["1s", "3s"].map(|at| json!({"at": at, "for": "200ms", "do": {"fault": "power-failure"}}));
+            let run = file_store(how, json!(steps));
+            assert_eq!(run.code, code, "{how}: {}", run.report);
+        }
+    }
+
+    #[test]
+    fn the_bundled_cluster_is_crashed_at_a_call_and_partitioned_at_the_leader_change() {
+        if !is_possible() {
+            return;
+        }
+        let steps = json!([
+            {"at": "1s", "for": "4s", "do": {"fault": "kill", "target": "leader", "when": {"call": "sync", "nth": 2}}},
+            {"at": "1s", "for": "500ms", "do": {"fault": "partition", "shape": "isolate-leader", "when": "leader-change"}},
+        ]);
+        let load = json!({"rate": 30, "time-limit": "8s", "op-timeout": "3s"});
+        let run = run_test(&json!({"cluster": {"nodes": 3}, "load": load, "nemesis": {"steps": steps}}));
+        // A slow election may use up the kill, and leave the partition no load to act on.
+        let tolerated =
+            [crate::common::STARVED, &["fault-without-effect", "no-success-during-faults"][..]].concat();
+        assert_eq!(
+            crate::common::passed_except(&run.results, run.code, &tolerated),
+            Ok(()),
+            "{}",
+            run.report
+        );
+        assert_eq!(fired(&run).len(), 2, "{}", run.report);
+        for firing in fired(&run) {
+            let receipt = &run.results["faults"][firing["step"].as_u64().unwrap() as usize];
+            assert!(receipt["start_ns"].as_u64() >= firing["at_ns"].as_u64(), "{receipt} {firing}");
+            assert!(
+                receipt["on"].as_str().unwrap().contains(firing["node"].as_str().unwrap()),
+                "{receipt} {firing}"
+            );
+        }
+        assert!(fired(&run).iter().any(|firing| firing["when"] == "leader-change"));
+    }
+
+    #[test]
+    fn a_reset_of_clients_takes_effect_without_a_readiness_probe() {
+        if !can("python3") {
+            return;
+        }
+        let cut = json!({"fault": "partition", "shape": "clients", "target": "n1", "reset": true});
+        let run = file_store("fsync", json!([{"at": "1s", "for": "1s", "do": cut}]));
+        assert_eq!(run.code, 0, "{}", run.report);
     }
 }
