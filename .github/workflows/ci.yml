@@ -35,6 +35,7 @@ jobs:
           - applications
           - operations
           - images
+          - findings
           - protocols
           - servers
           - detection
