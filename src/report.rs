@@ -10,6 +10,7 @@
 //! ```
 //! Drawing comes after the verdict is saved and cannot change it.
 
+mod abbreviation;
 pub(crate) mod brief;
 pub(crate) mod chart;
 pub(crate) mod columns;

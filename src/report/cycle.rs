@@ -100,8 +100,17 @@ pub(super) fn draw(anomaly: &Anomaly, asked_at: AskedAt<'_>) -> Option<Markup> {
     })
 }
 
+/// A value as micro-operations spell it. An abbreviated number is a text, but has no quotes there.
+fn spelled(value: &Value) -> String {
+    match value {
+        Value::Text(text) if text.starts_with('…') => text.to_string(),
+        _ => value.to_string(),
+    }
+}
+
 /// Where a transaction wrote a value.
 fn write(node: &Node, key: &Value, value: &Value) -> Option<usize> {
+    let (key, value) = (spelled(key), spelled(value));
     let texts = [format!("append {key} {value}"), format!("w {key} {value}")];
     node.mops.iter().position(|mop| texts.contains(mop))
 }
@@ -237,7 +246,7 @@ fn because(nodes: &[Node], edge: &Edge) -> String {
 
 fn label(edge: &Edge) -> String {
     match &edge.key {
-        Some(key) => format!("{} key {}", edge.kind, clip(&key.to_string())),
+        Some(key) => format!("{} key {}", edge.kind, clip(&spelled(key))),
         None => edge.kind.clone(),
     }
 }
@@ -267,7 +276,7 @@ fn table(nodes: &[Node], versions: &[Version], differ_at: Option<usize>) -> Mark
                     td { (name(version.node)) } td.n { (version.length) }
                     @for i in 0..columns {
                         td class=[(differ_at == Some(from + i)).then_some("differs")] {
-                            @if let Some(element) = version.elements.get(i) { (clip(&element.to_string())) }
+                            @if let Some(element) = version.elements.get(i) { (clip(&spelled(element))) }
                         }
                     }
                 }

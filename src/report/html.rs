@@ -323,6 +323,8 @@ pub(crate) fn counterexample_with(anomaly: &Anomaly, opens_timeline: bool) -> Ma
 }
 
 fn explained(anomaly: &Anomaly, evidence: &Evidence<'_>, opens_timeline: bool) -> Markup {
+    let (anomaly, legend) = super::abbreviation::abbreviated(anomaly);
+    let anomaly = &*anomaly;
     let finding = Finding::of(anomaly);
     let asked_at =
         |id: usize| match finding.iter().flat_map(|finding| &finding.operations).find(|row| row.id == id) {
@@ -331,6 +333,7 @@ fn explained(anomaly: &Anomaly, evidence: &Evidence<'_>, opens_timeline: bool) -
         };
     let has_window = anomaly.details.get("window").is_some();
     html! {
+        @if let Some(legend) = legend { p.quiet { (legend) } }
         @if let Some(finding) = &finding { (counterexample::operations_html(finding)) }
         @match words::because(anomaly) {
             Some((meaning, steps)) => { p { (meaning) } ul.because { @for step in steps { li { (step) } } } }

@@ -8,6 +8,7 @@
 //! ```
 
 use super::{
+    abbreviation::abbreviated,
     columns::{WIDTH, paragraph},
     counterexample, messages, statements,
 };
@@ -24,9 +25,11 @@ const LAST_LINES: usize = 12;
 
 /// All of it.
 pub(super) fn anomaly(anomaly: &Anomaly) -> String {
+    let (anomaly, legend) = abbreviated(anomaly);
+    let anomaly = &*anomaly;
     let finding = Finding::of(anomaly);
     let mut out = paragraph(&title(anomaly), "", "");
-    out += &explanation(anomaly, finding.as_ref());
+    out += &explanation(anomaly, finding.as_ref(), legend);
     if let Some(picture) = picture(anomaly) {
         out.push('\n');
         out.extend(picture.lines().map(|line| format!("  {line}\n")));
@@ -45,7 +48,9 @@ pub(super) fn anomaly(anomaly: &Anomaly) -> String {
 
 /// Its message, its operations and its picture. Of a log excerpt, only the end.
 pub(super) fn brief(anomaly: &Anomaly) -> String {
-    let mut out = explanation(anomaly, Finding::of(anomaly).as_ref());
+    let (anomaly, legend) = abbreviated(anomaly);
+    let anomaly = &*anomaly;
+    let mut out = explanation(anomaly, Finding::of(anomaly).as_ref(), legend);
     let lines: Vec<&str> = picture(anomaly).into_iter().flat_map(str::lines).collect();
     if anomaly.operations.is_empty() {
         // The log of an exit is an excerpt already, which may begin with a panic.
@@ -60,8 +65,8 @@ pub(super) fn brief(anomaly: &Anomaly) -> String {
 }
 
 /// Its message and its operations.
-fn explanation(anomaly: &Anomaly, finding: Option<&Finding>) -> String {
-    let mut out = String::new();
+fn explanation(anomaly: &Anomaly, finding: Option<&Finding>, legend: Option<String>) -> String {
+    let mut out = legend.map(|legend| paragraph(&legend, "  ", "  ")).unwrap_or_default();
     match &because(anomaly) {
         Some((meaning, steps)) => {
             out += &paragraph(meaning, "  ", "  ");
