@@ -134,7 +134,8 @@ impl Args {
     }
 }
 
-pub(super) fn main(args: Args) -> Result<u8, Failure> {
+pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
+    args.common.use_default_file(&args.system);
     let (name, seed, subjects) = args.subjects().or_arguments()?;
     if args.output.dry_run {
         subjects.iter().try_for_each(|subject| describe(subject, seed, &args))?;
@@ -148,9 +149,7 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
     fs::remove_dir(store.file("nodes"))?;
     // The verdict stands, whatever becomes of the files.
     let publish = |curves: Vec<Curve>| {
-        let mut summary = Summary::new(&name, seed, curves, subjects.len());
-        let unused = subjects.iter().find_map(|subject| subject.test.context.unused_file.as_ref());
-        summary.warnings.extend(unused.map(|warning| format!("Warning: {warning}.")));
+        let summary = Summary::new(&name, seed, curves, subjects.len());
         if let Err(error) = write(&summary, &store, root) {
             notice(format!("{error:#}"));
         }

@@ -119,9 +119,9 @@ fn directory_of(input: &Path) -> Option<PathBuf> {
     fs::canonicalize(input).ok()?.ancestors().find(|path| path.is_dir()).map(Path::to_owned)
 }
 
-pub(super) fn main(args: Args) -> Result<u8, Failure> {
+pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
     let margins = Margins::new(&args.margin).map_err(anyhow::Error::msg).or_arguments()?;
-    let root = args.output.store.get();
+    let root = &args.output.store.get().to_owned();
     if let Some((base, new)) = args.common.test.as_ref().zip(args.candidate.as_ref()) {
         let output = args.output.store.store.as_ref().and_then(|root| fs::canonicalize(root).ok());
         if output.is_some() && [directory_of(base.as_ref()), directory_of(new)].contains(&output) {
@@ -132,6 +132,9 @@ pub(super) fn main(args: Args) -> Result<u8, Failure> {
         let store =
             args.output.store.store.as_ref().map(|root| create_store(root, &comparison.name)).transpose()?;
         return publish(&comparison, store.as_ref(), &args.output);
+    }
+    if !args.base.iter().chain(&args.new).any(Change::names_system) {
+        args.common.use_default_file(&args.system);
     }
     let variants = args.variants().or_arguments()?;
     if args.output.dry_run {

@@ -102,6 +102,7 @@ pub(super) struct Args {
 }
 
 pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
+    args.common.use_default_file(&args.system);
     let pods = args.campaign.pods.take(&mut args.system.hosts.kubernetes).or_arguments()?;
     let (common, budget, shard) = (&args.common, args.budget.get(), args.campaign.shard);
     let (root, json) = (args.output.store.get(), args.output.format.json);

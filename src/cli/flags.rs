@@ -4,6 +4,7 @@
 //! `test` has the flags that describe a test, and `apply` applies them. Those here say how tests are run.
 
 mod apply;
+mod default_file;
 mod matrix;
 mod test;
 mod variant;
@@ -11,6 +12,7 @@ mod variant;
 use super::{heading, pods::PodFlags};
 use crate::scenario::limits;
 pub(super) use apply::read_as_run;
+pub(super) use default_file::default_file;
 pub(super) use matrix::Cell;
 use nemesis::Span;
 use std::{

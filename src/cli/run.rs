@@ -148,6 +148,7 @@ impl Runs<'_> {
 }
 
 pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
+    args.flags.common.use_default_file(&args.flags.system);
     if args.repeat > 1 || args.seeds.get().is_some() {
         args.flags.purpose = Purpose::Series;
     }

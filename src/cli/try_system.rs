@@ -13,7 +13,7 @@ mod render;
 
 use super::{
     Failure, OrArguments,
-    flags::{ClusterFlags, CommonFlags, HostFlags, Purpose, StoreFlag, SystemFlags, TestFlags},
+    flags::{ClusterFlags, CommonFlags, HostFlags, Purpose, StoreFlag, SystemFlags, TestFlags, default_file},
     gain_privileges, runtime,
 };
 use crate::{
@@ -34,8 +34,8 @@ use workloads::WorkloadSpec;
     mut_arg("store", |arg| arg.help("The directory in which the nodes' logs are stored [default: store]")),
 )]
 pub(super) struct Args {
-    /// A file that declares a system, or the name of a built-in one
-    #[arg(value_name = "FILE|NAME", required_unless_present = "system")]
+    /// A file that declares a system, or the name of a built-in one [default: tribunal.yaml]
+    #[arg(value_name = "FILE|NAME")]
     named: Option<String>,
     /// The same, as the other commands take it
     #[arg(long, value_name = "FILE|NAME", conflicts_with = "named", hide = true)]
@@ -50,11 +50,15 @@ pub(super) struct Args {
 
 impl Args {
     fn system(&self) -> &str {
-        self.named.as_ref().or(self.system.as_ref()).expect("the parser requires one of them")
+        self.named.as_ref().or(self.system.as_ref()).expect("`main` has set one of them")
     }
 }
 
-pub(super) fn main(args: Args) -> Result<u8, Failure> {
+pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
+    if args.named.is_none() && args.system.is_none() {
+        let why = "there is no tribunal.yaml here: name a test file or a built-in system, or write one with `tribunal init`";
+        args.named = Some(default_file().ok_or(anyhow::anyhow!(why)).or_arguments()?);
+    }
     let (scenario, of_run) = resolve(&args).or_arguments()?;
     if scenario.system.get::<Declared>().is_none() {
         return Err(Failure::Arguments(anyhow::anyhow!(

@@ -108,7 +108,6 @@ impl RunPlan {
         scenario.try_workload().map_err(anyhow::Error::msg)?;
         let (faults, removed) = faults::resolve(scenario).map_err(anyhow::Error::msg)?;
         let mut caveats = Vec::from_iter(removed.into_iter().map(Warning::less_coverage));
-        caveats.extend(scenario.context.unused_file.clone().map(Warning::information));
         if scenario.system.has_own_claim() && claims::unchecked(scenario).is_none() {
             caveats.extend(claims::unverified(scenario).map(Warning::less_coverage));
         }

@@ -83,8 +83,6 @@ pub(crate) struct Context {
     pub(crate) default_time_limit: Option<nemesis::Span>,
     /// Whether a built-in plan keeps its times too, so that two runs can be compared.
     pub(crate) keeps_times: bool,
-    /// A warning that the user's own test file lies unused beside this built-in test.
-    pub(crate) unused_file: Option<String>,
     /// Whether its seed drew it, so that another seed gives another test.
     pub(crate) drawn: bool,
     /// Its `nemesis`, if that was drawn at random. A plan that replaces it is not.

@@ -139,23 +139,8 @@ impl TestFlags {
         if self.purpose != Purpose::Search {
             note_unused_file_system(&test);
         }
-        if common.test.is_none() && self.system.system.is_none() && test.scenario.system.is_bundled() {
-            test.scenario.context.unused_file = unused_file();
-        }
         Ok(test)
     }
-}
-
-/// A warning if the working directory has the file that `init` writes. No command reads it unless it is named.
-fn unused_file() -> Option<String> {
-    let file = ["tribunal.yaml", "tribunal.yml"].into_iter().find(|file| Path::new(file).is_file())?;
-    let command = std::env::args_os().nth(1).unwrap_or_default();
-    let command = ["explore", "bench", "compare"].into_iter().find(|it| command == *it).unwrap_or("run");
-    Some(format!(
-        "{file} was not used, so this tests the bundled cluster and not your system; name the file, as in `{} {command} \
-         {file}`",
-        crate::cli::program()
-    ))
 }
 
 /// The bundled nodes are this program, and unoptimised they cannot serve the usual rate on a small machine.
@@ -192,16 +177,23 @@ fn simulate_instead(test: &mut TestFile) -> Result<(), Diagnostic> {
     Ok(())
 }
 
+impl BundledFlags {
+    /// The first flag that was given.
+    pub(super) fn given(&self) -> Option<&'static str> {
+        let all = [
+            self.protocol.map(|_| "protocol"),
+            self.fsync.map(|_| "fsync"),
+            self.bug.as_ref().map(|_| "bug"),
+            self.learners.map(|_| "learners"),
+            self.eventual.given(),
+        ];
+        all.into_iter().flatten().next()
+    }
+}
+
 fn apply_bundled(args: &BundledFlags, test: &mut TestFile) -> Result<(), Diagnostic> {
-    let given = [
-        args.protocol.map(|_| "protocol"),
-        args.fsync.map(|_| "fsync"),
-        args.bug.as_ref().map(|_| "bug"),
-        args.learners.map(|_| "learners"),
-        args.eventual.given(),
-    ];
     let system = &test.scenario.system;
-    if let (false, Some(flag)) = (system.is_bundled(), given.into_iter().flatten().next()) {
+    if let (false, Some(flag)) = (system.is_bundled(), args.given()) {
         return Err(Diagnostic::plain(format!(
             "`--{flag}` is for the bundled cluster, and this is {}",
             system.name

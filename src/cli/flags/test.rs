@@ -59,7 +59,7 @@ pub(in crate::cli) enum Purpose {
 /// The flags of `run`, `sim`, `explore` and `bench`.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(in crate::cli) struct CommonFlags {
-    /// A test file, a built-in test or a workload (see `tribunal list`)
+    /// A test file, a built-in test or a workload (see `tribunal list`) [default: tribunal.yaml, or else the bundled cluster]
     #[arg(value_name = "FILE|NAME")]
     pub(in crate::cli) test: Option<String>,
     #[command(flatten)]

@@ -35,6 +35,11 @@ impl Change {
         format!("{}={}", self.name, self.value)
     }
 
+    /// Whether it stands for `--system`, or for a `--bin` that is a Maelstrom node.
+    pub(in crate::cli) fn names_system(&self) -> bool {
+        self.name == "system" || self.name == "bin" && !Path::new(&self.value).is_dir()
+    }
+
     /// A variant as reports name it, without passwords.
     pub(in crate::cli) fn label(all: &[Change]) -> String {
         let words = Vec::from_iter(all.iter().map(|change| redacted(change.text())));

@@ -90,7 +90,6 @@ impl Summary {
         timing: Timing,
     ) -> Summary {
         let (evidence, mut log, outages) = (Evidence::of(ledger), Log::of(ledger), outages::all(ledger));
-        log.warnings.extend(subject.test().context.unused_file.clone());
         let (valid, gaps) = verdict(&evidence);
         let reasons = Vec::from_iter(
             gaps.iter().filter(|_| valid == Validity::Unknown).map(|gap| gap.in_words(ledger)),
