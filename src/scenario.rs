@@ -19,6 +19,7 @@ pub(crate) mod compose;
 pub(crate) mod existing;
 pub(crate) mod faults;
 mod file;
+pub(crate) mod keyspace;
 pub(crate) mod kubernetes;
 mod late_effects;
 pub(crate) mod legacy;

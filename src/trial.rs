@@ -255,9 +255,6 @@ pub(crate) async fn execute_with(
     loop {
         match attempt(scenario, options, of_run, standby).await {
             Err(error) if error.is::<standby::NeedsNewCluster>() => {}
-            Err(error) if error.is::<crate::runner::run::keys::NeedsSmallKeys>() => {
-                errln!("warning: {error}")
-            }
             ended => return ended,
         }
     }

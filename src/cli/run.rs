@@ -185,7 +185,8 @@ pub(super) fn main(mut args: Args) -> Result<u8, Failure> {
         && args.campaign.jobs.get() > 1
         && let Some(why) = tests
             .iter()
-            .filter(|test| test.cluster.compose.is_some() && test.cluster.base_port.is_none())
+            .filter(|test| test.cluster.compose.is_some() || test.may_share_small_keys())
+            .filter(|test| test.cluster.base_port.is_none())
             .find_map(|test| test.shares_nodes())
     {
         return Err(Refused(format!("`--jobs` must be 1: {why}")).into());

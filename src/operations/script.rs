@@ -17,10 +17,11 @@ const ATTEMPTS: usize = 6;
 impl Declared {
     /// The next operation after the [script](Declared::script) and whatever followed it, which are given with
     /// their results. It has a `result-of` and was not yet sent, or may give the result that one needs.
-    pub(crate) fn follow_up(&self, key: i64, sent: &[(&Op, Option<&Json>)]) -> Option<Op> {
+    pub(crate) fn follow_up(&self, key: i64, values_above: i64, sent: &[(&Op, Option<&Json>)]) -> Option<Op> {
         let spec = WorkloadSpec { keys: 1, ops_per_key: u32::MAX, ..WorkloadSpec::default() };
         // Its unique values are above those of every earlier draw.
-        let mut calls = Calls::new(self.clone(), &spec).after_unique(100_000 * sent.len() as i64);
+        let mut calls =
+            Calls::new(self.clone(), &spec).after_unique(values_above + 100_000 * sent.len() as i64);
         let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(sent.len() as u64);
         let asker = Asker { process: 0, node: "", due_ns: 0 };
         for (op, result) in sent.iter().filter_map(|(op, result)| Some((*op, (*result)?))) {

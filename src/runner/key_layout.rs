@@ -13,7 +13,7 @@ pub(crate) struct KeyLayout {
     pub(crate) checked: Vec<i64>,
     /// The keys after those count from here, which is above all of them.
     pub(crate) rest: i64,
-    /// Unique values begin above this. It is 0 unless the system takes them for ids.
+    /// Unique values begin above this. It is 0 unless the keys are random.
     #[serde(default)]
     pub(crate) values_above: i64,
 }

@@ -99,7 +99,7 @@ impl TestFile {
         let mut document = Document::parse(name, &text)?;
         if document.is_blank() {
             return Err(Diagnostic::plain(format!(
-                "the test file {name} is empty; `tribunal run` without a file runs the default test"
+                "the test file {name} is empty; `tribunal init` writes one"
             )));
         }
         let path = Some(Path::new(name)).filter(|path| path.is_file());
@@ -146,7 +146,9 @@ impl TestFile {
         }
         if let (Some(system), Some(Value::Mapping(section))) =
             (registry.default_system(), document.root.get_mut("system"))
-            && (["settings", "claims", "failover"].iter().any(|key| section.contains_key(key))
+            && (["settings", "claims", "failover", "allow-side-effects"]
+                .iter()
+                .any(|key| section.contains_key(key))
                 || section.keys().eq(["file-system"]))
         {
             section.entry("name".into()).or_insert(system.name().into());

@@ -42,12 +42,6 @@ impl LogsSection {
         *self == LogsSection::default()
     }
 
-    /// Whether a log has a line that would be a finding.
-    pub(crate) fn finds_any(&self, log: &[u8]) -> bool {
-        let (Ok(patterns), Ok(ignored)) = (set(&self.patterns), set(&self.ignore)) else { return false };
-        log.split(|byte| *byte == b'\n').any(|line| patterns.is_match(line) && !ignored.is_match(line))
-    }
-
     /// What is wrong with it, if anything.
     pub(crate) fn mistake(&self) -> Option<String> {
         let wrong = |pattern: &String| {

@@ -313,17 +313,10 @@ pub struct Profile {
     pub(crate) has_key_prefix: bool,
     /// Whether a file declares it, and tells no node of another.
     pub(crate) names_no_peers: bool,
-    /// Whether its nodes have no data directory and its `init` names no key, as with a web service that only migrates
-    /// the user's database.
-    pub(crate) may_front_users_data: bool,
-    /// Whether the text of its `init` names the first keys.
-    pub(crate) prepares_small_keys: bool,
-    /// Whether its requests use a value as the id of a record.
-    pub(crate) uses_values_as_ids: bool,
+    /// Whether its clients are those for a built-in protocol, such as SQL.
+    pub(crate) has_built_in_client: bool,
     /// Whether the test may change records that were there before it.
     pub(crate) allows_side_effects: bool,
-    /// The operations whose requests change nothing, to judge by their methods.
-    pub(crate) safe_operations: Vec<String>,
 }
 
 /// Whether a run may find data from an earlier one.
@@ -367,11 +360,8 @@ impl Profile {
             is_library: false,
             has_key_prefix: false,
             names_no_peers: false,
-            may_front_users_data: false,
-            prepares_small_keys: false,
-            uses_values_as_ids: false,
+            has_built_in_client: false,
             allows_side_effects: false,
-            safe_operations: Vec::new(),
         }
     }
 }

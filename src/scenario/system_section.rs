@@ -28,6 +28,8 @@ pub(crate) struct SystemSection {
     /// The settings that the user has changed, of a system that has no keys of its own.
     changed: Config,
     failover: Option<Span>,
+    /// The consent of a test whose system has no keys of its own.
+    pub(super) allows_side_effects: bool,
     pub(crate) file_system: FileSystem,
 }
 
@@ -35,7 +37,15 @@ impl SystemSection {
     pub(crate) fn of(definition: Arc<dyn Definition>) -> Self {
         let name = definition.name().to_owned();
         let (changed, file_system) = Default::default();
-        SystemSection { name, claims: None, definition, changed, failover: None, file_system }
+        SystemSection {
+            name,
+            claims: None,
+            definition,
+            changed,
+            failover: None,
+            allows_side_effects: false,
+            file_system,
+        }
     }
 
     /// A system that is known by name only. It supports nothing.
@@ -222,6 +232,8 @@ pub(crate) struct Registered {
     own_claim: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     failover: Option<Span>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    allow_side_effects: bool,
 }
 
 impl Registered {
@@ -232,13 +244,18 @@ impl Registered {
             claims: section.claims.clone(),
             own_claim: section.definition.claims(),
             failover: section.failover,
+            allow_side_effects: section.allows_side_effects,
         }
     }
 
     /// Applies the section to a system.
     pub(super) fn configure(self, system: Arc<dyn Definition>) -> Result<SystemSection, String> {
-        let mut section =
-            SystemSection { claims: self.claims, failover: self.failover, ..SystemSection::of(system) };
+        let mut section = SystemSection {
+            claims: self.claims,
+            failover: self.failover,
+            allows_side_effects: self.allow_side_effects,
+            ..SystemSection::of(system)
+        };
         section.set(&self.settings)?;
         Ok(section)
     }

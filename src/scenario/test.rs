@@ -73,10 +73,6 @@ pub(crate) struct Context {
     pub(crate) has_unasked_partitions: bool,
     /// Whether the number of its nodes was chosen.
     pub(crate) names_nodes: bool,
-    /// Whether a run has found that its system takes only small keys. Later runs need not find that out again.
-    pub(crate) has_small_keys: Arc<std::sync::atomic::AtomicBool>,
-    /// The same for the values that it takes for ids.
-    pub(crate) has_small_values: Arc<std::sync::atomic::AtomicBool>,
     /// What its runs have found out about the expiry of data.
     pub(crate) retention: Arc<parking_lot::Mutex<super::retention::Retention>>,
     /// Its time limit, if the user has not given one. A built-in plan may then extend the load.

@@ -77,6 +77,10 @@ impl Test {
             Some("`base-port` gives all runs the same ports")
         } else if !self.cluster.hosts.is_empty() || !self.system.addresses().is_empty() {
             Some("all runs use the same servers")
+        } else if self.may_share_small_keys() {
+            Some(
+                "with `allow-side-effects` all runs use the same keys; if each has data of its own, add `shares-nothing: true` to `system`",
+            )
         } else if super::compose::review(self).is_ok_and(|review| review.is_exclusive) {
             Some(
                 "all runs use the same host ports, names, addresses or storage of the Compose project; see --dry-run",

@@ -27,7 +27,6 @@ mod faults;
 mod grpc;
 mod html;
 mod http;
-mod ids;
 mod init;
 mod life_cycle;
 mod log_probe;

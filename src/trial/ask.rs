@@ -13,7 +13,7 @@ use crate::{
         progress::Progress,
         run::{
             self, NoProgress, Trial,
-            keys::{Allocator, NeedsSmallKeys, Sent},
+            keys::{Allocator, Sent},
             warm_up::warm_up,
         },
         worker::Shared,
@@ -62,8 +62,10 @@ pub(crate) struct Tried {
     pub init: Vec<String>,
     pub session: Vec<String>,
     pub asked: Vec<Asked>,
-    /// The last requests and responses of the warm-up, if it has refused the test before anything else was sent.
+    /// The first requests of the warm-up, if it has refused the test before anything else was sent.
     pub warm_up: Vec<String>,
+    /// Whether any of them had a response.
+    pub has_response: bool,
     /// Which port the clients use, in words.
     pub port: Option<String>,
     /// Those of the `settled` probes, and whether they held in the end.
@@ -83,16 +85,6 @@ pub(crate) struct Tried {
 /// # Errors
 /// If a node does not serve in time, or no client can be connected.
 pub(crate) async fn ask_once(scenario: &Test, options: &Options) -> Result<Tried> {
-    match attempt(scenario, options).await {
-        Err(error) if error.is::<NeedsSmallKeys>() => {
-            errln!("warning: {error}");
-            attempt(scenario, options).await
-        }
-        tried => tried,
-    }
-}
-
-async fn attempt(scenario: &Test, options: &Options) -> Result<Tried> {
     let plan = RunPlan::new(scenario, 0)?;
     let system = scenario.system.get::<Declared>().context("the system is not declared in a file")?;
     let trace = Trace::default();
@@ -176,17 +168,19 @@ async fn send_operations(
     trace: &Trace,
     tried: &mut Tried,
 ) -> Result<()> {
-    const SHOWN: usize = 8;
+    const SHOWN: usize = 4;
     let test = &trial.plan.scenario;
     let keys = async {
         let allocator = Allocator::begin(trial, &shared, script::KEYS + 1).await?;
-        run::preload::preload(trial, &shared, allocator.reads_for_preload()).await?;
+        run::preload::preload(trial, &shared, &allocator).await?;
         allocator.finish().await
     };
-    let keys = keys.await;
-    let keys = keys.inspect_err(|_| {
-        let mut seen = std::collections::BTreeSet::new();
-        tried.warm_up = trace.lock().iter().filter(|line| seen.insert(*line)).take(SHOWN).cloned().collect();
+    let keys = keys.await.inspect_err(|_| {
+        // The responses may hold the user's data. The refusal quotes one that does not.
+        let (trace, mut seen) = (trace.lock(), std::collections::BTreeSet::new());
+        let requests = trace.iter().filter(|line| line.starts_with("request") && seen.insert(*line));
+        tried.warm_up = requests.take(SHOWN).cloned().collect();
+        tried.has_response = trace.iter().any(|line| line.starts_with("response"));
     })?;
     let mut script = script::script(test, &keys, adapter.samples(test, script::MISSING));
     tried.asked = script.rest.recorded.iter().filter(|sent| sent.process.is_some()).map(Asked::of).collect();
@@ -241,8 +235,7 @@ async fn ask(
     let members = trial.defendant.members();
     let taken = || std::mem::take(&mut *trace.lock());
     let (mut kept, mut steps) = (BTreeMap::new(), script.steps.clone().into_iter());
-    while let Some(Step { workload, op, is_used }) =
-        steps.next().or_else(|| follow_up(scenario, script.key, all))
+    while let Some(Step { workload, op, is_used }) = steps.next().or_else(|| follow_up(scenario, script, all))
     {
         // A follower may refuse what its leader serves.
         let mut nodes: Vec<Node> =
@@ -335,12 +328,16 @@ async fn settle(
 }
 
 /// A declared operation that takes the result of an earlier one, or gives such a result.
-fn follow_up(scenario: &Test, key: i64, asked: &[Asked]) -> Option<Step> {
+fn follow_up(scenario: &Test, script: &Script, asked: &[Asked]) -> Option<Step> {
     let sent = asked.iter().map(|asked| match &asked.outcome {
         Outcome::Ok(checkers::Ret::Custom(result), _) => (&asked.op, Some(result)),
         _ => (&asked.op, None),
     });
-    let op = scenario.own_operations()?.follow_up(key, &sent.collect::<Vec<_>>())?;
+    let op = scenario.own_operations()?.follow_up(
+        script.key,
+        script.rest.layout.values_above,
+        &sent.collect::<Vec<_>>(),
+    )?;
     Some(Step { workload: scenario.workload().name(), op, is_used: true })
 }
 

@@ -9,7 +9,7 @@ use crate::{
     analysis::{guards::Guard, judge::Results, verdict},
     exit::Refused,
     runner::{options::RunOptions, run::Earlier},
-    scenario::{Environment, Test, plan::RunPlan, untrapped},
+    scenario::{Environment, Test, keyspace::Keyspace, plan::RunPlan, untrapped},
 };
 use anyhow::Result;
 use checkers::Validity;
@@ -126,6 +126,7 @@ impl Standby {
             && can_stay
             && !self.unshared.lock().contains(&test.workload.name)
             && test.workload().is_relocatable()
+            && test.keyspace() != Keyspace::Small
             && !test.samples_replicas()
             && test.check_command().is_none()
             && plan.faults.needs().iter().all(|need| capabilities(test).contains(need))

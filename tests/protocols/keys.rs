@@ -1,4 +1,4 @@
-//! No command changes a user's records, and tests that need small keys still get them.
+//! No command changes a user's records, and a test that needs small keys is told which line to add.
 
 use crate::protocols::drafts::{Draft, PRIVATE, REGISTER, SET, SHARED};
 use std::{fs, net::TcpListener, process::Command};
@@ -13,6 +13,9 @@ system:
 
 const BY_ID: &str = "system.add: {put: '/items/{{ value }}', json: {list: '{{ key }}'}}";
 const MIGRATES: &str = "system.init: [sh, -c, 'echo migrated']";
+const BY_OTHER_NAME: &str = "system.add: {post: '/lists/{{ key }}', json: {member: '{{ value }}'}}";
+const CONSENT: &str = "system.allow-side-effects: true";
+const ADVICE: &str = "add `allow-side-effects: true` to `system`";
 const UNNAMED: [&str; 2] = ["workload.name: null", "workload.mix: null"];
 
 #[track_caller]
@@ -24,22 +27,27 @@ fn assert_unharmed(draft: &Draft, command: &str) {
     );
 }
 
-#[test]
-fn a_client_program_spares_the_records_of_a_running_server_despite_a_migration() {
-    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-    let at = format!("system.at: ['{address}']");
-    let unset = ["system.read: null", "system.write: null", "system.start: null", "system.env: null"];
-    let set = [&at, MIGRATES, "system.operations: [read, write]", "system.client: [python3, client.py]"];
-    let draft = Draft::new(REGISTER, SHARED, "", &[unset, set].concat());
+/// The draft of a client program, with this `operations` line and further changes.
+fn with_client(base: &str, operations: &str, changes: &[&str]) -> Draft {
+    let client = [
+        "system.read: null",
+        "system.write: null",
+        "system.add: null",
+        "system.client: [python3, client.py]",
+    ];
+    let draft = Draft::new(base, SHARED, "users", &[&client[..], &[operations], changes].concat());
     fs::write(draft.0.path().join("client.py"), include_str!("lists_client.py")).unwrap();
-    let mut server = Command::new("python3");
-    let mut server =
-        server.args(["lists.py", &address, SHARED, "nulls"]).current_dir(&draft.0).spawn().unwrap();
-    let (code, output) = draft.execute("try t.yaml");
-    server.kill().unwrap();
-    server.wait().unwrap();
-    assert_eq!(code, 0, "{output}");
-    assert_unharmed(&draft, "try");
+    draft
+}
+
+/// Neither the terminal nor the store has what the user's keys hold.
+#[track_caller]
+fn assert_unquoted(draft: &Draft, command: &str, expected: i32, text: &str) {
+    let (code, output) = draft.execute(command);
+    assert!(code == expected && output.contains(text), "{command}: exit code {code}\n{output}");
+    let stored =
+        Command::new("grep").args(["-r", "card-of-ada", "store"]).current_dir(&draft.0).output().unwrap();
+    assert!(!output.contains("card-of-ada") && stored.stdout.is_empty(), "{output}\n{stored:?}");
 }
 
 #[test]
@@ -58,6 +66,47 @@ fn no_command_changes_the_records_in_a_users_database() {
         assert!([0, 2].contains(&code) && output.contains(text), "{command}: exit code {code}\n{output}");
         assert_unharmed(&draft, command);
     }
+    // These look as if they had data of their own, and as if `init` prepared the small keys.
+    let hints = [
+        "system.init: [sh, -c, 'for key in $(seq 0 4); do :; done']",
+        "system.env: {UPLOADS: '{{ node.data }}'}",
+    ];
+    let with = |change| [&hints[..], &[change, "system.settings: null", "load.time-limit: 1s"]].concat();
+    for (name, draft) in [
+        ("registers", Draft::new(REGISTER, SHARED, "users", &with("workload.keys: 5"))),
+        ("ids in a path", Draft::new(SET, SHARED, "users", &with(BY_ID))),
+        ("ids under another name", Draft::new(SET, SHARED, "users", &with(BY_OTHER_NAME))),
+        ("a queue", Draft::new(QUEUE, SHARED, "users", &with("load.clients: 4"))),
+        ("a client program", with_client(SET, "system.operations: [add, read]", &with("workload.keys: 2"))),
+    ] {
+        draft.assert_ends("try t.yaml", 0, "Each operation");
+        draft.assert_passes();
+        assert_unharmed(&draft, name);
+    }
+}
+
+#[test]
+fn a_service_that_has_only_small_keys_is_refused_until_the_test_allows_them() {
+    Draft::new(REGISTER, PRIVATE, "fragile", &[]).assert_refused(ADVICE);
+    let refused = Draft::new(SET, SHARED, "users narrow", &[BY_ID]);
+    refused.assert_refused(ADVICE);
+    assert_unharmed(&refused, "a refusal");
+    let allowed = Draft::new(REGISTER, SHARED, "used small", &[CONSENT]);
+    assert_unquoted(&allowed, "try t.yaml", 0, "Each operation was understood");
+    allowed.assert_passes();
+    assert_unharmed(&allowed, "a run on the empty ones");
+    allowed.assert_ends("run t.yaml --seeds 1..2 --jobs 2", 254, "`shares-nothing: true`");
+}
+
+#[test]
+fn what_a_key_held_before_the_run_is_never_quoted() {
+    let unreadable = "system.read: {get: '/docs/{{ key }}', value: body}";
+    for changes in [&[][..], &[unreadable], &[CONSENT]] {
+        let draft = Draft::new(REGISTER, SHARED, "ignores", &[changes, &["bounds.set-up: 5s"]].concat());
+        assert_unquoted(&draft, "try t.yaml", 2, "before any write");
+        assert_unquoted(&draft, "run t.yaml", 254, "before any write");
+        assert_unharmed(&draft, "a refusal");
+    }
 }
 
 #[test]
@@ -72,60 +121,43 @@ fn records_that_the_test_cannot_see_are_left_alone() {
 }
 
 #[test]
-fn a_service_that_only_migrates_its_database_keeps_away_from_the_users_queues() {
-    let draft = Draft::new(QUEUE, SHARED, "users", &[]);
-    draft.assert_passes();
-    assert_unharmed(&draft, "run");
-}
-
-#[test]
-fn values_that_are_ids_name_neither_a_users_records_nor_those_of_an_earlier_run() {
-    let draft = Draft::new(SET, SHARED, "users", &[BY_ID]);
-    draft.assert_ends("try t.yaml", 0, "Each operation was understood");
-    draft.assert_passes();
-    assert_unharmed(&draft, "try or run");
-}
-
-#[test]
 fn concurrent_runs_on_an_empty_database_get_separate_keys() {
     let (code, output) = Draft::new(SET, SHARED, "", &[]).execute("run t.yaml --seeds 1..2 --jobs 2");
     assert!([0, 2].contains(&code) && output.contains("2 runs") && !output.contains("INVALID"), "{output}");
-}
-
-#[test]
-fn a_service_that_has_only_small_keys_gets_them() {
-    for traits in ["small", "fragile", "prepared"] {
-        Draft::new(REGISTER, PRIVATE, traits, &[]).assert_passes();
-    }
 }
 
 mod nightly {
     use super::*;
 
     #[test]
-    fn try_finds_the_small_keys_too() {
-        for traits in ["small", "fragile", "prepared"] {
-            Draft::new(REGISTER, PRIVATE, traits, &[]).assert_ends(
-                "try t.yaml",
-                0,
-                "Each operation was understood",
-            );
+    fn a_client_program_spares_the_records_of_a_running_server() {
+        let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+        let at = format!("system.at: ['{address}']");
+        let changes = [&at, MIGRATES, "system.start: null", "system.env: null"];
+        let draft = with_client(REGISTER, "system.operations: [read, write]", &changes);
+        let mut server = Command::new("python3");
+        let mut server =
+            server.args(["lists.py", &address, SHARED, "users"]).current_dir(&draft.0).spawn().unwrap();
+        let (code, output) = draft.execute("try t.yaml");
+        server.kill().unwrap();
+        server.wait().unwrap();
+        assert_eq!(code, 0, "{output}");
+        assert_unharmed(&draft, "try");
+    }
+
+    #[test]
+    fn each_way_of_rejecting_random_numbers_leads_to_the_same_line() {
+        for (base, traits) in
+            [(REGISTER, "small"), (REGISTER, "fragile"), (REGISTER, "prepared"), (QUEUE, "declared")]
+        {
+            Draft::new(base, PRIVATE, traits, &["bounds.set-up: 12s"]).assert_refused(ADVICE);
+            let allowed = Draft::new(base, PRIVATE, traits, &[CONSENT]);
+            allowed.assert_ends("try t.yaml", 0, "Each operation was understood");
+            allowed.assert_passes();
         }
-    }
-
-    #[test]
-    fn small_keys_that_hold_records_are_skipped() {
-        let draft = Draft::new(REGISTER, SHARED, "users small", &[]);
-        draft.assert_passes();
-        assert_unharmed(&draft, "run");
-    }
-
-    #[test]
-    fn small_keys_with_records_of_another_shape_are_skipped() {
-        let draft = Draft::new(REGISTER, SHARED, "users small shapes", &[]);
-        draft.execute("try t.yaml");
-        draft.assert_passes();
-        assert_unharmed(&draft, "try or run");
+        Draft::new(REGISTER, PRIVATE, "rounds", &[]).assert_refused(ADVICE);
+        let late = ["system.claims: eventual", "bounds.set-up: 5s", "bounds.settle: 5s"];
+        Draft::new(SET, PRIVATE, "prepared", &late).assert_ends("run t.yaml", 254, ADVICE);
     }
 
     #[test]
@@ -148,25 +180,25 @@ mod nightly {
     #[test]
     fn templates_may_map_the_keys_to_a_few_names() {
         let named = REGISTER.replace("{{ key }}", "{{ [7, 8, 9][key]|default(6) }}");
-        Draft::new(&named, PRIVATE, "", &["workload.keys: 3", "workload.ops-per-key: 100000"])
-            .assert_passes();
+        let few = ["workload.keys: 3", "workload.ops-per-key: 100000", CONSENT];
+        Draft::new(&named, PRIVATE, "", &few[..2]).assert_ends("run t.yaml", 254, ADVICE);
+        Draft::new(&named, PRIVATE, "", &few).assert_passes();
     }
 
     #[test]
-    fn queues_that_must_be_declared_get_the_small_keys_until_one_has_a_message() {
-        Draft::new(QUEUE, SHARED, "declared", &[]).assert_passes();
-        let draft = Draft::new(QUEUE, SHARED, "declared users", &[]);
-        draft.assert_ends("run t.yaml", 254, r#"response 200 {"item": 4711}"#);
+    fn a_small_queue_with_a_message_is_refused() {
+        let draft = Draft::new(QUEUE, SHARED, "declared used", &[CONSENT]);
+        assert_unquoted(&draft, "run t.yaml", 254, "has not sent");
         assert_eq!(fs::read_to_string(draft.0.path().join("own.db.harm")).unwrap(), "DELETE /queues/1\n");
     }
 
     #[test]
-    fn ids_stay_random_in_crash_images_and_become_small_if_they_must() {
+    fn ids_stay_random_in_crash_images() {
         let draft = Draft::new(SET, SHARED, "users", &[BY_ID]);
         let (code, output) = draft.execute("explore t.yaml --phases crash-images --budget 15s");
         assert!([0, 2].contains(&code), "{output}");
         assert_unharmed(&draft, "explore");
-        Draft::new(SET, PRIVATE, "narrow", &[BY_ID]).assert_passes();
+        Draft::new(SET, PRIVATE, "narrow", &[BY_ID, CONSENT]).assert_passes();
     }
 
     #[test]
@@ -178,26 +210,6 @@ mod nightly {
         draft.assert_passes();
         let history = fs::read_to_string(draft.0.path().join("store/latest/history.jsonl")).unwrap();
         assert!(!history.contains(r#""key":0"#), "{history}");
-    }
-
-    #[test]
-    fn records_that_init_has_filled_alike_are_tested() {
-        let operations = "workload.operations: {write: {value: 1..5}, read: {holds: result.value != 0}}";
-        let read = "system.read: {get: '/docs/{{ key }}', ok: 'status in [200, 404]', value: body}";
-        let draft =
-            Draft::new(REGISTER, SHARED, "nulls", &[UNNAMED[0], UNNAMED[1], operations, read, MIGRATES]);
-        let (code, output) = draft.execute("run t.yaml");
-        assert!([0, 2].contains(&code), "{output}");
-        assert!(fs::read_to_string(draft.0.path().join("own.db.harm")).unwrap().contains("PUT /docs/0\n"));
-    }
-
-    #[test]
-    fn records_in_a_nodes_own_data_are_tested_whatever_else_init_has_put_into_them() {
-        let operations = "workload.operations: {write: {value: 1..5}, read: {holds: result != 0}}";
-        let draft = Draft::new(REGISTER, PRIVATE, "nulls", &[UNNAMED[0], UNNAMED[1], operations, MIGRATES]);
-        draft.assert_passes();
-        let history = fs::read_to_string(draft.0.path().join("store/latest/history.jsonl")).unwrap();
-        assert!(history.contains(r#""key":0"#), "{history}");
     }
 
     #[test]
@@ -216,35 +228,12 @@ mod nightly {
         ];
         for changes in [&holds[..], &counter] {
             let draft = Draft::new(REGISTER, SHARED, "accounts", &[changes, &[read]].concat());
-            draft.assert_refused("`allow-side-effects: true`");
+            draft.assert_refused(ADVICE);
             assert_unharmed(&draft, "try or run");
         }
-        let allowed = [&holds[..], &[read, "system.allow-side-effects: true"]].concat();
+        let allowed = [&holds[..], &[read, CONSENT]].concat();
         let (code, output) = Draft::new(REGISTER, SHARED, "accounts", &allowed).execute("run t.yaml");
         assert!([0, 2].contains(&code), "{output}");
-    }
-
-    #[test]
-    fn records_that_read_as_empty_are_not_taken_for_prepared_keys() {
-        let draft = Draft::new(REGISTER, SHARED, "nulls", &[MIGRATES]);
-        draft.assert_passes();
-        assert_unharmed(&draft, "run");
-    }
-
-    #[test]
-    fn a_client_program_that_reads_a_record_as_empty_does_not_get_its_key() {
-        let client = [
-            "system.read: null",
-            "system.write: null",
-            "system.operations: [read, write]",
-            "system.client: [python3, client.py]",
-        ];
-        for init in [&[][..], &[MIGRATES]] {
-            let draft = Draft::new(REGISTER, SHARED, "nulls", &[&client[..], init].concat());
-            fs::write(draft.0.path().join("client.py"), include_str!("lists_client.py")).unwrap();
-            draft.assert_passes();
-            assert_unharmed(&draft, "run");
-        }
     }
 
     #[test]
@@ -257,7 +246,11 @@ mod nightly {
         let draft = Draft::new(QUEUE, SHARED, "users", &changes);
         draft.assert_passes();
         assert_unharmed(&draft, "run");
-        Draft::new(QUEUE, PRIVATE, "users", &changes).assert_ends("run t.yaml", 254, "has not sent");
+        Draft::new(QUEUE, PRIVATE, "used", &[&changes[..], &[CONSENT]].concat()).assert_ends(
+            "run t.yaml",
+            254,
+            "has not sent",
+        );
     }
 
     #[test]

@@ -1,6 +1,9 @@
 """lists.py HOST:PORT DATABASE [TRAIT...]: lists, registers and queues over HTTP, in an SQLite file that servers may share.
 
-users     the keys 1 to 4, and every key that leaves 3 when divided by 7, hold a user's records
+users     the keys below 100 hold a user's records: archived ones, some without the test's fields, and queues. So does
+          every key that leaves 3 when divided by 7, and an item below 100 is the id of a record
+used      the keys 1 to 4 hold a user's records
+ignores   every key returns the same record of a user
 round     so do the multiples of 1,000
 shapes    those records have other fields than the test's
 small     keys above 99 get 400
@@ -20,12 +23,13 @@ priced    a list's `total` is a price
 leaky     every tenth item is not stored
 unstable  the order of a list changes between requests
 narrow    an id above 32767 gets 400
+rounds    a register keeps 24 bits of its value
 accounts  only the keys below 10 exist, and the odd ones have the value 0
-nulls     the keys below 100 hold a user's records, with the value null
 lines     a body must end with a newline
 declared  a message for a queue above 99 is accepted, and dropped
 
-A write to a user's record, or to a list or register that no request has read, is noted in DATABASE.harm.
+DATABASE.harm notes each write to a user's record or to a list or register that no request has read, and with `users`
+each request for a small key.
 """
 
 import json
@@ -44,7 +48,8 @@ db.executescript("pragma synchronous = off; create table if not exists data (key
 
 
 def is_users(key):
-    return "users" in traits and (1 <= key <= 4 or key % 7 == 3 or "round" in traits and key % 1000 == 0)
+    is_scattered = key % 7 == 3 or "round" in traits and key % 1000 == 0
+    return "users" in traits and is_scattered or "used" in traits and 1 <= key <= 4 or "ignores" in traits
 
 
 def load(name):
@@ -110,7 +115,7 @@ def bank(op):
 def queue(method, name, key, body):
     if is_users(key) and key < 100:
         harm(method, name)
-        return 200, {"item": 4711}, {}
+        return 200, {"item": "card-of-ada"}, {}
     items = load(name) or []
     if method == "POST":
         save(name, [] if key > 99 and "declared" in traits else [*items, body["item"]])
@@ -135,12 +140,17 @@ def respond(method, name, query, headers, body):
     if kind == "tickets":
         save(name, (load(name) or 0) + 1)
         return 200, {"value": load(name)}, {}
+    if "users" in traits and key < 100:
+        harm(method, name)
+        return [(404, {}, {}), (200, {"name": "Ada"}, {}), (200, {"value": None, "items": [], "item": None}, {})][key % 3]
+    if "users" in traits and body.get("member", 100) < 100:
+        harm(method, body["member"])
     if "accounts" in traits and key >= 10:
         return 404, {}, {}
-    if "accounts" in traits or "nulls" in traits and key < 100:
+    if "accounts" in traits:
         if method != "GET":
             harm(method, name)
-        return 200, {"owner": "Ada", "value": None if "nulls" in traits else 50 - key % 2 * 50}, {}
+        return 200, {"owner": "Ada", "value": 50 - key % 2 * 50}, {}
     if kind == "queues":
         return queue(method, name, key, body)
     if key > 99 and "fragile" in traits:
@@ -149,17 +159,19 @@ def respond(method, name, query, headers, body):
         return 400, {"error": "no such key"}, {}
     if method == "GET" and "users" in traits:
         save(f"read {key}", True)
-    elif "users" in traits and (is_users(key) or not load(f"read {key}")):
+    elif method != "GET" and (is_users(key) or "users" in traits and not load(f"read {key}")):
         harm(method, name)
     if is_users(key):
-        return 200, {"name": "Ada"} if "shapes" in traits else {"value": 4711, "items": [4711]}, {}
+        return 200, {"name": "Ada"} if "shapes" in traits else {"value": "card-of-ada", "items": ["card-of-ada"]}, {}
     if kind == "lists" and method == "GET":
         return page(name, int(query.get("start", ["0"])[0]))
     if kind == "lists" and "tasks" in traits:
         tasks[len(tasks)] = [0, name, body["item"]]
         return 202, {}, {"Location": f"http://public.invalid/tasks/{len(tasks) - 1}"}
+    if kind == "lists" and "prepared" in traits and key >= 40:
+        return 201, {}, {}
     if kind == "lists":
-        add(name, body["item"])
+        add(name, body.get("item") or body["member"])
         return 201, {}, {}
     old, exists = load(name), "prepared" in traits and key < 40
     if method == "GET":
@@ -169,7 +181,7 @@ def respond(method, name, query, headers, body):
     if is_taken or headers.get("If-Match", str(old)) != str(old):
         return 500 if "raises" in traits else 412, {}, {}
     if exists or "prepared" not in traits:
-        save(name, body["value"])
+        save(name, body["value"] >> 7 << 7 if "rounds" in traits else body["value"])
     return 200, {}, {}
 
 

@@ -166,6 +166,9 @@ registered:
     failover:
       description: The longest time that a healthy system needs to replace its leader.
       anyOf: [{$ref: "#/definitions/duration"}, {type: "null"}]
+    allow-side-effects:
+      description: Whether the test uses the keys 0, 1, 2 and so on, although they may be your own records.
+      type: boolean
 
 declared:
   properties:
@@ -196,7 +199,7 @@ declared:
       type: [array, "null"]
       items: {enum: [403, 429, 500, 502, 503, 504]}
     allow-side-effects:
-      description: Whether the test may write to your servers even if that could affect their other data.
+      description: Whether the test may change your own data. It then uses the keys 0, 1, 2 and so on, and a built-in client skips its checks of a running server.
       type: boolean
     shares-nothing:
       description: Whether it uses only the ports and directories that a run gives it, so that `explore` may run several clusters at once.

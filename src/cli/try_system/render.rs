@@ -123,8 +123,7 @@ pub(super) fn render(
         to_mend.push("no operation succeeded".to_owned());
     }
     let is_answered = |it: &Asked| it.has_response || matches!(it.outcome, Outcome::Ok(..));
-    let has_response =
-        asked.iter().any(is_answered) || tried.warm_up.iter().any(|it| it.starts_with("response"));
+    let has_response = asked.iter().any(is_answered) || tried.has_response;
     if let Some(port) = tried.port.as_ref().filter(|_| !has_response) {
         to_mend.push(format!("no request got a response: {port}"));
     }

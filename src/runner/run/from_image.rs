@@ -306,7 +306,7 @@ async fn load(
     if !image.manifest.had_served {
         let prepare = async {
             let allocator = Allocator::begin(trial, shared, 0).await?;
-            preload(trial, shared, allocator.reads_for_preload()).await?;
+            preload(trial, shared, &allocator).await?;
             // The history of an image may have open operations on its keys.
             if image.history.is_empty() {
                 let generator = allocator.finish().await?.layout.apply(plan.scenario.generator());

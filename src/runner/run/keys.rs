@@ -1,49 +1,47 @@
 //! The one place that chooses keys: for runs, recordings, `preload` and `try`.
 //!
-//! Checkers assume that every key starts empty, and a key that is not empty may hold a user's record. Even a service
-//! that Tribunal starts may use the user's database.
+//! Checkers assume that every key starts empty, and a key that is not empty may hold a user's record.
 //!
 //! ```text
 //! reserve a random range ─ write its first key and read it back ─ read every key that the run may use
 //! ```
-//! A run keeps the keys 0, 1, 2 and so on if all of them are empty, since tests may name them. Otherwise, and on
-//! servers that other runs may use too, it takes the random range. If the system has no such keys, it takes those small
-//! ones that are empty.
+//! A system that does not take those keys is refused. See [`Keyspace`] for the tests that get other ones.
 
-mod choice;
 mod claim;
 mod demand;
 mod first_write;
 mod messages;
 mod probe;
-mod random_key;
-mod records;
+mod random;
 mod reused;
+mod small;
 mod unrelated;
 mod vacancy;
 
 use super::{Tenancy, Trial, warm_up};
 use crate::{
     adapter::hooks::{MappingCheck, is_read},
+    exit::Refused,
     runner::{
         key_layout::{KeyLayout, keys_of},
         worker::Shared,
     },
-    scenario::{Test, system::Data},
+    scenario::{Test, keyspace::Keyspace, life_cycle::FIRST_PRELOADED, system::Data},
 };
-use anyhow::{Result, bail};
+use anyhow::Result;
 use checkers::transactions::Phenomenon;
 pub(crate) use claim::Claim;
 use demand::demand;
 use nemesis::{AnyKind, Notice};
 pub(crate) use probe::{Probe, Sent};
+pub(super) use random::way_to_small_keys;
 pub(super) use reused::are_out_of_range;
-use std::{
-    ops::Range,
-    sync::{Arc, atomic::Ordering::Relaxed},
-};
-use vacancy::Demand;
+use std::{ops::Range, sync::Arc};
 pub(super) use vacancy::Reads;
+use vacancy::{Demand, Found};
+
+/// How many keys at the end of the random range are left for `try`.
+const UNUSED_KEYS: i64 = 100;
 
 /// The keys of a run.
 #[derive(Default)]
@@ -69,24 +67,6 @@ impl Allocation {
     }
 }
 
-/// The run must be made again on new nodes, which then get no random key.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "a node has exited or panicked after a request for the key {0}, so the test starts again with small keys only"
-)]
-pub(crate) struct NeedsSmallKeys(i64);
-
-/// What is known about the system's keys.
-#[derive(Clone, Copy, PartialEq)]
-enum Keyspace {
-    /// Only the runs write to it: its nodes start empty, or its clients add a prefix.
-    Private,
-    /// It takes any key.
-    Open,
-    /// It does not take the random keys, for example because `init` prepares a few.
-    Small,
-}
-
 /// Chooses keys in two steps, between which `preload` may write.
 pub(crate) struct Allocator<'a> {
     trial: &'a Trial,
@@ -96,25 +76,19 @@ pub(crate) struct Allocator<'a> {
     reads: Option<Reads<'a>>,
     demand: Demand,
     keyspace: Keyspace,
+    /// The keys of the random range. Its values follow them.
     random: Range<i64>,
-    /// The operations on the first random key.
+    /// The operations on the first key.
     sent: Vec<Sent>,
-    /// Whether that key has been written, and whether that has been read back.
+    /// Whether that key has been written.
     is_written: bool,
-    is_proven: bool,
-    /// Whether the system has said that it has no record for the random key, and has created none.
-    needs_existing_keys: bool,
     last_value: i64,
-    /// The start of the random range of values, or 0.
-    values_above: i64,
 }
 
 impl<'a> Allocator<'a> {
     /// The first step. The caller needs `spare` keys beyond those of the load.
     pub(crate) async fn begin(trial: &'a Trial, shared: &'a Shared, spare: usize) -> Result<Allocator<'a>> {
         let test = &trial.plan.scenario;
-        let profile = test.profile();
-        let is_fresh = profile.data == Data::Fresh && !test.is_deployed();
         let mut this = Allocator {
             trial,
             shared,
@@ -122,87 +96,69 @@ impl<'a> Allocator<'a> {
             mapping: warm_up::mapping(trial, shared),
             reads: Reads::of(trial),
             demand: demand(test, &trial.options, spare),
-            keyspace: if is_fresh || profile.has_key_prefix { Keyspace::Private } else { Keyspace::Open },
+            keyspace: test.keyspace(),
             random: 0..0,
             sent: Vec::new(),
             is_written: false,
-            is_proven: false,
-            needs_existing_keys: false,
             last_value: 0,
-            values_above: 0,
         };
         // It also tells which responses lack the fields that the test reads.
         this.mapping.inspect(|mapping| mapping.start(shared.workload));
-        let has_keys = test.workload().is_relocatable() && !this.has_workload(&["echo"]);
-        if has_keys && this.keyspace == Keyspace::Open && this.may_take_values_for_ids() {
-            let (claim, range) = Claim::random_range(this.demand.values as i64);
-            trial.claims.lock().push(claim);
-            (this.values_above, this.last_value) = (range.start, range.start);
-        }
-        if has_keys && this.keyspace == Keyspace::Open && trial.tenancy != Tenancy::Later {
-            let tried = this.try_random_key().await;
-            if (tried.is_err() || this.keyspace == Keyspace::Small) && this.has_upset_node().await {
-                test.context.has_small_keys.store(true, Relaxed);
-                bail!(NeedsSmallKeys(this.random.start));
+        if this.keyspace == Keyspace::Random && this.has_keys() {
+            match this.try_random_key().await {
+                Err(error) if error.is::<Refused>() && test.allows_side_effects() => {
+                    this.keyspace = Keyspace::Small;
+                    this.last_value = 0;
+                }
+                tried => tried?,
             }
-            tried?;
         }
         Ok(this)
     }
 
-    /// Whether a small value could name a user's record, or one of another run.
-    fn may_take_values_for_ids(&self) -> bool {
-        let test = self.test;
-        let has_elements = match test.own_operations() {
-            Some(own) => own.rules().iter().any(|rule| rule.has_unique_value()),
-            None if workloads::counter::is_counter(self.shared.workload) => false,
-            None => test.operations().iter().any(|f| ["add", "enqueue", "send"].contains(f)),
-        };
-        has_elements && test.profile().uses_values_as_ids && !test.context.has_small_values.load(Relaxed)
+    fn has_keys(&self) -> bool {
+        self.test.workload().is_relocatable() && !self.has_workload("echo")
     }
 
-    /// Whether a node has exited or panicked since it got a random key, as one with an array of a few keys does.
-    async fn has_upset_node(&self) -> bool {
-        let test = self.test;
-        if test.context.has_small_keys.load(Relaxed) || !test.has_own_nodes() || test.is_deployed() {
-            return false;
-        }
-        let logs = self.trial.logs.iter().filter_map(|log| std::fs::read(log).ok());
-        !self.trial.defendant.deaths().await.is_empty()
-            || logs.into_iter().any(|log| test.logs.finds_any(&log))
-    }
-
-    fn has_workload(&self, names: &[&str]) -> bool {
-        self.test.own_operations().is_none() && names.contains(&self.shared.workload)
+    fn has_workload(&self, name: &str) -> bool {
+        self.test.own_operations().is_none() && self.shared.workload == name
     }
 
     /// Whether an earlier run of the campaign has proved the mapping, so that nothing is written here.
     fn is_trusted(&self) -> bool {
-        self.trial.options.trusts_mapping || self.trial.image.is_some()
+        self.trial.options.trusts_mapping
+            || self.trial.image.is_some()
+            || self.trial.tenancy == Tenancy::Later
     }
 
-    /// The reads that show whether a key for `preload` is empty, unless there is no need or no way to know.
-    pub(crate) fn reads_for_preload(&self) -> Option<&Reads<'a>> {
-        self.reads.as_ref().filter(|reads| self.keyspace != Keyspace::Private && reads.are_modelled())
+    /// Reserves a random range of this many numbers for the run.
+    fn reserve(&self, count: i64) -> Range<i64> {
+        let (claim, range) = Claim::random_range(count);
+        self.trial.claims.lock().push(claim);
+        range
     }
 
-    /// Whether `init` may have prepared the small keys of a system that cannot show whether they are empty.
-    fn may_have_prepared_keys(&self) -> bool {
-        self.trial.adapter.initializes()
-            && !self.test.has_existing_nodes()
-            && self.reads.as_ref().is_none_or(|reads| !reads.are_modelled())
+    /// The keys for `preload`, and the reads that show whether they are empty, if there is a need and a way to know.
+    pub(super) fn for_preload(&self, count: i64) -> (Range<i64>, Option<&Reads<'a>>) {
+        // A declared write may take a few unique values, which follow the keys.
+        let first =
+            if self.keyspace == Keyspace::Random { self.reserve(4 * count).start } else { FIRST_PRELOADED };
+        let reads =
+            self.reads.as_ref().filter(|reads| self.keyspace != Keyspace::Private && reads.are_modelled());
+        (first..first + count, reads)
     }
 
-    /// Whether a random key is tried in spite of that, because the small keys may be the user's. It must be possible to
-    /// see that the write has had an effect.
-    fn prefers_random_keys(&self) -> bool {
-        let (test, profile) = (self.test, self.test.profile());
-        match &self.reads {
-            Some(reads) => reads.are_harmless() && !profile.prepares_small_keys,
-            None => {
-                profile.may_front_users_data
-                    && (test.own_operations().is_none() || messages::fetch(test, 0).is_some())
-            }
+    /// Why a search has found too few empty keys.
+    fn shortage(&self, found: &Found) -> String {
+        let look = found.in_use.clone().map(|(_, look)| look).unwrap_or_default();
+        let names = self.reads.as_ref().map(Reads::names).unwrap_or_default();
+        match self.mapping.and_then(|it| it.missing_key(&names).or_else(|| it.take_suspicion_of_keys())) {
+            Some(why) => warm_up::refusal(why).0,
+            None if look.is_served() => look.why_not_empty(self.test),
+            None => format!(
+                "too few keys can be read ({}): check the read, or lower `workload.keys`",
+                look.brief()
+            ),
         }
     }
 
@@ -210,36 +166,25 @@ impl<'a> Allocator<'a> {
     pub(crate) async fn finish(mut self) -> Result<Allocation> {
         let (trial, test) = (self.trial, self.test);
         let mut allocation = match self.keyspace {
-            _ if !test.workload().is_relocatable() => {
+            _ if !self.has_keys() => {
                 let outlives = test.is_deployed() || test.profile().data == Data::Persistent;
+                let may_be_accused = outlives && !test.workload().is_relocatable();
                 let warning = "data that an earlier run left in the system would be reported as a violation";
-                Allocation { warning: outlives.then(|| warning.to_owned()), ..Allocation::default() }
+                Allocation { warning: may_be_accused.then(|| warning.to_owned()), ..Allocation::default() }
             }
-            _ if self.has_workload(&["echo"])
-                || self.has_workload(&["unique-ids"]) && self.sent.is_empty() =>
-            {
-                Allocation::default()
-            }
-            keyspace if trial.tenancy == Tenancy::Later => {
-                reused::choose(trial, self.shared, keyspace == Keyspace::Private).await?
+            Keyspace::Private if trial.tenancy == Tenancy::Later && !self.has_workload("unique-ids") => {
+                reused::choose(trial, self.shared).await?
             }
             Keyspace::Private => Allocation::default(),
-            _ if self.has_workload(&["unique-ids"]) => Allocation::default(),
-            Keyspace::Open if self.has_prepared_records().await => self.choose_among_small().await?,
-            Keyspace::Open => match self.choose_among_all().await {
-                Some(allocation) => allocation,
-                None => self.choose_among_small().await?,
-            },
-            Keyspace::Small => self.choose_among_small().await?,
+            Keyspace::Random => Allocation { layout: self.random_layout().await?, ..Allocation::default() },
+            Keyspace::Small => Allocation { layout: self.small_layout().await?, ..Allocation::default() },
         };
-        if self.last_value < self.values_above {
-            // The system has rejected the large value of the first write.
-            test.context.has_small_values.store(true, Relaxed);
-        } else if self.values_above > 0 {
-            (allocation.layout.values_above, allocation.last_value) = (self.values_above, self.last_value);
-        }
         allocation.last_value = allocation.last_value.max(self.last_value);
-        allocation.unused = if self.random.is_empty() { 1_000 } else { self.random.end - 100 };
+        allocation.unused = match self.keyspace {
+            Keyspace::Random if self.has_keys() => self.random.end - UNUSED_KEYS,
+            Keyspace::Private => 1_000,
+            _ => self.reserve(UNUSED_KEYS).start,
+        };
         allocation.writer = self.sent.last().map(|sent| sent.node).filter(|_| self.is_written);
         allocation.install(test, self.shared);
         // A program or an invariant may look at all data.
@@ -258,12 +203,22 @@ impl<'a> Allocator<'a> {
             allocation.recorded = self.sent;
             self.mapping.and_then(MappingCheck::take_suspicion_of_keys);
         } else {
-            // The random key may have given responses that the run's keys never give.
+            // The first key may have given responses that the run's keys never give.
             self.mapping.inspect(|mapping| mapping.start(self.shared.workload));
         }
         trial.notes.lock().keys = allocation.layout.clone();
         Ok(allocation)
     }
+}
+
+/// The exits of the nodes that the run has started.
+async fn deaths(trial: &Trial) -> Vec<String> {
+    let test = &trial.plan.scenario;
+    if test.has_own_nodes() && !test.is_deployed() { trial.defendant.deaths().await } else { Vec::new() }
+}
+
+fn exit_while_reading(deaths: &[String]) -> String {
+    format!("a node has exited while the keys were read before the load\n{}", deaths.join("\n"))
 }
 
 /// A warning, if the load has used all keys that were seen to be empty, and so could not replace them.

@@ -6,13 +6,13 @@ pub(crate) mod sample;
 
 use super::{
     NoProgress, Tenancy, Trial,
-    keys::{Probe, Reads},
+    keys::{Allocator, Probe, Reads},
 };
 use crate::{
     adapter::{Session, client_number, keys::with_keys},
     exit::Refused,
     runner::worker::{HOLD_BACK, Shared},
-    scenario::{life_cycle::FIRST_PRELOADED, plan::stream},
+    scenario::plan::stream,
     time,
 };
 use anyhow::Result;
@@ -30,6 +30,7 @@ const DRAWS: usize = 10_000;
 struct Preloader<'a> {
     trial: &'a Trial,
     shared: &'a Shared,
+    first_key: i64,
     keys: Mutex<Range<i64>>,
     workload: &'static str,
     /// What shows that a key is empty, if it may hold a user's record.
@@ -42,13 +43,14 @@ struct Preloader<'a> {
 pub(crate) async fn preload(
     trial: &Trial,
     shared: &Shared,
-    reads: Option<&Reads<'_>>,
+    allocator: &Allocator<'_>,
 ) -> Result<sample::Writes> {
     let count = trial.plan.scenario.workload.preload.unwrap_or(0);
     if count == 0 || trial.tenancy == Tenancy::Later {
         return Ok(sample::Writes::default());
     }
-    let preloader = Preloader::new(trial, shared, count, reads);
+    let (keys, reads) = allocator.for_preload(count.into());
+    let preloader = Preloader::new(trial, shared, keys, reads);
     let write = async {
         preloader.in_batches().await?;
         try_join_all((0..shared.clients).map(|it| client_number::with(it, preloader.one_by_one(it)))).await
@@ -67,11 +69,11 @@ pub(crate) async fn preload(
 }
 
 impl<'a> Preloader<'a> {
-    fn new(trial: &'a Trial, shared: &'a Shared, count: u32, reads: Option<&'a Reads<'a>>) -> Self {
+    fn new(trial: &'a Trial, shared: &'a Shared, keys: Range<i64>, reads: Option<&'a Reads<'a>>) -> Self {
         let test = &trial.plan.scenario;
-        let workload = test.preloading_write(FIRST_PRELOADED).map(|(workload, _)| workload);
+        let workload = test.preloading_write(keys.start).map(|(workload, _)| workload);
         let (mut generator, mut rng) = (test.generator(), stream(trial.plan.seed, "preload"));
-        generator.keys().into_iter().for_each(|keys| keys.skip_values(FIRST_PRELOADED));
+        generator.keys().into_iter().for_each(|values| values.skip_values(keys.end));
         let writes_key = |op: &Op| {
             test.own_operations()
                 .and_then(|own| own.rule(op.f()))
@@ -86,7 +88,8 @@ impl<'a> Preloader<'a> {
         Preloader {
             trial,
             shared,
-            keys: Mutex::new(FIRST_PRELOADED..FIRST_PRELOADED + i64::from(count)),
+            first_key: keys.start,
+            keys: Mutex::new(keys),
             workload,
             sampled: Mutex::new(sample::Writes { workload, began: time::now(), ..Default::default() }),
             reads,
@@ -95,7 +98,7 @@ impl<'a> Preloader<'a> {
     }
 
     fn is_sampled(&self, key: i64) -> bool {
-        sample::includes(key - FIRST_PRELOADED, self.trial.plan.scenario.workload.preload.unwrap_or(0).into())
+        sample::includes(key - self.first_key, self.trial.plan.scenario.workload.preload.unwrap_or(0).into())
     }
 
     /// Leaves the keys to [`Self::one_by_one`] if the system has no such request.

@@ -227,7 +227,7 @@ async fn warm_clients(trial: &Trial, shared: &Arc<Shared>) -> Result<(Option<Arc
     trial.hooks.log_in(&homes).await;
     let allocator = Allocator::begin(trial, shared, 0).await?;
     // Before the keys are read, which shows if these writes have reached them.
-    let preloaded = preload(trial, shared, allocator.reads_for_preload()).await?;
+    let preloaded = preload(trial, shared, &allocator).await?;
     let keys = allocator.finish().await?;
     if let Some(mut witnesses) = witnesses(trial) {
         let test = &trial.plan.scenario;

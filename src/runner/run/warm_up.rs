@@ -86,7 +86,7 @@ pub(crate) async fn warm_up(trial: &Trial, shared: &Arc<Shared>, keys: &Allocati
         if let Some(why) = mapping.and_then(MappingCheck::unusable) {
             return Err(refusal(why).into());
         }
-        let why = no_progress(trial, shared, &cold);
+        let why = no_progress(trial, shared, &cold) + &keys::way_to_small_keys(scenario);
         return Err(match keys::are_out_of_range(trial, shared).await {
             true => Refused(why).into(),
             false => NoProgress(why).into(),
@@ -98,7 +98,8 @@ pub(crate) async fn warm_up(trial: &Trial, shared: &Arc<Shared>, keys: &Allocati
         reads.retain(|f| own.map_or(*f == "read", |own| own.is_read(f)));
         let (unusable, suspicion) =
             (mapping.unusable().or_else(|| mapping.missing_key(&reads)), mapping.finish());
-        if let Some(why) = unusable.or(rehearsal.map_or(suspicion, MappingCheck::finish)) {
+        let unexpected = |it: &dyn MappingCheck| Some(it.finish()? + &keys::way_to_small_keys(scenario));
+        if let Some(why) = unusable.or(rehearsal.map_or(suspicion, unexpected)) {
             return Err(refusal(why).into());
         }
     }

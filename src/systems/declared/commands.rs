@@ -52,19 +52,6 @@ impl Declared {
         all.any(|template| ["peers", "nodes", "roles"].iter().any(|name| template.wants(name)))
     }
 
-    /// Whether it has a command that starts a node, and tells that node of no data directory.
-    pub(super) fn starts_without_data(&self) -> bool {
-        !self.start.is_empty() && self.start_templates().all(|template| !template.source().contains(".data"))
-    }
-
-    /// Whether the text of `init` counts from 0.
-    pub(super) fn init_names_first_key(&self) -> bool {
-        self.init
-            .as_ref()
-            .and_then(|init| serde_json::to_string(init).ok())
-            .is_some_and(|it| counts_from_zero(&it))
-    }
-
     pub(super) fn init_commands(&self) -> Vec<&[Template]> {
         match &self.init {
             Some(Init::Run(commands)) => commands.all(),
@@ -149,41 +136,5 @@ impl Declared {
             all.extend(fault.inject.iter_mut().chain(&mut fault.undo).chain(&mut fault.seen));
         }
         all
-    }
-}
-
-/// Whether a text has a loop from 0, or the same name with 0 and with 1. A single 0 may be any setting.
-fn counts_from_zero(text: &str) -> bool {
-    const CONTEXT: usize = 5;
-    let text = text.replace("\",\"", " ");
-    let before =
-        |digit: char| {
-            let places = text.match_indices(digit).map(|(at, _)| (&text[..at], &text[at + 1..]));
-            let is_part = |c: char| c.is_ascii_digit() || c == '.';
-            let alone =
-                places.filter(|(before, after)| !before.ends_with(is_part) && !after.starts_with(is_part));
-            Vec::from_iter(alone.map(|(before, _)| {
-                &before[before.floor_char_boundary(before.len().saturating_sub(CONTEXT))..]
-            }))
-        };
-    let ones = before('1');
-    ["seq 0", "range(", "0..", " 0 1 ", "series(0"].iter().any(|it| text.contains(it))
-        || before('0').iter().any(|name| ones.contains(name) && !name.ends_with("des["))
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn a_single_zero_names_no_key() {
-        for (text, expected) in [
-            (r#"[{"put":"/queues/q0"},{"put":"/queues/q1"}]"#, true),
-            (r#"[{"json":{"id":0}},{"json":{"id":1}}]"#, true),
-            ("for i in $(seq 0 4); do declare q$i; done", true),
-            (r#"["redis-cli","-n","0","setnx","version","1"]"#, false),
-            ("migrate redis://127.0.0.1:6379/0", false),
-            ("join {{ nodes[0].main }} {{ nodes[1].main }}", false),
-        ] {
-            assert_eq!(super::counts_from_zero(text), expected, "{text}");
-        }
     }
 }

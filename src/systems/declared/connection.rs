@@ -3,7 +3,7 @@
 use super::{Declared, env};
 use crate::{
     passwords,
-    scenario::{Test, existing},
+    scenario::{Test, existing, keyspace::Keyspace},
     systems::{sql::Dialect, support::access::Access},
 };
 use serde_json::Value as Json;
@@ -46,7 +46,7 @@ impl Declared {
 
     /// A consent to side effects in a test that is not checked for any.
     pub(super) fn unused_consent(&self, test: &Test) -> Option<String> {
-        (self.allows_side_effects && !test.shares_servers() && self.speaker().is_some()).then(|| {
+        (self.allows_side_effects && !test.shares_servers() && test.keyspace() == Keyspace::Private).then(|| {
             "`allow-side-effects` would have no effect: for the SQL client and the other built-in clients, it applies \
              to servers that hold your own data"
                 .to_owned()

@@ -200,9 +200,10 @@ impl Definition for Declared {
             needs_overlap: maelstrom::needs_overlap(test),
             data: match self.speaker() {
                 _ if !self.addresses().is_empty() => Data::Persistent,
-                Some(_) => Data::Fresh,
+                Some(_) if self.sql.replaced_data_statements().is_empty() => Data::Fresh,
+                Some(_) if self.built_in().is_some_and(|system| system.start == self.start) => Data::Fresh,
                 // A user's nodes may keep data outside their data directories.
-                None => Data::Unknown,
+                _ => Data::Unknown,
             },
             any_workload: self.speaker().is_some_and(|speaker| !speaker.is_for_learning()),
             sends_requests: !self.requests.is_empty() && !self.has_client_program(),
@@ -225,18 +226,8 @@ impl Definition for Declared {
             has_key_prefix: self.speaker().is_some_and(|speaker| !speaker.is_for_learning())
                 && self.sql.replaced_data_statements().is_empty(),
             names_no_peers: self.speaker().is_none() && self.roles.is_empty() && !self.names_other_nodes(),
-            may_front_users_data: test.cluster.compose.is_none()
-                && self.speaker().is_none()
-                && self.roles.is_empty()
-                && self.starts_without_data()
-                && !self.init_names_first_key(),
-            prepares_small_keys: self.init_names_first_key(),
-            uses_values_as_ids: self.uses_values_as_ids(),
+            has_built_in_client: self.speaker().is_some(),
             allows_side_effects: self.allows_side_effects,
-            safe_operations: (self.requests.iter())
-                .filter(|(_, steps)| steps.all.iter().all(|step| self.is_safe(step)))
-                .map(|(name, _)| name.clone())
-                .collect(),
             ..Profile::new(&self.name)
         }
     }

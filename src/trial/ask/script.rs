@@ -7,8 +7,8 @@ use crate::{
     },
     scenario::Test,
 };
-use checkers::Op;
-use std::collections::BTreeMap;
+use checkers::{Mop, Op};
+use std::{collections::BTreeMap, sync::Arc};
 
 /// How many keys a script may need.
 pub(super) const KEYS: usize = 8;
@@ -109,8 +109,19 @@ fn with_values_after(mut op: Op, last: i64) -> Op {
     use checkers::Value::Int;
     let values = match &mut op {
         Op::Write { value, .. } | Op::Add { value, .. } | Op::Enqueue { value, .. } => vec![value],
-        Op::Remove { value, .. } | Op::Contains { value, .. } => vec![value],
+        Op::Remove { value, .. }
+        | Op::Contains { value, .. }
+        | Op::Append { value, .. }
+        | Op::Push { value, .. } => vec![value],
         Op::Cas { expected, new, .. } => vec![expected, new],
+        Op::Txn { mops } => Vec::from_iter(Arc::make_mut(mops).iter_mut().filter_map(|mop| match mop {
+            Mop::Write { value, .. } | Mop::Append { value, .. } => Some(value),
+            Mop::Read { .. } => None,
+        })),
+        Op::Custom { f, value, .. } if &**f == "send" => {
+            *value = (last + 1).into();
+            vec![]
+        }
         _ => vec![],
     };
     for value in values {

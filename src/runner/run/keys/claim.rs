@@ -11,9 +11,10 @@ use std::{
 
 /// Random ranges begin at multiples of this. They end below the preloaded keys, and so fit a 32-bit column.
 const STRIDE: i64 = 10_000;
-pub(super) const LOWEST: i64 = 1_000_000;
-/// The most keys of one range.
-const LONGEST: i64 = 100_000_000;
+/// Few tables count this far.
+pub(super) const LOWEST: i64 = 1_000_000_000;
+/// The most numbers of one range.
+pub(super) const LONGEST: i64 = 40_000_000;
 
 /// The ranges that this process has drawn. Their runs may have ended, but their data has not.
 static DRAWN: Mutex<Vec<Range<i64>>> = Mutex::new(Vec::new());
@@ -78,11 +79,6 @@ impl Drop for Claim {
     }
 }
 
-/// The first keys of the random ranges that the runs of this machine have now.
-pub(super) fn first_keys_in_use() -> Vec<i64> {
-    ranges_in(&directory()).into_iter().map(|range| range.start).collect()
-}
-
 fn directory() -> PathBuf {
     let user = std::env::var("USER").unwrap_or_default().replace('/', "");
     let directory = std::env::temp_dir().join(format!("tribunal-keys-{user}"));
@@ -119,9 +115,9 @@ mod tests {
         ranges.sort_by_key(|range| range.start);
         assert!(ranges.windows(2).all(|pair| pair[0].end <= pair[1].start), "{ranges:?}");
         assert!(ranges.iter().all(|it| it.end - it.start >= 5_000_000 && it.end <= FIRST_PRELOADED));
-        assert!(first_keys_in_use().contains(&ranges[0].start));
+        assert!(ranges_in(&directory()).contains(&ranges[0]));
         drop(all);
-        assert!(!first_keys_in_use().contains(&ranges[0].start));
+        assert!(!ranges_in(&directory()).contains(&ranges[0]));
     }
 
     #[test]

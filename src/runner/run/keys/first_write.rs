@@ -26,8 +26,6 @@ use workloads::{Asker, Generator, Outcome, WorkloadSpec};
 
 /// For how many nanoseconds a sign of a mistake must last: a replica may only be behind.
 pub(super) const PATIENCE: u64 = 3_000_000_000;
-/// For how long writes may fail before the key is taken to be the reason. An election may take that long.
-const OUTAGE: u64 = 10_000_000_000;
 /// How many operations are drawn in search of a write.
 const DRAWS: usize = 200;
 /// How many writes may succeed without a visible effect, where none is known to have one.
@@ -86,9 +84,29 @@ impl<'a> FirstWrite<'a> {
         self.generator.keys().map_or(0, |keys| keys.last_value())
     }
 
+    pub(super) fn last_write(&self) -> Option<&Sent> {
+        self.sent.iter().rfind(|sent| self.is_write(&sent.op))
+    }
+
     /// The last write that has succeeded.
     pub(super) fn acknowledged(&self) -> Option<&Sent> {
         self.sent.iter().rfind(|sent| sent.result().is_some() && self.is_write(&sent.op))
+    }
+
+    /// The read that has shown another number than the large one that was written, as a narrow column does.
+    pub(super) fn altered_value(&self) -> Option<&Sent> {
+        let numbers = |text: String| {
+            Vec::from_iter(text.split(|c: char| !c.is_ascii_digit()).filter_map(|it| it.parse::<i64>().ok()))
+        };
+        let writes = self.sent.iter().filter(|sent| self.is_write(&sent.op));
+        let mut written = Vec::from_iter(writes.flat_map(|sent| numbers(sent.op.to_string())));
+        written.retain(|number| *number >= LOWEST && *number != self.key);
+        let read =
+            self.sent.last().filter(|sent| is_read(&sent.op) && self.test.own_operations().is_none())?;
+        let found = numbers(read.result()?.to_string());
+        let is_altered =
+            !written.is_empty() && !found.is_empty() && !found.iter().any(|it| written.contains(it));
+        is_altered.then_some(read)
     }
 
     /// Writes until a read shows it. After [`PATIENCE`], the caller may go on with [`FirstWrite::await_effect`].
@@ -97,36 +115,8 @@ impl<'a> FirstWrite<'a> {
         reads: Option<&Reads<'_>>,
         mapping: Option<&dyn MappingCheck>,
     ) -> Proof {
-        let proof = self.write_until_seen(reads, mapping).await;
-        let is_refused = |sent: &Sent| {
-            sent.result().is_none()
-                && matches!(sent.exchange.status, Some(Status::Rejection(_) | Status::InternalError))
-        };
-        let last_value = self.last_value();
-        if !matches!(proof, Proof::Rejected)
-            || last_value < LOWEST
-            || !self.sent.last().is_some_and(is_refused)
-        {
-            return proof;
-        }
-        // The value may be too large for its column. If the key is the reason, a small value is refused too.
-        let mut small = FirstWrite::new(self.test, self.shared, self.key, 0);
-        let second = small.write_until_seen(reads, mapping).await;
-        if matches!(second, Proof::Rejected) {
-            return proof;
-        }
-        small.sent.splice(0..0, self.sent.drain(..).filter(|sent| sent.result().is_some()));
-        *self = small;
-        second
-    }
-
-    async fn write_until_seen(
-        &mut self,
-        reads: Option<&Reads<'_>>,
-        mapping: Option<&dyn MappingCheck>,
-    ) -> Proof {
         let (clock, mut refusals, mut successes) = (self.shared.clock, 0, 0);
-        let (began, outage) = (clock.now(), OUTAGE.min(self.test.bounds.set_up.ns()));
+        let until = clock.now().saturating_add(self.test.bounds.set_up.ns());
         for attempt in 0.. {
             let Some(op) = self.draw(attempt) else { break };
             let sent = self.send(op).await;
@@ -139,7 +129,7 @@ impl<'a> FirstWrite<'a> {
                 // These say what is wrong with the request. Other errors may pass.
                 let is_refused = matches!(sent.exchange.status, Some(Status::Success | Status::Rejection(_)));
                 refusals += usize::from(is_refused);
-                if refusals > 2 * REFUSALS * self.shared.voters || clock.now() - began >= outage {
+                if refusals > 2 * REFUSALS * self.shared.voters || clock.now() >= until {
                     return if successes > 0 { self.unseen(reads, mapping).await } else { Proof::Rejected };
                 }
                 if attempt % REFUSALS == REFUSALS - 1 && !self.is_create(&sent.op) || !is_refused {

@@ -2,16 +2,12 @@
 
 use super::{
     Allocator,
-    first_write::{FirstWrite, PATIENCE, Proof},
+    first_write::{FirstWrite, PATIENCE},
     probe::Probe,
 };
 use crate::{
-    adapter::{exchange::Status, hooks::MappingCheck},
-    exit::Refused,
-    operations::normalized,
-    runner::worker::HOLD_BACK,
-    scenario::Test,
-    time::sleep,
+    adapter::exchange::Status, exit::Refused, operations::normalized, runner::worker::HOLD_BACK,
+    scenario::Test, time::sleep,
 };
 use checkers::{Op, Ret, Value};
 use workloads::Outcome;
@@ -45,22 +41,26 @@ pub(super) fn differ(result: &Ret, expected: &Ret) -> bool {
 }
 
 /// Fetches the first write, if it is a message. A broker may accept one for a queue that nothing has declared, and drop
-/// it. A new message replaces it, so that the key is as the caller has left it.
-pub(super) async fn prove_delivery(
-    test: &Test,
-    first: &mut FirstWrite<'_>,
-    mapping: Option<&dyn MappingCheck>,
-) -> Proof {
-    let Some((op, nothing)) = fetch(test, first.key) else { return Proof::Accepted };
-    let until = first.shared.clock.now() + PATIENCE;
-    while first.shared.clock.now() < until {
+/// it. A new message replaces it, so that the key is as the caller has left it. Returns whether a message has arrived.
+pub(super) async fn is_delivered(test: &Test, first: &mut FirstWrite<'_>) -> bool {
+    let Some((op, nothing)) = fetch(test, first.key) else { return true };
+    let clock = first.shared.clock;
+    let until = clock.now().saturating_add(test.bounds.set_up.ns());
+    let mut sent_at = clock.now();
+    while clock.now() < until {
         if let Some(ret) = first.send(op.clone()).await.result().filter(|ret| differ(ret, &nothing)) {
             first.advance(&op, ret);
-            return first.prove(None, mapping).await;
+            first.prove(None, None).await;
+            return true;
         }
         sleep(HOLD_BACK).await;
+        // The loss of a single message is for the checker to report.
+        if clock.now() - sent_at >= PATIENCE {
+            first.prove(None, None).await;
+            sent_at = clock.now();
+        }
     }
-    Proof::Rejected
+    false
 }
 
 impl Allocator<'_> {
@@ -82,9 +82,8 @@ impl Allocator<'_> {
                 let taken = self.test.own_operations().is_some() || matches!(sent.op, Op::Dequeue { .. });
                 return Err(Refused(format!(
                     "the key {key} has a message that this test has not sent{}: give the test keys of its own, as with \
-                     `test-{{{{ key }}}}`, or start the system without data{}",
-                    if taken { ", and which it has now taken" } else { "" },
-                    sent.quoted()
+                     `test-{{{{ key }}}}`, or start the system without data",
+                    if taken { ", and which it has now taken" } else { "" }
                 )));
             }
         }

@@ -31,9 +31,9 @@ impl Sent {
         if let Outcome::Ok(ret, _) = &self.outcome { Some(ret) } else { None }
     }
 
-    pub(super) fn is_not_found(&self) -> bool {
-        const NOT_FOUND: [u16; 2] = [404, tonic::Code::NotFound as u16];
-        matches!(self.exchange.status, Some(exchange::Status::Rejection(code)) if NOT_FOUND.contains(&code))
+    /// Whether the system has said that it will not serve this request.
+    pub(super) fn is_rejected(&self) -> bool {
+        matches!(self.exchange.status, Some(exchange::Status::Rejection(_)))
     }
 
     /// The operation and its response, for a message.

@@ -1,93 +1,172 @@
-//! The allocator's first step: finds out on a random key which keys the system takes, and whether the test's reads
-//! show its writes.
+//! The keys of the random range: finds out whether the system takes them, and which of them are empty.
 
 use super::{
-    Allocator, Claim, Keyspace,
+    Allocator, UNUSED_KEYS, claim,
     first_write::{FirstWrite, PATIENCE, Proof},
     messages,
     probe::{Probe, Sent},
     unrelated,
-    vacancy::{Look, Reads},
+    vacancy::{Look, Reads, search},
 };
 use crate::{
     adapter::{exchange::Status, hooks::MappingCheck},
+    exit::Refused,
+    operations::rehearsal,
     runner::{
-        run::{NoProgress, script, warm_up},
+        key_layout::KeyLayout,
+        run::{NoProgress, Tenancy, script, warm_up},
         worker::HOLD_BACK,
+    },
+    scenario::{
+        Test,
+        keyspace::{CONSENT, Keyspace},
     },
     time::sleep,
 };
-use anyhow::{Result, bail};
-use std::sync::atomic::Ordering::Relaxed;
+use anyhow::{Error, Result, bail};
+use checkers::Ret;
+
+/// The values of a range begin after a multiple of this, so that their last digits count from 1.
+const BLOCK: i64 = 1_000;
+/// For how many nanoseconds reads may be rejected before the key is taken to be the reason. An election may take that long.
+const REJECTED_FOR: u64 = 10_000_000_000;
+
+/// What to add to a message about a request that may only have failed because its numbers are random.
+pub(in crate::runner::run) fn way_to_small_keys(test: &Test) -> String {
+    if test.keyspace() != Keyspace::Random || test.allows_side_effects() {
+        return String::new();
+    }
+    format!(
+        "\n  keys and unique values are random numbers of ten digits, which keeps them away from your records. If the \
+         system rejects such numbers, or the test needs keys that were prepared for it, {CONSENT}. The test then changes \
+         the keys 0, 1, 2 and so on, so they must not be records that you need"
+    )
+}
 
 impl Allocator<'_> {
     fn reserve_range(&mut self) {
-        let (claim, range) = Claim::random_range(2 * self.demand.wanted as i64 + 1_000);
-        self.trial.claims.lock().push(claim);
-        self.random = range;
+        let keys =
+            ((2 * self.demand.wanted as i64 + 2 * UNUSED_KEYS).min(claim::LONGEST / 2) / BLOCK + 1) * BLOCK;
+        let first = self.reserve(keys + self.demand.values as i64).start;
+        self.random = first..first + keys;
+        self.last_value = self.random.end;
     }
 
-    /// Finds out whether the system takes random keys, and whether the test's reads show its writes.
+    /// Finds out whether the system takes random keys and values, and whether the test's reads show its writes.
     pub(super) async fn try_random_key(&mut self) -> Result<()> {
         self.reserve_range();
-        let may_be_prepared = self.may_have_prepared_keys();
-        let is_known =
-            self.test.context.has_small_keys.load(Relaxed) || may_be_prepared && !self.prefers_random_keys();
-        if is_known || !self.read_random_key().await? {
-            self.keyspace = Keyspace::Small;
+        let (trial, key, is_trusted) = (self.trial, self.random.start, self.is_trusted());
+        let exit = async {
+            while super::deaths(trial).await.is_empty() {
+                sleep(5 * HOLD_BACK).await;
+            }
+        };
+        let tried = tokio::select! {
+            biased;
+            tried = self.read_and_write() => tried,
+            () = exit, if !is_trusted => Err(NoProgress(String::new()).into()),
+        };
+        // A system with an array of a few keys exits, so an exit is a finding only once random keys are known to work.
+        let deaths = if tried.is_err() && !is_trusted { super::deaths(trial).await } else { Vec::new() };
+        if deaths.is_empty() {
+            return tried;
         }
-        let is_needless = self.has_workload(&["unique-ids"]) && !unrelated::is_possible(self.test);
-        if self.keyspace == Keyspace::Small || self.is_trusted() || is_needless {
+        let advice = way_to_small_keys(self.test);
+        bail!(Refused(format!(
+            "a node has exited at the first requests, for the key {key}\n{}{advice}",
+            deaths.join("\n")
+        )))
+    }
+
+    async fn read_and_write(&mut self) -> Result<()> {
+        self.read_random_key().await?;
+        if self.is_trusted() {
             return Ok(());
         }
         let (test, reads) = (self.test, self.reads.as_ref());
         let mut first = FirstWrite::new(test, self.shared, self.random.start, self.last_value);
         first.sent.extend(reads.and_then(|it| it.unwritten.clone()).unwrap_or_default().0);
-        let mut proof = first.prove(reads, self.mapping).await;
+        let proof = first.prove(reads, self.mapping).await;
         let mut last_value = first.last_value();
         if let (Proof::Unseen(look), Some(reads)) = (&proof, reads) {
-            proof = self.explain_unseen(&mut first, reads, look.clone(), &mut last_value).await?;
+            self.explain_unseen(&mut first, reads, look, &mut last_value).await?;
         }
         if let Some(why) = script::unchecked_case(test, &first.sent).filter(|_| self.mapping.is_some()) {
-            bail!(warm_up::refusal(why));
+            bail!(warm_up::refusal(why + &way_to_small_keys(test)));
         }
-        if may_be_prepared {
-            proof = match proof {
-                Proof::Accepted if reads.is_none() => {
-                    messages::prove_delivery(test, &mut first, self.mapping).await
-                }
-                Proof::Accepted | Proof::Unseen(_) => Proof::Rejected,
-                other => other,
-            };
-            last_value = last_value.max(first.last_value());
+        if let Some(read) = first.altered_value().filter(|_| self.mapping.is_some()) {
+            let write = first.acknowledged().map(Sent::quoted).unwrap_or_default();
+            bail!(self.refusal(format!(
+                "a read shows another number than was written; check that `value` selects what was written{write}{}",
+                read.quoted()
+            )));
         }
-        if matches!(proof, Proof::ReadBack | Proof::Accepted) && unrelated::is_possible(test) {
-            unrelated::refuse(test, &mut first, reads).await?;
+        match proof {
+            Proof::Rejected => bail!(self.rejection(&first)),
+            Proof::Accepted if !messages::is_delivered(test, &mut first).await => {
+                let fetch = first.sent.last().map(Sent::quoted).unwrap_or_default();
+                bail!(self.refusal(self.mistake().unwrap_or(format!(
+                    "messages are accepted, but none has arrived within `bounds.set-up`; check that both requests name the same queue{fetch}"
+                ))));
+            }
+            Proof::ReadBack | Proof::Accepted if unrelated::is_possible(test) => {
+                unrelated::refuse(test, &mut first, reads).await?;
+            }
+            _ => {}
         }
         first.release(first.acknowledged().and_then(|sent| sent.process)).await;
-        if let Proof::Rejected = proof {
-            // A write with an unclassified success, such as 202, may have an effect that no read has shown.
-            if let Some(why) = self.mapping.and_then(MappingCheck::unclassified_success) {
-                bail!(warm_up::refusal(why));
-            }
-            // A system that is only not ready yet must not get the small keys unread.
-            let is_outage = (first.sent.last()).is_some_and(|sent| {
-                matches!(sent.exchange.status, Some(Status::InternalError | Status::Other))
-            });
-            self.needs_existing_keys = first.sent.last().is_some_and(Sent::is_not_found);
-            if reads.is_some_and(Reads::are_modelled) || !is_outage || may_be_prepared {
-                self.keyspace = Keyspace::Small;
-            }
-        }
-        self.is_written = !matches!(proof, Proof::Rejected | Proof::NotNeeded);
-        self.is_proven = matches!(proof, Proof::ReadBack | Proof::NotNeeded);
-        (self.sent, self.last_value) = (std::mem::take(&mut first.sent), last_value);
+        self.is_written = !matches!(proof, Proof::NotNeeded);
+        self.last_value = last_value.max(first.last_value());
+        self.sent = std::mem::take(&mut first.sent);
         Ok(())
     }
 
-    /// Waits until the system serves reads. Returns whether a random key reads as empty.
-    async fn read_random_key(&mut self) -> Result<bool> {
-        let (shared, began) = (self.shared, self.shared.clock.now());
+    /// A refusal for something that a mistake in the mapping and random numbers can both cause.
+    pub(super) fn refusal(&self, why: String) -> Refused {
+        warm_up::refusal(why + &way_to_small_keys(self.test))
+    }
+
+    /// Why no write has succeeded, or has had the result that the model expects.
+    pub(super) fn rejection(&self, first: &FirstWrite<'_>) -> Error {
+        // A write with an unclassified success, such as 202, may have an effect that no read has shown.
+        if let Some(why) = self.mapping.and_then(MappingCheck::unclassified_success) {
+            return warm_up::refusal(why).into();
+        }
+        match (first.acknowledged(), first.last_write()) {
+            (Some(write), _) => {
+                let why =
+                    format!("`{}` does not return what the model expects of an empty key", write.op.f());
+                self.refusal(why + &write.quoted()).into()
+            }
+            (None, Some(write)) if write.is_rejected() => {
+                let why =
+                    format!("every `{}` is rejected: check its path, its headers and its body", write.op.f());
+                self.refusal(why + script::NUMBERS + &write.quoted()).into()
+            }
+            (None, write) => self.unserved(write, ""),
+        }
+    }
+
+    /// The error for a request that has had no result for all of the set-up.
+    fn unserved(&self, last: Option<&Sent>, advice: &str) -> Error {
+        let why = warm_up::no_progress(self.trial, self.shared, &[last.map_or("write", |sent| sent.op.f())]);
+        let is_answered =
+            |sent: &Sent| sent.exchange.status != Some(Status::Other) && sent.exchange.response.is_some();
+        match last.is_some_and(is_answered) && !self.is_trusted() {
+            true => Refused(why + advice + &way_to_small_keys(self.test)).into(),
+            // A Rust adapter shows no response.
+            false if self.trial.hooks.mapping().is_none() => {
+                NoProgress(why + &way_to_small_keys(self.test)).into()
+            }
+            false => NoProgress(why).into(),
+        }
+    }
+
+    /// Waits until the system serves reads, and learns how it responds for a key that nothing has written.
+    async fn read_random_key(&mut self) -> Result<()> {
+        let (test, shared, began) = (self.test, self.shared, self.shared.clock.now());
+        let is_later = self.trial.tenancy == Tenancy::Later;
+        let limit = if is_later { test.bounds.heal.ns() } else { test.bounds.set_up.ns() };
         let (mut probe, mut has_moved) = (Probe::new(shared, 0), false);
         while let Some(reads) = &mut self.reads {
             let look = reads.look(&mut probe, self.random.start).await;
@@ -98,114 +177,136 @@ impl Allocator<'_> {
             }
             if look.is_served() {
                 if std::mem::replace(&mut has_moved, true) {
-                    return Ok(false);
+                    bail!(Refused(look.why_not_empty(test) + &way_to_small_keys(test)));
                 }
+                // Its suspicions quote what the key holds.
+                self.mapping.inspect(|mapping| mapping.start(shared.workload));
                 self.reserve_range();
                 continue;
             }
-            if self.test.has_own_nodes()
-                && !self.test.is_deployed()
-                && !self.trial.defendant.deaths().await.is_empty()
-            {
-                return Ok(false);
-            }
-            for key in [0, 1].into_iter().filter(|_| reads.are_harmless()) {
-                if reads.look_once(&mut probe, key).await.is_served()
-                    && !reads.look(&mut probe, self.random.start).await.is_served()
-                {
-                    self.needs_existing_keys = look.0.last().is_some_and(Sent::is_not_found);
-                    return Ok(false);
-                }
-            }
+            let (waited, read) = (shared.clock.now() - began, look.0.last());
             let mapping = self.mapping.filter(|_| reads.are_modelled());
             let mistake = mapping.and_then(|it| it.missing_key(&reads.names()).or_else(|| it.unusable()));
-            match (mistake, shared.clock.now() - began) {
-                (Some(why), PATIENCE..) => bail!(warm_up::refusal(why)),
+            let is_rejected = read.is_some_and(Sent::is_rejected);
+            match mistake {
+                _ if waited < PATIENCE.min(limit) => {}
                 // A Rust adapter may refuse to read a missing key, and so may an operation without a model.
-                (_, PATIENCE..) if mapping.is_none() => self.reads = None,
-                (_, waited) if waited >= self.test.bounds.set_up.ns() => {
-                    let read = look.0.last().map_or("read", |sent| sent.op.f());
-                    let hint = format!(
-                        "\n  keys are read before they are written, so a read of a missing key must succeed: name its \
-                         status in `ok`, or correct the request{}",
-                        script::NUMBERS
-                    );
-                    let has_response = look.0.iter().any(|sent| sent.exchange.response.is_some());
-                    let why = warm_up::no_progress(self.trial, shared, &[read]);
-                    bail!(NoProgress(why + if has_response { &hint } else { "" }));
+                _ if mapping.is_none() => self.reads = None,
+                _ if look.may_hold_data() => bail!(warm_up::refusal(look.why_unreadable())),
+                Some(why) => bail!(self.refusal(why)),
+                None if waited >= limit || is_rejected && waited >= REJECTED_FOR && !is_later => {
+                    let advice = "\n  keys are read before they are written, so a read of a missing key must succeed: \
+                                  name its status in `ok`, or correct the request";
+                    bail!(self.unserved(read, &format!("{advice}{}", script::NUMBERS)));
                 }
-                _ => sleep(HOLD_BACK).await,
+                None => {}
             }
+            sleep(HOLD_BACK).await;
         }
-        Ok(true)
+        Ok(())
     }
 
-    /// Tells apart the reasons why a write is not read back: prepared keys, a stale cache, lag, and a wrong mapping.
+    /// Tells apart the reasons why a write is not read back: a stale cache, lag, prepared keys, and a wrong mapping.
     async fn explain_unseen(
         &self,
         first: &mut FirstWrite<'_>,
         reads: &Reads<'_>,
-        look: Look,
+        look: &Look,
         last_value: &mut i64,
-    ) -> Result<Proof> {
-        let (test, unwritten) = (self.test, reads.unwritten.clone().unwrap_or_default());
+    ) -> Result<()> {
+        let test = self.test;
+        // Without a model, a read may rightly never change, as the total of some accounts does.
+        let is_blank =
+            |sent: &Sent| matches!(sent.result(), Some(Ret::Custom(result)) if rehearsal::is_empty(result));
+        let must_show =
+            if reads.are_modelled() { self.mapping.is_some() } else { look.0.iter().all(is_blank) };
+        if !must_show && !self.trial.adapter.initializes() {
+            return Ok(());
+        }
         let is_late = test.is_eventual() || test.allows_late_effects();
-        if look.resembles(&unwritten) && reads.are_harmless() {
-            for key in [0, 1] {
-                let small = reads.look(&mut first.probe, key).await;
-                let is_prepared = match reads.are_modelled() {
-                    true => reads.has_empty_results(&small) && !small.lacks_fields(),
-                    false => small.is_served(),
-                };
-                if is_prepared && !small.resembles(&unwritten) {
-                    return Ok(Proof::Rejected);
-                }
-            }
-            // The first read may have put the empty result into a cache. The checker will report that.
-            if self.demand.wanted > 1 && test.check_command().is_none() && !is_late && reads.are_modelled() {
-                let mut second = FirstWrite::new(test, self.shared, self.random.end - 1, *last_value);
-                let proof = second.prove(Some(reads), self.mapping).await;
-                *last_value = second.last_value();
-                if let Proof::ReadBack = proof {
-                    return Ok(proof);
-                }
-            }
-            // `init` may create the only keys whose writes take effect. The read has found the field, at least.
-            let is_found =
-                look.0.iter().all(|sent| sent.exchange.status.is_none_or(|it| it == Status::Success));
-            let is_prepared = self.trial.adapter.initializes() && !test.has_existing_nodes();
-            if is_prepared && is_found && !look.lacks_fields() && !is_late {
-                return Ok(Proof::Rejected);
+        if is_late && self.refuse_unless_seen(first, reads).await.is_ok() {
+            return Ok(());
+        }
+        // The first read may have put the empty result into a cache, or one write be lost. The checker will report that.
+        let may_be_cached = reads.are_modelled() && reads.is_empty(look);
+        if may_be_cached && self.demand.wanted > 1 && test.check_command().is_none() {
+            let mut second = FirstWrite::new(test, self.shared, self.random.end - 1, *last_value);
+            let proof = second.prove(Some(reads), self.mapping).await;
+            *last_value = second.last_value();
+            if matches!(proof, Proof::ReadBack)
+                || is_late && self.await_write(&mut second, reads).await.is_ok()
+            {
+                return Ok(());
             }
         }
-        if self.mapping.is_none() || !reads.are_modelled() {
-            return Ok(Proof::Unseen(look));
+        match is_late {
+            true => Err(self.why_unseen(first, look).into()),
+            false => self.refuse_unless_seen(first, reads).await,
         }
-        self.refuse_unless_seen(first, reads).await
     }
 
-    /// Waits for a write that lags. It may stay unseen only if effects are allowed to be late.
+    /// Waits for a write that lags, for as long as the final reads would.
+    async fn await_write(&self, write: &mut FirstWrite<'_>, reads: &Reads<'_>) -> Result<(), Look> {
+        let (test, clock) = (self.test, self.shared.clock);
+        let until = clock.now().saturating_add(test.bounds.set_up.ns().max(test.loss_wait().ns()));
+        loop {
+            // A probe may be what makes writes visible, as a request to refresh an index does.
+            self.trial.hooks.settled(self.trial.defendant.uncut()).await;
+            let seen = write.await_effect(reads, PATIENCE, self.mapping).await;
+            // A late write may be missing from its field until it arrives.
+            let may_be_late =
+                |look: &Look| reads.is_empty(look) && (test.is_eventual() || test.allows_late_effects());
+            match &seen {
+                Err(look) if clock.now() < until && (self.mistake().is_none() || may_be_late(look)) => {}
+                _ => return seen,
+            }
+        }
+    }
+
     pub(super) async fn refuse_unless_seen(
         &self,
-        first: &mut FirstWrite<'_>,
+        write: &mut FirstWrite<'_>,
         reads: &Reads<'_>,
-    ) -> Result<Proof> {
-        let (test, unwritten) = (self.test, reads.unwritten.clone().unwrap_or_default());
-        let is_late = test.is_eventual() || test.allows_late_effects();
-        let mistake = || self.mapping.and_then(|it| it.unusable().or_else(|| it.suspicion()));
-        let limit = if mistake().is_some() { 0 } else { test.bounds.set_up.ns() };
-        let Err(look) = first.await_effect(reads, limit, self.mapping).await else {
-            return Ok(Proof::ReadBack);
-        };
-        let write = first.acknowledged().map(Sent::quoted).unwrap_or_default();
-        match mistake() {
-            Some(why) if !is_late || !look.resembles(&unwritten) => bail!(warm_up::refusal(why)),
-            _ if is_late => Ok(Proof::Unseen(look)),
-            _ => bail!(warm_up::refusal(format!(
-                "a write has succeeded, but no read has shown it; check that both requests name the same object, and \
-                 that `value` selects what was written. If they do, the system drops its writes{write}{}",
-                look.quoted()
-            ))),
+    ) -> Result<()> {
+        self.await_write(write, reads).await.map_err(|look| self.why_unseen(write, &look).into())
+    }
+
+    fn mistake(&self) -> Option<String> {
+        self.mapping.and_then(|it| it.unusable().or_else(|| it.suspicion()))
+    }
+
+    fn why_unseen(&self, write: &FirstWrite<'_>, look: &Look) -> Refused {
+        let write = write.acknowledged().map(Sent::quoted).unwrap_or_default();
+        self.refusal(self.mistake().unwrap_or(format!(
+            "a write has succeeded, but no read has shown it; check that both requests name the same object, and that \
+             `value` selects what was written. If they do, the system drops its writes, or needs a longer \
+             `bounds.set-up`{write}{}",
+            look.quoted()
+        )))
+    }
+
+    /// The empty keys of the range.
+    pub(super) async fn random_layout(&self) -> Result<KeyLayout> {
+        let (first, values_above) = (self.random.start, self.random.end);
+        let unread = KeyLayout { checked: Vec::new(), rest: first, values_above };
+        let Some(reads) = &self.reads else { return Ok(unread) };
+        // The first key stays in the range, since a service with a single object has no other.
+        let others = first + i64::from(self.is_written);
+        let found = search(self.shared, reads, others..self.random.end - UNUSED_KEYS, self.demand).await;
+        let checked = Vec::from_iter((first..others).chain(found.empty.iter().copied()));
+        if let Some(last) = checked.last().filter(|_| checked.len() >= self.demand.least) {
+            return Ok(KeyLayout { rest: last + 1, checked, values_above });
         }
+        // Without a model, results may differ for any reason.
+        if !reads.are_modelled() {
+            return Ok(unread);
+        }
+        let why = self.shortage(&found) + &way_to_small_keys(self.test);
+        let deaths = super::deaths(self.trial).await;
+        Err(if deaths.is_empty() {
+            Refused(why).into()
+        } else {
+            NoProgress(super::exit_while_reading(&deaths)).into()
+        })
     }
 }

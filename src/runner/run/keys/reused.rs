@@ -1,4 +1,4 @@
-//! The keys of a run on a cluster that has served earlier runs.
+//! The keys of a run on a cluster that has served earlier runs, and to which nothing else writes.
 
 use super::{
     Allocation, demand,
@@ -12,7 +12,6 @@ use crate::{
         run::{Earlier, NoProgress, Trial, earlier_data},
         worker::{self, HOLD_BACK, Shared, WARM_UP},
     },
-    scenario::life_cycle::FIRST_PRELOADED,
     time::sleep,
 };
 use anyhow::{Result, bail};
@@ -23,12 +22,9 @@ const PER_RUN: i64 = 1_000_000;
 /// For how many nanoseconds the keys of the first run are tried again.
 const PATIENCE: u64 = 5_000_000_000;
 
-/// `is_private` says that only the runs have written to the cluster.
-pub(super) async fn choose(trial: &Trial, shared: &Shared, is_private: bool) -> Result<Allocation> {
+pub(super) async fn choose(trial: &Trial, shared: &Shared) -> Result<Allocation> {
     let (test, earlier) = (&trial.plan.scenario, &trial.earlier);
-    let last_value = i64::from(earlier.runs) * PER_RUN;
-    let first = (earlier.first_keys.key(0) + last_value) % (FIRST_PRELOADED - PER_RUN);
-    let mut layout = KeyLayout::from(first);
+    let first = i64::from(earlier.runs) * PER_RUN;
     // The warm-up checks the model of declared operations that have no plain read.
     if let Some(mut reads) = Reads::of(trial).filter(Reads::are_modelled) {
         // A limit on keys must show at the first reuse, since it would later be taken for damage.
@@ -36,27 +32,18 @@ pub(super) async fn choose(trial: &Trial, shared: &Shared, is_private: bool) -> 
         for key in last.into_iter().chain([first]) {
             await_service(trial, shared, &mut reads, key).await?;
         }
-        // If the first run met no data, none can be explained now.
-        let is_strict = earlier.first_keys.key(0) == 0;
         let mut demand = demand(test, &trial.options, 0);
-        if is_private {
-            demand.wanted = demand.least.min(8);
-        }
-        let range = (first..first + PER_RUN, demand);
-        let found = search(shared, &reads, range, (&|look| reads.is_empty(look), is_strict)).await;
-        match found.in_use.filter(|_| is_strict || found.empty.len() < demand.least) {
+        demand.wanted = demand.least.min(8);
+        match search(shared, &reads, first..first + PER_RUN, demand).await.in_use {
             Some((_, look)) if look.is_served() => {
                 bail!(Refused(format!("keys that no run has written hold data ({})", look.brief())))
             }
-            Some((key, _)) if found.empty.len() < demand.least.min(demand.wanted) => {
-                bail!(Refused(format!("the keys from {key} on are not served")))
-            }
-            _ if is_private => {}
-            _ => layout = KeyLayout::new(found.empty, first + PER_RUN / 2),
+            Some((key, _)) => bail!(Refused(format!("the keys from {key} on are not served"))),
+            None => {}
         }
     }
     // An application may take a value for the id of an order, whatever its key.
-    Ok(Allocation { layout, last_value, ..Allocation::default() })
+    Ok(Allocation { layout: KeyLayout::from(first), last_value: first, ..Allocation::default() })
 }
 
 /// Waits until a key is served.

@@ -5,7 +5,7 @@ use crate::{
     adapter::{client_number, exchange::Status, hooks::is_read},
     operations::normalized,
     runner::{
-        key_layout::{keys_of, map_keys},
+        key_layout::map_keys,
         run::Trial,
         worker::{HOLD_BACK, Shared},
     },
@@ -42,43 +42,6 @@ impl Look {
         self.0.iter().map(Sent::result).eq(other.0.iter().map(Sent::result))
     }
 
-    /// Whether the responses are the same apart from numbers, among which are the key and timestamps.
-    pub(super) fn resembles(&self, other: &Look) -> bool {
-        let shape = |sent: &Sent| {
-            let text = sent.exchange.response.as_deref().unwrap_or_default();
-            (sent.exchange.status, text.replace(|c: char| c.is_ascii_digit(), ""))
-        };
-        self.0.iter().map(shape).eq(other.0.iter().map(shape))
-    }
-
-    /// Whether the statuses and the responses are the same, apart from the key.
-    pub(super) fn is_alike(&self, other: &Look) -> bool {
-        self.statuses() == other.statuses()
-            && self.agrees(other, |sent| sent.exchange.response.clone().unwrap_or_default())
-    }
-
-    /// The same for the results.
-    pub(super) fn has_alike_results(&self, other: &Look) -> bool {
-        self.agrees(other, |sent| sent.result().map(Ret::to_string).unwrap_or_default())
-    }
-
-    /// Whether two texts of each read differ only where each has its own key.
-    fn agrees(&self, other: &Look, text: impl Fn(&Sent) -> String) -> bool {
-        let parts = |sent: &Sent| {
-            let text = text(sent);
-            let chunks = text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
-            Vec::from_iter(chunks.map(<[u8]>::to_vec))
-        };
-        let key =
-            |sent: &Sent| keys_of(&sent.op).first().map(i64::to_string).unwrap_or_default().into_bytes();
-        let agree = |(a, b): (&Sent, &Sent)| {
-            let (left, right, keys) = (parts(a), parts(b), (key(a), key(b)));
-            left.len() == right.len()
-                && left.into_iter().zip(right).all(|pair| pair.0 == pair.1 || pair == keys)
-        };
-        self.0.len() == other.0.len() && self.0.iter().zip(&other.0).all(agree)
-    }
-
     pub(super) fn statuses(&self) -> Vec<Option<Status>> {
         self.0.iter().map(|sent| sent.exchange.status).collect()
     }
@@ -88,17 +51,47 @@ impl Look {
         self.0.iter().any(|sent| sent.exchange.lacking.is_some())
     }
 
+    /// Whether the last response may hold data that was there before the run, and so must not be shown.
+    pub(super) fn may_hold_data(&self) -> bool {
+        self.0.last().is_some_and(|sent| {
+            sent.result().is_some()
+                || sent.exchange.status == Some(Status::Success)
+                || sent.exchange.uninterpretable.is_some()
+        })
+    }
+
+    /// Its last read and the response. Only for a key that the run has written.
     pub(super) fn quoted(&self) -> String {
         self.0.last().map(Sent::quoted).unwrap_or_default()
     }
 
-    /// Its last read and the outcome, in a few words.
+    /// Why its key is not empty, without what the key holds.
     pub(super) fn brief(&self) -> String {
+        const BLANK: [&str; 4] = ["0", "false", "\"\"", "[]"];
         let words = |sent: &Sent| match sent.result() {
-            Some(ret) => format!("{} returned {ret}", sent.op),
+            Some(ret) if BLANK.contains(&&*ret.to_string()) => format!("{} returned {ret}", sent.op),
+            Some(_) => format!("{} returned data", sent.op),
             None => format!("{} gave no result", sent.op),
         };
-        self.0.last().map(words).unwrap_or_default().chars().take(200).collect()
+        self.0.last().map(words).unwrap_or_default()
+    }
+
+    pub(super) fn why_not_empty(&self, test: &Test) -> String {
+        format!(
+            "keys are not empty before any write ({}): clear the system's data, or check that the mapping passes the \
+             key and reads a missing key as {}. The response is not shown, since it may hold your data",
+            self.brief(),
+            if test.own_operations().is_some() { "the model does in its `initial` state" } else { "nil" }
+        )
+    }
+
+    pub(super) fn why_unreadable(&self) -> String {
+        format!(
+            "{} before any write, although its response reports success: check that the mapping passes the key, that \
+             `ok` accepts the response for a missing key, and that `value` gives nil for it. The response is not shown, \
+             since it may hold your data",
+            self.brief()
+        )
     }
 }
 
@@ -135,13 +128,6 @@ impl<'a> Reads<'a> {
         self.test.own_operations().is_none_or(|own| self.ops.iter().all(|op| own.is_read(op.f())))
     }
 
-    /// Whether they may be sent for a user's key. Without a model, an operation that only takes no argument counts
-    /// as a read, although it may be a `clear` or a `pop`.
-    pub(super) fn are_harmless(&self) -> bool {
-        let safe = self.test.profile().safe_operations;
-        self.are_modelled() || self.ops.iter().all(|op| safe.iter().any(|name| name == op.f()))
-    }
-
     pub(super) fn names(&self) -> Vec<&str> {
         self.ops.iter().map(Op::f).collect()
     }
@@ -174,9 +160,7 @@ impl<'a> Reads<'a> {
     pub(super) async fn emptiest(&self, probe: &mut Probe<'_>, key: i64, look: Look) -> (i64, Look) {
         let content = |look: &Look| {
             let found = look.0.iter().filter(|sent| sent.exchange.status == Some(Status::Success));
-            let fields =
-                found.clone().flat_map(|sent| &sent.exchange.response).map(|it| it.matches(':').count());
-            (found.count(), look.lacks_fields(), fields.sum::<usize>())
+            (found.count(), look.lacks_fields())
         };
         let mut best = (key, look);
         for neighbour in key + 1..=key + NEIGHBOURS {
@@ -282,20 +266,15 @@ pub(super) struct Found {
     passed: usize,
 }
 
-/// Reads the keys of a range in order, until enough are empty. With `is_strict`, it ends at the first that is not.
-pub(super) async fn search(
-    shared: &Shared,
-    reads: &Reads<'_>,
-    (keys, demand): (Range<i64>, Demand),
-    (is_empty, is_strict): (&(dyn Fn(&Look) -> bool + Sync), bool),
-) -> Found {
+/// Reads the keys of a range in order, until enough are empty.
+pub(super) async fn search(shared: &Shared, reads: &Reads<'_>, keys: Range<i64>, demand: Demand) -> Found {
     let (state, until) =
         (Mutex::new((keys, 0, Found::default())), shared.clock.now().saturating_add(demand.time));
     let next_key = || {
         let (keys, pending, found) = &mut *state.lock();
         let is_enough = |count: usize| found.empty.len() + *pending >= count;
         let is_late = shared.clock.now() >= until && is_enough(demand.least + KEYS_PER_CLIENT);
-        let is_hopeless = found.passed > if is_strict { 0 } else { MOST_IN_USE + found.empty.len() };
+        let is_hopeless = found.passed > MOST_IN_USE + found.empty.len();
         let key = keys.next().filter(|_| !is_enough(demand.wanted) && !is_late && !is_hopeless)?;
         *pending += 1;
         Some(key)
@@ -307,7 +286,7 @@ pub(super) async fn search(
             let look = reads.look(&mut probe, key).await;
             let (_, pending, found) = &mut *state.lock();
             *pending -= 1;
-            if is_empty(&look) {
+            if reads.is_empty(&look) {
                 found.empty.push(key);
                 continue;
             }
