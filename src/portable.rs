@@ -1,13 +1,12 @@
 //! A copy of a test, with the files that it needs, that runs in another directory and can be given to others.
 //!
-//! `references` reads what a text refers to, `collect` follows that on disk, `kinds` and `literals` decide what
+//! `references` reads what a text refers to, `collect` follows that on disk, `kinds` and `credentials` decide what
 //! must stay behind, and `layout` gives each path its place in the copy.
 
 mod collect;
 mod credentials;
 mod kinds;
 mod layout;
-mod literals;
 mod references;
 #[cfg(test)]
 mod tests;
@@ -20,7 +19,8 @@ use crate::{
 use anyhow::{Context, Result};
 use collect::{Collection, File};
 use credentials::Credentials;
-pub(crate) use kinds::Omission;
+pub(crate) use credentials::credentials_in;
+pub(crate) use kinds::{Omission, syntax};
 use layout::Layout;
 pub(crate) use layout::replace_path;
 use serde_yaml::Value;
@@ -81,6 +81,8 @@ impl PortableTest {
     /// `text` is that of a stored test.
     pub(crate) fn of(text: &str, project: &Project) -> Result<PortableTest> {
         let mut test: Value = serde_yaml::from_str(text)?;
+        // They get the same placeholders as in the other files.
+        crate::scenario::secrets::restore(&mut test);
         test.as_mapping_mut().context("the test is empty")?.shift_remove("working-directory");
         let has_compose = test["cluster"]["compose"].is_string();
         let mut collection = Collection::of(&mut test, project);

@@ -38,6 +38,7 @@ pub(crate) mod registry;
 pub(crate) mod retention;
 mod roles;
 pub(crate) mod rounds;
+pub(crate) mod secrets;
 pub(crate) mod system;
 pub(crate) mod system_section;
 mod test;

@@ -333,7 +333,8 @@ pub(crate) async fn measure_tester(scenario: &Test, options: &Options) -> Result
 fn open_store(plan: &RunPlan, options: &Options) -> Result<(Store, String)> {
     let now = time_of_day();
     let store = Store::create(&options.store, &plan.scenario.slug(), &folder_name(&now))?;
-    store.write("test.yaml", serde_yaml::to_string(&plan.scenario.to_stored()?)?)?;
+    plan.scenario.learn_secrets();
+    store.write("test.yaml", plan.scenario.in_full("")?)?;
     Ok((store, now))
 }
 

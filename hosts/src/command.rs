@@ -36,7 +36,8 @@ pub struct Finished {
 impl Finished {
     /// How it ended, with the last lines of its output.
     pub fn summary(&self) -> String {
-        let (stdout, stderr) = (crate::secrets::mask(&self.stdout), crate::secrets::mask(&self.stderr));
+        let (stdout, stderr) =
+            (crate::secrets::mask_output(&self.stdout), crate::secrets::mask_output(&self.stderr));
         let lines: Vec<&str> =
             stdout.lines().chain(stderr.lines()).map(str::trim).filter(|l| !l.is_empty()).collect();
         let end: String = lines[lines.len().saturating_sub(3)..].join(" | ").chars().take(400).collect();

@@ -36,7 +36,7 @@ pub fn write(mut to: impl Write, text: fmt::Arguments<'_>, end: &str) {
     let text = text.to_string();
     // There is no place left to report a failure to.
     let _ = to
-        .write_all(plain(&text).as_bytes())
+        .write_all(plain(&crate::secrets::mask_credentials(&text)).as_bytes())
         .and_then(|()| to.write_all(end.as_bytes()))
         .and_then(|()| to.flush());
 }
@@ -47,7 +47,7 @@ pub fn painted(text: &str, style: impl Fn(&str) -> Option<&'static str>) {
     let mut out = std::io::stdout().lock();
     let paints = out.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|set| set.is_empty());
     let mut all = String::with_capacity(text.len());
-    for line in plain(text).split_inclusive('\n') {
+    for line in plain(&crate::secrets::mask_credentials(text)).split_inclusive('\n') {
         match style(line.trim_end()).filter(|_| paints && !line.trim().is_empty()) {
             Some(style) => all += &format!("\x1b[{style}m{}\x1b[0m\n", line.trim_end()),
             None => all += line,

@@ -184,7 +184,7 @@ impl Deaths {
             is_excused,
             was_interruptible,
             is_restarted,
-            output: crate::secrets::mask(&output).into_owned(),
+            output: crate::secrets::mask_output(&output).into_owned(),
             tail: crate::tail_within(log, new),
             excerpt,
             log: log.to_owned(),

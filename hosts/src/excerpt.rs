@@ -15,7 +15,7 @@ const WIDTH: usize = 500;
 /// The last panic within the last `bytes` of a log, with the top of its stack. Without one, the last lines.
 pub fn excerpt(log: &Path, bytes: u64) -> String {
     let text = crate::end_of(log, bytes, REACH).unwrap_or_default();
-    of_panic(&crate::secrets::mask(&text)).unwrap_or_else(|| crate::tail_within(log, bytes))
+    of_panic(&crate::secrets::mask_output(&text)).unwrap_or_else(|| crate::tail_within(log, bytes))
 }
 
 fn of_panic(text: &str) -> Option<String> {

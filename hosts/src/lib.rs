@@ -279,7 +279,7 @@ pub fn tail_within(path: &Path, bytes: u64) -> String {
     const LINES: usize = 8;
     // A log may have any size.
     let text = end_of(path, bytes, 16 << 10).unwrap_or_default();
-    let text = secrets::mask(&text);
+    let text = secrets::mask_output(&text);
     // Stack frames would crowd out the message above them.
     let useful =
         |line: &&str| !line.trim_matches([' ', '\t', '\r', '^', '~']).is_empty() && !is_stack_frame(line);

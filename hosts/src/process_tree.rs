@@ -14,8 +14,7 @@ use rustix::{
 };
 use std::{
     collections::BTreeSet,
-    fs::{self, OpenOptions},
-    io,
+    fs, io,
     os::unix::ffi::OsStrExt,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
@@ -32,7 +31,7 @@ const CRASH_POLLS: u32 = 50;
 /// for [`ProcessTree::new`].
 pub(crate) fn prepare(command: &mut Command, run: &str, log: &Path) -> Result<PathBuf, String> {
     let failed = |e| format!("cannot write {}: {e}", log.display());
-    let file = OpenOptions::new().create(true).append(true).open(log).map_err(failed)?;
+    let file = crate::secrets::watchdog::open_log(log).map_err(failed)?;
     let log = log.canonicalize().map_err(failed)?;
     // We keep the pipe, so a node that watches it notices when we exit.
     command.stdin(Stdio::piped()).stdout(file.try_clone().map_err(failed)?).stderr(file);

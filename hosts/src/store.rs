@@ -8,7 +8,7 @@
 //! What is written at once is written to a temporary file and renamed, so that no reader sees half
 //! of it.
 
-use crate::secrets;
+use crate::secrets::{self, watchdog::Watch};
 use anyhow::{Context, Result, bail};
 use rustix::{
     event::{PollFd, PollFlags, poll},
@@ -129,16 +129,19 @@ impl Store {
         self.folder.join("data").join(node)
     }
 
-    /// Masks the secrets in what nodes and client programs have written, once the guard is dropped.
+    /// Masks the secrets in what nodes and client programs have written, once the guard is dropped or this process
+    /// is killed.
     #[must_use]
     pub fn scrubber(&self) -> Scrubber {
-        Scrubber(self.clone())
+        Scrubber { folder: self.folder.clone(), _watch: Watch::new(&self.folder) }
     }
 
-    /// Writes a file whole or not at all.
+    /// Writes a file whole or not at all, and without credentials.
     pub fn write(&self, name: &str, content: impl AsRef<[u8]>) -> Result<()> {
         let path = self.file(name);
         let temporary = self.file(&format!(".{name}.part"));
+        let masked = str::from_utf8(content.as_ref()).map(secrets::mask_credentials);
+        let content = masked.as_ref().map_or(content.as_ref(), |text| text.as_bytes());
         let written = fs::write(&temporary, content).and_then(|()| fs::rename(&temporary, &path));
         written.with_context(|| format!("cannot write {}", path.display()))
     }
@@ -146,22 +149,32 @@ impl Store {
 
 /// See [`Store::scrubber`].
 #[derive(Debug)]
-pub struct Scrubber(Store);
+pub struct Scrubber {
+    folder: PathBuf,
+    _watch: Watch,
+}
 
 impl Drop for Scrubber {
     fn drop(&mut self) {
-        // These are masked as they are written. Overwriting could break their syntax, or change a verdict.
-        const MASKED: [&str; 3] = ["test.yaml", "history.jsonl", "responses.jsonl"];
-        let entries = fs::read_dir(self.0.folder()).into_iter().flatten().flatten();
-        for entry in entries.filter(|entry| MASKED.iter().all(|name| entry.file_name() != *name)) {
-            let errors = match entry.file_name().to_str() {
-                Some("data") => secrets::scrub_data(&entry.path()),
-                Some("tribunal.log") => secrets::scrub_own_words(&entry.path()),
-                _ => secrets::scrub(&entry.path()),
-            };
-            errors.iter().for_each(|error| errln!("warning: {error}"));
-        }
+        scrub(&self.folder).iter().for_each(|error| errln!("warning: {error}"));
     }
+}
+
+/// Masks the secrets in the folder of a run. Returns what failed.
+pub(crate) fn scrub(folder: &Path) -> Vec<String> {
+    // These are masked as they are written. Overwriting could break their syntax, or change a verdict.
+    const MASKED: [&str; 4] = ["test.yaml", "history.jsonl", "responses.jsonl", "results.json"];
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut entries =
+        Vec::from_iter(entries.filter(|entry| MASKED.iter().all(|name| entry.file_name() != *name)));
+    // The data may take long, and logs are what people read.
+    entries.sort_by_key(|entry| entry.file_name() == "data");
+    let errors = entries.iter().flat_map(|entry| match entry.file_name().to_str() {
+        Some("data") => secrets::scrub_data(&entry.path()),
+        Some("tribunal.log") => secrets::scrub_own_words(&entry.path()),
+        _ => secrets::scrub_logs(&entry.path()),
+    });
+    errors.collect()
 }
 
 /// Deletes a directory in which nodes have written. Unlike [`fs::remove_dir_all`], it also deletes what is

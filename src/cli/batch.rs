@@ -117,7 +117,7 @@ pub(super) fn tell_github(all: &[RunSummary]) -> Result<()> {
 pub(super) fn tell_github_with(summary: &str, all: &[RunSummary]) -> Result<()> {
     if let Some(file) = std::env::var_os("GITHUB_STEP_SUMMARY").filter(|file| !file.is_empty()) {
         let mut file = OpenOptions::new().create(true).append(true).open(Path::new(&file))?;
-        file.write_all(summary.as_bytes())?;
+        file.write_all(hosts::secrets::mask_credentials(summary).as_bytes())?;
     }
     for row in all.iter().filter(|row| row.exit_code != exit::VALID) {
         annotate(&format!("{} {}", word(row.exit_code), row.title()), &row.reason);

@@ -22,7 +22,7 @@ pub(super) fn print(
     let pods = runtime.block_on(kubernetes::check(plan))?;
     let project = compose::review(&plan.scenario).map_err(anyhow::Error::msg)?.notes;
     if output.format.json {
-        (fields["test"], fields["warnings"]) = (json!(plan.scenario), json!(plan.warnings()));
+        (fields["test"], fields["warnings"]) = (json!(plan.scenario.concealed()?), json!(plan.warnings()));
         if !pods.is_empty() {
             fields["pods"] = pods.into();
         }

@@ -140,6 +140,7 @@ fn read(path: &Path) -> Result<(PathBuf, Test, RunSummary)> {
         bail!("the run in {} found no violation, so there is nothing to shrink", folder.display());
     }
     let test = installed::load(&folder.join("test.yaml").to_string_lossy())?;
+    test.learn_secrets();
     if test.recover_from.is_some() {
         bail!("`recover-from` is for `run`: a recovery from a crash image has no faults to remove");
     }

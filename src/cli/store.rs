@@ -34,7 +34,8 @@ pub(super) fn admit(store: &Path) -> Result<(), Refused> {
 pub(super) fn write_junit(store: &Path, xml: &str) -> Result<()> {
     admit(store)?;
     let file = store.join(JUNIT);
-    let written = fs::create_dir_all(store).and_then(|()| fs::write(&file, xml));
+    let written =
+        fs::create_dir_all(store).and_then(|()| fs::write(&file, &*hosts::secrets::mask_credentials(xml)));
     written.with_context(|| format!("cannot write {}", file.display()))
 }
 

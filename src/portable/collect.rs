@@ -4,9 +4,9 @@ use super::{
     Project,
     kinds::{self, Omission, has_extension, is_among},
     layout::normalized,
-    literals::credential_files,
     references::{self, Reference},
 };
+use hosts::secrets::literals::credential_files;
 use serde_yaml::Value;
 use std::{
     collections::{BTreeMap, BTreeSet},

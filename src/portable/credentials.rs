@@ -1,8 +1,12 @@
 //! Replaces the passwords and tokens that are written out in a test or its files. A value gets the same placeholder
 //! in every file, so that a client and a server that both have it still agree.
 
-use super::literals::{is_distinctive, literals};
+use super::{
+    kinds::{self, syntax},
+    references::assignments,
+};
 use crate::sort::CompactSort;
+use hosts::secrets::literals::{is_distinctive, literals, of_variable};
 use regex::Match;
 use std::{cmp::Reverse, path::Path};
 
@@ -14,13 +18,23 @@ pub(super) fn has_known_secret(text: &str) -> bool {
     hosts::secrets::mask_message(text) != text
 }
 
+/// The credentials that a file spells out.
+pub(crate) fn credentials_in<'a>(file: &Path, text: &'a str) -> Vec<&'a str> {
+    match kinds::is_env_file(file) {
+        true => Vec::from_iter(assignments(text).flat_map(|(name, value)| of_variable(name, value))),
+        false => Vec::from_iter(literals(syntax(file), text).iter().map(Match::as_str)),
+    }
+}
+
 impl Credentials {
     pub(super) fn find<'a>(files: impl Iterator<Item = (&'a Path, &'a str)>) -> Credentials {
-        let (mut all, known) = (Vec::new(), hosts::secrets::variables());
+        let (mut all, mut known) = (Vec::new(), hosts::secrets::credentials());
+        known.extend(hosts::secrets::variables().into_values());
         for (file, text) in files {
             let of_variables =
-                known.values().map(String::as_str).filter(|it| is_distinctive(it) && text.contains(it));
-            for value in literals(file, text).iter().map(Match::as_str).chain(of_variables).map(str::to_owned)
+                known.iter().map(String::as_str).filter(|it| is_distinctive(it) && text.contains(it));
+            for value in
+                literals(syntax(file), text).iter().map(Match::as_str).chain(of_variables).map(str::to_owned)
             {
                 if !all.contains(&value) {
                     all.push(value);
@@ -54,7 +68,7 @@ impl Credentials {
     /// A distinctive value is replaced everywhere, and an ordinary word only where it stands as a credential.
     pub(super) fn redact(&self, file: &Path, text: &str) -> String {
         let mut clean = text.to_owned();
-        for found in literals(file, text).iter().rev() {
+        for found in literals(syntax(file), text).iter().rev() {
             if let Some(placeholder) = self.placeholder(found.as_str()) {
                 clean.replace_range(found.range(), &placeholder);
             }

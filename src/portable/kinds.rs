@@ -1,5 +1,6 @@
 //! What the name of a file says about it. Pure.
 
+use hosts::secrets::literals::Syntax;
 use std::path::Path;
 
 /// Why a path that a test refers to is not copied.
@@ -44,6 +45,16 @@ pub(super) fn is_code(path: &Path) -> bool {
 /// Whether it is in a language in which file names and passwords stand in quotes.
 pub(super) fn quotes_its_strings(path: &Path) -> bool {
     is_code(path) && !has_extension(path, "sh bash")
+}
+
+pub(crate) fn syntax(path: &Path) -> Syntax {
+    if quotes_its_strings(path) {
+        Syntax::Code
+    } else if has_extension(path, "ini conf cfg cnf properties yaml yml") || is_env_file(path) {
+        Syntax::Settings
+    } else {
+        Syntax::Other
+    }
 }
 
 pub(super) fn is_dockerfile(path: &Path) -> bool {

@@ -3,8 +3,8 @@
 //! No rule can tell a secret from its value. So a value is passed on only if it reveals nothing new: each of its words
 //! is in the copied files anyway.
 
-use super::{credentials::Credentials, kinds::is_among, literals::PUBLIC, references::assignments};
-use hosts::secrets::names::is_secret_variable;
+use super::{credentials::Credentials, kinds::is_among, references::assignments};
+use hosts::secrets::{literals::PUBLIC, names::is_secret_variable};
 use std::{collections::BTreeSet, path::Path};
 
 /// More numbers may be an address.

@@ -136,7 +136,8 @@ fn page(r: &Results, plan: &RunPlan, store: &Store, operations: &[Operation]) ->
             (verdict, next - shown(verdict).0.len())
         })
         .collect();
-    let settings = serde_yaml::to_string(&plan.scenario).unwrap_or_default();
+    let settings =
+        plan.scenario.concealed().and_then(|test| serde_yaml::to_string(&test)).unwrap_or_default();
     let main = html! {
         @if !verdicts.is_empty() {
             section aria-label=(About::Evidence.title()) {

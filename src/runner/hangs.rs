@@ -237,7 +237,7 @@ async fn keep_trying<'a>(
         let Some(error) = error else {
             return shared.service.lock().succeeded(access, Some(node), began, now);
         };
-        shared.service.lock().failed(access, node, hosts::secrets::mask(&error).into_owned());
+        shared.service.lock().failed(access, node, hosts::secrets::mask_output(&error).into_owned());
         if Duration::from_nanos(now - began) >= limit {
             limit = (2 * limit).min(patience / 3).max(limit);
         } else if Duration::from_nanos(now - began) < limit * 9 / 10 {

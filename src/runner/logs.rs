@@ -142,7 +142,7 @@ fn read_line(log: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<bool> {
 
 fn cut(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text);
-    let text = hosts::secrets::mask(&text);
+    let text = hosts::secrets::mask_output(&text);
     let short = &text.as_bytes()[..text.len().min(LONGEST)];
     let more = if text.len() > LONGEST { "…" } else { "" };
     format!("{}{more}", String::from_utf8_lossy(short))

@@ -23,7 +23,7 @@ pub(super) fn learn(trial: &Trial, node: usize, bytes: Range<u64>) {
         Some(text)
     };
     let Some(text) = trial.logs.get(node).and_then(read) else { return };
-    trial.notes.lock().harmless_lines.learn(&hosts::secrets::mask(&String::from_utf8_lossy(&text)));
+    trial.notes.lock().harmless_lines.learn(&hosts::secrets::mask_output(&String::from_utf8_lossy(&text)));
 }
 
 /// Learns from the first start of each node. Call it when the system has begun to serve.

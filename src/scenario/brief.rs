@@ -1,6 +1,6 @@
 //! A test as a short file, without the keys that are at their defaults.
 
-use super::{Test, TestFile};
+use super::{Test, TestFile, secrets};
 use serde_yaml::Value;
 
 /// Written even at their defaults: a reader looks for them.
@@ -23,17 +23,19 @@ impl Test {
                 file.use_default_system();
                 file.finish()
             });
-            read.is_ok_and(|read| serde_yaml::to_value(read).is_ok_and(|read| read == whole))
+            read.is_ok_and(|read| read.concealed().is_ok_and(|read| read == whole))
         };
         let is_same = |short: &Value| serde_yaml::to_string(short).is_ok_and(|text| means_the_same(&text));
         let short = without_defaults(whole.clone(), &KEPT, &is_same);
         let text = Some(block(&short)?).filter(|text| means_the_same(text));
-        Ok(as_comment(comment) + &text.map_or_else(|| serde_yaml::to_string(&short), Ok)?)
+        let text = text.map_or_else(|| serde_yaml::to_string(&short), Ok)?;
+        Ok(as_comment(comment) + &secrets::comment(&text) + &text)
     }
 
     /// The same with every key, which is much faster.
     pub(crate) fn in_full(&self, comment: &str) -> Result<String, serde_yaml::Error> {
-        Ok(as_comment(comment) + &serde_yaml::to_string(&self.to_stored()?)?)
+        let text = serde_yaml::to_string(&self.to_stored()?)?;
+        Ok(as_comment(comment) + &secrets::comment(&text) + &text)
     }
 }
 

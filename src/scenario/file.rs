@@ -180,6 +180,7 @@ impl TestFile {
     }
 
     pub(crate) fn new(mut document: Document, registry: &Arc<Registry>) -> Result<TestFile, Diagnostic> {
+        document.root.values_mut().for_each(super::secrets::restore);
         let migrated = normalize(&mut document.root).and_then(|()| legacy::migrate(&mut document.root));
         if let Some(notice) = migrated.map_err(|why| document.error(why))? {
             diagnostic::notice(format!("{}: {notice}", document.file));
@@ -342,6 +343,9 @@ impl TestFile {
     /// Applies the defaults and validates.
     pub(crate) fn finish(&self) -> Result<Test, Diagnostic> {
         let scenario = self.with_defaults();
+        if let Some(why) = scenario.lost_secrets() {
+            return Err(Diagnostic::plain(why));
+        }
         let Some(mistake) = self.mistake(&scenario) else { return Ok(scenario) };
         // The error points into the file only if it is there without the flags too.
         let alone = deserialize(&self.document, scenario.registry()).map(|scenario| TestFile {

@@ -14,7 +14,7 @@ const KEY: &str = "working-directory";
 impl Test {
     /// The test as it is stored: with the working directory, if it may depend on that.
     pub(crate) fn to_stored(&self) -> Result<Value, serde_yaml::Error> {
-        let mut stored = serde_yaml::to_value(self)?;
+        let mut stored = self.concealed()?;
         let is_declared_by_user = self.registry().systems.get(&self.system.name).is_none()
             || self.system.definition().only_shares_name();
         if stored.get(KEY).is_none()

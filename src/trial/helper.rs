@@ -115,6 +115,7 @@ fn is_asked() -> bool {
 ctor::declarative::ctor! {
     #[ctor(unsafe)]
     fn serve_from_a_test_binary() {
+        hosts::secrets::watchdog::serve_if_asked();
         if is_asked() && std::env::current_exe().is_ok_and(|program| is_test_binary(&program)) {
             // Rust ignores SIGPIPE only from `main` on. This handler stays installed.
             let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();

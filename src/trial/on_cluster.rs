@@ -119,7 +119,7 @@ impl Run<'_> {
             // A test with rounds repeats its run better than the resulting times would.
             let repeatable = if is_restated { &plan.scenario } else { &trial.plan.scenario };
             if is_restated {
-                store.write("test.yaml", serde_yaml::to_string(&repeatable.to_stored()?)?)?;
+                store.write("test.yaml", repeatable.in_full("")?)?;
             }
             if let Some(hang) = &mut record.hang {
                 if !of_run.skips_replay {
@@ -173,6 +173,7 @@ impl Run<'_> {
         progress: &Progress,
     ) -> Result<Option<Cluster>> {
         let (plan, test) = (&self.plan, &self.plan.scenario);
+        let _watch = hosts::secrets::watchdog::Watch::new(home.folder());
         let needs_prefix = test.system.is_bundled() && test.may_hold_user_data();
         let guarded = Arc::new(
             Guarded::new(adapter)
@@ -200,7 +201,16 @@ impl Run<'_> {
         };
         let nodes = nodes.filter(|it| it.is_ok() || !is_interrupted()).transpose()?;
         let (earlier, scanned, beginnings) = Default::default();
-        Ok(nodes.map(|nodes| Cluster { nodes, adapter: guarded, hooks, home, earlier, scanned, beginnings }))
+        Ok(nodes.map(|nodes| Cluster {
+            nodes,
+            adapter: guarded,
+            hooks,
+            home,
+            _watch,
+            earlier,
+            scanned,
+            beginnings,
+        }))
     }
 }
 

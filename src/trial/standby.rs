@@ -13,7 +13,7 @@ use crate::{
 };
 use anyhow::Result;
 use checkers::Validity;
-use hosts::{TestedCluster, store::Store};
+use hosts::{TestedCluster, secrets::watchdog::Watch, store::Store};
 use nemesis::{Capability, LinkShape, Planned, Target, inject::all_links};
 use parking_lot::Mutex;
 use std::{
@@ -36,6 +36,7 @@ pub(super) struct Cluster {
     pub(super) hooks: Arc<dyn RunHooks>,
     /// Where its data and logs are.
     pub(super) home: Store,
+    pub(super) _watch: Watch,
     pub(super) earlier: Earlier,
     /// How many lines of each node's log earlier runs have scanned.
     pub(super) scanned: BTreeMap<String, u64>,

@@ -53,31 +53,33 @@ fn the_default_plan_waits_for_a_single_slow_server() {
 }
 
 #[test]
-fn every_summary_says_that_the_test_file_was_not_used() {
+fn a_command_without_a_test_uses_the_test_file_of_its_directory() {
     let dir = tempfile::tempdir().unwrap();
-    fs::write(dir.path().join("tribunal.yaml"), "cluster: {nodes: 3}").unwrap();
-    let says = |text: &str, command: &str| {
-        let text = common::joined(text).replace('\\', "");
-        text.contains("tribunal.yaml was not used")
-            && text.contains(&format!("tribunal {command} tribunal.yaml"))
-    };
-    for (name, args, is_unused) in [
-        ("run", format!("{QUICK} --seed 1"), true),
-        ("run", format!("{QUICK} --seeds 1..2 --workload register"), true),
-        ("explore", "--on sim --nodes 3 --rate 20 --seed 1 --budget 5s".to_owned(), true),
-        ("bench", "--nodes 1 --rates 50 --step-time 1s".to_owned(), true),
-        ("run", format!("tribunal.yaml {QUICK} --seed 1"), false),
-    ] {
-        let page = dir.path().join("page.md");
-        fs::write(&page, "").unwrap();
-        let (_, stdout, stderr) =
-            run(tribunal(dir.path()).arg(name).args(args.split(' ')).env("GITHUB_STEP_SUMMARY", &page));
-        let mut texts = vec![stdout, fs::read_to_string(dir.path().join("store/junit.xml")).expect(&stderr)];
-        texts.extend((name != "bench").then(|| fs::read_to_string(&page).unwrap()));
-        for text in texts {
-            assert_eq!(says(&text, name), is_unused, "{name} {args}:\n{text}{stderr}");
+    let dry_run = |line: &str| run(tribunal(dir.path()).args(line.split(' ')).arg("--dry-run"));
+    assert!(dry_run("run").1.contains("paxos"));
+    let (code, _, stderr) = run(tribunal(dir.path()).arg("try"));
+    assert!(code == 254 && stderr.contains("tribunal init"), "{stderr}");
+    for (file, name) in [("tribunal.yml", "second-choice"), ("tribunal.yaml", "first-choice")] {
+        let system = "start: ['false', '{{ settings.a }}'], settings: {a: 1}, client: ['false'], operations: [read, write, cas]";
+        fs::write(dir.path().join(file), format!("system: {{name: {name}, {system}}}")).unwrap();
+        for line in ["run", "run --seeds 1..2 --nodes 1", "explore -w register", "bench", "compare --new a=2"]
+        {
+            let (code, stdout, stderr) = dry_run(line);
+            assert!(code == 0 && stdout.contains(name), "{line}: {stdout}{stderr}");
+            assert!(stderr.contains(&format!("using the test file {file}")), "{line}: {stderr}");
         }
     }
+    for line in
+        ["run register", "run --system paxos-kv", "explore --protocol basic-paxos", "bench --learners 1"]
+    {
+        let (code, stdout, stderr) = dry_run(line);
+        assert!(
+            code == 0 && !stdout.contains("choice") && !stderr.contains("tribunal.y"),
+            "{line}: {stdout}{stderr}"
+        );
+    }
+    let (code, _, stderr) = run(tribunal(dir.path()).arg("try"));
+    assert!(code != 0 && stderr.contains("using the test file tribunal.yaml"), "{stderr}");
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod mistakes;
 mod passwords;
 mod repeats;
 mod responses;
+mod secret_routes;
 mod secrets;
 mod variety;
 
@@ -85,7 +86,7 @@ fn a_service_with_mutual_tls_and_etags_is_tested_and_its_token_is_kept_secret() 
     let (code, output) = with_token(&["try", "own/t.yaml"]);
     assert!(code == 0 && output.contains("?t=$TOKEN"), "{output}");
     let (code, output) = with_token(&["run", "own/wrong.yaml"]);
-    assert!(code == 254 && output.contains("***"), "{output}");
+    assert!(code == 254 && output.contains("not empty before any write"), "{output}");
     let (code, output) = with_token(&["run", "own/t.yaml", "--seed", "1"]);
     // With fewer than 100 successes, operations must overlap, which is chance at this rate.
     common::assert_passed_unless_starved(root, code, &["no-overlap"], &output);

@@ -34,7 +34,7 @@ pub(super) async fn failure(container: &Container) -> Option<Unready> {
         Ok(output) if output.status.success() => return None,
         Ok(output) => {
             let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-            let printed = secrets::mask(&printed);
+            let printed = secrets::mask_output(&printed);
             let last = printed.trim().lines().last().map(|line| format!(": {line:.200}"));
             format!("its healthcheck fails{}", last.unwrap_or_default())
         }

@@ -4,7 +4,7 @@
 //! because one of them may be the user's own. Its names here are replaced with a masked copy. Symbolic links
 //! are not followed, and holes are neither read nor filled.
 
-use super::{SECRETS, Spellings, TOKENS, mask_message, own_words};
+use super::{SECRETS, Spellings, TOKENS, literals, mask_message, own_words};
 use rustix::{fs::SeekFrom, io::Errno};
 use std::{
     borrow::Cow,
@@ -18,16 +18,23 @@ use std::{
 
 /// How many bytes of a file are searched at a time.
 const BLOCK: usize = 1 << 20;
+/// How far a credential may be from its name.
+const LONGEST_LINE: usize = 4096;
 
 /// Masks the secrets in a file, or in all files below a directory. Returns what failed.
 pub fn scrub(path: &Path) -> Vec<String> {
-    Scrub::run(path, usize::MAX, |_| false)
+    Scrub::default().run(path, usize::MAX, |_| false)
+}
+
+/// [`scrub`] that also masks the credentials which files named `*.log` spell out.
+pub(crate) fn scrub_logs(path: &Path) -> Vec<String> {
+    Scrub { reads_logs: true, ..Scrub::default() }.run(path, usize::MAX, |_| false)
 }
 
 /// [`scrub`] for a directory with a directory for each node. Below those, the nodes have chosen the names, so
 /// it also masks names and the targets of symbolic links.
 pub fn scrub_data(path: &Path) -> Vec<String> {
-    Scrub::run(path, 2, |_| false)
+    Scrub::default().run(path, 2, |_| false)
 }
 
 /// [`scrub`] for a file of Tribunal's own messages, in which it leaves the words that [`mask_message`] leaves.
@@ -40,7 +47,7 @@ pub(crate) fn scrub_own_words(path: &Path) -> Vec<String> {
                 .match_indices(secret)
                 .any(|(at, _)| own_words::is_credential(&text, at..at + secret.len()))
     };
-    Scrub::run(path, usize::MAX, is_own)
+    Scrub::default().run(path, usize::MAX, is_own)
 }
 
 fn failure(path: &Path, error: &io::Error) -> String {
@@ -50,6 +57,7 @@ fn failure(path: &Path, error: &io::Error) -> String {
 #[derive(Default)]
 struct Scrub {
     secrets: Spellings,
+    reads_logs: bool,
     /// The names of each file, by device and inode.
     files: BTreeMap<(u64, u64), Vec<PathBuf>>,
     /// The directories that had to be made accessible, parents first, with their own permissions.
@@ -59,13 +67,13 @@ struct Scrub {
 
 impl Scrub {
     /// Names are masked from the depth `named_from` on.
-    fn run(root: &Path, named_from: usize, is_spared: impl Fn(&str) -> bool) -> Vec<String> {
+    fn run(self, root: &Path, named_from: usize, is_spared: impl Fn(&str) -> bool) -> Vec<String> {
         let (mut secrets, all) = (Spellings::new(), SECRETS.read().secrets().to_vec());
         all.into_iter().filter(|secret| !is_spared(secret)).for_each(|secret| secrets.insert(secret));
-        if secrets.longest() == 0 && TOKENS.read().longest() == 0 {
+        if secrets.longest() == 0 && TOKENS.read().longest() == 0 && !self.reads_logs {
             return vec![];
         }
-        let (mut scrub, mut pending) = (Scrub { secrets, ..Scrub::default() }, vec![(root.to_owned(), 0)]);
+        let (mut scrub, mut pending) = (Scrub { secrets, ..self }, vec![(root.to_owned(), 0)]);
         while let Some((path, depth)) = pending.pop() {
             match scrub.visit(&path, depth >= named_from) {
                 Ok(entries) => pending.extend(entries.into_iter().map(|entry| (entry, depth + 1))),
@@ -116,7 +124,8 @@ impl Scrub {
     fn mask_file(&self, names: &[PathBuf]) -> io::Result<()> {
         let file = File::open(&names[0])?;
         let about = file.metadata()?;
-        let found = self.find(&file, about.len())?;
+        let found =
+            self.find(&file, about.len(), self.reads_logs && names[0].extension() == Some("log".as_ref()))?;
         if found.is_empty() {
             return Ok(());
         }
@@ -137,9 +146,9 @@ impl Scrub {
     }
 
     /// The offset and the length of each secret in a file.
-    fn find(&self, file: &File, length: u64) -> io::Result<Vec<(u64, usize)>> {
+    fn find(&self, file: &File, length: u64, is_log: bool) -> io::Result<Vec<(u64, usize)>> {
         // Blocks overlap by the longest secret.
-        let overlap = self.secrets.longest().max(TOKENS.read().longest());
+        let overlap = self.secrets.longest().max(TOKENS.read().longest()).max(LONGEST_LINE);
         let mut found = Vec::new();
         for_each_block(file, length, overlap, |start, block| {
             let tokens = TOKENS.read();
@@ -148,6 +157,12 @@ impl Scrub {
             );
             let places = self.secrets.find(block).into_iter();
             found.extend(places.map(|(place, _)| (start + place.start as u64, place.len())));
+            let mut offset = start;
+            for chunk in block.utf8_chunks().filter(|_| is_log) {
+                let places = literals::in_output(chunk.valid()).into_iter();
+                found.extend(places.map(|place| (offset + place.start as u64, place.len())));
+                offset += (chunk.valid().len() + chunk.invalid().len()) as u64;
+            }
             Ok(())
         })?;
         Ok(found)

@@ -30,6 +30,10 @@ impl Tokens {
         self.longest
     }
 
+    pub(super) fn all(&self) -> Vec<String> {
+        Vec::from_iter(self.all.keys().map(|token| String::from_utf8_lossy(token).into_owned()))
+    }
+
     pub(super) fn contains(&self, token: &str) -> bool {
         self.all.contains_key(token.as_bytes())
     }

@@ -136,6 +136,7 @@ impl TestFlags {
         {
             lower_default_rate(&mut test);
         }
+        test.scenario.learn_secrets();
         if self.purpose != Purpose::Search {
             note_unused_file_system(&test);
         }

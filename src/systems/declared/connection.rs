@@ -91,7 +91,7 @@ impl Declared {
                     Ok(Some(password))
                 }
                 _ if !variable.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') => {
-                    env::hide(&variable);
+                    hosts::secrets::add_encoded(&variable);
                     Err("`password-env` takes the name of an environment variable, not the password"
                         .to_owned())
                 }
@@ -175,7 +175,7 @@ impl Declared {
             return Ok(());
         };
         // The error quotes the line of the file.
-        env::hide(value);
+        hosts::secrets::add_encoded(value);
         Err(format!(
             "`{name}` seems to contain a password or a URL; a password belongs in the setting `password`"
         ))
@@ -205,11 +205,14 @@ impl Declared {
         let variable = self.password_variable()?;
         let hide = |password: &str| match &variable {
             Some(name) => env::hide_variable(name, password),
-            None => env::hide(password),
+            None => hosts::secrets::add_encoded(password),
         };
         if let Some(password) = access.password.as_ref().filter(|password| !hide(password)) {
             // Too short to be told from other text, but not as part of a login.
-            env::hide(&format!("{}:{password}", access.user.as_deref().unwrap_or_default()));
+            hosts::secrets::add_encoded(&format!(
+                "{}:{password}",
+                access.user.as_deref().unwrap_or_default()
+            ));
         }
         // A client program makes its own connections.
         let connects = !self.has_operations_program() || self.has_request_probe();

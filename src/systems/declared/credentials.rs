@@ -48,7 +48,7 @@ fn hide(token: &str) {
             .chain(escaped.iter().chain(&encoded).map(String::as_str))
             .for_each(secrets::add_token);
     } else if token.parse::<f64>().is_err() {
-        super::env::hide(token);
+        secrets::add_encoded(token);
     }
 }
 

@@ -1,11 +1,7 @@
 //! `env.NAME` in templates. Each variable that a template names is a secret.
 
 use super::template::Template;
-use base64::{
-    Engine,
-    engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD},
-};
-use hosts::secrets;
+use hosts::secrets::{self, SHORTEST, add_encoded};
 use minijinja::{
     Value,
     value::{Object, ObjectRepr},
@@ -18,9 +14,6 @@ use std::{
     collections::BTreeMap,
     sync::{Arc, LazyLock},
 };
-
-/// A shorter value would match all over ordinary text.
-const SHORTEST: usize = 4;
 
 /// The variables that have been read.
 static READ: RwLock<BTreeMap<String, Value>> = RwLock::new(BTreeMap::new());
@@ -53,18 +46,9 @@ fn read(name: &str) -> Option<Value> {
     Some(READ.write().entry(name.to_owned()).or_insert(value.into()).clone())
 }
 
-/// Masks a secret from now on, in all of its encodings. False if it is too short for that.
-pub(super) fn hide(secret: &str) -> bool {
-    let is_long = secret.trim().len() >= SHORTEST;
-    if is_long {
-        encodings(secret).into_iter().for_each(secrets::add);
-    }
-    is_long
-}
-
-/// [`hide`] for a secret that scripts and requests can show as the variable `name`.
+/// Masks a secret that scripts and requests can show as the variable `name`. False if it is too short for that.
 pub(super) fn hide_variable(name: &str, secret: &str) -> bool {
-    let is_hidden = hide(secret);
+    let is_hidden = add_encoded(secret);
     if is_hidden {
         secrets::add_variable(name, secret);
     }
@@ -138,70 +122,14 @@ pub(super) fn conceal(result: &mut Json, public: Option<&str>) {
     }
 }
 
-/// A secret as it is, in hexadecimal and in base64. [`secrets::add`] covers the quoting of each.
-fn encodings(secret: &str) -> Vec<String> {
-    let secret = secret.trim();
-    let mut all = vec![secret.to_owned()];
-    // The lines of a key file.
-    all.extend(secret.lines().map(str::trim).filter(|line| line.len() >= 16).map(str::to_owned));
-    all.extend(Some(echoed(secret).trim().to_owned()).filter(|text| text.len() >= SHORTEST));
-    let hex: String = secret.bytes().map(|byte| format!("{byte:02x}")).collect();
-    all.extend([hex.to_uppercase(), hex, STANDARD.encode(secret), STANDARD_NO_PAD.encode(secret)]);
-    // Inside a longer text, as in `user:password`: the characters that depend on the secret alone.
-    for offset in 0..3_usize {
-        let shifted = [&[0; 2][..offset], secret.as_bytes()].concat();
-        let own = (offset * 8).div_ceil(6)..shifted.len() * 8 / 6;
-        all.extend(
-            [STANDARD_NO_PAD, URL_SAFE_NO_PAD].map(|code| code.encode(&shifted)[own.clone()].to_owned()),
-        );
-    }
-    all
-}
-
-/// A text as the `echo` of a POSIX shell prints it, which interprets backslashes.
-fn echoed(text: &str) -> String {
-    let interpret = |part: &str| {
-        let escapes = "abefnrtv".chars().zip("\x07\x08\x1b\x0c\n\r\t\x0b".chars());
-        escapes.fold(part.to_owned(), |part, (letter, control)| {
-            part.replace(&format!("\\{letter}"), &control.to_string())
-        })
-    };
-    Vec::from_iter(text.split(r"\\").map(interpret)).join("\\")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::json;
 
     #[test]
-    fn a_secret_is_masked_in_each_encoding() {
-        let secret = "s3/cr\"ét +&?>x";
-        encodings(secret).into_iter().for_each(secrets::add);
-        for text in [
-            secret,
-            "s3%2Fcr%22%C3%A9t%20%2B%26%3F%3Ex",
-            "s3%2fcr%22%c3%a9t%20%2b%26%3f%3ex",
-            "s3%2Fcr%22%C3%A9t+%2B%26%3F%3Ex",
-            r#"s3/cr\"\u00e9t +&?>x"#,
-            r#"s3\/cr\"ét +&?>x"#,
-            &STANDARD.encode(secret),
-            "73332f637222c3a974202b263f3e78",
-            "s3%252Fcr%2522%25C3%25A9t%2520%252B%2526%253F%253Ex",
-            r#"s3/cr\\\"ét +&?>x"#,
-            r#"s3/cr"\xc3\xa9t +&?>x"#,
-        ] {
-            assert_eq!(secrets::mask(text), "***", "{text}");
-        }
-        for user in ["a:", "ab:", "abc:"] {
-            let masked = secrets::mask(&STANDARD.encode(format!("{user}{secret}!"))).into_owned();
-            assert!(masked.len() < 16, "{masked}");
-        }
-    }
-
-    #[test]
     fn a_secret_is_masked_after_echo_has_interpreted_it() {
-        hide(r"p\ass\\t\word");
+        add_encoded(r"p\ass\\t\word");
         assert_eq!(secrets::mask("p\x07ss\\t\\word"), "***");
     }
 

@@ -293,7 +293,7 @@ fn debian_postgres() -> Option<PathBuf> {
 fn first_line(command: &mut Command) -> Result<String, String> {
     let output = hosts::program::output(command, Duration::from_secs(10))?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    let text = hosts::secrets::mask(&text);
+    let text = hosts::secrets::mask_output(&text);
     let line: String = text.trim().lines().next().unwrap_or_default().chars().take(200).collect();
     if output.status.success() {
         Ok(line)

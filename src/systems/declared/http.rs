@@ -213,7 +213,10 @@ impl Question {
             if self.access.host_ports.get().is_some_and(|own| is_other_local_port(&url, own)) {
                 return Err(refuse("the run does not publish that port, so it may lead to your own stack"));
             }
-            let is_secret = |text: &str| self.access.redact(text.to_owned()) != text;
+            let is_secret = |text: &str| {
+                hosts::secrets::mask(text) != text
+                    || self.access.password.as_ref().is_some_and(|it| text.contains(it))
+            };
             // What an earlier step kept may be a session token.
             let confidential = |template: &Template| {
                 let public = |name: &str| {

@@ -100,7 +100,7 @@ impl Pipes {
 }
 
 fn shown(line: &str) -> String {
-    excerpt(&hosts::secrets::mask(line))
+    excerpt(&hosts::secrets::mask_output(line))
 }
 
 pub(super) fn is_response(json: &Json) -> bool {

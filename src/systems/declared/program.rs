@@ -15,10 +15,9 @@ use crate::{
 };
 use async_trait::async_trait;
 use checkers::Op;
-use hosts::secrets::{mask, mask_by_name};
+use hosts::secrets::{mask, mask_by_name, mask_output};
 use serde_json::{Value as Json, json};
 use std::{
-    fs::File,
     process::{Command, Stdio},
     sync::Arc,
 };
@@ -79,7 +78,7 @@ impl Launch {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let failed = |e: std::io::Error| format!("cannot run the client `{program}`: {e}");
         if let Some(log) = state.client_log.get() {
-            command.stderr(File::options().create(true).append(true).open(log).map_err(failed)?);
+            command.stderr(hosts::secrets::watchdog::open_log(log).map_err(failed)?);
         }
         let process = hosts::spawner::spawn(command).await.map_err(failed)?;
         let pipes = Pipes::new(process, line, state.surplus.clone()).map_err(failed)?;
@@ -121,8 +120,8 @@ impl Client for ProgramClient {
 /// The outcome without secrets in its reason.
 pub(super) fn masked(outcome: Outcome) -> Outcome {
     match outcome {
-        Outcome::Fail(why) => Outcome::Fail(mask(&why).into_owned()),
-        Outcome::Info(why) => Outcome::Info(mask(&why).into_owned()),
+        Outcome::Fail(why) => Outcome::Fail(mask_output(&why).into_owned()),
+        Outcome::Info(why) => Outcome::Info(mask_output(&why).into_owned()),
         answered => answered,
     }
 }

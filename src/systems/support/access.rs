@@ -116,7 +116,7 @@ impl Access {
 
     /// A server's text without the password and other secrets, which it may have echoed.
     pub(crate) fn redact(&self, text: String) -> String {
-        let text = match hosts::secrets::mask(&text) {
+        let text = match hosts::secrets::mask_output(&text) {
             Cow::Owned(masked) => masked,
             Cow::Borrowed(_) => text,
         };

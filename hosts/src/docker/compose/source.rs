@@ -99,29 +99,20 @@ impl Source {
             Err(why) => read(ProjectName::OfUser).await.map_err(|_| why),
         };
         let project = project.with_context(|| self.files[0].display().to_string())?;
-        let written = String::from_iter(self.files.iter().flat_map(fs::read_to_string));
-        credentials(&hooks::as_services(&project), &written).for_each(crate::secrets::add);
+        hide_credentials(&hooks::as_services(&project));
         Ok(project)
     }
 }
 
-/// The passwords and keys that services get from outside the Compose files, whose text is `written`. A service may log
-/// them. A plain word such as `postgres` is left out, since it also stands for other things.
-fn credentials(project: &serde_json::Value, written: &str) -> impl Iterator<Item = String> {
-    let credential = |(name, value): (&String, &serde_json::Value)| {
+/// Masks the passwords and keys in the environments of the services, which may log them.
+fn hide_credentials(project: &serde_json::Value) {
+    let services = resolved::entries(&project["services"]);
+    for (name, value) in services.flat_map(|(_, service)| resolved::entries(&service["environment"])) {
         let value = resolved::text(value);
-        let in_url = || Some(value.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1.to_owned());
-        // `HOST_PWD` is a directory.
-        let is_directory = value.starts_with('/') && Path::new(&value).is_dir();
-        in_url().or((crate::secrets::names::is_secret_variable(name) && !is_directory).then_some(value))
-    };
-    let is_plain = |it: &str| {
-        it.len() < 16
-            && (it.parse::<u64>().is_ok() || it.chars().all(|c| c.is_ascii_lowercase() || "-_".contains(c)))
-    };
-    let variables =
-        resolved::entries(&project["services"]).flat_map(|(_, it)| resolved::entries(&it["environment"]));
-    variables.filter_map(credential).filter(move |it| it.len() >= 8 && !is_plain(it) && !written.contains(it))
+        crate::secrets::literals::of_variable(name, &value)
+            .into_iter()
+            .for_each(crate::secrets::add_credential);
+    }
 }
 
 #[cfg(test)]
@@ -129,14 +120,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_from_outside_the_file_are_secrets() {
+    fn the_credentials_of_services_are_masked() {
         let environment = serde_json::json!({"API_TOKEN": "a$$b-1234", "DB": "pg://me:Quartz^99@db/x", "NAME": "Shop-2000",
-            "MYSQL_PWD": "Opal-1234", "PASSWORD": "postgres", "SECRET": "Written-1"});
-        let project = serde_json::json!({"services": {"a": {"environment": environment}}});
-        assert_eq!(
-            Vec::from_iter(credentials(&project, "SECRET: Written-1")),
-            ["a$b-1234", "Quartz^99", "Opal-1234"]
-        );
+            "MYSQL_PWD": "Opal-1234", "PASSWORD": "postgres"});
+        hide_credentials(&serde_json::json!({"services": {"a": {"environment": environment}}}));
+        let log = "a$b-1234 Quartz^99 Opal-1234 Shop-2000 postgres";
+        assert_eq!(crate::secrets::mask(log), "*** *** *** Shop-2000 postgres");
     }
 
     #[test]

@@ -62,6 +62,7 @@ pub(super) struct Cluster<'a, 'c> {
     has_timed_out: bool,
     /// From all runs without a failure or a doubt.
     pub(super) harmless_lines: Mutex<HarmlessLines>,
+    _watch: hosts::secrets::watchdog::Watch,
 }
 
 impl<'a, 'c> Cluster<'a, 'c> {
@@ -69,6 +70,7 @@ impl<'a, 'c> Cluster<'a, 'c> {
         let store = Store::create(&shared.lab.options().store, &format!("images-{job}"), "logs")?;
         let site = Arc::new(Site::create(&store.folder().with_file_name("data"), &[])?);
         Ok(Cluster {
+            _watch: hosts::secrets::watchdog::Watch::new(store.folder().parent().unwrap_or(store.folder())),
             shared,
             scratch: Scratch { site, store, ignore: shared.campaign.settings.ignore.clone(), kept: 0.into() },
             phase: Phase::CrashImages,

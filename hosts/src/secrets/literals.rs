@@ -1,13 +1,27 @@
-//! Finds the passwords and tokens that a text spells out, by the names and the syntax around them. Pure.
+//! The one rule for what counts as a credential: finds the passwords and tokens that a text spells out, by the names and
+//! the syntax around them.
 
-use super::{kinds, references::regex};
-use crate::sort::CompactSort;
-use hosts::secrets::names::ENDING as NAME;
+use super::names::{self, ENDING as NAME};
 use regex::{Captures, Match, Regex};
-use std::{cmp::Reverse, path::Path, sync::LazyLock};
+use std::{cmp::Reverse, ops::Range, path::Path, sync::LazyLock};
+
+/// What kind of file a text is from.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Syntax {
+    /// A value goes on to the end of its line, as in YAML.
+    Settings,
+    /// A password stands in quotes, as in Python.
+    Code,
+    /// Anything else, such as a command or a log.
+    Other,
+}
+
+fn regex(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("the pattern is valid")
+}
 
 /// Defaults that a server may have built in, and words that are no password.
-pub(super) const PUBLIC: &str =
+pub const PUBLIC: &str =
     "postgres mysql root admin guest minioadmin password test true false yes no null none";
 
 const QUOTED: &str = r#"[br]?(?:"(?<double>[^"\n]+)"|'(?<single>[^'\n]+)')"#;
@@ -15,8 +29,16 @@ const BARE: &str = r#"(?<bare>[^ \t\r\n"',;&\\\]})]+)"#;
 /// What stands between two words of a command, also in a list of YAML, JSON or Python.
 const NEXT_WORD: &str = r#"["']?(?:,[ \t\r\n]*| +(?:\\\n *)?|\r?\n *- +)"#;
 
+/// The tokens of well-known services.
+const ISSUED: &str = "AKIA[A-Z0-9]{16}|(?:gh[pos]_|github_pat_|glpat-|xox[bp]-|sk[-_])[A-Za-z0-9_-]{20,}";
+
+/// Every one of the [`FORMS`] has a match of this in its line. It is much quicker to find.
+static MENTION: LazyLock<Regex> = LazyLock::new(|| {
+    regex(&format!(r"{NAME}|(?i-u:auth|identified by)|Bearer |://[^ \n/]*:[^ \n/]*@|(?m:^)user |{ISSUED}"))
+});
+
 /// Whether a value is unlikely to also stand for something else.
-pub(super) fn is_distinctive(value: &str) -> bool {
+pub fn is_distinctive(value: &str) -> bool {
     let is_mixed = value.contains(|c: char| c.is_ascii_digit()) && value.contains(char::is_alphabetic);
     value.len() >= 16 || value.len() >= 6 && is_mixed
 }
@@ -41,11 +63,10 @@ static FORMS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         format!(
             r#"(?m)^[ \t]*[A-Za-z0-9_.-]*(?<name>{NAME}) *[=:] *(?<line>[^ \t\r\n"'][^\r\n]*?)(?: +#.*)?\r?$"#
         ),
-        r#"(?i-u:authorization)["':=, \]]+Basic +([A-Za-z0-9+/]{8,}=*)"#.to_owned(),
+        r#"(?i-u:authorization)["':=, \]]+(?:Basic|Token) +([A-Za-z0-9+/._-]{8,}=*)"#.to_owned(),
         r"(?m)^user [^\n>]* >([^ \r\n]+)".to_owned(),
         r#"://[^ \n:/@]*:([^ \n/"']+)@"#.to_owned(),
-        r"(?-u:\b)(AKIA[A-Z0-9]{16}|(?:gh[pos]_|github_pat_|glpat-|xox[bp]-|sk[-_])[A-Za-z0-9_-]{20,})"
-            .to_owned(),
+        format!(r"(?-u:\b)({ISSUED})"),
     ];
     forms.iter().map(|form| regex(form)).collect()
 });
@@ -60,7 +81,7 @@ fn is_reference(value: &str) -> bool {
     REFERENCE.is_match(value)
 }
 
-fn literal<'a>(file: &Path, text: &'a str, found: &Captures<'a>) -> Option<Match<'a>> {
+fn literal<'a>(syntax: Syntax, text: &'a str, found: &Captures<'a>) -> Option<Match<'a>> {
     let value = found.iter().flatten().last()?;
     let (name, word) =
         (found.name("name").map_or(String::new(), |it| it.as_str().to_lowercase()), value.as_str());
@@ -71,41 +92,78 @@ fn literal<'a>(file: &Path, text: &'a str, found: &Captures<'a>) -> Option<Match
     let is_syntax = word.starts_with(['$', '%', '-', '?', '*', '=', '|', '>', '<', '{', '[', '(', '&']);
     let is_code = match () {
         () if found.name("line").is_some() => {
-            let is_settings = kinds::has_extension(file, "ini conf cfg cnf properties yaml yml");
-            is_syntax || word.ends_with([',', '}']) || !(is_settings || kinds::is_env_file(file))
+            is_syntax || word.ends_with([',', '}']) || syntax != Syntax::Settings
         }
         () if found.name("bare").is_some() => {
-            is_syntax
-                || word.contains(['{', '[', '('])
-                || kinds::quotes_its_strings(file) && !is_quoted && !is_comment
+            is_syntax || word.contains(['{', '[', '(']) || syntax == Syntax::Code && !is_quoted && !is_comment
         }
         // The quote before it ends a string.
         () => before.chars().last().is_some_and(|last| "\"'".contains(last) && !is_open(last)),
     };
+    (!is_code && is_credential(&name, word, is_quoted)).then_some(value)
+}
+
+/// Whether what stands under a name in lower case is a credential.
+fn is_credential(name: &str, word: &str, is_quoted: bool) -> bool {
     // A token may also be that of a lock or of a parser, and a pass that of a loop.
     let is_ambiguous = name.contains("token") || name == "pass" || name == "pwd";
     let is_count = word.len() < 4 && word.parse::<u16>().is_ok();
     let is_password = !is_ambiguous || word.len() >= 8 && (is_quoted || is_distinctive(word));
-    (!is_code
-        && !is_reference(word)
-        && !name.starts_with("--no-")
-        && is_password
-        && !is_count
-        && !kinds::is_among(word, PUBLIC))
-    .then_some(value)
+    let is_public = PUBLIC.split(' ').any(|public| public.eq_ignore_ascii_case(word));
+    is_password && !is_reference(word) && !name.starts_with("--no-") && !is_count && !is_public
 }
 
-/// The credentials in a file, in order and without overlaps.
-pub(super) fn literals<'a>(file: &Path, text: &'a str) -> Vec<Match<'a>> {
+/// The credentials in a text, in order and without overlaps.
+pub fn literals(syntax: Syntax, text: &str) -> Vec<Match<'_>> {
+    if !MENTION.is_match(text) {
+        return Vec::new();
+    }
     let found = FORMS.iter().flat_map(|form| form.captures_iter(text));
-    let mut all = Vec::from_iter(found.filter_map(|found| literal(file, text, &found)));
-    all.compact_sort_by_key(|it| (it.start(), Reverse(it.end())));
+    let mut all = Vec::from_iter(found.filter_map(|found| literal(syntax, text, &found)));
+    all.sort_by_key(|it| (it.start(), Reverse(it.end())));
     all.dedup_by(|later, earlier| later.start() < earlier.end());
     all
 }
 
+/// Their places in what a program has printed, which may be long.
+pub(super) fn in_output(text: &str) -> Vec<Range<usize>> {
+    let (mut all, mut from) = (Vec::new(), 0);
+    while let Some(mention) = MENTION.find_at(text, from) {
+        let start = text[..mention.start()].rfind('\n').map_or(0, |end| end + 1);
+        from = text[mention.end()..].find('\n').map_or(text.len(), |end| mention.end() + end);
+        let found = literals(Syntax::Other, &text[start..from]);
+        all.extend(found.iter().map(|it| start + it.start()..start + it.end()));
+    }
+    all
+}
+
+/// Whether the word after this one in a command is a credential.
+pub fn is_secret_option(word: &str) -> bool {
+    word.starts_with("--") && !word.contains('=') && names::is_secret(word)
+}
+
+/// The place of the credential in a value whose name says that it is one. A scheme such as `Bearer` is not part of it.
+pub fn of_name(name: &str, value: &str) -> Option<Range<usize>> {
+    let name = name.to_lowercase();
+    let scheme = value.split_once(' ').filter(|(scheme, _)| {
+        name.ends_with("authorization") && scheme.bytes().all(|byte| byte.is_ascii_alphabetic())
+    });
+    let word = scheme.map_or(value, |(_, rest)| rest).trim_start();
+    let (start, word) = (value.len() - word.len(), word.trim_end());
+    let is_text = word.parse::<f64>().is_err();
+    (!word.is_empty() && is_credential(&name, word, is_text) && !Path::new(word).exists())
+        .then_some(start..start + word.len())
+}
+
+/// The credentials in an environment variable: its value if its name says so, and what a URL or a setting in it has.
+pub fn of_variable<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
+    let named = names::is_secret_variable(name).then(|| of_name(name, value)).flatten();
+    let within = literals(Syntax::Other, value).into_iter().map(|found| found.as_str());
+    Vec::from_iter(named.map(|place| &value[place]).into_iter().chain(within))
+}
+
 /// The names of the files from which a text reads credentials, as with `--password-file`.
-pub(super) fn credential_files(text: &str) -> impl Iterator<Item = &str> {
+pub fn credential_files(text: &str) -> impl Iterator<Item = &str> {
     static FILE: LazyLock<Regex> = LazyLock::new(|| {
         regex(&format!(
             r#"(?:{NAME}|--pw|PGPASS)(?i-u:[_-]?(?:file|path))(?:["']? *[=:] *|{NEXT_WORD})["']?{BARE}"#
@@ -117,6 +175,35 @@ pub(super) fn credential_files(text: &str) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn syntax(file: &str) -> Syntax {
+        match file.rsplit('.').next().unwrap() {
+            "py" | "js" | "sql" => Syntax::Code,
+            "yaml" | "ini" | "conf" => Syntax::Settings,
+            _ => Syntax::Other,
+        }
+    }
+
+    #[test]
+    fn a_variable_is_a_credential_by_its_name_or_by_its_form() {
+        for (name, value, expected) in [
+            ("SHOP_TOKEN", "opensesame", "opensesame"),
+            ("SHOP_DSN", "postgres://shop:p%40ss@db/shop", "p%40ss"),
+            ("DSN", "host=db password=one user=me", "one"),
+            ("PGPASSWORD", "postgres", ""),
+            ("SSH_KEY", "/", ""),
+            ("MAX_TOKEN", "100000000", ""),
+            ("HOST", "db-0123456789abcdef", ""),
+        ] {
+            assert_eq!(of_variable(name, value).join("|"), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_log_keeps_all_but_its_credentials() {
+        let log = "up\nto redis://:one@db, token=17\né password=two\ndenied (using password: YES)\nlock_token=12345678901";
+        assert_eq!(Vec::from_iter(in_output(log).into_iter().map(|place| &log[place])), ["one", "two"]);
+    }
 
     #[test]
     fn a_credential_is_found_whole_and_code_is_left_alone() {
@@ -147,7 +234,7 @@ mod tests {
             ("a.xml", "<password>one</password>", "one"),
             ("a.sh", "PGPASSWORD=one psql -c x\ncurl -H 'Authorization: Basic bWU6dHdv'", "one|bWU6dHdv"),
         ] {
-            let found = Vec::from_iter(literals(file.as_ref(), text).iter().map(Match::as_str));
+            let found = Vec::from_iter(literals(syntax(file), text).iter().map(Match::as_str));
             assert_eq!(found.join("|"), expected, "{text}");
         }
     }
