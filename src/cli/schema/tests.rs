@@ -34,7 +34,7 @@ fn all_known_tests_plans_and_systems_are_accepted() {
     let mut pending = ["examples", "tests/compat"].map(std::path::PathBuf::from).to_vec();
     let mut files = 0;
     while let Some(path) = pending.pop() {
-        if path.ends_with("finding-1") {
+        if ["finding-1", "finding-2", "719fbabb/findings"].iter().any(|name| path.ends_with(name)) {
             // Saved findings are no test files.
         } else if path.is_dir() {
             pending.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
