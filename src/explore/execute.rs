@@ -109,6 +109,7 @@ pub(super) fn carry_out(campaign: &Campaign<'_>, image_lab: Option<&dyn ImageLab
     } else {
         search();
     }
+    while settings.findings.is_some() && campaign.investigate(true) {}
     Ok(campaign.finish())
 }
 

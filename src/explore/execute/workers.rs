@@ -100,7 +100,10 @@ impl Campaign<'_> {
     /// Shrinks the next finding that waits for it. Returns whether there was one.
     pub(super) fn investigate(&self, deferred_too: bool) -> bool {
         let may_join = !self.settings.fail_fast && self.lab.width() >= WIDE;
-        let next = (!self.is_over()).then(|| self.scheduler.lock().findings.take(deferred_too, may_join));
+        // A file that is saved without a rate would stay undecided, so `--fail-fast` waits for each.
+        let is_over =
+            if self.settings.findings.is_some() { self.lab.is_interrupted() } else { self.is_over() };
+        let next = (!is_over).then(|| self.scheduler.lock().findings.take(deferred_too, may_join));
         let Some(mut finding) = next.flatten() else { return false };
         let in_progress = self.workers.shrinks.read();
         self.lab.say(&format!("shrinking finding {}: {}", finding.id, finding.sighting.headline));

@@ -194,6 +194,21 @@ fn greater_damage_that_only_the_search_shows_is_a_finding_of_its_own() {
 }
 
 #[test]
+fn fail_fast_shrinks_each_finding_that_is_saved() {
+    let duplicates = |_, _: (&Test, &RunOptions), run: &mut RunSummary| {
+        run.sightings.iter_mut().for_each(|it| it.symptom.anomaly = "duplicated".to_owned());
+    };
+    // The replays of two findings show another anomaly, at different faults.
+    let pause = include_str!("../../../tests/compat/finding-1/lost-pause.yaml");
+    let lab = Altered(losing(&[FaultKind::Pause, FaultKind::Kill], 1.0), duplicates);
+    let files = [pause.to_owned(), pause.replace("pause", "kill")];
+    let summary =
+        explored(&lab, REGISTER, &files, &[Phase::Probe], Settings { fail_fast: true, ..settings(20) });
+    let recurred = Vec::from_iter(new_files(&summary).iter().map(|it| !it.contains("failures: 0")));
+    assert_eq!(recurred, [true, true]);
+}
+
+#[test]
 fn a_failure_that_recurs_only_while_it_is_shrunk_is_saved_as_rare() {
     let (runs, settings) = (AtomicUsize::new(0), Settings { fail_fast: true, ..settings(5) });
     let thrice = Scripted::new(move |attempt| {
