@@ -66,8 +66,13 @@ pub(super) fn carry_out(campaign: &Campaign<'_>, image_lab: Option<&dyn ImageLab
     campaign.replay_saved(image_lab);
     // A gate has no search, beside which a new finding would be shrunk.
     while subject.only_replays() && campaign.investigate(true) {}
-    // Without a replay that has a verdict, the baseline shows whether the test works at all.
-    if subject.only_replays() && Evidence::of(&campaign.ledger.lock()).is_met(&Requirement::AnyRun) {
+    // Without a replay that has a verdict, the baseline shows whether the test works at all. Beside a known finding, it
+    // shows a new bug that needs no fault, whose damage the replays would put down to theirs.
+    let has_known = settings.saved.iter().any(|saved| saved.is_known());
+    if subject.only_replays()
+        && !has_known
+        && Evidence::of(&campaign.ledger.lock()).is_met(&Requirement::AnyRun)
+    {
         return Ok(campaign.finish());
     }
     let first = campaign.short_baseline().or_else(|| campaign.baseline(0));
@@ -80,6 +85,7 @@ pub(super) fn carry_out(campaign: &Campaign<'_>, image_lab: Option<&dyn ImageLab
         }
     }
     if subject.only_replays() {
+        while has_known && campaign.investigate(true) {}
         return Ok(campaign.finish());
     }
     let next = AtomicUsize::new(1);

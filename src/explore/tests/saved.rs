@@ -59,6 +59,16 @@ fn loss_after_pause() -> Vec<String> {
 }
 
 #[test]
+fn a_known_finding_hides_no_loss_that_needs_no_fault() {
+    let known = Vec::from_iter(loss_after_pause().iter().map(|text| format!("{text}known: issue 1\n")));
+    // Under a fault, the loss looks like that of the fault.
+    let always =
+        Scripted::new(|attempt| Some(("lost", attempt.faults.first().map(|it| it.at).unwrap_or_default())));
+    assert_eq!(gate(&always, &known, settings(5)).valid, Validity::Invalid);
+    assert_eq!(gate(&losing(&[FaultKind::Pause], 1.0), &known, settings(5)).valid, Validity::Valid);
+}
+
+#[test]
 fn a_known_finding_excuses_its_own_cause_and_no_other() {
     let (pause, both) = (&[FaultKind::Pause], &[FaultKind::Pause, FaultKind::Kill]);
     let files = loss_after_pause();
