@@ -310,6 +310,7 @@ impl TestFile {
     pub(crate) fn with_defaults(&self) -> Test {
         let mut s = self.scenario.clone();
         s.context.names_nemesis = self.user_sets("nemesis");
+        s.context.flagged.clone_from(&self.flags);
         s.context.names_nodes = self.sets("cluster.nodes");
         for (key, bound) in [("bounds.set-up", Extensible::SetUp), ("bounds.heal", Extensible::Heal)] {
             let is_extensible = s.cluster.on == Environment::Kubernetes || s.cluster.compose.is_some();

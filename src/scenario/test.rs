@@ -71,6 +71,8 @@ pub(crate) struct Context {
     pub(crate) names_nemesis: bool,
     /// Whether a search has chosen its partitions, and the user has not asked for any.
     pub(crate) has_unasked_partitions: bool,
+    /// The keys that flags have set, such as `workload.keys`.
+    pub(crate) flagged: Vec<String>,
     /// Whether the number of its nodes was chosen.
     pub(crate) names_nodes: bool,
     /// What its runs have found out about the expiry of data.

@@ -118,14 +118,6 @@ impl Repository {
 }
 
 #[test]
-fn a_finding_of_crash_images_is_followed_through_commits() {
-    let system = format!("start: [{START}, checkpoint, {NODE}]");
-    Repository::new("cluster: {nodes: 1}", &system, "--phases crash-images --faults kill")
-        .into_iter()
-        .for_each(Repository::walk);
-}
-
-#[test]
 fn a_bug_that_became_rarer_or_moved_to_the_recovery_is_not_fixed() {
     let system = format!("start: [{START}, checkpoint, {NODE}]");
     let Some(mut repository) = Repository::new("cluster: {nodes: 1}", &system, "") else { return };
@@ -144,21 +136,6 @@ fn a_bug_that_needs_the_operations_of_one_seed_still_fails() {
     let finding = include_str!("../compat/finding-1/does-not-restart-kill-even-json.yaml");
     repository.findings.insert("checkpoint.yaml".to_owned(), format!("{finding}seed: 77\n"));
     assert_eq!(repository.explore(("even odd", "even seed-77"), "--phases findings", 1), ["still-failing"]);
-}
-
-#[test]
-fn a_finding_at_rest_is_not_fixed_by_a_delay_and_excuses_no_crash_point_once_it_is_fixed() {
-    let system = format!("start: [{START}, plain, {NODE}]");
-    let Some(mut repository) = Repository::new("cluster: {nodes: 1}", &system, "") else { return };
-    repository.test = repository.test.replace("6s", "8s");
-    let finding = "{finding: 1, checker: set-full, anomaly: lost, workload: set, differs: {load: {time-limit: 600ms}}, \
-        crashes: [{crash: kill, at: at rest, stage: load}], failed: {failures: 5, runs: 5}}";
-    repository.findings.insert("lost.yaml".to_owned(), finding.to_owned());
-    assert_eq!(repository.explore(("even odd", "forgets late"), "--phases findings", 1), ["still-failing"]);
-    repository
-        .findings
-        .insert("lost.yaml".to_owned(), finding.replace("finding: 1,", "finding: 1, known: issue 1,"));
-    assert_eq!(repository.explore(("even odd", "truncates"), "--phases findings", 1), ["new", "fixed"]);
 }
 
 #[test]
@@ -218,6 +195,12 @@ fn a_killed_campaign_has_saved_its_finding_and_no_other_directory_or_test_takes_
         let (code, stdout, stderr) = common::run(&mut explore(args));
         assert!(code == expected && (stdout.clone() + &stderr).contains(text), "{args}: {stdout}{stderr}");
     }
+    let files = fs::read_dir(top.path().join("findings")).unwrap().flatten();
+    let saved = String::from_iter(files.map(|file| fs::read_to_string(file.path()).unwrap()));
+    assert!(saved.contains("rate: "), "a gate without `--rate` would replay another load:\n{saved}");
+    fs::write(top.path().join("findings/searched.txt"), "test: shop\n").unwrap();
+    let (code, _, stderr) = common::run(&mut explore("register --findings findings --phases findings"));
+    assert!(code == 254 && stderr.contains("those of the test shop"), "{stderr}");
 }
 
 #[test]
@@ -243,6 +226,32 @@ fn a_postponed_bug_still_fails_under_a_timed_fault_and_under_an_io_error() {
 
 mod nightly {
     use super::*;
+
+    #[test]
+    fn a_finding_of_crash_images_is_followed_through_commits() {
+        let system = format!("start: [{START}, checkpoint, {NODE}]");
+        Repository::new("cluster: {nodes: 1}", &system, "--phases crash-images --faults kill")
+            .into_iter()
+            .for_each(Repository::walk);
+    }
+
+    #[test]
+    fn a_finding_at_rest_is_not_fixed_by_a_delay_and_excuses_no_crash_point_once_it_is_fixed() {
+        let system = format!("start: [{START}, plain, {NODE}]");
+        let Some(mut repository) = Repository::new("cluster: {nodes: 1}", &system, "") else { return };
+        repository.test = repository.test.replace("6s", "8s");
+        let finding = "{finding: 1, checker: set-full, anomaly: lost, workload: set, differs: {load: {time-limit: 600ms}}, \
+        crashes: [{crash: kill, at: at rest, stage: load}], failed: {failures: 5, runs: 5}}";
+        repository.findings.insert("lost.yaml".to_owned(), finding.to_owned());
+        assert_eq!(
+            repository.explore(("even odd", "forgets late"), "--phases findings", 1),
+            ["still-failing"]
+        );
+        repository
+            .findings
+            .insert("lost.yaml".to_owned(), finding.replace("finding: 1,", "finding: 1, known: issue 1,"));
+        assert_eq!(repository.explore(("even odd", "truncates"), "--phases findings", 1), ["new", "fixed"]);
+    }
 
     #[test]
     fn a_finding_of_io_errors_is_followed_through_commits() {

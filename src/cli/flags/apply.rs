@@ -96,6 +96,7 @@ impl TestFlags {
         for (name, value) in &common.option {
             let options = &mut test.scenario.workload.options;
             *options = options.clone().with(name, value.clone());
+            test.mark("workload.options");
         }
         apply_bundled(&common.bundled, &mut test)?;
         settings::apply(&common.cluster.set, &mut test)?;

@@ -1,4 +1,4 @@
-//! What the search has changed in a test, apart from its faults. Pure.
+//! What the search and its flags have changed in a test, apart from its faults. Pure.
 
 use crate::{explore::scope::Subject, scenario::Test};
 use hosts::FileSystem;
@@ -7,7 +7,7 @@ use serde_yaml::{Mapping, Value};
 use std::collections::BTreeMap;
 
 /// The keys that a search may change. A finding never overrides any other.
-const WORKLOAD: &[&str] = &["keys", "ops-per-key", "mix", "value-size", "preload"];
+const WORKLOAD: &[&str] = &["keys", "ops-per-key", "mix", "value-size", "preload", "distribution", "options"];
 const LOAD: &[&str] = &["time-limit", "rate", "clients", "op-timeout", "attempt-timeout", "retries"];
 const BOUNDS: &[&str] = &["set-up"];
 
@@ -36,10 +36,18 @@ pub(crate) struct Differences {
     file_system: Option<FileSystem>,
 }
 
-fn changed_keys<T: Serialize>(base: &T, new: &T, keys: &[&str]) -> Mapping {
+/// A key that a flag has set counts as changed, since a later command may lack that flag.
+fn changed_keys<T: Serialize>(
+    base: &T,
+    new: &T,
+    keys: &[&str],
+    is_flagged: impl Fn(&str) -> bool,
+) -> Mapping {
     let [base, new] = [base, new].map(|section| serde_yaml::to_value(section).unwrap_or_default());
     // The time limit belongs to the faults.
-    let changed = keys.iter().filter(|key| base[**key] != new[**key] || **key == "time-limit");
+    let changed = keys.iter().filter(|key| {
+        base[**key] != new[**key] || **key == "time-limit" || is_flagged(key) && !new[**key].is_null()
+    });
     changed.map(|key| ((*key).into(), new[*key].clone())).collect()
 }
 
@@ -72,12 +80,20 @@ impl Differences {
         });
         let mut without = base.operations();
         without.retain(|name| base.own_operations().is_some() && !test.operations().contains(name));
-        let mut bounds = changed_keys(&base.bounds, &test.bounds, BOUNDS);
+        let is_flagged =
+            |section: &str, key: &str| base.context.flagged.contains(&format!("{section}.{key}"));
+        let mut bounds = changed_keys(&base.bounds, &test.bounds, BOUNDS, |_| false);
         bounds.retain(|_, _| test.bounds.set_up > base.bounds.set_up);
         Differences {
-            nodes: if sizes(base) == sizes(test) { Vec::new() } else { sizes(test) },
-            load: changed_keys(&base.load, &test.load, LOAD),
-            workload: changed_keys(&base.workload, &test.workload, WORKLOAD),
+            nodes: if sizes(base) == sizes(test) && !is_flagged("cluster", "nodes") {
+                Vec::new()
+            } else {
+                sizes(test)
+            },
+            load: changed_keys(&base.load, &test.load, LOAD, |key| is_flagged("load", key)),
+            workload: changed_keys(&base.workload, &test.workload, WORKLOAD, |key| {
+                is_flagged("workload", key)
+            }),
             without: without.into_iter().map(str::to_owned).collect(),
             bounds,
             settings: varied

@@ -62,6 +62,18 @@ fn read(directory: &Path, today: &Today<'_>) -> Result<Vec<Saved>> {
             all.push(Saved::new(name, Some(path), file, today));
         }
     }
+    // Another system would pass their replays, and they would count as fixed.
+    let (line, mark) = (test_line(&today.subject.name), mark(directory));
+    let owner =
+        mark.trim_start_matches('\u{feff}').lines().find_map(|it| it.trim().strip_prefix(&test_line("")));
+    if let Some(owner) = owner.filter(|_| !all.is_empty() && !is_marked(directory, &line)) {
+        bail!(
+            "the findings in {} are those of the test {owner}, and this is {}. If it is the same test, add the line `{line}` to {}",
+            directory.display(),
+            today.subject.name,
+            directory.join(MARK).display()
+        );
+    }
     Ok(all)
 }
 
