@@ -48,6 +48,7 @@ mod diagnostic;
 mod explore;
 mod expression;
 mod fault;
+mod file_kinds;
 mod file_names;
 mod idempotency;
 mod installed;

@@ -5,7 +5,6 @@
 
 mod collect;
 mod credentials;
-mod kinds;
 mod layout;
 mod references;
 #[cfg(test)]
@@ -13,14 +12,14 @@ mod tests;
 mod variables;
 
 use crate::{
+    file_kinds as kinds,
     pods::inputs,
     scenario::{Test, brief},
 };
 use anyhow::{Context, Result};
 use collect::{Collection, File};
 use credentials::Credentials;
-pub(crate) use credentials::credentials_in;
-pub(crate) use kinds::{Omission, syntax};
+pub(crate) use kinds::Omission;
 use layout::Layout;
 pub(crate) use layout::replace_path;
 use serde_yaml::Value;
@@ -122,7 +121,7 @@ impl PortableTest {
             let (clean, open) = values.env_file(&written);
             let is_given =
                 |name: &&str| !open.iter().any(|it| it == name) && std::env::var_os(name).is_none();
-            for name in references::assignments(&written).map(|(name, _)| name).filter(is_given) {
+            for name in kinds::assignments(&written).map(|(name, _)| name).filter(is_given) {
                 collection.variables.remove(name);
             }
             collection.variables.extend(open);

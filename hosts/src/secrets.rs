@@ -63,14 +63,13 @@ pub fn add_encoded(secret: &str) -> bool {
 /// only where it stands as a credential.
 #[doc(hidden)]
 pub fn add_credential(value: &str) {
-    let is_number = value.parse::<f64>().is_ok();
     // A URL has its password escaped, and a program may print it without.
     let decoded = percent_encoding::percent_decode_str(value).decode_utf8_lossy();
     for form in [value, &decoded] {
-        if literals::is_distinctive(form) || form.len() >= SHORTEST_TOKEN && !is_number {
+        if literals::is_telling(form) {
             add_encoded(form);
         }
-        if literals::is_distinctive(form) && !is_number {
+        if literals::is_distinctive(form) && form.parse::<f64>().is_err() {
             CREDENTIALS.write().insert(form.trim().to_owned());
         }
     }

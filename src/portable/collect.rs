@@ -302,7 +302,7 @@ impl Collection {
             Err(why) => {
                 if kinds::is_env_file(path) {
                     let text = fs::read_to_string(path).unwrap_or_default();
-                    self.variables.extend(references::assignments(&text).map(|(name, _)| name.to_owned()));
+                    self.variables.extend(kinds::assignments(&text).map(|(name, _)| name.to_owned()));
                 }
                 self.omitted.insert(path.to_owned(), why);
             }

@@ -1,12 +1,9 @@
 //! Replaces the passwords and tokens that are written out in a test or its files. A value gets the same placeholder
 //! in every file, so that a client and a server that both have it still agree.
 
-use super::{
-    kinds::{self, syntax},
-    references::assignments,
-};
+use super::kinds::syntax;
 use crate::sort::CompactSort;
-use hosts::secrets::literals::{is_distinctive, literals, of_variable};
+use hosts::secrets::literals::{is_distinctive, literals};
 use regex::Match;
 use std::{cmp::Reverse, path::Path};
 
@@ -16,14 +13,6 @@ pub(super) struct Credentials(Vec<String>);
 /// Whether a text has a secret that the test has read from its environment, in any spelling.
 pub(super) fn has_known_secret(text: &str) -> bool {
     hosts::secrets::mask_message(text) != text
-}
-
-/// The credentials that a file spells out.
-pub(crate) fn credentials_in<'a>(file: &Path, text: &'a str) -> Vec<&'a str> {
-    match kinds::is_env_file(file) {
-        true => Vec::from_iter(assignments(text).flat_map(|(name, value)| of_variable(name, value))),
-        false => Vec::from_iter(literals(syntax(file), text).iter().map(Match::as_str)),
-    }
 }
 
 impl Credentials {

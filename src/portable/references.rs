@@ -156,15 +156,3 @@ pub(super) fn variables(text: &str) -> impl Iterator<Item = &str> {
     });
     groups(&READ, text).filter(|name| !is_among(name, "PATH HOME PWD USER SHELL TMPDIR LANG TERM HOSTNAME"))
 }
-
-/// The names that a `.env` file sets, with their values as far as those are on one line.
-pub(super) fn assignments(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    static SET: LazyLock<Regex> =
-        LazyLock::new(|| regex(r"(?m)^(?:export +)?([A-Z][A-Z0-9_]*)=([^=\r\n].*?)(?: +#.*)?[ \r]*$"));
-    SET.captures_iter(text).map(|found| {
-        let (_, [name, value]) = found.extract();
-        let unquoted =
-            ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
-        (name, unquoted.unwrap_or(value))
-    })
-}

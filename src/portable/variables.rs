@@ -3,7 +3,10 @@
 //! No rule can tell a secret from its value. So a value is passed on only if it reveals nothing new: each of its words
 //! is in the copied files anyway.
 
-use super::{credentials::Credentials, kinds::is_among, references::assignments};
+use super::{
+    credentials::Credentials,
+    kinds::{assignments, is_among},
+};
 use hosts::secrets::{literals::PUBLIC, names::is_secret_variable};
 use std::{collections::BTreeSet, path::Path};
 

@@ -68,16 +68,25 @@ fn visit(value: &mut Value, place: Place<'_>, change: &mut dyn FnMut(Place<'_>, 
 /// The places of the credentials in a text of a test.
 fn credentials(place: Place<'_>, text: &str) -> Vec<Range<usize>> {
     let is_secret = if place.section == "env" { names::is_secret_variable } else { names::is_secret };
+    // As in a form's `user[password]`, and in a list of `tokens`.
+    let key = place.key.trim_end_matches(']');
+    let is_plural = key.strip_suffix('s').is_some_and(is_secret) && literals::is_distinctive(text);
     let is_named =
-        is_secret(place.key) || place.section == "headers" && names::is_http_credential(place.key, true);
-    let name = if is_named { place.key } else { place.option };
+        is_secret(key) || is_plural || place.section == "headers" && names::is_http_credential(key, true);
+    if is_named && text.contains("{{") {
+        return literals::in_template(text);
+    }
+    let name = if is_named { key } else { place.option };
     if (is_named || literals::is_secret_option(place.option))
         && let Some(found) = literals::of_name(name, text)
     {
         return vec![found];
     }
-    let syntax =
-        if place.section == "files" { crate::portable::syntax(Path::new(place.key)) } else { Syntax::Other };
+    let syntax = if place.section == "files" {
+        crate::file_kinds::syntax(Path::new(place.key))
+    } else {
+        Syntax::Other
+    };
     Vec::from_iter(literals::literals(syntax, text).iter().map(regex::Match::range))
 }
 
@@ -147,7 +156,7 @@ impl Test {
                 && READ.lock().insert(file.clone())
                 && let Ok(text) = std::fs::read_to_string(&file)
             {
-                crate::portable::credentials_in(&file, &text)
+                crate::file_kinds::credentials_in(&file, &text)
                     .into_iter()
                     .for_each(|secret| self.learn(secret));
             }
@@ -231,14 +240,15 @@ mod tests {
             workload: {name: register, mix: {cas: 0}}
             system:
               name: routes
-              start: [server, --admin-password, zq1, "--db=pg://me:zq2@db/x", zq3-0123456789, "{{ settings.pin_secret }}"]
+              start: [server, --user, "me:zq15-0123", --admin-password, zq1, "--db=pg://me:zq2@db/x", zq3-0123456789, "{{ settings.pin_secret }}"]
               env: {MAIL_KEY: zq4-01234, HOME: /srv, PGPASSWORD: postgres, T: "{{ settings.api_token }}"}
               files: {app.ini: "password = zq5 and more\nport = 1\n"}
               settings: {api_token: zq3-0123456789, pin_secret: 4711}
               http: {headers: {Authorization: Token zq6, Cookie: sid=zq7, X-Api-Key: zq8, Accept: text/plain}}
               read: {get: "/{{ key }}?access_token=zq9-01234", value: body.value}
               init: {post: /, keep: {secret: body}}
-              write: {put: "/{{ key }}", json: {value: "{{ value }}", client_secret: zq10, s: "{{ secret }}"}}"#;
+              write: {put: "/{{ key }}", json: {value: "{{ value }}", client_secret: zq10, "user[password]": zq11, tokens: [zq12-0123],
+                password: "{{ env.TRIBUNAL_UNSET|default('zq13-0123') }}", token: "{{ 'me:zq14-0123'|b64 }}", s: "{{ secret }}"}}"#;
         let test = installed::parse("t", text).unwrap();
         let text = stored(&test);
         assert!(!text.contains("zq") && !text.contains("4711"), "{text}");
@@ -252,6 +262,10 @@ mod tests {
         }
         assert!(comment(&text).contains("TRIBUNAL_SECRET_ADMIN_PASSWORD"), "{text}");
         assert_eq!(installed::parse("t", &text).unwrap(), test);
+        assert!(
+            installed::file("t", &text.replace("SECRET_", "SECRET_UNSET_")).is_ok(),
+            "`check` needs no secret"
+        );
         let elsewhere =
             installed::parse("t", &text.replace("SECRET_AUTHORIZATION", "SECRET_UNSET")).unwrap_err();
         assert!(elsewhere.to_string().contains("TRIBUNAL_SECRET_UNSET  for `Authorization`"), "{elsewhere}");

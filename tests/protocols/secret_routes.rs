@@ -122,7 +122,7 @@ fn no_command_prints_or_stores_a_secret() {
         "{refusal}"
     );
     shrink.envs(lost.iter().zip(1..).map(|(name, number)| (name, format!("zqAgain-{number}-x"))));
-    project.expect(&mut shrink, &[0, 1]);
+    assert!(project.expect(&mut shrink, &[0, 2]).contains("# Secrets were left out"));
 }
 
 #[test]

@@ -11,7 +11,7 @@ told = [*sys.argv, Path(".env").read_text().split("=")[1].strip()]
 told += [value for name, value in os.environ.items() if name.startswith("SHOP_")]
 Path(sys.argv[2], "told").write_text(repr(told))
 # No test, variable or file spells this one out.
-print(*told, "amqp://shop:" + "zq".join(["", "Own-0123"]) + "@broker", flush=True)
+print(*told, "amqp://shop:" + "zq" + "own-0123".title() + "@broker", flush=True)
 
 
 class Handler(BaseHTTPRequestHandler):

@@ -34,13 +34,20 @@ const ISSUED: &str = "AKIA[A-Z0-9]{16}|(?:gh[pos]_|github_pat_|glpat-|xox[bp]-|s
 
 /// Every one of the [`FORMS`] has a match of this in its line. It is much quicker to find.
 static MENTION: LazyLock<Regex> = LazyLock::new(|| {
-    regex(&format!(r"{NAME}|(?i-u:auth|identified by)|Bearer |://[^ \n/]*:[^ \n/]*@|(?m:^)user |{ISSUED}"))
+    regex(&format!(
+        r"{NAME}|(?i-u:auth|identified by)|Bearer |://[^ \n]*@|@(?:tcp|unix)\(|(?m:^)user |{ISSUED}"
+    ))
 });
 
 /// Whether a value is unlikely to also stand for something else.
 pub fn is_distinctive(value: &str) -> bool {
     let is_mixed = value.contains(|c: char| c.is_ascii_digit()) && value.contains(char::is_alphabetic);
     value.len() >= 16 || value.len() >= 6 && is_mixed
+}
+
+/// Whether a value is at least no short word and no number.
+pub fn is_telling(value: &str) -> bool {
+    is_distinctive(value) || value.len() >= 8 && value.parse::<f64>().is_err()
 }
 
 /// The ways to write a credential. In each, the value is the last group that matches.
@@ -66,6 +73,11 @@ static FORMS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         r#"(?i-u:authorization)["':=, \]]+(?:Basic|Token) +([A-Za-z0-9+/._-]{8,}=*)"#.to_owned(),
         r"(?m)^user [^\n>]* >([^ \r\n]+)".to_owned(),
         r#"://[^ \n:/@]*:([^ \n/"']+)@"#.to_owned(),
+        // With a `/` that is not escaped. Digits before it would be a port.
+        r#"://[^ \n:/@\[]*:([0-9]*[A-Za-z][^ \n/"'@]*/[^ \n"'@]*)@"#.to_owned(),
+        // A token in place of the user, and the form of Go's driver for MySQL.
+        r"://([A-Za-z0-9_-]{16,})@".to_owned(),
+        r#"(?:^|[ ="'])[A-Za-z0-9_.-]+:([^ \n"']+)@(?:tcp|unix)\("#.to_owned(),
         format!(r"(?-u:\b)({ISSUED})"),
     ];
     forms.iter().map(|form| regex(form)).collect()
@@ -140,6 +152,7 @@ pub(super) fn in_output(text: &str) -> Vec<Range<usize>> {
 /// Whether the word after this one in a command is a credential.
 pub fn is_secret_option(word: &str) -> bool {
     word.starts_with("--") && !word.contains('=') && names::is_secret(word)
+        || ["--user", "-u"].contains(&word)
 }
 
 /// The place of the credential in a value whose name says that it is one. A scheme such as `Bearer` is not part of it.
@@ -150,9 +163,27 @@ pub fn of_name(name: &str, value: &str) -> Option<Range<usize>> {
     });
     let word = scheme.map_or(value, |(_, rest)| rest).trim_start();
     let (start, word) = (value.len() - word.len(), word.trim_end());
+    // As in `curl --user NAME:PASSWORD`.
+    if ["--user", "-u"].contains(&&*name) {
+        let (user, password) = word.split_once(':').filter(|(_, password)| is_telling(password))?;
+        return is_credential("password", password, true)
+            .then_some(start + user.len() + 1..start + word.len());
+    }
     let is_text = word.parse::<f64>().is_err();
     (!word.is_empty() && is_credential(&name, word, is_text) && !Path::new(word).exists())
         .then_some(start..start + word.len())
+}
+
+/// The places of the quoted credentials in a template whose name says that it gives one, as in `{{ 'me:…'|b64 }}`.
+pub fn in_template(template: &str) -> Vec<Range<usize>> {
+    static STRING: LazyLock<Regex> = LazyLock::new(|| regex(r#"(\[ *)?(?:'([^']*)'|"([^"]*)")"#));
+    // In brackets it is the name of a field.
+    let strings = STRING.captures_iter(template).filter(|found| found.get(1).is_none());
+    let strings = strings.filter_map(|found| found.get(2).or(found.get(3)));
+    let passwords =
+        strings.map(|it| it.start() + it.as_str().find(':').map_or(0, |colon| colon + 1)..it.end());
+    let is_password = |word: &str| is_telling(word) && is_credential("password", word, true);
+    Vec::from_iter(passwords.filter(|place| is_password(&template[place.clone()])))
 }
 
 /// The credentials in an environment variable: its value if its name says so, and what a URL or a setting in it has.
@@ -190,6 +221,10 @@ mod tests {
             ("SHOP_TOKEN", "opensesame", "opensesame"),
             ("SHOP_DSN", "postgres://shop:p%40ss@db/shop", "p%40ss"),
             ("DSN", "host=db password=one user=me", "one"),
+            ("DSN", "app:one@tcp(db:3306)/shop", "one"),
+            ("URL", "pg://me:a/b#c@db/x http://db:80/a@b", "a/b#c"),
+            ("URL", "https://0123456789abcdef@host/", "0123456789abcdef"),
+            ("NEO4J_AUTH", "neo4j/opensesame", "neo4j/opensesame"),
             ("PGPASSWORD", "postgres", ""),
             ("SSH_KEY", "/", ""),
             ("MAX_TOKEN", "100000000", ""),

@@ -42,7 +42,9 @@ pub fn is_secret(name: &str) -> bool {
 pub fn is_secret_variable(name: &str) -> bool {
     let is_directory = ["PWD", "OLDPWD"].contains(&name);
     !is_directory
-        && (is_secret(name) || ["key", "keybase", "pass"].iter().any(|end| plain(name).ends_with(end)))
+        && (is_secret(name)
+            || name.ends_with("_AUTH")
+            || ["key", "keybase", "pass"].iter().any(|end| plain(name).ends_with(end)))
 }
 
 /// Whether a word in the name of a file says that it holds secrets.

@@ -13,13 +13,13 @@ use std::{
     path::{Path, PathBuf},
     process::{ChildStdin, Command, Stdio},
     sync::OnceLock,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 /// The environment variable that makes this program the watchdog.
 const MARK: &str = "TRIBUNAL_WATCHDOG";
-/// For how long the watchdog goes on while a node that has outlived the tester keeps a log open.
-const PATIENCE: Duration = Duration::from_secs(600);
+/// While a node that has outlived the tester keeps a log open, it is masked so many times, after ever longer pauses.
+const ROUNDS: u32 = 60;
 const PAUSE: Duration = Duration::from_millis(200);
 
 static INPUT: OnceLock<Mutex<Option<ChildStdin>>> = OnceLock::new();
@@ -132,18 +132,17 @@ pub fn serve_if_asked() {
             Err(_) => {}
         }
     }
-    let (began, mut is_first) = (Instant::now(), true);
-    while !folders.is_empty() && began.elapsed() < PATIENCE {
+    for round in 0..ROUNDS {
+        if folders.is_empty() {
+            break;
+        }
+        std::thread::sleep(PAUSE * round);
         folders.retain(|folder| {
             // Some writers, such as `docker logs`, hold no lock and end a moment later.
-            let is_written = has_writer(folder) || is_first;
+            let is_written = has_writer(folder) || round == 0;
             crate::store::scrub(folder);
             is_written
         });
-        is_first = false;
-        if !folders.is_empty() {
-            std::thread::sleep(PAUSE.max(began.elapsed() / 4));
-        }
     }
     std::process::exit(0);
 }
