@@ -25,7 +25,7 @@ use std::{fs, path::Path};
 
 #[derive(Debug, clap::Args)]
 #[command(
-    mut_arg("test", |arg| arg.help("A test file or a built-in test [default: the bundled cluster]")),
+    mut_arg("test", |arg| arg.help("A test file or a built-in test [default: tribunal.yaml, or else the bundled cluster]")),
     mut_arg("verbose", |arg| arg.help("Print the progress within each load level")),
     mut_arg("clients", |arg| {
         arg.help("Number of concurrent clients; `2n` is two per node [default: the test's, or as many as each rate needs]")

@@ -54,7 +54,7 @@ use std::{
 
 #[derive(Debug, clap::Args)]
 #[command(
-    mut_arg("test", |arg| arg.help("A test file or a built-in test [default: the bundled cluster]")),
+    mut_arg("test", |arg| arg.help("A test file or a built-in test [default: tribunal.yaml, or else the bundled cluster]")),
     mut_arg("nodes", |arg| arg.help("Number of nodes [default: the test's, or mostly 3]")),
     mut_arg("workload", |arg| {
         let help = "The workloads [default: the test's; for a built-in system, all that it supports]";
