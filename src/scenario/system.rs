@@ -315,6 +315,8 @@ pub struct Profile {
     pub(crate) names_no_peers: bool,
     /// Whether its clients are those for a built-in protocol, such as SQL.
     pub(crate) has_built_in_client: bool,
+    /// Whether its requests name one fixed object, whatever the key.
+    pub(crate) ignores_keys: bool,
     /// Whether the test may change records that were there before it.
     pub(crate) allows_side_effects: bool,
 }
@@ -361,6 +363,7 @@ impl Profile {
             has_key_prefix: false,
             names_no_peers: false,
             has_built_in_client: false,
+            ignores_keys: false,
             allows_side_effects: false,
         }
     }

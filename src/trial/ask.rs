@@ -237,6 +237,10 @@ async fn ask(
     let (mut kept, mut steps) = (BTreeMap::new(), script.steps.clone().into_iter());
     while let Some(Step { workload, op, is_used }) = steps.next().or_else(|| follow_up(scenario, script, all))
     {
+        // The lock may be somebody else's.
+        if ["use", "release"].contains(&op.f()) && scenario.own_operations().is_none() && !holds_lock(all) {
+            continue;
+        }
         // A follower may refuse what its leader serves.
         let mut nodes: Vec<Node> =
             scenario.client_nodes().into_iter().map(|at| members[at].clone()).collect();
@@ -298,6 +302,11 @@ async fn ask(
         }
     }
     Ok(())
+}
+
+fn holds_lock(asked: &[Asked]) -> bool {
+    let last = asked.iter().rfind(|it| it.op.f() == "acquire").map(|it| &it.outcome);
+    matches!(last, Some(Outcome::Ok(ret, _)) if *ret != checkers::Ret::Value(false.into()))
 }
 
 async fn replica_states(hooks: &dyn RunHooks, trial: &Trial) -> Vec<(String, Result<ReplicaState, String>)> {

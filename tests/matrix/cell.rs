@@ -27,7 +27,7 @@ impl Cell {
     pub(crate) fn objection(self, column: impl Display, flaw: Flaw, code: i32) -> Option<String> {
         let accepted: &[i32] = match self {
             Cell::Invalid => &[1],
-            Cell::NoPass(_) => &[1, 2, 255],
+            Cell::NoPass(_) => &[1, 2, 254, 255],
             Cell::Refused(_) => &[254],
             Cell::Valid(_) => &[0],
             Cell::Unknown(_) => &[2],

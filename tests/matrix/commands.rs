@@ -31,7 +31,7 @@ fn expected(column: Column, flaw: Flaw) -> Cell {
         (_, (Loses, Always)) => Cell::Refused("a test that reads the wrong object looks the same"),
         (_, (Loses | Duplicates | Reorders | Resurrects | Stale | Invents, _)) => Cell::Invalid,
         (_, (Panics, Always | OnOneNode)) => {
-            Cell::NoPass("a node that has never served may be misconfigured")
+            Cell::NoPass("a node that has never served may be misconfigured, or take only small keys")
         }
         (_, (Panics, _)) => Cell::Invalid,
         (_, (Hangs | Refuses, Rarely)) => Cell::NoViolation("no claim promises that every request succeeds"),
@@ -166,7 +166,7 @@ fn a_benchmark_checks_its_history() {
 }
 
 #[test]
-fn a_node_that_exits_while_keys_are_read_is_no_mistake_of_the_test() {
+fn a_node_that_exits_while_keys_are_read_is_a_violation_once_it_has_taken_a_write() {
     assert_cells(Bench, [Some((Panics, Rarely)), Some((Panics, Always))]);
 }
 

@@ -125,10 +125,10 @@ fn generated_ids_are_passed_on_and_an_invariant_is_checked() {
 }
 
 #[test]
-fn an_invariant_that_fails_at_once_is_shown_by_try() {
+fn an_invariant_that_fails_at_once_is_named_by_try() {
     let (dir, _node) = pipeline(&PAYMENTS.replace("100", "400"), "none", false, "");
     let (code, output) = command(dir.path(), "try tests/t.yaml");
-    assert!(code == 2 && output.contains("`result|sum` is 100"), "{output}");
+    assert!(code == 2 && output.contains("satisfies `holds`"), "{output}");
 }
 
 #[test]

@@ -26,7 +26,7 @@ def work(state: Message) -> None:
 
 def invoke(state: Message, op: Message) -> object:
     if op["f"] == "submit":
-        copies = {"loses": 0, "late": 0, "repeats": 2}.get(bug, 1) if op["value"] == 1 else 1
+        copies = {"loses": 0, "late": 0, "repeats": 2}.get(bug, 1) if op["value"] % 1000 == 1 else 1
         state["jobs"] += [op["value"]] * copies
         return None
     if op["f"] == "effects":

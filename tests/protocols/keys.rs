@@ -126,8 +126,47 @@ fn concurrent_runs_on_an_empty_database_get_separate_keys() {
     assert!([0, 2].contains(&code) && output.contains("2 runs") && !output.contains("INVALID"), "{output}");
 }
 
+#[test]
+fn a_queue_that_may_be_the_users_is_not_drained() {
+    let single = ["workload.name: queue", "workload.keys: 1", "workload.ops-per-key: 100000"];
+    let test = QUEUE.replace("workload: queue", "").replace("{{ key }}", "1");
+    let fixed = Draft::new(&test, SHARED, "used", &single);
+    fixed.assert_refused(ADVICE);
+    assert_unharmed(&fixed, "a refusal");
+    let mapped = Draft::new(&QUEUE.replace("{{ key }}", "{{ key % 8 }}"), SHARED, "used", &[]);
+    assert_unquoted(&mapped, "try t.yaml", 2, "has not sent");
+    assert_eq!(fs::read_to_string(mapped.0.path().join("own.db.harm")).unwrap(), "DELETE /queues/1\n");
+}
+
+#[test]
+fn try_does_not_release_a_lock_that_it_was_refused() {
+    let test = "{workload: lock, system: {acquire: {put: '/locks/{{ key }}'}, release: {delete: '/locks/{{ key }}'}}}";
+    let draft = Draft::new(test, SHARED, "", &["bounds.set-up: 3s"]);
+    let (_, output) = draft.execute("try t.yaml");
+    assert!(output.contains("response 409"), "{output}");
+    assert_unharmed(&draft, "try");
+}
+
 mod nightly {
     use super::*;
+
+    #[test]
+    fn a_fixed_record_is_not_overwritten_without_a_model_either() {
+        let operations = "workload.operations: {write: {value: 1..5}, read: {holds: result != 0}}";
+        let test = REGISTER.replace("{{ key }}", "1");
+        let draft = Draft::new(&test, SHARED, "used", &[UNNAMED[0], UNNAMED[1], operations]);
+        assert_unquoted(&draft, "run t.yaml", 254, ADVICE);
+        assert_unharmed(&draft, "run");
+    }
+
+    #[test]
+    fn a_queue_that_shortens_keys_or_values_is_not_accused() {
+        for (whole, short) in
+            [("{{ key }}", "{{ key // 100 }}"), ("{{ value }}", "{{ value // 64 * 64 + 2 }}")]
+        {
+            Draft::new(&QUEUE.replace(whole, short), PRIVATE, "", &[]).assert_refused(ADVICE);
+        }
+    }
 
     #[test]
     fn a_client_program_spares_the_records_of_a_running_server() {

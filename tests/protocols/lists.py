@@ -135,6 +135,11 @@ def respond(method, name, query, headers, body):
         return 200, {"state": state, "error": is_dropped and "failing" in traits}, {}
     if kind == "items":
         return item(name, key, body)
+    if kind == "locks":
+        # Somebody else holds them all.
+        if method == "DELETE":
+            harm(method, name)
+        return 409, {}, {}
     if kind == "bank":
         return 200, {"value": bank(body)}, {}
     if kind == "tickets":

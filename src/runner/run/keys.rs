@@ -141,8 +141,12 @@ impl<'a> Allocator<'a> {
     /// The keys for `preload`, and the reads that show whether they are empty, if there is a need and a way to know.
     pub(super) fn for_preload(&self, count: i64) -> (Range<i64>, Option<&Reads<'a>>) {
         // A declared write may take a few unique values, which follow the keys.
-        let first =
-            if self.keyspace == Keyspace::Random { self.reserve(4 * count).start } else { FIRST_PRELOADED };
+        let mut first = FIRST_PRELOADED;
+        if self.keyspace == Keyspace::Random {
+            let (claim, range) = Claim::for_preload(4 * count);
+            self.trial.claims.lock().push(claim);
+            first = range.start;
+        }
         let reads =
             self.reads.as_ref().filter(|reads| self.keyspace != Keyspace::Private && reads.are_modelled());
         (first..first + count, reads)

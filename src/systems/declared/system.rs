@@ -227,6 +227,7 @@ impl Definition for Declared {
                 && self.sql.replaced_data_statements().is_empty(),
             names_no_peers: self.speaker().is_none() && self.roles.is_empty() && !self.names_other_nodes(),
             has_built_in_client: self.speaker().is_some(),
+            ignores_keys: self.ignores_keys(),
             allows_side_effects: self.allows_side_effects,
             ..Profile::new(&self.name)
         }

@@ -12,6 +12,13 @@ const KEYLESS: [&str; 6] = ["generate", "acquire", "release", "echo", "txn", "tr
 const DRAWS: f64 = 200_000.0;
 
 impl Declared {
+    /// Whether it has requests, and none of them sends the key.
+    pub(super) fn ignores_keys(&self) -> bool {
+        let steps = self.requests.values().flat_map(|steps| &steps.all);
+        let mut templates = steps.flat_map(|step| self.sent(step).chain(step.after()));
+        !self.requests.is_empty() && !templates.any(|template| template.wants("key"))
+    }
+
     pub(crate) fn unsent_argument(&self, test: &Test) -> Option<String> {
         let own = test.own_operations();
         if own.is_none() && !test.has_built_in_workload() {

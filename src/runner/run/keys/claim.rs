@@ -29,11 +29,20 @@ pub(crate) struct Claim {
 impl Claim {
     /// A random range of at least `count` keys that no run of this machine is using.
     pub(super) fn random_range(count: i64) -> (Claim, Range<i64>) {
+        Claim::random_range_within(LOWEST..FIRST_PRELOADED, count)
+    }
+
+    /// The same for `preload`, above the keys of any load.
+    pub(super) fn for_preload(count: i64) -> (Claim, Range<i64>) {
+        Claim::random_range_within(FIRST_PRELOADED..i32::MAX.into(), count)
+    }
+
+    fn random_range_within(bounds: Range<i64>, count: i64) -> (Claim, Range<i64>) {
         let length = (count.min(LONGEST) / STRIDE + 1) * STRIDE;
         let mut drawn = DRAWN.lock();
         let (mut attempts, directory) = (0, directory());
         loop {
-            let first = rand::random_range(LOWEST / STRIDE..(FIRST_PRELOADED - length) / STRIDE) * STRIDE;
+            let first = rand::random_range(bounds.start / STRIDE..(bounds.end - length) / STRIDE) * STRIDE;
             let range = first..first + length;
             let overlaps = |other: &Range<i64>| other.start < range.end && range.start < other.end;
             // It is taken first, so that of two processes at least one sees the other.

@@ -93,20 +93,23 @@ impl<'a> FirstWrite<'a> {
         self.sent.iter().rfind(|sent| sent.result().is_some() && self.is_write(&sent.op))
     }
 
-    /// The read that has shown another number than the large one that was written, as a narrow column does.
-    pub(super) fn altered_value(&self) -> Option<&Sent> {
+    /// Whether a result has one of the large values that were written. `None` if there are none.
+    pub(super) fn has_own_value(&self, result: &Ret) -> Option<bool> {
         let numbers = |text: String| {
             Vec::from_iter(text.split(|c: char| !c.is_ascii_digit()).filter_map(|it| it.parse::<i64>().ok()))
         };
         let writes = self.sent.iter().filter(|sent| self.is_write(&sent.op));
         let mut written = Vec::from_iter(writes.flat_map(|sent| numbers(sent.op.to_string())));
         written.retain(|number| *number >= LOWEST && *number != self.key);
+        (!written.is_empty()).then(|| numbers(result.to_string()).iter().any(|it| written.contains(it)))
+    }
+
+    /// The read that has shown another number than the large one that was written, as a narrow column does.
+    pub(super) fn altered_value(&self) -> Option<&Sent> {
         let read =
             self.sent.last().filter(|sent| is_read(&sent.op) && self.test.own_operations().is_none())?;
-        let found = numbers(read.result()?.to_string());
-        let is_altered =
-            !written.is_empty() && !found.is_empty() && !found.iter().any(|it| written.contains(it));
-        is_altered.then_some(read)
+        let result = read.result().filter(|it| it.to_string().contains(|c: char| c.is_ascii_digit()))?;
+        (self.has_own_value(result) == Some(false)).then_some(read)
     }
 
     /// Writes until a read shows it. After [`PATIENCE`], the caller may go on with [`FirstWrite::await_effect`].

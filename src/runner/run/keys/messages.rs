@@ -3,13 +3,19 @@
 use super::{
     Allocator,
     first_write::{FirstWrite, PATIENCE},
-    probe::Probe,
+    probe::{Probe, Sent},
+    way_to_small_keys,
 };
 use crate::{
-    adapter::exchange::Status, exit::Refused, operations::normalized, runner::worker::HOLD_BACK,
-    scenario::Test, time::sleep,
+    adapter::exchange::Status,
+    exit::Refused,
+    operations::normalized,
+    runner::worker::HOLD_BACK,
+    scenario::{Test, keyspace::CONSENT},
+    time::sleep,
 };
 use checkers::{Op, Ret, Value};
+use std::ops::Range;
 use workloads::Outcome;
 
 /// The operation that fetches a message from a key, and its result if there is none.
@@ -40,53 +46,111 @@ pub(super) fn differ(result: &Ret, expected: &Ret) -> bool {
     }
 }
 
-/// Fetches the first write, if it is a message. A broker may accept one for a queue that nothing has declared, and drop
-/// it. A new message replaces it, so that the key is as the caller has left it. Returns whether a message has arrived.
-pub(super) async fn is_delivered(test: &Test, first: &mut FirstWrite<'_>) -> bool {
-    let Some((op, nothing)) = fetch(test, first.key) else { return true };
-    let clock = first.shared.clock;
-    let until = clock.now().saturating_add(test.bounds.set_up.ns());
-    let mut sent_at = clock.now();
-    while clock.now() < until {
-        if let Some(ret) = first.send(op.clone()).await.result().filter(|ret| differ(ret, &nothing)) {
-            first.advance(&op, ret);
-            first.prove(None, None).await;
-            return true;
-        }
-        sleep(HOLD_BACK).await;
-        // The loss of a single message is for the checker to report.
-        if clock.now() - sent_at >= PATIENCE {
-            first.prove(None, None).await;
-            sent_at = clock.now();
-        }
+/// Whether a fetch has given a message. The test cannot read one of another shape.
+fn has_message(sent: &Sent, nothing: &Ret) -> bool {
+    match &sent.outcome {
+        Outcome::Ok(ret, _) => differ(ret, nothing),
+        Outcome::Info(_) => sent.exchange.status == Some(Status::Success),
+        Outcome::Fail(_) => false,
     }
-    false
+}
+
+fn consumes(fetch: &Op) -> bool {
+    fetch.f() != "poll"
 }
 
 impl Allocator<'_> {
-    /// Refuses the run at the first small key that has a message, since the load would consume all of them.
-    pub(super) async fn refuse_other_messages(&self) -> Result<(), Refused> {
-        let (mut probe, until) = (Probe::new(self.shared, 0), self.shared.clock.now() + PATIENCE);
+    /// A queue that the requests name themselves cannot be seen to be empty without taking a message from it.
+    pub(super) fn refuse_fixed_queue(&self) -> Result<(), Refused> {
+        match fetch(self.test, 0).filter(|(op, _)| self.test.profile().ignores_keys && consumes(op)) {
+            None => Ok(()),
+            Some((op, _)) => Err(Refused(format!(
+                "the requests never use `key`, so `{}` would take whatever messages that queue has: name the queue after \
+                 the key, as in `test-{{{{ key }}}}`, or {CONSENT}",
+                op.f()
+            ))),
+        }
+    }
+
+    fn other_message(&self, fetch: &Op) -> Refused {
+        Refused(format!(
+            "`{fetch}` has returned a message that this test has not sent{}. It is not shown, since it may be your data. \
+             Give the test queues of its own, as with `test-{{{{ key }}}}`, and check that `value` selects what was sent, \
+             and nil if the queue is empty{}",
+            if consumes(fetch) { ", and which it has now taken" } else { "" },
+            way_to_small_keys(self.test)
+        ))
+    }
+
+    /// Refuses the run at the first of these keys that has a message, since the load would consume all of them.
+    pub(super) async fn refuse_other_messages(&self, keys: Range<i64>) -> Result<(), Refused> {
+        let home = self.shared.spare.lock().as_ref().map_or(0, |(node, _)| *node);
+        let (mut probe, until) = (Probe::new(self.shared, home), self.shared.clock.now() + PATIENCE);
         // The fetch of an empty queue may wait for a message, so the keys that the load takes later get a time limit.
-        let has_time = |key: &usize| *key < self.demand.least || self.shared.clock.now() < until;
-        for key in (0..self.demand.wanted).take_while(has_time).filter(|_| self.trial.image.is_none()) {
-            let Some((op, nothing)) = fetch(self.test, key as i64) else { break };
+        let has_time =
+            |key: &i64| key - keys.start < self.demand.least as i64 || self.shared.clock.now() < until;
+        for key in keys.clone().take_while(has_time).filter(|_| self.trial.image.is_none()) {
+            let Some((op, nothing)) = fetch(self.test, key) else { break };
             let sent = probe.send(op).await;
-            let has_message = match &sent.outcome {
-                Outcome::Ok(ret, _) => differ(ret, &nothing),
-                // The test cannot read a message of another shape.
-                Outcome::Info(_) => sent.exchange.status == Some(Status::Success),
-                Outcome::Fail(_) => false,
-            };
-            if has_message {
-                let taken = self.test.own_operations().is_some() || matches!(sent.op, Op::Dequeue { .. });
-                return Err(Refused(format!(
-                    "the key {key} has a message that this test has not sent{}: give the test keys of its own, as with \
-                     `test-{{{{ key }}}}`, or start the system without data",
-                    if taken { ", and which it has now taken" } else { "" }
-                )));
+            if has_message(&sent, &nothing) {
+                return Err(self.other_message(&sent.op));
             }
         }
         Ok(())
+    }
+
+    /// Fetches the first write, if it is a message, and looks at the other keys. A new message then replaces it, so that
+    /// the key is as the caller has left it.
+    pub(super) async fn prove_delivery(&self, first: &mut FirstWrite<'_>) -> Result<(), Refused> {
+        let Some((op, nothing)) = fetch(self.test, first.key) else { return Ok(()) };
+        let message = self.await_message(first, &op, &nothing).await?;
+        if first.has_own_value(&message) == Some(false) {
+            return Err(self.other_message(&op));
+        }
+        first.advance(&op, &message);
+        let others = first.key + 1..first.key + self.demand.wanted as i64;
+        // A single queue is every key's.
+        if self.demand.least > 1 {
+            self.refuse_other_messages(others.clone()).await?;
+        }
+        first.prove(None, None).await;
+        if self.demand.least > 1 && self.refuse_other_messages(others.start..others.start + 1).await.is_err()
+        {
+            return Err(self.refusal(format!(
+                "the key {} returns what was sent to the key {}; check that the requests pass the whole key",
+                others.start, first.key
+            )));
+        }
+        Ok(())
+    }
+
+    /// A broker may accept a message for a queue that nothing has declared, and drop it.
+    async fn await_message(
+        &self,
+        first: &mut FirstWrite<'_>,
+        fetch: &Op,
+        nothing: &Ret,
+    ) -> Result<Ret, Refused> {
+        let clock = self.shared.clock;
+        let until = clock.now().saturating_add(self.test.bounds.set_up.ns());
+        let mut sent_at = clock.now();
+        while clock.now() < until {
+            let sent = first.send(fetch.clone()).await;
+            if has_message(&sent, nothing) {
+                return sent.result().cloned().ok_or_else(|| self.other_message(fetch));
+            }
+            sleep(HOLD_BACK).await;
+            // The loss of a single message is for the checker to report.
+            if clock.now() - sent_at >= PATIENCE {
+                first.prove(None, None).await;
+                sent_at = clock.now();
+            }
+        }
+        let last =
+            first.sent.iter().rfind(|sent| sent.op.f() == fetch.f()).map(Sent::quoted).unwrap_or_default();
+        Err(self.refusal(self.mistake().unwrap_or(format!(
+            "messages are accepted, but none has arrived within `bounds.set-up`; check that both requests name the same \
+             queue{last}"
+        ))))
     }
 }

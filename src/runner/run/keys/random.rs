@@ -3,7 +3,6 @@
 use super::{
     Allocator, UNUSED_KEYS, claim,
     first_write::{FirstWrite, PATIENCE, Proof},
-    messages,
     probe::{Probe, Sent},
     unrelated,
     vacancy::{Look, Reads, search},
@@ -11,7 +10,6 @@ use super::{
 use crate::{
     adapter::{exchange::Status, hooks::MappingCheck},
     exit::Refused,
-    operations::rehearsal,
     runner::{
         key_layout::KeyLayout,
         run::{NoProgress, Tenancy, script, warm_up},
@@ -24,8 +22,8 @@ use crate::{
     time::sleep,
 };
 use anyhow::{Error, Result, bail};
-use checkers::Ret;
 
+const FORBIDDEN: u16 = 403;
 /// The values of a range begin after a multiple of this, so that their last digits count from 1.
 const BLOCK: i64 = 1_000;
 /// For how many nanoseconds reads may be rejected before the key is taken to be the reason. An election may take that long.
@@ -71,6 +69,9 @@ impl Allocator<'_> {
         if deaths.is_empty() {
             return tried;
         }
+        if self.is_written {
+            bail!(NoProgress(super::exit_while_reading(&deaths)));
+        }
         let advice = way_to_small_keys(self.test);
         bail!(Refused(format!(
             "a node has exited at the first requests, for the key {key}\n{}{advice}",
@@ -84,9 +85,14 @@ impl Allocator<'_> {
             return Ok(());
         }
         let (test, reads) = (self.test, self.reads.as_ref());
+        if reads.is_none() {
+            self.refuse_fixed_queue()?;
+            self.refuse_other_messages(self.random.start..self.random.start + 1).await?;
+        }
         let mut first = FirstWrite::new(test, self.shared, self.random.start, self.last_value);
         first.sent.extend(reads.and_then(|it| it.unwritten.clone()).unwrap_or_default().0);
         let proof = first.prove(reads, self.mapping).await;
+        self.is_written = first.acknowledged().is_some();
         let mut last_value = first.last_value();
         if let (Proof::Unseen(look), Some(reads)) = (&proof, reads) {
             self.explain_unseen(&mut first, reads, look, &mut last_value).await?;
@@ -103,16 +109,11 @@ impl Allocator<'_> {
         }
         match proof {
             Proof::Rejected => bail!(self.rejection(&first)),
-            Proof::Accepted if !messages::is_delivered(test, &mut first).await => {
-                let fetch = first.sent.last().map(Sent::quoted).unwrap_or_default();
-                bail!(self.refusal(self.mistake().unwrap_or(format!(
-                    "messages are accepted, but none has arrived within `bounds.set-up`; check that both requests name the same queue{fetch}"
-                ))));
-            }
-            Proof::ReadBack | Proof::Accepted if unrelated::is_possible(test) => {
-                unrelated::refuse(test, &mut first, reads).await?;
-            }
+            Proof::Accepted => self.prove_delivery(&mut first).await?,
             _ => {}
+        }
+        if matches!(proof, Proof::ReadBack | Proof::Accepted) && unrelated::is_possible(test) {
+            unrelated::refuse(test, &mut first, reads).await?;
         }
         first.release(first.acknowledged().and_then(|sent| sent.process)).await;
         self.is_written = !matches!(proof, Proof::NotNeeded);
@@ -150,10 +151,16 @@ impl Allocator<'_> {
     /// The error for a request that has had no result for all of the set-up.
     fn unserved(&self, last: Option<&Sent>, advice: &str) -> Error {
         let why = warm_up::no_progress(self.trial, self.shared, &[last.map_or("write", |sent| sent.op.f())]);
-        let is_answered =
-            |sent: &Sent| sent.exchange.status != Some(Status::Other) && sent.exchange.response.is_some();
-        match last.is_some_and(is_answered) && !self.is_trusted() {
-            true => Refused(why + advice + &way_to_small_keys(self.test)).into(),
+        let answered = last.filter(|sent| sent.exchange.response.is_some());
+        let why = why + if answered.is_some() { advice } else { "" };
+        // Other responses are about the login or the state of the system, whatever the key is.
+        let may_be_key = answered.is_some_and(|sent| match sent.exchange.status {
+            Some(Status::Rejection(code)) => code != FORBIDDEN,
+            Some(status) => status == Status::InternalError,
+            None => self.test.profile().client_programs,
+        });
+        match may_be_key && !self.is_trusted() {
+            true => Refused(why + &way_to_small_keys(self.test)).into(),
             // A Rust adapter shows no response.
             false if self.trial.hooks.mapping().is_none() => {
                 NoProgress(why + &way_to_small_keys(self.test)).into()
@@ -170,7 +177,9 @@ impl Allocator<'_> {
         let (mut probe, mut has_moved) = (Probe::new(shared, 0), false);
         while let Some(reads) = &mut self.reads {
             let look = reads.look(&mut probe, self.random.start).await;
-            if reads.has_empty_results(&look) {
+            // Without a model, only a key that nothing has written shows what an empty one holds.
+            let is_record = test.profile().ignores_keys && !reads.are_modelled() && !look.is_blank();
+            if reads.has_empty_results(&look) && !is_record {
                 let (key, look) = reads.emptiest(&mut probe, self.random.start, look).await;
                 (self.random.start, reads.unwritten) = (key, Some(look));
                 break;
@@ -216,18 +225,22 @@ impl Allocator<'_> {
     ) -> Result<()> {
         let test = self.test;
         // Without a model, a read may rightly never change, as the total of some accounts does.
-        let is_blank =
-            |sent: &Sent| matches!(sent.result(), Some(Ret::Custom(result)) if rehearsal::is_empty(result));
-        let must_show =
-            if reads.are_modelled() { self.mapping.is_some() } else { look.0.iter().all(is_blank) };
+        let must_show = if reads.are_modelled() { self.mapping.is_some() } else { look.is_blank() };
         if !must_show && !self.trial.adapter.initializes() {
+            return Ok(());
+        }
+        // The loss of a single write is for the checker to report.
+        let proof = first.prove(Some(reads), self.mapping).await;
+        *last_value = first.last_value();
+        if let Proof::ReadBack = proof {
             return Ok(());
         }
         let is_late = test.is_eventual() || test.allows_late_effects();
         if is_late && self.refuse_unless_seen(first, reads).await.is_ok() {
             return Ok(());
         }
-        // The first read may have put the empty result into a cache, or one write be lost. The checker will report that.
+        // The first read may have put the empty result into a cache, which the checker will report. So this key
+        // alone is written without a read.
         let may_be_cached = reads.are_modelled() && reads.is_empty(look);
         if may_be_cached && self.demand.wanted > 1 && test.check_command().is_none() {
             let mut second = FirstWrite::new(test, self.shared, self.random.end - 1, *last_value);
@@ -271,7 +284,7 @@ impl Allocator<'_> {
         self.await_write(write, reads).await.map_err(|look| self.why_unseen(write, &look).into())
     }
 
-    fn mistake(&self) -> Option<String> {
+    pub(super) fn mistake(&self) -> Option<String> {
         self.mapping.and_then(|it| it.unusable().or_else(|| it.suspicion()))
     }
 

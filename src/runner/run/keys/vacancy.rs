@@ -3,7 +3,7 @@
 use super::probe::{Probe, Sent};
 use crate::{
     adapter::{client_number, exchange::Status, hooks::is_read},
-    operations::normalized,
+    operations::{normalized, rehearsal},
     runner::{
         key_layout::map_keys,
         run::Trial,
@@ -76,12 +76,23 @@ impl Look {
         self.0.last().map(words).unwrap_or_default()
     }
 
+    /// Whether the results of declared operations have no content, as nil and an empty list do.
+    pub(super) fn is_blank(&self) -> bool {
+        self.0
+            .iter()
+            .all(|sent| matches!(sent.result(), Some(Ret::Custom(result)) if rehearsal::is_empty(result)))
+    }
+
     pub(super) fn why_not_empty(&self, test: &Test) -> String {
         format!(
             "keys are not empty before any write ({}): clear the system's data, or check that the mapping passes the \
              key and reads a missing key as {}. The response is not shown, since it may hold your data",
             self.brief(),
-            if test.own_operations().is_some() { "the model does in its `initial` state" } else { "nil" }
+            match test.own_operations() {
+                Some(own) if own.has_model() => "the model does in its `initial` state",
+                Some(_) => "an empty result that satisfies `holds`",
+                None => "nil",
+            }
         )
     }
 
