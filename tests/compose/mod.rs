@@ -231,7 +231,7 @@ mod nightly {
     #[test]
     fn a_project_that_stops_serving_between_two_runs_is_reported() {
         let Some(project) = Project::new() else { return };
-        project.with_services(&format!("store: {{{STORE}, environment: {{FATAL_KEY: 2000000}}}}"), "");
+        project.with_services(&format!("store: {{{STORE}, environment: {{FATAL_RUN: 3}}}}"), "");
         project.write("test.yaml", &(project.read("test.yaml") + "bounds: {heal: 10s}"));
         let output = project.expect("explore test.yaml --seed 1 --budget 5m --phases probes", 2);
         assert!(output.contains("on the cluster of the previous run: no read"), "{output}");

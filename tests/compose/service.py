@@ -15,8 +15,8 @@ KEEPS_EVERY = 1
 DIRECTORIES = [Path(name) for name in os.environ.get("DIRECTORIES", "/tmp").split()]
 # With this many seconds, additions are written only at the end of a shutdown that long.
 SHUTDOWN = float(os.environ.get("SHUTDOWN", "0"))
-# After a request for this key, it answers every request with an error.
-FATAL_KEY = os.environ.get("FATAL_KEY")
+# From the first request of this run on, it answers every request with an error.
+FATAL_RUN = int(os.environ.get("FATAL_RUN", "0"))
 # If it is set, no other `Host` is served, and each request is first redirected to an absolute URL with that host.
 ONLY_HOST = os.environ.get("ONLY_HOST")
 unwritten = []
@@ -51,7 +51,12 @@ class Store(BaseHTTPRequestHandler):
             self.end_headers()
             return
         self.path = self.path.removesuffix("?again")
-        Store.has_failed |= self.path == f"/{FATAL_KEY}"
+        if FATAL_RUN and self.path[1:].isdigit():
+            # Each run has a range of keys of its own. They are kept in a file, since faults restart this process.
+            with open("/tmp/ranges", "a+") as ranges:
+                print(int(self.path[1:]) // 10_000, file=ranges)
+                ranges.seek(0)
+                Store.has_failed = len(set(ranges)) >= FATAL_RUN
         if Store.has_failed:
             self.send_error(503)
             return
