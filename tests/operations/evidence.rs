@@ -183,7 +183,7 @@ for count, _ in enumerate(sys.stdin):
     fn a_key_that_takes_no_more_writes_prevents_a_pass_although_it_is_replaced() {
         let workload = "{name: register, mix: {cas: 0}, ops-per-key: 50}";
         let Some((results, _)) = check(workload, "locks-a-key", KILL, 1, 2) else { return };
-        assert_tripped(&results, "trouble", "writes to the key 1 kept failing");
+        assert_tripped(&results, "trouble", "0001 kept failing");
     }
 
     #[test]

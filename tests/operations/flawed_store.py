@@ -42,7 +42,7 @@ def store(key, value):
 def execute(operation, key, value=None):
     if flaw == "limps" and has_restarted and random.random() < 0.4 or operation == "read" and key in damaged:
         return 500, "internal error"
-    if flaw == "locks-a-key" and has_restarted and operation != "read" and key == "1":
+    if flaw == "locks-a-key" and has_restarted and operation != "read" and key.endswith("0001"):
         return 500, "locked by a process that is gone"
     if flaw == "expires-unreadably" and operation == "read" and int(key) >= 2_100_000_000:
         is_old = time.time() - written.get(key, 1e18) > 2

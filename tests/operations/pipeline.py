@@ -20,13 +20,14 @@ def work(state: Message) -> None:
     state["effects"] += state["jobs"][:done]
     del state["jobs"][:done]
     if 0 < state.get("redelivery", 0) < time.time():
-        state["effects"].append(1)
+        state["effects"].append(state["first"])
         state["redelivery"] = 0
 
 
 def invoke(state: Message, op: Message) -> object:
     if op["f"] == "submit":
         copies = {"loses": 0, "late": 0, "repeats": 2}.get(bug, 1) if op["value"] % 1000 == 1 else 1
+        state.setdefault("first", op["value"])
         state["jobs"] += [op["value"]] * copies
         return None
     if op["f"] == "effects":

@@ -70,7 +70,7 @@ mod nightly {
 
     #[test]
     fn rclone_takes_text_too_and_passes_with_its_jobs_polled() {
-        assert_ends("rclone", &[(255, "{{ value|string }}")]);
+        assert_ends("rclone", &[(254, "{{ value|string }}")]);
         assert_ends("rclone-polled", &[(0, "VALID")]);
     }
 }

@@ -31,9 +31,10 @@ impl Sent {
         if let Outcome::Ok(ret, _) = &self.outcome { Some(ret) } else { None }
     }
 
-    /// Whether the system has said that it will not serve this request.
+    /// Whether the system has said that it will not serve this request, whoever sends it.
     pub(super) fn is_rejected(&self) -> bool {
-        matches!(self.exchange.status, Some(exchange::Status::Rejection(_)))
+        const FORBIDDEN: u16 = 403;
+        matches!(self.exchange.status, Some(exchange::Status::Rejection(code)) if code != FORBIDDEN)
     }
 
     /// The operation and its response, for a message.

@@ -23,7 +23,6 @@ use crate::{
 };
 use anyhow::{Error, Result, bail};
 
-const FORBIDDEN: u16 = 403;
 /// The values of a range begin after a multiple of this, so that their last digits count from 1.
 const BLOCK: i64 = 1_000;
 /// For how many nanoseconds reads may be rejected before the key is taken to be the reason. An election may take that long.
@@ -139,7 +138,7 @@ impl Allocator<'_> {
                     format!("`{}` does not return what the model expects of an empty key", write.op.f());
                 self.refusal(why + &write.quoted()).into()
             }
-            (None, Some(write)) if write.is_rejected() => {
+            (None, Some(write)) if matches!(write.exchange.status, Some(Status::Rejection(_))) => {
                 let why =
                     format!("every `{}` is rejected: check its path, its headers and its body", write.op.f());
                 self.refusal(why + script::NUMBERS + &write.quoted()).into()
@@ -155,8 +154,7 @@ impl Allocator<'_> {
         let why = why + if answered.is_some() { advice } else { "" };
         // Other responses are about the login or the state of the system, whatever the key is.
         let may_be_key = answered.is_some_and(|sent| match sent.exchange.status {
-            Some(Status::Rejection(code)) => code != FORBIDDEN,
-            Some(status) => status == Status::InternalError,
+            Some(status) => status == Status::InternalError || sent.is_rejected(),
             None => self.test.profile().client_programs,
         });
         match may_be_key && !self.is_trusted() {
@@ -174,6 +172,11 @@ impl Allocator<'_> {
         let (test, shared, began) = (self.test, self.shared, self.shared.clock.now());
         let is_later = self.trial.tenancy == Tenancy::Later;
         let limit = if is_later { test.bounds.heal.ns() } else { test.bounds.set_up.ns() };
+        let is_trusted = self.is_trusted();
+        let advice = "\n  keys are read before they are written, so a read of a missing key must succeed: name its status \
+                      in `ok`, or correct the request"
+            .to_owned()
+            + script::NUMBERS;
         let (mut probe, mut has_moved) = (Probe::new(shared, 0), false);
         while let Some(reads) = &mut self.reads {
             let look = reads.look(&mut probe, self.random.start).await;
@@ -196,17 +199,15 @@ impl Allocator<'_> {
             let (waited, read) = (shared.clock.now() - began, look.0.last());
             let mapping = self.mapping.filter(|_| reads.are_modelled());
             let mistake = mapping.and_then(|it| it.missing_key(&reads.names()).or_else(|| it.unusable()));
-            let is_rejected = read.is_some_and(Sent::is_rejected);
             match mistake {
                 _ if waited < PATIENCE.min(limit) => {}
                 // A Rust adapter may refuse to read a missing key, and so may an operation without a model.
                 _ if mapping.is_none() => self.reads = None,
                 _ if look.may_hold_data() => bail!(warm_up::refusal(look.why_unreadable())),
                 Some(why) => bail!(self.refusal(why)),
-                None if waited >= limit || is_rejected && waited >= REJECTED_FOR && !is_later => {
-                    let advice = "\n  keys are read before they are written, so a read of a missing key must succeed: \
-                                  name its status in `ok`, or correct the request";
-                    bail!(self.unserved(read, &format!("{advice}{}", script::NUMBERS)));
+                None if waited >= limit => bail!(self.unserved(read, &advice)),
+                None if waited >= REJECTED_FOR && !is_trusted && read.is_some_and(Sent::is_rejected) => {
+                    bail!(self.refusal(format!("every read is rejected{}{advice}", look.quoted())));
                 }
                 None => {}
             }
@@ -264,13 +265,15 @@ impl Allocator<'_> {
         let until = clock.now().saturating_add(test.bounds.set_up.ns().max(test.loss_wait().ns()));
         loop {
             // A probe may be what makes writes visible, as a request to refresh an index does.
-            self.trial.hooks.settled(self.trial.defendant.uncut()).await;
+            let settled = self.trial.hooks.settled(self.trial.defendant.uncut()).await;
             let seen = write.await_effect(reads, PATIENCE, self.mapping).await;
             // A late write may be missing from its field until it arrives.
             let may_be_late =
                 |look: &Look| reads.is_empty(look) && (test.is_eventual() || test.allows_late_effects());
             match &seen {
                 Err(look) if clock.now() < until && (self.mistake().is_none() || may_be_late(look)) => {}
+                // The system says that it still has work to do, and no loss is reported while it does.
+                Err(look) if matches!(settled, Some(Err(_))) && reads.is_empty(look) => return Ok(()),
                 _ => return seen,
             }
         }
