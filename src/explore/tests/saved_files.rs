@@ -220,6 +220,8 @@ fn a_gate_needs_a_finding_that_applies_or_the_mark_of_a_search() {
     fs::write(project.directory().join(directory::MARK), "test: other").unwrap();
     let foreign = include_str!("../../../tests/compat/finding-1/lost-pause.yaml").replace("register", "set");
     fs::write(project.directory().join("foreign.yaml"), foreign + "known: issue 1").unwrap();
+    assert!(refusal().contains("those of the test other"), "{}", refusal());
+    fs::remove_file(project.directory().join(directory::MARK)).unwrap();
     assert!(refusal().contains("no finding that applies"), "{}", refusal());
     project.run(&correct(), SEARCH, "a");
     assert_eq!(project.run(&correct(), GATE, "a").valid, Validity::Valid);
