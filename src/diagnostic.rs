@@ -42,6 +42,8 @@ impl Diagnostic {
 
     /// A mistake at a line and column.
     pub(crate) fn at(file: &str, text: &str, (line, column): (usize, usize), message: String) -> Self {
+        let message =
+            passwords::masked_as_in(text.lines().nth(line.saturating_sub(1)).unwrap_or_default(), message);
         Diagnostic { place: Some(Place::new(file, text, line, column)), message, hint: String::new() }
     }
 
@@ -86,7 +88,7 @@ impl Diagnostic {
         let hint =
             format!("{}{expected}", near.strip_prefix("; ").map(|n| format!("{n} ")).unwrap_or_default());
         let hint = pasted(text, line).unwrap_or(hint);
-        Diagnostic { place: Some(Place::new(file, text, line, column)), message: head, hint }
+        Diagnostic { hint, ..Diagnostic::at(file, text, (line, column), head) }
     }
 
     /// A mistake that was found after reading; the word in backticks is looked up in the text.
@@ -95,8 +97,7 @@ impl Diagnostic {
         // `kill n9` may stand as two words in two places: the last one is the one that is wrong.
         let words = std::iter::once(phrase).chain(phrase.split(' ').rev());
         let place = words.filter(|w| !w.is_empty()).find_map(|w| find(text, w, 1));
-        let (line, column) = place.unwrap_or((1, 1));
-        Diagnostic { place: Some(Place::new(file, text, line, column)), message, hint: String::new() }
+        Diagnostic::at(file, text, place.unwrap_or((1, 1)), message)
     }
 }
 

@@ -97,7 +97,7 @@ pub(crate) fn is_of_operating_system(path: &Path) -> bool {
 /// The names that a `.env` file sets, with their values as far as those are on one line.
 pub(crate) fn assignments(text: &str) -> impl Iterator<Item = (&str, &str)> {
     static SET: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r"(?m)^(?:export +)?([A-Z][A-Z0-9_]*)=([^=\r\n].*?)(?: +#.*)?[ \r]*$")
+        Regex::new(r"(?m)^(?:export +)?([A-Z][A-Z0-9_]*) *= *([^=\r\n ].*?)(?: +#.*)?[ \r]*$")
             .expect("the pattern is valid")
     });
     SET.captures_iter(text).map(|found| {

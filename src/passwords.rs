@@ -58,7 +58,25 @@ pub(crate) fn is_connection_string(text: &str) -> bool {
 
 /// A line without its passwords. A template such as `{{ env.PASSWORD }}` is none, and stays.
 pub(crate) fn masked(line: &str) -> String {
-    let line = PATTERNS.login.replace_all(line, |found: &Captures<'_>| format!("{}{MASK}@", &found[1]));
+    masked_with(line, &mut |_| {})
+}
+
+/// A message about a line, without the passwords that it quotes from there.
+pub(crate) fn masked_as_in(line: &str, mut message: String) -> String {
+    masked_with(line, &mut |value| {
+        let password = value.trim_matches([' ', '"', '\'']);
+        if password.len() >= hosts::secrets::SHORTEST {
+            message = message.replace(password, MASK);
+        }
+    });
+    message
+}
+
+fn masked_with(line: &str, note: &mut dyn FnMut(&str)) -> String {
+    let line = PATTERNS.login.replace_all(line, |found: &Captures<'_>| {
+        note(found[0][found[1].len()..].trim_end_matches('@'));
+        format!("{}{MASK}@", &found[1])
+    });
     let (mut out, mut rest) = (String::new(), &*line);
     while let Some(found) = PATTERNS.assignment.find(rest) {
         out += &rest[..found.end()];
@@ -73,8 +91,13 @@ pub(crate) fn masked(line: &str) -> String {
             _ => None,
         };
         let (value, after) = rest.split_at(end.unwrap_or(rest.len()));
-        let is_reference = value.contains("{{") || PATTERNS.response.is_match(value);
-        out += if value.is_empty() || is_reference { value } else { MASK };
+        let is_template = value.contains("{{") && rest.contains("}}");
+        if value.is_empty() || is_template || PATTERNS.response.is_match(value) {
+            out += value;
+        } else {
+            note(value);
+            out += MASK;
+        }
         rest = after;
     }
     out + rest
@@ -105,6 +128,18 @@ mod tests {
             "keep: {token: body.token}",
         ] {
             assert_eq!(super::masked(line), line);
+        }
+    }
+
+    #[test]
+    fn an_error_does_not_quote_the_password_of_its_line() {
+        for (line, quoted, expected) in [
+            ("headers: 'Authorization: Bearer abcd'", "Authorization: Bearer abcd", "Authorization: ***"),
+            ("env: DB_PASSWORD=abcd", "DB_PASSWORD=abcd", "DB_PASSWORD=***"),
+            ("  DB_PASSWORD: 'ab{{cd'", "ab{{cd", "***"),
+            ("start: pg://me:abcd@db", "pg://me:abcd@db", "pg://me:***@db"),
+        ] {
+            assert_eq!(super::masked_as_in(line, format!("at `{quoted}`")), format!("at `{expected}`"));
         }
     }
 

@@ -6,6 +6,7 @@
 mod encodings;
 mod escapes;
 mod files;
+mod growing_logs;
 #[doc(hidden)]
 pub mod literals;
 #[doc(hidden)]

@@ -22,6 +22,8 @@ use std::{
 const PREFIX: &str = "TRIBUNAL_SECRET_";
 /// The keys below which everything is an expression, a model or a path, so that `token: …` is no credential.
 const WITHOUT_CREDENTIALS: [&str; 4] = ["keep", "operations", "initial", "working-directory"];
+/// The keys below which the user chooses all names, so that those of [`WITHOUT_CREDENTIALS`] mean nothing there.
+const WITH_DATA: [&str; 6] = ["json", "form", "message", "settings", "env", "files"];
 /// A larger file that a command names is no configuration.
 const LARGEST_FILE: u64 = 1 << 20;
 
@@ -32,6 +34,10 @@ static REFERENCE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&format!(r"\{{\{{ env\.({PREFIX}[A-Z0-9_]+)(\|int)? \}}\}}")).expect("the pattern is valid")
 });
 
+/// One without a string in it.
+static EXPRESSION: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r#"\{\{[^}'"]*\}\}"#).expect("the pattern is valid"));
+
 /// Where a value stands in a test.
 #[derive(Clone, Copy, Default)]
 struct Place<'a> {
@@ -40,25 +46,32 @@ struct Place<'a> {
     section: &'a str,
     /// The word before it in a command, if that is an option.
     option: &'a str,
+    /// The words before it in a command, each followed by a space.
+    command: &'a str,
+    /// Whether it is below one of [`WITH_DATA`].
+    is_data: bool,
 }
 
 /// Visits each text and number that may hold a credential.
 fn visit(value: &mut Value, place: Place<'_>, change: &mut dyn FnMut(Place<'_>, &mut Value)) {
     match value {
-        _ if WITHOUT_CREDENTIALS.contains(&place.key) => {}
+        _ if !place.is_data && WITHOUT_CREDENTIALS.contains(&place.key) => {}
         Value::String(_) | Value::Number(_) => change(place, value),
         Value::Sequence(words) => {
-            let mut option = String::new();
+            let (mut option, mut command) = (String::new(), String::new());
             for word in words {
                 let own = word.as_str().filter(|word| word.starts_with('-')).unwrap_or_default().to_owned();
-                visit(word, Place { option: &option, ..place }, change);
+                let text = word.as_str().unwrap_or_default().to_owned();
+                visit(word, Place { option: &option, command: &command, ..place }, change);
                 option = own;
+                command += &(text + " ");
             }
         }
         Value::Mapping(fields) => {
+            let is_data = place.is_data || WITH_DATA.contains(&place.key);
             for (key, field) in fields {
                 let key = key.as_str().unwrap_or_default();
-                visit(field, Place { key, section: place.key, option: "" }, change);
+                visit(field, Place { key, section: place.key, is_data, ..Place::default() }, change);
             }
         }
         _ => {}
@@ -70,9 +83,10 @@ fn credentials(place: Place<'_>, text: &str) -> Vec<Range<usize>> {
     let is_secret = if place.section == "env" { names::is_secret_variable } else { names::is_secret };
     // As in a form's `user[password]`, and in a list of `tokens`.
     let key = place.key.trim_end_matches(']');
-    let is_plural = key.strip_suffix('s').is_some_and(is_secret) && literals::is_distinctive(text);
-    let is_named =
-        is_secret(key) || is_plural || place.section == "headers" && names::is_http_credential(key, true);
+    let is_likely = key.strip_suffix('s').is_some_and(is_secret) || ["auth", "credentials"].contains(&key);
+    let is_named = is_secret(key)
+        || is_likely && literals::is_distinctive(text)
+        || place.section == "headers" && names::is_http_credential(key, true);
     if is_named && text.contains("{{") {
         return literals::in_template(text);
     }
@@ -87,7 +101,30 @@ fn credentials(place: Place<'_>, text: &str) -> Vec<Range<usize>> {
     } else {
         Syntax::Other
     };
-    Vec::from_iter(literals::literals(syntax, text).iter().map(regex::Match::range))
+    // An expression becomes one word of the same length, so that it can be the user in `pg://{{ user }}:…@db`.
+    let words = EXPRESSION.replace_all(text, |found: &Captures<'_>| found[0].replace(' ', "_"));
+    let (whole, before) = (place.command.to_owned() + &words, place.command.len());
+    let own = literals::literals(syntax, &whole).into_iter().filter(|it| it.start() >= before);
+    Vec::from_iter(own.map(|it| it.start() - before..it.end() - before))
+}
+
+/// The names of the settings that templates put where a credential stands, as `X-Api-Key: "{{ settings.key }}"` does.
+fn secret_settings(test: &mut Value) -> BTreeSet<String> {
+    const STAND_IN: &str = "setting0is0secret0";
+    static SETTING: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"\{\{ *settings\.([A-Za-z0-9_]+)[^}]*\}\}").expect("the pattern is valid")
+    });
+    let mut names = BTreeSet::new();
+    visit(test, Place::default(), &mut |place, value| {
+        let text = value.as_str().unwrap_or_default();
+        for found in SETTING.captures_iter(text) {
+            let filled = text.replacen(&found[0], STAND_IN, 1);
+            if credentials(place, &filled).into_iter().any(|range| filled[range].ends_with(STAND_IN)) {
+                names.insert(found[1].to_owned());
+            }
+        }
+    });
+    names
 }
 
 /// The reference that stands for a value. Its variable is named after the first place that has had it.
@@ -113,12 +150,16 @@ impl Test {
         if self.system.is_bundled() {
             return Ok(test);
         }
+        let settings = secret_settings(&mut test);
         visit(&mut test, Place::default(), &mut |place, value| {
             let (mut text, filter) = match &*value {
                 Value::Number(number) => (number.to_string(), "|int"),
                 text => (text.as_str().unwrap_or_default().to_owned(), ""),
             };
-            for range in credentials(place, &text).into_iter().rev() {
+            let is_secret =
+                place.section == "settings" && settings.contains(place.key) && literals::is_telling(&text);
+            let named = if is_secret { Place { key: "password", ..place } } else { place };
+            for range in credentials(named, &text).into_iter().rev() {
                 let secret = text[range.clone()].to_owned();
                 self.learn(&secret);
                 text.replace_range(range, &reference(place, &secret, filter));
@@ -136,7 +177,8 @@ impl Test {
         Ok(test)
     }
 
-    /// Masks from now on the credentials in the test, in the environment, in `.env`, and in the files that its commands name.
+    /// Masks from now on the credentials in the test, in the environment, in the files that its commands name, and in the
+    /// `.env` files here and beside those.
     pub(crate) fn learn_secrets(&self) {
         static ENVIRONMENT: Once = Once::new();
         static READ: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
@@ -149,8 +191,11 @@ impl Test {
                 literals::of_variable(&name, &value).into_iter().for_each(|secret| self.learn(secret));
             }
         });
-        let env_file = self.working_directory.clone().unwrap_or_default().join(".env");
-        for file in self.system.definition().program_files().into_iter().chain([env_file]) {
+        let programs = self.system.definition().program_files();
+        let here = Path::new(".").join(self.working_directory.clone().unwrap_or_default());
+        let directories = BTreeSet::from_iter(programs.iter().filter_map(|it| it.parent()).chain([&*here]));
+        let env_files = directories.into_iter().flat_map(|it| [it.join(".env"), it.join(".env.local")]);
+        for file in programs.iter().cloned().chain(env_files) {
             let is_small = file.metadata().is_ok_and(|it| it.is_file() && it.len() <= LARGEST_FILE);
             if is_small
                 && READ.lock().insert(file.clone())
@@ -241,10 +286,15 @@ mod tests {
             system:
               name: routes
               start: [server, --user, "me:zq15-0123", --admin-password, zq1, "--db=pg://me:zq2@db/x", zq3-0123456789, "{{ settings.pin_secret }}"]
+              before: [[redis-cli, -a, zq22], [mysql, -pzq23]]
               env: {MAIL_KEY: zq4-01234, HOME: /srv, PGPASSWORD: postgres, T: "{{ settings.api_token }}"}
               files: {app.ini: "password = zq5 and more\nport = 1\n"}
-              settings: {api_token: zq3-0123456789, pin_secret: 4711}
+              settings: {api_token: zq3-0123456789, pin_secret: 4711, key: zq20-0123, login: zq21-0123, region: eu-west-1}
               http: {headers: {Authorization: Token zq6, Cookie: sid=zq7, X-Api-Key: zq8, Accept: text/plain}}
+              delete: {delete: "/{{ key }}", json: {operations: [{password: zq16}], keep: {secret: zq17}},
+                headers: {Cookie: "JSESSIONID=zq18-0123; c={{ client }}", Authorization: "Token zq19-0123-{{ client }}",
+                X-Auth: "{{ settings.key }}", X-Url: "pg://{{ settings.region }}:{{ settings.login }}@db",
+                X-Dsn: "pg://{{ settings.region }}:zq24@db", X-Token: "lock-token-{{ value }}"}}
               read: {get: "/{{ key }}?access_token=zq9-01234", value: body.value}
               init: {post: /, keep: {secret: body}}
               write: {put: "/{{ key }}", json: {value: "{{ value }}", client_secret: zq10, "user[password]": zq11, tokens: [zq12-0123],
@@ -257,6 +307,9 @@ mod tests {
             "pg://me:{{",
             "PGPASSWORD: postgres",
             "secret: body",
+            "JSESSIONID={{",
+            "region: eu-west-1",
+            "lock-token-{{ value }}",
         ] {
             assert!(text.contains(kept), "{kept}\n{text}");
         }

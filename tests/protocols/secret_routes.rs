@@ -41,7 +41,7 @@ impl Project {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("tribunal.yaml"), TEST).unwrap();
         fs::write(directory.path().join("talkative.py"), include_str!("talkative.py")).unwrap();
-        fs::write(directory.path().join(".env"), "MAIL_PASSWORD=zqDotenv-1\n").unwrap();
+        fs::write(directory.path().join(".env"), "MAIL_PASSWORD = zqDotenv-1\n").unwrap();
         Project(directory)
     }
 
@@ -131,7 +131,15 @@ fn a_killed_command_leaves_no_secret() {
         let project = Project::new();
         let mut command = project.command(&format!("{line} {SETTING}"));
         let mut tester = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        wait_until("the node logs no request", || project.leaks().contains("zqHeader-1"));
+        let logs = |pattern: &str| {
+            let mut grep = Command::new("grep");
+            run(grep.args(["-rqE", "--include=n1.log", pattern, "store"]).current_dir(project.path())).0 == 0
+        };
+        // These are gone even if the watchdog is killed too.
+        wait_until("the log is not masked while it grows", || {
+            logs(r"Bearer \*") && !logs("zq(Inherited|Login|Named|Option|Flag|Dotenv)")
+        });
+        assert!(tester.try_wait().unwrap().is_none());
         tester.kill().unwrap();
         tester.wait().unwrap();
         wait_until(&format!("`{line}` has left secrets"), || project.leaks().is_empty());

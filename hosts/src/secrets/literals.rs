@@ -29,13 +29,20 @@ const BARE: &str = r#"(?<bare>[^ \t\r\n"',;&\\\]})]+)"#;
 /// What stands between two words of a command, also in a list of YAML, JSON or Python.
 const NEXT_WORD: &str = r#"["']?(?:,[ \t\r\n]*| +(?:\\\n *)?|\r?\n *- +)"#;
 
+/// The options whose value may be `USER:PASSWORD`.
+const OF_LOGINS: [&str; 3] = ["--user", "-u", "--auth"];
+
+/// The short options for the password of a database's client.
+const OF_CLIENTS: &str =
+    r"(?:mysql|mariadb)[a-z-]*(?: [^ \n|;&]+)*? -p|(?:redis|valkey)-cli(?: [^ \n|;&]+)*? -a +";
+
 /// The tokens of well-known services.
 const ISSUED: &str = "AKIA[A-Z0-9]{16}|(?:gh[pos]_|github_pat_|glpat-|xox[bp]-|sk[-_])[A-Za-z0-9_-]{20,}";
 
 /// Every one of the [`FORMS`] has a match of this in its line. It is much quicker to find.
 static MENTION: LazyLock<Regex> = LazyLock::new(|| {
     regex(&format!(
-        r"{NAME}|(?i-u:auth|identified by)|Bearer |://[^ \n]*@|@(?:tcp|unix)\(|(?m:^)user |{ISSUED}"
+        r"{NAME}|(?i-u:auth|identified by)|Bearer |://[^ \n]*@|@(?:tcp|unix)\(|(?m:^)user | -u| --user|[?&]key=|{OF_CLIENTS}|{ISSUED}"
     ))
 });
 
@@ -54,7 +61,10 @@ pub fn is_telling(value: &str) -> bool {
 static FORMS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
     let forms = [
         format!(r#"(?<name>{NAME})["']?\]?[ \t]*(?::-|:=|=>|[=:])[ \t]*(?:{QUOTED}|{BARE})"#),
-        format!(r#"(?<name>--[a-z-]*{NAME}){NEXT_WORD}(?:{QUOTED}|{BARE})"#),
+        format!(r#"(?:(?m:^)|[ \t"'\[,])(?<name>--?[a-z-]*{NAME}){NEXT_WORD}(?:{QUOTED}|{BARE})"#),
+        format!(r#"(?: -u| --user| --auth){NEXT_WORD}["']?[^ \n:"']+:(?<bare>[0-9]*[A-Za-z][^ \n"']{{5,}})"#),
+        r"[?&](?:auth=([A-Za-z0-9._~-]{8,})|key=([A-Za-z0-9._~-]{16,}))".to_owned(),
+        format!(r"(?:{OF_CLIENTS})(?:{QUOTED}|{BARE})"),
         format!(r"(?:(?m:^)(?:requirepass|masterauth)|Bearer) +(?:{QUOTED}|{BARE})"),
         // With a type, or on a line of its own.
         format!(r"(?<name>{NAME})(?:: *[&A-Za-z\[\]| ]+)? *= *(?:\([ \t\r\n]*)?{QUOTED}"),
@@ -118,11 +128,27 @@ fn literal<'a>(syntax: Syntax, text: &'a str, found: &Captures<'a>) -> Option<Ma
 /// Whether what stands under a name in lower case is a credential.
 fn is_credential(name: &str, word: &str, is_quoted: bool) -> bool {
     // A token may also be that of a lock or of a parser, and a pass that of a loop.
-    let is_ambiguous = name.contains("token") || name == "pass" || name == "pwd";
+    let is_ambiguous = name.contains("token") || ["pass", "pwd", "pw", "_pat"].contains(&name);
     let is_count = word.len() < 4 && word.parse::<u16>().is_ok();
     let is_password = !is_ambiguous || word.len() >= 8 && (is_quoted || is_distinctive(word));
     let is_public = PUBLIC.split(' ').any(|public| public.eq_ignore_ascii_case(word));
     is_password && !is_reference(word) && !name.starts_with("--no-") && !is_count && !is_public
+}
+
+/// The entries of lists such as `"api_keys": ["…", "…"]`.
+fn listed(text: &str) -> Vec<Match<'_>> {
+    static LIST: LazyLock<Regex> = LazyLock::new(|| regex(&format!(r#"{NAME}[sS]?["']? *[=:] *\[[^\]]*\]"#)));
+    static ENTRY: LazyLock<Regex> = LazyLock::new(|| regex(&format!(r"[\[,][ \t\r\n]*{QUOTED}")));
+    let mut all = Vec::new();
+    for list in LIST.find_iter(text) {
+        let mut from = list.start();
+        while let Some(entry) = ENTRY.captures_at(&text[..list.end()], from) {
+            from = entry.get_match().end();
+            all.extend(entry.iter().flatten().last());
+        }
+    }
+    all.retain(|it| is_distinctive(it.as_str()) && !is_reference(it.as_str()));
+    all
 }
 
 /// The credentials in a text, in order and without overlaps.
@@ -132,6 +158,7 @@ pub fn literals(syntax: Syntax, text: &str) -> Vec<Match<'_>> {
     }
     let found = FORMS.iter().flat_map(|form| form.captures_iter(text));
     let mut all = Vec::from_iter(found.filter_map(|found| literal(syntax, text, &found)));
+    all.extend(listed(text));
     all.sort_by_key(|it| (it.start(), Reverse(it.end())));
     all.dedup_by(|later, earlier| later.start() < earlier.end());
     all
@@ -151,8 +178,7 @@ pub(super) fn in_output(text: &str) -> Vec<Range<usize>> {
 
 /// Whether the word after this one in a command is a credential.
 pub fn is_secret_option(word: &str) -> bool {
-    word.starts_with("--") && !word.contains('=') && names::is_secret(word)
-        || ["--user", "-u"].contains(&word)
+    word.starts_with('-') && !word.contains('=') && names::is_secret(word) || OF_LOGINS.contains(&word)
 }
 
 /// The place of the credential in a value whose name says that it is one. A scheme such as `Bearer` is not part of it.
@@ -164,7 +190,7 @@ pub fn of_name(name: &str, value: &str) -> Option<Range<usize>> {
     let word = scheme.map_or(value, |(_, rest)| rest).trim_start();
     let (start, word) = (value.len() - word.len(), word.trim_end());
     // As in `curl --user NAME:PASSWORD`.
-    if ["--user", "-u"].contains(&&*name) {
+    if OF_LOGINS.contains(&&*name) {
         let (user, password) = word.split_once(':').filter(|(_, password)| is_telling(password))?;
         return is_credential("password", password, true)
             .then_some(start + user.len() + 1..start + word.len());
@@ -174,16 +200,29 @@ pub fn of_name(name: &str, value: &str) -> Option<Range<usize>> {
         .then_some(start..start + word.len())
 }
 
-/// The places of the quoted credentials in a template whose name says that it gives one, as in `{{ 'me:…'|b64 }}`.
+/// The places of the credentials in a template whose name says that it gives one. They stand in the quotes of an
+/// expression, as in `{{ 'me:…'|b64 }}`, or beside it, as in `sid=…; client={{ client }}`.
 pub fn in_template(template: &str) -> Vec<Range<usize>> {
-    static STRING: LazyLock<Regex> = LazyLock::new(|| regex(r#"(\[ *)?(?:'([^']*)'|"([^"]*)")"#));
-    // In brackets it is the name of a field.
-    let strings = STRING.captures_iter(template).filter(|found| found.get(1).is_none());
-    let strings = strings.filter_map(|found| found.get(2).or(found.get(3)));
-    let passwords =
-        strings.map(|it| it.start() + it.as_str().find(':').map_or(0, |colon| colon + 1)..it.end());
+    static PART: LazyLock<Regex> =
+        LazyLock::new(|| regex(r#"\{\{.*?\}\}|\{%.*?%\}|(?:[A-Za-z_.-]+[=:] *)*"?([^ \n;,&"{]*)"#));
+    static STRING: LazyLock<Regex> =
+        LazyLock::new(|| regex(r#"\[ *['"][^\]]*\]|'(?:[^':]*:)?([^']*)'|"(?:[^":]*:)?([^"]*)""#));
+    let mut places = Vec::new();
+    for part in PART.captures_iter(template) {
+        let whole = part.get_match();
+        if let Some(word) = part.get(1) {
+            // A word that an expression continues is usually a prefix, such as `lock-token-`.
+            let is_prefix = template[word.end()..].starts_with('{') && !is_distinctive(word.as_str());
+            places.extend(Some(word.range()).filter(|_| !is_prefix));
+            continue;
+        }
+        // A string in brackets is the name of a field, and is in no group.
+        let strings = STRING.captures_iter(whole.as_str()).filter_map(|found| found.get(1).or(found.get(2)));
+        places.extend(strings.map(|it| whole.start() + it.start()..whole.start() + it.end()));
+    }
     let is_password = |word: &str| is_telling(word) && is_credential("password", word, true);
-    Vec::from_iter(passwords.filter(|place| is_password(&template[place.clone()])))
+    places.retain(|place| is_password(&template[place.clone()]));
+    places
 }
 
 /// The credentials in an environment variable: its value if its name says so, and what a URL or a setting in it has.
@@ -266,6 +305,18 @@ mod tests {
             ("a.ini", "password = two words;here\nurl = pg://me:p@ss@db/x", "two words;here|p@ss"),
             ("a.conf", "password_encryption = scram-sha-256\nuser me on >one ~*", "one"),
             ("a.sql", "create user a with password 'one'; CREATE USER b IDENTIFIED BY 'two'", "one|two"),
+            (
+                "a.sh",
+                "curl -u me:sesame1 '/x?key=0123456789abcdef' && run -u 1000:1000",
+                "sesame1|0123456789abcdef",
+            ),
+            ("a.sh", "consul -token one-0123456 && get /x?key=17 use-token now", "one-0123456"),
+            ("a.sh", "mysql -u me -pone shop; redis-cli -p 1 -a two; mysql -p shop; mkdir -pv x", "one|two"),
+            (
+                "a.json",
+                r#"{"api_keys": ["one-01", "two-02"], "tokens": ["word"], "a": ["b-0123"]}"#,
+                "one-01|two-02",
+            ),
             ("a.xml", "<password>one</password>", "one"),
             ("a.sh", "PGPASSWORD=one psql -c x\ncurl -H 'Authorization: Basic bWU6dHdv'", "one|bWU6dHdv"),
         ] {

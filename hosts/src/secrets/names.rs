@@ -5,9 +5,10 @@ use std::sync::LazyLock;
 
 /// A regular expression for the end of the name of a password, a token or a key.
 pub const ENDING: &str = concat!(
-    r"(?i-u:(?:password|passwd|passphrase|(?:_|\b)pass|_?pwd|requirepass|masterauth|cli_auth|secret|token|",
-    r"(?:api|access|secret|private|encryption|signing|master|license|hmac|auth)[_-]?key)",
-    r"(?:[_-]?(?:prod|production|staging|dev|test|old|new|base|[0-9]))?)"
+    r"(?i-u:(?:password|passwd|passphrase|passcode|(?:_|\b)(?:pass|pw)|_?pwd|requirepass|masterauth|cli_auth|",
+    r"secret(?:[_-]?id)?|token|_pat|",
+    r"(?:api|access|secret|private|encryption|signing|master|license|hmac|auth|subscription)[_-]?key)",
+    r"(?:[_-]?(?:prod|production|staging|dev|test|old|new|base|confirmation|[0-9]))?)"
 );
 /// A regular expression for the headers that carry credentials.
 pub const HEADERS: &str = "(?i-u:authorization|cookie)";
@@ -43,6 +44,7 @@ pub fn is_secret_variable(name: &str) -> bool {
     let is_directory = ["PWD", "OLDPWD"].contains(&name);
     !is_directory
         && (is_secret(name)
+            || name.strip_suffix('S').is_some_and(is_secret)
             || name.ends_with("_AUTH")
             || ["key", "keybase", "pass"].iter().any(|end| plain(name).ends_with(end)))
 }
@@ -61,8 +63,11 @@ pub fn may_be_password(name: &str) -> bool {
 
 /// Whether a field, a header or a cookie of this name is a credential. More names are if it belongs to a login.
 pub fn is_http_credential(name: &str, is_of_login: bool) -> bool {
-    let in_login =
-        || has_part(name, IN_LOGINS) || is_secret(name) || ["sid", "auth"].contains(&&*plain(name));
+    let in_login = || {
+        has_part(name, IN_LOGINS)
+            || is_secret(name)
+            || ["sid", "auth", "xauth", "authentication"].contains(&&*plain(name))
+    };
     !plain(name).ends_with("type") && (has_part(name, IN_HTTP) || is_of_login && in_login())
 }
 

@@ -28,11 +28,13 @@ pub(super) struct Spellings {
     secrets: Vec<String>,
     /// Whether a spelling may begin with two bytes.
     beginnings: Vec<[bool; 256]>,
+    /// For each code below 256, the numbers of the secrets that it may begin.
+    by_first: Vec<Vec<usize>>,
 }
 
 impl Spellings {
     pub(super) const fn new() -> Self {
-        Spellings { secrets: Vec::new(), beginnings: Vec::new() }
+        Spellings { secrets: Vec::new(), beginnings: Vec::new(), by_first: Vec::new() }
     }
 
     pub(super) fn secrets(&self) -> &[String] {
@@ -60,6 +62,10 @@ impl Spellings {
             }
             INTRODUCERS.into_iter().filter(|it| may_begin(*it, byte)).for_each(|it| allow(it, byte));
         }
+        self.by_first.resize(256, Vec::new());
+        for (byte, numbers) in (0..).zip(&mut self.by_first) {
+            numbers.extend(advance(&secret, 0, byte).map(|_| self.secrets.len()));
+        }
         self.secrets.push(secret);
     }
 
@@ -83,19 +89,25 @@ impl Spellings {
     }
 
     fn find_at(&self, text: &[u8], at: usize, found: &mut Vec<(Range<usize>, usize)>) {
+        let mut note = |start: usize, number: usize, from: usize| {
+            let length = spelled(&self.secrets[number], from, &text[start..]);
+            found.extend(length.map(|length| (start..start + length, number)));
+        };
+        for (code, _) in readings(text, at) {
+            match self.by_first.get(code as usize) {
+                Some(numbers) => numbers.iter().for_each(|number| note(at, *number, 0)),
+                None => (0..self.secrets.len()).for_each(|number| note(at, number, 0)),
+            }
+        }
         // In a row of dots, only the end can precede a secret.
         let cut =
             ellipsis(&text[at..]).map(|length| at + length).filter(|end| ellipsis(&text[*end..]).is_none());
-        for start in [at].into_iter().chain(cut) {
-            let first = readings(text, start);
-            for (number, secret) in self.secrets.iter().enumerate() {
-                let skipped = if start == at { 0 } else { secret.len().saturating_sub(MARKED_PART) };
-                for from in 0..=skipped {
-                    if first.iter().any(|(code, _)| advance(secret, from, *code).is_some())
-                        && let Some(length) = spelled(secret, from, &text[start..])
-                    {
-                        found.push((start..start + length, number));
-                    }
+        let Some(start) = cut else { return };
+        let first = readings(text, start);
+        for (number, secret) in self.secrets.iter().enumerate() {
+            for from in 0..=secret.len().saturating_sub(MARKED_PART) {
+                if first.iter().any(|(code, _)| advance(secret, from, *code).is_some()) {
+                    note(start, number, from);
                 }
             }
         }
@@ -139,11 +151,30 @@ fn is_filler(code: u32, previous: u8) -> bool {
     }
 }
 
+/// Whether a text departs from the first letters and digits of a secret before any escape. Nearly all candidates do.
+fn differs_plainly(secret: &[u8], text: &[u8]) -> bool {
+    let plain = secret.iter().take(MARKED_PART).take_while(|byte| byte.is_ascii_alphanumeric());
+    let mut places = 0..text.len();
+    for expected in plain {
+        let is_escape = |at: usize| text.get(at + 1).is_some_and(|next| may_begin(text[at], *next));
+        let is_quote = |at: usize| FILLERS.contains(&text[at]) && !is_escape(at);
+        match places.find(|at| !is_quote(*at)) {
+            Some(at) if is_escape(at) || text[at].is_ascii_whitespace() => return false,
+            Some(at) if text[at] == *expected => {}
+            _ => return true,
+        }
+    }
+    false
+}
+
 /// How many bytes at the beginning of a text spell a secret from the offset `from` on, or a telling part of it.
 fn spelled(secret: &str, from: usize, text: &[u8]) -> Option<usize> {
     let bytes = secret.as_bytes();
     if bytes.len() < SHORTEST_SPLIT_WORD && bytes.iter().all(u8::is_ascii_alphanumeric) {
         return text.starts_with(&bytes[from..]).then_some(bytes.len() - from);
+    }
+    if differs_plainly(&bytes[from..], text) {
+        return None;
     }
     // Paths and addresses begin like others that are no secrets.
     let is_distinctive = !bytes.iter().take(UNMARKED_PART).any(|byte| b"/.:".contains(byte));

@@ -1,9 +1,9 @@
 //! Masks what nodes have written if the tester ends before it has done so itself, as it does at SIGKILL.
 //!
 //! The watchdog is this program, started once more. It learns the secrets and the folders from its standard input, and
-//! masks the folders that are still watched when that closes.
+//! masks the folders that are still watched when that closes. Until then it masks their logs as they grow.
 
-use super::{SECRETS, TOKENS};
+use super::{SECRETS, TOKENS, growing_logs::GrowingLogs};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -21,6 +21,8 @@ const MARK: &str = "TRIBUNAL_WATCHDOG";
 /// While a node that has outlived the tester keeps a log open, it is masked so many times, after ever longer pauses.
 const ROUNDS: u32 = 60;
 const PAUSE: Duration = Duration::from_millis(200);
+/// How often growing logs are masked.
+const FOLLOW_EVERY: Duration = Duration::from_millis(100);
 
 static INPUT: OnceLock<Mutex<Option<ChildStdin>>> = OnceLock::new();
 
@@ -116,14 +118,23 @@ pub fn serve_if_asked() {
     if std::env::var_os(MARK).is_none() {
         return;
     }
-    let mut folders: Vec<PathBuf> = Vec::new();
+    static FOLDERS: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
+    std::thread::spawn(|| {
+        let mut logs = GrowingLogs::default();
+        loop {
+            std::thread::sleep(FOLLOW_EVERY);
+            let folders = FOLDERS.lock().clone();
+            logs.mask(&folders);
+        }
+    });
     let path = |bytes: &[u8]| PathBuf::from(std::ffi::OsStr::from_bytes(bytes));
     for line in io::stdin().lock().lines().map_while(Result::ok) {
         match serde_json::from_str(&line) {
             Ok(Order::Secret(secret)) => super::add(secret),
             Ok(Order::Token(token)) => super::add_token(&token),
-            Ok(Order::Watch(folder)) => folders.push(path(&folder)),
+            Ok(Order::Watch(folder)) => FOLDERS.lock().push(path(&folder)),
             Ok(Order::Release(folder)) => {
+                let mut folders = FOLDERS.lock();
                 if let Some(at) = folders.iter().position(|it| *it == path(&folder)) {
                     folders.swap_remove(at);
                 }
@@ -132,6 +143,7 @@ pub fn serve_if_asked() {
             Err(_) => {}
         }
     }
+    let mut folders = std::mem::take(&mut *FOLDERS.lock());
     for round in 0..ROUNDS {
         if folders.is_empty() {
             break;
