@@ -1,16 +1,16 @@
 //! Sorts the findings by their standing, and adds one for each failure that none of them stands for.
 
-use super::standing::{Failure, Standing, failures, is_confirmed};
+use super::standing::{Failure, LOGS, Standing, failures, is_confirmed};
 use crate::{
     campaign::Symptom,
     explore::{
         record::{
-            Ledger, Shortcut,
+            Ledger, Observation, Shortcut,
             reported::{NOT_SHRUNK, Reported, Search, file_text},
         },
         scope::saved::Source,
     },
-    shrink::{Rate, are_related, faults_in_words},
+    shrink::{Rate, are_related, faults_in_words, related_sighting},
     sort::CompactSort,
 };
 use serde::Serialize;
@@ -50,7 +50,7 @@ impl Listing {
             }
         }
         for failure in failures(ledger) {
-            let is_listed = listing.mention(&failure);
+            let is_listed = listing.mention(ledger, &failure);
             let list = match failure.standing {
                 Standing::ExplainedBy(Shortcut::AlteredImage) | Standing::Known => continue,
                 Standing::ExplainedBy(shortcut) => {
@@ -79,13 +79,21 @@ impl Listing {
     }
 
     /// Adds the symptom of a failure to a finding that stands for it and is as certain. Returns whether there is one.
-    fn mention(&mut self, Failure { observation, sighting, standing }: &Failure<'_>) -> bool {
+    fn mention(
+        &mut self,
+        ledger: &Ledger,
+        Failure { observation, sighting, standing }: &Failure<'_>,
+    ) -> bool {
         let (symptom, ids) = (&sighting.symptom, [Some(observation.id), observation.purpose.role.parent()]);
         let unconfirmed = match standing {
             Standing::ExplainedBy(_) | Standing::Known => return false,
             Standing::Confirmed => &mut [][..],
             Standing::Unconfirmed => &mut self.unconfirmed[..],
         };
+        let stands_for_it = |it: &Reported| !is_separate(ledger, it, observation, symptom);
+        for finding in self.findings.iter_mut().filter(|it| !stands_for_it(it)) {
+            finding.also.retain(|other| other != symptom);
+        }
         let names_it =
             |it: &Reported| it.also.contains(symptom) || are_related(&it.sighting.symptom, symptom);
         if self.findings.iter().chain(&*unconfirmed).any(names_it) {
@@ -93,8 +101,26 @@ impl Listing {
         }
         let mut all = self.findings.iter_mut().chain(unconfirmed);
         let own = all.find(|it| ids.iter().flatten().any(|id| it.observations.contains(id)));
-        own.map(|finding| finding.also.push(symptom.clone())).is_some()
+        own.filter(|it| stands_for_it(it)).map(|finding| finding.also.push(symptom.clone())).is_some()
     }
+}
+
+/// Whether an anomaly is about wrong data, and not about a node or its log.
+fn is_of_data(symptom: &Symptom) -> bool {
+    !symptom.is_of_node() && symptom.checker != LOGS
+}
+
+/// Whether an anomaly of a failure may be a second bug, of which the finding's rate and its `known` say nothing. So it is if
+/// only one of the two is about wrong data, and the finding has also failed without it.
+fn is_separate(ledger: &Ledger, finding: &Reported, failure: &Observation, symptom: &Symptom) -> bool {
+    let own = &finding.sighting.symptom;
+    let mut runs = finding.observations.iter().flat_map(|id| ledger.follow_ups(*id).chain([ledger.get(*id)]));
+    is_of_data(own) != is_of_data(symptom)
+        && [Shortcut::CopiedState, Shortcut::FewerNodes].into_iter().all(|it| !failure.took_shortcut(it))
+        && finding.image.is_none()
+        && runs.any(|it| {
+            related_sighting(&it.run, own).is_some() && related_sighting(&it.run, symptom).is_none()
+        })
 }
 
 fn ungrouped(id: usize, Failure { observation, sighting, .. }: &Failure<'_>) -> Option<Reported> {
@@ -112,6 +138,8 @@ fn ungrouped(id: usize, Failure { observation, sighting, .. }: &Failure<'_>) -> 
     });
     Some(Reported {
         source: search.is_none().then(|| Source::live(&test, Rate::default())),
+        // The other anomalies of its run are added unless they have findings of their own.
+        also: Vec::new(),
         search,
         faults,
         caveats: vec![caveat],

@@ -12,7 +12,7 @@ use crate::{
     shrink::related_sighting,
 };
 
-const LOGS: &str = "log-patterns";
+pub(super) const LOGS: &str = "log-patterns";
 /// How often an image must fail again, while its real files recover, before the copy is held to be at fault.
 pub(crate) const UNFAITHFUL_REPLAYS: usize = 2;
 

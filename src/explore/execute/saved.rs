@@ -265,7 +265,7 @@ impl Campaign<'_> {
     fn replay_elsewhere(&self, at: usize, test: &Test, role: &str) -> Replayed {
         let (saved, points) = (&self.settings.saved[at], FiredPoints::default());
         self.avoid_saved(&points, Some(at));
-        let (mut fired, mut needs_rests) = (BTreeSet::new(), false);
+        let (mut fired, mut needs_rests, mut hidden) = (BTreeSet::new(), false, None);
         for number in 0..MOST_SWEEP_RUNS {
             let Some(wide) = widened::at_any_point(test, needs_rests) else { break };
             let options =
@@ -282,9 +282,11 @@ impl Campaign<'_> {
                     .filter(|it| it.certainty == Certainty::Certain)
                 {
                     Some(it) if it.saved == at => return Replayed::Failed,
-                    Some(_) => return Replayed::Missed("another finding hides it".to_owned()),
+                    Some(_) => hidden = Some(Replayed::Missed("another finding hides it".to_owned())),
                     None => return Replayed::Moved(sweep.id),
                 }
+                // It can no longer pass, but one of the remaining points may show where it has moved.
+                continue;
             }
             if sweep.run.lacks_rest() && !std::mem::replace(&mut needs_rests, true) {
                 continue;
@@ -293,15 +295,16 @@ impl Campaign<'_> {
             }
             let (before, (new, open)) = (fired.len(), widened::progress(&wide, &sweep.run, &points));
             fired.extend(new);
-            if fired.is_empty() && open.is_empty() {
+            if fired.is_empty() && open.is_empty() && hidden.is_none() {
                 return Replayed::NoPoint("the load has no point at which its fault could fire".to_owned());
             } else if fired.is_empty() {
                 break;
             } else if fired.len() == before || open.is_subset(&fired) {
-                return Replayed::Passed { is_elsewhere: true };
+                return hidden.unwrap_or(Replayed::Passed { is_elsewhere: true });
             }
         }
-        Replayed::Missed("its fault does not fire, neither at its own point nor at all of today's".to_owned())
+        let why = "its fault does not fire, neither at its own point nor at all of today's";
+        hidden.unwrap_or(Replayed::Missed(why.to_owned()))
     }
 
     /// Why a run without the anomaly of a finding does not show that it is gone, apart from faults that did not fire.

@@ -159,7 +159,9 @@ impl<'a> SavedFiles<'a> {
                 written.push(old);
             }
         }
-        let has_searched = summary.finished && !summary.interrupted && !summary.is_gate;
+        // The mark would let a gate pass, although an unconfirmed failure has no file that it could replay.
+        let has_searched =
+            summary.finished && !summary.interrupted && !summary.is_gate && summary.unconfirmed.is_empty();
         let lines = [
             has_searched.then(|| directory::test_line(&summary.name)),
             (!written.is_empty()).then(|| directory::campaign_line(&summary.progress.id)),

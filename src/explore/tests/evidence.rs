@@ -5,6 +5,7 @@ use crate::analysis::{
     guards::{Guard, GuardKind},
     restarts,
 };
+use crate::explore::{report::saved_files::SavedFiles, saved::directory::MARK};
 use Validity::{Invalid, Unknown, Valid};
 
 fn of_phase(phase: Phase, script: Script<'_>) -> Summary {
@@ -34,6 +35,12 @@ fn images_that_do_not_capture_the_system_accuse_nobody() {
     let spoiled =
         of_phase(Phase::CrashImages, &|it| anomaly(it.kind == Kind::Image && it.number > 3, "set", "lost"));
     assert_eq!((spoiled.valid, spoiled.unconfirmed.len()), (Unknown, 1));
+
+    let (top, mut spoiled) = (tempfile::tempdir().unwrap(), spoiled);
+    let findings = Some(top.path().to_owned());
+    let settings = Settings { findings, directory: top.path().join("campaign"), ..within(40) };
+    SavedFiles::new(&settings).update(&mut spoiled);
+    assert!(spoiled.finished && !top.path().join(MARK).exists(), "a gate would pass");
 }
 
 #[test]

@@ -106,6 +106,25 @@ fn a_known_finding_without_faults_that_has_stopped_failing_excuses_no_fault() {
 }
 
 #[test]
+fn a_rare_crash_is_not_fixed_together_with_a_frequent_loss() {
+    let first_failure = std::sync::Once::new();
+    let add_crash = |_: usize, _: (&Test, &RunOptions), run: &mut RunSummary| {
+        if let Some(mut crash) = run.sightings.first().cloned() {
+            (crash.symptom.checker, crash.symptom.anomaly) = (recovery::NAME.into(), "crashed".into());
+            first_failure.call_once(|| run.sightings.push(crash));
+        }
+    };
+    let lab = Altered(losing(&[FaultKind::Pause], 1.0), add_crash);
+    let fail_fast = Settings { fail_fast: true, ..settings(10) };
+    let files = new_files(&explored(&lab, REGISTER, &[], &[Phase::Probe], fail_fast));
+    assert!(files.len() == 2 && files.iter().all(|file| !file.contains("also")), "{files:?}");
+    assert_eq!(
+        states(&gate(&losing(&[], 1.0), &files, settings(5))),
+        (Validity::Unknown, vec![Undecided, Fixed])
+    );
+}
+
+#[test]
 fn a_finding_is_fixed_only_with_evidence() {
     let (files, correct) = (loss_after_pause(), || losing(&[], 1.0));
     let short = gate(&correct(), &files, Settings { budget: Duration::from_secs(12), ..settings(0) });

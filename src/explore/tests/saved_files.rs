@@ -231,6 +231,21 @@ fn a_gate_needs_a_finding_that_applies_or_the_mark_of_a_search() {
 }
 
 #[test]
+fn a_replay_has_the_claim_that_a_flag_gave_its_finding() {
+    let subject = subject(REGISTER, &["pause"]).unwrap();
+    let with_workload = &|_: &str| anyhow::bail!("it has only one");
+    let today = Today { subject: &subject, with_workload, ignore: &[], fail_on_first_start: false };
+    let project = Project::new();
+    project.run(&broken(), SEARCH, "a");
+    let mut file: serde_yaml::Value = serde_yaml::from_str(&project.only_text()).unwrap();
+    file["differs"]["claims"] = "sequential".into();
+    fs::write(&project.files()[0], serde_yaml::to_string(&file).unwrap()).unwrap();
+    let saved = directory::read_for_gate(&project.directory(), &today).unwrap();
+    let replay = saved[0].replay.as_ref().unwrap();
+    assert_eq!(replay.test.system.claims().as_deref(), Some("sequential"));
+}
+
+#[test]
 fn a_gate_leaves_the_findings_of_a_search_to_the_next_search() {
     let project = Project::new();
     project.run(&broken(), SEARCH, "a");

@@ -31,6 +31,9 @@ pub(crate) struct Differences {
     pub(super) settings: BTreeMap<String, Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     forms: Option<Vec<String>>,
+    /// What `--claims` has asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    claims: Option<String>,
     /// The model of its power failures, unless that is the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     file_system: Option<FileSystem>,
@@ -101,6 +104,7 @@ impl Differences {
                 .collect(),
             forms: (forms != base.system.definition().forms())
                 .then(|| forms.iter().map(ToString::to_string).collect()),
+            claims: test.system.claims().filter(|_| is_flagged("system", "claims")),
             file_system: Some(test.system.file_system())
                 .filter(|it| cuts_power && *it != FileSystem::default()),
         }
@@ -124,7 +128,11 @@ impl Differences {
         if let Some(needed) = self.file_system.filter(|it| *it > base.system.file_system()) {
             return Err(format!("it shows only with `--file-system {needed}`"));
         }
+        let has_own_claim = base.context.flagged.iter().any(|key| key == "system.claims");
         let mut test = self.with_sections(base)?;
+        if let Some(claim) = self.claims.as_ref().filter(|_| !has_own_claim) {
+            test.system.claim(claim)?;
+        }
         if !self.nodes.is_empty() && self.nodes != sizes(&test) {
             let resized =
                 (self.nodes.len() == sizes(&test).len()).then(|| test.with_nodes(&self.nodes)).flatten();
