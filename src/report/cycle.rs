@@ -286,16 +286,17 @@ fn table(nodes: &[Node], versions: &[Version], differ_at: Option<usize>) -> Mark
     }
 }
 
+/// Leaves out the middle of a long text, since what matters is usually at the end. A list keeps whole elements.
 fn clip(text: &str) -> String {
-    match text.char_indices().nth(MOST_CHARS) {
-        // What matters is usually at the end.
-        Some(_) => {
-            let all: Vec<char> = text.chars().collect();
-            let half = MOST_CHARS / 2;
-            let (head, tail) = (&all[..half], &all[all.len() - half + 1..]);
-            format!("{}…{}", head.iter().collect::<String>(), tail.iter().collect::<String>())
-        }
-        None => text.to_owned(),
+    let all = Vec::from_iter(text.chars());
+    if all.len() <= MOST_CHARS {
+        return text.to_owned();
+    }
+    let half = MOST_CHARS / 2;
+    let (head, tail) = (String::from_iter(&all[..half]), String::from_iter(&all[all.len() - half + 1..]));
+    match (head.rsplit_once(' '), tail.split_once(' ')) {
+        (Some((head, _)), Some((_, tail))) => format!("{head} … {tail}"),
+        _ => format!("{head}…{tail}"),
     }
 }
 
@@ -305,6 +306,12 @@ mod tests {
         Anomaly, Budget, Checker, edn, formats,
         transactions::{Options, list_append},
     };
+
+    #[test]
+    fn a_long_list_keeps_whole_elements() {
+        let list = "r …1004 -> [1001 1002 1003 1004 1005 1006 1007 1008 1009 1010]";
+        assert_eq!(super::clip(list), "r …1004 -> [1001 1002 … 1007 1008 1009 1010]");
+    }
 
     /// Transactions, a line each: process, call and return, outcome, micro-operations.
     fn anomalies(text: &str) -> Vec<Anomaly> {
